@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use quorate_agent::limits::MAX_BODY;
 use quorate_node::http::routes;
-use quorate_node::http::routes::Content;
+use quorate_node::http::routes::RequestBodyKind;
 use quorate_state::limits::MAX_ETCD_REQUEST;
 use serde_json::json;
 
@@ -107,21 +107,25 @@ impl Server {
             let bodies = match route.body {
                 // A backup is read in pieces, by one client at a time.
                 _ if path == "/v1/snapshot" => continue,
-                Content::Nothing if method != "GET" || ["/v1/watch", "/v1/agent/monitor"].contains(&&*path) => continue,
-                Content::Nothing => {
+                RequestBodyKind::Nothing if method != "GET" || ["/v1/watch", "/v1/agent/monitor"].contains(&&*path) => {
+                    continue;
+                }
+                RequestBodyKind::Nothing => {
                     let query = format!("{}&", "x".repeat(120)).repeat(250);
                     self.flood_http(self.agent.http, method, &format!("{path}?{query}"), b"");
                     continue;
                 }
-                Content::Bytes(_) => vec![vec![7; MAX_BODY]],
-                Content::Json(_) if path == "/v1/txn" => worst_json(("", ""), MAX_BODY),
-                Content::Json(_) if path == "/v1/etcd/import" => worst_json((r#"{"Keys":"#, "}"), 3 << 20),
-                Content::Json(_) if path == "/v1/zookeeper/import" => worst_json((r#"{"Nodes":"#, "}"), 4 << 20),
-                Content::Json(_) if path == "/v1/acl/policy" => {
+                RequestBodyKind::Bytes(_) => vec![vec![7; MAX_BODY]],
+                RequestBodyKind::Json(_) if path == "/v1/txn" => worst_json(("", ""), MAX_BODY),
+                RequestBodyKind::Json(_) if path == "/v1/etcd/import" => worst_json((r#"{"Keys":"#, "}"), 3 << 20),
+                RequestBodyKind::Json(_) if path == "/v1/zookeeper/import" => {
+                    worst_json((r#"{"Nodes":"#, "}"), 4 << 20)
+                }
+                RequestBodyKind::Json(_) if path == "/v1/acl/policy" => {
                     let rules = String::from_iter((0..15_000).map(|n| format!("key \"{n}\"{{policy=\"read\"}}\n")));
                     vec![json!({"Name": "large", "Rules": rules}).to_string().into_bytes()]
                 }
-                Content::Json(_) => worst_json((r#"{"Checks":"#, "}"), MAX_BODY),
+                RequestBodyKind::Json(_) => worst_json((r#"{"Checks":"#, "}"), MAX_BODY),
             };
             bodies.iter().for_each(|body| self.flood_http(self.agent.http, method, &path, body));
         }

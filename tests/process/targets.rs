@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 
 use quorate_node::http::routes;
-use quorate_node::http::routes::{By, Content, Route};
+use quorate_node::http::routes::{HttpRoute, RequestBodyKind, ServedBy};
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -24,7 +24,7 @@ pub(super) fn start() -> Agent {
     agent
 }
 
-pub(super) fn example(route: &Route) -> String {
+pub(super) fn example(route: &HttpRoute) -> String {
     let name = if route.path.contains("address") { "127.0.0.1:1" } else { ID };
     route.path.split('/').map(|part| if part.starts_with('{') { name } else { part }).collect::<Vec<_>>().join("/")
 }
@@ -62,11 +62,11 @@ fn every_route_refuses_a_target_that_it_cannot_honour() {
         let registers = ["/v1/agent/service/", "/v1/agent/check/", "/v1/agent/connect/"]
             .iter()
             .any(|path| route.path.starts_with(path));
-        if route.by != By::Node || !(route.method.is_safe() || registers) {
+        if route.by != ServedBy::Node || !(route.method.is_safe() || registers) {
             assert_refused("dc=dc2", "", "No path to datacenter");
             assert_refused("datacenter=dc2", "", "No path to datacenter");
         }
-        if matches!(route.body, Content::Json(_)) {
+        if matches!(route.body, RequestBodyKind::Json(_)) {
             // A push is too large to be searched for a target, and has no such field.
             let is_push = ["/v1/folder/content/", "/v1/folder/amend/"].iter().any(|path| route.path.starts_with(path));
             let reason = if is_push { "unknown field" } else { "No path to datacenter" };

@@ -7,7 +7,7 @@ mod users;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
-use quorate_node::zookeeper::wire::{EVENT, Hello, Reader, Writer, opcode};
+use quorate_node::zookeeper::wire::{ConnectHandshake, EVENT, JuteReader, JuteWriter, opcode};
 use quorate_state::state::zookeeper::{Acl, Code, EventKind, Grant, Identity};
 use serde_json::json;
 
@@ -21,7 +21,7 @@ struct Server {
 
 struct Session {
     stream: TcpStream,
-    hello: Hello,
+    hello: ConnectHandshake,
     zxid: u64,
     /// Those that came before the replies so far.
     events: Vec<(i32, String)>,
@@ -41,17 +41,17 @@ impl Server {
     }
 
     /// `None` if the server only closes the connection.
-    fn connect(&self, zxid: u64, hello: &Hello) -> Option<Session> {
+    fn connect(&self, zxid: u64, hello: &ConnectHandshake) -> Option<Session> {
         let mut session = Session { stream: self.dial(), hello: hello.clone(), zxid, events: Vec::new() };
-        session.stream.write_all(&Writer::default().frame(|out| hello.write(out.int(0).unsigned(zxid))).0).unwrap();
-        session.hello = Hello::read(&mut Reader(&session.frame()?[4..])).unwrap();
+        session.stream.write_all(&JuteWriter::default().frame(|out| hello.write(out.int(0).unsigned(zxid))).0).unwrap();
+        session.hello = ConnectHandshake::read(&mut JuteReader(&session.frame()?[4..])).unwrap();
         Some(session)
     }
 
     fn open(&self) -> Session {
         let mut session = None;
         wait_until("a session", || {
-            session = self.connect(0, &Hello { timeout: 40_000, ..Hello::default() });
+            session = self.connect(0, &ConnectHandshake { timeout: 40_000, ..ConnectHandshake::default() });
             session.is_some()
         });
         session.unwrap()
@@ -83,14 +83,14 @@ impl Session {
         self.stream.read_exact(&mut frame).ok().map(|()| frame)
     }
 
-    fn send(&mut self, opcode: i32, fields: impl FnOnce(&mut Writer) -> &mut Writer) {
-        self.stream.write_all(&Writer::default().frame(|out| _ = fields(out.int(7).int(opcode))).0).unwrap();
+    fn send(&mut self, opcode: i32, fields: impl FnOnce(&mut JuteWriter) -> &mut JuteWriter) {
+        self.stream.write_all(&JuteWriter::default().frame(|out| _ = fields(out.int(7).int(opcode))).0).unwrap();
     }
 
     fn reply(&mut self) -> Result<Vec<u8>, i32> {
         loop {
             let frame = self.frame().expect("a reply");
-            let fields = &mut Reader(&frame);
+            let fields = &mut JuteReader(&frame);
             let (xid, zxid, error) = (fields.int().unwrap(), fields.unsigned().unwrap(), fields.int().unwrap());
             if xid != EVENT {
                 self.zxid = zxid;
@@ -101,7 +101,7 @@ impl Session {
         }
     }
 
-    fn call(&mut self, opcode: i32, fields: impl FnOnce(&mut Writer) -> &mut Writer) -> Result<Vec<u8>, i32> {
+    fn call(&mut self, opcode: i32, fields: impl FnOnce(&mut JuteWriter) -> &mut JuteWriter) -> Result<Vec<u8>, i32> {
         self.send(opcode, fields);
         self.reply()
     }
@@ -168,7 +168,7 @@ fn a_streamed_list_of_children_is_one_exact_frame() {
         }
         assert!(batch.iter().all(|_| session.reply().is_ok()));
     }
-    let list = Writer::default().texts(&names).0.clone();
+    let list = JuteWriter::default().texts(&names).0.clone();
     let [plain, with_stat, stat] = [opcode::GET_CHILDREN, opcode::GET_CHILDREN_WITH_STAT, opcode::EXISTS]
         .map(|opcode| session.call(opcode, |out| out.bytes("/p").flag(false)).unwrap());
     assert!(plain == list && with_stat == [list, stat].concat());
@@ -184,7 +184,7 @@ fn a_streamed_multi_read_and_a_list_of_ephemerals_are_exact_frames() {
     for (prefix, expected) in [("/", &paths[..]), ("/16", &paths[60..]), ("/2", &[])] {
         assert_eq!(
             session.call(opcode::GET_EPHEMERALS, |out| out.bytes(prefix)).unwrap(),
-            Writer::default().texts(expected).0
+            JuteWriter::default().texts(expected).0
         );
     }
     session.call(opcode::SET_DATA, |out| out.bytes("/100").bytes(vec![7; 600_000]).int(-1)).unwrap();
@@ -216,7 +216,7 @@ fn pipelined_creates_succeed_however_much_their_access_lists_grow() {
     let mut session = server.open();
     session.log_in(&format!("{}:password", "u".repeat(900))).unwrap();
     let grant = |permissions| Grant { permissions, identity: Identity { scheme: "auth".into(), id: String::new() } };
-    let (acl, mut frames) = (Acl::from(Vec::from_iter((1..32).map(grant))), Writer::default());
+    let (acl, mut frames) = (Acl::from(Vec::from_iter((1..32).map(grant))), JuteWriter::default());
     for number in 0..CREATES {
         frames.frame(|out| _ = out.int(7).int(opcode::CREATE).bytes(format!("/{number}")).bytes("").acl(&acl).int(0));
     }
@@ -227,9 +227,9 @@ fn pipelined_creates_succeed_however_much_their_access_lists_grow() {
 #[test]
 fn a_frame_that_is_malformed_or_too_large_closes_its_connection_at_once() {
     let server = Server::start(&[]);
-    let truncated = Writer::default().frame(|out| _ = out.int(1).int(opcode::GET_DATA).int(i32::MAX)).0.clone();
+    let truncated = JuteWriter::default().frame(|out| _ = out.int(1).int(opcode::GET_DATA).int(i32::MAX)).0.clone();
     let endless =
-        Writer::default().frame(|out| _ = out.int(1).int(opcode::SET_WATCHES).long(0).int(i32::MAX)).0.clone();
+        JuteWriter::default().frame(|out| _ = out.int(1).int(opcode::SET_WATCHES).long(0).int(i32::MAX)).0.clone();
     for bytes in [&(1_i32 << 20).to_be_bytes()[..], &(-5_i32).to_be_bytes(), &[0; 4], &truncated, &endless] {
         let mut session = server.open();
         session.stream.write_all(bytes).unwrap();
@@ -242,7 +242,7 @@ fn a_frame_that_is_malformed_or_too_large_closes_its_connection_at_once() {
     assert_eq!(session.call(999, |out| out).map(drop), refused(Code::Unimplemented));
     let largest = vec![b'x'; (1 << 20) - 1 - 21];
     session.call(opcode::SET_DATA, |out| out.bytes("/").bytes(&largest).int(-1)).unwrap();
-    let parts = |out: &mut Writer| {
+    let parts = |out: &mut JuteWriter| {
         (0..200).for_each(|_| _ = out.int(opcode::GET_DATA).flag(false).int(-1).bytes("/").flag(false))
     };
     let too_much = session.call(opcode::MULTI_READ, |out| (parts(out), out.int(-1).flag(true).int(-1)).1);
@@ -256,7 +256,7 @@ fn a_session_moves_with_its_nodes_and_learns_what_its_watches_have_missed() {
     for (path, flags) in [("/own", 1), ("/changed", 0), ("/quiet", 0), ("/deleted", 0)] {
         old.create(path, &Acl::default(), flags).unwrap();
     }
-    let wrong = server.connect(0, &Hello { password: vec![0; 16], ..old.hello.clone() }).unwrap();
+    let wrong = server.connect(0, &ConnectHandshake { password: vec![0; 16], ..old.hello.clone() }).unwrap();
     let ahead = server.connect(old.zxid + 1, &old.hello).unwrap();
     assert_eq!([wrong.hello.timeout, ahead.hello.timeout], [0, 0]);
     old.set("/own").unwrap();
@@ -287,7 +287,9 @@ fn a_silent_session_expires_and_then_its_container_is_reaped() {
     let server = Server::start(&[r#"-hcl=zookeeper { min_session_timeout = "2s", reap_interval = "100ms" }"#]);
     let mut other = server.open();
     other.create("/locks", &Acl::default(), 4).unwrap();
-    let mut silent = server.connect(0, &Hello { timeout: 1, has_read_only: true, ..Hello::default() }).unwrap();
+    let mut silent = server
+        .connect(0, &ConnectHandshake { timeout: 1, has_read_only: true, ..ConnectHandshake::default() })
+        .unwrap();
     assert_eq!((silent.hello.timeout, silent.hello.has_read_only, other.hello.has_read_only), (2_000, true, false));
     silent.create("/locks/own", &Acl::default(), 1).unwrap();
     wait_until("the container's end", || other.read(opcode::EXISTS, "/locks", false).is_err());
@@ -421,7 +423,7 @@ fn a_restore_closes_connections_and_the_zxid_goes_on() {
 
     let mut after = server.open();
     let children = after.call(opcode::GET_CHILDREN, |out| out.bytes("/").flag(false)).unwrap();
-    assert_eq!(Reader(&children).list(Reader::text).unwrap(), ["kept", "zookeeper"]);
+    assert_eq!(JuteReader(&children).list(JuteReader::text).unwrap(), ["kept", "zookeeper"]);
     assert!(after.zxid > later + 1);
 }
 
@@ -436,7 +438,7 @@ fn a_client_that_does_not_read_delays_nobody_else_and_loses_nothing() {
     }
     (0..2_100).for_each(|_| drop(other.reply().unwrap()));
     let children = other.call(opcode::GET_CHILDREN, |out| out.bytes("/").flag(false)).unwrap();
-    assert_eq!(Reader(&children).list(Reader::text).unwrap().len(), 2_101);
+    assert_eq!(JuteReader(&children).list(JuteReader::text).unwrap().len(), 2_101);
     assert!(!server.word("srvr").contains("Outstanding: 0\n"), "its replies wait as requests");
     assert!((0..100).all(|_| greedy.reply().unwrap().len() > 500_000));
 }
@@ -446,7 +448,7 @@ fn the_unread_replies_of_syncs_and_writes_count_in_the_share_of_their_client() {
     for is_sync in [true, false] {
         let server = Server::start(&[]);
         let mut greedy = server.open();
-        let mut request = Writer::default();
+        let mut request = JuteWriter::default();
         request.frame(|out| match is_sync {
             true => _ = out.int(7).int(opcode::SYNC).bytes("/".repeat(500_000)),
             false => {

@@ -40,16 +40,16 @@ use crate::agent::{Agent, Defined};
 use crate::config::Config;
 use crate::config::enrollment::in_place::is_in_place;
 use crate::context::{Backend, Context, Stop};
-use crate::enrollment::Host;
+use crate::enrollment::HostEnrollment;
 use crate::error::{Error, Result};
 use crate::forward::witness::Witness;
 use crate::forward::{Data, Forwarder};
 use crate::gossip::{self, Gossip, GossipKeyring};
-use crate::http::ui::Ui;
+use crate::http::ui::UiAssets;
 use crate::identity::{Identity, VERSION};
 use crate::leader::DatacenterMembers;
 use crate::raft::{ClusterIdStore, RaftNodeInfo, StateViewObserver};
-use crate::serve::Protocol;
+use crate::serve::ProtocolServer;
 use crate::storage::checkpoint::{CheckpointStore, FjallCheckpoint, MemoryCheckpoint};
 use crate::store::Store;
 use crate::telemetry::audit::Audit;
@@ -59,15 +59,15 @@ use crate::world::problems::Cures;
 use crate::world::{Lock, MemoryDisk, Pool, ProblemKind, Task, World};
 use crate::{backup, limits, rpc};
 
-use protection::Protection;
+use protection::NodeSecurity;
 use protocols::Joined;
-use server::Server;
+use server::RunningServer;
 
 pub use crate::http::Ask;
 #[doc(hidden)]
 pub use preflight::preflight;
 #[doc(hidden)]
-pub use recovery::Offline;
+pub use recovery::OfflineDataDirectory;
 
 /// Opens the checkpoint store in a directory. A [`World`] cannot do this, because fjall opens files and starts threads
 /// itself.
@@ -79,33 +79,33 @@ pub struct Node {
     pub(crate) context: Arc<Context>,
     stop: Stop,
     /// `None` on a client agent.
-    server: Option<Server>,
+    server: Option<RunningServer>,
     /// `None` if the node does not gossip.
     gossip: Option<Gossip>,
     /// `None` on a client agent.
     wan: Option<Wan>,
     agent: Agent,
-    protocols: Vec<Box<dyn Protocol>>,
+    protocols: Vec<Box<dyn ProtocolServer>>,
     watches: Watches,
-    protection: Protection,
+    protection: NodeSecurity,
     /// `None` if remote commands are off.
     exec: Option<Exec>,
     /// The task of `auto_encrypt`.
-    auto_encrypt: Option<Stopping>,
+    auto_encrypt: Option<TaskStopper>,
     /// The task that renews the credentials of an enrolled host.
-    renewal: Option<Stopping>,
+    renewal: Option<TaskStopper>,
     /// The task with which a declared successor calls the hosts of its original.
-    successor: Option<Stopping>,
-    _mesh: Option<Stopping>,
-    _settings: Option<Stopping>,
+    successor: Option<TaskStopper>,
+    _mesh: Option<TaskStopper>,
+    _settings: Option<TaskStopper>,
     /// The task that watches limits and certificate files.
-    monitor: Stopping,
+    monitor: TaskStopper,
     /// The task that frees memory under pressure. It runs on the main thread.
-    backstop: Option<Stopping>,
+    backstop: Option<TaskStopper>,
     /// The configuration of the last reload.
     config: Arc<Mutex<Config>>,
     /// The task of scheduled backups.
-    backups: Option<Stopping>,
+    backups: Option<TaskStopper>,
     /// Requests of clients for the program around the node.
     asks: mpsc::Receiver<Ask>,
     /// Held until the node has stopped, so that no other process uses the directory.
@@ -113,9 +113,9 @@ pub struct Node {
 }
 
 /// A task that stops when it is dropped.
-struct Stopping(Task<()>);
+struct TaskStopper(Task<()>);
 
-impl Drop for Stopping {
+impl Drop for TaskStopper {
     fn drop(&mut self) {
         self.0.abort();
     }
@@ -191,7 +191,7 @@ async fn launch(
     }
     // With the disk of the machine, even if the node's data is in memory.
     let machine = world.clone();
-    let ui = config.ui.clone().map(|ui| Ui::new(&ui.content_path, ui.dir, machine.disk.clone()));
+    let ui = config.ui.clone().map(|ui| UiAssets::new(&ui.content_path, ui.dir, machine.disk.clone()));
     let audit = match config.audit.clone() {
         Some(log) => Some(Audit::start(&world, log).await?),
         None => None,
@@ -214,12 +214,12 @@ async fn launch(
     if !config.server {
         require_gossip(&config)?;
         let (mut id, lock) = data::open_client(&world, &dir, &config).await?;
-        let host = Host::open(&world, &mut config, &mut id, advertise).await?;
+        let host = HostEnrollment::open(&world, &mut config, &mut id, advertise).await?;
         config.join.retry_join.extend(host.iter().flat_map(|host| host.known_servers()));
         address::store(&world, &config, advertise).await;
         let (identity, known_as) = (own(&config, id, 0), rpc::RpcIdentity::new(id));
         let (protection, keyring) =
-            Protection::begin((&world, &machine), &config, &dir, &known_as.authenticator).await?;
+            NodeSecurity::begin((&world, &machine), &config, &dir, &known_as.authenticator).await?;
         host.iter().try_for_each(|host| host.protect_ports(&known_as.authenticator, &keyring))?;
         let gossip = gossip(&world, &config, &identity, (&known_as, keyring)).await?;
         let gossip = gossip.ok_or_else(|| Error::Bug("the port for gossip is on".into()))?;
@@ -231,7 +231,7 @@ async fn launch(
         return serve_on(&process, workers, config, joined).await;
     }
     let mut data = data::open(&world, &dir, &config).await?;
-    let mut host = Host::open(&world, &mut config, &mut data.id, advertise).await?;
+    let mut host = HostEnrollment::open(&world, &mut config, &mut data.id, advertise).await?;
     if let Some(host) = &mut host {
         if recovery::is_pending(&world, &dir, &data).await {
             host.forget_servers().await?;
@@ -246,16 +246,16 @@ async fn launch(
     let (open_checkpoint, is_copy) =
         Box::pin(recovery::fork_copy(&world, &dir, member, &mut data, open_checkpoint)).await?;
     recovery::rejoin(&world, &mut config, &dir, &data).await?;
-    let data::Data { id, wal, copied, lock } = data;
+    let data::DataDirectory { id, wal, copied, lock } = data;
     let cluster = ClusterIdStore::open(&world, &dir, id).await?.supporting(config.supported_version);
     let is_beside_backups = cluster.id().is_none() && backup::dir_with_backups(&world, &config).await.is_some();
     let replaces_cluster = config.await_restore || is_beside_backups || consul::has_run_in(&world, &dir).await;
     let cluster = cluster.expecting_restore(replaces_cluster);
     let authenticator = &cluster.identity().authenticator;
-    let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, authenticator).await?;
+    let (protection, keyring) = NodeSecurity::begin((&world, &machine), &config, &dir, authenticator).await?;
     host.iter().try_for_each(|host| host.protect_ports(authenticator, &keyring))?;
     host.iter().try_for_each(|host| host.protect_wan_port(&protection.wan))?;
-    observers.extend(host.as_deref().map(Host::observer));
+    observers.extend(host.as_deref().map(HostEnrollment::observer));
     let bound = server::bind(&world, &workers, &config, cluster).await?;
     let identity = own(&config, id, bound.port());
     let gossip = gossip(&world, &config, &identity, (bound.cluster.identity(), keyring.clone())).await?;
@@ -309,7 +309,7 @@ async fn serve_on(world: &World, workers: World, config: Config, joined: Joined)
         Backend::Server(store) => Some(store.clone()),
         Backend::Client(_) => None,
     };
-    node.backstop = Some(Stopping(world.spawn(backstop::run(world.clone(), budgets, store))));
+    node.backstop = Some(TaskStopper(world.spawn(backstop::run(world.clone(), budgets, store))));
     Ok(node)
 }
 
@@ -415,7 +415,7 @@ impl Node {
 
     /// The address for other nodes. `None` if its port is off.
     pub fn rpc_addr(&self) -> Option<SocketAddr> {
-        self.server.as_ref().and_then(Server::addr)
+        self.server.as_ref().and_then(RunningServer::addr)
     }
 
     /// The address for gossip. `None` if its port is off.
@@ -536,7 +536,7 @@ impl Node {
         drop(self.stop);
         let (last, first): (Vec<_>, Vec<_>) = self.protocols.into_iter().partition(|protocol| protocol.stops_last());
         for protocols in [first, last] {
-            join_all(protocols.into_iter().map(Protocol::shutdown)).await;
+            join_all(protocols.into_iter().map(ProtocolServer::shutdown)).await;
         }
         if let Backend::Client(forwarder) = &self.context.backend {
             forwarder.store_point().await;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_node::raft::{StateView, StateViewObserver};
 use quorate_node::state::refusal::Refusal;
 use quorate_node::state::{self, Command, Response, State, Touched, restore};
-use quorate_node::zookeeper::client::Reply;
+use quorate_node::zookeeper::client::ReplyFrame;
 
 use crate::check::{self, Verdict};
 use crate::hold;
@@ -139,7 +139,7 @@ impl History {
         self.extend_visit(visit, |visit, now| visit.requests.push((now, request)));
     }
 
-    pub(crate) fn heard(&self, visit: usize, frame: Reply) {
+    pub(crate) fn heard(&self, visit: usize, frame: ReplyFrame) {
         self.extend_visit(visit, |visit, now| visit.frames.push((now, frame)));
     }
 

@@ -13,7 +13,7 @@ use futures_util::future::{join, join_all};
 use hyper::Method;
 use quorate::limits;
 use quorate::zookeeper::client as zookeeper;
-use quorate::zookeeper::wire::{Hello, opcode};
+use quorate::zookeeper::wire::{ConnectHandshake, opcode};
 use serde_json::{Value, json};
 
 use super::http::Reply;
@@ -185,21 +185,22 @@ async fn create_roles(mut client: Client, until: Duration) -> Option<String> {
 }
 
 /// A session of ZooKeeper's protocol, if the servers speak it.
-async fn open_session(calm: &Calm, server: SocketAddr) -> Result<Option<zookeeper::Client>, String> {
+async fn open_session(calm: &Calm, server: SocketAddr) -> Result<Option<zookeeper::ZooKeeperFrameClient>, String> {
     if !calm.shared.setup.zookeeper {
         return Ok(None);
     }
-    let hello = Hello { timeout: SESSION.as_millis() as i32, password: vec![0; 16], ..Hello::default() };
+    let hello =
+        ConnectHandshake { timeout: SESSION.as_millis() as i32, password: vec![0; 16], ..ConnectHandshake::default() };
     let connecting = async {
         let stream = calm.world.net.connect(SocketAddr::new(server.ip(), ZOOKEEPER)).await?;
-        zookeeper::Client::connect(stream, 0, &hello).await
+        zookeeper::ZooKeeperFrameClient::connect(stream, 0, &hello).await
     };
     let connected = calm.world.timeout(SESSION, connecting).await.and_then(Result::ok);
     connected.map(|(session, _)| Some(session)).ok_or(format!("Z1: {server} opens no session in calm"))
 }
 
 /// The last renewal is too old for any frame (Z4), and the server may still believe that it leads.
-async fn ping(calm: &Calm, session: Option<zookeeper::Client>) -> Result<(), String> {
+async fn ping(calm: &Calm, session: Option<zookeeper::ZooKeeperFrameClient>) -> Result<(), String> {
     let Some(mut session) = session else { return Ok(()) };
     calm.world.sleep(SESSION / 6).await;
     session.queue(-2, opcode::PING, |out| out);

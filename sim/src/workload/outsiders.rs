@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use hyper::Method;
-use quorate::http::parameters::{Kind, Parameter};
-use quorate::http::routes::{self, Route};
+use quorate::http::parameters::{ParameterType, QueryParameterSpec};
+use quorate::http::routes::{self, HttpRoute};
 
 use super::http::Reply;
 use super::{About, Client, Workload};
@@ -61,7 +61,7 @@ impl Workload for Outsiders {
     }
 
     async fn play(&self, mut client: Client) {
-        let reads: Vec<&Route> =
+        let reads: Vec<&HttpRoute> =
             routes::all().filter(|route| route.method == Method::GET && !REAL.contains(&route.path)).collect();
         while client.goes_on() {
             client.switch_server();
@@ -69,7 +69,7 @@ impl Workload for Outsiders {
             client.http.token = if outside { ANONYMOUS.into() } else { String::new() };
             let (method, path, body) = match client.rng.pick(&WRITES) {
                 (method, path, body) if outside && client.rng.chance(100) => (method.clone(), (*path).into(), *body),
-                _ => (Method::GET, target(client.rng.pick::<&Route>(&reads), &mut client.rng), ""),
+                _ => (Method::GET, target(client.rng.pick::<&HttpRoute>(&reads), &mut client.rng), ""),
             };
             // For the mesh, a client agent asks its own cache.
             if path.contains("cached") || path.starts_with("/v1/agent/connect/") {
@@ -96,7 +96,7 @@ impl Workload for Outsiders {
 }
 
 /// A path of the route with some of its parameters.
-fn target(route: &Route, rng: &mut Rng) -> String {
+fn target(route: &HttpRoute, rng: &mut Rng) -> String {
     let mut path = match route.path.split_once('{').and_then(|(before, rest)| Some((before, rest.split_once('}')?))) {
         None => route.path.to_owned(),
         Some((before, (name, after))) => {
@@ -113,7 +113,7 @@ fn target(route: &Route, rng: &mut Rng) -> String {
         }
     };
     path.push('?');
-    for Parameter { name, kind, .. } in route.parameters.iter().copied().flatten() {
+    for QueryParameterSpec { name, kind, .. } in route.parameters.iter().copied().flatten() {
         let value = match (*name, kind) {
             _ if !rng.chance(150) => continue,
             ("filter", _) => *rng.pick(&["Node!=n1", "Name!=x", "Service.Port!=1"]),
@@ -121,10 +121,10 @@ fn target(route: &Route, rng: &mut Rng) -> String {
             ("separator" | "seperator", _) => "/",
             // Without it, a query would wait for minutes.
             ("index", _) => "2&wait=100ms",
-            (_, Kind::Flag) => "",
-            (_, Kind::Number) => "2",
-            (_, Kind::Duration) => "100ms",
-            (_, Kind::Text | Kind::Texts) => NAME,
+            (_, ParameterType::Flag) => "",
+            (_, ParameterType::Number) => "2",
+            (_, ParameterType::Duration) => "100ms",
+            (_, ParameterType::Text | ParameterType::Texts) => NAME,
         };
         path += &format!("{name}={value}&");
     }

@@ -13,7 +13,7 @@ use crate::cli::context::Context;
 use crate::cli::table::columns;
 use crate::world::real::owner::other_owner;
 use crate::world::real::process::create_private_files;
-use quorate_node::node::Offline;
+use quorate_node::node::OfflineDataDirectory;
 
 /// Recovers a cluster that has permanently lost its quorum (a majority of the servers)
 #[derive(Args)]
@@ -51,7 +51,7 @@ pub(super) fn require_owner(data_dir: &Path, part: &Path) -> anyhow::Result<()> 
 pub async fn run(cx: &mut Context, Recover { data_dir, keep }: Recover) -> anyhow::Result<()> {
     require_owner(&data_dir, &data_dir.join("raft"))?;
     writeln!(cx.err, "Reading {} ...", data_dir.display())?;
-    let offline = Offline::open(&cx.world, &data_dir).await?;
+    let offline = OfflineDataDirectory::open(&cx.world, &data_dir).await?;
     report(cx.text_out(), &offline)?;
     if keep.is_empty() {
         writeln!(cx.text_out(), "Nothing was changed. To recover, add -keep with the servers that continue.")?;
@@ -65,7 +65,7 @@ pub async fn run(cx: &mut Context, Recover { data_dir, keep }: Recover) -> anyho
 }
 
 /// The id and the address of an element of `-keep`.
-fn resolve(offline: &Offline, text: &str) -> anyhow::Result<(Uuid, String)> {
+fn resolve(offline: &OfflineDataDirectory, text: &str) -> anyhow::Result<(Uuid, String)> {
     let (name, address) = text.split_once('=').map_or((text, None), |(name, address)| (name, Some(address)));
     let id = Uuid::try_parse(name).ok();
     let matching = offline.survivor.members().filter(|(own, member)| member.name == name || Some(*own) == id);
@@ -78,7 +78,10 @@ fn resolve(offline: &Offline, text: &str) -> anyhow::Result<(Uuid, String)> {
 }
 
 /// The facts of `report` as JSON.
-fn document(Offline { id, survivor, records, is_copy, .. }: &Offline, peers_file: Option<&Path>) -> Value {
+fn document(
+    OfflineDataDirectory { id, survivor, records, is_copy, .. }: &OfflineDataDirectory,
+    peers_file: Option<&Path>,
+) -> Value {
     let (state, last) = (survivor.state(), survivor.last());
     let servers = Vec::from_iter(survivor.members().map(|(server, member)| {
         let index = if server == *id { Some(last.index) } else { records.committed(server) };
@@ -102,7 +105,10 @@ fn document(Offline { id, survivor, records, is_copy, .. }: &Offline, peers_file
     })
 }
 
-fn report(out: &mut dyn Write, Offline { id, survivor, records, is_copy, .. }: &Offline) -> io::Result<()> {
+fn report(
+    out: &mut dyn Write,
+    OfflineDataDirectory { id, survivor, records, is_copy, .. }: &OfflineDataDirectory,
+) -> io::Result<()> {
     let (state, last) = (survivor.state(), survivor.last());
     let facts = [
         ("Last entry", format!("term {}, raft index {}", last.term, last.index)),

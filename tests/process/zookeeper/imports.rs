@@ -85,7 +85,7 @@ fn no_access_list_stops_the_way_back_or_stays_wider_after_it() {
     let content = |session: &mut Session, path: &str| {
         let data = session.call(opcode::GET_DATA, |out| out.bytes(path).flag(false)).ok()?;
         let acl = session.call(opcode::GET_ACL, |out| out.bytes(path)).unwrap();
-        Some((Reader(&data).data().unwrap(), Reader(&acl).acl().unwrap()))
+        Some((JuteReader(&data).data().unwrap(), JuteReader(&acl).acl().unwrap()))
     };
     old.log_in("app:pw").unwrap();
     new.log_in("app:pw").unwrap();
@@ -111,7 +111,7 @@ fn no_access_list_stops_the_way_back_or_stays_wider_after_it() {
         assert_eq!(content(&mut old, path), content(&mut new, path), "{path}");
     }
     let queue = old.call(opcode::EXISTS, |out| out.bytes("/queue").flag(false)).unwrap();
-    assert_eq!(Reader(&queue).stat().unwrap().cversion, 4);
+    assert_eq!(JuteReader(&queue).stat().unwrap().cversion, 4);
 
     for path in ["/public", "/public/a"] {
         new.create(path, open, 0).unwrap();
@@ -132,17 +132,17 @@ fn relay(listener: &TcpListener, server: SocketAddr, mut writes: usize) {
     let stream = listener.accept().unwrap().0;
     let (mut replies, far) = (stream.try_clone().unwrap(), TcpStream::connect(server).unwrap());
     [&stream, &far].into_iter().for_each(|stream| stream.set_nodelay(true).unwrap());
-    let mut near = Session { stream, hello: Hello::default(), zxid: 0, events: Vec::new() };
+    let mut near = Session { stream, hello: ConnectHandshake::default(), zxid: 0, events: Vec::new() };
     std::thread::scope(|scope| {
         scope.spawn(|| drop(std::io::copy(&mut &far, &mut replies)));
         // The handshake has zeros in the place of the opcode.
         while let Some(frame) = near.frame() {
-            let code = Reader(&frame[4..]).int().unwrap();
+            let code = JuteReader(&frame[4..]).int().unwrap();
             if [opcode::CREATE, opcode::DELETE, opcode::SET_DATA, opcode::SET_ACL, opcode::MULTI].contains(&code) {
                 let Some(left) = writes.checked_sub(1) else { break };
                 writes = left;
             }
-            if (&far).write_all(&Writer::default().bytes(&frame).0).is_err() {
+            if (&far).write_all(&JuteWriter::default().bytes(&frame).0).is_err() {
                 break;
             }
         }
@@ -159,7 +159,7 @@ fn a_way_back_that_dies_at_any_write_gives_nobody_else_more_and_can_be_repeated(
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let everybody = |permissions| Acl::from(vec![Grant::everybody(permissions)]);
     let list = |session: &mut Session, path: &str| {
-        session.call(opcode::GET_ACL, |out| out.bytes(path)).ok().map(|reply| Reader(&reply).acl().unwrap())
+        session.call(opcode::GET_ACL, |out| out.bytes(path)).ok().map(|reply| JuteReader(&reply).acl().unwrap())
     };
     // The new node gives `admin` to everybody, or to nobody.
     for (digest, user, of_new_node) in [("", "quorate-copy-back:", 17), ("operator:pw", "operator:", 1)] {
@@ -224,12 +224,12 @@ fn a_way_back_that_dies_at_any_write_gives_nobody_else_more_and_can_be_repeated(
             for (path, _) in &nodes {
                 let [ours, theirs] = [&mut old, &mut new].map(|session| {
                     let reply = session.call(opcode::GET_DATA, |out| out.bytes(path).flag(false)).ok();
-                    (list(session, path), reply.map(|reply| Reader(&reply).data().unwrap()))
+                    (list(session, path), reply.map(|reply| JuteReader(&reply).data().unwrap()))
                 });
                 assert_eq!(ours, theirs, "{path}");
             }
             let stat = old.call(opcode::EXISTS, |out| out.bytes(format!("{root}/new")).flag(false)).unwrap();
-            assert_eq!(Reader(&stat).stat().unwrap().cversion, 3, "two creations and a deletion");
+            assert_eq!(JuteReader(&stat).stat().unwrap().cversion, 3, "two creations and a deletion");
             if first.status.success() {
                 break;
             }

@@ -2,7 +2,7 @@
 
 use std::net::{SocketAddr, TcpStream};
 
-use quorate_node::zookeeper::wire::{Hello, opcode};
+use quorate_node::zookeeper::wire::{ConnectHandshake, opcode};
 use quorate_state::state::zookeeper::{Acl, Grant};
 
 use super::{ACL, Server};
@@ -62,7 +62,7 @@ fn a_stranger_sees_no_sessions() {
 #[test]
 fn a_cluster_that_waits_for_its_data_is_alive_but_opens_no_session() {
     let server = Server::start(&["-await-restore"]);
-    assert!(server.connect(0, &Hello::default()).is_none());
+    assert!(server.connect(0, &ConnectHandshake::default()).is_none());
     assert_eq!([server.word("ruok"), server.word("isro")], ["imok", "null"]);
     assert_eq!(server.agent.put("/v1/operator/cluster", r#"{"AwaitRestore": false}"#).status, 200);
     assert_eq!(server.word("isro"), "null", "clients of a former cluster may still hold locks");
@@ -82,7 +82,7 @@ fn full_ports_answer_probes_and_nothing_else() {
     agent.wait_for_leader();
     let server = Server { agent, port: ([127, 0, 0, 1], zookeeper).into() };
     let _first = server.open();
-    let hello = Hello { timeout: 40_000, ..Hello::default() };
+    let hello = ConnectHandshake { timeout: 40_000, ..ConnectHandshake::default() };
     let sessions = Vec::from_iter(std::iter::from_fn(|| server.connect(0, &hello)).take(32));
     assert!((1..32).contains(&sessions.len()));
     assert_eq!([server.word("ruok"), server.word("isro")], ["imok", "rw"]);

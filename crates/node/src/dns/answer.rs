@@ -16,8 +16,8 @@ use rand::{RngExt, SeedableRng};
 
 use super::names::{self, Asked};
 use super::question::Question;
-use super::settings::Settings;
-use super::wire::{Answer, AnswerRecord, Data, Name, Record, encode};
+use super::settings::DnsSettings;
+use super::wire::{Answer, AnswerRecord, DnsRecord, DnsRecordData, DomainName, encode};
 use crate::acl::{AccessControl, Authorizer, FilteredByAclFlag};
 use crate::api::query::Query;
 use crate::limits;
@@ -26,11 +26,11 @@ use crate::state::catalog::{Node, ServiceRow, Status};
 use crate::state::{Catalog, State};
 
 /// What other name servers know about aliases outside our zones.
-pub type Aliases = BTreeMap<Name, Vec<Record>>;
+pub type ExternalAliases = BTreeMap<DomainName, Vec<DnsRecord>>;
 
 /// What an answer depends on, besides the question.
 pub struct AnswerContext<'a> {
-    pub settings: &'a Settings,
+    pub settings: &'a DnsSettings,
     pub state: &'a State,
     /// The node that gets the question.
     pub node: &'a str,
@@ -40,7 +40,7 @@ pub struct AnswerContext<'a> {
     pub seed: u64,
     /// In seconds since 1970. It is the serial number of the zone.
     pub now: u64,
-    pub aliases: &'a Aliases,
+    pub aliases: &'a ExternalAliases,
     /// What the client may see.
     pub authorizer: &'a Authorizer,
     /// Finds the permissions of another token. A prepared query can have its own token, which decides what it finds.
@@ -53,25 +53,25 @@ pub struct AnswerContext<'a> {
 
 /// An answer, and what other name servers could add to it.
 #[derive(Debug)]
-pub struct Reply {
+pub struct LocalReply {
     /// The answer without other name servers.
     pub alone: Vec<u8>,
-    pub better: Better,
+    pub better: UpstreamNeed,
 }
 
 /// What other name servers could add to an answer.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Better {
+pub enum UpstreamNeed {
     Nothing,
     /// The records of these aliases.
-    Aliases(Vec<Name>),
+    Aliases(Vec<DomainName>),
     /// The whole answer, because the name is not in our zones.
     All,
     /// The instances that this prepared query finds in other datacenters.
     Failover(Box<Query>),
 }
 
-pub fn answer(question: &Question, context: &AnswerContext<'_>) -> Reply {
+pub fn answer(question: &Question, context: &AnswerContext<'_>) -> LocalReply {
     let luck = StdRng::seed_from_u64(context.seed);
     let most = question.most(context.settings);
     // A resolver can pass on the network of its client.
@@ -79,40 +79,40 @@ pub fn answer(question: &Question, context: &AnswerContext<'_>) -> Reply {
     let asking = near::Asking { agent: context.node, client };
     let followed = vec![question.name.clone()];
     let mut search =
-        Search { context, asking, luck, most, followed, unknown: Vec::new(), local: false, failover: None };
+        RecordSearch { context, asking, luck, most, followed, unknown: Vec::new(), local: false, failover: None };
     let (answer, better) = match search.name(&question.name, question.kind) {
-        Some(answer) if let Some(query) = search.failover.take() => (answer, Better::Failover(query)),
-        Some(answer) if search.unknown.is_empty() => (answer, Better::Nothing),
-        Some(answer) => (answer, Better::Aliases(search.unknown)),
+        Some(answer) if let Some(query) = search.failover.take() => (answer, UpstreamNeed::Failover(query)),
+        Some(answer) if search.unknown.is_empty() => (answer, UpstreamNeed::Nothing),
+        Some(answer) => (answer, UpstreamNeed::Aliases(search.unknown)),
         None => return foreign(question, context.settings),
     };
     let answer = Answer { local: search.local, ..answer };
-    Reply { alone: encode(question, &answer, context.settings), better }
+    LocalReply { alone: encode(question, &answer, context.settings), better }
 }
 
 /// The reply for a name that is not ours. It needs no state.
-pub fn foreign(question: &Question, settings: &Settings) -> Reply {
+pub fn foreign(question: &Question, settings: &DnsSettings) -> LocalReply {
     // An address can always belong to another name server.
     let refused = settings.dns.recursors.is_empty() && !names::is_reverse(&question.name);
     let code = if refused { OptRcode::REFUSED } else { OptRcode::SERVFAIL };
-    Reply { alone: encode(question, &Answer::only(code), settings), better: Better::All }
+    LocalReply { alone: encode(question, &Answer::only(code), settings), better: UpstreamNeed::All }
 }
 
 /// The address that a reverse lookup asks for.
-pub fn reverse_lookup(name: &Name, kind: Rtype) -> Option<IpAddr> {
+pub fn reverse_lookup(name: &DomainName, kind: Rtype) -> Option<IpAddr> {
     names::reverse(name).filter(|_| matches!(kind, Rtype::PTR | Rtype::ANY))
 }
 
-struct Search<'a> {
+struct RecordSearch<'a> {
     context: &'a AnswerContext<'a>,
     asking: near::Asking<'a>,
     luck: StdRng,
     /// The largest number of records that is useful.
     most: usize,
     /// The name in the question, and the aliases that were followed.
-    followed: Vec<Name>,
+    followed: Vec<DomainName>,
     /// Aliases without known records.
-    unknown: Vec<Name>,
+    unknown: Vec<DomainName>,
     /// Whether the answer depends on the client's network.
     local: bool,
     /// The prepared query of the question, if it has no instance here.
@@ -123,19 +123,19 @@ struct Search<'a> {
 enum Endpoint {
     At(IpAddr),
     /// An alias for another name.
-    Alias(Name),
+    Alias(DomainName),
 }
 
-struct Instance<'a> {
+struct WeightedInstance<'a> {
     row: &'a ServiceRow,
     node: &'a Node,
     /// For `SRV` records.
     weight: u32,
 }
 
-impl<'a> Search<'a> {
+impl<'a> RecordSearch<'a> {
     /// Answers a question about a name. `None` if the name is not in our zones.
-    fn name(&mut self, name: &Name, kind: Rtype) -> Option<Answer> {
+    fn name(&mut self, name: &DomainName, kind: Rtype) -> Option<Answer> {
         let Some(zone) = self.context.settings.zone_of(name) else { return self.owner(name, kind) };
         if matches!(kind, Rtype::SOA | Rtype::NS) {
             return Some(self.zone(&zone, kind));
@@ -163,7 +163,7 @@ impl<'a> Search<'a> {
     }
 
     /// `NODE.node.consul`
-    fn node(&mut self, name: &Name, kind: Rtype, node: &str) -> Option<Answer> {
+    fn node(&mut self, name: &DomainName, kind: Rtype, node: &str) -> Option<Answer> {
         let node =
             &self.context.state.catalog().node(node).filter(|row| self.context.authorizer.node(&row.node.name))?.node;
         let ttl = self.context.settings.dns.node_ttl;
@@ -181,7 +181,13 @@ impl<'a> Search<'a> {
     }
 
     /// `TAG.SERVICE.service.consul`
-    fn service(&mut self, name: &Name, zone: &Name, kind: Rtype, asked: (&str, Option<&str>)) -> Option<Answer> {
+    fn service(
+        &mut self,
+        name: &DomainName,
+        zone: &DomainName,
+        kind: Rtype,
+        asked: (&str, Option<&str>),
+    ) -> Option<Answer> {
         let (service, tag) = asked;
         let (catalog, settings) = (self.context.state.catalog(), self.context.settings);
         let (mut luck, authorizer) = (StdRng::from_rng(&mut self.luck), self.context.authorizer);
@@ -195,7 +201,7 @@ impl<'a> Search<'a> {
     }
 
     /// `QUERY.query.consul`
-    fn query(&mut self, name: &Name, zone: &Name, kind: Rtype, query: &str) -> Option<Answer> {
+    fn query(&mut self, name: &DomainName, zone: &DomainName, kind: Rtype, query: &str) -> Option<Answer> {
         // Resolvers can change the case of letters, and templates use parts of the name.
         let query = prepared_query::resolve(self.context.state, &query.to_ascii_lowercase()).ok().flatten()?;
         let answer = self.execute(name, zone, kind, &query);
@@ -205,7 +211,7 @@ impl<'a> Search<'a> {
         answer
     }
 
-    fn execute(&mut self, name: &Name, zone: &Name, kind: Rtype, query: &Query) -> Option<Answer> {
+    fn execute(&mut self, name: &DomainName, zone: &DomainName, kind: Rtype, query: &Query) -> Option<Answer> {
         let (state, settings) = (self.context.state, self.context.settings);
         let ttl = prepared_query::ttl(&query.dns).ok().flatten();
         let ttl = ttl.unwrap_or_else(|| settings.dns.service_ttl(&query.service.service));
@@ -223,11 +229,11 @@ impl<'a> Search<'a> {
     /// The records of instances, up to the limit. `None` if there are no instances.
     fn instances(
         &mut self,
-        name: &Name,
-        zone: &Name,
+        name: &DomainName,
+        zone: &DomainName,
         kind: Rtype,
         ttl: u32,
-        instances: impl Iterator<Item = Instance<'a>>,
+        instances: impl Iterator<Item = WeightedInstance<'a>>,
     ) -> Option<Answer> {
         let mut instances = instances.peekable();
         instances.peek()?;
@@ -249,11 +255,11 @@ impl<'a> Search<'a> {
     /// The different addresses of instances. If there are none, one alias, because a name can have only one.
     fn addresses(
         &mut self,
-        name: &Name,
+        name: &DomainName,
         kind: Rtype,
         ttl: u32,
-        instances: impl Iterator<Item = Instance<'a>>,
-    ) -> Vec<Record> {
+        instances: impl Iterator<Item = WeightedInstance<'a>>,
+    ) -> Vec<DnsRecord> {
         let limit = self.context.settings.dns.a_record_limit;
         let most = if limit == 0 { self.most } else { self.most.min(limit) };
         let (mut seen, mut records, mut alias) = (BTreeSet::new(), Vec::new(), None);
@@ -280,21 +286,22 @@ impl<'a> Search<'a> {
     /// `SRV` records, with the addresses of their targets.
     fn targets(
         &mut self,
-        name: &Name,
-        zone: &Name,
+        name: &DomainName,
+        zone: &DomainName,
         ttl: u32,
-        instances: impl Iterator<Item = Instance<'a>>,
+        instances: impl Iterator<Item = WeightedInstance<'a>>,
         answer: &mut Answer,
     ) {
         let datacenter = &self.context.settings.datacenter;
         let (mut seen, mut extra_bytes) = (BTreeSet::new(), 0);
-        for Instance { row, node, weight } in instances {
+        for WeightedInstance { row, node, weight } in instances {
             let service = &row.service;
             let wan = service.tagged_addresses.get("wan").filter(|_| self.context.translate);
             let port = wan.map(|wan| wan.port).filter(|port| *port > 0).unwrap_or(service.port);
             let has_address = own_address(row, name, Rtype::SRV, self.context.translate).is_some();
             let host = names::within(zone.as_slice(), &[&node.name, "node", datacenter]);
-            let endpoint = endpoint_of(&Instance { row, node, weight }, name, Rtype::SRV, self.context.translate);
+            let endpoint =
+                endpoint_of(&WeightedInstance { row, node, weight }, name, Rtype::SRV, self.context.translate);
             let target = match &endpoint {
                 // If the node's name is invalid in DNS, its address becomes the name.
                 Some(Endpoint::At(address)) => host
@@ -315,7 +322,7 @@ impl<'a> Search<'a> {
             // Each instance repeats the metadata of its node. Once they fit into no message, all of them are dropped.
             if let Some(host) = host.filter(|_| extra_bytes <= usize::from(u16::MAX)) {
                 let notes = self.notes(&host, node, ttl);
-                let length = |note: &Record| note.data().rdlen(false).map_or(0, usize::from);
+                let length = |note: &DnsRecord| note.data().rdlen(false).map_or(0, usize::from);
                 extra_bytes += notes.iter().map(length).sum::<usize>();
                 answer.extra.extend(notes);
             }
@@ -326,7 +333,7 @@ impl<'a> Search<'a> {
     }
 
     /// `7f000001.addr.consul`
-    fn address(&self, name: &Name, kind: Rtype, address: IpAddr) -> Answer {
+    fn address(&self, name: &DomainName, kind: Rtype, address: IpAddr) -> Answer {
         let ttl = self.context.settings.dns.node_ttl;
         let mut answer = ours(OptRcode::NOERROR);
         match address_record(name, kind, address, ttl) {
@@ -337,7 +344,7 @@ impl<'a> Search<'a> {
     }
 
     /// Finds the node with an address, or an instance that has the address itself.
-    fn owner(&self, name: &Name, kind: Rtype) -> Option<Answer> {
+    fn owner(&self, name: &DomainName, kind: Rtype) -> Option<Answer> {
         let address = reverse_lookup(name, kind)?;
         let (catalog, settings) = (self.context.state.catalog(), self.context.settings);
         let node = || {
@@ -358,7 +365,7 @@ impl<'a> Search<'a> {
     }
 
     /// The records of a zone itself.
-    fn zone(&mut self, zone: &Name, kind: Rtype) -> Answer {
+    fn zone(&mut self, zone: &DomainName, kind: Rtype) -> Answer {
         let (catalog, settings) = (self.context.state.catalog(), self.context.settings);
         let ttl = settings.dns.node_ttl;
         let well = |row: &&ServiceRow| {
@@ -386,7 +393,7 @@ impl<'a> Search<'a> {
     }
 
     /// The zone's `SOA` record. Every answer without records contains it. It says how long the answer is valid.
-    fn start(&self, zone: &Name) -> Record {
+    fn start(&self, zone: &DomainName) -> DnsRecord {
         let soa = &self.context.settings.dns.soa;
         let [server, mail] =
             ["ns", "hostmaster"].map(|name| names::within(zone.as_slice(), &[name]).unwrap_or_else(|| zone.clone()));
@@ -396,7 +403,7 @@ impl<'a> Search<'a> {
     }
 
     /// The records that lead from a name to an address.
-    fn reach(&mut self, name: &Name, kind: Rtype, endpoint: Option<Endpoint>, ttl: u32) -> Vec<Record> {
+    fn reach(&mut self, name: &DomainName, kind: Rtype, endpoint: Option<Endpoint>, ttl: u32) -> Vec<DnsRecord> {
         match endpoint {
             Some(Endpoint::At(address)) => address_record(name, kind, address, ttl).into_iter().collect(),
             Some(Endpoint::Alias(to)) => {
@@ -409,7 +416,7 @@ impl<'a> Search<'a> {
     }
 
     /// The known records of an alias.
-    fn follow(&mut self, alias: &Name) -> Vec<Record> {
+    fn follow(&mut self, alias: &DomainName) -> Vec<DnsRecord> {
         if self.followed.len() > limits::DNS_ALIAS_STEPS || self.followed.contains(alias) {
             return Vec::new();
         }
@@ -434,7 +441,7 @@ impl<'a> Search<'a> {
     }
 
     /// The `TXT` records of a node. The operator can restrict them to explicit questions.
-    fn notes(&self, name: &Name, node: &Node, ttl: u32) -> Vec<Record> {
+    fn notes(&self, name: &DomainName, node: &Node, ttl: u32) -> Vec<DnsRecord> {
         if self.context.settings.dns.node_meta_txt { notes(name, node, ttl).collect() } else { Vec::new() }
     }
 }
@@ -443,12 +450,12 @@ fn ours(code: OptRcode) -> Answer {
     Answer { authoritative: true, ..Answer::only(code) }
 }
 
-fn record(name: &Name, ttl: u32, data: Data) -> Record {
-    Record::new(name.clone(), Class::IN, Ttl::from_secs(ttl), data)
+fn record(name: &DomainName, ttl: u32, data: DnsRecordData) -> DnsRecord {
+    DnsRecord::new(name.clone(), Class::IN, Ttl::from_secs(ttl), data)
 }
 
 /// The record for an address. `None` if the client asked for the other address type.
-fn address_record(name: &Name, kind: Rtype, address: IpAddr, ttl: u32) -> Option<Record> {
+fn address_record(name: &DomainName, kind: Rtype, address: IpAddr, ttl: u32) -> Option<DnsRecord> {
     let data = match address {
         _ if kind == Rtype::CNAME => return None,
         IpAddr::V4(address) if kind != Rtype::AAAA => A::new(address).into(),
@@ -459,23 +466,23 @@ fn address_record(name: &Name, kind: Rtype, address: IpAddr, ttl: u32) -> Option
 }
 
 /// Returns an instance if none of its checks is worse than `worst`.
-fn instance<'a>(catalog: &'a Catalog, row: &'a ServiceRow, worst: Status) -> Option<Instance<'a>> {
+fn instance<'a>(catalog: &'a Catalog, row: &'a ServiceRow, worst: Status) -> Option<WeightedInstance<'a>> {
     let checks = catalog.checks_of(&row.node_name, &row.service.id);
     let status = checks.map(|check| check.check.status).max().unwrap_or(Status::Passing);
     let weights = row.service.weights;
     let weight = if status == Status::Passing { weights.passing } else { weights.warning };
     let node = &catalog.node(&row.node_name)?.node;
-    (status <= worst).then_some(Instance { row, node, weight })
+    (status <= worst).then_some(WeightedInstance { row, node, weight })
 }
 
 /// The address of an instance, or else of its node.
-fn endpoint_of(instance: &Instance<'_>, name: &Name, kind: Rtype, wan: bool) -> Option<Endpoint> {
+fn endpoint_of(instance: &WeightedInstance<'_>, name: &DomainName, kind: Rtype, wan: bool) -> Option<Endpoint> {
     own_address(instance.row, name, kind, wan)
         .map_or_else(|| endpoint_of_node(instance.node, kind, wan), parse_endpoint)
 }
 
 /// As in Consul, an address that is the `name` in the question counts as none. It would be an alias for itself.
-fn own_address<'a>(row: &'a ServiceRow, name: &Name, kind: Rtype, wan: bool) -> Option<&'a str> {
+fn own_address<'a>(row: &'a ServiceRow, name: &DomainName, kind: Rtype, wan: bool) -> Option<&'a str> {
     let service = &row.service;
     let address =
         tagged(kind, wan, |tag| Some(&service.tagged_addresses.get(tag)?.address)).unwrap_or(&service.address);
@@ -507,7 +514,7 @@ fn parse_endpoint(text: &str) -> Option<Endpoint> {
 }
 
 /// The metadata of a node as `TXT` records: `key=value` (RFC 1464). If the key begins with `rfc1035-`, only the value.
-fn notes(name: &Name, node: &Node, ttl: u32) -> impl Iterator<Item = Record> {
+fn notes(name: &DomainName, node: &Node, ttl: u32) -> impl Iterator<Item = DnsRecord> {
     node.meta.iter().filter_map(move |(key, value)| {
         let ready = key.get(..8).is_some_and(|start| start.eq_ignore_ascii_case("rfc1035-"));
         let text = if ready { value.clone() } else { format!("{}={value}", quoted(key)) };

@@ -10,23 +10,23 @@ use domain::base::header::HeaderSection;
 use domain::base::iana::{Class, Rtype};
 
 use super::names::{self, Asked};
-use super::question::{Question, Way};
-use super::settings::Settings;
+use super::question::{DnsTransport, Question};
+use super::settings::DnsSettings;
 use crate::config::{Dns, DnsCache};
 use crate::limits;
 use crate::lru::Lru;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::Instant;
 
-pub struct Cache {
+pub struct DnsAnswerCache {
     /// The settings that its answers were made with.
     pub config: (DnsCache, Dns),
-    entries: Mutex<Entries>,
+    entries: Mutex<DnsCacheEntries>,
 }
 
 /// Everything but the state and the settings that an answer depends on.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub struct Key {
+pub struct DnsCacheKey {
     name: Vec<u8>,
     kind: Rtype,
     class: Class,
@@ -40,7 +40,7 @@ pub struct Key {
     generation: u64,
 }
 
-pub enum Cached {
+pub enum CachedDnsAnswer {
     /// No server needs to be asked.
     Fresh(Vec<u8>),
     /// Good only if no server answers.
@@ -48,18 +48,24 @@ pub enum Cached {
 }
 
 /// Each answer with the time at which it was stored.
-type Entries = Lru<Key, (Instant, Vec<u8>)>;
+type DnsCacheEntries = Lru<DnsCacheKey, (Instant, Vec<u8>)>;
 
-impl Key {
-    pub fn new(question: &Question, settings: &Settings, client: IpAddr, token: &str, generation: u64) -> Key {
+impl DnsCacheKey {
+    pub fn new(
+        question: &Question,
+        settings: &DnsSettings,
+        client: IpAddr,
+        token: &str,
+        generation: u64,
+    ) -> DnsCacheKey {
         let Question { name, kind, .. } = question;
         let datacenter = names::datacenter(question, settings).unwrap_or_default();
         let asked = settings.zone_of(name).and_then(|zone| names::in_zone(name, &zone, *kind, &datacenter));
-        Key {
+        DnsCacheKey {
             name: name.as_slice().to_ascii_lowercase(),
             kind: *kind,
             class: question.class,
-            tcp: question.way == Way::Tcp,
+            tcp: question.way == DnsTransport::Tcp,
             datagram: question.datagram,
             subnet: question.subnet.map(|subnet| (subnet.addr(), subnet.source_prefix_len())),
             token: token.into(),
@@ -69,17 +75,17 @@ impl Key {
     }
 }
 
-impl Cache {
-    pub fn new(config: (DnsCache, Dns)) -> Cache {
-        Cache { config, entries: Mutex::new(Lru::new(limits::DNS_CACHE_ANSWERS, limits::DNS_CACHE_BYTES)) }
+impl DnsAnswerCache {
+    pub fn new(config: (DnsCache, Dns)) -> DnsAnswerCache {
+        DnsAnswerCache { config, entries: Mutex::new(Lru::new(limits::DNS_CACHE_ANSWERS, limits::DNS_CACHE_BYTES)) }
     }
 
-    fn entries(&self) -> MutexGuard<'_, Entries> {
+    fn entries(&self) -> MutexGuard<'_, DnsCacheEntries> {
         self.entries.locked()
     }
 
     /// The last answer, with the id and the spelling of this question.
-    pub fn get(&self, key: &Key, question: &Question, now: Instant) -> Option<Cached> {
+    pub fn get(&self, key: &DnsCacheKey, question: &Question, now: Instant) -> Option<CachedDnsAnswer> {
         let (stored, mut answer) = self.entries().get(key)?.clone();
         let name = question.name.as_slice();
         answer.get_mut(size_of::<HeaderSection>()..)?.get_mut(..name.len())?.copy_from_slice(name);
@@ -87,13 +93,13 @@ impl Cache {
         header.set_id(question.id);
         header.set_rd(question.recursion);
         match self.config.0.max_age.filter(|_| key.query_client.is_some()) {
-            Some(max_age) => (now.since(stored) <= max_age).then_some(Cached::Fresh(answer)),
-            None => Some(Cached::Stale(answer)),
+            Some(max_age) => (now.since(stored) <= max_age).then_some(CachedDnsAnswer::Fresh(answer)),
+            None => Some(CachedDnsAnswer::Stale(answer)),
         }
     }
 
     /// Replaces an answer, or removes it.
-    pub fn set(&self, key: Key, answer: Option<&[u8]>, now: Instant) {
+    pub fn set(&self, key: DnsCacheKey, answer: Option<&[u8]>, now: Instant) {
         match answer {
             Some(answer) => drop(self.entries().insert(key, (now, answer.into()), answer.len())),
             None => drop(self.entries().remove(&key)),

@@ -7,12 +7,12 @@ use bytes::Bytes;
 use domain::base::MessageBuilder;
 use serde::{Deserialize, Serialize};
 
-use super::answer::{Aliases, Better, Reply};
+use super::answer::{ExternalAliases, LocalReply, UpstreamNeed};
 use super::outside::records;
-use super::question::{Question, Way};
-use super::resolver::{HOST_TOKEN, Request, Resolver};
-use super::settings::{Fingerprint, Settings, SettingsCache};
-use super::wire::{Name, Record};
+use super::question::{DnsTransport, Question};
+use super::resolver::{DnsResolver, HOST_TOKEN, ResolverInput};
+use super::settings::{DnsSettings, DnsSettingsCache, DnsSettingsHash};
+use super::wire::{DnsRecord, DomainName};
 use crate::codec::{Grown, Stored, stored};
 use crate::config::Dns;
 use crate::error::{Error, Result};
@@ -54,12 +54,12 @@ struct DnsRequest {
     /// `translate_wan_addrs`
     #[serde(default)]
     translate: bool,
-    /// [`Request::query`], as JSON.
+    /// [`ResolverInput::query`], as JSON.
     #[serde(default)]
     query: Option<String>,
     /// Stands for the settings. `dns` then lacks its long parts.
     #[serde(default)]
-    fingerprint: Option<Fingerprint>,
+    fingerprint: Option<DnsSettingsHash>,
 }
 
 impl Stored for DnsRequest {
@@ -70,7 +70,7 @@ impl Stored for DnsRequest {
         &[Grown { name: "Ask", until: 3, fields: 10 }, Grown { name: "Ask", until: 4, fields: 12 }];
 }
 
-/// The encoded form of [`Reply`].
+/// The encoded form of [`LocalReply`].
 #[derive(Debug, Serialize, Deserialize)]
 struct DnsResponse {
     alone: Vec<u8>,
@@ -85,12 +85,12 @@ fn unreadable(error: impl std::fmt::Display) -> Error {
     Error::Request(format!("cannot read a DNS question: {error}"))
 }
 
-fn name(bytes: Vec<u8>) -> Result<Name> {
-    Name::from_octets(Bytes::from(bytes)).map_err(unreadable)
+fn name(bytes: Vec<u8>) -> Result<DomainName> {
+    DomainName::from_octets(Bytes::from(bytes)).map_err(unreadable)
 }
 
 /// Encodes records as the answer section of a message.
-fn written(all: &[Record]) -> Vec<u8> {
+fn written(all: &[DnsRecord]) -> Vec<u8> {
     let mut message = MessageBuilder::new_bytes().answer();
     for record in all {
         // A vector always has room.
@@ -99,12 +99,22 @@ fn written(all: &[Record]) -> Vec<u8> {
     message.finish().to_vec()
 }
 
-pub async fn ask(forwarder: &Forwarder, request: Request<'_>) -> Result<Reply> {
-    let Request { message, question, settings, agent: (node, datacenter), client, token, seed, now, aliases, query } =
-        request;
+pub async fn ask(forwarder: &Forwarder, request: ResolverInput<'_>) -> Result<LocalReply> {
+    let ResolverInput {
+        message,
+        question,
+        settings,
+        agent: (node, datacenter),
+        client,
+        token,
+        seed,
+        now,
+        aliases,
+        query,
+    } = request;
     let mut ask = DnsRequest {
         message: message.into(),
-        tcp: question.way == Way::Tcp,
+        tcp: question.way == DnsTransport::Tcp,
         dns: settings.sent(),
         fingerprint: settings.fingerprint,
         datacenter: datacenter.into(),
@@ -125,16 +135,16 @@ pub async fn ask(forwarder: &Forwarder, request: Request<'_>) -> Result<Reply> {
     }
     let DnsResponse { alone, foreign, aliases } = response?;
     let better = match foreign {
-        true => Better::All,
-        false if aliases.is_empty() => Better::Nothing,
-        false => Better::Aliases(aliases.into_iter().map(name).collect::<Result<_>>()?),
+        true => UpstreamNeed::All,
+        false if aliases.is_empty() => UpstreamNeed::Nothing,
+        false => UpstreamNeed::Aliases(aliases.into_iter().map(name).collect::<Result<_>>()?),
     };
-    Ok(Reply { alone, better })
+    Ok(LocalReply { alone, better })
 }
 
-impl Resolver<'_> {
+impl DnsResolver<'_> {
     /// Answers [`CallType::Dns`], of a client agent or of another datacenter.
-    pub(crate) async fn handle_call(&self, body: &[u8], cache: &SettingsCache) -> Result<Bytes> {
+    pub(crate) async fn handle_call(&self, body: &[u8], cache: &DnsSettingsCache) -> Result<Bytes> {
         let DnsRequest {
             message,
             tcp,
@@ -155,17 +165,18 @@ impl Resolver<'_> {
                 cache.get(fingerprint, translate).ok_or_else(|| unreadable("its settings are unknown"))?
             }
             None => {
-                let settings = Settings { translate, ..Settings::new(dns, &self.store.identity().datacenter)? }.into();
+                let settings =
+                    DnsSettings { translate, ..DnsSettings::new(dns, &self.store.identity().datacenter)? }.into();
                 cache.insert(&settings);
                 settings
             }
         };
-        let way = if tcp { Way::Tcp } else { Way::Udp };
+        let way = if tcp { DnsTransport::Tcp } else { DnsTransport::Udp };
         let question = &Question::read(&message, way, settings).map_err(|_| unreadable("it asks for nothing"))?;
         let aliases = aliases.into_iter().take(limits::DNS_ALIAS_RECORDS);
         let aliases = &aliases
             .map(|(of, all)| Ok((name(of)?, records(&all).unwrap_or_default())))
-            .collect::<Result<Aliases>>()?;
+            .collect::<Result<ExternalAliases>>()?;
         let query = query.map(|query| serde_json::from_str(&query)).transpose().map_err(unreadable)?;
         let own = |state: &State| {
             EnrollmentView::of(state)
@@ -175,12 +186,12 @@ impl Resolver<'_> {
         };
         let token = if token.0 == HOST_TOKEN { self.store.read_local(own).unwrap_or_default() } else { token };
         let (message, agent, token, query) = (&message, (&*node, &*datacenter), &token.0, query.as_ref());
-        let request = Request { message, question, settings, agent, client, token, seed, now, aliases, query };
-        let Reply { alone, better } = self.resolve(request, &request.caller()).await?;
+        let request = ResolverInput { message, question, settings, agent, client, token, seed, now, aliases, query };
+        let LocalReply { alone, better } = self.resolve(request, &request.caller()).await?;
         let (foreign, aliases) = match better {
-            Better::All => (true, Vec::new()),
-            Better::Nothing | Better::Failover(_) => (false, Vec::new()),
-            Better::Aliases(names) => (false, names.iter().map(|name| name.as_slice().to_vec()).collect()),
+            UpstreamNeed::All => (true, Vec::new()),
+            UpstreamNeed::Nothing | UpstreamNeed::Failover(_) => (false, Vec::new()),
+            UpstreamNeed::Aliases(names) => (false, names.iter().map(|name| name.as_slice().to_vec()).collect()),
         };
         DnsCall::encode_response(&DnsResponse { alone, foreign, aliases })
     }

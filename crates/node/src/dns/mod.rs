@@ -20,6 +20,6 @@ mod settings;
 mod tests;
 mod wire;
 
-pub(crate) use resolver::Resolver;
-pub(crate) use server::{Setup, start};
-pub(crate) use settings::SettingsCache;
+pub(crate) use resolver::DnsResolver;
+pub(crate) use server::{DnsServerSetup, start};
+pub(crate) use settings::DnsSettingsCache;

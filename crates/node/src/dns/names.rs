@@ -6,8 +6,8 @@ use bytes::Bytes;
 use domain::base::iana::Rtype;
 
 use super::question::Question;
-use super::settings::Settings;
-use super::wire::Name;
+use super::settings::DnsSettings;
+use super::wire::DomainName;
 use crate::state::catalog::in_mesh;
 
 /// The meaning of a name in one of our zones.
@@ -32,13 +32,13 @@ pub enum Asked {
 const KINDS: [&str; 5] = ["node", "service", "connect", "query", "addr"];
 
 /// Reads a name that ends with this zone.
-pub fn in_zone(name: &Name, zone: &Name, kind: Rtype, datacenter: &str) -> Option<Asked> {
+pub fn in_zone(name: &DomainName, zone: &DomainName, kind: Rtype, datacenter: &str) -> Option<Asked> {
     let labels: Vec<&str> = name.iter().map(|label| str::from_utf8(label.as_slice()).ok()).collect::<Option<_>>()?;
     read(&labels[..labels.len().saturating_sub(zone.label_count())], kind, datacenter)
 }
 
 /// Whether a name without records of its own has others below it, such as `service.consul`.
-pub fn has_children(name: &Name, zone: &Name, datacenter: &str) -> bool {
+pub fn has_children(name: &DomainName, zone: &DomainName, datacenter: &str) -> bool {
     let labels = name.iter().take(name.label_count().saturating_sub(zone.label_count()));
     let labels = Vec::from_iter(labels.map(|label| String::from_utf8_lossy(label.as_slice()).to_ascii_lowercase()));
     let is_kind = |label: &str| KINDS.contains(&label);
@@ -50,7 +50,7 @@ pub fn has_children(name: &Name, zone: &Name, datacenter: &str) -> bool {
 }
 
 /// The datacenter in the name of a question, in lower case.
-pub fn datacenter(Question { name, kind, .. }: &Question, settings: &Settings) -> Option<String> {
+pub fn datacenter(Question { name, kind, .. }: &Question, settings: &DnsSettings) -> Option<String> {
     let zone = settings.zone_of(name)?;
     let last = name.iter().rev().skip(zone.label_count()).take(2);
     let mut candidates = last.filter_map(|label| str::from_utf8(label.as_slice()).ok());
@@ -60,7 +60,7 @@ pub fn datacenter(Question { name, kind, .. }: &Question, settings: &Settings) -
 }
 
 /// The prepared query in the name of a question, in lower case.
-pub(super) fn query(Question { name, kind, .. }: &Question, settings: &Settings) -> Option<String> {
+pub(super) fn query(Question { name, kind, .. }: &Question, settings: &DnsSettings) -> Option<String> {
     match in_zone(name, &settings.zone_of(name)?, *kind, &settings.datacenter)? {
         Asked::Query(query) => Some(query.to_ascii_lowercase()),
         _ => None,
@@ -120,7 +120,7 @@ pub fn hexadecimal(address: IpAddr) -> String {
 }
 
 /// The address in a name under `in-addr.arpa` or `ip6.arpa`.
-pub fn reverse(name: &Name) -> Option<IpAddr> {
+pub fn reverse(name: &DomainName) -> Option<IpAddr> {
     let mut labels: Vec<&str> =
         name.iter().map(|label| str::from_utf8(label.as_slice())).collect::<Result<_, _>>().ok()?;
     // The root.
@@ -138,12 +138,12 @@ pub fn reverse(name: &Name) -> Option<IpAddr> {
 }
 
 /// Whether the name stands for an address. Such names can always belong to another name server.
-pub fn is_reverse(name: &Name) -> bool {
+pub fn is_reverse(name: &DomainName) -> bool {
     name.iter().rev().nth(1).is_some_and(|label| label.as_slice().eq_ignore_ascii_case(b"arpa"))
 }
 
 /// Builds a name from parts, which can contain dots, and a zone. `None` if it is too long for DNS.
-pub fn within(zone: &[u8], parts: &[&str]) -> Option<Name> {
+pub fn within(zone: &[u8], parts: &[&str]) -> Option<DomainName> {
     let mut bytes = Vec::with_capacity(parts.iter().map(|part| part.len() + 1).sum::<usize>() + zone.len());
     for label in parts.iter().flat_map(|part| part.split('.')) {
         let len = u8::try_from(label.len()).ok().filter(|len| (1..64).contains(len))?;
@@ -151,10 +151,10 @@ pub fn within(zone: &[u8], parts: &[&str]) -> Option<Name> {
         bytes.extend_from_slice(label.as_bytes());
     }
     bytes.extend_from_slice(zone);
-    Name::from_octets(Bytes::from(bytes)).ok()
+    DomainName::from_octets(Bytes::from(bytes)).ok()
 }
 
 /// Reads a full name, with or without the dot at its end.
-pub fn absolute(text: &str) -> Option<Name> {
+pub fn absolute(text: &str) -> Option<DomainName> {
     within(&[0], &[text.strip_suffix('.').unwrap_or(text)])
 }

@@ -9,9 +9,9 @@ use domain::base::{Message, MessageBuilder};
 use domain::rdata::{A, Aaaa, Cname, ZoneRecordData};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use super::question::{Question, Way};
-use super::settings::Settings;
-use super::wire::{Name, Record};
+use super::question::{DnsTransport, Question};
+use super::settings::DnsSettings;
+use super::wire::{DnsRecord, DomainName};
 use crate::config::{Dns, RecursorStrategy};
 use crate::limits;
 use crate::world::World;
@@ -43,7 +43,7 @@ pub async fn forward(world: &World, dns: &Dns, question: &Question, message: &[u
 }
 
 /// The records of a name outside our zones. Empty if nobody knows it.
-pub async fn resolve(world: &World, settings: &Settings, name: &Name, kind: Rtype) -> Vec<Record> {
+pub async fn resolve(world: &World, settings: &DnsSettings, name: &DomainName, kind: Rtype) -> Vec<DnsRecord> {
     let kind = if kind == Rtype::AAAA { kind } else { Rtype::A };
     let mut message = MessageBuilder::new_bytes().question();
     message.header_mut().set_rd(true);
@@ -51,13 +51,13 @@ pub async fn resolve(world: &World, settings: &Settings, name: &Name, kind: Rtyp
         return Vec::new();
     }
     let message = message.finish();
-    let Ok(question) = Question::read(&message, Way::Udp, settings) else { return Vec::new() };
+    let Ok(question) = Question::read(&message, DnsTransport::Udp, settings) else { return Vec::new() };
     let reply = forward(world, &settings.dns, &question, &message).await;
     reply.and_then(|reply| records(&reply)).unwrap_or_default()
 }
 
 /// The aliases and addresses in an answer, up to a limit.
-pub fn records(reply: &[u8]) -> Option<Vec<Record>> {
+pub fn records(reply: &[u8]) -> Option<Vec<DnsRecord>> {
     let message = Message::from_slice(reply).ok()?;
     let known = message.answer().ok()?.limit_to::<ZoneRecordData<_, ParsedName<_>>>().flatten();
     let mut own = Vec::new();
@@ -68,7 +68,7 @@ pub fn records(reply: &[u8]) -> Option<Vec<Record>> {
             ZoneRecordData::Cname(alias) => Cname::new(alias.cname().to_name()).into(),
             _ => continue,
         };
-        own.push(Record::new(record.owner().to_name(), record.class(), record.ttl(), data));
+        own.push(DnsRecord::new(record.owner().to_name(), record.class(), record.ttl(), data));
     }
     Some(own)
 }
@@ -87,7 +87,7 @@ fn answers(reply: &[u8], message: &[u8]) -> bool {
 
 async fn exchange(world: &World, server: SocketAddr, message: &[u8], question: &Question) -> io::Result<Vec<u8>> {
     match question.way {
-        Way::Udp => {
+        DnsTransport::Udp => {
             // A socket for each question, so that an attacker also has to guess the port.
             let any: IpAddr =
                 if server.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
@@ -106,7 +106,7 @@ async fn exchange(world: &World, server: SocketAddr, message: &[u8], question: &
                 }
             }
         }
-        Way::Tcp => {
+        DnsTransport::Tcp => {
             let mut stream = world.net.connect(server).await?;
             send(&mut stream, message).await?;
             let reply = receive(&mut stream, usize::from(u16::MAX)).await?.ok_or(io::ErrorKind::UnexpectedEof)?;

@@ -6,13 +6,13 @@ use domain::base::iana::{Class, Opcode, OptRcode, Rcode, Rtype};
 use domain::base::name::ToName;
 use domain::base::opt::ClientSubnet;
 
-use super::settings::Settings;
-use super::wire::{Answer, Name, encode};
+use super::settings::DnsSettings;
+use super::wire::{Answer, DomainName, encode};
 use crate::limits;
 
 /// How the question arrived. The answer goes the same way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Way {
+pub enum DnsTransport {
     Udp,
     Tcp,
 }
@@ -23,7 +23,7 @@ pub struct Question {
     pub id: u16,
     /// Whether the client allows us to ask other name servers.
     pub recursion: bool,
-    pub name: Name,
+    pub name: DomainName,
     /// The type of records.
     pub kind: Rtype,
     /// Nearly always the Internet.
@@ -32,7 +32,7 @@ pub struct Question {
     pub datagram: Option<u16>,
     /// The network of the client, if a resolver passes it on (RFC 7871).
     pub subnet: Option<ClientSubnet>,
-    pub way: Way,
+    pub way: DnsTransport,
 }
 
 impl Question {
@@ -41,7 +41,7 @@ impl Question {
     /// # Errors
     /// If the message is not a question that we answer: the refusal to send. If it is not a question at all, there is
     /// nothing to send. Otherwise two servers could answer each other for ever.
-    pub fn read(message: &[u8], way: Way, settings: &Settings) -> Result<Question, Option<Vec<u8>>> {
+    pub fn read(message: &[u8], way: DnsTransport, settings: &DnsSettings) -> Result<Question, Option<Vec<u8>>> {
         let message = Message::from_slice(message).map_err(|_| None)?;
         let header = message.header();
         if header.qr() {
@@ -84,19 +84,21 @@ impl Question {
     /// The largest answer in bytes.
     pub fn max_size(&self) -> usize {
         match self.way {
-            Way::Tcp => usize::from(u16::MAX),
-            Way::Udp => usize::from(self.datagram.unwrap_or(0)).clamp(limits::DNS_DATAGRAM, limits::MAX_DATAGRAM),
+            DnsTransport::Tcp => usize::from(u16::MAX),
+            DnsTransport::Udp => {
+                usize::from(self.datagram.unwrap_or(0)).clamp(limits::DNS_DATAGRAM, limits::MAX_DATAGRAM)
+            }
         }
     }
 
     /// The largest number of records in the answer. There is a limit only for the smallest datagrams.
-    pub fn limit(&self, settings: &Settings) -> Option<usize> {
+    pub fn limit(&self, settings: &DnsSettings) -> Option<usize> {
         let limit = settings.dns.udp_answer_limit.min(limits::DNS_DATAGRAM_RECORDS);
         (self.max_size() == limits::DNS_DATAGRAM).then_some(limit)
     }
 
     /// The largest number of records that is useful: one more than can be sent, to know that some are missing.
-    pub fn most(&self, settings: &Settings) -> usize {
+    pub fn most(&self, settings: &DnsSettings) -> usize {
         // The shortest record has twelve bytes: a pointer, type, class, TTL and length.
         self.limit(settings).unwrap_or(self.max_size() / 12) + 1
     }

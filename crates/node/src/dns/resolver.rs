@@ -7,9 +7,9 @@ use domain::base::Header;
 use domain::base::header::HeaderCounts;
 use domain::base::iana::Rcode;
 
-use super::answer::{Aliases, AnswerContext, Better, Reply, answer};
+use super::answer::{AnswerContext, ExternalAliases, LocalReply, UpstreamNeed, answer};
 use super::question::Question;
-use super::settings::Settings;
+use super::settings::DnsSettings;
 use super::{distant, names};
 use crate::acl::{AccessControl, Authorizer};
 use crate::api::query::Query;
@@ -29,35 +29,36 @@ pub(super) const HOST_TOKEN: &str = "\0host";
 
 /// A question, with everything but the state that its answer depends on.
 #[derive(Clone, Copy)]
-pub struct Request<'a> {
+pub struct ResolverInput<'a> {
     pub message: &'a [u8],
     pub question: &'a Question,
     /// Those of the agent that the client asked, with the datacenter that answers.
-    pub settings: &'a Settings,
+    pub settings: &'a DnsSettings,
     /// The name and the datacenter of that agent.
     pub agent: (&'a str, &'a str),
     pub client: Option<IpAddr>,
     pub token: &'a str,
     pub seed: u64,
     pub now: u64,
-    pub aliases: &'a Aliases,
+    pub aliases: &'a ExternalAliases,
     /// The prepared query, if it fails over from another datacenter.
     pub query: Option<&'a Query>,
 }
 
-pub(crate) struct Resolver<'a> {
+pub(crate) struct DnsResolver<'a> {
     pub store: &'a Store,
     pub access: &'a AccessControl,
     pub wan: Option<&'a Wan>,
 }
 
-impl<'a> Resolver<'a> {
+impl<'a> DnsResolver<'a> {
     pub fn new(store: &'a AuthorizedStore, wan: Option<&'a Wan>) -> Self {
-        Resolver { store: store.unchecked(), access: store.access(), wan }
+        DnsResolver { store: store.unchecked(), access: store.access(), wan }
     }
 
-    pub(super) async fn resolve(&self, request: Request<'_>, caller: &Caller) -> Result<Reply> {
-        let Request { question, settings, agent: (node, origin), client, seed, now, aliases, query, .. } = request;
+    pub(super) async fn resolve(&self, request: ResolverInput<'_>, caller: &Caller) -> Result<LocalReply> {
+        let ResolverInput { question, settings, agent: (node, origin), client, seed, now, aliases, query, .. } =
+            request;
         let is_from_this_datacenter = origin == settings.datacenter;
         if let Some(wan) = self.wan.filter(|wan| is_from_this_datacenter && query.is_none() && wan.has_others())
             && let Some(link) = names::datacenter(question, settings).and_then(|name| wan.known_link(&name))
@@ -89,9 +90,9 @@ impl<'a> Resolver<'a> {
             answer(question, &context)
         };
         match self.store.read_once_as(access, caller, &freshness(settings), look).await? {
-            Reply { alone, better: Better::Failover(query) } => {
+            LocalReply { alone, better: UpstreamNeed::Failover(query) } => {
                 let remote = Box::pin(self.fail_over(*query, request)).await;
-                Ok(remote.unwrap_or(Reply { alone, better: Better::Nothing }))
+                Ok(remote.unwrap_or(LocalReply { alone, better: UpstreamNeed::Nothing }))
             }
             reply => {
                 let is_empty =
@@ -110,7 +111,7 @@ impl<'a> Resolver<'a> {
         }
     }
 
-    async fn ask(&self, wan: &Wan, link: &Forwarder, request: Request<'_>) -> Result<Reply> {
+    async fn ask(&self, wan: &Wan, link: &Forwarder, request: ResolverInput<'_>) -> Result<LocalReply> {
         let token = match request.token {
             token
                 if self.store.read_local(|state| {
@@ -122,18 +123,18 @@ impl<'a> Resolver<'a> {
             token if wan.is_local_token(self.access, token) => "",
             token => token,
         };
-        distant::ask(link, Request { token, ..request }).await
+        distant::ask(link, ResolverInput { token, ..request }).await
     }
 
     /// The answer of the first datacenter that has an instance.
-    async fn fail_over(&self, mut query: Query, request: Request<'_>) -> Option<Reply> {
+    async fn fail_over(&self, mut query: Query, request: ResolverInput<'_>) -> Option<LocalReply> {
         let wan = self.wan?;
         if wan.is_local_token(self.access, &query.token) {
             query.token.clear();
         }
         for (_, link) in wan.failover(&query.service.failover) {
-            let asked = self.ask(wan, &link, Request { query: Some(&query), ..request });
-            let is_found = |reply: &Reply| {
+            let asked = self.ask(wan, &link, ResolverInput { query: Some(&query), ..request });
+            let is_found = |reply: &LocalReply| {
                 reply.alone.len() >= 12 && Header::for_message_slice(&reply.alone).rcode() == Rcode::NOERROR
             };
             match self.store.world().timeout(limits::WAN_FAILOVER, asked).await {
@@ -145,14 +146,14 @@ impl<'a> Resolver<'a> {
     }
 }
 
-impl Request<'_> {
+impl ResolverInput<'_> {
     pub(super) fn caller(&self) -> Caller {
         Caller::client(Secret(self.token.into()), self.client, self.agent.0.into(), self.agent.1.into())
     }
 }
 
 /// The freshness that the operator has configured.
-fn freshness(Settings { dns, .. }: &Settings) -> ReadOptions {
+fn freshness(DnsSettings { dns, .. }: &DnsSettings) -> ReadOptions {
     match dns.allow_stale {
         true => ReadOptions { consistency: ReadConsistency::Stale, max_stale: dns.max_stale, ..Default::default() },
         false => ReadOptions::default(),

@@ -14,11 +14,11 @@ use futures_util::future::join_all;
 use quorate_base::probe;
 use tokio::sync::{Semaphore, watch};
 
-use super::answer::{Aliases, Better, Reply, foreign, reverse_lookup};
-use super::cache::{Cache, Cached, Key};
-use super::question::{Question, Way};
-use super::resolver::{Request, Resolver};
-use super::settings::Settings;
+use super::answer::{ExternalAliases, LocalReply, UpstreamNeed, foreign, reverse_lookup};
+use super::cache::{CachedDnsAnswer, DnsAnswerCache, DnsCacheKey};
+use super::question::{DnsTransport, Question};
+use super::resolver::{DnsResolver, ResolverInput};
+use super::settings::DnsSettings;
 use super::wire::{Answer, encode};
 use super::{distant, outside};
 use crate::config::{Config, Dns, DnsCache};
@@ -28,20 +28,20 @@ use crate::identity::Identity;
 use crate::limits;
 use crate::meter::LatencyMeter;
 use crate::secret::Secret;
-use crate::serve::{Accepted, Capacity, Port, Ports, Protocol, Reload};
+use crate::serve::{IncomingConnection, PortCapacity, PortPlanner, PreparedReload, ProtocolPort, ProtocolServer};
 use crate::wan::Wan;
 use crate::world::retry::Retry;
 use crate::world::{BoxListener, BoxStream, FaultPoint, Requester, Socket, World};
 
 /// A running DNS server.
-pub(crate) struct Server {
+pub(crate) struct DnsServer {
     addrs: Vec<SocketAddr>,
     context: Arc<DnsContext>,
-    port: Port,
+    port: ProtocolPort,
 }
 
-/// What a [`Server`] is started with.
-pub(crate) struct Setup {
+/// What a [`DnsServer`] is started with.
+pub(crate) struct DnsServerSetup {
     pub listen: Vec<SocketAddr>,
     pub dns: Dns,
     pub cache: Option<DnsCache>,
@@ -53,10 +53,10 @@ pub(crate) struct Setup {
     pub answered: Arc<LatencyMeter>,
 }
 
-impl Setup {
-    pub fn of(config: &Config, wan: Option<Wan>, answered: Arc<LatencyMeter>) -> Setup {
+impl DnsServerSetup {
+    pub fn of(config: &Config, wan: Option<Wan>, answered: Arc<LatencyMeter>) -> DnsServerSetup {
         let (listen, dns) = (config.dns_addrs(), config.dns.clone());
-        Setup { listen, dns, cache: config.dns_cache, translate: config.wan.translate, wan, answered }
+        DnsServerSetup { listen, dns, cache: config.dns_cache, translate: config.wan.translate, wan, answered }
     }
 }
 
@@ -64,8 +64,8 @@ impl Setup {
 ///
 /// # Errors
 /// [`Error::Operator`] if one of the addresses cannot be used. Then the server uses none.
-pub(crate) async fn start(ports: &mut Ports, setup: Setup) -> Result<Server> {
-    let (Setup { listen, dns, cache, translate, wan, answered }, common) = (setup, ports.context.clone());
+pub(crate) async fn start(ports: &mut PortPlanner, setup: DnsServerSetup) -> Result<DnsServer> {
+    let (DnsServerSetup { listen, dns, cache, translate, wan, answered }, common) = (setup, ports.context.clone());
     let mut open = Vec::new();
     for addr in listen {
         let cure = "choose another port with ports.dns (-dns-port), or -1 for no DNS";
@@ -74,7 +74,7 @@ pub(crate) async fn start(ports: &mut Ports, setup: Setup) -> Result<Server> {
     }
     let addrs: Vec<SocketAddr> = open.iter().map(|(addr, ..)| *addr).collect();
     let context = Arc::new(DnsContext {
-        settings: ArcSwap::from_pointee(Settings { translate, ..settings(&common.identity, &addrs, dns)? }),
+        settings: ArcSwap::from_pointee(DnsSettings { translate, ..settings(&common.identity, &addrs, dns)? }),
         cache: ArcSwapOption::empty(),
         pending: Arc::new(Semaphore::new(limits::DNS_PENDING)),
         recursions: Semaphore::new(limits::DNS_RECURSIONS),
@@ -86,7 +86,7 @@ pub(crate) async fn start(ports: &mut Ports, setup: Setup) -> Result<Server> {
     let (connections, per_client) = (limits::DNS_CONNECTIONS, limits::DNS_CONNECTIONS_PER_CLIENT);
     let port = ports.open(
         "DNS",
-        Capacity { port: "dns", per_client_setting: None, connections, per_client, files: limits::DNS_FILES },
+        PortCapacity { port: "dns", per_client_setting: None, connections, per_client, files: limits::DNS_FILES },
     );
     for (_, socket, listener) in open {
         context.world.spawn(datagrams(context.clone(), socket, port.stopping()));
@@ -94,7 +94,7 @@ pub(crate) async fn start(ports: &mut Ports, setup: Setup) -> Result<Server> {
         let context = context.clone();
         port.accept(listener, None, move |accepted| connection(context.clone(), accepted));
     }
-    Ok(Server { addrs, context, port })
+    Ok(DnsServer { addrs, context, port })
 }
 
 /// Opens both kinds of sockets on one port. If the system chooses the port, it can be free for one kind and used for
@@ -113,24 +113,26 @@ async fn both(world: &World, addr: SocketAddr) -> io::Result<(SocketAddr, Arc<dy
     }
 }
 
-fn settings(identity: &Identity, own: &[SocketAddr], dns: Dns) -> Result<Settings> {
+fn settings(identity: &Identity, own: &[SocketAddr], dns: Dns) -> Result<DnsSettings> {
     if let Some(addr) = dns.recursors.iter().find(|addr| own.contains(addr)) {
         return Err(Error::Operator(format!(
             "recursors: {addr} is this agent itself, which would ask itself for ever"
         )));
     }
-    Settings::new(dns, &identity.datacenter)
+    DnsSettings::new(dns, &identity.datacenter)
 }
 
-impl Server {
+impl DnsServer {
     /// Checks new settings.
     ///
     /// # Errors
     /// [`Error::Operator`] if they are invalid.
-    pub fn prepare(&self, dns: Dns, cache: Option<DnsCache>) -> Result<Reload<'_>> {
+    pub fn prepare(&self, dns: Dns, cache: Option<DnsCache>) -> Result<PreparedReload<'_>> {
         let context = &self.context;
-        let settings =
-            Settings { translate: context.settings.load().translate, ..settings(&context.identity, &self.addrs, dns)? };
+        let settings = DnsSettings {
+            translate: context.settings.load().translate,
+            ..settings(&context.identity, &self.addrs, dns)?
+        };
         Ok(Box::new(move || {
             context.settings.store(Arc::new(settings));
             context.configure_cache(cache);
@@ -140,12 +142,12 @@ impl Server {
 }
 
 #[async_trait]
-impl Protocol for Server {
+impl ProtocolServer for DnsServer {
     fn addrs(&self, port: &str) -> &[SocketAddr] {
         if port == "dns" { &self.addrs } else { &[] }
     }
 
-    async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<Reload<'a>> {
+    async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<PreparedReload<'a>> {
         self.prepare(config.dns.clone(), config.dns_cache)
     }
 
@@ -162,8 +164,8 @@ impl Protocol for Server {
 struct DnsContext {
     common: Arc<Context>,
     wan: Option<Wan>,
-    settings: ArcSwap<Settings>,
-    cache: ArcSwapOption<Cache>,
+    settings: ArcSwap<DnsSettings>,
+    cache: ArcSwapOption<DnsAnswerCache>,
     /// Limits the number of answers that wait for other name servers or the leader.
     pending: Arc<Semaphore>,
     recursions: Semaphore,
@@ -180,12 +182,12 @@ impl std::ops::Deref for DnsContext {
 
 /// A question, with all that is known about it.
 #[derive(Clone, Copy)]
-struct Lookup<'a> {
+struct DnsLookup<'a> {
     message: &'a [u8],
     question: &'a Question,
     client: IpAddr,
     token: &'a str,
-    settings: &'a Settings,
+    settings: &'a DnsSettings,
     seed: u64,
 }
 
@@ -196,12 +198,12 @@ impl DnsContext {
         let cache = cache.filter(|_| matches!(self.backend, Backend::Client(_)));
         let config = cache.map(|cache| (cache, self.settings.load().dns.clone()));
         if self.cache.load().as_ref().map(|cache| &cache.config) != config.as_ref() {
-            self.cache.store(config.map(|config| Arc::new(Cache::new(config))));
+            self.cache.store(config.map(|config| Arc::new(DnsAnswerCache::new(config))));
         }
     }
 
     /// Answers a message. `None` sends nothing.
-    async fn reply(self: Arc<Self>, message: Vec<u8>, way: Way, client: IpAddr) -> Option<Vec<u8>> {
+    async fn reply(self: Arc<Self>, message: Vec<u8>, way: DnsTransport, client: IpAddr) -> Option<Vec<u8>> {
         let begun = self.world.clock.now();
         let reply = self.answer(message, way, client).await;
         if reply.is_some() {
@@ -210,7 +212,7 @@ impl DnsContext {
         reply
     }
 
-    async fn answer(&self, message: Vec<u8>, way: Way, client: IpAddr) -> Option<Vec<u8>> {
+    async fn answer(&self, message: Vec<u8>, way: DnsTransport, client: IpAddr) -> Option<Vec<u8>> {
         let (cache, settings) = (self.cache.load_full(), self.settings.load_full());
         let question = match Question::read(&message, way, &settings) {
             Ok(question) => question,
@@ -222,7 +224,7 @@ impl DnsContext {
         if in_zone || reverse_lookup(&question.name, question.kind).is_some() {
             // A question has no token, so its client has the permissions of the agent's.
             let (token, seed) = (&self.tokens.for_names(), self.world.entropy.u64());
-            let lookup = Lookup { message: &message, question, client, token, settings, seed };
+            let lookup = DnsLookup { message: &message, question, client, token, settings, seed };
             let recursive = !in_zone && !settings.dns.recursors.is_empty();
             reply = match cache {
                 Some(cache) => Box::pin(self.resolve_cached(&cache, lookup, recursive)).await,
@@ -241,43 +243,48 @@ impl DnsContext {
             None => foreign(question, settings),
         };
         match reply.better {
-            Better::All => {
+            UpstreamNeed::All => {
                 let Ok(_permit) = self.recursions.try_acquire() else { return Some(reply.alone) };
                 outside::forward(&self.world, &settings.dns, question, &message).await.or(Some(reply.alone))
             }
-            Better::Nothing | Better::Aliases(_) | Better::Failover(_) => Some(reply.alone),
+            UpstreamNeed::Nothing | UpstreamNeed::Aliases(_) | UpstreamNeed::Failover(_) => Some(reply.alone),
         }
     }
 
     /// Like [`DnsContext::resolve`], with a cache.
-    async fn resolve_cached(&self, cache: &Cache, lookup: Lookup<'_>, has_fallback: bool) -> Option<Reply> {
+    async fn resolve_cached(
+        &self,
+        cache: &DnsAnswerCache,
+        lookup: DnsLookup<'_>,
+        has_fallback: bool,
+    ) -> Option<LocalReply> {
         let generation = self.backend.generation();
-        let key = Key::new(lookup.question, lookup.settings, lookup.client, lookup.token, generation);
-        let (now, complete) = (self.world.clock.now(), |alone| Reply { alone, better: Better::Nothing });
+        let key = DnsCacheKey::new(lookup.question, lookup.settings, lookup.client, lookup.token, generation);
+        let (now, complete) = (self.world.clock.now(), |alone| LocalReply { alone, better: UpstreamNeed::Nothing });
         let stale = match cache.get(&key, lookup.question, now) {
-            Some(Cached::Fresh(answer)) => return Some(complete(answer)),
-            Some(Cached::Stale(answer)) => Some(complete(answer)),
+            Some(CachedDnsAnswer::Fresh(answer)) => return Some(complete(answer)),
+            Some(CachedDnsAnswer::Stale(answer)) => Some(complete(answer)),
             None => None,
         };
         let Some(reply) = self.resolve(lookup, has_fallback || stale.is_some()).await else {
             probe!(stale.is_some(), "the DNS cache answers without a server");
             return stale;
         };
-        cache.set(key, (reply.better != Better::All).then_some(&reply.alone), now);
+        cache.set(key, (reply.better != UpstreamNeed::All).then_some(&reply.alone), now);
         Some(reply)
     }
 
     /// The reply from the state, with the records of its aliases. `None` without a state. A caller with a fallback gets
     /// that before its client gives up.
-    async fn resolve(&self, lookup: Lookup<'_>, has_fallback: bool) -> Option<Reply> {
-        let (Lookup { question, settings, .. }, mut aliases) = (lookup, Aliases::new());
+    async fn resolve(&self, lookup: DnsLookup<'_>, has_fallback: bool) -> Option<LocalReply> {
+        let (DnsLookup { question, settings, .. }, mut aliases) = (lookup, ExternalAliases::new());
         let reply = match &self.backend {
             _ if !has_fallback => self.look(lookup, &aliases).await?,
             Backend::Client(carrier) if carrier.is_cut_off() => return None,
             _ => self.world.timeout(limits::DNS_LOOK, self.look(lookup, &aliases)).await??,
         };
         match reply.better {
-            Better::Aliases(names)
+            UpstreamNeed::Aliases(names)
                 if !settings.dns.recursors.is_empty()
                     && let Ok(_permit) = self.recursions.try_acquire() =>
             {
@@ -292,11 +299,12 @@ impl DnsContext {
     }
 
     /// Finds the answer on this node or on a server, with a state that is fresh enough.
-    async fn look(&self, lookup: Lookup<'_>, aliases: &Aliases) -> Option<Reply> {
-        let Lookup { message, question, client, token, settings, seed } = lookup;
+    async fn look(&self, lookup: DnsLookup<'_>, aliases: &ExternalAliases) -> Option<LocalReply> {
+        let DnsLookup { message, question, client, token, settings, seed } = lookup;
         let now = self.world.clock.wall().0 / 1000;
         let (client, agent) = (Some(client), (&*self.identity.name, &*self.identity.datacenter));
-        let request = Request { message, question, settings, agent, client, token, seed, now, aliases, query: None };
+        let request =
+            ResolverInput { message, question, settings, agent, client, token, seed, now, aliases, query: None };
         // If the other server fails, stale data may still be good enough.
         if let Some(forwarder) = self.diversion()
             && let Some(Ok(reply)) =
@@ -307,7 +315,7 @@ impl DnsContext {
         let resolved = match &self.backend {
             Backend::Server(store) => {
                 let caller = self.caller(Secret(token.into()), client);
-                Resolver::new(store, self.wan.as_ref()).resolve(request, &caller).await
+                DnsResolver::new(store, self.wan.as_ref()).resolve(request, &caller).await
             }
             Backend::Client(carrier) => {
                 let reply = distant::ask(carrier, request).await;
@@ -344,7 +352,7 @@ async fn datagrams(context: Arc<DnsContext>, socket: Arc<dyn Socket>, mut stoppi
             }
         };
         retry.succeed();
-        let mut reply = Box::pin(context.clone().reply(buffer[..len].to_vec(), Way::Udp, from.address.ip()));
+        let mut reply = Box::pin(context.clone().reply(buffer[..len].to_vec(), DnsTransport::Udp, from.address.ip()));
         let begun = context.world.clock.now();
         let polled = poll_fn(|cx| Poll::Ready(reply.as_mut().poll(cx))).await;
         busy += context.world.clock.now().since(begun);
@@ -374,8 +382,8 @@ async fn send(socket: &Arc<dyn Socket>, reply: Option<Vec<u8>>, to: Requester) {
     }
 }
 
-async fn connection(context: Arc<DnsContext>, accepted: Accepted) {
-    let Accepted { stream, client, mut stopping, permit, late, connection, .. } = accepted;
+async fn connection(context: Arc<DnsContext>, accepted: IncomingConnection) {
+    let IncomingConnection { stream, client, mut stopping, permit, late, connection, .. } = accepted;
     tokio::select! {
         _ = stopping.wait_for(|stopping| *stopping) => {}
         () = crate::budget::eviction::evicted(&connection) => {}
@@ -391,7 +399,7 @@ async fn converse(context: Arc<DnsContext>, mut stream: BoxStream, client: IpAdd
         let message =
             context.world.timeout(limits::DNS_IDLE, outside::receive(&mut stream, limits::DNS_QUESTION)).await;
         let Some(Some(message)) = message.transpose()? else { return Ok(()) };
-        let Some(reply) = context.clone().reply(message, Way::Tcp, client).await else { return Ok(()) };
+        let Some(reply) = context.clone().reply(message, DnsTransport::Tcp, client).await else { return Ok(()) };
         if context.world.timeout(limits::DNS_IDLE, outside::send(&mut stream, &reply)).await.transpose()?.is_none() {
             return Ok(());
         }

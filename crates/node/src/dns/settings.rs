@@ -6,7 +6,7 @@ use std::sync::Arc;
 use sha2::{Digest, Sha256};
 
 use super::names;
-use super::wire::Name;
+use super::wire::DomainName;
 use crate::config::Dns;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -14,48 +14,48 @@ use crate::lru::Lru;
 use crate::sync::{Mutex, MutexExt};
 
 #[derive(Debug, Clone)]
-pub struct Settings {
+pub struct DnsSettings {
     /// As in the configuration.
     pub dns: Dns,
     /// The datacenter of this agent.
     pub datacenter: String,
     /// `domain` and `alt_domain`.
-    pub zones: Vec<Name>,
+    pub zones: Vec<DomainName>,
     /// `translate_wan_addrs`
     pub translate: bool,
     /// Stands for `dns` in questions to a server. `None` if `dns` is short.
-    pub fingerprint: Option<Fingerprint>,
+    pub fingerprint: Option<DnsSettingsHash>,
 }
 
-pub type Fingerprint = [u8; 32];
+pub type DnsSettingsHash = [u8; 32];
 
 /// The long settings that client agents have sent to this server.
-pub struct SettingsCache(Mutex<Lru<(Fingerprint, bool), Arc<Settings>>>);
+pub struct DnsSettingsCache(Mutex<Lru<(DnsSettingsHash, bool), Arc<DnsSettings>>>);
 
-impl Default for SettingsCache {
+impl Default for DnsSettingsCache {
     fn default() -> Self {
-        SettingsCache(Mutex::new(Lru::counting(limits::DNS_SETTINGS_CACHED)))
+        DnsSettingsCache(Mutex::new(Lru::counting(limits::DNS_SETTINGS_CACHED)))
     }
 }
 
-impl SettingsCache {
-    pub fn get(&self, fingerprint: Fingerprint, translate: bool) -> Option<Arc<Settings>> {
+impl DnsSettingsCache {
+    pub fn get(&self, fingerprint: DnsSettingsHash, translate: bool) -> Option<Arc<DnsSettings>> {
         self.0.locked().get(&(fingerprint, translate)).cloned()
     }
 
-    pub fn insert(&self, settings: &Arc<Settings>) {
+    pub fn insert(&self, settings: &Arc<DnsSettings>) {
         let Some(fingerprint) = settings.fingerprint else { return };
         let mut cached = self.0.locked();
         cached.insert((fingerprint, settings.translate), settings.clone(), 0);
     }
 }
 
-impl Settings {
+impl DnsSettings {
     /// Reads the domains of a configuration.
     ///
     /// # Errors
     /// `Operator` if a domain is not a valid name.
-    pub fn new(dns: Dns, datacenter: &str) -> Result<Settings> {
+    pub fn new(dns: Dns, datacenter: &str) -> Result<DnsSettings> {
         let zone = |(key, text): (&str, &String)| {
             names::absolute(text).ok_or_else(|| {
                 Error::Operator(format!(
@@ -64,11 +64,11 @@ impl Settings {
             })
         };
         let texts = [("domain", &dns.domain)].into_iter().chain(dns.alt_domain.iter().map(|alt| ("alt_domain", alt)));
-        let zones = texts.map(zone).collect::<Result<Vec<Name>>>()?;
+        let zones = texts.map(zone).collect::<Result<Vec<DomainName>>>()?;
         let is_long = dns.service_ttls.len() > limits::DNS_INLINE_TTLS;
         let fingerprint =
             is_long.then(|| serde_json::to_vec(&dns).ok()).flatten().map(|json| Sha256::digest(json).into());
-        Ok(Settings { dns, datacenter: datacenter.into(), zones, translate: false, fingerprint })
+        Ok(DnsSettings { dns, datacenter: datacenter.into(), zones, translate: false, fingerprint })
     }
 
     /// What a question to a server has of `dns`.
@@ -85,7 +85,7 @@ impl Settings {
     }
 
     /// The zone at the end of a name, in the spelling of the name.
-    pub fn zone_of(&self, name: &Name) -> Option<Name> {
+    pub fn zone_of(&self, name: &DomainName) -> Option<DomainName> {
         let ours = self.zones.iter().filter(|zone| name.ends_with(*zone)).max_by_key(|zone| zone.len())?;
         Some(name.range_from(name.len() - ours.len()))
     }

@@ -26,11 +26,11 @@ use domain::rdata::ZoneRecordData;
 use proptest::prelude::*;
 use quorate_testkit::script::Arguments;
 
-use super::answer::{Aliases, AnswerContext, Better, answer};
+use super::answer::{AnswerContext, ExternalAliases, UpstreamNeed, answer};
 use super::names;
-use super::question::{Question, Way};
-use super::settings::Settings;
-use super::wire::{Name, Record};
+use super::question::{DnsTransport, Question};
+use super::settings::DnsSettings;
+use super::wire::{DnsRecord, DomainName};
 use crate::acl::{AccessControl, Authorizer};
 use crate::config::{Config, Flags};
 use crate::coordinate::Coordinate;
@@ -43,13 +43,13 @@ type Output = Result<String, Box<dyn Error>>;
 
 struct Runner {
     state: State,
-    settings: Settings,
-    aliases: Aliases,
+    settings: DnsSettings,
+    aliases: ExternalAliases,
 }
 
 impl Runner {
     fn new() -> Runner {
-        Runner { state: State::default(), settings: settings("").unwrap(), aliases: Aliases::new() }
+        Runner { state: State::default(), settings: settings("").unwrap(), aliases: ExternalAliases::new() }
     }
 
     fn apply(&mut self, command: Command) -> Output {
@@ -61,7 +61,7 @@ impl Runner {
     }
 
     /// Answers the bytes of a message.
-    fn respond(&self, message: &[u8], way: Way, seed: u64) -> Option<(Vec<u8>, Better)> {
+    fn respond(&self, message: &[u8], way: DnsTransport, seed: u64) -> Option<(Vec<u8>, UpstreamNeed)> {
         let (settings, state, aliases) = (&self.settings, &self.state, &self.aliases);
         let (authorizer, access) = (&Authorizer::open(), &AccessControl::off(""));
         let client = Some([10, 0, 0, 1].into());
@@ -83,21 +83,21 @@ impl Runner {
                 let reply = answer(&question, &context);
                 Some((reply.alone, reply.better))
             }
-            Err(reply) => reply.map(|reply| (reply, Better::Nothing)),
+            Err(reply) => reply.map(|reply| (reply, UpstreamNeed::Nothing)),
         }
     }
 }
 
-fn settings(hcl: &str) -> Result<Settings, crate::error::Error> {
+fn settings(hcl: &str) -> Result<DnsSettings, crate::error::Error> {
     let flags = Flags { dev: true, hcl: vec![hcl.into()], ..Flags::default() };
     let config = real::block_on(async |world| Config::load(&world, &flags).await).unwrap()?;
-    Settings::new(config.dns, &config.datacenter)
+    DnsSettings::new(config.dns, &config.datacenter)
 }
 
 fn message(name: &str, kind: Rtype, datagram: Option<u16>, subnet: Option<ClientSubnet>) -> Vec<u8> {
     let mut message = MessageBuilder::new_bytes().question();
     message.header_mut().set_id(4711);
-    message.push((name.parse::<Name>().unwrap(), kind)).unwrap();
+    message.push((name.parse::<DomainName>().unwrap(), kind)).unwrap();
     let mut message = message.additional();
     if let Some(size) = datagram {
         message
@@ -174,7 +174,7 @@ impl goldenscript::Runner for Runner {
                 let (name, address) = (names::absolute(&next("name")?).ok_or("no name")?, next("address")?);
                 let data = domain::rdata::A::new(address.parse()?).into();
                 let ttl = domain::base::record::Ttl::from_secs(1);
-                let record = Record::new(name.clone(), domain::base::iana::Class::IN, ttl, data);
+                let record = DnsRecord::new(name.clone(), domain::base::iana::Class::IN, ttl, data);
                 self.aliases.insert(name, vec![record]);
                 Ok(String::new())
             }
@@ -182,7 +182,7 @@ impl goldenscript::Runner for Runner {
                 let name = next("name")?;
                 let words: Vec<String> = args.rest_pos().into_iter().map(str::to_owned).collect();
                 let has = |wanted: &str| words.iter().any(|word| word == wanted);
-                let way = if has("tcp") { Way::Tcp } else { Way::Udp };
+                let way = if has("tcp") { DnsTransport::Tcp } else { DnsTransport::Udp };
                 let kind = words.iter().find(|word| !["tcp", "count"].contains(&word.as_str()));
                 let kind = kind.map_or(Ok(Rtype::A), |kind| kind.parse().map_err(|_| format!("{kind}?")))?;
                 let subnet = args.parse_key("subnet")?.map(|client| ClientSubnet::new(32, 0, client));
@@ -191,12 +191,12 @@ impl goldenscript::Runner for Runner {
                 let (reply, better) = self.respond(&message, way, 1).ok_or("silence")?;
                 let mut output = show(&reply, has("count"))?;
                 match better {
-                    Better::Nothing => {}
-                    Better::Aliases(names) => {
+                    UpstreamNeed::Nothing => {}
+                    UpstreamNeed::Aliases(names) => {
                         names.iter().for_each(|name| writeln!(output, "unknown: {name}").unwrap())
                     }
-                    Better::All => output.push_str("other name servers may know\n"),
-                    Better::Failover(_) => output.push_str("other datacenters may know\n"),
+                    UpstreamNeed::All => output.push_str("other name servers may know\n"),
+                    UpstreamNeed::Failover(_) => output.push_str("other datacenters may know\n"),
                 }
                 Ok(output)
             }
@@ -303,7 +303,7 @@ fn each_instance_gets_its_share() {
     let asked = message("web.service.consul", Rtype::A, None, None);
     let mut first: BTreeMap<Vec<u8>, usize> = BTreeMap::new();
     for seed in 0..10_000 {
-        let (reply, _) = runner.respond(&asked, Way::Udp, seed).unwrap();
+        let (reply, _) = runner.respond(&asked, DnsTransport::Udp, seed).unwrap();
         // The answer repeats the question. The address of the first record ends 16 bytes later.
         let end = asked.len() + 16;
         *first.entry(reply[end - 4..end].to_vec()).or_default() += 1;
@@ -319,7 +319,7 @@ fn an_answer_never_outgrows_what_the_asker_takes() {
     for kind in [Rtype::A, Rtype::SRV, Rtype::ANY] {
         for size in (0..6000).step_by(37) {
             let asked = message("web.service.consul", kind, Some(size), None);
-            let (reply, _) = runner.respond(&asked, Way::Udp, 1).unwrap();
+            let (reply, _) = runner.respond(&asked, DnsTransport::Udp, 1).unwrap();
             let max_size = usize::from(size).max(512);
             assert!(reply.len() <= max_size, "{kind} {size}: {}", reply.len());
             // The answer uses the room. A record with its address takes at most 60 bytes. If the sizes differ, one more
@@ -357,7 +357,7 @@ proptest! {
     #[test]
     fn any_message_is_answered_well_or_not_at_all(messages in prop::collection::vec(hostile(), 32), tcp: bool, seed: u64) {
         thread_local! { static RUNNER: Runner = many(40); }
-        let way = if tcp { Way::Tcp } else { Way::Udp };
+        let way = if tcp { DnsTransport::Tcp } else { DnsTransport::Udp };
         for message in messages {
             let Some((reply, _)) = RUNNER.with(|runner| runner.respond(&message, way, seed)) else { continue };
             prop_assert_eq!(&reply[..2], &message[..2]);

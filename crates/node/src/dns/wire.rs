@@ -15,11 +15,11 @@ use domain::dep::octseq::{OctetsBuilder, Truncate};
 use domain::rdata::ZoneRecordData;
 
 use super::question::Question;
-use super::settings::Settings;
+use super::settings::DnsSettings;
 
-pub type Name = domain::base::Name<Bytes>;
-pub type Data = ZoneRecordData<Bytes, Name>;
-pub type Record = domain::base::Record<Name, Data>;
+pub type DomainName = domain::base::Name<Bytes>;
+pub type DnsRecordData = ZoneRecordData<Bytes, DomainName>;
+pub type DnsRecord = domain::base::Record<DomainName, DnsRecordData>;
 
 /// An answer of any length.
 #[derive(Debug, Clone)]
@@ -31,9 +31,9 @@ pub struct Answer {
     /// The answer section. Records at its end are dropped if they do not fit.
     pub records: Vec<AnswerRecord>,
     /// The authority section.
-    pub authority: Vec<Record>,
+    pub authority: Vec<DnsRecord>,
     /// The additional section. It is dropped first.
-    pub extra: Vec<Record>,
+    pub extra: Vec<DnsRecord>,
     /// Whether the answer is only valid for the network of the client.
     pub local: bool,
 }
@@ -49,19 +49,19 @@ impl Answer {
 /// A record, with the addresses of the host that it names. They are kept or dropped together.
 #[derive(Debug, Clone)]
 pub struct AnswerRecord {
-    pub record: Record,
-    pub addresses: Vec<Record>,
+    pub record: DnsRecord,
+    pub addresses: Vec<DnsRecord>,
 }
 
-impl From<Record> for AnswerRecord {
-    fn from(record: Record) -> AnswerRecord {
+impl From<DnsRecord> for AnswerRecord {
+    fn from(record: DnsRecord) -> AnswerRecord {
         AnswerRecord { record, addresses: Vec::new() }
     }
 }
 
 /// The part of an answer that is encoded.
 #[derive(Clone, Copy)]
-struct Part {
+struct IncludedRecords {
     /// The number of records in the answer section.
     records: usize,
     /// Whether the additional section is encoded.
@@ -71,7 +71,7 @@ struct Part {
 }
 
 /// Encodes as much of an answer as the client accepts.
-pub fn encode(question: &Question, answer: &Answer, settings: &Settings) -> Vec<u8> {
+pub fn encode(question: &Question, answer: &Answer, settings: &DnsSettings) -> Vec<u8> {
     let all = answer.records.len();
     // Aliases only lead to the answer, so they do not count.
     let aliases = answer.records.iter().filter(|found| matches!(found.record.data(), ZoneRecordData::Cname(_))).count();
@@ -79,7 +79,7 @@ pub fn encode(question: &Question, answer: &Answer, settings: &Settings) -> Vec<
     let pointers = !settings.dns.disable_compression;
     // A small answer that must be cut is cut to its size without compression, because some name servers on the way do
     // not compress.
-    let mut part = Part { records: found, extra: found == all, pointers: pointers && found == all };
+    let mut part = IncludedRecords { records: found, extra: found == all, pointers: pointers && found == all };
     let mut bytes = write(question, answer, settings, part);
     while bytes.len() > question.max_size() && (part.extra || part.records > 0) {
         match part.extra {
@@ -90,7 +90,7 @@ pub fn encode(question: &Question, answer: &Answer, settings: &Settings) -> Vec<
         bytes = write(question, answer, settings, part);
     }
     if pointers && !part.pointers {
-        bytes = write(question, answer, settings, Part { pointers, ..part });
+        bytes = write(question, answer, settings, IncludedRecords { pointers, ..part });
     }
     if part.records < all && (settings.dns.enable_truncate || part.records <= aliases) {
         HeaderSection::for_message_slice_mut(&mut bytes).header_mut().set_tc(true);
@@ -98,8 +98,8 @@ pub fn encode(question: &Question, answer: &Answer, settings: &Settings) -> Vec<
     bytes
 }
 
-fn write(question: &Question, answer: &Answer, settings: &Settings, part: Part) -> Vec<u8> {
-    let mut writer = Writer { bytes: Vec::with_capacity(512), known: part.pointers.then(Vec::new) };
+fn write(question: &Question, answer: &Answer, settings: &DnsSettings, part: IncludedRecords) -> Vec<u8> {
+    let mut writer = DnsMessageWriter { bytes: Vec::with_capacity(512), known: part.pointers.then(Vec::new) };
     let mut head = HeaderSection::new();
     let header = head.header_mut();
     header.set_id(question.id);
@@ -150,7 +150,7 @@ fn write(question: &Question, answer: &Answer, settings: &Settings, part: Part) 
     writer.bytes
 }
 
-struct Writer {
+struct DnsMessageWriter {
     bytes: Vec<u8>,
     /// The positions of the names that later ones can refer to. `None` without compression.
     known: Option<Vec<u16>>,
@@ -159,12 +159,12 @@ struct Writer {
 /// A reference cannot point to a position from here on.
 const POINTERS_END: usize = 0x4000;
 
-impl Writer {
+impl DnsMessageWriter {
     fn put(&mut self, bytes: &[u8]) {
         self.bytes.extend_from_slice(bytes);
     }
 
-    fn record(&mut self, record: &Record) {
+    fn record(&mut self, record: &DnsRecord) {
         let Ok(()) = record.compose(self);
         // The target is written in full, but later names can refer to it.
         if let ZoneRecordData::Srv(service) = record.data() {
@@ -221,7 +221,7 @@ impl Writer {
     }
 }
 
-impl OctetsBuilder for Writer {
+impl OctetsBuilder for DnsMessageWriter {
     type AppendError = Infallible;
 
     fn append_slice(&mut self, slice: &[u8]) -> Result<(), Infallible> {
@@ -230,26 +230,26 @@ impl OctetsBuilder for Writer {
     }
 }
 
-impl Truncate for Writer {
+impl Truncate for DnsMessageWriter {
     fn truncate(&mut self, len: usize) {
         self.bytes.truncate(len);
         self.known.iter_mut().for_each(|known| known.retain(|at| usize::from(*at) < len));
     }
 }
 
-impl AsRef<[u8]> for Writer {
+impl AsRef<[u8]> for DnsMessageWriter {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
 }
 
-impl AsMut<[u8]> for Writer {
+impl AsMut<[u8]> for DnsMessageWriter {
     fn as_mut(&mut self) -> &mut [u8] {
         &mut self.bytes
     }
 }
 
-impl Composer for Writer {
+impl Composer for DnsMessageWriter {
     fn append_compressed_name<N: ToName + ?Sized>(&mut self, name: &N) -> Result<(), Infallible> {
         match name.as_flat_slice() {
             Some(flat) => self.name(flat),

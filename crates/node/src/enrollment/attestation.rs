@@ -12,7 +12,7 @@ use crate::state::enrollment::view::EnrollmentView;
 use crate::tls::enrollment::host::{Proof, is_signed_by};
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Attestation {
+pub(super) struct RevocationAttestation {
     key: PublicKey,
     /// The signer can be newer than the survivor's roll.
     endorsements: Vec<u8>,
@@ -25,10 +25,10 @@ fn message(Revocations { version, ids }: &Revocations) -> Vec<u8> {
     message
 }
 
-impl Attestation {
-    pub fn new(signer: &PresentedIdentity, roll: &Roll) -> Attestation {
+impl RevocationAttestation {
+    pub fn new(signer: &PresentedIdentity, roll: &Roll) -> RevocationAttestation {
         let signature = signer.key.sign(&message(&Revocations::of(roll)));
-        Attestation { key: signer.key.public(), endorsements: signer.endorsements.encode(), signature }
+        RevocationAttestation { key: signer.key.public(), endorsements: signer.endorsements.encode(), signature }
     }
 
     /// Whether a server has signed these revocations, and this state has missed them in a recovery.
@@ -63,7 +63,8 @@ mod tests {
         };
         let extend = |chain: EndorsementChain, id| chain.extended(&key, id, key.public(), u64::MAX);
         let chain = ids().take(40).fold(EndorsementChain::default(), extend);
-        let attestation = Attestation { key: key.public(), endorsements: chain.encode(), signature: key.sign(b"") };
+        let attestation =
+            RevocationAttestation { key: key.public(), endorsements: chain.encode(), signature: key.sign(b"") };
         let size =
             serde_json::to_vec(&(Base64Encoded(roll), Base64Encoded(chain), Base64Encoded(attestation))).unwrap().len();
         assert!(size < 52 * 1024, "{size}");

@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-use super::attestation::Attestation;
+use super::attestation::RevocationAttestation;
 use crate::config::HostIdentity;
 use crate::error::Error;
 use crate::rpc::enrollment::endorsements::EndorsementChain;
@@ -42,7 +42,7 @@ pub(super) struct EnrollRequest {
     #[serde(default)]
     pub has_token_file: bool,
     /// Those of the host's last roll.
-    pub revocations: Option<Base64Encoded<(Revocations, Attestation)>>,
+    pub revocations: Option<Base64Encoded<(Revocations, RevocationAttestation)>>,
     /// The only cluster that may decide this request. `None` for any.
     pub cluster: Option<Uuid>,
 }
@@ -61,7 +61,7 @@ pub(super) struct EnrollResponse {
     pub cluster: Option<Uuid>,
     /// This and the following ones are only for a host whose key the cluster has.
     pub roll: Option<Base64Encoded<Arc<Roll>>>,
-    pub attestation: Option<Base64Encoded<Attestation>>,
+    pub attestation: Option<Base64Encoded<RevocationAttestation>>,
     pub agent_token: Option<Secret>,
     /// Only for a server.
     pub endorsements: Option<Base64Encoded<EndorsementChain>>,

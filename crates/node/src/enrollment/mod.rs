@@ -10,7 +10,7 @@
 //! | `rivals` | every server | lets a declared successor and its original agree on which of them grants locks |
 //!
 //! Each decision is a pure function with a table of tests, and the code around it only gathers and acts. Who may connect is
-//! decided in `rpc/enrollment` of the crate `cluster`. Start with [`Host::open`].
+//! decided in `rpc/enrollment` of the crate `cluster`. Start with [`HostEnrollment::open`].
 
 mod attestation;
 mod authenticators;
@@ -23,6 +23,6 @@ mod names;
 mod rivals;
 
 pub(crate) use authenticators::Inviter;
-pub(crate) use host::{ADMIN_ENV, FORMER_CREDENTIALS, Host};
-pub(crate) use leader::{Duty, while_leading};
+pub(crate) use host::{ADMIN_ENV, FORMER_CREDENTIALS, HostEnrollment};
+pub(crate) use leader::{LeaderDuty, while_leading};
 pub(crate) use names::server_name;

@@ -2,7 +2,7 @@
 //!
 //! The leader of the successor calls the addresses of the original's servers for as long as it runs. The original decides
 //! by [`State::yields_to_declaration`], and the successor yields unless the original does. Each knows the other by its roll.
-//! [`handle`] is the original's side, and [`Rivals`] the successor's.
+//! [`handle`] is the original's side, and [`OriginalClusterClient`] the successor's.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use super::authenticators::PortAuthenticators;
 use super::datacenters::messages::{DatacenterRequest, DatacenterResponse, decode};
-use super::leader::{Duty, while_leading};
+use super::leader::{LeaderDuty, while_leading};
 use super::messages::EnrollError;
 use crate::error::Result;
 use crate::gossip::{Gossip, GossipMember, MemberStatus};
@@ -105,23 +105,23 @@ fn report_other_cluster(store: &Store, other: Uuid, relation: &str) {
 }
 
 /// A server's calls to the original of its cluster.
-pub(super) struct Rivals {
+pub(super) struct OriginalClusterClient {
     pub(super) store: Store,
     pub(super) authenticators: Arc<PortAuthenticators>,
 }
 
 #[async_trait]
-impl OriginalCheck for Rivals {
+impl OriginalCheck for OriginalClusterClient {
     async fn serving_original(&self) -> Option<SocketAddr> {
         Some(serving(&self.call(None).await)?.0)
     }
 }
 
-impl Rivals {
+impl OriginalClusterClient {
     /// Runs until it is dropped.
     pub(super) async fn run(&self, gossip: &Gossip) {
-        let caller = Caller { rivals: self, gossip, last_miss: None };
-        tokio::join!(while_leading(&self.store, caller), while_leading(&self.store, Yielder(&self.store, gossip)));
+        let caller = SuccessorClaimDuty { rivals: self, gossip, last_miss: None };
+        tokio::join!(while_leading(&self.store, caller), while_leading(&self.store, YieldDuty(&self.store, gossip)));
     }
 
     /// The responses of the originals' servers.
@@ -168,15 +168,15 @@ fn serving(responses: &[(SocketAddr, MeetResponse)]) -> Option<(SocketAddr, Meet
 }
 
 /// The duty of a declared successor.
-struct Caller<'a> {
-    rivals: &'a Rivals,
+struct SuccessorClaimDuty<'a> {
+    rivals: &'a OriginalClusterClient,
     gossip: &'a Gossip,
     /// When the last call has found no original.
     last_miss: Option<Instant>,
 }
 
 #[async_trait]
-impl Duty for Caller<'_> {
+impl LeaderDuty for SuccessorClaimDuty<'_> {
     const NAME: &'static str = "calls to the servers of the original cluster";
     const PERIOD: std::time::Duration = limits::SUCCESSOR_POLL;
 
@@ -223,15 +223,15 @@ fn live_agents(members: &[GossipMember]) -> impl Iterator<Item = Uuid> {
 }
 
 /// The duty of a cluster that yields.
-struct Yielder<'a>(&'a Store, &'a Gossip);
+struct YieldDuty<'a>(&'a Store, &'a Gossip);
 
 #[async_trait]
-impl Duty for Yielder<'_> {
+impl LeaderDuty for YieldDuty<'_> {
     const NAME: &'static str = "withholding locks beside another cluster";
     const PERIOD: std::time::Duration = limits::SUCCESSOR_POLL;
 
     async fn step(&mut self, term: u64) -> Result<()> {
-        let Yielder(store, gossip) = *self;
+        let YieldDuty(store, gossip) = *self;
         let state = store.read_local(State::clone);
         let Some(rival) = state.rival() else {
             self.resign();

@@ -10,13 +10,13 @@ use self::messages::{
     ChangePasswordRequest, GrantPermissionRequest, GrantRoleRequest, NameRequest, Permission, PermissionsResponse,
     RevokePermissionRequest, RevokeRoleRequest, RoleRequest, RolesResponse, UserAddRequest, UsersResponse,
 };
-use super::Call;
-use super::chunked::{Element, List, Listed};
+use super::EtcdCall;
+use super::chunked::{ChunkedResponse, RepeatedElement, RepeatedField};
 use super::messages::{AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, Empty, HeaderOnly};
-use super::status::{self, Code, Status};
+use super::status::{self, GrpcCode, GrpcStatus};
 use crate::limits;
 use crate::secret::Secret;
-use crate::serve::Passwords;
+use crate::serve::PasswordHasher;
 use crate::state::cursor::{Cursor, role_names, user_names};
 use crate::state::etcd::{End, KeyRange};
 use crate::state::refusal::Refusal;
@@ -30,13 +30,13 @@ use crate::store::{ReadOptions, WriteError};
 const PERMISSION_TYPES: [(bool, bool); 3] = [(true, false), (false, true), (true, true)];
 
 /// Whether a client must log in.
-pub(super) async fn status(call: &Call, _: Empty) -> Result<AuthStatusResponse, Status> {
+pub(super) async fn status(call: &EtcdCall, _: Empty) -> Result<AuthStatusResponse, GrpcStatus> {
     let enabled = is_enabled(call).await;
     let auth_revision = call.service.store().read_local(|state| state.index_of(Subject::Acl));
     Ok(AuthStatusResponse { header: call.service.current_header(), enabled, auth_revision })
 }
 
-async fn is_enabled(call: &Call) -> bool {
+async fn is_enabled(call: &EtcdCall) -> bool {
     let authorized = call.service.keys.authorized();
     if !authorized.access().is_on() {
         authorized.catch_up().await;
@@ -46,7 +46,10 @@ async fn is_enabled(call: &Call) -> bool {
 
 /// The password is that of a user, or with any name the secret of a token. The client gets a token that exists already,
 /// so a login writes nothing, and works on every server.
-pub(super) async fn authenticate(call: &Call, request: AuthenticateRequest) -> Result<AuthenticateResponse, Status> {
+pub(super) async fn authenticate(
+    call: &EtcdCall,
+    request: AuthenticateRequest,
+) -> Result<AuthenticateResponse, GrpcStatus> {
     let AuthenticateRequest { name, password } = request;
     let service = &call.service;
     if !is_enabled(call).await {
@@ -66,13 +69,13 @@ pub(super) async fn authenticate(call: &Call, request: AuthenticateRequest) -> R
     Ok(AuthenticateResponse { header: service.current_header(), token })
 }
 
-async fn is_token(call: &Call, secret: &str) -> Result<bool, Status> {
+async fn is_token(call: &EtcdCall, secret: &str) -> Result<bool, GrpcStatus> {
     let authorized = call.service.keys.authorized();
     let caller = call.service.context.caller(Secret(secret.into()), call.caller.address());
     Ok(authorized.access().is_on() && !secret.is_empty() && Box::pin(authorized.knows_token(&caller)).await?)
 }
 
-async fn log_in(call: &Call, name: &str, user: Option<&User>, password: String) -> Result<Secret, Status> {
+async fn log_in(call: &EtcdCall, name: &str, user: Option<&User>, password: String) -> Result<Secret, GrpcStatus> {
     let address = call.caller.address();
     let attempt = call.service.logins.admit(address, user.map(|_| name), limits::LOGIN_TIMEOUT).await?;
     let is_right = match user.and_then(|user| user.password.as_ref()).filter(|stored| stored.hash.0 != NO_PASSWORD) {
@@ -83,7 +86,7 @@ async fn log_in(call: &Call, name: &str, user: Option<&User>, password: String) 
     user.and_then(User::token).filter(|_| is_right).ok_or(status::WRONG_PASSWORD)
 }
 
-pub(super) async fn enable(call: &Call, _: Empty) -> Result<HeaderOnly, Status> {
+pub(super) async fn enable(call: &EtcdCall, _: Empty) -> Result<HeaderOnly, GrpcStatus> {
     let response = write(call, Change::Enable).await?;
     if call.service.context.access.mode() != AclMode::Deny {
         tracing::warn!(
@@ -94,7 +97,7 @@ pub(super) async fn enable(call: &Call, _: Empty) -> Result<HeaderOnly, Status> 
     Ok(response)
 }
 
-pub(super) async fn disable(call: &Call, _: Empty) -> Result<HeaderOnly, Status> {
+pub(super) async fn disable(call: &EtcdCall, _: Empty) -> Result<HeaderOnly, GrpcStatus> {
     // The state refuses it too, but may not have the default policy of this server yet.
     if call.service.context.access.mode() == AclMode::Deny {
         read(call).await?;
@@ -104,7 +107,7 @@ pub(super) async fn disable(call: &Call, _: Empty) -> Result<HeaderOnly, Status>
     write(call, Change::DisableAndLogOut(salt)).await
 }
 
-pub(super) async fn add_user(call: &Call, request: UserAddRequest) -> Result<HeaderOnly, Status> {
+pub(super) async fn add_user(call: &EtcdCall, request: UserAddRequest) -> Result<HeaderOnly, GrpcStatus> {
     let password = match request.options {
         Some(options) if options.no_password => Some(with_new_secret(call, Secret(NO_PASSWORD.into()))),
         _ => stored_password(call, request.password, &request.hashed_password).await?,
@@ -112,23 +115,23 @@ pub(super) async fn add_user(call: &Call, request: UserAddRequest) -> Result<Hea
     write(call, Change::AddUser { user: request.name, id: call.service.world.entropy.uuid(), password }).await
 }
 
-pub(super) async fn change_password(call: &Call, request: ChangePasswordRequest) -> Result<HeaderOnly, Status> {
+pub(super) async fn change_password(call: &EtcdCall, request: ChangePasswordRequest) -> Result<HeaderOnly, GrpcStatus> {
     let password = stored_password(call, request.password, &request.hashed_password).await?;
     write(call, Change::SetPassword { user: request.name, password }).await
 }
 
 /// `None` for an empty password, with which nobody can log in.
-async fn stored_password(call: &Call, password: String, hashed: &str) -> Result<Option<Password>, Status> {
+async fn stored_password(call: &EtcdCall, password: String, hashed: &str) -> Result<Option<Password>, GrpcStatus> {
     let hash = if !password.is_empty() {
         // A stranger gets no hash computed.
         read(call).await?;
         call.service.passwords.hash(call.caller.address(), password).await?
     } else if !hashed.is_empty() {
         let text = STANDARD.decode(hashed).ok().and_then(|bytes| String::from_utf8(bytes).ok());
-        text.filter(|text| Passwords::accepts(text)).map(Secret).ok_or_else(|| {
+        text.filter(|text| PasswordHasher::accepts(text)).map(Secret).ok_or_else(|| {
             let most = limits::PASSWORD_COSTS.end();
             let reason = format!("hashedPassword must be a hash of bcrypt in base64, with a cost of at most {most}");
-            Status::new(Code::InvalidArgument, reason)
+            GrpcStatus::new(GrpcCode::InvalidArgument, reason)
         })?
     } else {
         return Ok(None);
@@ -136,31 +139,34 @@ async fn stored_password(call: &Call, password: String, hashed: &str) -> Result<
     Ok(Some(with_new_secret(call, hash)))
 }
 
-fn with_new_secret(call: &Call, hash: Secret) -> Password {
+fn with_new_secret(call: &EtcdCall, hash: Secret) -> Password {
     Password { hash, secret: Secret(call.service.world.entropy.uuid().simple().to_string()) }
 }
 
-pub(super) async fn delete_user(call: &Call, request: NameRequest) -> Result<HeaderOnly, Status> {
+pub(super) async fn delete_user(call: &EtcdCall, request: NameRequest) -> Result<HeaderOnly, GrpcStatus> {
     write(call, Change::DeleteUser { user: request.name }).await
 }
 
-pub(super) async fn grant_role(call: &Call, request: GrantRoleRequest) -> Result<HeaderOnly, Status> {
+pub(super) async fn grant_role(call: &EtcdCall, request: GrantRoleRequest) -> Result<HeaderOnly, GrpcStatus> {
     write(call, Change::GrantRole { user: request.user, role: request.role }).await
 }
 
-pub(super) async fn revoke_role(call: &Call, request: RevokeRoleRequest) -> Result<HeaderOnly, Status> {
+pub(super) async fn revoke_role(call: &EtcdCall, request: RevokeRoleRequest) -> Result<HeaderOnly, GrpcStatus> {
     write(call, Change::RevokeRole { user: request.name, role: request.role }).await
 }
 
-pub(super) async fn add_role(call: &Call, request: NameRequest) -> Result<HeaderOnly, Status> {
+pub(super) async fn add_role(call: &EtcdCall, request: NameRequest) -> Result<HeaderOnly, GrpcStatus> {
     write(call, Change::AddRole { role: request.name }).await
 }
 
-pub(super) async fn delete_role(call: &Call, request: RoleRequest) -> Result<HeaderOnly, Status> {
+pub(super) async fn delete_role(call: &EtcdCall, request: RoleRequest) -> Result<HeaderOnly, GrpcStatus> {
     write(call, Change::DeleteRole { role: request.role }).await
 }
 
-pub(super) async fn grant_permission(call: &Call, request: GrantPermissionRequest) -> Result<HeaderOnly, Status> {
+pub(super) async fn grant_permission(
+    call: &EtcdCall,
+    request: GrantPermissionRequest,
+) -> Result<HeaderOnly, GrpcStatus> {
     let Permission { perm_type, key, range_end } = request.perm.ok_or(status::NO_PERMISSION)?;
     let kind = usize::try_from(perm_type).ok().and_then(|number| PERMISSION_TYPES.get(number));
     let (reads, writes) = *kind.ok_or(status::INVALID_AUTH_MANAGEMENT)?;
@@ -168,33 +174,39 @@ pub(super) async fn grant_permission(call: &Call, request: GrantPermissionReques
     write(call, Change::GrantPermission { role: request.name, permission }).await
 }
 
-pub(super) async fn revoke_permission(call: &Call, request: RevokePermissionRequest) -> Result<HeaderOnly, Status> {
+pub(super) async fn revoke_permission(
+    call: &EtcdCall,
+    request: RevokePermissionRequest,
+) -> Result<HeaderOnly, GrpcStatus> {
     let range = KeyRange::new(&request.key, &request.range_end);
     write(call, Change::RevokePermission { role: request.role, range }).await
 }
 
-pub(super) async fn list_users(call: &Call, _: Empty) -> Result<Listed<UsersResponse>, Status> {
+pub(super) async fn list_users(call: &EtcdCall, _: Empty) -> Result<ChunkedResponse<UsersResponse>, GrpcStatus> {
     let users = names(user_names(&read(call).await?));
-    Ok(Listed::new(UsersResponse { header: call.service.current_header(), users: Vec::new() }, Some(users)))
+    Ok(ChunkedResponse::new(UsersResponse { header: call.service.current_header(), users: Vec::new() }, Some(users)))
 }
 
-pub(super) async fn list_roles(call: &Call, _: Empty) -> Result<Listed<RolesResponse>, Status> {
+pub(super) async fn list_roles(call: &EtcdCall, _: Empty) -> Result<ChunkedResponse<RolesResponse>, GrpcStatus> {
     let roles = names(role_names(&read(call).await?));
-    Ok(Listed::new(RolesResponse { header: call.service.current_header(), roles: Vec::new() }, Some(roles)))
+    Ok(ChunkedResponse::new(RolesResponse { header: call.service.current_header(), roles: Vec::new() }, Some(roles)))
 }
 
-fn names(keys: impl Cursor<Key>) -> List {
-    List::new(keys.map(|key| Some(Element::Name(String::from_utf8_lossy(key.as_bytes()).into()))))
+fn names(keys: impl Cursor<Key>) -> RepeatedField {
+    RepeatedField::new(keys.map(|key| Some(RepeatedElement::Name(String::from_utf8_lossy(key.as_bytes()).into()))))
 }
 
-pub(super) async fn get_user(call: &Call, NameRequest { name }: NameRequest) -> Result<RolesResponse, Status> {
+pub(super) async fn get_user(call: &EtcdCall, NameRequest { name }: NameRequest) -> Result<RolesResponse, GrpcStatus> {
     let is_own = |users: &Users, own: &User| users.user(&name).is_some_and(|user| user.id == own.id);
     let users = call.service.keys.authorized().read_users(&call.caller, &is_own).await?;
     let roles = users.user(&name).ok_or(Invalid::UserNotFound)?.roles.clone();
     Ok(RolesResponse { header: call.service.current_header(), roles })
 }
 
-pub(super) async fn get_role(call: &Call, RoleRequest { role }: RoleRequest) -> Result<PermissionsResponse, Status> {
+pub(super) async fn get_role(
+    call: &EtcdCall,
+    RoleRequest { role }: RoleRequest,
+) -> Result<PermissionsResponse, GrpcStatus> {
     let users = call.service.keys.authorized().read_users(&call.caller, &|_, own| own.has_role(&role)).await?;
     let granted = &users.role(&role).ok_or(Invalid::RoleNotFound)?.permissions[..];
     let everything = [users::Permission { range: KeyRange::prefix(b""), reads: true, writes: true }];
@@ -216,11 +228,11 @@ fn encode(users::Permission { range, reads, writes }: &users::Permission) -> Per
 }
 
 /// All users and roles, for a caller who may see them.
-async fn read(call: &Call) -> Result<Users, Status> {
+async fn read(call: &EtcdCall) -> Result<Users, GrpcStatus> {
     Ok(call.service.keys.authorized().read_users(&call.caller, &|_, _| false).await?)
 }
 
-async fn write(call: &Call, change: Change) -> Result<HeaderOnly, Status> {
+async fn write(call: &EtcdCall, change: Change) -> Result<HeaderOnly, GrpcStatus> {
     Box::pin(call.writer().change_users(change)).await?;
     Ok(HeaderOnly { header: call.service.current_header() })
 }

@@ -1,8 +1,8 @@
 //! Sends a message with long lists in chunks, so that a slow reader holds a few chunks and not a copy of its lists.
 //!
 //! Neither protobuf nor JSON orders its fields. So a message is encoded without its list, and the list follows as its last
-//! field. A [`List`] makes each element when its chunk is due. gRPC sends the length of a message first, so there it makes
-//! them twice. Start with [`respond`].
+//! field. A [`RepeatedField`] makes each element when its chunk is due. gRPC sends the length of a message first, so
+//! there it makes them twice. Start with [`respond`].
 
 use std::collections::VecDeque;
 use std::future::ready;
@@ -16,15 +16,15 @@ use http::Response;
 use prost::Message as _;
 use prost::encoding::{self, WireType};
 
-use super::Call;
+use super::EtcdCall;
 use super::auth::messages::{RolesResponse, UsersResponse};
-use super::json::Json;
+use super::json::GatewayJson;
 use super::messages::{
     DeleteRangeResponse, Event, KeyValue, LeaseId, LeaseLeasesResponse, LeaseTimeToLiveResponse, RangeResponse,
     ResponseOp, TxnResponse, WatchResponse,
 };
-use super::status::Status;
-use super::transport::{BARE, ChargedResponse, Format, LINE, Message, TOO_LONG};
+use super::status::GrpcStatus;
+use super::transport::{BARE, ChargedResponse, EtcdMessage, LINE, TOO_LONG, WireFormat};
 use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
 use crate::limits;
 use crate::serve::body::with_permit;
@@ -32,23 +32,23 @@ use crate::serve::yield_now;
 use crate::state::cursor::Cursor;
 
 /// A response without the elements of its long lists.
-pub(super) struct Listed<M> {
+pub(super) struct ChunkedResponse<M> {
     pub head: M,
     /// In the order of the message. Empty if `head` has all elements.
-    pub lists: Vec<List>,
+    pub lists: Vec<RepeatedField>,
     /// It covers what the lists own, and their chunks. Without it, each chunk waits until the client's share has space.
     pub permit: Option<BudgetPermit>,
 }
 
-impl<M> Listed<M> {
-    pub fn new(head: M, list: Option<List>) -> Listed<M> {
-        Listed { head, lists: Vec::from_iter(list), permit: None }
+impl<M> ChunkedResponse<M> {
+    pub fn new(head: M, list: Option<RepeatedField>) -> ChunkedResponse<M> {
+        ChunkedResponse { head, lists: Vec::from_iter(list), permit: None }
     }
 }
 
 /// An element of a list. It has at most two values, which it shares with the state.
 #[derive(Clone)]
-pub(super) enum Element {
+pub(super) enum RepeatedElement {
     Row(KeyValue),
     Event(Event),
     Lease(LeaseId),
@@ -57,59 +57,59 @@ pub(super) enum Element {
     Operation(Box<ResponseOp>),
 }
 
-impl Element {
+impl RepeatedElement {
     /// Its bytes in protobuf, without the number of its field and its length.
     pub fn length(&self) -> usize {
         match self {
-            Element::Row(row) => row.encoded_len(),
-            Element::Event(event) => event.encoded_len(),
-            Element::Lease(lease) => lease.encoded_len(),
-            Element::Key(key) => key.len(),
-            Element::Name(name) => name.len(),
-            Element::Operation(operation) => operation.encoded_len(),
+            RepeatedElement::Row(row) => row.encoded_len(),
+            RepeatedElement::Event(event) => event.encoded_len(),
+            RepeatedElement::Lease(lease) => lease.encoded_len(),
+            RepeatedElement::Key(key) => key.len(),
+            RepeatedElement::Name(name) => name.len(),
+            RepeatedElement::Operation(operation) => operation.encoded_len(),
         }
     }
 
-    fn write(&self, format: Format, out: &mut Vec<u8>) {
+    fn write(&self, format: WireFormat, out: &mut Vec<u8>) {
         match (self, format) {
-            (Element::Row(row), _) => write(format, row, out),
-            (Element::Event(event), _) => write(format, event, out),
-            (Element::Lease(lease), _) => write(format, lease, out),
-            (Element::Operation(operation), _) => write(format, &**operation, out),
-            (Element::Key(key), Format::Grpc) => out.extend_from_slice(key),
-            (Element::Key(key), Format::Json) => key.write_json(out, &[]),
-            (Element::Name(name), Format::Grpc) => out.extend_from_slice(name.as_bytes()),
-            (Element::Name(name), Format::Json) => name.write_json(out, &[]),
+            (RepeatedElement::Row(row), _) => write(format, row, out),
+            (RepeatedElement::Event(event), _) => write(format, event, out),
+            (RepeatedElement::Lease(lease), _) => write(format, lease, out),
+            (RepeatedElement::Operation(operation), _) => write(format, &**operation, out),
+            (RepeatedElement::Key(key), WireFormat::Grpc) => out.extend_from_slice(key),
+            (RepeatedElement::Key(key), WireFormat::Json) => key.write_json(out, &[]),
+            (RepeatedElement::Name(name), WireFormat::Grpc) => out.extend_from_slice(name.as_bytes()),
+            (RepeatedElement::Name(name), WireFormat::Json) => name.write_json(out, &[]),
         }
     }
 }
 
 /// The most bytes of an element of this length, and of what precedes the next one.
-fn most_bytes(format: Format, length: usize) -> usize {
-    2 * limits::ETCD_ROW_BYTES + if format == Format::Json { length / 3 * 4 } else { length }
+fn most_bytes(format: WireFormat, length: usize) -> usize {
+    2 * limits::ETCD_ROW_BYTES + if format == WireFormat::Json { length / 3 * 4 } else { length }
 }
 
 /// `None` stands for a row that is left out, so that a task can pause between any two rows.
-type Elements = Box<dyn Iterator<Item = Option<Element>> + Send>;
+type RepeatedElements = Box<dyn Iterator<Item = Option<RepeatedElement>> + Send>;
 
 /// The elements of a field.
-pub(super) struct List {
-    elements: Elements,
+pub(super) struct RepeatedField {
+    elements: RepeatedElements,
     /// A copy of them, until it has been measured.
-    unmeasured: Elements,
+    unmeasured: RepeatedElements,
     /// Its bytes in protobuf.
     length: usize,
 }
 
-impl List {
-    pub fn new(elements: impl Cursor<Option<Element>>) -> List {
-        List { unmeasured: Box::new(elements.clone()), elements: Box::new(elements), length: 0 }
+impl RepeatedField {
+    pub fn new(elements: impl Cursor<Option<RepeatedElement>>) -> RepeatedField {
+        RepeatedField { unmeasured: Box::new(elements.clone()), elements: Box::new(elements), length: 0 }
     }
 
     /// Finds the length if the format needs it, up to that of the largest message.
-    async fn measure(&mut self, format: Format) {
+    async fn measure(&mut self, format: WireFormat) {
         let elements = std::mem::replace(&mut self.unmeasured, Box::new(std::iter::empty()));
-        if format == Format::Json {
+        if format == WireFormat::Json {
             return;
         }
         for (seen, element) in (1_usize..).zip(elements) {
@@ -128,19 +128,19 @@ impl List {
 
 /// The number and the name of a field, as in `messages.rs`.
 #[derive(Clone, Copy)]
-struct Field(u32, &'static str);
+struct FieldTag(u32, &'static str);
 
 /// A message that can have long lists.
-pub(super) trait Listing: Message {
+pub(super) trait ChunkedMessage: EtcdMessage {
     /// Takes as many of the measured lists as it has fields for.
-    fn into_encoder(self, format: Format, lists: &mut dyn Iterator<Item = List>) -> Encoder;
+    fn into_encoder(self, format: WireFormat, lists: &mut dyn Iterator<Item = RepeatedField>) -> ChunkedMessageEncoder;
 }
 
 macro_rules! listings {
     ($($message:ident: $number:literal $name:literal,)*) => {$(
-        impl Listing for $message {
-            fn into_encoder(self, format: Format, lists: &mut dyn Iterator<Item = List>) -> Encoder {
-                Encoder::with_list(format, encoded(format, &self), Field($number, $name), lists.next())
+        impl ChunkedMessage for $message {
+            fn into_encoder(self, format: WireFormat, lists: &mut dyn Iterator<Item = RepeatedField>) -> ChunkedMessageEncoder {
+                ChunkedMessageEncoder::with_list(format, encoded(format, &self), FieldTag($number, $name), lists.next())
             }
         }
     )*};
@@ -156,42 +156,52 @@ listings! {
     RolesResponse: 2 "roles",
 }
 
-impl Listing for TxnResponse {
-    fn into_encoder(mut self, format: Format, lists: &mut dyn Iterator<Item = List>) -> Encoder {
-        const RESPONSES: Field = Field(3, "responses");
-        let mut list = Encoder::new(format);
+impl ChunkedMessage for TxnResponse {
+    fn into_encoder(
+        mut self,
+        format: WireFormat,
+        lists: &mut dyn Iterator<Item = RepeatedField>,
+    ) -> ChunkedMessageEncoder {
+        const RESPONSES: FieldTag = FieldTag(3, "responses");
+        let mut list = ChunkedMessageEncoder::new(format);
         for response in take(&mut self.responses) {
             list.nest(RESPONSES, response.into_encoder(format, lists));
         }
-        Encoder::with_field(encoded(format, &self), RESPONSES, ["[", "]"], list)
+        ChunkedMessageEncoder::with_field(encoded(format, &self), RESPONSES, ["[", "]"], list)
     }
 }
 
-impl Listing for ResponseOp {
-    fn into_encoder(self, format: Format, lists: &mut dyn Iterator<Item = List>) -> Encoder {
+impl ChunkedMessage for ResponseOp {
+    fn into_encoder(self, format: WireFormat, lists: &mut dyn Iterator<Item = RepeatedField>) -> ChunkedMessageEncoder {
         let (field, inner) = match self {
-            ResponseOp { response_range: Some(it), .. } => (Field(1, "response_range"), it.into_encoder(format, lists)),
-            ResponseOp { response_delete_range: Some(it), .. } => {
-                (Field(3, "response_delete_range"), it.into_encoder(format, lists))
+            ResponseOp { response_range: Some(it), .. } => {
+                (FieldTag(1, "response_range"), it.into_encoder(format, lists))
             }
-            ResponseOp { response_txn: Some(it), .. } => (Field(4, "response_txn"), it.into_encoder(format, lists)),
+            ResponseOp { response_delete_range: Some(it), .. } => {
+                (FieldTag(3, "response_delete_range"), it.into_encoder(format, lists))
+            }
+            ResponseOp { response_txn: Some(it), .. } => (FieldTag(4, "response_txn"), it.into_encoder(format, lists)),
             put => {
-                let put = Box::new(Element::Operation(put.into()));
-                return Encoder { format, length: put.length(), parts: [Part::Element(put)].into() };
+                let put = Box::new(RepeatedElement::Operation(put.into()));
+                return ChunkedMessageEncoder {
+                    format,
+                    length: put.length(),
+                    parts: [MessagePart::Element(put)].into(),
+                };
             }
         };
-        let mut value = Encoder::new(format);
+        let mut value = ChunkedMessageEncoder::new(format);
         value.nest(field, inner);
-        Encoder::with_field(encoded(format, &ResponseOp::default()), field, ["", ""], value)
+        ChunkedMessageEncoder::with_field(encoded(format, &ResponseOp::default()), field, ["", ""], value)
     }
 }
 
 /// Sends a response at once if it is small, and otherwise in chunks.
-pub(super) async fn respond<M: Listing>(
-    format: Format,
-    call: &Call,
-    Listed { head, mut lists, permit }: Listed<M>,
-) -> Result<Response<Body>, Status> {
+pub(super) async fn respond<M: ChunkedMessage>(
+    format: WireFormat,
+    call: &EtcdCall,
+    ChunkedResponse { head, mut lists, permit }: ChunkedResponse<M>,
+) -> Result<Response<Body>, GrpcStatus> {
     if lists.is_empty() && head.encoded_len() <= limits::ETCD_WHOLE_LIST {
         return format.unary_response(call, ChargedResponse(head, permit)).await;
     }
@@ -205,10 +215,10 @@ pub(super) async fn respond<M: Listing>(
 
 /// The chunks of one message of a watch. `None` if no client would accept its length.
 pub(super) async fn watch_message(
-    format: Format,
-    call: &Call,
+    format: WireFormat,
+    call: &EtcdCall,
     head: WatchResponse,
-    mut events: List,
+    mut events: RepeatedField,
 ) -> Option<BoxStream<'static, Bytes>> {
     events.measure(format).await;
     let encoder = head.into_encoder(format, &mut std::iter::once(events)).framed(LINE)?;
@@ -217,54 +227,64 @@ pub(super) async fn watch_message(
 }
 
 /// The parts of a message that are not sent yet.
-pub(super) struct Encoder {
-    format: Format,
-    parts: VecDeque<Part>,
+pub(super) struct ChunkedMessageEncoder {
+    format: WireFormat,
+    parts: VecDeque<MessagePart>,
     /// The bytes of the whole message. Only valid for gRPC.
     length: usize,
 }
 
-enum Part {
+enum MessagePart {
     Encoded(Vec<u8>),
-    Element(Box<Element>),
+    Element(Box<RepeatedElement>),
     List {
-        field: Field,
-        elements: Elements,
+        field: FieldTag,
+        elements: RepeatedElements,
         /// What precedes the first element in JSON, where an empty list is left out. `None` once that has come.
         opening: Option<String>,
     },
 }
 
-impl Encoder {
-    fn new(format: Format) -> Encoder {
-        Encoder { format, parts: VecDeque::new(), length: 0 }
+impl ChunkedMessageEncoder {
+    fn new(format: WireFormat) -> ChunkedMessageEncoder {
+        ChunkedMessageEncoder { format, parts: VecDeque::new(), length: 0 }
     }
 
     /// A message with one more field. In JSON, its value stands between `brackets`, and an empty one is left out.
-    fn with_field(mut head: Vec<u8>, field: Field, brackets: [&str; 2], mut value: Encoder) -> Encoder {
-        if value.format == Format::Json && !value.parts.is_empty() {
+    fn with_field(
+        mut head: Vec<u8>,
+        field: FieldTag,
+        brackets: [&str; 2],
+        mut value: ChunkedMessageEncoder,
+    ) -> ChunkedMessageEncoder {
+        if value.format == WireFormat::Json && !value.parts.is_empty() {
             let opening = reopen(&mut head, field) + brackets[0];
             head.extend(opening.bytes());
-            value.parts.push_back(Part::Encoded(format!("{}}}", brackets[1]).into()));
+            value.parts.push_back(MessagePart::Encoded(format!("{}}}", brackets[1]).into()));
         }
         value.prepend(head);
         value
     }
 
-    fn with_list(format: Format, mut head: Vec<u8>, field: Field, list: Option<List>) -> Encoder {
-        let mut message = Encoder::new(format);
-        if let Some(List { elements, length, .. }) = list {
-            let opening = (format == Format::Json).then(|| reopen(&mut head, field) + "[");
+    fn with_list(
+        format: WireFormat,
+        mut head: Vec<u8>,
+        field: FieldTag,
+        list: Option<RepeatedField>,
+    ) -> ChunkedMessageEncoder {
+        let mut message = ChunkedMessageEncoder::new(format);
+        if let Some(RepeatedField { elements, length, .. }) = list {
+            let opening = (format == WireFormat::Json).then(|| reopen(&mut head, field) + "[");
             message.length = length;
-            message.parts.push_back(Part::List { field, elements, opening });
-            message.parts.extend((format == Format::Json).then(|| Part::Encoded("}".into())));
+            message.parts.push_back(MessagePart::List { field, elements, opening });
+            message.parts.extend((format == WireFormat::Json).then(|| MessagePart::Encoded("}".into())));
         }
         message.prepend(head);
         message
     }
 
     /// Adds a message to the value of a field.
-    fn nest(&mut self, field: Field, mut inner: Encoder) {
+    fn nest(&mut self, field: FieldTag, mut inner: ChunkedMessageEncoder) {
         let mut bytes = Vec::new();
         begin_element(self.format, field, inner.length, if self.parts.is_empty() { "" } else { "," }, &mut bytes);
         inner.prepend(bytes);
@@ -274,17 +294,17 @@ impl Encoder {
 
     fn prepend(&mut self, bytes: Vec<u8>) {
         self.length += bytes.len();
-        self.parts.push_front(Part::Encoded(bytes));
+        self.parts.push_front(MessagePart::Encoded(bytes));
     }
 
     /// Adds the prefix of gRPC, or what stands around a message of the gateway. `None` if the message is too long.
-    fn framed(mut self, [before, after]: [&str; 2]) -> Option<Encoder> {
+    fn framed(mut self, [before, after]: [&str; 2]) -> Option<ChunkedMessageEncoder> {
         match self.format {
-            Format::Grpc if self.length > limits::ETCD_ANSWER => return None,
-            Format::Grpc => self.prepend([&[0][..], &(self.length as u32).to_be_bytes()].concat()),
-            Format::Json => {
+            WireFormat::Grpc if self.length > limits::ETCD_ANSWER => return None,
+            WireFormat::Grpc => self.prepend([&[0][..], &(self.length as u32).to_be_bytes()].concat()),
+            WireFormat::Json => {
                 self.prepend(before.into());
-                self.parts.push_back(Part::Encoded(after.into()));
+                self.parts.push_back(MessagePart::Encoded(after.into()));
             }
         }
         Some(self)
@@ -292,7 +312,7 @@ impl Encoder {
 
     /// The memory of the next chunk. `None` at the end.
     fn next_capacity(&self, size: usize) -> Option<usize> {
-        let first = if let Part::Element(element) = self.parts.front()? { element.length() } else { 0 };
+        let first = if let MessagePart::Element(element) = self.parts.front()? { element.length() } else { 0 };
         Some(size + size / 4 + most_bytes(self.format, first))
     }
 
@@ -306,21 +326,21 @@ impl Encoder {
         {
             steps += 1;
             match part {
-                Part::Encoded(bytes) => chunk.append(bytes),
-                Part::Element(element) if fits(&chunk, element.length()) => element.write(format, &mut chunk),
-                Part::Element(_) => break,
-                Part::List { field, elements, opening } => match elements.next() {
+                MessagePart::Encoded(bytes) => chunk.append(bytes),
+                MessagePart::Element(element) if fits(&chunk, element.length()) => element.write(format, &mut chunk),
+                MessagePart::Element(_) => break,
+                MessagePart::List { field, elements, opening } => match elements.next() {
                     Some(Some(element)) => {
                         let length = element.length();
                         begin_element(format, *field, length, opening.take().as_deref().unwrap_or(","), &mut chunk);
                         match fits(&chunk, length) {
                             true => element.write(format, &mut chunk),
-                            false => self.parts.push_front(Part::Element(element.into())),
+                            false => self.parts.push_front(MessagePart::Element(element.into())),
                         }
                         continue;
                     }
                     Some(None) => continue,
-                    None => chunk.extend((format == Format::Json && opening.is_none()).then_some(b']')),
+                    None => chunk.extend((format == WireFormat::Json && opening.is_none()).then_some(b']')),
                 },
             }
             self.parts.pop_front();
@@ -328,7 +348,7 @@ impl Encoder {
         chunk
     }
 
-    /// Each chunk is charged before it is made. `reserved` is [`Listed::permit`].
+    /// Each chunk is charged before it is made. `reserved` is [`ChunkedResponse::permit`].
     fn into_chunks(
         self,
         account: BudgetAccount,
@@ -355,32 +375,32 @@ impl Encoder {
 }
 
 /// Removes the end of an object of JSON, and returns what begins one more field.
-fn reopen(object: &mut Vec<u8>, field: Field) -> String {
+fn reopen(object: &mut Vec<u8>, field: FieldTag) -> String {
     object.pop();
     format!("{}\"{}\":", if object == b"{" { "" } else { "," }, field.1)
 }
 
 /// Writes what precedes an element. In JSON, that is the separator.
-fn begin_element(format: Format, field: Field, length: usize, separator: &str, out: &mut Vec<u8>) {
+fn begin_element(format: WireFormat, field: FieldTag, length: usize, separator: &str, out: &mut Vec<u8>) {
     match format {
-        Format::Grpc => {
+        WireFormat::Grpc => {
             encoding::encode_key(field.0, WireType::LengthDelimited, out);
             encoding::encode_varint(length as u64, out);
         }
-        Format::Json => out.extend_from_slice(separator.as_bytes()),
+        WireFormat::Json => out.extend_from_slice(separator.as_bytes()),
     }
 }
 
-fn encoded(format: Format, message: &impl Message) -> Vec<u8> {
+fn encoded(format: WireFormat, message: &impl EtcdMessage) -> Vec<u8> {
     let mut bytes = Vec::new();
     write(format, message, &mut bytes);
     bytes
 }
 
-fn write(format: Format, message: &impl Message, out: &mut Vec<u8>) {
+fn write(format: WireFormat, message: &impl EtcdMessage, out: &mut Vec<u8>) {
     match format {
-        Format::Grpc => message.encode_raw(out),
-        Format::Json => message.write_json(out, &[]),
+        WireFormat::Grpc => message.encode_raw(out),
+        WireFormat::Json => message.write_json(out, &[]),
     }
 }
 
@@ -393,13 +413,14 @@ mod tests {
     use crate::etcd::transport::frame;
 
     /// Compares the chunks of a head and its lists with the whole message.
-    async fn assert_same<M: Listing + Clone + Default>(whole: &M, head: &M, lists: &[Vec<Element>]) {
+    async fn assert_same<M: ChunkedMessage + Clone + Default>(whole: &M, head: &M, lists: &[Vec<RepeatedElement>]) {
         for (format, size) in
-            [Format::Grpc, Format::Json].into_iter().flat_map(|it| [1, 3_000, 100_000].map(|size| (it, size)))
+            [WireFormat::Grpc, WireFormat::Json].into_iter().flat_map(|it| [1, 3_000, 100_000].map(|size| (it, size)))
         {
             let mut measured = Vec::new();
             for elements in lists {
-                let mut list = List::new(elements.clone().into_iter().flat_map(|element| [None, Some(element), None]));
+                let mut list =
+                    RepeatedField::new(elements.clone().into_iter().flat_map(|element| [None, Some(element), None]));
                 list.measure(format).await;
                 measured.push(list);
             }
@@ -412,8 +433,8 @@ mod tests {
             }
             let parse = |text: &[u8]| serde_json::from_slice::<Value>(text).unwrap();
             match format {
-                Format::Json => assert_eq!(parse(&bytes), parse(&encoded(format, whole))),
-                Format::Grpc => {
+                WireFormat::Json => assert_eq!(parse(&bytes), parse(&encoded(format, whole))),
+                WireFormat::Grpc => {
                     assert_eq!(bytes[..5], frame(whole, whole.encoded_len())[..5]);
                     assert!(M::decode(&bytes[5..]).unwrap() == *whole);
                 }
@@ -446,7 +467,7 @@ mod tests {
                     ResponseOp { response_delete_range: Some(deleted), ..none() },
                     ResponseOp { response_txn: Some(nested), ..none() },
                 ]);
-                let elements = Vec::from_iter(rows.into_iter().map(Element::Row));
+                let elements = Vec::from_iter(rows.into_iter().map(RepeatedElement::Row));
                 lists = [lists.clone(), vec![elements; 2], lists].concat();
             }
             (TxnResponse { header: Some(Default::default()), succeeded: true, responses }, lists)
@@ -461,7 +482,7 @@ mod tests {
             ($($message:ident . $field:ident: $kind:ident = $element:expr;)*) => {$(for count in [0, 1, 9] {
                 let head = $message { header: (count > 1).then(ResponseHeader::default), ..Default::default() };
                 let whole = $message { $field: vec![$element; count], ..head.clone() };
-                assert_same(&whole, &head, &[vec![Element::$kind($element); count]]).await;
+                assert_same(&whole, &head, &[vec![RepeatedElement::$kind($element); count]]).await;
             })*};
         }
         check! {

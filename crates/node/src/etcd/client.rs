@@ -28,7 +28,7 @@ use crate::serve::dial::dial;
 use crate::tls;
 use crate::world::World;
 
-pub struct Client {
+pub struct EtcdClient {
     world: World,
     /// The scheme and the host.
     origin: String,
@@ -36,20 +36,20 @@ pub struct Client {
     token: Option<HeaderValue>,
 }
 
-type Cause = Box<dyn std::error::Error + Send + Sync>;
+type BoxedError = Box<dyn std::error::Error + Send + Sync>;
 
 fn failed(origin: &str, reason: impl std::fmt::Display) -> Error {
     Error::Operator(format!("{origin}: {reason}"))
 }
 
-async fn within_timeout<T>(world: &World, future: impl Future<Output = T>) -> Result<T, Cause> {
+async fn within_timeout<T>(world: &World, future: impl Future<Output = T>) -> Result<T, BoxedError> {
     world.timeout(limits::ETCD_IMPORT_TIMEOUT, future).await.ok_or_else(|| "it does not answer".into())
 }
 
-impl Client {
+impl EtcdClient {
     /// # Errors
     /// The server cannot be reached, or its certificate is not accepted.
-    pub async fn connect(world: &World, address: &Address) -> Result<Client> {
+    pub async fn connect(world: &World, address: &Address) -> Result<EtcdClient> {
         let origin = format!("{}://{address}", if address.tls.is_some() { "https" } else { "http" });
         let open = dial(world, address, Some("h2"));
         let stream =
@@ -60,13 +60,13 @@ impl Client {
             .await
             .map_err(|error| failed(&origin, error))?;
         world.spawn(connection);
-        Ok(Client { world: world.clone(), origin, sender, token: None })
+        Ok(EtcdClient { world: world.clone(), origin, sender, token: None })
     }
 
     /// Logs in for the following calls. After a failure they have no token.
     ///
     /// # Errors
-    /// As [`Client::call`].
+    /// As [`EtcdClient::call`].
     pub async fn authenticate(&mut self, name: String, password: String) -> Result<()> {
         // etcd can refuse even a login for a token that has ended.
         self.token = None;
@@ -86,8 +86,8 @@ impl Client {
     /// Opens a stream with one watch.
     ///
     /// # Errors
-    /// As [`Client::call`].
-    pub async fn watch(&mut self, create: WatchCreateRequest) -> Result<Watch> {
+    /// As [`EtcdClient::call`].
+    pub async fn watch(&mut self, create: WatchCreateRequest) -> Result<EtcdClientWatch> {
         let (requests, mut queued) = mpsc::channel(1);
         let _ = requests.try_send(WatchRequest { create_request: Some(create), ..WatchRequest::default() });
         let encode = |request: WatchRequest| Ok::<_, Infallible>(frame(&request, request.encoded_len()));
@@ -95,10 +95,16 @@ impl Client {
         let world = self.world.clone();
         let opened = within_timeout(&world, self.send("Watch/Watch", body)).await.and_then(|opened| opened);
         let (head, responses) = opened.map_err(|reason| failed(&self.origin, reason))?.into_parts();
-        Ok(Watch { origin: self.origin.clone(), requests, responses, status: head.headers, buffer: BytesMut::new() })
+        Ok(EtcdClientWatch {
+            origin: self.origin.clone(),
+            requests,
+            responses,
+            status: head.headers,
+            buffer: BytesMut::new(),
+        })
     }
 
-    async fn send(&mut self, name: &str, body: Body) -> Result<Response<Incoming>, Cause> {
+    async fn send(&mut self, name: &str, body: Body) -> Result<Response<Incoming>, BoxedError> {
         let request = Request::post(format!("{}/etcdserverpb.{name}", self.origin));
         let mut request = request.header(CONTENT_TYPE, GRPC).header(TE, "trailers").body(body)?;
         request.headers_mut().extend(self.token.clone().map(|token| (http::HeaderName::from_static("token"), token)));
@@ -112,7 +118,7 @@ impl Client {
     }
 
     /// The timeout is for each part of the response, so that a large one can pass a slow link.
-    async fn exchange(&mut self, name: &str, body: Body) -> Result<Bytes, Cause> {
+    async fn exchange(&mut self, name: &str, body: Body) -> Result<Bytes, BoxedError> {
         let world = self.world.clone();
         let (head, body) = within_timeout(&world, self.send(name, body)).await??.into_parts();
         let (mut body, mut status, mut bytes) =
@@ -132,7 +138,7 @@ impl Client {
     }
 }
 
-pub struct Watch {
+pub struct EtcdClientWatch {
     origin: String,
     requests: mpsc::Sender<WatchRequest>,
     responses: Incoming,
@@ -141,7 +147,7 @@ pub struct Watch {
     buffer: BytesMut,
 }
 
-impl Watch {
+impl EtcdClientWatch {
     /// Asks for a response without events. etcd ignores that while the watch is behind, so the caller repeats it.
     pub fn request_progress(&self) {
         let _ = self.requests.try_send(WatchRequest { progress_request: Some(Empty {}), ..WatchRequest::default() });
@@ -155,7 +161,7 @@ impl Watch {
         self.read().await.map_err(|reason| failed(&self.origin, reason))
     }
 
-    async fn read(&mut self) -> Result<WatchResponse, Cause> {
+    async fn read(&mut self) -> Result<WatchResponse, BoxedError> {
         loop {
             if let Some([_, length @ ..]) = self.buffer.first_chunk::<PREFIX>() {
                 let length = u32::from_be_bytes(*length) as usize;

@@ -3,13 +3,13 @@
 //! As with `/v1/status`, everybody may ask for the members. Clients do so before they log in.
 
 use super::messages::{Member, MemberListRequest, MemberListResponse};
-use super::status::{NO_LEADER, Status};
-use super::{Call, short_id};
+use super::status::{GrpcStatus, NO_LEADER};
+use super::{EtcdCall, short_id};
 use crate::store::{RaftServerInfo, ReadOptions};
 
 /// A server without the port has no URL for clients. Go's client replaces its endpoints by this list, and never recovers
 /// from an empty one. So a server lists its own URL even before the state has it.
-pub(super) async fn members(call: &Call, request: MemberListRequest) -> Result<MemberListResponse, Status> {
+pub(super) async fn members(call: &EtcdCall, request: MemberListRequest) -> Result<MemberListResponse, GrpcStatus> {
     let store = call.service.store();
     if request.linearizable {
         store.read_once(&ReadOptions::default(), |_| ()).await?;

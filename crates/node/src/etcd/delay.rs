@@ -1,15 +1,15 @@
 //! Lets a call wait while a restore or a recovery delays its lock (G1.8, G1.9). etcd's clients do not repeat a write that
 //! has failed, but they expect to wait for a lock.
 
-use super::Call;
-use super::status::{self, Status};
+use super::EtcdCall;
+use super::status::{self, GrpcStatus};
 use crate::budget::BudgetResource;
 use crate::limits;
 
 /// Repeats an attempt until the state no longer refuses it as delayed. Only entries move log time, so it has to poll.
-pub(super) async fn retry<T, F>(call: &Call, mut attempt: impl FnMut() -> F) -> Result<T, Status>
+pub(super) async fn retry<T, F>(call: &EtcdCall, mut attempt: impl FnMut() -> F) -> Result<T, GrpcStatus>
 where
-    F: Future<Output = Result<T, Status>>,
+    F: Future<Output = Result<T, GrpcStatus>>,
 {
     for _ in 0..limits::ETCD_DELAYED_ATTEMPTS {
         match attempt().await {
@@ -21,7 +21,7 @@ where
     Err(status::LOCK_DELAYED)
 }
 
-async fn pause(call: &Call) -> Result<(), Status> {
+async fn pause(call: &EtcdCall) -> Result<(), GrpcStatus> {
     let _permit = call.account.acquire_now(BudgetResource::Waits, 1)?;
     call.service.world.timeout(limits::ETCD_DELAYED_PAUSE, call.interrupted()).await.map_or(Ok(()), Err)
 }

@@ -10,8 +10,8 @@ use http::{Response, StatusCode, Uri};
 use serde_json::json;
 
 use super::messages::{HealthCheckRequest, HealthCheckResponse};
-use super::status::{Code, Status};
-use super::{Call, Service};
+use super::status::{GrpcCode, GrpcStatus};
+use super::{EtcdCall, EtcdService};
 use crate::store::ReadOptions;
 
 const SERVING: i32 = 1;
@@ -44,7 +44,7 @@ fn checks(uri: &Uri) -> Option<Vec<&'static str>> {
 }
 
 /// Why a client cannot read here, or would not find this server.
-async fn read_failure(service: &Service) -> Option<&'static str> {
+async fn read_failure(service: &EtcdService) -> Option<&'static str> {
     let store = service.store();
     if !store.knows_leader() || store.read_once(&ReadOptions::default(), |_| ()).await.is_err() {
         return Some("RAFT NO LEADER");
@@ -55,13 +55,13 @@ async fn read_failure(service: &Service) -> Option<&'static str> {
     store.read_local(|state| service.has_moved(state)).then_some("the member list lacks this server's URL")
 }
 
-fn is_voter(service: &Service) -> bool {
+fn is_voter(service: &EtcdService) -> bool {
     let store = service.store();
     store.raft().voters().iter().any(|(id, _)| *id == store.identity().id)
 }
 
 /// `None` if the path is no probe.
-pub(super) async fn probe(service: &Service, uri: &Uri) -> Option<Response<Body>> {
+pub(super) async fn probe(service: &EtcdService, uri: &Uri) -> Option<Response<Body>> {
     const JSON: &str = "application/json";
     const TEXT: &str = "text/plain; charset=utf-8";
     let checks = checks(uri)?;
@@ -87,18 +87,21 @@ pub(super) async fn probe(service: &Service, uri: &Uri) -> Option<Response<Body>
 }
 
 /// As in etcd, it is a probe of liveness, and only the whole server has a status.
-pub(super) async fn check(_: &Call, request: HealthCheckRequest) -> Result<HealthCheckResponse, Status> {
+pub(super) async fn check(_: &EtcdCall, request: HealthCheckRequest) -> Result<HealthCheckResponse, GrpcStatus> {
     match request.service.is_empty() {
         true => Ok(HealthCheckResponse { status: SERVING }),
-        false => Err(Status::new(Code::NotFound, "unknown service: ask for the empty name, which is the whole server")),
+        false => Err(GrpcStatus::new(
+            GrpcCode::NotFound,
+            "unknown service: ask for the empty name, which is the whole server",
+        )),
     }
 }
 
 /// The status never changes. The stream ends when the server stops.
 pub(super) async fn watch(
-    _: &Call,
+    _: &EtcdCall,
     request: HealthCheckRequest,
-) -> Result<BoxStream<'static, Result<HealthCheckResponse, Status>>, Status> {
+) -> Result<BoxStream<'static, Result<HealthCheckResponse, GrpcStatus>>, GrpcStatus> {
     let status = if request.service.is_empty() { SERVING } else { SERVICE_UNKNOWN };
     Ok(stream::iter([Ok(HealthCheckResponse { status })]).chain(stream::pending()).boxed())
 }

@@ -16,14 +16,14 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 );
 
 /// A message, or a field of one. `names` are those of an enum, by their numbers.
-pub(crate) trait Json: Default + PartialEq {
-    fn write_json(&self, sink: &mut dyn Sink, names: &[&str]);
+pub(crate) trait GatewayJson: Default + PartialEq {
+    fn write_json(&self, sink: &mut dyn JsonSink, names: &[&str]);
     /// The error says what was expected.
     fn from_json(value: &Value, names: &[&str]) -> Result<Self, String>;
 }
 
 /// Takes JSON: a text, or a number that only counts its bytes.
-pub(crate) trait Sink {
+pub(crate) trait JsonSink {
     fn text(&mut self, text: &str);
     fn base64(&mut self, bytes: &[u8]);
 
@@ -33,7 +33,7 @@ pub(crate) trait Sink {
     }
 }
 
-impl Sink for Vec<u8> {
+impl JsonSink for Vec<u8> {
     fn text(&mut self, text: &str) {
         self.extend_from_slice(text.as_bytes());
     }
@@ -46,7 +46,7 @@ impl Sink for Vec<u8> {
     }
 }
 
-impl Sink for usize {
+impl JsonSink for usize {
     fn text(&mut self, text: &str) {
         *self += text.len();
     }
@@ -57,7 +57,13 @@ impl Sink for usize {
 }
 
 /// Adds a field to an object. `separator` comes before it, and is a comma afterwards.
-pub(super) fn write<T: Json>(sink: &mut dyn Sink, separator: &mut &str, name: &str, field: &T, names: &[&str]) {
+pub(super) fn write<T: GatewayJson>(
+    sink: &mut dyn JsonSink,
+    separator: &mut &str,
+    name: &str,
+    field: &T,
+    names: &[&str],
+) {
     if *field != T::default() {
         sink.text(std::mem::replace(separator, ","));
         sink.quoted(name);
@@ -67,7 +73,7 @@ pub(super) fn write<T: Json>(sink: &mut dyn Sink, separator: &mut &str, name: &s
 }
 
 /// Reads a field of an object. Its name can also be in camel case.
-pub(super) fn read<T: Json>(object: &Value, name: &str, names: &[&str]) -> Result<T, String> {
+pub(super) fn read<T: GatewayJson>(object: &Value, name: &str, names: &[&str]) -> Result<T, String> {
     fn letters(name: &str) -> impl Iterator<Item = u8> {
         name.bytes().filter(|byte| *byte != b'_').map(|byte| byte.to_ascii_lowercase())
     }
@@ -96,8 +102,8 @@ fn whole_number<T: TryFrom<i128>>(value: &Value) -> Option<T> {
 
 macro_rules! numbers {
     ($($number:ty)*) => {$(
-        impl Json for $number {
-            fn write_json(&self, sink: &mut dyn Sink, _: &[&str]) {
+        impl GatewayJson for $number {
+            fn write_json(&self, sink: &mut dyn JsonSink, _: &[&str]) {
                 sink.quoted(&self.to_string());
             }
 
@@ -110,8 +116,8 @@ macro_rules! numbers {
 
 numbers!(i64 u64);
 
-impl Json for u32 {
-    fn write_json(&self, sink: &mut dyn Sink, _: &[&str]) {
+impl GatewayJson for u32 {
+    fn write_json(&self, sink: &mut dyn JsonSink, _: &[&str]) {
         sink.text(&self.to_string());
     }
 
@@ -121,8 +127,8 @@ impl Json for u32 {
 }
 
 /// Only enums have this type.
-impl Json for i32 {
-    fn write_json(&self, sink: &mut dyn Sink, names: &[&str]) {
+impl GatewayJson for i32 {
+    fn write_json(&self, sink: &mut dyn JsonSink, names: &[&str]) {
         match usize::try_from(*self).ok().and_then(|number| names.get(number)) {
             Some(name) => sink.quoted(name),
             None => sink.text(&self.to_string()),
@@ -136,8 +142,8 @@ impl Json for i32 {
     }
 }
 
-impl Json for bool {
-    fn write_json(&self, sink: &mut dyn Sink, _: &[&str]) {
+impl GatewayJson for bool {
+    fn write_json(&self, sink: &mut dyn JsonSink, _: &[&str]) {
         sink.text(if *self { "true" } else { "false" });
     }
 
@@ -146,8 +152,8 @@ impl Json for bool {
     }
 }
 
-impl Json for String {
-    fn write_json(&self, sink: &mut dyn Sink, _: &[&str]) {
+impl GatewayJson for String {
+    fn write_json(&self, sink: &mut dyn JsonSink, _: &[&str]) {
         sink.text(&Value::from(self.as_str()).to_string());
     }
 
@@ -156,8 +162,8 @@ impl Json for String {
     }
 }
 
-impl Json for Bytes {
-    fn write_json(&self, sink: &mut dyn Sink, _: &[&str]) {
+impl GatewayJson for Bytes {
+    fn write_json(&self, sink: &mut dyn JsonSink, _: &[&str]) {
         sink.text("\"");
         sink.base64(self);
         sink.text("\"");
@@ -173,8 +179,8 @@ impl Json for Bytes {
     }
 }
 
-impl<T: Json> Json for Option<T> {
-    fn write_json(&self, sink: &mut dyn Sink, names: &[&str]) {
+impl<T: GatewayJson> GatewayJson for Option<T> {
+    fn write_json(&self, sink: &mut dyn JsonSink, names: &[&str]) {
         match self {
             Some(field) => field.write_json(sink, names),
             None => sink.text("null"),
@@ -186,8 +192,8 @@ impl<T: Json> Json for Option<T> {
     }
 }
 
-impl<T: Json> Json for Box<T> {
-    fn write_json(&self, sink: &mut dyn Sink, names: &[&str]) {
+impl<T: GatewayJson> GatewayJson for Box<T> {
+    fn write_json(&self, sink: &mut dyn JsonSink, names: &[&str]) {
         T::write_json(self, sink, names);
     }
 
@@ -196,8 +202,8 @@ impl<T: Json> Json for Box<T> {
     }
 }
 
-impl<T: Json> Json for Vec<T> {
-    fn write_json(&self, sink: &mut dyn Sink, names: &[&str]) {
+impl<T: GatewayJson> GatewayJson for Vec<T> {
+    fn write_json(&self, sink: &mut dyn JsonSink, names: &[&str]) {
         sink.text("[");
         for (number, item) in self.iter().enumerate() {
             sink.text(if number == 0 { "" } else { "," });

@@ -7,14 +7,14 @@ use axum::body::Body;
 use bytes::Bytes;
 use http::Response;
 
-use super::chunked::{Element, List, Listed};
+use super::chunked::{ChunkedResponse, RepeatedElement, RepeatedField};
 use super::messages::{
     self, CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, HeaderOnly, KeyValue, PutRequest, PutResponse,
     RangeRequest, RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
 };
-use super::status::{self, Code, Status};
-use super::transport::{ChargedResponse, Format};
-use super::{Call, chunked, delay};
+use super::status::{self, GrpcCode, GrpcStatus};
+use super::transport::{ChargedResponse, WireFormat};
+use super::{EtcdCall, chunked, delay};
 use crate::budget::BudgetResource;
 use crate::limits;
 use crate::state::Key;
@@ -25,7 +25,11 @@ use crate::state::etcd::{
 use crate::store::ReadConsistency;
 use crate::store::etcd::EtcdTxnResult;
 
-pub(super) async fn range(call: &Call, format: Format, request: RangeRequest) -> Result<Response<Body>, Status> {
+pub(super) async fn range(
+    call: &EtcdCall,
+    format: WireFormat,
+    request: RangeRequest,
+) -> Result<Response<Body>, GrpcStatus> {
     let Some((scan, head)) = begin_scan(call, &request).await? else {
         return Box::pin(sorted_range(call, format, request)).await;
     };
@@ -35,15 +39,19 @@ pub(super) async fn range(call: &Call, format: Format, request: RangeRequest) ->
         .rows()
         .try_fold(0, |size, (key, row)| Some(size + listed_size(key, row, keys_only)).filter(|size| *size <= most));
     let Some(permit) = size.and_then(|size| call.account.try_acquire(BudgetResource::Responses, size)) else {
-        let rows = scanned(scan).map(move |(key, row)| Some(Element::Row(listed(&key, &row, keys_only))));
-        return Box::pin(chunked::respond(format, call, Listed::new(head, Some(List::new(rows))))).await;
+        let rows = scanned(scan).map(move |(key, row)| Some(RepeatedElement::Row(listed(&key, &row, keys_only))));
+        return Box::pin(chunked::respond(format, call, ChunkedResponse::new(head, Some(RepeatedField::new(rows)))))
+            .await;
     };
     let kvs = scan.rows().map(|(key, row)| listed(key, row, keys_only)).collect();
     format.unary_response(call, ChargedResponse(RangeResponse { kvs, ..head }, Some(permit))).await
 }
 
 /// The rows of a range, and its response without them. `None` if it is sorted or filtered.
-pub(super) async fn begin_scan(call: &Call, request: &RangeRequest) -> Result<Option<(Scan, RangeResponse)>, Status> {
+pub(super) async fn begin_scan(
+    call: &EtcdCall,
+    request: &RangeRequest,
+) -> Result<Option<(Scan, RangeResponse)>, GrpcStatus> {
     // It would wait until its client has no time left for another server.
     if !request.serializable && call.service.context.diversion().is_some() {
         return Err(status::LAGGING);
@@ -60,43 +68,47 @@ pub(super) async fn begin_scan(call: &Call, request: &RangeRequest) -> Result<Op
 }
 
 /// A range that is sorted or filtered needs all its rows first.
-async fn sorted_range(call: &Call, format: Format, request: RangeRequest) -> Result<Response<Body>, Status> {
+async fn sorted_range(
+    call: &EtcdCall,
+    format: WireFormat,
+    request: RangeRequest,
+) -> Result<Response<Body>, GrpcStatus> {
     let range = RequestOp { request_range: Some(request.into()), ..RequestOp::default() };
     let response = one(call, range, |header, done| RangeResponse { header, ..done.response_range.unwrap_or_default() });
     chunked::respond(format, call, response.await?).await
 }
 
-pub(super) async fn put(call: &Call, request: PutRequest) -> Result<ChargedResponse<PutResponse>, Status> {
+pub(super) async fn put(call: &EtcdCall, request: PutRequest) -> Result<ChargedResponse<PutResponse>, GrpcStatus> {
     let put = RequestOp { request_put: Some(request.into()), ..RequestOp::default() };
-    let Listed { head, permit, .. } =
+    let ChunkedResponse { head, permit, .. } =
         one(call, put, |header, done| PutResponse { header, ..done.response_put.unwrap_or_default() }).await?;
     Ok(ChargedResponse(head, permit))
 }
 
 pub(super) async fn delete_range(
-    call: &Call,
+    call: &EtcdCall,
     request: DeleteRangeRequest,
-) -> Result<Listed<DeleteRangeResponse>, Status> {
+) -> Result<ChunkedResponse<DeleteRangeResponse>, GrpcStatus> {
     let delete = RequestOp { request_delete_range: Some(request.into()), ..RequestOp::default() };
     one(call, delete, |header, done| DeleteRangeResponse { header, ..done.response_delete_range.unwrap_or_default() })
         .await
 }
 
 async fn one<M>(
-    call: &Call,
+    call: &EtcdCall,
     operation: RequestOp,
     unwrap: fn(Option<ResponseHeader>, ResponseOp) -> M,
-) -> Result<Listed<M>, Status> {
-    let Listed { mut head, lists, permit } =
+) -> Result<ChunkedResponse<M>, GrpcStatus> {
+    let ChunkedResponse { mut head, lists, permit } =
         txn(call, TxnRequest { success: vec![operation], ..TxnRequest::default() }).await?;
-    Ok(Listed { head: unwrap(head.header, head.responses.pop().unwrap_or_default()), lists, permit })
+    Ok(ChunkedResponse { head: unwrap(head.header, head.responses.pop().unwrap_or_default()), lists, permit })
 }
 
-pub(super) async fn txn(call: &Call, request: TxnRequest) -> Result<Listed<TxnResponse>, Status> {
+pub(super) async fn txn(call: &EtcdCall, request: TxnRequest) -> Result<ChunkedResponse<TxnResponse>, GrpcStatus> {
     delay::retry(call, || transact(call, &request)).await
 }
 
-async fn transact(call: &Call, request: &TxnRequest) -> Result<Listed<TxnResponse>, Status> {
+async fn transact(call: &EtcdCall, request: &TxnRequest) -> Result<ChunkedResponse<TxnResponse>, GrpcStatus> {
     let mut txn = Txn::default();
     add_block(&mut txn, request, call.service.keys.max_operations())?;
     let consistency = consistency(request);
@@ -106,36 +118,38 @@ async fn transact(call: &Call, request: &TxnRequest) -> Result<Listed<TxnRespons
     let (EtcdTxnResult { revision, results }, permit) =
         call.writer().transact_charged(&call.account, txn, consistency, &size).await?;
     let lists = (encoded_size(&results, has_values) > limits::ETCD_WHOLE_LIST).then(Vec::new);
-    let mut results = Results { rest: results.into_iter(), lists };
+    let mut results = RemainingTxnResults { rest: results.into_iter(), lists };
     let done = results
         .rest
         .next()
         .and_then(|own| response(&RequestOp::default(), Some(request), own, &mut results).response_txn);
     let head = TxnResponse { header: call.service.header(revision), ..done.unwrap_or_default() };
-    Ok(Listed { head, lists: results.lists.unwrap_or_default(), permit: Some(permit) })
+    Ok(ChunkedResponse { head, lists: results.lists.unwrap_or_default(), permit: Some(permit) })
 }
 
-type Rows = Vec<(Key, Arc<KeyRow>)>;
+type KeyRows = Vec<(Key, Arc<KeyRow>)>;
 
 /// The results of a transaction that have no response yet.
-struct Results {
+struct RemainingTxnResults {
     rest: vec::IntoIter<OpResult>,
     /// The rows of those that have one, if they are sent in chunks.
-    lists: Option<Vec<List>>,
+    lists: Option<Vec<RepeatedField>>,
 }
 
-impl Results {
+impl RemainingTxnResults {
     /// The rows for a response, unless they become a list.
-    fn rows(&mut self, rows: Rows, keys_only: bool) -> Vec<KeyValue> {
+    fn rows(&mut self, rows: KeyRows, keys_only: bool) -> Vec<KeyValue> {
         let message = move |(key, row): &(Key, Arc<KeyRow>)| listed(key, row, keys_only);
         let Some(lists) = &mut self.lists else { return rows.iter().map(message).collect() };
         let rows = Arc::new(rows);
-        lists.push(List::new((0..rows.len()).map(move |position| Some(Element::Row(message(&rows[position]))))));
+        lists.push(RepeatedField::new(
+            (0..rows.len()).map(move |position| Some(RepeatedElement::Row(message(&rows[position])))),
+        ));
         Vec::new()
     }
 }
 
-fn rows_of(result: &OpResult) -> Option<&Rows> {
+fn rows_of(result: &OpResult) -> Option<&KeyRows> {
     match result {
         OpResult::Range { page: Page { rows, .. }, .. } | OpResult::Delete { old: rows, .. } => Some(rows),
         OpResult::Put { .. } | OpResult::Txn { .. } => None,
@@ -169,7 +183,7 @@ fn value_size(row: &KeyRow) -> usize {
     row.value.len() / 3 * 4
 }
 
-pub(super) async fn compact(call: &Call, request: CompactionRequest) -> Result<HeaderOnly, Status> {
+pub(super) async fn compact(call: &EtcdCall, request: CompactionRequest) -> Result<HeaderOnly, GrpcStatus> {
     let revision = u64::try_from(request.revision).map_err(|_| status::COMPACTED)?;
     let done = call.writer().write(Change::Compact(revision)).await?;
     Ok(HeaderOnly { header: call.service.header(done.revision) })
@@ -184,14 +198,14 @@ fn consistency(request: &TxnRequest) -> ReadConsistency {
 }
 
 /// Adds a transaction with those nested in it, and returns its number. The decoders have limited the depth.
-fn add_block(txn: &mut Txn, request: &TxnRequest, max_operations: usize) -> Result<u32, Status> {
+fn add_block(txn: &mut Txn, request: &TxnRequest, max_operations: usize) -> Result<u32, GrpcStatus> {
     let (number, TxnRequest { compare, success, failure }) = (txn.0.len(), request);
     let longest = compare.len().max(success.len()).max(failure.len());
     if longest > max_operations || number > limits::MAX_ETCD_NESTED_OPERATIONS {
         return Err(status::TOO_MANY_OPERATIONS);
     }
     txn.0.push(Block::default());
-    let mut branch = |requests: &[RequestOp]| -> Result<Vec<Op>, Status> {
+    let mut branch = |requests: &[RequestOp]| -> Result<Vec<Op>, GrpcStatus> {
         requests.iter().map(|request| operation(txn, request, max_operations)).collect()
     };
     let (success, failure) = (branch(success)?, branch(failure)?);
@@ -199,7 +213,7 @@ fn add_block(txn: &mut Txn, request: &TxnRequest, max_operations: usize) -> Resu
     Ok(number as u32)
 }
 
-fn operation(txn: &mut Txn, request: &RequestOp, max_operations: usize) -> Result<Op, Status> {
+fn operation(txn: &mut Txn, request: &RequestOp, max_operations: usize) -> Result<Op, GrpcStatus> {
     let RequestOp { request_range, request_put, request_delete_range, request_txn } = request;
     match (request_range, request_put, request_delete_range, request_txn) {
         (Some(range), None, None, None) => query(range).map(Op::Range),
@@ -221,11 +235,11 @@ fn operation(txn: &mut Txn, request: &RequestOp, max_operations: usize) -> Resul
         (None, None, None, Some(nested)) => add_block(txn, nested, max_operations).map(Op::Txn),
         // etcd's response to an operation without a request.
         (None, None, None, None) => Err(status::KEY_NOT_FOUND),
-        _ => Err(Status::new(Code::InvalidArgument, "an operation of a transaction has only one request")),
+        _ => Err(GrpcStatus::new(GrpcCode::InvalidArgument, "an operation of a transaction has only one request")),
     }
 }
 
-fn query(request: &RangeRequest) -> Result<Query, Status> {
+fn query(request: &RangeRequest) -> Result<Query, GrpcStatus> {
     let positive = |number: i64| u64::try_from(number).ok().filter(|number| *number > 0);
     // 0 is no bound.
     let bounds = |least, most: i64| {
@@ -244,7 +258,7 @@ fn query(request: &RangeRequest) -> Result<Query, Status> {
     })
 }
 
-fn comparison(request: &messages::Compare) -> Result<Compare, Status> {
+fn comparison(request: &messages::Compare) -> Result<Compare, GrpcStatus> {
     let messages::Compare { result, target, key, version, create_revision, mod_revision, value, lease, range_end } =
         request;
     let relation = named(*result, [Relation::Equal, Relation::Greater, Relation::Less, Relation::NotEqual]);
@@ -253,7 +267,7 @@ fn comparison(request: &messages::Compare) -> Result<Compare, Status> {
         *target,
         [Target::Version(*version), created, modified, Target::Value(value.clone()), Target::Lease(*lease)],
     );
-    let unknown = || Status::new(Code::InvalidArgument, "a comparison has an unknown result or target");
+    let unknown = || GrpcStatus::new(GrpcCode::InvalidArgument, "a comparison has an unknown result or target");
     let (relation, target) = relation.zip(target).ok_or_else(unknown)?;
     Ok(Compare { range: KeyRange::new(key, range_end), relation, target })
 }
@@ -264,7 +278,12 @@ fn named<T, const N: usize>(number: i32, variants: [T; N]) -> Option<T> {
 }
 
 /// The response to an operation. If it is a transaction, the results of its branch come next.
-fn response(request: &RequestOp, txn: Option<&TxnRequest>, result: OpResult, results: &mut Results) -> ResponseOp {
+fn response(
+    request: &RequestOp,
+    txn: Option<&TxnRequest>,
+    result: OpResult,
+    results: &mut RemainingTxnResults,
+) -> ResponseOp {
     let header = |revision: u64| Some(ResponseHeader { revision: revision.cast_signed(), ..ResponseHeader::default() });
     let mut done = ResponseOp::default();
     match result {

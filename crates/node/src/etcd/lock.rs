@@ -5,8 +5,8 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use super::messages::{DeleteRangeRequest, HeaderOnly, LockRequest, LockResponse, UnlockRequest};
-use super::status::{self, Status};
-use super::{Call, Service, delay, kv};
+use super::status::{self, GrpcStatus};
+use super::{EtcdCall, EtcdService, delay, kv};
 use crate::budget::BudgetResource;
 use crate::limits;
 use crate::state::etcd::Refusal;
@@ -14,7 +14,7 @@ use crate::store::WriteError;
 use crate::store::etcd::{EtcdError, LockCandidate, WaitOutcome};
 
 /// A key that is the first of its queue.
-pub(super) struct Grant {
+pub(super) struct AcquiredLock {
     pub key: Bytes,
     pub created: u64,
     pub lease: i64,
@@ -22,12 +22,15 @@ pub(super) struct Grant {
     pub revision: u64,
 }
 
-pub(super) async fn lock(call: &Call, LockRequest { name, lease }: LockRequest) -> Result<LockResponse, Status> {
-    let Grant { key, revision, .. } = acquire(call, name, lease, None).await?.ok_or(status::SESSION_EXPIRED)?;
+pub(super) async fn lock(
+    call: &EtcdCall,
+    LockRequest { name, lease }: LockRequest,
+) -> Result<LockResponse, GrpcStatus> {
+    let AcquiredLock { key, revision, .. } = acquire(call, name, lease, None).await?.ok_or(status::SESSION_EXPIRED)?;
     Ok(LockResponse { header: call.service.header(revision), key })
 }
 
-pub(super) async fn unlock(call: &Call, UnlockRequest { key }: UnlockRequest) -> Result<HeaderOnly, Status> {
+pub(super) async fn unlock(call: &EtcdCall, UnlockRequest { key }: UnlockRequest) -> Result<HeaderOnly, GrpcStatus> {
     let deleted = kv::delete_range(call, DeleteRangeRequest { key, ..DeleteRangeRequest::default() }).await?;
     Ok(HeaderOnly { header: deleted.head.header })
 }
@@ -35,17 +38,22 @@ pub(super) async fn unlock(call: &Call, UnlockRequest { key }: UnlockRequest) ->
 /// Waits until the key of a lease is the first below a name. `None` if the lease ends before, or a restore takes
 /// the key away.
 pub(super) async fn acquire(
-    call: &Call,
+    call: &EtcdCall,
     name: Bytes,
     lease: i64,
     value: Option<Bytes>,
-) -> Result<Option<Grant>, Status> {
+) -> Result<Option<AcquiredLock>, GrpcStatus> {
     delay::retry(call, || contend(call, name.clone(), lease, value.clone())).await
 }
 
 /// A task does the waiting, because this future is dropped when the client leaves, even in the middle of a write. The task
 /// then still takes the key out of the queue.
-async fn contend(call: &Call, name: Bytes, lease: i64, value: Option<Bytes>) -> Result<Option<Grant>, Status> {
+async fn contend(
+    call: &EtcdCall,
+    name: Bytes,
+    lease: i64,
+    value: Option<Bytes>,
+) -> Result<Option<AcquiredLock>, GrpcStatus> {
     // A waiter waits for two keys, and keeps its value. The permits stay with the task, so clients that leave cannot
     // pile tasks up.
     let retained = 2 * name.len() + value.as_ref().map_or(0, Bytes::len);
@@ -79,11 +87,11 @@ async fn contend(call: &Call, name: Bytes, lease: i64, value: Option<Bytes>) -> 
                 Err(WriteError::Failed(EtcdError::Refused(Refusal::LeaseNotFound))) => {
                     return drop(responder.send(Ok(None)));
                 }
-                Err(error) => break Err(Status::from(error)),
+                Err(error) => break Err(GrpcStatus::from(error)),
             }
         };
         let (key, created) = (Bytes::copy_from_slice(candidate.key.as_bytes()), candidate.created);
-        let grant = outcome.map(|outcome| outcome.map(|revision| Grant { key, created, lease, revision }));
+        let grant = outcome.map(|outcome| outcome.map(|revision| AcquiredLock { key, created, lease, revision }));
         let is_granted = matches!(grant, Ok(Some(_)));
         if responder.send(grant).is_err() || !is_granted {
             Box::pin(withdraw(&call.service, &candidate)).await;
@@ -93,13 +101,18 @@ async fn contend(call: &Call, name: Bytes, lease: i64, value: Option<Bytes>) -> 
 }
 
 /// As in etcd, a call without a lease gets one that nobody renews.
-async fn begin(call: &Call, name: &[u8], lease: i64, value: &Option<Bytes>) -> Result<(LockCandidate, i64), Status> {
+async fn begin(
+    call: &EtcdCall,
+    name: &[u8],
+    lease: i64,
+    value: &Option<Bytes>,
+) -> Result<(LockCandidate, i64), GrpcStatus> {
     let lease = if lease == 0 { call.writer().grant(0, limits::ETCD_LOCK_TTL).await?.0 } else { lease };
     Ok((enqueue(call, name, lease, value).await?, lease))
 }
 
 async fn enqueue(
-    call: &Call,
+    call: &EtcdCall,
     name: &[u8],
     lease: i64,
     value: &Option<Bytes>,
@@ -109,7 +122,7 @@ async fn enqueue(
     call.writer().enqueue(name, lease, value.clone()).await
 }
 
-async fn withdraw(service: &Service, candidate: &LockCandidate) {
+async fn withdraw(service: &EtcdService, candidate: &LockCandidate) {
     for _ in 0..limits::ETCD_WITHDRAWALS {
         let Err(error) = service.keys.withdraw(candidate).await else { return };
         tracing::debug!(%error, "cannot take a waiter that has left out of the queue of a lock");

@@ -10,8 +10,8 @@ use super::messages::{
     AlarmMember, AlarmRequest, AlarmResponse, Empty, HashRequest, HashResponse, HeaderOnly, MoveLeaderRequest,
     SnapshotResponse, StatusResponse,
 };
-use super::status::{self, Code, Status};
-use super::{Call, short_id};
+use super::status::{self, GrpcCode, GrpcStatus};
+use super::{EtcdCall, short_id};
 use crate::acl::{AccessLevel, Permission};
 use crate::backup::AsyncBackupEncoder;
 use crate::error::Error;
@@ -44,7 +44,7 @@ pub(super) fn db_size(state: &State) -> u64 {
     state.etcd().bytes().max(1)
 }
 
-pub(super) async fn status(call: &Call, _: Empty) -> Result<StatusResponse, Status> {
+pub(super) async fn status(call: &EtcdCall, _: Empty) -> Result<StatusResponse, GrpcStatus> {
     let store = call.service.store();
     let (servers, (raft_term, applied)) = (store.servers(true).await?, store.applied());
     let leader = servers.iter().find(|server| server.leader && store.knows_leader()).map(|server| short_id(server.id));
@@ -67,14 +67,14 @@ pub(super) async fn status(call: &Call, _: Empty) -> Result<StatusResponse, Stat
 }
 
 /// The only alarm is that of the storage quota, and it ends by itself. So disarming finds none that it could end.
-pub(super) async fn alarms(call: &Call, request: AlarmRequest) -> Result<AlarmResponse, Status> {
+pub(super) async fn alarms(call: &EtcdCall, request: AlarmRequest) -> Result<AlarmResponse, GrpcStatus> {
     match request.action {
         LIST => call.demand_login().await?,
         _ => call.authorize(OPERATOR, ConfirmWithLeader::IfPossible).await?,
     }
     if ![LIST, DISARM].contains(&request.action) {
         let reason = "only the storage quota raises an alarm: use quorate operator cluster set -quota-bytes";
-        return Err(Status::new(Code::Unimplemented, reason));
+        return Err(GrpcStatus::new(GrpcCode::Unimplemented, reason));
     }
     let store = call.service.store();
     let is_full =
@@ -85,13 +85,13 @@ pub(super) async fn alarms(call: &Call, request: AlarmRequest) -> Result<AlarmRe
 }
 
 /// A checkpoint gives its room back by itself.
-pub(super) async fn defragment(call: &Call, _: Empty) -> Result<HeaderOnly, Status> {
+pub(super) async fn defragment(call: &EtcdCall, _: Empty) -> Result<HeaderOnly, GrpcStatus> {
     call.authorize(OPERATOR, ConfirmWithLeader::IfPossible).await?;
     Ok(HeaderOnly { header: call.service.current_header() })
 }
 
 /// Any server takes this call, not only the leader.
-pub(super) async fn move_leader(call: &Call, request: MoveLeaderRequest) -> Result<Empty, Status> {
+pub(super) async fn move_leader(call: &EtcdCall, request: MoveLeaderRequest) -> Result<Empty, GrpcStatus> {
     call.authorize(OPERATOR, ConfirmWithLeader::Always).await?;
     let store = call.service.store();
     let servers = store.servers(false).await?;
@@ -104,7 +104,7 @@ pub(super) async fn move_leader(call: &Call, request: MoveLeaderRequest) -> Resu
 }
 
 /// The calls Hash and HashKV. Only the second has a revision.
-pub(super) async fn hash(call: &Call, request: HashRequest) -> Result<HashResponse, Status> {
+pub(super) async fn hash(call: &EtcdCall, request: HashRequest) -> Result<HashResponse, GrpcStatus> {
     let wanted = u64::try_from(request.revision).ok().filter(|revision| *revision > 0);
     let KeySpaceHash { hash, revision, compacted, .. } = call.service.keys.hash(&call.caller, wanted).await?;
     let compact_revision = if compacted == 0 { -1 } else { compacted.cast_signed() };
@@ -118,9 +118,9 @@ pub(super) async fn hash(call: &Call, request: HashRequest) -> Result<HashRespon
 
 /// The backup of the whole cluster, as `GET /v1/snapshot` has it.
 pub(super) async fn snapshot(
-    call: &Call,
+    call: &EtcdCall,
     _: Empty,
-) -> Result<BoxStream<'static, Result<SnapshotResponse, Status>>, Status> {
+) -> Result<BoxStream<'static, Result<SnapshotResponse, GrpcStatus>>, GrpcStatus> {
     const NEEDS: &[Permission] = &[Permission::Everything];
     call.authorize(NEEDS, ConfirmWithLeader::Always).await?;
     let (store, permits) = (call.service.store(), &call.service.downloads);
@@ -144,7 +144,7 @@ pub(super) async fn snapshot(
 
 /// The pieces of a file, then zeros up to a whole sector, then the checksum of both. Each comes with the bytes that
 /// follow it before the checksum.
-fn with_trailer(file: Body, size: u64) -> BoxStream<'static, Result<(Bytes, u64), Status>> {
+fn with_trailer(file: Body, size: u64) -> BoxStream<'static, Result<(Bytes, u64), GrpcStatus>> {
     let padded = size.next_multiple_of(SECTOR);
     let padding = stream::iter([Ok(Bytes::from(vec![0; (padded - size) as usize]))]);
     let start = Some((file.into_data_stream().chain(padding), Bytes::new(), Sha256::new(), padded));
@@ -154,8 +154,8 @@ fn with_trailer(file: Body, size: u64) -> BoxStream<'static, Result<(Bytes, u64)
             let Some(next) = file.next().await else {
                 return Ok(Some(((Bytes::copy_from_slice(&sum.finalize()), 0), None)));
             };
-            unsent =
-                next.map_err(|reason| Status::new(Code::Unavailable, format!("{reason}: see the server's log")))?;
+            unsent = next
+                .map_err(|reason| GrpcStatus::new(GrpcCode::Unavailable, format!("{reason}: see the server's log")))?;
         }
         let piece = unsent.split_to(unsent.len().min(limits::ETCD_SNAPSHOT_PIECE));
         sum.update(&piece);

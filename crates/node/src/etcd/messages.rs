@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use serde_json::Value;
 
-use super::json::{self, Json, Sink};
+use super::json::{self, GatewayJson, JsonSink};
 
 /// A field is `NUMBER name as "name in JSON": Type = (its kind for prost) [the names of an enum]`.
 macro_rules! messages {
@@ -17,8 +17,8 @@ macro_rules! messages {
         }
 
         #[allow(unused_mut, unused_variables, reason = "one message has no fields")]
-        impl Json for $name {
-            fn write_json(&self, sink: &mut dyn Sink, _: &[&str]) {
+        impl GatewayJson for $name {
+            fn write_json(&self, sink: &mut dyn JsonSink, _: &[&str]) {
                 let mut separator = "";
                 sink.text("{");
                 $(json::write(sink, &mut separator, [$($json,)? stringify!($field)][0], &self.$field, &[$($(stringify!($variant)),*)?]);)*

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use super::maintenance::{CLUSTER_VERSION, VERSION};
 use super::router::ROUTES;
-use super::status::Code;
-use super::{Service, short_id};
+use super::status::GrpcCode;
+use super::{EtcdService, short_id};
 use crate::api::metrics::Labels;
 use crate::meter::LatencyMeter;
 use crate::opaque::Opaque;
@@ -19,8 +19,8 @@ use crate::telemetry::metrics::Value::{self, Counter, Gauge, Times};
 use crate::telemetry::metrics::{Metric, Registry, process};
 
 #[derive(Default)]
-pub(super) struct Counters {
-    calls: Calls,
+pub(super) struct EtcdCounters {
+    calls: CallCounters,
     events: AtomicU64,
     /// The term of the last leader that this server has seen, and how many it has seen.
     term: AtomicU64,
@@ -30,27 +30,27 @@ pub(super) struct Counters {
 }
 
 /// In the order of [`ROUTES`].
-struct Calls(Vec<RouteCalls>);
+struct CallCounters(Vec<RouteCounters>);
 
-impl Default for Calls {
+impl Default for CallCounters {
     fn default() -> Self {
-        Calls(ROUTES.iter().map(|_| RouteCalls::default()).collect())
+        CallCounters(ROUTES.iter().map(|_| RouteCounters::default()).collect())
     }
 }
 
 /// A call counts when its response begins.
 #[derive(Default)]
-struct RouteCalls {
+struct RouteCounters {
     succeeded: AtomicU64,
-    failed: Mutex<BTreeMap<Code, u64>>,
+    failed: Mutex<BTreeMap<GrpcCode, u64>>,
     times: LatencyMeter,
 }
 
 /// A watch counts as open until this is dropped.
 pub(super) type OpenWatch = Arc<()>;
 
-impl Counters {
-    pub fn count(&self, route: usize, failure: Option<Code>, took: Duration) {
+impl EtcdCounters {
+    pub fn count(&self, route: usize, failure: Option<GrpcCode>, took: Duration) {
         let calls = &self.calls.0[route];
         calls.times.add(took);
         match failure {
@@ -73,7 +73,7 @@ impl Counters {
     }
 }
 
-pub(super) fn collect(service: &Service) -> Vec<Metric> {
+pub(super) fn collect(service: &EtcdService) -> Vec<Metric> {
     let (keys, counters) = (service.store().read_local(|state| state.etcd().clone()), &service.counters);
     let calls = ROUTES.iter().zip(&counters.calls.0).flat_map(|(route, calls)| {
         let labels = |result: &str| Labels::from([("call", route.name.into()), ("result", result.into())]);
@@ -102,13 +102,13 @@ pub(super) fn collect(service: &Service) -> Vec<Metric> {
 }
 
 /// In the text format of Prometheus.
-pub(super) fn page(service: Opaque<Service>) -> String {
+pub(super) fn page(service: Opaque<EtcdService>) -> String {
     let registry = Registry::default();
     registry.register(move || with_names_of_etcd(&service));
     registry.prometheus()
 }
 
-fn with_names_of_etcd(service: &Service) -> Vec<Metric> {
+fn with_names_of_etcd(service: &EtcdService) -> Vec<Metric> {
     let (store, counters) = (service.store(), &service.counters);
     let (raft, size) = (store.figures().raft, store.read_local(State::stored_bytes));
     let (revision, compacted) = store.read_local(|state| (state.etcd().revision(), state.etcd().compacted()));
@@ -169,7 +169,7 @@ fn with_names_of_etcd(service: &Service) -> Vec<Metric> {
 }
 
 /// The calls, with the names and labels of gRPC's middleware for Prometheus.
-fn grpc(counters: &Counters) -> [Metric; 2] {
+fn grpc(counters: &EtcdCounters) -> [Metric; 2] {
     let mut handled = Vec::new();
     let mut times = Vec::new();
     for (route, calls) in ROUTES.iter().zip(&counters.calls.0) {

@@ -37,9 +37,9 @@ use tokio::sync::{Semaphore, watch as channel};
 use uuid::Uuid;
 
 use self::messages::ResponseHeader;
-use self::metrics::Counters;
-use self::router::Router;
-use self::status::Status;
+use self::metrics::EtcdCounters;
+use self::router::EtcdRouter;
+use self::status::GrpcStatus;
 use crate::acl::{AccessLevel, AclResource, Authorizer, Permission, TokenBearer};
 use crate::budget::BudgetAccount;
 use crate::budget::eviction::on_pressure;
@@ -48,11 +48,11 @@ use crate::context::{Backend, Context};
 use crate::error::Result;
 use crate::opaque::Opaque;
 use crate::secret::Secret;
-use crate::serve::backups::Permits;
+use crate::serve::backups::TransferPermits;
 use crate::serve::browser::HostCheck;
 use crate::serve::{
-    self, Acceptor, Capacity, CertificateTokens, ImplicitToken, Logins, Passwords, Port, Ports, Protocol, Reload, Tls,
-    certificates,
+    self, CertificateTokens, HttpAcceptor, ImplicitToken, ListenerTls, LoginThrottle, PasswordHasher, PortCapacity,
+    PortPlanner, PreparedReload, ProtocolPort, ProtocolServer, certificates,
 };
 use crate::state::State;
 use crate::store::authorized::DenialReporter;
@@ -66,35 +66,35 @@ use crate::{limits, tls};
 const NAME: &str = "etcd's API";
 
 /// The port of one server. If it is off, this has no addresses.
-struct Server {
+struct EtcdServer {
     addrs: Vec<SocketAddr>,
-    service: Opaque<Service>,
+    service: Opaque<EtcdService>,
     acceptor: Option<tls::Acceptor>,
-    port: Port,
+    port: ProtocolPort,
 }
 
 /// What all calls share.
-struct Service {
+struct EtcdService {
     world: World,
     keys: EtcdStore,
     context: Arc<Context>,
     certificate_tokens: CertificateTokens,
-    logins: Logins,
-    passwords: Passwords,
+    logins: LoginThrottle,
+    passwords: PasswordHasher,
     allowed_hosts: Vec<String>,
     /// Where clients reach this server. `None` if the port is off.
     url: Option<String>,
     /// Why streams must end, if they must.
-    health: channel::Sender<Health>,
-    counters: Counters,
+    health: channel::Sender<ServingStatus>,
+    counters: EtcdCounters,
     /// For the downloads of backups.
-    downloads: Permits,
+    downloads: TransferPermits,
     /// For the renewals that streams pipeline.
     renewals: Arc<Semaphore>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Health {
+enum ServingStatus {
     Serving,
     Leaderless,
     Stopping,
@@ -102,8 +102,8 @@ enum Health {
 
 /// One call of a client.
 #[derive(Clone)]
-struct Call {
-    service: Opaque<Service>,
+struct EtcdCall {
+    service: Opaque<EtcdService>,
     caller: Caller,
     /// `None` if the client has sent a token.
     implicit_token: Option<ImplicitToken>,
@@ -120,7 +120,7 @@ struct Call {
 ///
 /// # Errors
 /// [`Operator`](crate::error::Error::Operator) if an address or a certificate cannot be used.
-pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<Box<dyn Protocol>>> {
+pub(crate) async fn start(ports: &mut PortPlanner, config: &Config) -> Result<Option<Box<dyn ProtocolServer>>> {
     let context = ports.context.clone();
     let (Backend::Server(store), world) = (&context.backend, &context.world) else { return Ok(None) };
     let acceptor = certificates::acceptor(&context, config.etcd.as_ref().and_then(|etcd| etcd.tls.as_ref())).await?;
@@ -130,24 +130,24 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<B
     }
     let addrs = Vec::from_iter(listeners.iter().map(|(addr, _)| *addr));
     let max_operations = config.etcd.as_ref().map_or(limits::MAX_ETCD_OPERATIONS, |etcd| etcd.max_txn_ops);
-    let service = Opaque::new(Service {
+    let service = Opaque::new(EtcdService {
         world: world.clone(),
         keys: EtcdStore::new(store.clone()).with_max_operations(max_operations),
         context: context.clone(),
         certificate_tokens: ArcSwap::from_pointee(certificate_tokens(config)),
-        logins: Logins::new(world, NAME),
-        passwords: Passwords::new(world),
+        logins: LoginThrottle::new(world, NAME),
+        passwords: PasswordHasher::new(world),
         allowed_hosts: config.allowed_hosts.clone(),
         url: config.etcd.as_ref().and_then(|etcd| advertised_url(etcd, &addrs, context.identity.advertise)),
-        health: channel::Sender::new(Health::Serving),
+        health: channel::Sender::new(ServingStatus::Serving),
         renewals: Arc::new(Semaphore::new(limits::ETCD_PIPELINED_RENEWALS)),
-        counters: Counters::default(),
-        downloads: Permits::new(limits::SNAPSHOT_DOWNLOADS),
+        counters: EtcdCounters::default(),
+        downloads: TransferPermits::new(limits::SNAPSHOT_DOWNLOADS),
     });
     let files = if config.etcd.is_some() { limits::ETCD_FILES } else { 0 };
     let port = ports.open(
         NAME,
-        Capacity {
+        PortCapacity {
             port: "etcd",
             per_client_setting: None,
             connections: limits::HTTP_CONNECTIONS,
@@ -156,7 +156,7 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<B
         },
     );
     let port = port.with_probes();
-    let settings = config.etcd.as_ref().map(|etcd| upkeep::Settings { history_bytes: etcd.history_bytes });
+    let settings = config.etcd.as_ref().map(|etcd| upkeep::EtcdUpkeepSettings { history_bytes: etcd.history_bytes });
     world.spawn(upkeep::run(service.clone(), settings, port.stopping()));
     if !addrs.is_empty() {
         // Weak, because the service holds the registry.
@@ -165,14 +165,15 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<B
     }
     let weak = Opaque::downgrade(&service);
     on_pressure(&context.budgets, move || weak.upgrade().into_iter().for_each(|service| service.keys.shed_caches()));
-    let router = Arc::new(Router::new(service.clone()));
+    let router = Arc::new(EtcdRouter::new(service.clone()));
     for (addr, listener) in listeners {
-        let tls =
-            acceptor.clone().map(|acceptor| Tls { acceptor, handshake_timeout: config.limits.https_handshake_timeout });
+        let tls = acceptor
+            .clone()
+            .map(|acceptor| ListenerTls { acceptor, handshake_timeout: config.limits.https_handshake_timeout });
         let host_check = HostCheck::of(Some(addr), tls.is_some());
-        Acceptor { router: router.clone(), host_check, tls }.spawn(&port, listener);
+        HttpAcceptor { router: router.clone(), host_check, tls }.spawn(&port, listener);
     }
-    Ok(Some(Box::new(Server { addrs, service, acceptor, port })))
+    Ok(Some(Box::new(EtcdServer { addrs, service, acceptor, port })))
 }
 
 fn certificate_tokens(config: &Config) -> BTreeMap<String, Secret> {
@@ -189,7 +190,7 @@ fn advertised_url(etcd: &Etcd, addrs: &[SocketAddr], own: IpAddr) -> Option<Stri
 }
 
 #[async_trait]
-impl Protocol for Server {
+impl ProtocolServer for EtcdServer {
     fn addrs(&self, port: &str) -> &[SocketAddr] {
         if port == "etcd" { &self.addrs } else { &[] }
     }
@@ -199,7 +200,7 @@ impl Protocol for Server {
     }
 
     /// New connections get the new certificates, and all of them the new tokens.
-    async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<Reload<'a>> {
+    async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<PreparedReload<'a>> {
         let Some(etcd) = config.etcd.as_ref().filter(|_| !self.addrs.is_empty()) else {
             return Ok(Box::new(|| Ok(())));
         };
@@ -215,12 +216,12 @@ impl Protocol for Server {
 
     /// Ends all streams first.
     async fn shutdown(self: Box<Self>) {
-        self.service.health.send_replace(Health::Stopping);
+        self.service.health.send_replace(ServingStatus::Stopping);
         self.port.shutdown().await;
     }
 }
 
-impl Call {
+impl EtcdCall {
     /// Writes as the client.
     fn writer(&self) -> EtcdWriter<'_> {
         self.service.keys.writer(&self.caller)
@@ -228,7 +229,7 @@ impl Call {
 
     /// Lets a stream go on with the token that a new call of its client would have.
     async fn refresh_token(&mut self) -> Result<()> {
-        let Service { context, certificate_tokens, keys, .. } = &*self.service;
+        let EtcdService { context, certificate_tokens, keys, .. } = &*self.service;
         let Some(implicit) = &self.implicit_token else { return Ok(()) };
         let Some(caller) = implicit.replacement(context, certificate_tokens, &self.caller) else { return Ok(()) };
         let caller = caller.with_users(implicit.user_name(certificate_tokens));
@@ -239,7 +240,7 @@ impl Call {
     }
 
     /// Refuses a client that may neither read nor write any key, in the words of any other refusal.
-    async fn demand_any_permission(&self) -> Result<(), Status> {
+    async fn demand_any_permission(&self) -> Result<(), GrpcStatus> {
         let may = |authorizer: &Authorizer| {
             let any = |wanted| authorizer.permissions().demand_any(AclResource::EtcdKey, wanted);
             any(AccessLevel::Read).or_else(|_| any(AccessLevel::Write))
@@ -249,7 +250,7 @@ impl Call {
     }
 
     /// Refuses a client that has neither logged in nor may read any key. It needs no leader.
-    async fn demand_login(&self) -> Result<(), Status> {
+    async fn demand_login(&self) -> Result<(), GrpcStatus> {
         let may = |authorizer: &Authorizer| match authorizer.permissions().bearer() {
             TokenBearer::Anonymous => authorizer.permissions().demand_any(AclResource::EtcdKey, AccessLevel::Read),
             _ => Ok(()),
@@ -259,9 +260,9 @@ impl Call {
     }
 
     /// Tells the operator why the client gets this status, if access control is the cause.
-    fn report_denial(&self, status: &Status) {
+    fn report_denial(&self, status: &GrpcStatus) {
         const OPERATION: &str = "a call of etcd's API";
-        let Service { world, keys, .. } = &*self.service;
+        let EtcdService { world, keys, .. } = &*self.service;
         if let Some(denied) = &status.denied {
             let user = self.service.store().read_local(|state| {
                 let id = keys.authorized().user(&self.caller, state)?.id;
@@ -274,17 +275,18 @@ impl Call {
     }
 
     /// Checks permissions that are about no key.
-    async fn authorize(&self, needs: &'static [Permission], confirm: ConfirmWithLeader) -> Result<(), Status> {
+    async fn authorize(&self, needs: &'static [Permission], confirm: ConfirmWithLeader) -> Result<(), GrpcStatus> {
         let caller = self.caller.clone().needing(needs).confirming(confirm);
         Ok(Box::pin(self.service.keys.authorized().authorize(&caller, &|_| Ok(()))).await.map(drop)?)
     }
 
     /// Waits until a stream or a wait for a lock must end: the server stops, it has no leader and the client requires one,
     /// or only another server sees the changes that the call awaits.
-    fn interrupted(&self) -> impl Future<Output = Status> + use<> {
+    fn interrupted(&self) -> impl Future<Output = GrpcStatus> + use<> {
         let (mut health, requires_leader) = (self.service.health.subscribe(), self.requires_leader);
-        let ends =
-            move |health: &Health| *health == Health::Stopping || (*health == Health::Leaderless && requires_leader);
+        let ends = move |health: &ServingStatus| {
+            *health == ServingStatus::Stopping || (*health == ServingStatus::Leaderless && requires_leader)
+        };
         let context = self.service.context.clone();
         let awaits_changes = self.awaits_changes;
         async move {
@@ -297,7 +299,7 @@ impl Call {
             tokio::select! {
                 biased;
                 health = health.wait_for(ends) => match health.as_deref() {
-                    Ok(Health::Leaderless) => status::NO_LEADER,
+                    Ok(ServingStatus::Leaderless) => status::NO_LEADER,
                     _ => status::STOPPED,
                 },
                 () = diverted, if awaits_changes => status::LAGGING,
@@ -306,7 +308,7 @@ impl Call {
     }
 
     /// Waits until the deadline, if the call has one.
-    fn expired(&self) -> impl Future<Output = Status> + use<> {
+    fn expired(&self) -> impl Future<Output = GrpcStatus> + use<> {
         let world = &self.service.world;
         let sleep = self.deadline.map(|deadline| world.sleep(deadline.since(world.clock.now())));
         async move {
@@ -319,7 +321,7 @@ impl Call {
     }
 }
 
-impl Service {
+impl EtcdService {
     fn store(&self) -> &Store {
         self.keys.authorized().unchecked()
     }

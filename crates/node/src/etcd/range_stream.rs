@@ -7,11 +7,11 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use http::Response;
 use serde_json::Value;
 
-use super::json::{self, Json, Sink};
+use super::json::{self, GatewayJson, JsonSink};
 use super::messages::{RangeRequest, RangeResponse, messages};
-use super::status::{Code, Status};
-use super::transport::Format;
-use super::{Call, kv};
+use super::status::{GrpcCode, GrpcStatus};
+use super::transport::WireFormat;
+use super::{EtcdCall, kv};
 use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
 use crate::error::Error;
 use crate::limits;
@@ -25,22 +25,27 @@ messages! {
 }
 
 /// etcd refuses these with the same code.
-const NOT_PLAIN: Status = Status::fixed(
-    Code::Unimplemented,
+const NOT_PLAIN: GrpcStatus = GrpcStatus::fixed(
+    GrpcCode::Unimplemented,
     "RangeStream does not support custom sort orders or revision filters: use Range",
 );
 
-pub(super) async fn serve(call: &Call, format: Format, request: RangeRequest) -> Result<Response<Body>, Status> {
+pub(super) async fn serve(
+    call: &EtcdCall,
+    format: WireFormat,
+    request: RangeRequest,
+) -> Result<Response<Body>, GrpcStatus> {
     let (scan, last) = kv::begin_scan(call, &request).await?.ok_or(NOT_PLAIN)?;
     let size = call.service.world.entropy.portion(limits::ETCD_WHOLE_LIST);
-    let rest = Rest { scan, last: Some(last), keys_only: request.keys_only, size, account: call.account.clone() };
+    let rest =
+        RemainingRange { scan, last: Some(last), keys_only: request.keys_only, size, account: call.account.clone() };
     let messages = stream::unfold(rest, |mut rest| async move { Some((Ok::<_, Error>(rest.next().await?), rest)) });
-    let messages = view::evictable(&call.account, messages.boxed()).map_err(Status::from);
+    let messages = view::evictable(&call.account, messages.boxed()).map_err(GrpcStatus::from);
     Ok(format.stream_charged(call, messages.boxed()))
 }
 
 /// What is not sent yet.
-struct Rest {
+struct RemainingRange {
     scan: Scan,
     /// The last response, without its rows.
     last: Option<RangeResponse>,
@@ -50,7 +55,7 @@ struct Rest {
     account: BudgetAccount,
 }
 
-impl Rest {
+impl RemainingRange {
     /// Charges a message, and then makes it.
     async fn next(&mut self) -> Option<(RangeStreamResponse, BudgetPermit)> {
         self.last.as_ref()?;

@@ -12,9 +12,9 @@ use http_body_util::BodyExt;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use serde_json::Value;
 
-use super::Call;
-use super::status::{self, Code, Status};
-use super::transport::{Format, Message, PREFIX};
+use super::EtcdCall;
+use super::status::{self, GrpcCode, GrpcStatus};
+use super::transport::{EtcdMessage, PREFIX, WireFormat};
 use crate::api::decode;
 use crate::budget::{BudgetPermit, BudgetResource};
 use crate::limits;
@@ -22,11 +22,11 @@ use crate::serve::body::refuse as refuse_body;
 use crate::world::Instant;
 
 /// The memory that decoding a message of gRPC takes, beside copies of its bytes.
-pub(super) type DecodedSize = fn(&[u8]) -> Result<usize, Status>;
+pub(super) type DecodedSize = fn(&[u8]) -> Result<usize, GrpcStatus>;
 
 /// The messages that a client sends in one call.
-pub(super) struct Requests {
-    pub format: Format,
+pub(super) struct RequestStream {
+    pub format: WireFormat,
     decoded_size: DecodedSize,
     /// Whether the client compresses with gzip. Each message says if it is compressed.
     is_gzip: bool,
@@ -39,44 +39,44 @@ pub(super) struct Requests {
     decoded: BudgetPermit,
 }
 
-const TOO_LATE: Status = Status::fixed(Code::DeadlineExceeded, "the request has not arrived in time");
-const NOT_GZIP: Status = Status::fixed(
-    Code::Unimplemented,
+const TOO_LATE: GrpcStatus = GrpcStatus::fixed(GrpcCode::DeadlineExceeded, "the request has not arrived in time");
+const NOT_GZIP: GrpcStatus = GrpcStatus::fixed(
+    GrpcCode::Unimplemented,
     "the request is compressed, but its grpc-encoding is not gzip: use that, or none",
 );
 
-fn malformed(reason: impl std::fmt::Display) -> Status {
+fn malformed(reason: impl std::fmt::Display) -> GrpcStatus {
     // The path of a nested field can be long, and the cause comes last.
     let reason = reason.to_string();
     let reason = &reason[reason.ceil_char_boundary(reason.len().saturating_sub(200))..];
-    Status::new(Code::InvalidArgument, format!("the request is malformed: {reason}"))
+    GrpcStatus::new(GrpcCode::InvalidArgument, format!("the request is malformed: {reason}"))
 }
 
-impl Requests {
-    pub fn new(format: Format, decoded_size: DecodedSize, headers: &HeaderMap, body: Body) -> Requests {
+impl RequestStream {
+    pub fn new(format: WireFormat, decoded_size: DecodedSize, headers: &HeaderMap, body: Body) -> RequestStream {
         let is_gzip = headers.get("grpc-encoding").is_some_and(|encoding| encoding == "gzip");
         let (buffer, arriving, decoded) = Default::default();
-        Requests { format, decoded_size, is_gzip, body: Some(body), buffer, arriving, decoded }
+        RequestStream { format, decoded_size, is_gzip, body: Some(body), buffer, arriving, decoded }
     }
 
     /// The only message of a call. It is charged until this is dropped.
-    pub async fn one<M: Message>(&mut self, call: &Call) -> Result<M, Status> {
+    pub async fn one<M: EtcdMessage>(&mut self, call: &EtcdCall) -> Result<M, GrpcStatus> {
         let format = self.format;
         let message = call.service.world.timeout(limits::BODY_TIMEOUT, self.next(call)).await;
         // What else the client sends would stay in memory, unread.
         (self.body, self.buffer) = Default::default();
         match message.ok_or(TOO_LATE)? {
-            Ok(None) if format == Format::Grpc => Err(malformed("it has no message")),
+            Ok(None) if format == WireFormat::Grpc => Err(malformed("it has no message")),
             message => message.map(Option::unwrap_or_default),
         }
     }
 
     /// The next message. `None` when the client has closed its side. Dropping the future loses nothing.
-    pub async fn next<M: Message>(&mut self, call: &Call) -> Result<Option<M>, Status> {
+    pub async fn next<M: EtcdMessage>(&mut self, call: &EtcdCall) -> Result<Option<M>, GrpcStatus> {
         self.decoded = BudgetPermit::default();
         match self.format {
-            Format::Grpc => self.next_frame(call).await?.map(M::decode).transpose().map_err(malformed),
-            Format::Json => {
+            WireFormat::Grpc => self.next_frame(call).await?.map(M::decode).transpose().map_err(malformed),
+            WireFormat::Json => {
                 let Some(document) = self.next_document(call).await? else { return Ok(None) };
                 let message = M::from_json(&document, &[]).map_err(malformed)?;
                 if message.encoded_len() > limits::MAX_ETCD_REQUEST {
@@ -88,7 +88,7 @@ impl Requests {
         }
     }
 
-    async fn next_frame(&mut self, call: &Call) -> Result<Option<Bytes>, Status> {
+    async fn next_frame(&mut self, call: &EtcdCall) -> Result<Option<Bytes>, GrpcStatus> {
         let length = loop {
             if let Some(&[is_compressed, a, b, c, d]) = self.buffer.first_chunk() {
                 let length = u32::from_be_bytes([a, b, c, d]) as usize;
@@ -121,7 +121,7 @@ impl Requests {
     }
 
     /// Replaces the first message of the buffer by what it unpacks to, and returns that length.
-    async fn unpack(&mut self, call: &Call, packed: usize) -> Result<usize, Status> {
+    async fn unpack(&mut self, call: &EtcdCall, packed: usize) -> Result<usize, GrpcStatus> {
         let length = unpacked_length(&self.buffer[PREFIX..PREFIX + packed])?;
         self.admit(call, PREFIX + length).await?;
         let (message, rest) = self.buffer[PREFIX..].split_at(packed);
@@ -136,7 +136,7 @@ impl Requests {
     }
 
     /// The gateway reads the whole body first.
-    async fn next_document(&mut self, call: &Call) -> Result<Option<Value>, Status> {
+    async fn next_document(&mut self, call: &EtcdCall) -> Result<Option<Value>, GrpcStatus> {
         if let Err(status) = self.receive_all(call).await {
             let Some(body) = self.body.take() else { return Err(status) };
             return Err(refuse_body(&call.service.world, &HeaderMap::new(), body, status).await);
@@ -155,7 +155,7 @@ impl Requests {
         Ok(document)
     }
 
-    async fn receive_all(&mut self, call: &Call) -> Result<(), Status> {
+    async fn receive_all(&mut self, call: &EtcdCall) -> Result<(), GrpcStatus> {
         while let Some(body) = &self.body {
             let rest = body.size_hint().exact().map(|rest| usize::try_from(rest).unwrap_or(usize::MAX));
             let known = self.buffer.len().saturating_add(rest.unwrap_or(0));
@@ -170,7 +170,7 @@ impl Requests {
     }
 
     /// Lets the buffer grow to this length. Meanwhile, flow control holds the rest of the message back.
-    async fn admit(&mut self, call: &Call, length: usize) -> Result<(), Status> {
+    async fn admit(&mut self, call: &EtcdCall, length: usize) -> Result<(), GrpcStatus> {
         if length > limits::SMALL_REQUEST && self.arriving.is_none() {
             Box::pin(call.demand_any_permission()).await?;
             let permit = Box::pin(call.account.acquire_queued(BudgetResource::Requests, length)).await?;
@@ -181,7 +181,7 @@ impl Requests {
     }
 
     /// Adds to the buffer. `false` at the end of the body.
-    async fn receive(&mut self, call: &Call) -> Result<bool, Status> {
+    async fn receive(&mut self, call: &EtcdCall) -> Result<bool, GrpcStatus> {
         let (Some(body), world) = (&mut self.body, &call.service.world) else { return Ok(false) };
         let frame = match &self.arriving {
             Some((_, deadline)) => {
@@ -201,13 +201,13 @@ impl Requests {
 }
 
 /// What the last bytes of gzip claim. [`gunzip`] checks it.
-fn unpacked_length(packed: &[u8]) -> Result<usize, Status> {
+fn unpacked_length(packed: &[u8]) -> Result<usize, GrpcStatus> {
     let length = u32::from_le_bytes(*packed.last_chunk().ok_or_else(|| malformed("it is no gzip"))?) as usize;
     if length > limits::MAX_ETCD_REQUEST { Err(status::TOO_LARGE) } else { Ok(length) }
 }
 
 /// Fills `plain`, and unpacks no more than that.
-fn gunzip(packed: &[u8], plain: &mut [u8]) -> Result<(), Status> {
+fn gunzip(packed: &[u8], plain: &mut [u8]) -> Result<(), GrpcStatus> {
     let mut decoder = GzDecoder::new(packed);
     match decoder.read_exact(plain).and_then(|()| decoder.read(&mut [0])) {
         Ok(0) if decoder.get_ref().is_empty() => Ok(()),
@@ -217,7 +217,7 @@ fn gunzip(packed: &[u8], plain: &mut [u8]) -> Result<(), Status> {
 }
 
 /// The metadata `grpc-timeout`: a number of up to eight digits, and a letter for its unit.
-pub(super) fn timeout(headers: &HeaderMap) -> Result<Option<Duration>, Status> {
+pub(super) fn timeout(headers: &HeaderMap) -> Result<Option<Duration>, GrpcStatus> {
     let parse = |text: &[u8]| {
         let (unit, digits) = text.split_last().filter(|(_, digits)| digits.len() <= 8)?;
         let unit = match unit {
@@ -249,7 +249,7 @@ pub(super) const TXN: DecodedSize = |message| {
 
 /// Counts the comparisons and operations of a transaction, and of those in it. At an even depth, `message` is a
 /// transaction, and at an odd one an operation.
-fn count_parts(mut message: &[u8], depth: usize, parts: &mut usize) -> Result<(), Status> {
+fn count_parts(mut message: &[u8], depth: usize, parts: &mut usize) -> Result<(), GrpcStatus> {
     /// As deep as prost decodes.
     const DEEPEST: usize = 100;
     while !message.is_empty() {
@@ -298,7 +298,7 @@ mod tests {
         let whole = gzip(100);
         let claiming = |length: u32| [&whole[..whole.len() - 4], &length.to_le_bytes()].concat();
         for wrong in [claiming(0), claiming(99), claiming(101), whole.repeat(2), whole[1..].to_vec(), Vec::new()] {
-            assert_eq!(unpack(&wrong).map_err(|status| status.code), Err(Code::InvalidArgument));
+            assert_eq!(unpack(&wrong).map_err(|status| status.code), Err(GrpcCode::InvalidArgument));
         }
     }
 

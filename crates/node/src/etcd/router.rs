@@ -9,11 +9,12 @@ use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri};
 use serde_json::json;
 
-use super::requests::{self, DecodedSize, Requests};
-use super::status::{self, Code, Status};
-use super::transport::{Format, GRPC};
+use super::requests::{self, DecodedSize, RequestStream};
+use super::status::{self, GrpcCode, GrpcStatus};
+use super::transport::{GRPC, WireFormat};
 use super::{
-    Call, Service, auth, chunked, cluster, election, health, kv, lease, lock, maintenance, metrics, range_stream, watch,
+    EtcdCall, EtcdService, auth, chunked, cluster, election, health, kv, lease, lock, maintenance, metrics,
+    range_stream, watch,
 };
 use crate::acl::{AccessLevel, Permission};
 use crate::api::metrics::{Labels, PROMETHEUS};
@@ -22,19 +23,19 @@ use crate::limits;
 use crate::opaque::Opaque;
 use crate::secret::Secret;
 use crate::serve::body::holding;
-use crate::serve::{Client, ImplicitToken, RequestHandler, browser};
+use crate::serve::{ClientInfo, ImplicitToken, RequestHandler, browser};
 use crate::store::ConfirmWithLeader;
 
-pub(super) struct Route {
+pub(super) struct EtcdRoute {
     /// The path of gRPC, after its [package](Route::package).
     pub name: &'static str,
     /// The paths of the gateway, after `/v3/`.
     gateway: &'static [&'static str],
     decoded_size: DecodedSize,
-    handler: Handler,
+    handler: EtcdHandler,
 }
 
-impl Route {
+impl EtcdRoute {
     fn awaits_changes(&self) -> bool {
         matches!(self.name, "Watch/Watch" | "Lock/Lock" | "Election/Campaign" | "Election/Observe")
     }
@@ -47,9 +48,9 @@ impl Route {
     pub fn grpc_labels(&self) -> Labels {
         let (service, method) = self.name.split_once('/').unwrap_or_default();
         let kind = match self.handler {
-            Handler::Unary(_) => "unary",
-            Handler::ServerStream(_) => "server_stream",
-            Handler::Stream(_) => "bidi_stream",
+            EtcdHandler::Unary(_) => "unary",
+            EtcdHandler::ServerStream(_) => "server_stream",
+            EtcdHandler::Stream(_) => "bidi_stream",
         };
         let service = format!("{}.{service}", self.package());
         Labels::from([("grpc_type", kind.into()), ("grpc_service", service), ("grpc_method", method.into())])
@@ -65,15 +66,15 @@ impl Route {
     }
 }
 
-type ResponseFuture<'a> = BoxFuture<'a, Result<Response<Body>, Status>>;
+type ResponseFuture<'a> = BoxFuture<'a, Result<Response<Body>, GrpcStatus>>;
 
-enum Handler {
+enum EtcdHandler {
     /// For one request.
-    Unary(fn(&Call, Requests) -> ResponseFuture<'_>),
+    Unary(fn(&EtcdCall, RequestStream) -> ResponseFuture<'_>),
     /// The same, with many responses.
-    ServerStream(fn(&Call, Requests) -> ResponseFuture<'_>),
+    ServerStream(fn(&EtcdCall, RequestStream) -> ResponseFuture<'_>),
     /// For any number of requests.
-    Stream(fn(&Call, Requests) -> ResponseFuture<'_>),
+    Stream(fn(&EtcdCall, RequestStream) -> ResponseFuture<'_>),
 }
 
 macro_rules! unary {
@@ -81,14 +82,14 @@ macro_rules! unary {
         unary!($name, $gateway, $handler, requests::FLAT)
     };
     ($name:literal, $gateway:expr, $handler:path, $decoded_size:expr) => {
-        unary!($name, $gateway, $handler, $decoded_size, Format::unary_response)
+        unary!($name, $gateway, $handler, $decoded_size, WireFormat::unary_response)
     };
     ($name:literal, $gateway:expr, $handler:path, $decoded_size:expr, $respond:path) => {
-        Route {
+        EtcdRoute {
             name: $name,
             gateway: &$gateway,
             decoded_size: $decoded_size,
-            handler: Handler::Unary(|call, mut requests| {
+            handler: EtcdHandler::Unary(|call, mut requests| {
                 Box::pin(async move {
                     let handle = $handler(call, requests.one(call).await?).await?;
                     $respond(requests.format, call, handle.into()).await
@@ -101,11 +102,11 @@ macro_rules! unary {
 /// A call with one request and many responses.
 macro_rules! streamed {
     ($name:literal, $gateway:expr, $handler:path) => {
-        Route {
+        EtcdRoute {
             name: $name,
             gateway: &$gateway,
             decoded_size: requests::FLAT,
-            handler: Handler::ServerStream(|call, mut requests| {
+            handler: EtcdHandler::ServerStream(|call, mut requests| {
                 Box::pin(async move {
                     let messages = $handler(call, requests.one(call).await?).await?;
                     Ok(requests.format.stream(call, messages))
@@ -115,20 +116,20 @@ macro_rules! streamed {
     };
 }
 
-pub(super) static ROUTES: [Route; 46] = [
-    Route {
+pub(super) static ROUTES: [EtcdRoute; 46] = [
+    EtcdRoute {
         name: "KV/Range",
         gateway: &["kv/range"],
         decoded_size: requests::FLAT,
-        handler: Handler::Unary(|call, mut requests| {
+        handler: EtcdHandler::Unary(|call, mut requests| {
             Box::pin(async move { kv::range(call, requests.format, requests.one(call).await?).await })
         }),
     },
-    Route {
+    EtcdRoute {
         name: "KV/RangeStream",
         gateway: &[],
         decoded_size: requests::FLAT,
-        handler: Handler::ServerStream(|call, mut requests| {
+        handler: EtcdHandler::ServerStream(|call, mut requests| {
             Box::pin(async move { range_stream::serve(call, requests.format, requests.one(call).await?).await })
         }),
     },
@@ -136,19 +137,19 @@ pub(super) static ROUTES: [Route; 46] = [
     unary!("KV/Txn", ["kv/txn"], kv::txn, requests::TXN, chunked::respond),
     unary!("KV/DeleteRange", ["kv/deleterange"], kv::delete_range, requests::FLAT, chunked::respond),
     unary!("KV/Compact", ["kv/compaction"], kv::compact),
-    Route {
+    EtcdRoute {
         name: "Watch/Watch",
         gateway: &["watch"],
         decoded_size: requests::WATCH,
-        handler: Handler::Stream(|call, requests| Box::pin(watch::serve(call, requests))),
+        handler: EtcdHandler::Stream(|call, requests| Box::pin(watch::serve(call, requests))),
     },
     unary!("Lease/LeaseGrant", ["lease/grant"], lease::grant),
     unary!("Lease/LeaseRevoke", ["lease/revoke", "kv/lease/revoke"], lease::revoke),
-    Route {
+    EtcdRoute {
         name: "Lease/LeaseKeepAlive",
         gateway: &["lease/keepalive"],
         decoded_size: requests::FLAT,
-        handler: Handler::Stream(|call, requests| Box::pin(lease::keep_alive(call, requests))),
+        handler: EtcdHandler::Stream(|call, requests| Box::pin(lease::keep_alive(call, requests))),
     },
     unary!(
         "Lease/LeaseTimeToLive",
@@ -198,21 +199,21 @@ pub(super) static ROUTES: [Route; 46] = [
 const INSTEAD: [(&str, &str); 2] =
     [("member", "use quorate join, and quorate operator raft remove-peer"), ("/v2/", "use the v3 API")];
 
-fn unimplemented(path: &str) -> Status {
+fn unimplemented(path: &str) -> GrpcStatus {
     let lower = path.to_ascii_lowercase();
     let instead = INSTEAD.iter().find(|(part, _)| lower.contains(part));
     let instead = instead.map_or("docs/reference/etcd-compatibility.md lists its calls", |(_, instead)| instead);
-    Status::new(Code::Unimplemented, format!("quorate does not have {path:.100}: {instead}"))
+    GrpcStatus::new(GrpcCode::Unimplemented, format!("quorate does not have {path:.100}: {instead}"))
 }
 
 /// The place of a path in [`ROUTES`].
-fn find(format: Format, path: &str) -> Option<usize> {
+fn find(format: WireFormat, path: &str) -> Option<usize> {
     match format {
-        Format::Grpc => {
+        WireFormat::Grpc => {
             let (package, name) = path.strip_prefix('/')?.rsplit_once('.')?;
             ROUTES.iter().position(|route| route.name == name && route.package() == package)
         }
-        Format::Json => {
+        WireFormat::Json => {
             let rest = ["/v3/", "/v3beta/", "/v3alpha/"].iter().find_map(|prefix| path.strip_prefix(prefix))?;
             ROUTES.iter().position(|route| route.gateway.contains(&rest))
         }
@@ -226,17 +227,17 @@ pub fn etcd_calls() -> impl Iterator<Item = &'static str> {
 
 /// The name of the call with this path, of gRPC or of the gateway.
 pub fn etcd_call(path: &str) -> Option<&'static str> {
-    find(Format::Json, path).or_else(|| find(Format::Grpc, path)).map(|route_index| ROUTES[route_index].name)
+    find(WireFormat::Json, path).or_else(|| find(WireFormat::Grpc, path)).map(|route_index| ROUTES[route_index].name)
 }
 
 /// Handles the calls of a connection.
-pub(super) struct Router {
-    service: Opaque<Service>,
+pub(super) struct EtcdRouter {
+    service: Opaque<EtcdService>,
     implicit_token: ImplicitToken,
     probes_only: bool,
 }
 
-impl RequestHandler for Router {
+impl RequestHandler for EtcdRouter {
     const STREAM_WINDOW: u32 = limits::ETCD_STREAM_WINDOW;
     const PLAIN_HTTP2: bool = true;
     // Browsers speak HTTP/2 only with TLS, where they check the name of the host themselves.
@@ -258,7 +259,7 @@ impl RequestHandler for Router {
     }
 
     fn for_certificate(self: Arc<Self>, common_name: String) -> Arc<Self> {
-        Arc::new(Router {
+        Arc::new(EtcdRouter {
             service: self.service.clone(),
             implicit_token: ImplicitToken::new(Some(&common_name)),
             ..*self
@@ -266,10 +267,10 @@ impl RequestHandler for Router {
     }
 
     fn for_probes(self: Arc<Self>) -> Arc<Self> {
-        Arc::new(Router { probes_only: true, ..Router::new(self.service.clone()) })
+        Arc::new(EtcdRouter { probes_only: true, ..EtcdRouter::new(self.service.clone()) })
     }
 
-    async fn handle(&self, request: Request<Body>, client: Client) -> Response<Body> {
+    async fn handle(&self, request: Request<Body>, client: ClientInfo) -> Response<Body> {
         let (service, (head, body)) = (&self.service, request.into_parts());
         let refused = browser::refused(&head.method, &head.headers, client.host_check, || true, &service.allowed_hosts);
         let call = self.call(&head, client);
@@ -280,16 +281,16 @@ impl RequestHandler for Router {
         }
         if self.probes_only {
             let probed = Box::pin(health::probe(service, &head.uri)).await;
-            let full = Status::fixed(
-                Code::ResourceExhausted,
+            let full = GrpcStatus::fixed(
+                GrpcCode::ResourceExhausted,
                 "the port or this address has too many connections, or this node is nearly out of memory",
             );
-            let mut response = probed.unwrap_or_else(|| Format::Json.refuse(&full));
+            let mut response = probed.unwrap_or_else(|| WireFormat::Json.refuse(&full));
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             return response;
         }
         let is_grpc = head.headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(GRPC.as_bytes()));
-        let format = if is_grpc { Format::Grpc } else { Format::Json };
+        let format = if is_grpc { WireFormat::Grpc } else { WireFormat::Json };
         let Some(route_index) = find(format, head.uri.path()).filter(|_| head.method == Method::POST) else {
             return match call.account.acquire_now(BudgetResource::Streams, 1) {
                 Ok(open) => holding(Box::pin(self.other(format, &head, &call)).await, open).map(Body::new),
@@ -297,7 +298,7 @@ impl RequestHandler for Router {
             };
         };
         let call = match requests::timeout(&head.headers) {
-            Ok(timeout) => Call {
+            Ok(timeout) => EtcdCall {
                 deadline: timeout.map(|timeout| service.world.clock.now() + timeout),
                 awaits_changes: ROUTES[route_index].awaits_changes(),
                 ..call
@@ -306,8 +307,8 @@ impl RequestHandler for Router {
         };
         // The record of a stream is written when it begins.
         let audited = service.context.audit(&call.caller, head.method.as_str(), || head.uri.path().into());
-        let requests = Requests::new(format, ROUTES[route_index].decoded_size, &head.headers, body);
-        let must_close = format == Format::Json && Self::is_silent(&head.uri);
+        let requests = RequestStream::new(format, ROUTES[route_index].decoded_size, &head.headers, body);
+        let must_close = format == WireFormat::Json && Self::is_silent(&head.uri);
         // A watch would keep the buffer that they are in.
         drop(head);
         let began = service.world.clock.now();
@@ -322,7 +323,7 @@ impl RequestHandler for Router {
             call.report_denial(status);
         }
         if let Some(audited) = audited {
-            audited.end(reply.as_ref().map_or_else(Status::http, |_| StatusCode::OK).as_u16());
+            audited.end(reply.as_ref().map_or_else(GrpcStatus::http, |_| StatusCode::OK).as_u16());
         }
         let mut response = reply.unwrap_or_else(|status| charged_refusal(&call, format.refuse(&status)));
         if must_close {
@@ -332,14 +333,14 @@ impl RequestHandler for Router {
     }
 }
 
-impl Router {
-    pub fn new(service: Opaque<Service>) -> Router {
-        Router { service, implicit_token: ImplicitToken::default(), probes_only: false }
+impl EtcdRouter {
+    pub fn new(service: Opaque<EtcdService>) -> EtcdRouter {
+        EtcdRouter { service, implicit_token: ImplicitToken::default(), probes_only: false }
     }
 
     /// The token is the one that the client sends, else that of its certificate, else the agent's default. A user with
     /// the name of the certificate comes before that default.
-    fn call(&self, head: &Parts, client: Client) -> Call {
+    fn call(&self, head: &Parts, client: ClientInfo) -> EtcdCall {
         let service = self.service.clone();
         // The gateway has its metadata in headers with a prefix.
         let metadata = |names: &[&str]| {
@@ -355,11 +356,11 @@ impl Router {
         let user = implicit_token.as_ref().and_then(|implicit| implicit.user_name(&service.certificate_tokens));
         let caller = service.context.caller(token, Some(client.address)).with_users(user);
         let account = client.connection.account(service.context.client(&caller));
-        Call { caller, implicit_token, account, service, requires_leader, awaits_changes: false, deadline: None }
+        EtcdCall { caller, implicit_token, account, service, requires_leader, awaits_changes: false, deadline: None }
     }
 
     /// Handles what is no call.
-    async fn other(&self, format: Format, head: &Parts, call: &Call) -> Response<Body> {
+    async fn other(&self, format: WireFormat, head: &Parts, call: &EtcdCall) -> Response<Body> {
         if let Some(response) = health::probe(&self.service, &head.uri).await {
             return response;
         }
@@ -382,14 +383,14 @@ impl Router {
 }
 
 /// An unread body keeps its stream open. So beyond its share of streams, a client gets only the status.
-fn charged_refusal(call: &Call, response: Response<Body>) -> Response<Body> {
+fn charged_refusal(call: &EtcdCall, response: Response<Body>) -> Response<Body> {
     match call.account.try_acquire(BudgetResource::Streams, 1) {
         Some(open) => holding(response, open).map(Body::new),
         None => response.map(|_| Body::empty()),
     }
 }
 
-async fn serve(call: &Call, route: &Route, requests: Requests) -> Result<Response<Body>, Status> {
+async fn serve(call: &EtcdCall, route: &EtcdRoute, requests: RequestStream) -> Result<Response<Body>, GrpcStatus> {
     if call.requires_leader && !call.service.store().knows_leader() {
         return Err(status::NO_LEADER);
     }
@@ -397,7 +398,11 @@ async fn serve(call: &Call, route: &Route, requests: Requests) -> Result<Respons
         && let Err(reason) = call.service.store().require_data().await
     {
         let awaits_restore = call.service.store().awaits_restore();
-        return Err(if awaits_restore { Status::new(Code::Unavailable, reason.to_string()) } else { reason.into() });
+        return Err(if awaits_restore {
+            GrpcStatus::new(GrpcCode::Unavailable, reason.to_string())
+        } else {
+            reason.into()
+        });
     }
     if route.awaits_changes() {
         call.account.admit_wait()?;
@@ -409,12 +414,13 @@ async fn serve(call: &Call, route: &Route, requests: Requests) -> Result<Respons
     if authorized.access().may_be_on() {
         Box::pin(authorized.wait_for_token(&call.caller)).await?;
     }
-    let (Handler::Unary(handler) | Handler::ServerStream(handler) | Handler::Stream(handler)) = route.handler;
+    let (EtcdHandler::Unary(handler) | EtcdHandler::ServerStream(handler) | EtcdHandler::Stream(handler)) =
+        route.handler;
     Ok(holding(handler(call, requests).await?, open).map(Body::new))
 }
 
 /// It needs the same permission as `/v1/agent/metrics`, and no leader.
-async fn metrics_page(call: &Call, head: &Parts) -> Response<Body> {
+async fn metrics_page(call: &EtcdCall, head: &Parts) -> Response<Body> {
     let audited = call.service.context.audit(&call.caller, head.method.as_str(), || head.uri.path().into());
     let response = match call.authorize(&[Permission::Agent(AccessLevel::Read)], ConfirmWithLeader::IfPossible).await {
         Ok(()) => {
@@ -424,7 +430,7 @@ async fn metrics_page(call: &Call, head: &Parts) -> Response<Body> {
         Err(status) => {
             call.report_denial(&status);
             let reason = format!("{}: the metrics need a token that may read this agent", status.message);
-            Format::Json.refuse(&Status::new(Code::PermissionDenied, reason))
+            WireFormat::Json.refuse(&GrpcStatus::new(GrpcCode::PermissionDenied, reason))
         }
     };
     if let Some(audited) = audited {

@@ -14,7 +14,7 @@ use crate::store::{AccessError, WriteError};
 
 /// The codes of gRPC that are used here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Code {
+pub(super) enum GrpcCode {
     Unknown = 2,
     InvalidArgument = 3,
     DeadlineExceeded = 4,
@@ -30,8 +30,8 @@ pub(super) enum Code {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Status {
-    pub code: Code,
+pub(super) struct GrpcStatus {
+    pub code: GrpcCode,
     pub message: Cow<'static, str>,
     /// The missing permission, for the operator.
     pub denied: Option<Box<PermissionDenied>>,
@@ -39,7 +39,7 @@ pub(super) struct Status {
 
 macro_rules! known {
     ($($name:ident $code:ident $text:literal,)*) => {
-        $(pub(super) const $name: Status = Status::fixed(Code::$code, concat!("etcdserver: ", $text));)*
+        $(pub(super) const $name: GrpcStatus = GrpcStatus::fixed(GrpcCode::$code, concat!("etcdserver: ", $text));)*
     };
 }
 
@@ -82,31 +82,35 @@ known! {
 }
 
 // These have no prefix in etcd.
-pub(super) const DEADLINE_EXCEEDED: Status = Status::fixed(Code::DeadlineExceeded, "context deadline exceeded");
-pub(super) const SESSION_EXPIRED: Status = Status::fixed(Code::Unknown, "mutex: session is expired");
-pub(super) const NOT_ELECTED: Status = Status::fixed(Code::Unknown, "election: not leader");
-pub(super) const NOBODY_ELECTED: Status = Status::fixed(Code::Unknown, "election: no leader");
-pub(super) const NO_LEADER_KEY: Status = Status::fixed(Code::Unknown, "\"leader\" field must be provided");
+pub(super) const DEADLINE_EXCEEDED: GrpcStatus =
+    GrpcStatus::fixed(GrpcCode::DeadlineExceeded, "context deadline exceeded");
+pub(super) const SESSION_EXPIRED: GrpcStatus = GrpcStatus::fixed(GrpcCode::Unknown, "mutex: session is expired");
+pub(super) const NOT_ELECTED: GrpcStatus = GrpcStatus::fixed(GrpcCode::Unknown, "election: not leader");
+pub(super) const NOBODY_ELECTED: GrpcStatus = GrpcStatus::fixed(GrpcCode::Unknown, "election: no leader");
+pub(super) const NO_LEADER_KEY: GrpcStatus = GrpcStatus::fixed(GrpcCode::Unknown, "\"leader\" field must be provided");
 
 /// etcd has no such error.
-pub(super) const LOCK_DELAYED: Status = Status::fixed(
-    Code::Unavailable,
+pub(super) const LOCK_DELAYED: GrpcStatus = GrpcStatus::fixed(
+    GrpcCode::Unavailable,
     "the lock is delayed after a restore or a recovery: wait, or stop its old holder and run \
      quorate operator cluster set -lock-delay=0s",
 );
 /// Not [`NO_LEADER`], after which etcd's client ends a watch instead of resuming it at another server.
-pub(super) const LAGGING: Status = Status::fixed(Code::Unavailable, "this server lags behind its cluster: ask another");
+pub(super) const LAGGING: GrpcStatus =
+    GrpcStatus::fixed(GrpcCode::Unavailable, "this server lags behind its cluster: ask another");
 /// Clients resume the watches of a stream that is unavailable, and log in first. They resume no watch that is canceled.
-pub(super) const LOGIN_ENDED: Status =
-    Status::fixed(Code::Unavailable, "the login of this stream has ended: log in again, and resume its watches");
+pub(super) const LOGIN_ENDED: GrpcStatus = GrpcStatus::fixed(
+    GrpcCode::Unavailable,
+    "the login of this stream has ended: log in again, and resume its watches",
+);
 
-impl Status {
-    pub const fn fixed(code: Code, message: &'static str) -> Status {
-        Status { code, message: Cow::Borrowed(message), denied: None }
+impl GrpcStatus {
+    pub const fn fixed(code: GrpcCode, message: &'static str) -> GrpcStatus {
+        GrpcStatus { code, message: Cow::Borrowed(message), denied: None }
     }
 
-    pub fn new(code: Code, message: impl Into<Cow<'static, str>>) -> Status {
-        Status { code, message: message.into(), denied: None }
+    pub fn new(code: GrpcCode, message: impl Into<Cow<'static, str>>) -> GrpcStatus {
+        GrpcStatus { code, message: message.into(), denied: None }
     }
 
     /// Whether a new login can cure it.
@@ -117,28 +121,28 @@ impl Status {
     /// The status of the gateway.
     pub fn http(&self) -> StatusCode {
         match self.code {
-            Code::InvalidArgument | Code::FailedPrecondition | Code::OutOfRange => StatusCode::BAD_REQUEST,
-            Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
-            Code::NotFound => StatusCode::NOT_FOUND,
-            Code::PermissionDenied => StatusCode::FORBIDDEN,
-            Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
-            Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
-            Code::Unknown | Code::Internal => StatusCode::INTERNAL_SERVER_ERROR,
-            Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
-            Code::Unauthenticated => StatusCode::UNAUTHORIZED,
+            GrpcCode::InvalidArgument | GrpcCode::FailedPrecondition | GrpcCode::OutOfRange => StatusCode::BAD_REQUEST,
+            GrpcCode::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
+            GrpcCode::NotFound => StatusCode::NOT_FOUND,
+            GrpcCode::PermissionDenied => StatusCode::FORBIDDEN,
+            GrpcCode::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
+            GrpcCode::Unimplemented => StatusCode::NOT_IMPLEMENTED,
+            GrpcCode::Unknown | GrpcCode::Internal => StatusCode::INTERNAL_SERVER_ERROR,
+            GrpcCode::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+            GrpcCode::Unauthenticated => StatusCode::UNAUTHORIZED,
         }
     }
 }
 
 /// Clients try another server after this code. The words for a missing leader would end their watches.
-impl From<crate::budget::admission::MemoryNearlyFull> for Status {
-    fn from(full: crate::budget::admission::MemoryNearlyFull) -> Status {
-        Status::new(Code::Unavailable, full.to_string())
+impl From<crate::budget::admission::MemoryNearlyFull> for GrpcStatus {
+    fn from(full: crate::budget::admission::MemoryNearlyFull) -> GrpcStatus {
+        GrpcStatus::new(GrpcCode::Unavailable, full.to_string())
     }
 }
 
-impl From<Error> for Status {
-    fn from(error: Error) -> Status {
+impl From<Error> for GrpcStatus {
+    fn from(error: Error) -> GrpcStatus {
         // The client gets etcd's words, so only the log has the cause.
         tracing::debug!(%error, "a call of etcd's API has failed");
         match error {
@@ -146,19 +150,19 @@ impl From<Error> for Status {
             Error::Unknown(_) => TIMED_OUT,
             Error::Busy(_) => TOO_MANY_REQUESTS,
             Error::TooLarge(_) => TOO_LARGE,
-            Error::Operator(reason) => Status::new(Code::Unavailable, reason),
-            Error::Request(reason) => Status::new(Code::FailedPrecondition, reason),
-            Error::Bug(reason) => Status::new(Code::Internal, reason),
+            Error::Operator(reason) => GrpcStatus::new(GrpcCode::Unavailable, reason),
+            Error::Request(reason) => GrpcStatus::new(GrpcCode::FailedPrecondition, reason),
+            Error::Bug(reason) => GrpcStatus::new(GrpcCode::Internal, reason),
         }
     }
 }
 
-impl From<AccessError> for Status {
-    fn from(error: AccessError) -> Status {
+impl From<AccessError> for GrpcStatus {
+    fn from(error: AccessError) -> GrpcStatus {
         match error {
             AccessError::Denied(denied) => {
                 let status = if denied.is_anonymous() { NO_TOKEN } else { PERMISSION_DENIED };
-                Status { denied: Some(denied.into()), ..status }
+                GrpcStatus { denied: Some(denied.into()), ..status }
             }
             AccessError::UnknownToken(_) => INVALID_TOKEN,
             AccessError::Failed(error) => error.into(),
@@ -166,8 +170,8 @@ impl From<AccessError> for Status {
     }
 }
 
-impl From<WriteError<EtcdError>> for Status {
-    fn from(error: WriteError<EtcdError>) -> Status {
+impl From<WriteError<EtcdError>> for GrpcStatus {
+    fn from(error: WriteError<EtcdError>) -> GrpcStatus {
         let WriteError::Refused(refusal) = error else { return error.untyped().into() };
         tracing::debug!(%refusal, "a call of etcd's API is refused");
         match refusal {
@@ -175,13 +179,13 @@ impl From<WriteError<EtcdError>> for Status {
             refusal::Refusal::InvalidUserChange { reason } => reason.into(),
             refusal::Refusal::PartlyApplied => TIMED_OUT,
             refusal::Refusal::EtcdClaimDelayed => LOCK_DELAYED,
-            _ => Status::new(Code::FailedPrecondition, refusal.to_string()),
+            _ => GrpcStatus::new(GrpcCode::FailedPrecondition, refusal.to_string()),
         }
     }
 }
 
-impl From<EtcdError> for Status {
-    fn from(error: EtcdError) -> Status {
+impl From<EtcdError> for GrpcStatus {
+    fn from(error: EtcdError) -> GrpcStatus {
         match error {
             EtcdError::Access(error) => error.into(),
             EtcdError::Refused(Refusal::KeyNotFound) => KEY_NOT_FOUND,
@@ -194,15 +198,15 @@ impl From<EtcdError> for Status {
             EtcdError::Invalid(Invalid::TooManyOperations) => TOO_MANY_OPERATIONS,
             EtcdError::Invalid(Invalid::DuplicateKey) => DUPLICATE_KEY,
             EtcdError::Invalid(Invalid::KeyTooLong) => {
-                Status::new(Code::InvalidArgument, format!("a key has at most {} bytes", limits::MAX_ETCD_KEY))
+                GrpcStatus::new(GrpcCode::InvalidArgument, format!("a key has at most {} bytes", limits::MAX_ETCD_KEY))
             }
-            EtcdError::Invalid(Invalid::Malformed) => Status::new(Code::Internal, "the transaction is no tree"),
+            EtcdError::Invalid(Invalid::Malformed) => GrpcStatus::new(GrpcCode::Internal, "the transaction is no tree"),
         }
     }
 }
 
-impl From<users::Invalid> for Status {
-    fn from(reason: users::Invalid) -> Status {
+impl From<users::Invalid> for GrpcStatus {
+    fn from(reason: users::Invalid) -> GrpcStatus {
         match reason {
             users::Invalid::EmptyUserName => NO_TOKEN,
             users::Invalid::UserExists => USER_EXISTS,
@@ -215,8 +219,8 @@ impl From<users::Invalid> for Status {
             users::Invalid::NoRootUser => NO_ROOT_USER,
             users::Invalid::NoRootRole => NO_ROOT_ROLE,
             // etcd reports a success, and sets no password.
-            users::Invalid::PasswordBarred => Status::new(
-                Code::FailedPrecondition,
+            users::Invalid::PasswordBarred => GrpcStatus::new(
+                GrpcCode::FailedPrecondition,
                 "the user was added without a password, and cannot get one: delete the user, and add it again",
             ),
             _ => INVALID_AUTH_MANAGEMENT,

@@ -17,9 +17,9 @@ use hyper::body::Frame;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde_json::json;
 
-use super::json::Json;
-use super::status::{Code, Status};
-use super::{Call, Service};
+use super::json::GatewayJson;
+use super::status::{GrpcCode, GrpcStatus};
+use super::{EtcdCall, EtcdService};
 use crate::budget::{BudgetPermit, BudgetResource};
 use crate::error::Error;
 use crate::limits;
@@ -31,14 +31,14 @@ pub(super) const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status"
 pub(super) const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 /// A flag for compression, and the length.
 pub(super) const PREFIX: usize = 5;
-pub(super) const TOO_LONG: Status =
-    Status::fixed(Code::ResourceExhausted, "the answer is larger than 2 GiB: read it with a limit");
+pub(super) const TOO_LONG: GrpcStatus =
+    GrpcStatus::fixed(GrpcCode::ResourceExhausted, "the answer is larger than 2 GiB: read it with a limit");
 
-pub(super) trait Message: prost::Message + Json + 'static {}
-impl<M: prost::Message + Json + 'static> Message for M {}
+pub(super) trait EtcdMessage: prost::Message + GatewayJson + 'static {}
+impl<M: prost::Message + GatewayJson + 'static> EtcdMessage for M {}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Format {
+pub(super) enum WireFormat {
     Grpc,
     Json,
 }
@@ -55,24 +55,24 @@ pub(super) fn frame(message: &impl prost::Message, length: usize) -> Vec<u8> {
 /// The response of a call, and its permit if the handler has needed that to make it.
 pub(super) struct ChargedResponse<M>(pub M, pub Option<BudgetPermit>);
 
-impl<M: Message> From<M> for ChargedResponse<M> {
+impl<M: EtcdMessage> From<M> for ChargedResponse<M> {
     fn from(message: M) -> Self {
         ChargedResponse(message, None)
     }
 }
 
 /// What a stream sends next.
-pub(super) enum Outgoing<M> {
+pub(super) enum OutgoingMessage<M> {
     /// Its size is bounded.
     Whole(M),
     /// Any number of messages, from [`in_chunks`].
-    Chunks(Chunks),
+    Chunks(ChunkStream),
 }
 
-pub(super) type Chunks = BoxStream<'static, Result<Bytes, Error>>;
+pub(super) type ChunkStream = BoxStream<'static, Result<Bytes, Error>>;
 
 /// Every sequence of chunks passes through here, because it keeps old rows in memory until it ends.
-pub(super) fn in_chunks(call: &Call, chunks: Chunks) -> Chunks {
+pub(super) fn in_chunks(call: &EtcdCall, chunks: ChunkStream) -> ChunkStream {
     view::evictable(&call.account, chunks).boxed()
 }
 
@@ -80,13 +80,13 @@ pub(super) fn in_chunks(call: &Call, chunks: Chunks) -> Chunks {
 pub(super) const BARE: [&str; 2] = ["", ""];
 pub(super) const LINE: [&str; 2] = ["{\"result\":", "}\n"];
 
-impl Format {
+impl WireFormat {
     /// The response of a call with one message.
-    pub async fn unary_response<M: Message>(
+    pub async fn unary_response<M: EtcdMessage>(
         self,
-        call: &Call,
+        call: &EtcdCall,
         ChargedResponse(message, reserved): ChargedResponse<M>,
-    ) -> Result<Response<Body>, Status> {
+    ) -> Result<Response<Body>, GrpcStatus> {
         let length = self.length(&message, BARE)?;
         let permit = match reserved {
             Some(reserved) => reserved,
@@ -98,14 +98,14 @@ impl Format {
 
     fn respond_once(self, bytes: Bytes) -> Response<Body> {
         self.respond(match self {
-            Format::Json => Body::from(bytes),
-            Format::Grpc => body(stream::iter([Frame::data(bytes), Frame::trailers(trailers(None))])),
+            WireFormat::Json => Body::from(bytes),
+            WireFormat::Grpc => body(stream::iter([Frame::data(bytes), Frame::trailers(trailers(None))])),
         })
     }
 
     /// The same for one message in several frames. No status can follow a part of a message, so a timeout resets the stream.
-    pub fn respond_in_chunks(self, call: &Call, chunks: BoxStream<'static, Bytes>) -> Response<Body> {
-        let last = (self == Format::Grpc).then(|| Ok(Frame::trailers(trailers(None))));
+    pub fn respond_in_chunks(self, call: &EtcdCall, chunks: BoxStream<'static, Bytes>) -> Response<Body> {
+        let last = (self == WireFormat::Grpc).then(|| Ok(Frame::trailers(trailers(None))));
         let frames = in_chunks(call, chunks.map(Ok).boxed()).map_ok(Frame::data).chain(stream::iter(last));
         self.respond(Body::new(StreamBody::new(frames)))
     }
@@ -113,22 +113,26 @@ impl Format {
     /// The response of a call with many messages. It ends with the first error, at the deadline, or if it is
     /// [interrupted](Call::interrupted). A message is made only when the client has capacity for it, however long that
     /// takes.
-    pub fn stream<M: Message>(self, call: &Call, messages: BoxStream<'static, Result<M, Status>>) -> Response<Body> {
-        self.send(OpenStream::new(call, self.encode_each(call, messages.map_ok(Outgoing::Whole))))
+    pub fn stream<M: EtcdMessage>(
+        self,
+        call: &EtcdCall,
+        messages: BoxStream<'static, Result<M, GrpcStatus>>,
+    ) -> Response<Body> {
+        self.send(OpenStream::new(call, self.encode_each(call, messages.map_ok(OutgoingMessage::Whole))))
     }
 
     /// The same for messages that were charged before they were made.
-    pub fn stream_charged<M: Message>(
+    pub fn stream_charged<M: EtcdMessage>(
         self,
-        call: &Call,
-        messages: BoxStream<'static, Result<(M, BudgetPermit), Status>>,
+        call: &EtcdCall,
+        messages: BoxStream<'static, Result<(M, BudgetPermit), GrpcStatus>>,
     ) -> Response<Body> {
         let service = call.service.clone();
         let encoded = messages.and_then(move |(message, permit)| {
             let service = service.clone();
             async move {
                 let length = self.length(&message, LINE)?;
-                self.encode(&service, (message, length), LINE, permit).await.map(Outgoing::Whole)
+                self.encode(&service, (message, length), LINE, permit).await.map(OutgoingMessage::Whole)
             }
         });
         self.send(OpenStream::new(call, encoded.boxed()))
@@ -136,13 +140,13 @@ impl Format {
 
     /// The same for the responses to a stream of requests. The gateway has its status before its body, and clients take
     /// 200 for a success. So it waits for the first response.
-    pub async fn stream_responses<M: Message>(
+    pub async fn stream_responses<M: EtcdMessage>(
         self,
-        call: &Call,
-        messages: BoxStream<'static, Result<Outgoing<M>, Status>>,
-    ) -> Result<Response<Body>, Status> {
+        call: &EtcdCall,
+        messages: BoxStream<'static, Result<OutgoingMessage<M>, GrpcStatus>>,
+    ) -> Result<Response<Body>, GrpcStatus> {
         let mut open = OpenStream::new(call, self.encode_each(call, messages));
-        if self == Format::Json {
+        if self == WireFormat::Json {
             match open.next().await {
                 Ok(first) => open.first = Some(first),
                 Err(Some(status)) => return Err(status),
@@ -152,11 +156,11 @@ impl Format {
         Ok(self.send(open))
     }
 
-    fn encode_each<M: Message>(
+    fn encode_each<M: EtcdMessage>(
         self,
-        call: &Call,
-        messages: impl Stream<Item = Result<Outgoing<M>, Status>> + Send + Unpin + 'static,
-    ) -> Encoded {
+        call: &EtcdCall,
+        messages: impl Stream<Item = Result<OutgoingMessage<M>, GrpcStatus>> + Send + Unpin + 'static,
+    ) -> EncodedStream {
         let is_event = call.awaits_changes;
         let encoded = stream::unfold(
             (call.service.clone(), call.account.clone(), messages),
@@ -164,14 +168,14 @@ impl Format {
                 let message = messages.next().await?;
                 let bytes = async {
                     let message = match message? {
-                        Outgoing::Whole(message) => message,
-                        Outgoing::Chunks(chunks) => return Ok(Outgoing::Chunks(chunks)),
+                        OutgoingMessage::Whole(message) => message,
+                        OutgoingMessage::Chunks(chunks) => return Ok(OutgoingMessage::Chunks(chunks)),
                     };
                     let length = self.length(&message, LINE)?;
                     // The response to a keep-alive must not wait for a budget.
                     let charge = if is_event { account.event_charge(length) } else { length };
                     let permit = account.acquire_eventually(BudgetResource::Responses, charge).await;
-                    self.encode(&service, (message, length), LINE, permit).await.map(Outgoing::Whole)
+                    self.encode(&service, (message, length), LINE, permit).await.map(OutgoingMessage::Whole)
                 };
                 Some((bytes.await, (service, account, messages)))
             },
@@ -190,7 +194,7 @@ impl Format {
             }
         });
         let mut response = self.respond(Body::new(StreamBody::new(frames)));
-        if self == Format::Json {
+        if self == WireFormat::Json {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             crate::serve::forbid_buffering(response.headers_mut());
         }
@@ -198,14 +202,14 @@ impl Format {
     }
 
     /// The response of a call that has failed before its first message.
-    pub fn refuse(self, status: &Status) -> Response<Body> {
+    pub fn refuse(self, status: &GrpcStatus) -> Response<Body> {
         let mut response = self.respond(Body::empty());
         match self {
-            Format::Grpc => {
+            WireFormat::Grpc => {
                 response.headers_mut().extend(trailers(Some(status)));
                 response.headers_mut().insert("grpc-accept-encoding", HeaderValue::from_static("gzip"));
             }
-            Format::Json => {
+            WireFormat::Json => {
                 let document = json!({"error": status.message, "code": status.code as u8, "message": status.message});
                 (*response.status_mut(), *response.body_mut()) = (status.http(), document.to_string().into());
             }
@@ -213,27 +217,27 @@ impl Format {
         response
     }
 
-    fn last_frame(self, end: Option<Status>) -> Option<Frame<Bytes>> {
-        if self == Format::Grpc {
+    fn last_frame(self, end: Option<GrpcStatus>) -> Option<Frame<Bytes>> {
+        if self == WireFormat::Grpc {
             return Some(Frame::trailers(trailers(end.as_ref())));
         }
-        let (http, Status { code, message, .. }) = end.map(|status| (status.http(), status))?;
+        let (http, GrpcStatus { code, message, .. }) = end.map(|status| (status.http(), status))?;
         let error = json!({"grpc_code": code as u8, "http_code": http.as_u16(), "message": message, "http_status": http.canonical_reason()});
         Some(Frame::data(format!("{}\n", json!({"error": error})).into()))
     }
 
     fn respond(self, body: Body) -> Response<Body> {
         let mut response = Response::new(body);
-        let kind = if self == Format::Grpc { GRPC } else { "application/json" };
+        let kind = if self == WireFormat::Grpc { GRPC } else { "application/json" };
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
         response
     }
 
     /// The bytes of a message, without the prefix of gRPC.
-    fn length<M: Message>(self, message: &M, [before, after]: [&str; 2]) -> Result<usize, Status> {
+    fn length<M: EtcdMessage>(self, message: &M, [before, after]: [&str; 2]) -> Result<usize, GrpcStatus> {
         let length = match self {
-            Format::Grpc => message.encoded_len(),
-            Format::Json => {
+            WireFormat::Grpc => message.encoded_len(),
+            WireFormat::Json => {
                 let mut length = before.len() + after.len();
                 message.write_json(&mut length, &[]);
                 length
@@ -246,18 +250,18 @@ impl Format {
     }
 
     /// A message shares its values with the state, so it takes their memory only from here on.
-    async fn encode<M: Message>(
+    async fn encode<M: EtcdMessage>(
         self,
-        service: &Service,
+        service: &EtcdService,
         (message, length): (M, usize),
         [before, after]: [&'static str; 2],
         permit: BudgetPermit,
-    ) -> Result<Bytes, Status> {
+    ) -> Result<Bytes, GrpcStatus> {
         // The work continues if the client leaves, so it holds the permit.
         let encode = move || {
             let bytes = match self {
-                Format::Grpc => frame(&message, length),
-                Format::Json => {
+                WireFormat::Grpc => frame(&message, length),
+                WireFormat::Json => {
                     let mut text = Vec::with_capacity(length);
                     text.extend_from_slice(before.as_bytes());
                     message.write_json(&mut text, &[]);
@@ -274,22 +278,22 @@ impl Format {
     }
 }
 
-type Encoded = BoxStream<'static, Result<Outgoing<Bytes>, Status>>;
+type EncodedStream = BoxStream<'static, Result<OutgoingMessage<Bytes>, GrpcStatus>>;
 
 struct OpenStream {
     /// The bytes that the status has waited for.
     first: Option<Bytes>,
-    encoded: Encoded,
+    encoded: EncodedStream,
     /// Ends the stream early.
-    end: BoxFuture<'static, Status>,
+    end: BoxFuture<'static, GrpcStatus>,
     /// Those that are being sent.
-    chunks: Option<Chunks>,
+    chunks: Option<ChunkStream>,
     /// Whether some of them have been sent.
     is_within_message: bool,
 }
 
 impl OpenStream {
-    fn new(call: &Call, encoded: Encoded) -> OpenStream {
+    fn new(call: &EtcdCall, encoded: EncodedStream) -> OpenStream {
         let (interrupted, expired) = (call.interrupted(), call.expired());
         let end = async move {
             tokio::select! {
@@ -302,7 +306,7 @@ impl OpenStream {
     }
 
     /// The error is the end of the stream, and `None` if that is a success.
-    async fn next(&mut self) -> Result<Bytes, Option<Status>> {
+    async fn next(&mut self) -> Result<Bytes, Option<GrpcStatus>> {
         let OpenStream { first, encoded, end, chunks, is_within_message } = self;
         if let Some(first) = first.take() {
             return Ok(first);
@@ -317,8 +321,8 @@ impl OpenStream {
                     (*chunks, *is_within_message) = (None, false);
                 }
                 match encoded.next().await.ok_or(None)?.map_err(Some)? {
-                    Outgoing::Whole(bytes) => return Ok(bytes),
-                    Outgoing::Chunks(next) => *chunks = Some(next),
+                    OutgoingMessage::Whole(bytes) => return Ok(bytes),
+                    OutgoingMessage::Chunks(next) => *chunks = Some(next),
                 }
             }
         };
@@ -335,10 +339,10 @@ fn body(frames: impl Stream<Item = Frame<Bytes>> + Send + 'static) -> Body {
 }
 
 /// `None` is success.
-fn trailers(status: Option<&Status>) -> HeaderMap {
+fn trailers(status: Option<&GrpcStatus>) -> HeaderMap {
     const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
     let mut trailers = HeaderMap::with_capacity(1);
-    let Some(Status { code, message, .. }) = status else {
+    let Some(GrpcStatus { code, message, .. }) = status else {
         trailers.insert(GRPC_STATUS, HeaderValue::from_static("0"));
         return trailers;
     };

@@ -2,19 +2,19 @@
 
 use tokio::sync::watch;
 
-use super::{Health, Service};
+use super::{EtcdService, ServingStatus};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::state::etcd::Change;
 use crate::state::{Command, State};
 use crate::world::retry::Retry;
 
-pub(super) struct Settings {
+pub(super) struct EtcdUpkeepSettings {
     /// It counts while this server leads.
     pub history_bytes: u64,
 }
 
-impl Settings {
+impl EtcdUpkeepSettings {
     /// The change that gives the history its configured size, if it has another.
     fn history_change(&self, state: &State) -> Option<Change> {
         let bytes = self.history_bytes;
@@ -23,17 +23,21 @@ impl Settings {
 }
 
 /// `settings` is `None` if the port is off. Runs until the server stops.
-pub(super) async fn run(service: Opaque<Service>, settings: Option<Settings>, mut stopping: watch::Receiver<bool>) {
+pub(super) async fn run(
+    service: Opaque<EtcdService>,
+    settings: Option<EtcdUpkeepSettings>,
+    mut stopping: watch::Receiver<bool>,
+) {
     tokio::select! {
         biased;
         _ = stopping.wait_for(|stopping| *stopping) => {}
         () = monitor(&service), if settings.is_some() => {}
         () = publish(&service, settings.as_ref()) => {}
     }
-    service.health.send_replace(Health::Stopping);
+    service.health.send_replace(ServingStatus::Stopping);
 }
 
-async fn monitor(service: &Service) {
+async fn monitor(service: &EtcdService) {
     let clock = &service.world.clock;
     let mut heard = clock.now();
     loop {
@@ -43,12 +47,18 @@ async fn monitor(service: &Service) {
             heard = clock.now();
             service.counters.note_term(service.store().applied().0);
         }
-        let now = if clock.now().since(heard) < limits::ETCD_LEADERLESS { Health::Serving } else { Health::Leaderless };
-        service.health.send_if_modified(|health| *health != Health::Stopping && std::mem::replace(health, now) != now);
+        let now = if clock.now().since(heard) < limits::ETCD_LEADERLESS {
+            ServingStatus::Serving
+        } else {
+            ServingStatus::Leaderless
+        };
+        service
+            .health
+            .send_if_modified(|health| *health != ServingStatus::Stopping && std::mem::replace(health, now) != now);
     }
 }
 
-async fn publish(service: &Service, settings: Option<&Settings>) {
+async fn publish(service: &EtcdService, settings: Option<&EtcdUpkeepSettings>) {
     let store = service.store();
     let server = store.identity().id;
     let missing = |state: &State| {

@@ -4,7 +4,7 @@
 //! and joins the same queue behind them. Some clients resume after the last header that they have seen, so every header
 //! of an open watch promises the same.
 //!
-//! Start with [`Watches::next`].
+//! Start with [`WatchMultiplexer::next`].
 
 mod long;
 
@@ -19,14 +19,14 @@ use http::Response;
 use prost::Message;
 use quorate_base::probe;
 
-use self::long::Long;
+use self::long::LongRevisionSender;
 use super::kv::key_value;
 use super::messages::{self, KeyValue, WatchCreateRequest, WatchRequest, WatchResponse};
 use super::metrics::OpenWatch;
-use super::requests::Requests;
-use super::status::{self, Code, Status};
-use super::transport::{Format, Outgoing};
-use super::{Call, Service};
+use super::requests::RequestStream;
+use super::status::{self, GrpcCode, GrpcStatus};
+use super::transport::{OutgoingMessage, WireFormat};
+use super::{EtcdCall, EtcdService};
 use crate::budget::eviction::RetainedView;
 use crate::budget::{BudgetPermit, BudgetResource};
 use crate::limits;
@@ -44,15 +44,18 @@ const NO_WATCH: i64 = -1;
 const PUT: i32 = 0;
 const DELETE: i32 = 1;
 
-pub(super) async fn serve(call: &Call, requests: Requests) -> Result<Response<Body>, Status> {
+pub(super) async fn serve(call: &EtcdCall, requests: RequestStream) -> Result<Response<Body>, GrpcStatus> {
     requests.format.stream_responses(call, responses(call, requests)).await
 }
 
-fn responses(call: &Call, requests: Requests) -> BoxStream<'static, Result<Outgoing<WatchResponse>, Status>> {
+fn responses(
+    call: &EtcdCall,
+    requests: RequestStream,
+) -> BoxStream<'static, Result<OutgoingMessage<WatchResponse>, GrpcStatus>> {
     let format = requests.format;
     let (open, wakes, queue) = Default::default();
     let tick = call.service.world.sleep(limits::ETCD_PROGRESS);
-    let watches = Watches {
+    let watches = WatchMultiplexer {
         call: call.clone(),
         format,
         requests: Some(requests),
@@ -64,7 +67,7 @@ fn responses(call: &Call, requests: Requests) -> BoxStream<'static, Result<Outgo
         owes_progress: false,
         queued: BudgetPermit::default(),
         retained: None,
-        is_unchecked: format == Format::Grpc && call.service.keys.authorized().may_enforce(&call.caller),
+        is_unchecked: format == WireFormat::Grpc && call.service.keys.authorized().may_enforce(&call.caller),
         end: None,
     };
     stream::unfold(Box::new(watches), |mut watches| async { Some((watches.next().await.transpose()?, watches)) })
@@ -72,16 +75,16 @@ fn responses(call: &Call, requests: Requests) -> BoxStream<'static, Result<Outgo
 }
 
 /// The watches of one stream.
-struct Watches {
-    call: Call,
-    format: Format,
+struct WatchMultiplexer {
+    call: EtcdCall,
+    format: WireFormat,
     /// `None` when the client has closed its side. The watches go on.
-    requests: Option<Requests>,
-    open: BTreeMap<i64, Open>,
+    requests: Option<RequestStream>,
+    open: BTreeMap<i64, ActiveWatch>,
     /// The ids of watches that may have new events.
     wakes: SelectAll<Abortable<BoxStream<'static, i64>>>,
     /// It is filled only when it is empty.
-    queue: VecDeque<Outgoing<WatchResponse>>,
+    queue: VecDeque<OutgoingMessage<WatchResponse>>,
     next_id: i64,
     tick: Sleep,
     /// Whether a request for progress is not served yet.
@@ -93,12 +96,12 @@ struct Watches {
     /// Whether the client may have no permission at all, and can still send more.
     is_unchecked: bool,
     /// What ends the stream once the queue is empty.
-    end: Option<Status>,
+    end: Option<GrpcStatus>,
 }
 
-struct Open {
+struct ActiveWatch {
     watch: EtcdWatch,
-    options: Options,
+    options: EtcdWatchOptions,
     /// Whether it has had no event since the last tick.
     is_quiet: bool,
     wakes: AbortHandle,
@@ -107,7 +110,7 @@ struct Open {
 }
 
 #[derive(Clone, Copy)]
-struct Options {
+struct EtcdWatchOptions {
     progress_notify: bool,
     prev_kv: bool,
     fragment: bool,
@@ -115,15 +118,15 @@ struct Options {
     is_filtered: [bool; 2],
 }
 
-impl Drop for Open {
+impl Drop for ActiveWatch {
     fn drop(&mut self) {
         self.wakes.abort();
     }
 }
 
-impl Watches {
+impl WatchMultiplexer {
     /// `None` once no response can follow. jetcd before 0.8.6 would otherwise leave the stream of each closed watcher open.
-    async fn next(&mut self) -> Result<Option<Outgoing<WatchResponse>>, Status> {
+    async fn next(&mut self) -> Result<Option<OutgoingMessage<WatchResponse>>, GrpcStatus> {
         loop {
             self.drop_ended();
             if self.queue.is_empty() {
@@ -131,7 +134,7 @@ impl Watches {
                 self.end.take().map_or(Ok(()), Err)?;
             }
             if self.queue.is_empty() && self.owes_progress {
-                self.prepare(Watches::report_progress).await?;
+                self.prepare(WatchMultiplexer::report_progress).await?;
             }
             // A stream that is not read stops reading, and its requests pile up. That is not for strangers to cause.
             if !self.queue.is_empty() && std::mem::take(&mut self.is_unchecked) {
@@ -150,7 +153,7 @@ impl Watches {
             };
             tokio::select! {
                 biased;
-                () = &mut self.tick => self.prepare(Watches::notify_quiet).await?,
+                () = &mut self.tick => self.prepare(WatchMultiplexer::notify_quiet).await?,
                 request = request => match request? {
                     Some(request) => Box::pin(self.handle(request)).await?,
                     None => self.requests = None,
@@ -172,7 +175,7 @@ impl Watches {
     }
 
     /// Fills the empty queue from the newest state, once the client has capacity for events.
-    async fn prepare<T>(&mut self, fill: impl FnOnce(&mut Watches, &State) -> T) -> Result<T, Status> {
+    async fn prepare<T>(&mut self, fill: impl FnOnce(&mut WatchMultiplexer, &State) -> T) -> Result<T, GrpcStatus> {
         debug_assert!(self.queue.is_empty(), "events are prepared before the last ones are sent");
         self.call.account.wait_for_capacity(BudgetResource::Decoded).await;
         self.call.refresh_token().await?;
@@ -187,8 +190,8 @@ impl Watches {
     /// The events of the whole messages in the queue, from a position on.
     fn queued_events(&self, from: usize) -> impl Iterator<Item = &messages::Event> {
         self.queue.range(from..).flat_map(|outgoing| match outgoing {
-            Outgoing::Whole(response) => &response.events[..],
-            Outgoing::Chunks(_) => &[],
+            OutgoingMessage::Whole(response) => &response.events[..],
+            OutgoingMessage::Chunks(_) => &[],
         })
     }
 
@@ -203,12 +206,12 @@ impl Watches {
         prepared > 0 && prepared > self.call.account.available(BudgetResource::Decoded).min(limits::ETCD_PREPARED_BYTES)
     }
 
-    async fn handle(&mut self, request: WatchRequest) -> Result<(), Status> {
+    async fn handle(&mut self, request: WatchRequest) -> Result<(), GrpcStatus> {
         let WatchRequest { create_request, cancel_request, progress_request } = request;
         self.owes_progress |= progress_request.is_some();
         if let Some(id) = cancel_request.map(|cancel| cancel.watch_id).filter(|id| self.open.remove(id).is_some()) {
             let header = self.call.service.current_header();
-            self.queue.push_back(Outgoing::Whole(WatchResponse {
+            self.queue.push_back(OutgoingMessage::Whole(WatchResponse {
                 header,
                 watch_id: id,
                 canceled: true,
@@ -220,26 +223,29 @@ impl Watches {
         let created = match self.create(request).await.inspect_err(|status| self.call.report_denial(status)) {
             Ok(created) => created,
             // The client can try another server.
-            Err(status) if status.code == Code::Unavailable => return Err(status),
+            Err(status) if status.code == GrpcCode::Unavailable => return Err(status),
             Err(status) if status.lacks_login() && !self.open.is_empty() => return Err(status::LOGIN_ENDED),
             Err(status) => canceled(&self.call.service, NO_WATCH, &status),
         };
-        self.queue.push_back(Outgoing::Whole(WatchResponse { created: true, ..created }));
+        self.queue.push_back(OutgoingMessage::Whole(WatchResponse { created: true, ..created }));
         Ok(())
     }
 
-    async fn create(&mut self, request: WatchCreateRequest) -> Result<WatchResponse, Status> {
+    async fn create(&mut self, request: WatchCreateRequest) -> Result<WatchResponse, GrpcStatus> {
         let range = KeyRange::new(if request.key.is_empty() { &[0] } else { &request.key }, &request.range_end);
         if !range.contains(range.from.as_bytes()) {
-            return Err(Status::new(Code::InvalidArgument, "mvcc: watcher range is empty"));
+            return Err(GrpcStatus::new(GrpcCode::InvalidArgument, "mvcc: watcher range is empty"));
         }
         if request.key.len().max(request.range_end.len()) > limits::MAX_ETCD_KEY + 1 {
             return Err(status::TOO_LARGE);
         }
         if request.watch_id != 0 && (request.watch_id == NO_WATCH || self.open.contains_key(&request.watch_id)) {
-            return Err(Status::new(Code::InvalidArgument, "mvcc: duplicate watch ID provided on the WatchStream"));
+            return Err(GrpcStatus::new(
+                GrpcCode::InvalidArgument,
+                "mvcc: duplicate watch ID provided on the WatchStream",
+            ));
         }
-        let Call { service, caller, account, .. } = &self.call;
+        let EtcdCall { service, caller, account, .. } = &self.call;
         let retained = request.key.len() + request.range_end.len();
         account.admit_wait()?;
         let _permit = account.acquire_now(BudgetResource::Waits, 1 + retained / limits::WAIT_BYTES)?;
@@ -257,10 +263,10 @@ impl Watches {
         let (WatchCreateRequest { progress_notify, prev_kv, fragment, .. }, filters) = (&request, &request.filters);
         let is_filtered = [PUT, DELETE].map(|kind| filters.contains(&kind));
         let options =
-            Options { progress_notify: *progress_notify, prev_kv: *prev_kv, fragment: *fragment, is_filtered };
+            EtcdWatchOptions { progress_notify: *progress_notify, prev_kv: *prev_kv, fragment: *fragment, is_filtered };
         self.open.insert(
             id,
-            Open { watch, options, is_quiet: true, wakes, _counted: service.counters.open_watch(), _permit },
+            ActiveWatch { watch, options, is_quiet: true, wakes, _counted: service.counters.open_watch(), _permit },
         );
         // The first change has revision 2.
         let covered = start.map_or(revision, |start| revision.min((start - 1).max(1)));
@@ -269,12 +275,13 @@ impl Watches {
 
     /// Queues the next events of a watch, or its end. Returns whether it has nothing more in this state.
     fn advance(&mut self, id: i64, state: &State) -> bool {
-        let (Call { service, caller, .. }, revision) = (&self.call, state.etcd().revision());
+        let (EtcdCall { service, caller, .. }, revision) = (&self.call, state.etcd().revision());
         let Some(open) = self.open.get_mut(&id) else { return true };
         let end = match service.keys.changes(caller, &mut open.watch, state) {
             Ok(EtcdWatchChanges::Long(changes)) => {
-                let long = Long { call: self.call.clone(), format: self.format, id, options: open.options };
-                self.queue.push_back(Outgoing::Chunks(long.chunks(*changes)));
+                let long =
+                    LongRevisionSender { call: self.call.clone(), format: self.format, id, options: open.options };
+                self.queue.push_back(OutgoingMessage::Chunks(long.chunks(*changes)));
                 return false;
             }
             Ok(EtcdWatchChanges::Batch(EtcdWatchBatch::Events { events, is_complete })) => {
@@ -296,7 +303,7 @@ impl Watches {
                         (false, true) => revision,
                     });
                     let response = WatchResponse { header, watch_id: id, events, fragment, ..WatchResponse::default() };
-                    self.queue.push_back(Outgoing::Whole(response));
+                    self.queue.push_back(OutgoingMessage::Whole(response));
                 }
                 return is_complete;
             }
@@ -311,7 +318,7 @@ impl Watches {
                 return false;
             }
             Err(error) => {
-                let status = Status::from(error);
+                let status = GrpcStatus::from(error);
                 self.call.report_denial(&status);
                 if status.lacks_login() {
                     self.end = Some(status::LOGIN_ENDED);
@@ -321,7 +328,7 @@ impl Watches {
             }
         };
         self.open.remove(&id);
-        self.queue.push_back(Outgoing::Whole(end));
+        self.queue.push_back(OutgoingMessage::Whole(end));
         true
     }
 
@@ -338,7 +345,7 @@ impl Watches {
         self.owes_progress = false;
         // The client would resume such a watch too early.
         if !self.open.values().any(|open| open.watch.is_ahead_of(revision)) {
-            self.queue.push_back(Outgoing::Whole(self.progress(NO_WATCH, revision)));
+            self.queue.push_back(OutgoingMessage::Whole(self.progress(NO_WATCH, revision)));
         }
     }
 
@@ -356,9 +363,9 @@ impl Watches {
             }
             let before = self.queue.len();
             let is_due =
-                |open: &Open| open.is_quiet && open.options.progress_notify && !open.watch.is_ahead_of(revision);
+                |open: &ActiveWatch| open.is_quiet && open.options.progress_notify && !open.watch.is_ahead_of(revision);
             if self.advance(id, state) && self.open.get(&id).is_some_and(is_due) {
-                self.queue.push_back(Outgoing::Whole(self.progress(id, revision)));
+                self.queue.push_back(OutgoingMessage::Whole(self.progress(id, revision)));
             }
             prepared += self.queued_bytes(before);
         }
@@ -369,14 +376,14 @@ impl Watches {
     }
 }
 
-impl Options {
+impl EtcdWatchOptions {
     /// `None` if the event is filtered out.
     fn message(&self, event: &Event) -> Option<messages::Event> {
         (!self.is_filtered[usize::from(event.after.is_none())]).then(|| message(event, self.prev_kv))
     }
 }
 
-impl Open {
+impl ActiveWatch {
     /// The events of each message, and whether another fragment follows it.
     fn to_messages(&self, events: &[Arc<Event>]) -> Vec<(Vec<messages::Event>, bool)> {
         let (mut fragments, mut size) = (Vec::<(Vec<_>, bool)>::new(), 0);
@@ -412,8 +419,8 @@ fn message(event: &Event, with_old: bool) -> messages::Event {
 }
 
 /// As in etcd, a missing login or permission is in the words of Go's gRPC.
-fn canceled(service: &Service, watch_id: i64, status: &Status) -> WatchResponse {
-    let cancel_reason = match status.lacks_login() || status.code == Code::PermissionDenied {
+fn canceled(service: &EtcdService, watch_id: i64, status: &GrpcStatus) -> WatchResponse {
+    let cancel_reason = match status.lacks_login() || status.code == GrpcCode::PermissionDenied {
         true => format!("rpc error: code = {:?} desc = {}", status.code, status.message),
         false => status.message.to_string(),
     };

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use quorate_base::probe;
 
-use crate::enrollment::{Duty, Inviter, while_leading};
+use crate::enrollment::{Inviter, LeaderDuty, while_leading};
 use crate::error::Result;
 use crate::gossip::successor::set_declared;
 use crate::gossip::{Gossip, GossipMember, MemberStatus};
@@ -21,7 +21,7 @@ use crate::state::fork::{ForkRow, ForkView};
 use crate::store::Store;
 use crate::wan::Wan;
 
-pub(crate) struct Caller {
+pub(crate) struct SuccessorAnnouncer {
     store: Store,
     gossip: Gossip,
     wan: Wan,
@@ -37,11 +37,11 @@ pub(crate) async fn run(store: Store, gossip: Gossip, wan: Wan, inviter: Option<
         store.world().sleep(limits::SUCCESSOR_POLL).await;
     }
     set_declared(&gossip);
-    while_leading(&store.clone(), Caller { store, gossip, wan, inviter, cursor: None }).await;
+    while_leading(&store.clone(), SuccessorAnnouncer { store, gossip, wan, inviter, cursor: None }).await;
 }
 
 #[async_trait]
-impl Duty for Caller {
+impl LeaderDuty for SuccessorAnnouncer {
     const NAME: &'static str = "calls to the hosts of the original cluster";
     const PERIOD: Duration = limits::SUCCESSOR_POLL;
 
@@ -58,7 +58,7 @@ impl Duty for Caller {
     }
 }
 
-impl Caller {
+impl SuccessorAnnouncer {
     /// The gossip addresses of some hosts that have not followed. The catalog has no ports, so they are taken to be this server's.
     fn next_hosts(&mut self, state: &State, row: &ForkRow) -> Vec<SocketAddr> {
         let (members, port) = (self.gossip.members(), self.gossip.address().port());

@@ -1,7 +1,7 @@
 //! Charges a request to its client, and reads its body only if the client has the capacity and could have the
 //! permission.
 //!
-//! Start with [`Call::read_body`].
+//! Start with [`HttpCall::read_body`].
 
 use std::net::IpAddr;
 
@@ -11,12 +11,12 @@ use http::request::Parts;
 use http::{HeaderMap, Method, StatusCode};
 use hyper::body::Body as _;
 
-use super::extract::Query;
+use super::extract::QueryParams;
 use super::middleware::gate;
-use super::routes::{Content, Route};
-use super::server::body::{self, Limit};
-use super::server::reply::Failure;
-use super::{Call, HttpContext, Incoming};
+use super::routes::{HttpRoute, RequestBodyKind};
+use super::server::body::{self, BodyLimit};
+use super::server::reply::HttpError;
+use super::{HttpCall, HttpContext, RoutedRequest};
 use crate::acl::{AccessLevel, AclResource, Authorizer, Permission, PermissionDenied};
 use crate::api::decode;
 use crate::budget::{self, BudgetAccount, BudgetConnection, BudgetPermit};
@@ -26,7 +26,7 @@ use crate::limits;
 
 /// Where a request has come in.
 #[derive(Clone)]
-pub(super) struct Source {
+pub(super) struct RequestOrigin {
     /// The address of the client, unless another agent sent the request here.
     pub peer: Option<IpAddr>,
     pub connection: BudgetConnection,
@@ -41,11 +41,11 @@ impl HttpContext {
     /// Reads a body that another node may respond. That node decides about the permissions.
     pub(super) async fn read_in_transit(
         &self,
-        incoming: &Incoming,
+        incoming: &RoutedRequest,
         body: Body,
-        limit: &Limit,
-    ) -> Result<(Bytes, BodyPermits), Failure> {
-        let Incoming { route, head, query, source } = incoming;
+        limit: &BodyLimit,
+    ) -> Result<(Bytes, BodyPermits), HttpError> {
+        let RoutedRequest { route, head, query, source } = incoming;
         if source.is_charged || body.is_end_stream() {
             return Ok((body::read(&self.world, &head.headers, body, limit).await?, BodyPermits::default()));
         }
@@ -61,20 +61,20 @@ impl HttpContext {
     async fn read_charged(
         &self,
         account: &BudgetAccount,
-        (route, headers): (&Route, &HeaderMap),
+        (route, headers): (&HttpRoute, &HeaderMap),
         body: Body,
-        limit: &Limit,
-    ) -> Result<(Bytes, BodyPermits), Failure> {
+        limit: &BodyLimit,
+    ) -> Result<(Bytes, BodyPermits), HttpError> {
         let raw = match account.acquire_queued(budget::BudgetResource::Requests, expected(&body, limit)).await {
             Ok(permit) => permit,
             Err(busy) => return Err(body::refuse(&self.world, headers, body, busy.into()).await),
         };
         let bytes = body::read(&self.world, headers, body, limit).await?;
-        let document = if matches!(route.body, Content::Json(_)) { decode::measure(&bytes).0 } else { 0 };
+        let document = if matches!(route.body, RequestBodyKind::Json(_)) { decode::measure(&bytes).0 } else { 0 };
         // An operator who allows larger bodies needs more values, too.
         if document > limits::MAX_DECODED_REQUEST * self.config.max_body.div_ceil(limits::MAX_BODY).max(1) {
             let text = "Request body has too many objects and values: send them in parts (limits.txn_max_req_len)";
-            return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+            return Err(HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
         }
         let decoded =
             account.acquire(budget::BudgetResource::Decoded, document + bytes.len() * limits::REQUEST_COPIES).await?;
@@ -83,7 +83,7 @@ impl HttpContext {
 }
 
 /// How many waits a request counts as.
-pub(super) fn waits_of(Parts { method, uri, .. }: &Parts, may_wait: bool, query: &Query) -> usize {
+pub(super) fn waits_of(Parts { method, uri, .. }: &Parts, may_wait: bool, query: &QueryParams) -> usize {
     // The release of a lock has the parameters of a wait for it. The name of a parameter can also be percent-encoded.
     if method == Method::DELETE || (!may_wait && query.sent("index").all(|index| index == b"0")) {
         return 0;
@@ -92,24 +92,24 @@ pub(super) fn waits_of(Parts { method, uri, .. }: &Parts, may_wait: bool, query:
 }
 
 /// The bytes that reading a body can take. None are read of one that says it is too large.
-fn expected(body: &Body, limit: &Limit) -> usize {
+fn expected(body: &Body, limit: &BodyLimit) -> usize {
     match body.size_hint().exact().map(usize::try_from) {
         None => limit.bytes,
         Some(declared) => declared.ok().filter(|declared| *declared <= limit.bytes).unwrap_or(0),
     }
 }
 
-fn is_large(body: &Body, limit: &Limit) -> bool {
+fn is_large(body: &Body, limit: &BodyLimit) -> bool {
     expected(body, limit) > limits::SMALL_REQUEST
 }
 
-impl Call {
+impl HttpCall {
     /// The filter for the rows of the response. The client is charged for parsing it, and then for as long as it
     /// exists.
     ///
     /// # Errors
     /// 500 for an invalid one, as in Consul. 503 if the client's share has no capacity in time.
-    pub(super) async fn filter<T: Filterable>(&self) -> Result<Filter<T>, Failure> {
+    pub(super) async fn filter<T: Filterable>(&self) -> Result<Filter<T>, HttpError> {
         let text = self.query.text("filter").unwrap_or_default();
         let permit = self.account.acquire(budget::BudgetResource::Decoded, filter::parse_memory(&text)).await?;
         let (parsed, memory) = if text.is_empty() {
@@ -119,7 +119,7 @@ impl Call {
             let parse = move || (Filter::<T>::parse(&text), filter::memory(&text));
             Box::pin(async { self.offload().run_if_costly(parse).await }).await?
         };
-        let parsed = parsed.map_err(|error| Failure::internal(error.to_string()))?;
+        let parsed = parsed.map_err(|error| HttpError::internal(error.to_string()))?;
         Ok(parsed.holding(permit.shrink(memory)))
     }
 
@@ -128,17 +128,17 @@ impl Call {
     /// # Errors
     /// As [`body::read`]. 403 for a large body if the client has no permission that the route could use. 413 if
     /// decoding would take too much memory. 503 if the client's share has no capacity in time.
-    pub(super) async fn read_body(&self, body: Body, limit: &Limit) -> Result<Bytes, Failure> {
+    pub(super) async fn read_body(&self, body: Body, limit: &BodyLimit) -> Result<Bytes, HttpError> {
         self.read_body_if(body, limit, &|authorizer| could_use(authorizer, self.route.needs)).await
     }
 
-    /// [`Call::read_body`] for a request whose head says which permission it needs.
+    /// [`HttpCall::read_body`] for a request whose head says which permission it needs.
     pub(super) async fn read_body_if(
         &self,
         body: Body,
-        limit: &Limit,
+        limit: &BodyLimit,
         may: &(dyn Fn(&Authorizer) -> Result<(), PermissionDenied> + Sync),
-    ) -> Result<Bytes, Failure> {
+    ) -> Result<Bytes, HttpError> {
         let (context, headers) = (&self.context, &self.head.headers);
         let body = body::measured(&context.world, body, limit).await?;
         if is_large(&body, limit)
@@ -161,7 +161,7 @@ impl Call {
     async fn check_early(
         &self,
         may: &(dyn Fn(&Authorizer) -> Result<(), PermissionDenied> + Sync),
-    ) -> Result<(), Failure> {
+    ) -> Result<(), HttpError> {
         match &self.context.backend {
             Backend::Server(store) if store.local_authorizer(&self.caller).is_ok_and(|it| may(&it).is_ok()) => Ok(()),
             _ => self.demand(may).await.map(drop),

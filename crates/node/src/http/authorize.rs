@@ -1,25 +1,26 @@
-//! Checks the permissions for requests that read no state, on servers and on client agents. Start with [`Call::admit`].
+//! Checks the permissions for requests that read no state, on servers and on client agents. Start with
+//! [`HttpCall::admit`].
 
 use percent_encoding::percent_decode_str;
 
-use super::Call;
-use super::server::reply::{Failure, Response};
+use super::HttpCall;
+use super::server::reply::{HttpError, Response};
 use crate::acl::{AccessLevel, AclResource, Authorizer, PermissionDenied, Permissions, TokenBearer, UnknownToken};
 use crate::context::{Backend, remote_permissions};
 use crate::secret::Secret;
 use crate::store::AccessError;
 use crate::store::authorized::DenialReporter;
 
-impl Call {
+impl HttpCall {
     /// Checks that the cluster has its data, and the permissions that the route declares, unless they depend on a key,
     /// a node or a service.
-    pub async fn admit(&self) -> Result<(), Failure> {
+    pub async fn admit(&self) -> Result<(), HttpError> {
         if let Some(store) = self.context.backend.store()
             && !store.has_data()
             && self.route.needs_data()
             && let Err(error) = store.require_data().await
         {
-            return Err(if store.awaits_restore() { Failure::unavailable(error) } else { error.into() });
+            return Err(if store.awaits_restore() { HttpError::unavailable(error) } else { error.into() });
         }
         if self.context.enforces_tokens() == Some(false) && !self.context.requires_login(&self.caller) {
             return Ok(());
@@ -48,7 +49,7 @@ impl Call {
     pub async fn demand(
         &self,
         may: &(dyn Fn(&Authorizer) -> Result<(), PermissionDenied> + Sync),
-    ) -> Result<Authorizer, Failure> {
+    ) -> Result<Authorizer, HttpError> {
         let authorizer = self.context.authorize(&self.caller, may).await?;
         // Else a list of a client agent would look empty.
         if authorizer.permissions().is_unconfirmed() {
@@ -59,7 +60,7 @@ impl Call {
 
     /// Returns a function that turns a failure of this request into its response, and reports it if access control is
     /// the cause.
-    pub(super) fn refuser(&self) -> impl FnOnce(Failure) -> Response + use<> {
+    pub(super) fn refuser(&self) -> impl FnOnce(HttpError) -> Response + use<> {
         let may_deny = self.context.enforces_tokens() != Some(false) || !self.caller.token().is_empty();
         let reporter = may_deny.then(|| (self.context.clone(), DenialReporter::new(&self.caller)));
         let (route, has_token) = (self.route, !self.caller.token().is_empty());
@@ -94,13 +95,13 @@ impl Call {
         authorizer.is_some_and(|authorizer| authorizer.may_filter(self.route.needs, &prefix))
     }
 
-    /// [`Call::demand`] for a secret. A client agent relies on its cache only if no server responds soon.
+    /// [`HttpCall::demand`] for a secret. A client agent relies on its cache only if no server responds soon.
     pub(super) async fn demand_fresh(
         &self,
         resource: AclResource,
         name: &str,
         wanted: AccessLevel,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), HttpError> {
         let authorizer = self.demand(&|authorizer| authorizer.demand(resource, name, wanted)).await?;
         if let Backend::Client(forwarder) = &self.context.backend
             && !authorizer.is_open()

@@ -17,7 +17,7 @@ use crate::error::Result;
 use crate::limits;
 use crate::world::World;
 
-type Item = Result<Frame<Bytes>, axum::Error>;
+type BodyFrameResult = Result<Frame<Bytes>, axum::Error>;
 
 /// The same stream. `acquire` takes the permit for its window. If that fails, the stream ends with the error, and the
 /// client can resume it after its last whole record.
@@ -39,7 +39,12 @@ where
     Body::new(StreamBody::new(stream::poll_fn(move |cx| receiver.poll_recv(cx))))
 }
 
-async fn forward<F>(world: &World, mut body: Body, sender: &mpsc::Sender<Item>, acquire: impl Fn() -> F) -> Result<()>
+async fn forward<F>(
+    world: &World,
+    mut body: Body,
+    sender: &mpsc::Sender<BodyFrameResult>,
+    acquire: impl Fn() -> F,
+) -> Result<()>
 where
     F: Future<Output = Result<BudgetPermit>>,
 {
@@ -60,7 +65,7 @@ where
 }
 
 /// Sends frames until the client has all that have arrived. Returns whether more can come.
-async fn drain(mut frame: Item, body: &mut Body, sender: &mpsc::Sender<Item>) -> bool {
+async fn drain(mut frame: BodyFrameResult, body: &mut Body, sender: &mpsc::Sender<BodyFrameResult>) -> bool {
     loop {
         let is_error = frame.is_err();
         if sender.send(frame).await.is_err() || is_error {

@@ -11,8 +11,8 @@ use std::time::Duration;
 use http::{HeaderMap, HeaderName, StatusCode, Uri};
 
 use super::middleware::target;
-use super::parameters::{COMMON, Kind, Parameter};
-use super::server::reply::Failure;
+use super::parameters::{COMMON, ParameterType, QueryParameterSpec};
+use super::server::reply::HttpError;
 use crate::api::duration::GoDuration;
 use crate::limits;
 use crate::state::{Key, RequestId};
@@ -25,7 +25,7 @@ pub const REQUEST_ID: HeaderName = HeaderName::from_static("x-quorate-request-id
 pub const KV: &str = "/v1/kv/";
 
 /// Decodes `%41`, and with `plus` also `+` as a space. Borrows the text if there is nothing to decode.
-fn decode(text: &str, plus: bool) -> Result<Cow<'_, [u8]>, Failure> {
+fn decode(text: &str, plus: bool) -> Result<Cow<'_, [u8]>, HttpError> {
     let bytes = text.as_bytes();
     if !bytes.iter().any(|byte| *byte == b'%' || (plus && *byte == b'+')) {
         return Ok(Cow::Borrowed(bytes));
@@ -37,7 +37,7 @@ fn decode(text: &str, plus: bool) -> Result<Cow<'_, [u8]>, Failure> {
         match byte {
             b'%' => {
                 let (Some(high), Some(low)) = (digit(at + 1), digit(at + 2)) else {
-                    return Err(Failure::bad_request(
+                    return Err(HttpError::bad_request(
                         "Invalid URL: \"%\" must be followed by two hexadecimal digits; write the sign itself as %25",
                     ));
                 };
@@ -58,28 +58,28 @@ fn decode(text: &str, plus: bool) -> Result<Cow<'_, [u8]>, Failure> {
 }
 
 /// The key: the part of the raw path after `/v1/kv/`, decoded once. Can be empty.
-pub fn key(uri: &Uri) -> Result<Key, Failure> {
+pub fn key(uri: &Uri) -> Result<Key, HttpError> {
     key_after(uri, KV)
 }
 
 /// The key after a route.
-pub fn key_after(uri: &Uri, route: &str) -> Result<Key, Failure> {
+pub fn key_after(uri: &Uri, route: &str) -> Result<Key, HttpError> {
     bounded(&decode(uri.path().strip_prefix(route).unwrap_or_default(), false)?)
 }
 
 /// Checks the length of a key or a prefix.
-pub fn bounded(key: &[u8]) -> Result<Key, Failure> {
+pub fn bounded(key: &[u8]) -> Result<Key, HttpError> {
     if key.len() > limits::MAX_KEY {
         let text = format!("Key too long: {} bytes, the limit is {}", key.len(), limits::MAX_KEY);
-        return Err(Failure::new(StatusCode::URI_TOO_LONG, text));
+        return Err(HttpError::new(StatusCode::URI_TOO_LONG, text));
     }
     Ok(Key::from(key))
 }
 
 /// The rest of the path after a route, as text, decoded once. Can be empty.
-pub fn rest(uri: &Uri, route: &str) -> Result<String, Failure> {
+pub fn rest(uri: &Uri, route: &str) -> Result<String, HttpError> {
     let bytes = decode(uri.path().strip_prefix(route).unwrap_or_default(), false)?;
-    String::from_utf8(bytes.into_owned()).map_err(|_| Failure::bad_request("Invalid URL: the name is not UTF-8"))
+    String::from_utf8(bytes.into_owned()).map_err(|_| HttpError::bad_request("Invalid URL: the name is not UTF-8"))
 }
 
 /// Whether a part of a query string contains a token. The name may be percent-encoded.
@@ -94,11 +94,11 @@ pub fn listed(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = &st
 }
 
 /// The request id of the client, if it sent one. An id without `born` counts as new, and gets `newest`.
-pub fn request_id(headers: &HeaderMap, newest: u64) -> Result<Option<RequestId>, Failure> {
+pub fn request_id(headers: &HeaderMap, newest: u64) -> Result<Option<RequestId>, HttpError> {
     let Some(value) = headers.get(REQUEST_ID) else { return Ok(None) };
     let parsed = value.to_str().ok().and_then(|text| parse_request_id(text, newest));
     parsed.map(Some).ok_or_else(|| {
-        Failure::bad_request(
+        HttpError::bad_request(
             "Invalid X-Quorate-Request-Id: expected <uuid>/<sequence>[/<acknowledged-below>[/<born>]], the sequence \
              from 1 and the number after it not above it",
         )
@@ -106,13 +106,13 @@ pub fn request_id(headers: &HeaderMap, newest: u64) -> Result<Option<RequestId>,
 }
 
 /// Why the client writes. Empty if it does not say.
-pub fn message(headers: &HeaderMap) -> Result<String, Failure> {
+pub fn message(headers: &HeaderMap) -> Result<String, HttpError> {
     const MESSAGE: HeaderName = HeaderName::from_static(crate::api::folder::MESSAGE_HEADER);
     let Some(value) = headers.get(MESSAGE) else { return Ok(String::new()) };
     let text = percent_encoding::percent_decode(value.as_bytes()).decode_utf8().ok();
     text.filter(|text| text.len() <= limits::MAX_MESSAGE).map(Cow::into_owned).ok_or_else(|| {
         let most = limits::MAX_MESSAGE;
-        Failure::bad_request(format!(
+        HttpError::bad_request(format!(
             "Invalid X-Quorate-Message: expected percent-encoded UTF-8 of at most {most} bytes"
         ))
     })
@@ -134,25 +134,25 @@ fn number(text: &str) -> Option<u64> {
 }
 
 /// The query parameters. If a name is repeated, the first value counts.
-pub struct Query {
+pub struct QueryParams {
     /// All names and values, decoded, one after the other.
     decoded: Vec<u8>,
     /// The ranges of each name and its value in `decoded`.
     ranges: Vec<(Range<usize>, Range<usize>)>,
     /// The parameters that the route declares.
-    declared: &'static [&'static [Parameter]],
-    /// See [`Query::honour_false`].
+    declared: &'static [&'static [QueryParameterSpec]],
+    /// See [`QueryParams::honour_false`].
     honours_false: bool,
 }
 
-impl Query {
+impl QueryParams {
     /// Parses what follows the `?`.
-    pub fn parse(raw: &str, declared: &'static [&'static [Parameter]]) -> Result<Self, Failure> {
-        let mut query = Query { decoded: Vec::new(), ranges: Vec::new(), declared, honours_false: false };
+    pub fn parse(raw: &str, declared: &'static [&'static [QueryParameterSpec]]) -> Result<Self, HttpError> {
+        let mut query = QueryParams { decoded: Vec::new(), ranges: Vec::new(), declared, honours_false: false };
         for part in raw.split('&').filter(|part| !part.is_empty()) {
             if query.ranges.len() == limits::MAX_PARAMETERS {
                 let text = format!("Too many query parameters: the limit is {}", limits::MAX_PARAMETERS);
-                return Err(Failure::bad_request(text));
+                return Err(HttpError::bad_request(text));
             }
             let (name, value) = part.split_once('=').unwrap_or((part, ""));
             let ranges = (query.push(name)?, query.push(value)?);
@@ -161,13 +161,13 @@ impl Query {
         Ok(query)
     }
 
-    fn push(&mut self, text: &str) -> Result<Range<usize>, Failure> {
+    fn push(&mut self, text: &str) -> Result<Range<usize>, HttpError> {
         let start = self.decoded.len();
         self.decoded.extend_from_slice(&decode(text, true)?);
         Ok(start..self.decoded.len())
     }
 
-    fn kind(&self, name: &str) -> Option<Kind> {
+    fn kind(&self, name: &str) -> Option<ParameterType> {
         let mut declared = [COMMON].iter().chain(self.declared).copied().flatten();
         declared.find(|parameter| parameter.name == name).map(|parameter| parameter.kind)
     }
@@ -196,7 +196,7 @@ impl Query {
 
     /// Whether the parameter is there, also without a value.
     pub fn has(&self, name: &str) -> bool {
-        let is_off = || self.kind(name) == Some(Kind::Flag) && matches!(self.switch(name), Ok(false));
+        let is_off = || self.kind(name) == Some(ParameterType::Flag) && matches!(self.switch(name), Ok(false));
         // Old data is a wrong result for a reader that has refused it.
         self.bytes(name).is_some() && !((self.honours_false || name == "stale") && is_off())
     }
@@ -217,12 +217,12 @@ impl Query {
     }
 
     /// A Boolean as Go reads it. A parameter without a value is true, a missing one is false.
-    pub fn switch(&self, name: &str) -> Result<bool, Failure> {
+    pub fn switch(&self, name: &str) -> Result<bool, HttpError> {
         match self.text(name).as_deref() {
             None | Some("false" | "0" | "f" | "F" | "FALSE" | "False") => Ok(false),
             Some("" | "true" | "1" | "t" | "T" | "TRUE" | "True") => Ok(true),
             Some(other) => {
-                Err(Failure::bad_request(format!("Invalid value for ?{name}: {other:?} is neither true nor false")))
+                Err(HttpError::bad_request(format!("Invalid value for ?{name}: {other:?} is neither true nor false")))
             }
         }
     }
@@ -233,56 +233,56 @@ impl Query {
     }
 
     /// A number of a write. Consul responds with 500 to an invalid or missing value.
-    pub fn number(&self, name: &str) -> Result<Option<u64>, Failure> {
+    pub fn number(&self, name: &str) -> Result<Option<u64>, HttpError> {
         let Some(text) = self.text(name) else { return Ok(None) };
-        let wrong = || Failure::internal(format!("Invalid {name} {text:?}: expected an unsigned 64-bit number"));
+        let wrong = || HttpError::internal(format!("Invalid {name} {text:?}: expected an unsigned 64-bit number"));
         number(&text).map(Some).ok_or_else(wrong)
     }
 
     /// The index of a read.
-    pub fn index(&self, name: &str) -> Result<Option<u64>, Failure> {
+    pub fn index(&self, name: &str) -> Result<Option<u64>, HttpError> {
         self.filled(name).map_or(Ok(None), |_| self.precondition(name))
     }
 
     /// An index that a write depends on. An empty one is refused, because it may be an unset variable of a script.
-    pub(crate) fn precondition(&self, name: &str) -> Result<Option<u64>, Failure> {
+    pub(crate) fn precondition(&self, name: &str) -> Result<Option<u64>, HttpError> {
         let Some(text) = self.text(name) else { return Ok(None) };
-        let wrong = || Failure::bad_request(format!("Invalid {name} {text:?}: expected an index"));
+        let wrong = || HttpError::bad_request(format!("Invalid {name} {text:?}: expected an index"));
         number(&text).map(Some).ok_or_else(wrong)
     }
 
     /// A duration above zero.
-    pub fn life(&self, name: &str) -> Result<Option<Duration>, Failure> {
+    pub fn life(&self, name: &str) -> Result<Option<Duration>, HttpError> {
         let Some(text) = self.text(name) else { return Ok(None) };
         let wrong =
-            || Failure::bad_request(format!("Invalid {name} {text:?}: expected a duration above zero, such as 30s"));
+            || HttpError::bad_request(format!("Invalid {name} {text:?}: expected a duration above zero, such as 30s"));
         positive(&text).ok().flatten().map(Some).ok_or_else(wrong)
     }
 
     /// Refuses parameters that cannot be used together.
-    pub fn check_exclusive(&self, names: &[&str]) -> Result<(), Failure> {
+    pub fn check_exclusive(&self, names: &[&str]) -> Result<(), HttpError> {
         let present: Vec<&str> = names.iter().copied().filter(|name| self.has(name)).collect();
         if present.len() < 2 {
             return Ok(());
         }
-        Err(Failure::bad_request(format!("Conflicting flags: {} exclude each other", present.join(" and "))))
+        Err(HttpError::bad_request(format!("Conflicting flags: {} exclude each other", present.join(" and "))))
     }
 
     /// Refuses namespaces and partitions. They belong to Consul Enterprise, and ignoring them would mix the data of
     /// tenants.
-    pub fn check_tenancy(&self, headers: &HeaderMap) -> Result<(), Failure> {
+    pub fn check_tenancy(&self, headers: &HeaderMap) -> Result<(), HttpError> {
         const FEATURES: [(&str, &str, &str); 2] =
             [("ns", "X-Consul-Namespace", "Namespaces"), ("partition", "X-Consul-Partition", "Partitions")];
         for (parameter, header, feature) in FEATURES {
             // A request has few headers. Comparing their names costs less than parsing and hashing this one.
             if headers.iter().any(|(name, value)| name == header && !value.is_empty()) {
                 let text = format!("Invalid header: \"{header}\" - {feature} are a Consul Enterprise feature");
-                return Err(Failure::bad_request(text));
+                return Err(HttpError::bad_request(text));
             }
             if self.bytes(parameter).is_some_and(|value| !value.is_empty()) {
                 let text =
                     format!("Invalid query parameter: \"{parameter}\" - {feature} are a Consul Enterprise feature");
-                return Err(Failure::bad_request(text));
+                return Err(HttpError::bad_request(text));
             }
         }
         Ok(())
@@ -294,24 +294,24 @@ impl Query {
     }
 
     /// Refuses all datacenters but ours.
-    pub fn check_datacenter(&self, ours: &str) -> Result<(), Failure> {
+    pub fn check_datacenter(&self, ours: &str) -> Result<(), HttpError> {
         target::check_datacenter(&self.datacenter().unwrap_or_default(), ours)
     }
 
     /// How fresh the response must be, and how long it can wait for a change.
-    pub fn read_options(&self) -> Result<ReadOptions, Failure> {
+    pub fn read_options(&self) -> Result<ReadOptions, HttpError> {
         let wait = self.filled("wait").map(|text| positive(&text)).transpose();
-        let wait = wait.map_err(|()| Failure::bad_request("Invalid wait time"))?.flatten();
+        let wait = wait.map_err(|()| HttpError::bad_request("Invalid wait time"))?.flatten();
         let index = self.filled("index").map_or(Some(0), |text| number(&text));
-        let index = index.ok_or_else(|| Failure::bad_request("Invalid index"))?;
+        let index = index.ok_or_else(|| HttpError::bad_request("Invalid index"))?;
         Ok(ReadOptions { index, wait, ..self.freshness()? })
     }
 
     /// How fresh the response must be. `leader` and `cached` change nothing, because every response is at least as
     /// fresh.
-    pub fn freshness(&self) -> Result<ReadOptions, Failure> {
+    pub fn freshness(&self) -> Result<ReadOptions, HttpError> {
         let max_stale = self.filled("max_stale").map(|text| {
-            positive(&text).map_err(|()| Failure::bad_request(format!("Invalid max_stale value {text:?}")))
+            positive(&text).map_err(|()| HttpError::bad_request(format!("Invalid max_stale value {text:?}")))
         });
         let max_stale = max_stale.transpose()?.flatten();
         let stale = self.has("stale") || max_stale.is_some();
@@ -326,8 +326,8 @@ impl Query {
     }
 }
 
-fn conflicting(weaker: &str) -> Failure {
-    Failure::bad_request(format!("Cannot specify ?{weaker} with ?consistent, conflicting semantics."))
+fn conflicting(weaker: &str) -> HttpError {
+    HttpError::bad_request(format!("Cannot specify ?{weaker} with ?consistent, conflicting semantics."))
 }
 
 /// A duration, or `None` if it is zero or less, which Consul takes for "not given".
@@ -343,16 +343,16 @@ mod tests {
     use super::super::parameters::{CACHED, FRESH, WAIT, flag};
     use super::*;
 
-    const DECLARED: &[&[Parameter]] = &[
+    const DECLARED: &[&[QueryParameterSpec]] = &[
         FRESH,
         WAIT,
         &[CACHED, flag("recurse", ""), flag("raw", ""), flag("keys", ""), flag("separator", "")],
         WRITES,
     ];
-    const WRITES: &[Parameter] = &[flag("cas", ""), flag("acquire", ""), flag("release", "")];
+    const WRITES: &[QueryParameterSpec] = &[flag("cas", ""), flag("acquire", ""), flag("release", "")];
 
-    fn parse(raw: &str) -> Result<Query, Failure> {
-        Query::parse(raw, DECLARED)
+    fn parse(raw: &str) -> Result<QueryParams, HttpError> {
+        QueryParams::parse(raw, DECLARED)
     }
 
     fn options(raw: &str) -> Result<ReadOptions, String> {

@@ -4,8 +4,8 @@ use sha2::{Digest, Sha256};
 use twox_hash::XxHash3_128;
 use uuid::Uuid;
 
-use super::server::reply::Failure;
-use super::{Call, ServerCall, extract};
+use super::server::reply::HttpError;
+use super::{HttpCall, ServerCall, extract};
 use crate::state::{IdempotencyKey, RequestId};
 
 /// Parameters that do not change what a write does, so a retry may have other values.
@@ -17,7 +17,7 @@ fn hash(parts: &[&[u8]]) -> u64 {
     parts.iter().fold(0, |seed, part| XxHash3_128::oneshot_with_seed(seed, part) as u64)
 }
 
-impl Call {
+impl HttpCall {
     /// Makes the body a part of the request's fingerprint.
     pub(super) fn record_body(&self, body: &[u8]) {
         if self.head.headers.contains_key(extract::REQUEST_ID) {
@@ -38,14 +38,14 @@ impl Call {
 
 impl ServerCall {
     /// The id with which the client can repeat a write. A handler reads its body first.
-    pub(super) fn request_id(&self) -> Result<Option<IdempotencyKey>, Failure> {
+    pub(super) fn request_id(&self) -> Result<Option<IdempotencyKey>, HttpError> {
         let id = extract::request_id(&self.head.headers, self.store.unchecked().entries())?;
         Ok(id.map(|id| IdempotencyKey { id, fingerprint: self.fingerprint() }))
     }
 
     /// The id for a row that the request creates. A repeated request gets the same one, also at another server. The id of
     /// a row is public, so it must not reveal the request id.
-    pub(super) fn new_id(&self) -> Result<Uuid, Failure> {
+    pub(super) fn new_id(&self) -> Result<Uuid, HttpError> {
         let Some(key) = self.request_id()? else { return Ok(self.context.world.entropy.uuid()) };
         let RequestId { incarnation, sequence, .. } = key.id;
         let digest = Sha256::new_with_prefix(incarnation).chain_update(sequence.to_be_bytes()).finalize();

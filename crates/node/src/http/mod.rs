@@ -61,21 +61,21 @@ use crate::telemetry::log::Logs;
 use crate::wan::Wan;
 use crate::world::World;
 
-use admission::{BodyPermits, Source};
-use extract::Query;
+use admission::{BodyPermits, RequestOrigin};
+use extract::QueryParams;
 use middleware::rates;
-use middleware::traffic::Traffic;
-use routes::Route;
-use server::reply::{Failure, Response};
+use middleware::traffic::HttpTraffic;
+use routes::HttpRoute;
+use server::reply::{HttpError, Response};
 use server::{offload, rendered};
 use server_call::ServerCall;
-use v1::activity::Activity;
+use v1::activity::ActivityHistory;
 use v1::{monitor, snapshot, stream};
 
-pub use middleware::rates::Rates;
-pub(crate) use server::{Forwarded, start};
-pub use settings::Secure;
-pub(crate) use settings::Settings;
+pub use middleware::rates::RateLimits;
+pub(crate) use server::{ForwardedRequestHandler, start};
+pub(crate) use settings::HttpSettings;
+pub use settings::HttpsSettings;
 
 /// A request that only the program around the node can fulfil.
 pub enum Ask {
@@ -119,35 +119,35 @@ pub(crate) struct NodeParts {
 pub(crate) struct HttpContext {
     common: Arc<Context>,
     node: NodeParts,
-    config: Settings,
-    /// See [`Settings::domain`].
+    config: HttpSettings,
+    /// See [`HttpSettings::domain`].
     domain: ArcSwap<String>,
-    /// See [`Settings::log_level`].
+    /// See [`HttpSettings::log_level`].
     log_level: ArcSwap<&'static str>,
     /// That of the port, whose shutdown so waits for the requests that other agents have sent here.
     stopping: watch::Receiver<bool>,
-    autopilot: v1::metrics::Autopilot,
-    traffic: Traffic,
-    activity: Activity,
-    clients: rates::Clients,
+    autopilot: v1::metrics::AutopilotMetrics,
+    traffic: HttpTraffic,
+    activity: ActivityHistory,
+    clients: rates::ClientRateLimiter,
     backups: snapshot::SnapshotPermits,
-    bodies: rendered::Bodies,
+    bodies: rendered::RenderedBodyCache,
     lists: lists::ListCache,
-    subscriptions: lists::Subscriptions,
+    subscriptions: lists::ListSubscriptions,
     /// One permit for each byte of the shared bodies that are being sent.
     shared_bodies: Arc<Semaphore>,
     shared_body_capacity: usize,
     /// See [`WHOLE_BODY_MEMORY_DIVISOR`](crate::limits::WHOLE_BODY_MEMORY_DIVISOR).
     max_whole_body: usize,
-    /// For the node's own work. That of a request goes through [`Call::offload`].
-    offload: offload::Offload,
+    /// For the node's own work. That of a request goes through [`HttpCall::offload`].
+    offload: offload::BackgroundRunner,
     /// On a client agent: the reads that several clients share, and the cache.
     shared_queries: SharedQueries,
     cache: ResponseCache,
-    views: Arc<lists::Views>,
+    views: Arc<lists::MaterializedViews>,
     verifiers: crate::login::Verifiers,
-    leaves: v1::leaf::Leaves,
-    canaries: Arc<v1::folder::Canaries>,
+    leaves: v1::leaf::LeafCertCache,
+    canaries: Arc<v1::folder::CanaryFilterCache>,
 }
 
 impl std::ops::Deref for HttpContext {
@@ -171,43 +171,43 @@ impl HttpContext {
 }
 
 /// A request whose route is known, before this node has decided who serves it.
-struct Incoming {
-    route: &'static Route,
+struct RoutedRequest {
+    route: &'static HttpRoute,
     head: Parts,
     /// The parameters of `head`.
-    query: Query,
-    source: Source,
+    query: QueryParams,
+    source: RequestOrigin,
 }
 
-impl Incoming {
-    fn parse(route: &'static Route, head: Parts, source: Source) -> Result<Incoming, Failure> {
-        let mut query = Query::parse(head.uri.query().unwrap_or_default(), route.parameters)?;
+impl RoutedRequest {
+    fn parse(route: &'static HttpRoute, head: Parts, source: RequestOrigin) -> Result<RoutedRequest, HttpError> {
+        let mut query = QueryParams::parse(head.uri.query().unwrap_or_default(), route.parameters)?;
         if !route.method.is_safe() {
             middleware::unknown::check(route, &query)?;
             query.honour_false();
         }
-        Ok(Incoming { route, head, query, source })
+        Ok(RoutedRequest { route, head, query, source })
     }
 }
 
 /// A request on its way to its handler. The body is separate, because it cannot be shared between threads.
-pub(crate) struct Call {
+pub(crate) struct HttpCall {
     context: Opaque<HttpContext>,
-    route: &'static Route,
+    route: &'static HttpRoute,
     head: Parts,
     /// The address of the client, unless a client agent sent the request here.
     peer: Option<IpAddr>,
-    query: Query,
+    query: QueryParams,
     caller: Caller,
     /// Whether the request may wait: a blocking query, a request for a lock, or a stream.
     waits: bool,
     account: BudgetAccount,
-    /// See [`Source::is_charged`].
+    /// See [`RequestOrigin::is_charged`].
     is_charged: bool,
     body_permits: OnceLock<BodyPermits>,
     /// Set if the request has a body and a request id.
     body_hash: OnceLock<u64>,
-    /// What is left of the budget for patterns and filters. See [`Call::offload`].
+    /// What is left of the budget for patterns and filters. See [`HttpCall::offload`].
     steps: OnceLock<Arc<AtomicU64>>,
 }
 
@@ -222,18 +222,18 @@ fn may_wait(uri: &http::Uri) -> bool {
 }
 
 /// What a handler returns.
-pub(crate) type Outcome = Result<Response, Failure>;
+pub(crate) type HandlerResult = Result<Response, HttpError>;
 
-impl Call {
-    fn new(context: Opaque<HttpContext>, incoming: Incoming, caller: Caller) -> Self {
-        let Incoming { route, head, query, source: Source { peer, connection, is_charged } } = incoming;
+impl HttpCall {
+    fn new(context: Opaque<HttpContext>, incoming: RoutedRequest, caller: Caller) -> Self {
+        let RoutedRequest { route, head, query, source: RequestOrigin { peer, connection, is_charged } } = incoming;
         let waits = may_wait(&head.uri);
         // A poll has no token of its own, and must not compete with the anonymous clients.
         let is_poll = peer.is_none() && lists::is_poll(&head.headers);
         let client =
             if is_poll { BudgetClient::Host(ClientHost::new(None, caller.agent())) } else { context.client(&caller) };
         let (head, account) = (if waits { on_its_own(head) } else { head }, connection.account(client));
-        Call {
+        HttpCall {
             context,
             route,
             head,
@@ -250,7 +250,7 @@ impl Call {
     }
 
     /// Charges a request that may wait to its client.
-    fn wait_permit(&self) -> Result<BudgetPermit, Failure> {
+    fn wait_permit(&self) -> Result<BudgetPermit, HttpError> {
         match admission::waits_of(&self.head, self.waits, &self.query) {
             0 => Ok(BudgetPermit::default()),
             waits => {
@@ -269,9 +269,9 @@ impl Call {
     }
 
     /// Refuses a request that needs the service mesh, if it is off.
-    fn require_mesh(&self) -> Result<(), Failure> {
+    fn require_mesh(&self) -> Result<(), HttpError> {
         let text = || format!("{}: see connect.enabled, and the agent's warnings", crate::api::phrase::MESH_DISABLED);
-        if self.context.config.mesh.enabled { Ok(()) } else { Err(Failure::internal(text())) }
+        if self.context.config.mesh.enabled { Ok(()) } else { Err(HttpError::internal(text())) }
     }
 
     /// Whether the client has asked an agent of another datacenter.

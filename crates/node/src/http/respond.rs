@@ -1,4 +1,4 @@
-//! Sends a body that can grow with the data. Every list goes through [`Call::respond`].
+//! Sends a body that can grow with the data. Every list goes through [`HttpCall::respond`].
 //!
 //! The handler only selects the rows. A body of one chunk is then sent whole. A longer one is encoded as its client reads
 //! it, unless it is shared with other clients: then it is built once, as far as the cache and the builder's share have
@@ -13,21 +13,21 @@ use futures_util::future::BoxFuture;
 use http::HeaderMap;
 use quorate_base::probe::expensive_check;
 
-use super::server::document::{Chunked, Chunks, Document};
-use super::server::held::{self, Reservation};
-use super::server::rendered::{RenderKey, Rendered};
-use super::server::reply::{self, Encoded, Failure, Gzip};
+use super::server::charging::{self, MemoryReservation};
+use super::server::document::{ChunkIterator, ChunkedBody, LazyJson};
+use super::server::rendered::{RenderKey, RenderedBody};
+use super::server::reply::{self, EncodedBody, GzipCompressor, HttpError};
 use super::server::shared_body::SharedBody;
-use super::{Call, Outcome};
+use super::{HandlerResult, HttpCall};
 use crate::budget::{BudgetPermit, BudgetResource};
 use crate::limits;
 
 /// Which other requests can have the same body.
-pub(super) struct Sharing<'a> {
+pub(super) struct BodySharing<'a> {
     pub render_key: RenderKey,
     /// The newest revision that can have changed the body.
     pub index: u64,
-    /// See [`Unchanged`](super::server::rendered::Unchanged).
+    /// See [`UnchangedPredicate`](super::server::rendered::Unchanged).
     pub unchanged: Box<dyn Fn(u64, u64) -> bool + Send + Sync + 'a>,
     /// Whether the selection charges nobody and reads no clock, so that the simulator can repeat it.
     pub is_pure: bool,
@@ -36,27 +36,27 @@ pub(super) struct Sharing<'a> {
 /// The simulator compares shared bodies up to this size with fresh ones.
 const CHECKED_BYTES: usize = 16 * 1024;
 
-type Select = dyn Fn() -> Result<Box<dyn Chunked>, Failure> + Send + Sync;
+type SelectBody = dyn Fn() -> Result<Box<dyn ChunkedBody>, HttpError> + Send + Sync;
 
-struct Responder<'a> {
-    call: &'a Call,
+struct ListResponder<'a> {
+    call: &'a HttpCall,
     headers: HeaderMap,
     is_long: bool,
-    sharing: Option<Sharing<'a>>,
-    select: Arc<Select>,
+    sharing: Option<BodySharing<'a>>,
+    select: Arc<SelectBody>,
     gzip: bool,
     chunk: usize,
 }
 
 /// A body whose first chunks are encoded.
-enum Begun {
-    Whole(Encoded),
-    Long(Long),
+enum StartedBody {
+    Whole(EncodedBody),
+    Long(StreamedBody),
 }
 
-struct Long {
-    selection: Box<dyn Chunked>,
-    chunks: Chunks,
+struct StreamedBody {
+    selection: Box<dyn ChunkedBody>,
+    chunks: ChunkIterator,
     /// What it takes until its last chunk.
     memory: usize,
     permit: BudgetPermit,
@@ -66,31 +66,31 @@ struct Long {
 enum NotRendered {
     /// The others must not wait until this client's share has capacity.
     NoCapacity,
-    Failed(Failure),
+    Failed(HttpError),
 }
 
-impl From<Failure> for NotRendered {
-    fn from(failure: Failure) -> NotRendered {
+impl From<HttpError> for NotRendered {
+    fn from(failure: HttpError) -> NotRendered {
         NotRendered::Failed(failure)
     }
 }
 
-impl Call {
+impl HttpCall {
     /// Responds with what `select` returns. It runs in the background if it `is_long`, and runs again if the response has
     /// had to wait for memory.
-    pub(super) fn respond<'a, T: Chunked + 'static>(
+    pub(super) fn respond<'a, T: ChunkedBody + 'static>(
         &'a self,
         headers: HeaderMap,
         is_long: bool,
-        sharing: Option<Sharing<'a>>,
-        select: impl Fn() -> Result<T, Failure> + Send + Sync + 'static,
-    ) -> BoxFuture<'a, Outcome> {
-        let select = Arc::new(move || select().map(|selection| Box::new(selection) as Box<dyn Chunked>));
-        Responder::run(self, headers, is_long, sharing, select)
+        sharing: Option<BodySharing<'a>>,
+        select: impl Fn() -> Result<T, HttpError> + Send + Sync + 'static,
+    ) -> BoxFuture<'a, HandlerResult> {
+        let select = Arc::new(move || select().map(|selection| Box::new(selection) as Box<dyn ChunkedBody>));
+        ListResponder::run(self, headers, is_long, sharing, select)
     }
 
-    /// [`Call::respond`] for a selection that the handler has made already.
-    pub(super) fn send(&self, headers: HeaderMap, document: Document) -> BoxFuture<'_, Outcome> {
+    /// [`HttpCall::respond`] for a selection that the handler has made already.
+    pub(super) fn send(&self, headers: HeaderMap, document: LazyJson) -> BoxFuture<'_, HandlerResult> {
         self.respond(headers, false, None, move || Ok(document.clone()))
     }
 
@@ -100,25 +100,25 @@ impl Call {
     }
 }
 
-impl<'a> Responder<'a> {
+impl<'a> ListResponder<'a> {
     /// Boxed, because the future of a waiting query would have room for it.
     fn run(
-        call: &'a Call,
+        call: &'a HttpCall,
         headers: HeaderMap,
         is_long: bool,
-        sharing: Option<Sharing<'a>>,
-        select: Arc<Select>,
-    ) -> BoxFuture<'a, Outcome> {
+        sharing: Option<BodySharing<'a>>,
+        select: Arc<SelectBody>,
+    ) -> BoxFuture<'a, HandlerResult> {
         let gzip = reply::accepts_gzip(&call.head.headers);
         let chunk = call.context.world.entropy.portion(limits::LIST_CHUNK);
-        let responder = Responder { call, headers, is_long, sharing, select, gzip, chunk };
-        async move { held::make_with(&call.account, || responder.response()).await }.boxed()
+        let responder = ListResponder { call, headers, is_long, sharing, select, gzip, chunk };
+        async move { charging::make_with(&call.account, || responder.response()).await }.boxed()
     }
 
-    async fn response(&self) -> Outcome {
+    async fn response(&self) -> HandlerResult {
         let (context, headers) = (&self.call.context, self.headers.clone());
         let mut own = None;
-        if let Some(Sharing { render_key, index, unchanged, .. }) = &self.sharing {
+        if let Some(BodySharing { render_key, index, unchanged, .. }) = &self.sharing {
             let rendered = context.bodies.get(render_key, (*index, &**unchanged), self.render(&mut own));
             // The builder can be a client that waits behind its own work, which is no reason to fail this one.
             match context
@@ -127,22 +127,22 @@ impl<'a> Responder<'a> {
                 .await
                 .unwrap_or(Err(NotRendered::NoCapacity))
             {
-                Ok(Rendered { body: Some(body), hides }) => {
+                Ok(RenderedBody { body: Some(body), hides }) => {
                     expensive_check(|| self.assert_fresh(&body, hides));
                     self.call.caller.filtered().set(hides);
                     return Ok(body.response(context, headers));
                 }
-                Ok(Rendered { body: None, .. }) | Err(NotRendered::NoCapacity) => {}
+                Ok(RenderedBody { body: None, .. }) | Err(NotRendered::NoCapacity) => {}
                 Err(NotRendered::Failed(failure)) => return Err(failure),
             }
         }
         let begun = match own {
-            Some(long) => Begun::Long(long),
+            Some(long) => StartedBody::Long(long),
             None => self.begin_with_permit().await?,
         };
         Ok(match begun {
-            Begun::Whole(body) => body.json(headers),
-            Begun::Long(Long { chunks, permit, .. }) => {
+            StartedBody::Whole(body) => body.json(headers),
+            StartedBody::Long(StreamedBody { chunks, permit, .. }) => {
                 let chunks = chunks.map(move |mut chunk| {
                     let _held = &permit;
                     // Only its length is charged.
@@ -165,29 +165,31 @@ impl<'a> Responder<'a> {
     }
 
     /// Selects the rows, and encodes the first chunks. The permit of a long body is still empty.
-    async fn begin(&self) -> Result<Begun, Failure> {
+    async fn begin(&self) -> Result<StartedBody, HttpError> {
         let (select, style, size, gzip) = (self.select.clone(), self.call.style(), self.chunk, self.gzip);
         let begin = move || {
             let selection = select()?;
             let mut chunks = selection.chunks(style, size);
             let first = chunks.next().unwrap_or_default();
-            let Some(second) = chunks.next() else { return Ok(Begun::Whole(Encoded::accepting(gzip, first.into()))) };
+            let Some(second) = chunks.next() else {
+                return Ok(StartedBody::Whole(EncodedBody::accepting(gzip, first.into())));
+            };
             let compressor = if gzip { limits::GZIP_MEMORY } else { 0 };
             let memory = selection.memory() + first.len() + second.len() + compressor;
             let chunks = Box::new([first, second].into_iter().chain(chunks));
-            Ok(Begun::Long(Long { selection, chunks, memory, permit: BudgetPermit::default() }))
+            Ok(StartedBody::Long(StreamedBody { selection, chunks, memory, permit: BudgetPermit::default() }))
         };
         self.call.offload().run_if(self.is_long, begin).await?
     }
 
     /// If the client's share has no capacity for a selection, it is dropped, and made again when there is.
-    async fn begin_with_permit(&self) -> Result<Begun, Failure> {
+    async fn begin_with_permit(&self) -> Result<StartedBody, HttpError> {
         let (account, mut awaited) = (&self.call.account, None);
         loop {
             let memory = match self.begin().await? {
-                Begun::Long(long) => {
+                StartedBody::Long(long) => {
                     match awaited.or_else(|| account.try_acquire(BudgetResource::Decoded, long.memory)) {
-                        Some(permit) => return Ok(Begun::Long(Long { permit, ..long })),
+                        Some(permit) => return Ok(StartedBody::Long(StreamedBody { permit, ..long })),
                         None => long.memory,
                     }
                 }
@@ -198,28 +200,40 @@ impl<'a> Responder<'a> {
     }
 
     /// Builds the body for all who wait for it. If that is not possible, it leaves its selection in `own`.
-    async fn render(&self, own: &mut Option<Long>) -> Result<Rendered, NotRendered> {
-        let Call { context, account, caller, .. } = self.call;
-        let rendered =
-            |body: Option<Encoded>| Rendered { body: body.map(SharedBody::new), hides: caller.filtered().get() };
-        let Long { selection, chunks, memory, .. } = match self.begin().await? {
-            Begun::Whole(body) => return Ok(rendered(Some(body))),
-            Begun::Long(long) => long,
+    async fn render(&self, own: &mut Option<StreamedBody>) -> Result<RenderedBody, NotRendered> {
+        let HttpCall { context, account, caller, .. } = self.call;
+        let rendered = |body: Option<EncodedBody>| RenderedBody {
+            body: body.map(SharedBody::new),
+            hides: caller.filtered().get(),
+        };
+        let StreamedBody { selection, chunks, memory, .. } = match self.begin().await? {
+            StartedBody::Whole(body) => return Ok(rendered(Some(body))),
+            StartedBody::Long(long) => long,
         };
         let permit = account.try_acquire(BudgetResource::Decoded, memory).ok_or(NotRendered::NoCapacity)?;
         let (reservation, gzip, most) =
-            (Reservation::new(account, BudgetResource::Responses), self.gzip, context.max_whole_body);
+            (MemoryReservation::new(account, BudgetResource::Responses), self.gzip, context.max_whole_body);
         let body = self.call.offload().run(move || join(chunks, gzip, most, reservation)).await?;
         if !matches!(body, Ok(Some(_))) {
-            *own = Some(Long { chunks: selection.chunks(self.call.style(), self.chunk), selection, memory, permit });
+            *own = Some(StreamedBody {
+                chunks: selection.chunks(self.call.style(), self.chunk),
+                selection,
+                memory,
+                permit,
+            });
         }
         body.map(rendered)
     }
 }
 
 /// The whole body, or `None` if it has more than `most` bytes.
-fn join(chunks: Chunks, gzip: bool, most: usize, mut reservation: Reservation) -> Result<Option<Encoded>, NotRendered> {
-    let (mut compressor, mut body, mut plain) = (gzip.then(Gzip::new), Vec::new(), 0);
+fn join(
+    chunks: ChunkIterator,
+    gzip: bool,
+    most: usize,
+    mut reservation: MemoryReservation,
+) -> Result<Option<EncodedBody>, NotRendered> {
+    let (mut compressor, mut body, mut plain) = (gzip.then(GzipCompressor::new), Vec::new(), 0);
     for chunk in chunks.map(Some).chain([None]) {
         plain += chunk.as_ref().map_or(0, Vec::len);
         let piece = match &mut compressor {
@@ -233,5 +247,5 @@ fn join(chunks: Chunks, gzip: bool, most: usize, mut reservation: Reservation) -
             return Err(NotRendered::NoCapacity);
         }
     }
-    Ok(Some(Encoded { bytes: body.into_boxed_slice().into(), gzip }))
+    Ok(Some(EncodedBody { bytes: body.into_boxed_slice().into(), gzip }))
 }

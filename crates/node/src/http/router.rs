@@ -1,8 +1,8 @@
 //! Builds an axum router from the table of routes. Also responds with 404 with a hint, 405 with `Allow`, `OPTIONS`, and
 //! redirects.
 //!
-//! axum finds the path, and an [`Endpoint`] finds the method. axum's own routing by method would respond to `HEAD` with
-//! the handler of `GET`, and write another `Allow` than Consul does. Handlers read names from the path themselves,
+//! axum finds the path, and an [`PathEndpoint`] finds the method. axum's own routing by method would respond to `HEAD`
+//! with the handler of `GET`, and write another `Allow` than Consul does. Handlers read names from the path themselves,
 //! because axum's extractor refuses a key that is not UTF-8.
 
 use std::convert::Infallible;
@@ -22,32 +22,32 @@ use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use tower::{Service, service_fn};
 
 use super::lists::POLL;
-use super::middleware::gate::{self, Admitted, Bound};
+use super::middleware::gate::{self, Admitted, BoundHandler};
 use super::middleware::{datacenter, rules};
-use super::routes::{self, Content, Route};
+use super::routes::{self, HttpRoute, RequestBodyKind};
 use super::server::body;
-use super::server::held;
+use super::server::charging;
 use super::server::reply::{self, Response};
 use super::ui;
-use super::{Call, HttpContext, Incoming, Source, extract, on_its_own};
+use super::{HttpCall, HttpContext, RequestOrigin, RoutedRequest, extract, on_its_own};
 use crate::api::intention;
 use crate::api::phrase::INVALID_PATH;
 use crate::client::hidden::ANONYMOUS;
 use crate::forward::{AGENT, ITSELF, ORIGIN, RELAYED};
 use crate::opaque::Opaque;
 use crate::serve::browser::HostCheck;
-use crate::serve::{Client, RequestHandler, browser};
+use crate::serve::{ClientInfo, RequestHandler, browser};
 use crate::world::ProblemKind;
 
 /// Serves the requests to one node.
-pub(crate) struct Router {
+pub(crate) struct HttpRouter {
     pub(super) context: Opaque<HttpContext>,
     paths: axum::Router,
     /// The `Date` header of the current second.
     date: ArcSwap<(u64, HeaderValue)>,
 }
 
-impl Router {
+impl HttpRouter {
     /// Creates the router of a node.
     pub fn new(context: &Opaque<HttpContext>) -> Self {
         let mut endpoints = axum::Router::new();
@@ -56,18 +56,18 @@ impl Router {
         patterns.dedup();
         for pattern in patterns {
             // axum clones the service for each request.
-            let endpoint = Arc::new(Endpoint::new(pattern, context.clone()));
+            let endpoint = Arc::new(PathEndpoint::new(pattern, context.clone()));
             let service = service_fn(move |request| endpoint.serve(request).map(Ok::<_, Infallible>));
             // `{*key}` needs at least one byte, but the empty key is valid too: it is the prefix of all keys.
             for path in prefix(pattern).into_iter().chain([pattern]) {
                 endpoints = endpoints.route_service(path, service.clone());
             }
         }
-        let fallback = Fallback { context: context.clone(), endpoints: endpoints.clone() };
+        let fallback = FallbackHandler { context: context.clone(), endpoints: endpoints.clone() };
         let paths = endpoints.fallback_service(service_fn(move |request: Request| {
             fallback.clone().serve(request.into_parts().0).map(Ok::<_, Infallible>)
         }));
-        Router {
+        HttpRouter {
             context: context.clone(),
             paths,
             date: ArcSwap::from_pointee((u64::MAX, HeaderValue::from_static(""))),
@@ -75,13 +75,13 @@ impl Router {
     }
 }
 
-impl RequestHandler for Router {
+impl RequestHandler for HttpRouter {
     fn may_wait(uri: &Uri) -> bool {
         super::may_wait(uri)
     }
 
     // Not an `async fn`: it would hold the request, and hyper copies the future of each request several times.
-    fn handle(&self, mut request: Request, client: Client) -> impl Future<Output = Response> + Send {
+    fn handle(&self, mut request: Request, client: ClientInfo) -> impl Future<Output = Response> + Send {
         // Only agents send these headers, and their requests do not come through this function.
         for own in [ITSELF, AGENT, ORIGIN, RELAYED, POLL] {
             request.headers_mut().remove(own);
@@ -95,7 +95,7 @@ impl RequestHandler for Router {
             || self.context.is_open(),
             &config.allowed_hosts,
         )
-        .map(|reason| reply::Failure::new(StatusCode::FORBIDDEN, reason))
+        .map(|reason| reply::HttpError::new(StatusCode::FORBIDDEN, reason))
         .or_else(|| rules::refused(config, method, path, client.address))
         .or_else(|| {
             let refusal = self.context.clients.refused(&config.rates, method, client.address, now)?;
@@ -111,10 +111,14 @@ impl RequestHandler for Router {
     }
 }
 
-impl Router {
+impl HttpRouter {
     /// Handles a request that has passed the checks of this node or of another agent. `client` is there if it is
     /// connected to this node.
-    pub fn route(&self, mut request: Request, client: Option<Client>) -> impl Future<Output = Response> + Send + use<> {
+    pub fn route(
+        &self,
+        mut request: Request,
+        client: Option<ClientInfo>,
+    ) -> impl Future<Output = Response> + Send + use<> {
         if let Some(client) = client {
             request.extensions_mut().insert(client);
         }
@@ -155,13 +159,13 @@ fn dispatch(router: &axum::Router, request: Request) -> impl Future<Output = Res
 
 /// Serves the paths outside of the table.
 #[derive(Clone)]
-struct Fallback {
+struct FallbackHandler {
     context: Opaque<HttpContext>,
     /// The paths of the table alone.
     endpoints: axum::Router,
 }
 
-impl Fallback {
+impl FallbackHandler {
     /// Responds with the web page, a redirect, or 404.
     async fn serve(self, head: Parts) -> Response {
         let page = match &self.context.config.ui {
@@ -232,20 +236,21 @@ pub(super) fn prefix(path: &'static str) -> Option<&'static str> {
 }
 
 /// All methods of one path.
-struct Endpoint {
+struct PathEndpoint {
     context: Opaque<HttpContext>,
     /// The routes, with their positions in the table.
-    routes: Vec<(usize, &'static Route)>,
+    routes: Vec<(usize, &'static HttpRoute)>,
     /// `OPTIONS,GET,…`
     allow: HeaderValue,
 }
 
-impl Endpoint {
+impl PathEndpoint {
     fn new(path: &str, context: Opaque<HttpContext>) -> Self {
-        let routes: Vec<(usize, &Route)> = routes::all().enumerate().filter(|(_, route)| route.path == path).collect();
+        let routes: Vec<(usize, &HttpRoute)> =
+            routes::all().enumerate().filter(|(_, route)| route.path == path).collect();
         let allow = routes.iter().fold("OPTIONS".to_string(), |allow, (_, route)| allow + "," + route.method.as_str());
         let allow = HeaderValue::try_from(allow).expect("method names are header text");
-        Endpoint { context, routes, allow }
+        PathEndpoint { context, routes, allow }
     }
 
     fn serve(&self, request: Request) -> BoxFuture<'static, Response> {
@@ -253,16 +258,16 @@ impl Endpoint {
         // axum has added a decoded copy of the path, which a waiting query should not hold.
         let mut extensions = mem::take(&mut head.extensions);
         let (peer, connection, host_check) = match extensions.remove() {
-            Some(Client { address, connection, host_check }) => (Some(address), connection, host_check),
+            Some(ClientInfo { address, connection, host_check }) => (Some(address), connection, host_check),
             None => (None, extensions.remove().unwrap_or_else(|| self.context.budgets.forwarded()), HostCheck::Nobody),
         };
-        let source = Source { peer, connection, is_charged: false };
+        let source = RequestOrigin { peer, connection, is_charged: false };
         let Some(&(route_index, route)) = self.routes.iter().find(|(_, route)| route.method == head.method) else {
             return ready(self.other_method(&head.method)).boxed();
         };
-        let body = if route.body == Content::Nothing { Body::empty() } else { body };
+        let body = if route.body == RequestBodyKind::Nothing { Body::empty() } else { body };
         let checked = |incoming| gate::check_page(&self.context, &incoming, host_check).map(|()| incoming);
-        let incoming = match Incoming::parse(route, head, source).and_then(checked) {
+        let incoming = match RoutedRequest::parse(route, head, source).and_then(checked) {
             Ok(incoming) => incoming,
             Err(refused) => return refuse(&self.context, route_index, refused),
         };
@@ -278,7 +283,7 @@ impl Endpoint {
                 serve_locally(&context, route_index, incoming, body)
             });
             let response = datacenter::serve(&context, incoming, body, serve_local).await;
-            let response = response.unwrap_or_else(reply::Failure::into_response);
+            let response = response.unwrap_or_else(reply::HttpError::into_response);
             if !is_local {
                 count(&response);
             }
@@ -302,7 +307,7 @@ impl Endpoint {
 pub(super) fn serve_locally(
     context: &Opaque<HttpContext>,
     route_index: usize,
-    incoming: Incoming,
+    incoming: RoutedRequest,
     body: Body,
 ) -> BoxFuture<'static, Response> {
     match gate::relayable_wait(context, &incoming) {
@@ -315,7 +320,7 @@ pub(super) fn serve_locally(
 fn wait_or_relay(
     context: Opaque<HttpContext>,
     route_index: usize,
-    incoming: Incoming,
+    incoming: RoutedRequest,
     wait: Duration,
 ) -> BoxFuture<'static, Response> {
     let (route, source, until) = (incoming.route, incoming.source.clone(), context.world.clock.now() + wait);
@@ -328,7 +333,7 @@ fn wait_or_relay(
             handle = serve_local => return handle,
             head = relay.take_over(&head, until) => head,
         };
-        let elsewhere = match Incoming::parse(route, head, source) {
+        let elsewhere = match RoutedRequest::parse(route, head, source) {
             Ok(incoming) => serve_locally(&context, route_index, incoming, Body::empty()),
             Err(refused) => refuse(&context, route_index, refused),
         };
@@ -340,7 +345,7 @@ fn wait_or_relay(
 fn start(
     context: &Opaque<HttpContext>,
     route_index: usize,
-    incoming: Incoming,
+    incoming: RoutedRequest,
     body: Body,
 ) -> BoxFuture<'static, Response> {
     match gate::admit(context, incoming) {
@@ -356,7 +361,11 @@ fn start(
     }
 }
 
-fn refuse(context: &Opaque<HttpContext>, route_index: usize, refused: reply::Failure) -> BoxFuture<'static, Response> {
+fn refuse(
+    context: &Opaque<HttpContext>,
+    route_index: usize,
+    refused: reply::HttpError,
+) -> BoxFuture<'static, Response> {
     ready(refused.into_response()).inspect(counter(context, route_index, false)).boxed()
 }
 
@@ -370,7 +379,7 @@ fn counter(context: &Opaque<HttpContext>, route_index: usize, waits: bool) -> im
 
 /// Calls the handler if the client has the declared permissions. A header says if something was left out of the
 /// response.
-async fn run_handler(call: Box<Call>, handler: Bound, body: Body) -> Response {
+async fn run_handler(call: Box<HttpCall>, handler: BoundHandler, body: Body) -> Response {
     let record = call.context.common.audit(&call.caller, call.head.method.as_str(), || without_token(&call.head.uri));
     let admitted = call.admit().await.and_then(|()| call.wait_permit());
     let (account, is_read) = (call.account.clone(), call.route.method == Method::GET);
@@ -387,7 +396,7 @@ async fn run_handler(call: Box<Call>, handler: Bound, body: Body) -> Response {
         }
         Ok(wait) => {
             let response = handler.run(call, body).await.unwrap_or_else(refuse);
-            held::metered(response, account, wait, is_read)
+            charging::metered(response, account, wait, is_read)
         }
     };
     if left_out() {
@@ -414,7 +423,7 @@ fn without_token(uri: &Uri) -> String {
 
 /// A sentence that names the most similar path.
 fn hint(path: &str) -> String {
-    let alike = |route: &&Route| route.path.bytes().zip(path.bytes()).take_while(|(a, b)| a == b).count();
+    let alike = |route: &&HttpRoute| route.path.bytes().zip(path.bytes()).take_while(|(a, b)| a == b).count();
     match routes::all().rev().max_by_key(alike).filter(|route| alike(route) > "/v1/".len()) {
         Some(route) => {
             format!("{INVALID_PATH}: the closest endpoint is {}", route.documented_path())
@@ -430,7 +439,7 @@ mod tests {
     /// It has room for the request, and points to the future of the handler. Above 5 KiB, it made a read cost a quarter more.
     #[test]
     fn the_future_of_a_request_is_small() {
-        fn size<'a, F>(_: impl Fn(&'a Router, Request, Client) -> F) -> usize {
+        fn size<'a, F>(_: impl Fn(&'a HttpRouter, Request, ClientInfo) -> F) -> usize {
             size_of::<F>()
         }
         let size = size(|router, request, client| router.handle(request, client));

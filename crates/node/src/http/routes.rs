@@ -14,13 +14,13 @@ mod tests;
 
 use std::future::Future;
 
-use super::{Outcome, v1};
+use super::{HandlerResult, v1};
 
-pub use row::{AccessLevel, By, Content, Permission, Route};
+pub use row::{AccessLevel, HttpRoute, Permission, RequestBodyKind, ServedBy};
 pub(super) use row::{Handler, NodeHandler, Owner, ResponseFuture, ServerHandler};
 
 /// The rows of each family. If several paths are equally close to an unknown one, the hint names the first.
-static FAMILIES: &[&[Route]] = &[
+static FAMILIES: &[&[HttpRoute]] = &[
     v1::kv::ROUTES,
     v1::folder::ROUTES,
     v1::diff::ROUTES,
@@ -68,11 +68,11 @@ static FAMILIES: &[&[Route]] = &[
 ];
 
 /// The whole table, always in the same order.
-pub fn all() -> impl DoubleEndedIterator<Item = &'static Route> {
+pub fn all() -> impl DoubleEndedIterator<Item = &'static HttpRoute> {
     FAMILIES.iter().copied().flatten()
 }
 
 /// Turns the future of a handler into the one type that all rows return.
-pub(super) fn boxed(handling: impl Future<Output = Outcome> + Send + 'static) -> ResponseFuture {
+pub(super) fn boxed(handling: impl Future<Output = HandlerResult> + Send + 'static) -> ResponseFuture {
     Box::pin(handling)
 }

@@ -7,12 +7,12 @@ use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, select_all};
 use http::HeaderMap;
 
-use super::lists::{self, ListQuery, Part, Table};
-use super::respond::Sharing;
-use super::server::document::Document;
-use super::server::rendered::{Audience, RenderKey};
-use super::server::reply::{self, Failure};
-use super::{Call, Outcome, extract};
+use super::lists::{self, ListQuery, ListSource, RowSelection};
+use super::respond::BodySharing;
+use super::server::document::LazyJson;
+use super::server::rendered::{RenderKey, VisibilityGroup};
+use super::server::reply::{self, HttpError};
+use super::{HandlerResult, HttpCall, extract};
 use crate::acl::{Authorizer, CatalogVisibility};
 use crate::api::json;
 use crate::budget::BudgetResource;
@@ -21,16 +21,16 @@ use crate::state::{Command, Reply, State, Subject};
 use crate::store::authorized::AuthorizedWriter;
 use crate::store::{AuthorizedStore, ReadConsistency, ReadOptions, ReadResponse, ReadResult, WatchScope, WriteOptions};
 
-/// A [`Call`] on a server. The methods here call the store as the client of the request.
+/// A [`HttpCall`] on a server. The methods here call the store as the client of the request.
 pub(crate) struct ServerCall {
-    pub(super) call: Box<Call>,
+    pub(super) call: Box<HttpCall>,
     pub(super) store: AuthorizedStore,
 }
 
 impl Deref for ServerCall {
-    type Target = Call;
+    type Target = HttpCall;
 
-    fn deref(&self) -> &Call {
+    fn deref(&self) -> &HttpCall {
         &self.call
     }
 }
@@ -42,8 +42,8 @@ impl ServerCall {
         &self,
         options: &ReadOptions,
         scope: WatchScope,
-        evaluate: impl Fn(&State, &Authorizer) -> Result<ReadResult<T>, Failure> + Sync,
-    ) -> impl Future<Output = Result<ReadResponse<T>, Failure>> {
+        evaluate: impl Fn(&State, &Authorizer) -> Result<ReadResult<T>, HttpError> + Sync,
+    ) -> impl Future<Output = Result<ReadResponse<T>, HttpError>> {
         self.store.read(&self.caller, options, scope, evaluate)
     }
 
@@ -52,8 +52,8 @@ impl ServerCall {
         &self,
         options: &ReadOptions,
         scopes: &[WatchScope],
-        evaluate: impl Fn(&State, &Authorizer) -> Result<ReadResult<T>, Failure> + Sync,
-    ) -> Result<ReadResponse<T>, Failure> {
+        evaluate: impl Fn(&State, &Authorizer) -> Result<ReadResult<T>, HttpError> + Sync,
+    ) -> Result<ReadResponse<T>, HttpError> {
         let scopes = if options.index > 0 { scopes } else { &scopes[..1] };
         // The request is charged for its first wait.
         let _waits = self.account.acquire_now(BudgetResource::Waits, scopes.len() - 1)?;
@@ -65,8 +65,8 @@ impl ServerCall {
     pub(super) fn read_once<T>(
         &self,
         options: &ReadOptions,
-        evaluate: impl FnOnce(&State, &Authorizer) -> Result<T, Failure>,
-    ) -> impl Future<Output = Result<ReadResponse<T>, Failure>> {
+        evaluate: impl FnOnce(&State, &Authorizer) -> Result<T, HttpError>,
+    ) -> impl Future<Output = Result<ReadResponse<T>, HttpError>> {
         self.store.read_once(&self.caller, options, evaluate)
     }
 
@@ -74,9 +74,9 @@ impl ServerCall {
     pub(super) async fn respond_checked<T: serde::Serialize>(
         &self,
         scopes: &[WatchScope],
-        find: impl Fn(&State, &Authorizer) -> Result<Option<T>, Failure> + Sync,
-        missing: impl FnOnce() -> Failure,
-    ) -> Outcome {
+        find: impl Fn(&State, &Authorizer) -> Result<Option<T>, HttpError> + Sync,
+        missing: impl FnOnce() -> HttpError,
+    ) -> HandlerResult {
         let subject = scopes[0].subject();
         let read_result = |state: &State, authorizer: &Authorizer| {
             let value = find(state, authorizer)?.map(|value| json::to_vec(&value, self.style()));
@@ -94,27 +94,31 @@ impl ServerCall {
     }
 
     /// Writes as the client, with the id of its request. A handler reads its body first.
-    pub(super) fn writer(&self) -> Result<AuthorizedWriter<'_>, Failure> {
+    pub(super) fn writer(&self) -> Result<AuthorizedWriter<'_>, HttpError> {
         Ok(self.store.writer(&self.caller).with_request(self.request_id()?))
     }
 
     /// See [`AuthorizedWriter::write`]. An invalid request gets 400.
-    pub(super) async fn write(&self, command: Command) -> Result<Reply, Failure> {
-        self.write_or(command, Failure::bad_request).await
+    pub(super) async fn write(&self, command: Command) -> Result<Reply, HttpError> {
+        self.write_or(command, HttpError::bad_request).await
     }
 
-    /// The same for an endpoint with another failure for an invalid request: see [`Failure::refused`].
-    pub(super) async fn write_or(&self, command: Command, invalid: fn(String) -> Failure) -> Result<Reply, Failure> {
+    /// The same for an endpoint with another failure for an invalid request: see [`HttpError::refused`].
+    pub(super) async fn write_or(
+        &self,
+        command: Command,
+        invalid: fn(String) -> HttpError,
+    ) -> Result<Reply, HttpError> {
         let written = self.writer()?.with_options(&self.write_options()?).write(command).await;
-        written.map_err(|error| Failure::of_write(error, invalid))
+        written.map_err(|error| HttpError::of_write(error, invalid))
     }
 
     /// The message of a write, and the life of its key.
-    pub(super) fn write_options(&self) -> Result<WriteOptions, Failure> {
+    pub(super) fn write_options(&self) -> Result<WriteOptions, HttpError> {
         let expire = if self.route.declares("expire") { self.query.life("expire")? } else { None };
         let etag = self.route.declares("etag").then(|| self.query.text("etag")).flatten().map(String::from);
         if etag.is_some() && self.caller.fence().is_some() {
-            return Err(Failure::bad_request("A write takes either an etag or a fence: leave one of them out"));
+            return Err(HttpError::bad_request("A write takes either an etag or a fence: leave one of them out"));
         }
         Ok(WriteOptions { message: extract::message(&self.head.headers)?, expire, etag })
     }
@@ -123,9 +127,9 @@ impl ServerCall {
     pub(super) fn respond_with_subject(
         &self,
         scope: WatchScope,
-        reuse: Reuse,
-        select: impl Fn(&State, &Authorizer) -> Document + Send + Sync + 'static,
-    ) -> impl Future<Output = Outcome> {
+        reuse: BodyReuse,
+        select: impl Fn(&State, &Authorizer) -> LazyJson + Send + Sync + 'static,
+    ) -> impl Future<Output = HandlerResult> {
         let subject = scope.subject().parent();
         self.respond_with_selected((scope, subject), reuse, Arc::new(select), None)
     }
@@ -134,18 +138,18 @@ impl ServerCall {
     pub(super) fn respond_with_list(
         &self,
         (scope, subject): (WatchScope, Subject),
-        select: impl Fn(&State, &Authorizer) -> Document + Send + Sync + 'static,
-    ) -> impl Future<Output = Outcome> {
-        self.respond_with_selected((scope, subject), Reuse::Always, Arc::new(select), None)
+        select: impl Fn(&State, &Authorizer) -> LazyJson + Send + Sync + 'static,
+    ) -> impl Future<Output = HandlerResult> {
+        self.respond_with_selected((scope, subject), BodyReuse::Always, Arc::new(select), None)
     }
 
     /// [`ServerCall::respond_with_list`] for a list whose elements each come from one row of a table. It is maintained
     /// row by row, and client agents can poll it for deltas.
     pub(super) fn respond_with_rows(
         &self,
-        table: Table,
-        select: impl Fn(&State, &Authorizer, Part<'_>) -> Document + Send + Sync + 'static,
-    ) -> impl Future<Output = Outcome> {
+        table: ListSource,
+        select: impl Fn(&State, &Authorizer, RowSelection<'_>) -> LazyJson + Send + Sync + 'static,
+    ) -> impl Future<Output = HandlerResult> {
         let scope = table.scope();
         let subject = scope.subject();
         let list = Arc::new(ListQuery { table, select: Box::new(select) });
@@ -154,18 +158,18 @@ impl ServerCall {
             return lists::poll(self, list).boxed().left_future();
         }
         let by_rows = (!is_rearranged).then(|| list.clone());
-        let select = move |state: &State, authorizer: &Authorizer| (list.select)(state, authorizer, Part::ALL);
-        self.respond_with_selected((scope, subject), Reuse::Always, Arc::new(select), by_rows).right_future()
+        let select = move |state: &State, authorizer: &Authorizer| (list.select)(state, authorizer, RowSelection::ALL);
+        self.respond_with_selected((scope, subject), BodyReuse::Always, Arc::new(select), by_rows).right_future()
     }
 
     /// It is not generic, so that all handlers share one copy.
     async fn respond_with_selected(
         &self,
         (scope, subject): (WatchScope, Subject),
-        reuse: Reuse,
-        select: Arc<Select>,
+        reuse: BodyReuse,
+        select: Arc<SelectDocument>,
         list: Option<Arc<ListQuery>>,
-    ) -> Outcome {
+    ) -> HandlerResult {
         let (seen, headers) = self.read_subject(scope.clone(), subject).await?;
         // Every registration ends a wait for the list of services, as in Consul, but few change its body.
         let lists_names = (scope.subject(), subject) == (Subject::NodeServices, Subject::Service)
@@ -182,18 +186,23 @@ impl ServerCall {
         self.respond(headers, is_long, sharing, move || Ok(select(&seen.0, &seen.1))).await
     }
 
-    fn shares(&self, reuse: Reuse) -> bool {
-        reuse == Reuse::Always || (reuse == Reuse::Watchers && self.waits)
+    fn shares(&self, reuse: BodyReuse) -> bool {
+        reuse == BodyReuse::Always || (reuse == BodyReuse::Watchers && self.waits)
     }
 
-    fn sharing(&self, (scope, subject): (WatchScope, Subject), seen: &Seen, list: Option<&ListQuery>) -> Sharing<'_> {
+    fn sharing(
+        &self,
+        (scope, subject): (WatchScope, Subject),
+        seen: &AuthorizedState,
+        list: Option<&ListQuery>,
+    ) -> BodySharing<'_> {
         let (state, authorizer) = &**seen;
         let audience = match (list, subject) {
-            (Some(list), _) => Audience::Catalog(list.table.visibility(authorizer.permissions())),
+            (Some(list), _) => VisibilityGroup::Catalog(list.table.visibility(authorizer.permissions())),
             (None, Subject::Node | Subject::NodeServices | Subject::Service | Subject::Check | Subject::Coordinate) => {
-                Audience::Catalog(CatalogVisibility::new(authorizer.permissions(), None))
+                VisibilityGroup::Catalog(CatalogVisibility::new(authorizer.permissions(), None))
             }
-            _ => Audience::of(authorizer),
+            _ => VisibilityGroup::of(authorizer),
         };
         let origin = self.route.declares("near").then(|| self.near().origin()).flatten();
         // What changes the body, but ends no wait.
@@ -204,7 +213,7 @@ impl ServerCall {
         };
         let others = others.iter().map(|other| state.index_of(*other)).max().unwrap_or(0);
         let (own, store) = (state.index_of(scope.subject()), self.store.unchecked());
-        Sharing {
+        BodySharing {
             render_key: RenderKey::of(&self.head, audience, state.epoch()).near(origin.unwrap_or_default()),
             index: state.index_of(subject).max(others),
             is_pure: true,
@@ -215,9 +224,13 @@ impl ServerCall {
     }
 
     /// Lets the blocking queries with the same permissions share a body that `index` determines.
-    pub(super) fn sharing_at(&self, (epoch, index): (u64, u64), authorizer: &Authorizer) -> Option<Sharing<'static>> {
-        self.shares(Reuse::Watchers).then(|| Sharing {
-            render_key: RenderKey::of(&self.head, Audience::of(authorizer), epoch),
+    pub(super) fn sharing_at(
+        &self,
+        (epoch, index): (u64, u64),
+        authorizer: &Authorizer,
+    ) -> Option<BodySharing<'static>> {
+        self.shares(BodyReuse::Watchers).then(|| BodySharing {
+            render_key: RenderKey::of(&self.head, VisibilityGroup::of(authorizer), epoch),
             index,
             is_pure: true,
             unchanged: Box::new(|_, _| false),
@@ -228,14 +241,14 @@ impl ServerCall {
     /// read any table, so only requests that see the same revision share a body.
     pub(super) fn show(
         &self,
-        (response, headers): (ReadResponse<Seen>, HeaderMap),
+        (response, headers): (ReadResponse<AuthorizedState>, HeaderMap),
         is_long: bool,
-        reuse: Reuse,
-        select: impl Fn(&State, &Authorizer) -> Result<Document, Failure> + Send + Sync + 'static,
-    ) -> BoxFuture<'_, Outcome> {
+        reuse: BodyReuse,
+        select: impl Fn(&State, &Authorizer) -> Result<LazyJson, HttpError> + Send + Sync + 'static,
+    ) -> BoxFuture<'_, HandlerResult> {
         let seen = response.value.as_ref().filter(|_| self.shares(reuse));
         let sharing = seen.and_then(|seen| self.sharing_at((response.epoch, seen.0.revision()), &seen.1));
-        let sharing = sharing.map(|sharing| Sharing { is_pure: false, ..sharing });
+        let sharing = sharing.map(|sharing| BodySharing { is_pure: false, ..sharing });
         let seen = response.value;
         self.respond(headers, is_long, sharing, move || {
             let (state, authorizer) = seen.as_deref().ok_or_else(no_state)?;
@@ -244,7 +257,7 @@ impl ServerCall {
     }
 
     /// The options of a read of nodes, services or checks.
-    pub(super) fn discovery_options(&self) -> Result<ReadOptions, Failure> {
+    pub(super) fn discovery_options(&self) -> Result<ReadOptions, HttpError> {
         let mut options = self.query.read_options()?;
         if options.consistency == ReadConsistency::Default && !self.query.has("leader") {
             options.max_stale = self.context.config.discovery_max_stale;
@@ -253,7 +266,11 @@ impl ServerCall {
     }
 
     /// Waits as the request says. Returns the state, and the headers of the response.
-    async fn read_subject(&self, scope: WatchScope, subject: Subject) -> Result<(Seen, HeaderMap), Failure> {
+    async fn read_subject(
+        &self,
+        scope: WatchScope,
+        subject: Subject,
+    ) -> Result<(AuthorizedState, HeaderMap), HttpError> {
         let discovery = !matches!(
             subject,
             Subject::Kv
@@ -313,7 +330,7 @@ fn rows_in(state: &State, scope: &WatchScope) -> usize {
 
 /// Which requests get a body that was encoded for another one.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Reuse {
+pub(super) enum BodyReuse {
     Always,
     /// Blocking queries, because one change wakes all of them.
     Watchers,
@@ -322,17 +339,17 @@ pub(super) enum Reuse {
 }
 
 /// Selects the rows of a response.
-type Select = dyn Fn(&State, &Authorizer) -> Document + Send + Sync;
+type SelectDocument = dyn Fn(&State, &Authorizer) -> LazyJson + Send + Sync;
 
 /// A state, and what the client may see of it.
-pub(super) type Seen = Arc<(State, Authorizer)>;
+pub(super) type AuthorizedState = Arc<(State, Authorizer)>;
 
-pub(super) fn seen(state: &State, authorizer: &Authorizer) -> Seen {
+pub(super) fn seen(state: &State, authorizer: &Authorizer) -> AuthorizedState {
     Arc::new((state.clone(), authorizer.clone()))
 }
 
-pub(super) fn no_state() -> Failure {
-    Failure::internal("bug: a state is always there")
+pub(super) fn no_state() -> HttpError {
+    HttpError::internal("bug: a state is always there")
 }
 
 #[cfg(test)]

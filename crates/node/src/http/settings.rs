@@ -8,19 +8,19 @@ use std::time::Duration;
 use http::{HeaderMap, HeaderValue};
 use ipnet::IpNet;
 
-use super::Rates;
-use super::ui::Ui;
+use super::RateLimits;
+use super::ui::UiAssets;
 use crate::acl::AccessLevel;
 use crate::config::{Config, Mesh, Sockets, Telemetry};
 use crate::telemetry::log;
 use crate::tls;
 
 #[cfg_attr(test, derive(Default))]
-pub(crate) struct Settings {
+pub(crate) struct HttpSettings {
     /// Addresses to listen on (`addresses.http`, `ports.http`).
     pub listen: Vec<SocketAddr>,
     /// HTTPS, if it is on (`addresses.https`, `ports.https`).
-    pub secure: Option<Secure>,
+    pub secure: Option<HttpsSettings>,
     /// The longest time for a TLS handshake (`limits.https_handshake_timeout`).
     pub handshake: Duration,
     /// Largest value of a key, in bytes (`limits.kv_max_value_size`).
@@ -42,7 +42,7 @@ pub(crate) struct Settings {
     /// Paths that begin with one of these are blocked (`http_config.block_endpoints`).
     pub closed: Vec<String>,
     /// How many requests one client may send (`limits.request_limits`).
-    pub rates: Rates,
+    pub rates: RateLimits,
     /// Only clients in these networks may write; empty for all (`http_config.allow_write_http_from`).
     pub writers: Vec<IpNet>,
     /// Headers of every response that does not set them itself (`http_config.response_headers`).
@@ -50,7 +50,7 @@ pub(crate) struct Settings {
     /// Whether a client agent may serve `?cached` from its cache (`http_config.use_cache`).
     pub cached: bool,
     /// The web page, if it is on.
-    pub ui: Option<Ui>,
+    pub ui: Option<UiAssets>,
     /// The DNS domain. A reload changes it.
     pub domain: String,
     /// `GET /v1/agent/self` shows it, as the logger names it. A reload changes it.
@@ -83,21 +83,21 @@ pub(crate) struct Settings {
 
 /// The addresses and the certificate of HTTPS.
 #[derive(Debug, Clone)]
-pub struct Secure {
+pub struct HttpsSettings {
     pub listen: Vec<SocketAddr>,
     /// Does the TLS handshakes.
     pub acceptor: tls::Acceptor,
 }
 
-impl Settings {
+impl HttpSettings {
     /// Those of a configuration. The node adds HTTPS, the web page, and the addresses of DNS.
-    pub fn of(config: &Config) -> Settings {
+    pub fn of(config: &Config) -> HttpSettings {
         let mut headers = config.http.headers.clone();
         if config.wan.translate {
             headers.insert("x-consul-translate-addresses", HeaderValue::from_static("true"));
         }
         let (limits, denies) = (&config.limits, config.acl.enabled && config.acl.default_policy == AccessLevel::Deny);
-        Settings {
+        HttpSettings {
             listen: config.http_addrs(),
             secure: None,
             handshake: limits.https_handshake_timeout,
@@ -110,7 +110,7 @@ impl Settings {
             data_dir: config.data_dir.clone().unwrap_or_else(|| "/".into()),
             default_acl_policy: if denies { "deny" } else { "allow" },
             closed: config.http.closed.clone(),
-            rates: Rates {
+            rates: RateLimits {
                 read: limits.requests.read,
                 write: limits.requests.write,
                 permissive: limits.requests.permissive,

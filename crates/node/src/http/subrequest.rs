@@ -8,11 +8,11 @@ use serde::de::DeserializeOwned;
 
 use super::middleware::datacenter;
 use super::middleware::gate::TOKEN;
-use super::server::reply::Failure;
-use super::{Call, Incoming, Source, router, routes};
+use super::server::reply::HttpError;
+use super::{HttpCall, RequestOrigin, RoutedRequest, router, routes};
 use crate::limits;
 
-impl Call {
+impl HttpCall {
     /// `target` is a path and its query.
     ///
     /// # Errors
@@ -22,17 +22,17 @@ impl Call {
         method: Method,
         target: &str,
         body: Vec<u8>,
-    ) -> Result<(HeaderMap, T), Failure> {
+    ) -> Result<(HeaderMap, T), HttpError> {
         let path = target.split_once('?').map_or(target, |(path, _)| path);
         let is_for = |own: &str| own.split_once("{*").map_or(own == path, |(start, _)| path.starts_with(start));
         let route = routes::all().enumerate().find(|(_, route)| is_for(route.path) && route.method == method);
-        let (route_index, route) = route.ok_or_else(|| Failure::internal("bug: a subrequest has no route"))?;
+        let (route_index, route) = route.ok_or_else(|| HttpError::internal("bug: a subrequest has no route"))?;
         let request = Request::builder().method(method).uri(target).body(());
-        let (mut head, ()) = request.map_err(|_| Failure::bad_request("The name is too long"))?.into_parts();
+        let (mut head, ()) = request.map_err(|_| HttpError::bad_request("The name is too long"))?.into_parts();
         let token = HeaderValue::from_bytes(self.caller.token().as_bytes());
-        head.headers.insert(TOKEN, token.map_err(|_| Failure::new(StatusCode::FORBIDDEN, "ACL not found"))?);
-        let source = Source { peer: self.peer, connection: self.context.budgets.forwarded(), is_charged: true };
-        let incoming = Incoming::parse(route, head, source)?;
+        head.headers.insert(TOKEN, token.map_err(|_| HttpError::new(StatusCode::FORBIDDEN, "ACL not found"))?);
+        let source = RequestOrigin { peer: self.peer, connection: self.context.budgets.forwarded(), is_charged: true };
+        let incoming = RoutedRequest::parse(route, head, source)?;
         let serve_local = Box::new(|incoming, body| router::serve_locally(&self.context, route_index, incoming, body));
         let response = match datacenter::may_leave(&self.context, &incoming) {
             true => Box::pin(datacenter::serve(&self.context, incoming, body.into(), serve_local)).await?,
@@ -40,10 +40,10 @@ impl Call {
         };
         let (head, body) = response.into_parts();
         let unreadable =
-            |reason: &dyn std::fmt::Display| Failure::internal(format!("Cannot read the servers' answer: {reason}"));
+            |reason: &dyn std::fmt::Display| HttpError::internal(format!("Cannot read the servers' answer: {reason}"));
         let body = axum::body::to_bytes(body, limits::SUBREQUEST_BODY).await.map_err(|error| unreadable(&error))?;
         if head.status != StatusCode::OK {
-            return Err(Failure::new(head.status, String::from_utf8_lossy(&body).into_owned()));
+            return Err(HttpError::new(head.status, String::from_utf8_lossy(&body).into_owned()));
         }
         Ok((head.headers, serde_json::from_slice(&body).map_err(|error| unreadable(&error))?))
     }

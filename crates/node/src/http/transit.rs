@@ -7,9 +7,9 @@ use hyper::body::Body as _;
 
 use super::admission::waits_of;
 use super::middleware::gate;
-use super::server::held::Charged;
+use super::server::charging::ChargedMarker;
 use super::server::reply::Response;
-use super::{ENDLESS, HttpContext, Incoming, backlog, may_wait};
+use super::{ENDLESS, HttpContext, RoutedRequest, backlog, may_wait};
 use crate::budget::BudgetResource::{self, Responses, Waits};
 use crate::budget::{BudgetAccount, BudgetClient, BudgetConnection, BudgetPermit};
 use crate::error::Result;
@@ -17,7 +17,7 @@ use crate::limits;
 use crate::store::Caller;
 
 /// A request that another node responds.
-pub(super) struct Transit<'a> {
+pub(super) struct RequestInTransit<'a> {
     context: &'a HttpContext,
     caller: Caller,
     connection: BudgetConnection,
@@ -25,10 +25,10 @@ pub(super) struct Transit<'a> {
     is_endless: bool,
 }
 
-impl<'a> Transit<'a> {
-    pub fn new(context: &'a HttpContext, incoming: &Incoming) -> Self {
-        let Incoming { route, head, query, source } = incoming;
-        Transit {
+impl<'a> RequestInTransit<'a> {
+    pub fn new(context: &'a HttpContext, incoming: &RoutedRequest) -> Self {
+        let RoutedRequest { route, head, query, source } = incoming;
+        RequestInTransit {
             context,
             caller: gate::caller_of(context, query, &head.headers, source.peer),
             connection: source.connection.clone(),
@@ -59,7 +59,7 @@ impl<'a> Transit<'a> {
         let buffered = response.body().size_hint().upper().map_or(window, |size| size.min(window)) as usize;
         let (response, memory) = match again {
             _ if buffered <= limits::UNCOUNTED_BYTES => return Ok(response),
-            _ if response.extensions().get::<Charged>().is_some() => return Ok(response),
+            _ if response.extensions().get::<ChargedMarker>().is_some() => return Ok(response),
             _ if self.is_endless => (response.map(|body| self.stream(body, buffered)), BudgetPermit::default()),
             None => (response, self.account().charge(Responses, buffered)),
             Some(again) => match self.try_acquire(Responses, buffered).await {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::protection::Issued;
+use super::protection::ActiveCertificates;
 use crate::acl::{AccessControl, AccessLevel, AclResource, AgentTokenPurpose};
 use crate::backoff::Backoff;
 use crate::config::AutoEncrypt;
@@ -95,7 +95,7 @@ fn admit_roots(store: &Store, authenticator: &PeerAuthenticator) -> crate::error
 
 /// What an agent stores.
 #[derive(Serialize, Deserialize)]
-struct Stored {
+struct StoredCertificate {
     chain: String,
     key: Secret,
     /// When to ask for the next one, in milliseconds since 1970.
@@ -113,15 +113,15 @@ pub(super) struct AutoEncryptClient {
     pub tokens: Arc<Tokens>,
     pub gossip: Gossip,
     pub forwarder: Forwarder,
-    pub issued: Arc<Issued>,
+    pub issued: Arc<ActiveCertificates>,
 }
 
 impl AutoEncryptClient {
     pub async fn run(self) {
         let (world, clock) = (&self.world, &self.world.clock);
         let stored = small::read(world, &self.file).await.ok().flatten();
-        let stored = stored.and_then(|bytes| serde_json::from_slice::<Stored>(&bytes).ok());
-        let is_valid = |stored: &Stored| stored.settings == self.settings && self.install(stored).is_ok();
+        let stored = stored.and_then(|bytes| serde_json::from_slice::<StoredCertificate>(&bytes).ok());
+        let is_valid = |stored: &StoredCertificate| stored.settings == self.settings && self.install(stored).is_ok();
         let (mut renew_at, mut chain) =
             stored.filter(is_valid).map(|stored| (stored.renew_at, stored.chain)).unwrap_or_default();
         let mut backoff = Backoff::new(limits::ENROLLMENT_RETRY, limits::ENROLLMENT_PAUSE);
@@ -166,7 +166,7 @@ impl AutoEncryptClient {
         Some(roots["Roots"].as_array()?.iter().find(|root| root["Active"] == true)?["RootCert"].as_str()?.into())
     }
 
-    async fn enroll(&self, server: std::net::SocketAddr) -> anyhow::Result<Stored> {
+    async fn enroll(&self, server: std::net::SocketAddr) -> anyhow::Result<StoredCertificate> {
         let (world, KeyPair { public, private }) = (&self.world, KeyPair::new(&self.world)?);
         let loopback = [std::net::Ipv4Addr::LOCALHOST.into(), std::net::Ipv6Addr::LOCALHOST.into()];
         let request = Request {
@@ -182,7 +182,7 @@ impl AutoEncryptClient {
         // Between a third and two thirds of its life, so that agents do not all ask at once.
         let third = u64::try_from(limits::AGENT_CERTIFICATE_LIFE.as_millis() / 3)?;
         let renew_at = world.clock.wall().0 + third + world.entropy.below(third);
-        let stored = Stored { chain, key: Secret(private), renew_at, settings: self.settings.clone() };
+        let stored = StoredCertificate { chain, key: Secret(private), renew_at, settings: self.settings.clone() };
         self.install(&stored)?;
         tracing::info!(%server, "got a certificate (auto_encrypt)");
         let bytes = serde_json::to_vec(&stored)?;
@@ -192,7 +192,7 @@ impl AutoEncryptClient {
         Ok(stored)
     }
 
-    fn install(&self, stored: &Stored) -> anyhow::Result<()> {
+    fn install(&self, stored: &StoredCertificate) -> anyhow::Result<()> {
         let credential = Credential::of_pem(&stored.chain, &stored.key.0);
         let credential = credential.ok_or_else(|| anyhow::anyhow!("the certificate cannot be read"))?;
         Ok(self.issued.install(credential, WallTime(succession::end(&stored.chain)))?)

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use tokio::sync::Mutex;
 
-use super::protection::Protection;
+use super::protection::NodeSecurity;
 use crate::agent::Agent;
 use crate::config::{Certificates, Config};
 use crate::context::Context;
@@ -19,7 +19,7 @@ use crate::world::ProblemKind;
 
 pub(super) struct CertificateFiles {
     pub context: Arc<Context>,
-    pub protection: Protection,
+    pub protection: NodeSecurity,
     pub agent: Agent,
     /// Those of the protocols with certificates of their own, by their names in `ports`.
     pub acceptors: Vec<(&'static str, Acceptor)>,

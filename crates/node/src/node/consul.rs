@@ -64,7 +64,7 @@ pub(super) async fn is_pending(world: &World, dir: &Path, server: bool) -> Resul
     if !has("serf", &["local.snapshot", "local.keyring"]).await {
         return Ok(false);
     }
-    let (source, marker) = (Source { world, dir }, dir.join(IMPORTED));
+    let (source, marker) = (ConsulDataDir { world, dir }, dir.join(IMPORTED));
     match source.read(&marker).await? {
         imported if imported.is_empty() => Ok(true),
         // The operator went back to Consul, and moves again. A server that has our log goes on with it.
@@ -101,7 +101,7 @@ pub(super) async fn put_aside(world: &World, dir: &Path) -> Result<()> {
 /// # Errors
 /// [`Error::Operator`] with a file that cannot be read or written.
 pub(super) async fn import(world: &World, dir: &Path, config: &Config) -> Result<()> {
-    let (source, own) = (Source { world, dir }, world.disk.list(dir).await.unwrap_or_default());
+    let (source, own) = (ConsulDataDir { world, dir }, world.disk.list(dir).await.unwrap_or_default());
     let lacks = |name: &str| !own.iter().any(|own| own == name);
     let (persisted, states) = source.registrations().await?;
     let count = persisted.len();
@@ -134,12 +134,12 @@ pub(super) async fn import(world: &World, dir: &Path, config: &Config) -> Result
     Ok(())
 }
 
-struct Source<'a> {
+struct ConsulDataDir<'a> {
     world: &'a World,
     dir: &'a Path,
 }
 
-impl Source<'_> {
+impl ConsulDataDir<'_> {
     /// Empty if there is no such file.
     async fn read(&self, path: &Path) -> Result<Vec<u8>> {
         match self.world.disk.read_all(path, limits::CONSUL_FILE).await {

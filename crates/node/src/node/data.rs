@@ -22,7 +22,7 @@ use crate::tokens::{RESET, TOKENS};
 use crate::world::{Lock, World};
 
 /// A data directory that this process uses.
-pub(super) struct Data {
+pub(super) struct DataDirectory {
     pub(super) id: Uuid,
     pub(super) wal: Wal,
     /// If the directory is a copy: the file that shows it.
@@ -80,7 +80,7 @@ pub(super) fn checkpoint(dir: &Path) -> PathBuf {
 ///
 /// # Errors
 /// [`Error::Operator`] with the cure, if another process uses the directory or its parts do not belong together.
-pub(super) async fn open(world: &World, dir: &Path, config: &Config) -> Result<Data> {
+pub(super) async fn open(world: &World, dir: &Path, config: &Config) -> Result<DataDirectory> {
     let is_consuls = consul::is_pending(world, dir, true).await?;
     let raft = dir.join("raft");
     let made = world.disk.create_dir_all(&raft).await;
@@ -101,7 +101,7 @@ pub(super) async fn open(world: &World, dir: &Path, config: &Config) -> Result<D
     if !copied {
         original::mark(world, &log).await?;
     }
-    Ok(Data { id, wal, copied: copied.then(|| original::file(&log)), lock })
+    Ok(DataDirectory { id, wal, copied: copied.then(|| original::file(&log)), lock })
 }
 
 /// Opens the data directory of a client agent, which has an id but no log.

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::protection::Protection;
+use super::protection::NodeSecurity;
 use crate::api::problem::{CertificateExpiry, NodeDetails, RunningRotation};
 use crate::api::rotation::RotationStep;
 use crate::api::time::date;
@@ -19,7 +19,7 @@ use crate::world::WallTime;
 
 pub(super) fn source(
     config: &Config,
-    protection: &Protection,
+    protection: &NodeSecurity,
     store: Option<Store>,
     backups: Option<Arc<BackupScheduler>>,
 ) -> Arc<DetailSource> {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::obstacles::{Importers, RuleGaps, delayed_locks, lost_secrets};
+use super::obstacles::{ImporterActivity, RuleGaps, delayed_locks, lost_secrets};
 use super::unsafe_settings::ExposedPort;
 use crate::budget::BudgetResource;
 use crate::connection_limiter::ConnectionLimiter;
@@ -30,7 +30,7 @@ use crate::world::{ProblemKind, Usage, World};
 
 const MIB: u64 = limits::MIB as u64;
 
-pub(super) struct Monitor {
+pub(super) struct ProblemMonitor {
     pub context: Arc<Context>,
     pub members: Option<watch::Receiver<GossipMembers>>,
     pub wan: Option<WeakWan>,
@@ -66,7 +66,7 @@ impl FailedRollouts {
     }
 }
 
-impl Monitor {
+impl ProblemMonitor {
     /// Runs until it is dropped.
     pub async fn run(self) {
         let register = self.context.world.problems();
@@ -90,7 +90,7 @@ impl Monitor {
         let world = &self.context.world;
         let mut usage = None;
         let mut rollouts = FailedRollouts::default();
-        let mut importers = Importers::default();
+        let mut importers = ImporterActivity::default();
         let mut rule_gaps = RuleGaps::default();
         let mut measured = world.clock.now();
         loop {

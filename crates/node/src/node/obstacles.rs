@@ -66,15 +66,15 @@ pub(super) fn lost_secrets(state: &State) -> Option<(String, String)> {
 
 /// When the importer of each import has last written. One that follows its source also writes while nothing changes.
 #[derive(Default)]
-pub(super) struct Importers(BTreeMap<String, Batch>);
+pub(super) struct ImporterActivity(BTreeMap<String, LastImportBatch>);
 
-struct Batch {
+struct LastImportBatch {
     /// The importer, and the number of its batches.
     id: (Uuid, u64),
     seen: Instant,
 }
 
-impl Importers {
+impl ImporterActivity {
     /// The subjects and causes of `import_stalled`.
     pub fn stalled(&mut self, state: &State, now: Instant) -> Vec<(String, String)> {
         let of = |protocol| state.migration_status(protocol, String::new()).imports;
@@ -93,7 +93,7 @@ impl Importers {
                 let cause = format!("the importer has stopped or cannot read its source, so clients read {copy}");
                 stalled.push((subject.clone(), cause));
             }
-            self.0.insert(subject, Batch { id, seen });
+            self.0.insert(subject, LastImportBatch { id, seen });
         }
         stalled
     }
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn an_import_stalls_while_no_importer_writes_a_batch() {
-        let (mut importers, mut now) = (Importers::default(), Instant(0));
+        let (mut importers, mut now) = (ImporterActivity::default(), Instant(0));
         let mut is_stalled_later = |importer, batches| {
             now = now + limits::IMPORTER_SILENCE;
             let (scope, importer) = (Scope::new(Protocol::Etcd, "/app", &[]), Uuid::from_u128(importer));

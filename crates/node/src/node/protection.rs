@@ -12,7 +12,7 @@ use crate::config::secrets::{has_been_member, has_met_others};
 use crate::error::{Error, Result};
 use crate::gossip::GossipKeyring;
 use crate::gossip::keyring::KEYRING_FILE;
-use crate::http::Secure;
+use crate::http::HttpsSettings;
 use crate::rpc::{Own, PeerAuthenticator};
 use crate::sync::{Mutex, MutexExt};
 use crate::tls::expiry::{Expiries, ExpiryMonitor};
@@ -21,10 +21,10 @@ use crate::world::{ProblemKind, WallTime, World};
 
 /// The keys and certificates of a node.
 #[derive(Clone)]
-pub(super) struct Protection {
+pub(super) struct NodeSecurity {
     /// With the disk of the machine, even if the node's data is in memory.
     machine: World,
-    pub(super) issued: Arc<Issued>,
+    pub(super) issued: Arc<ActiveCertificates>,
     /// The authenticator of the port for other datacenters.
     pub(super) wan: PeerAuthenticator,
     /// The authenticator of gossip, which has only the keys.
@@ -34,27 +34,31 @@ pub(super) struct Protection {
 }
 
 /// Puts the certificates in use: those of the files, and the one from `auto_encrypt` where the files have none.
-pub(super) struct Issued {
+pub(super) struct ActiveCertificates {
     machine: World,
     /// The authenticator of the port for servers.
     pub authenticator: PeerAuthenticator,
     https: OnceLock<Acceptor>,
-    current: Mutex<(Configured, Option<Credential>)>,
+    current: Mutex<(ConfiguredCertificates, Option<Credential>)>,
     /// When the certificate from `auto_encrypt` expires.
     end: Mutex<Option<WallTime>>,
 }
 
 /// What the files have.
 #[derive(Clone, Default)]
-struct Configured {
+struct ConfiguredCertificates {
     own: Option<Own>,
     /// With whether TLS 1.2 is refused. Its authorities are those that clients need a certificate of.
     https: Option<(tls::Certificates, bool)>,
 }
 
-impl Issued {
-    fn new(machine: &World, authenticator: PeerAuthenticator, configured: Configured) -> Result<Issued> {
-        let issued = Issued {
+impl ActiveCertificates {
+    fn new(
+        machine: &World,
+        authenticator: PeerAuthenticator,
+        configured: ConfiguredCertificates,
+    ) -> Result<ActiveCertificates> {
+        let issued = ActiveCertificates {
             machine: machine.clone(),
             authenticator,
             https: OnceLock::new(),
@@ -79,11 +83,11 @@ impl Issued {
         self.current.locked().1.is_some()
     }
 
-    fn change(&self, change: impl FnOnce(&mut (Configured, Option<Credential>))) -> Result<()> {
+    fn change(&self, change: impl FnOnce(&mut (ConfiguredCertificates, Option<Credential>))) -> Result<()> {
         let mut current = self.current.locked();
         let mut next = current.clone();
         change(&mut next);
-        let (Configured { mut own, https }, issued) = next.clone();
+        let (ConfiguredCertificates { mut own, https }, issued) = next.clone();
         if let Some((certificates, newest)) = https {
             // Until the servers have responded, no client accepts the certificate.
             let provisional = || Credential::of_secret(self.machine.entropy.uuid().as_bytes());
@@ -103,7 +107,7 @@ impl Issued {
     }
 }
 
-impl Protection {
+impl NodeSecurity {
     /// Protects the ports for other nodes. This happens before they open. The given authenticator is for the port for
     /// servers. Gossip has its own authenticator, because client agents may have no certificate.
     ///
@@ -114,11 +118,12 @@ impl Protection {
         config: &Config,
         dir: &Path,
         authenticator: &PeerAuthenticator,
-    ) -> Result<(Protection, GossipKeyring)> {
-        let Renewed { configured, expiries } = Renewed::read(machine, config, serves_https(config)).await?;
+    ) -> Result<(NodeSecurity, GossipKeyring)> {
+        let ReloadedCertificates { configured, expiries } =
+            ReloadedCertificates::read(machine, config, serves_https(config)).await?;
         let wan = PeerAuthenticator::default();
         wan.change(machine, |rules| rules.own = configured.own.clone().map(for_wan))?;
-        let issued = Issued::new(machine, authenticator.clone(), configured)?;
+        let issued = ActiveCertificates::new(machine, authenticator.clone(), configured)?;
         let authenticators = vec![authenticator.clone(), wan.clone(), PeerAuthenticator::default()];
         let is_new = !has_been_member(world, dir).await;
         if !has_met_others(world, dir).await {
@@ -131,7 +136,7 @@ impl Protection {
         let expiry = Arc::<ExpiryMonitor>::default();
         expiry.watch(machine, expiries);
         Ok((
-            Protection {
+            NodeSecurity {
                 machine: machine.clone(),
                 issued: issued.into(),
                 wan,
@@ -148,28 +153,28 @@ impl Protection {
     }
 
     /// The settings of HTTPS, if it is on.
-    pub(super) fn https(&self, listen: Vec<SocketAddr>) -> Option<Secure> {
-        self.issued.https.get().cloned().map(|acceptor| Secure { listen, acceptor })
+    pub(super) fn https(&self, listen: Vec<SocketAddr>) -> Option<HttpsSettings> {
+        self.issued.https.get().cloned().map(|acceptor| HttpsSettings { listen, acceptor })
     }
 
     /// Reads the certificates that health checks use. By default they use none of the agent's.
     ///
     /// # Errors
-    /// Those of [`Protection::begin`].
+    /// Those of [`NodeSecurity::begin`].
     pub(super) async fn for_checks(&self, config: &Config) -> Result<tls::Certificates> {
         let files = if config.tls.for_checks { config.tls.internal_rpc.files() } else { Files::default() };
         files.read(&self.machine).await
     }
 
-    /// Reads the certificates again, for [`Protection::renew`].
+    /// Reads the certificates again, for [`NodeSecurity::renew`].
     ///
     /// # Errors
-    /// Those of [`Protection::begin`].
-    pub(super) async fn read(&self, config: &Config) -> Result<Renewed> {
+    /// Those of [`NodeSecurity::begin`].
+    pub(super) async fn read(&self, config: &Config) -> Result<ReloadedCertificates> {
         let serves_https = self.issued.https.get().is_some() && config.ports.https.is_some();
-        let renewed = Renewed::read(&self.machine, config, serves_https).await?;
+        let renewed = ReloadedCertificates::read(&self.machine, config, serves_https).await?;
         // A trial finds what would fail in the middle of the reload.
-        let trial = Issued::new(&self.machine, PeerAuthenticator::default(), renewed.configured.clone())?;
+        let trial = ActiveCertificates::new(&self.machine, PeerAuthenticator::default(), renewed.configured.clone())?;
         if config.require_auth {
             let has_key = self.gossip.is_closed();
             expose(config, false, has_key || trial.authenticator.is_closed(), has_key)?;
@@ -181,7 +186,7 @@ impl Protection {
     ///
     /// # Errors
     /// [`Error::Operator`] if a certificate cannot be used. Then it is not replaced.
-    pub(super) fn renew(&self, Renewed { configured, expiries }: Renewed) -> Result<()> {
+    pub(super) fn renew(&self, ReloadedCertificates { configured, expiries }: ReloadedCertificates) -> Result<()> {
         let for_wan = configured.own.clone().map(for_wan);
         self.issued.change(|(current, _)| *current = configured)?;
         self.wan.change(&self.machine, |rules| rules.own = for_wan)?;
@@ -191,16 +196,16 @@ impl Protection {
 }
 
 /// Certificates that were read again.
-pub(super) struct Renewed {
-    configured: Configured,
+pub(super) struct ReloadedCertificates {
+    configured: ConfiguredCertificates,
     /// When they expire.
     expiries: Expiries,
 }
 
-impl Renewed {
-    async fn read(machine: &World, config: &Config, serves_https: bool) -> Result<Renewed> {
+impl ReloadedCertificates {
+    async fn read(machine: &World, config: &Config, serves_https: bool) -> Result<ReloadedCertificates> {
         let (mut configured, mut expiries) =
-            (Configured { own: own(machine, config).await?, https: None }, Expiries::default());
+            (ConfiguredCertificates { own: own(machine, config).await?, https: None }, Expiries::default());
         expiries.read(machine, &config.tls.internal_rpc.files()).await?;
         let etcd = config.etcd.as_ref().and_then(|etcd| etcd.tls.as_ref());
         for port in [etcd, config.zookeeper.as_ref().and_then(|it| it.tls.as_ref())].into_iter().flatten() {
@@ -213,7 +218,7 @@ impl Renewed {
             configured.https = Some((certificates, wanted.newest));
             expiries.read(machine, &wanted.files()).await?;
         }
-        Ok(Renewed { configured, expiries })
+        Ok(ReloadedCertificates { configured, expiries })
     }
 }
 
@@ -248,15 +253,15 @@ fn serves_https(config: &Config) -> bool {
     !config.https_addrs().is_empty() || !config.sockets.https.is_empty()
 }
 
-/// The checks of [`Protection::begin`], without its effects.
+/// The checks of [`NodeSecurity::begin`], without its effects.
 pub(super) async fn check(machine: &World, config: &Config) -> Result<()> {
     check_exposure(machine, config).await?
 }
 
 /// The inner error is the refusal of `require_auth`. The outer one is about the certificates.
 pub(super) async fn check_exposure(machine: &World, config: &Config) -> Result<Result<()>> {
-    let renewed = Renewed::read(machine, config, serves_https(config)).await?;
-    let trial = Issued::new(machine, PeerAuthenticator::default(), renewed.configured)?;
+    let renewed = ReloadedCertificates::read(machine, config, serves_https(config)).await?;
+    let trial = ActiveCertificates::new(machine, PeerAuthenticator::default(), renewed.configured)?;
     let dir = config.data_dir.as_deref().unwrap_or(Path::new(""));
     let stored = machine.disk.list(dir).await.unwrap_or_default();
     let is_new = !has_been_member(machine, dir).await;

@@ -8,25 +8,25 @@ use tokio::sync::{mpsc, watch};
 
 use super::auto_encrypt::{self, AutoEncryptClient};
 use super::certificate_files::CertificateFiles;
-use super::monitor::Monitor;
-use super::protection::Protection;
-use super::server::{self, Server};
+use super::monitor::ProblemMonitor;
+use super::protection::NodeSecurity;
+use super::server::{self, RunningServer};
 use super::service::Handlers;
 use super::unsafe_settings::ExposedPort;
-use super::{Node, Stopping, access_control, defined, details, mesh, pool, settings, worker_threads};
+use super::{Node, TaskStopper, access_control, defined, details, mesh, pool, settings, worker_threads};
 use crate::agent::watches::{self, Watches};
 use crate::agent::{self, Agent, Distant, Servers, SyncService, exec};
 use crate::config::Config;
 use crate::context::{self, Backend, Context};
-use crate::enrollment::Host;
+use crate::enrollment::HostEnrollment;
 use crate::error::Result;
 use crate::forward::Data;
 use crate::gossip::Gossip;
-use crate::http::ui::Ui;
+use crate::http::ui::UiAssets;
 use crate::identity::Identity;
 use crate::meter::LatencyMeter;
 use crate::replication::Replication;
-use crate::serve::{Ports, Protocol};
+use crate::serve::{PortPlanner, ProtocolServer};
 use crate::state::catalog;
 use crate::telemetry::audit::Audit;
 use crate::telemetry::metrics;
@@ -41,13 +41,13 @@ pub(super) struct Joined {
     pub machine: World,
     pub identity: Identity,
     pub data: Data,
-    pub server: Option<Server>,
+    pub server: Option<RunningServer>,
     pub gossip: Option<Gossip>,
     pub wan: Option<Wan>,
-    pub ui: Option<Ui>,
+    pub ui: Option<UiAssets>,
     pub audit: Option<Audit>,
-    pub protection: Protection,
-    pub host: Option<Box<Host>>,
+    pub protection: NodeSecurity,
+    pub host: Option<Box<HostEnrollment>>,
     pub lock: Box<dyn Lock>,
 }
 
@@ -56,7 +56,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     let Joined { machine, identity, data, server, gossip, wan, ui, audit, protection, mut host, lock } = joined;
     let hosts = host.as_ref().map(|host| host.hosts());
     let (world, config, store) = (&world, &config, server.as_ref().map(|server| &server.store));
-    let spawn = |task: BoxFuture<'static, ()>| Stopping(world.spawn(task));
+    let spawn = |task: BoxFuture<'static, ()>| TaskStopper(world.spawn(task));
     let file = config.data_dir.as_ref().filter(|_| config.acl.persist).map(|dir| dir.join(TOKENS));
     let tokens = Tokens::open(world, config.acl.tokens.clone(), file).await?;
     if let Some(host) = &mut host {
@@ -109,11 +109,11 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     }
     register_metrics(&context, &protection, server.as_ref());
 
-    let ports = &mut Ports::new(context.clone(), limits::HTTP_FILES + limits::DNS_FILES, Some(opened));
+    let ports = &mut PortPlanner::new(context.clone(), limits::HTTP_FILES + limits::DNS_FILES, Some(opened));
     let answered = Arc::<LatencyMeter>::default();
-    let dns = dns::start(ports, dns::Setup::of(config, wan.clone(), answered.clone())).await?;
+    let dns = dns::start(ports, dns::DnsServerSetup::of(config, wan.clone(), answered.clone())).await?;
     let dns_addrs = dns.addrs("dns").into();
-    let mut protocols: Vec<Box<dyn Protocol>> = vec![Box::new(dns)];
+    let mut protocols: Vec<Box<dyn ProtocolServer>> = vec![Box::new(dns)];
     protocols.extend(Box::pin(etcd::start(ports, config)).await?);
     protocols.extend(Box::pin(zookeeper::start(ports, config, worker_threads(world, config))).await?);
     // The HTTP API comes last, because it takes the open files that are left. The node itself is one of its clients.
@@ -132,9 +132,12 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     };
     let secure = protection.https(config.https_addrs());
     let bind_addr = Some(super::server::listen(config));
-    let http =
-        http::start(ports, parts, http::Settings { ui, secure, dns_addrs, bind_addr, ..http::Settings::of(config) })
-            .await?;
+    let http = http::start(
+        ports,
+        parts,
+        http::HttpSettings { ui, secure, dns_addrs, bind_addr, ..http::HttpSettings::of(config) },
+    )
+    .await?;
     if let Some((server, (store, sync))) = server.as_ref().zip(sync) {
         server.service.open(Handlers { context: context.clone(), store, http: http.forwarded(), sync });
         server.admit_by_memory(&context.budgets);
@@ -143,7 +146,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
         Box::pin(host.finish_init(config, http.addrs("http"), http.addrs("https"))).await?;
     }
     let successor = store.cloned().zip(gossip.clone()).zip(wan.clone()).map(|((store, gossip), wan)| {
-        spawn(fork::successor::run(store, gossip, wan, host.as_deref().map(Host::inviter)).boxed())
+        spawn(fork::successor::run(store, gossip, wan, host.as_deref().map(HostEnrollment::inviter)).boxed())
     });
     let renewal = host
         .zip(gossip.clone())
@@ -155,7 +158,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     let exec = config
         .remote_exec
         .then(|| exec::serve(&inside, &config.node_name, own, context.tokens.clone(), agent.events()));
-    let monitor = Monitor {
+    let monitor = ProblemMonitor {
         context: context.clone(),
         members: gossip.as_ref().map(Gossip::follow),
         wan: wan.as_ref().map(Wan::downgrade),
@@ -199,7 +202,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
 async fn start_agent(
     context: &Context,
     config: &Config,
-    protection: &Protection,
+    protection: &NodeSecurity,
     servers: Arc<dyn Servers>,
     gossip: Option<Gossip>,
 ) -> Result<Agent> {
@@ -230,8 +233,8 @@ async fn start_agent(
 fn auto_encrypt_task(
     context: &Context,
     config: &Config,
-    protection: &Protection,
-    server: Option<&Server>,
+    protection: &NodeSecurity,
+    server: Option<&RunningServer>,
     gossip: Option<Gossip>,
 ) -> Option<BoxFuture<'static, ()>> {
     match (&context.backend, server, config.auto_encrypt.clone().zip(gossip)) {
@@ -256,15 +259,15 @@ fn auto_encrypt_task(
     }
 }
 
-fn schedule_backups(context: &Context, config: &Config) -> Result<Option<(Arc<backup::BackupScheduler>, Stopping)>> {
+fn schedule_backups(context: &Context, config: &Config) -> Result<Option<(Arc<backup::BackupScheduler>, TaskStopper)>> {
     let Some((store, schedule)) = context.backend.store().zip(config.backup.clone()) else { return Ok(None) };
     let (backups, task) = backup::start(&context.world, store.clone(), schedule)?;
     let measured = backups.clone();
     context.metrics.register(move || measured.metrics());
-    Ok(Some((backups, Stopping(context.world.spawn(task)))))
+    Ok(Some((backups, TaskStopper(context.world.spawn(task)))))
 }
 
-fn register_metrics(context: &Context, protection: &Protection, server: Option<&Server>) {
+fn register_metrics(context: &Context, protection: &NodeSecurity, server: Option<&RunningServer>) {
     let (monitor, clock) = (protection.expiry(), context.world.clock.clone());
     context.metrics.register(move || metrics::certificates::collect(&monitor.expiries(), clock.wall()));
     if let Some(server) = server {

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use quorate_base::probe;
 use uuid::Uuid;
 
-use super::data::{self, Data};
-use super::protection::Protection;
+use super::data::{self, DataDirectory};
+use super::protection::NodeSecurity;
 use super::{OpenCheckpoint, server};
 use crate::config::Config;
 use crate::error::{Error, Result};
@@ -38,7 +38,7 @@ const JOINING: &str = "raft/recovered-cluster-id";
 const COPIED: &str = "raft/copied-cluster-id";
 
 /// The data directory of a stopped server.
-pub struct Offline {
+pub struct OfflineDataDirectory {
     pub id: Uuid,
     pub survivor: SurvivingServerData,
     pub records: StoredProgressRecords,
@@ -47,10 +47,10 @@ pub struct Offline {
     _lock: Box<dyn Lock>,
 }
 
-impl Offline {
+impl OfflineDataDirectory {
     /// # Errors
     /// [`Error::Operator`] if the server runs, or if the directory has no data that a cluster can continue with.
-    pub async fn open(world: &World, dir: &Path) -> Result<Offline> {
+    pub async fn open(world: &World, dir: &Path) -> Result<OfflineDataDirectory> {
         let log = data::wal(dir);
         let empty = || Error::Operator(format!("{} has no data of a server: check -data-dir", dir.display()));
         let id = raft::read_id(world, dir, NODE_ID_FILE).await?.ok_or_else(empty)?;
@@ -64,7 +64,7 @@ impl Offline {
         let store = Arc::new(FjallCheckpoint::open(world, &data::checkpoint(dir)).await?);
         let survivor = SurvivingServerData::load(world, &wal, store).await?;
         let (records, is_copy) = (raft::records(world, dir).await?, original::is_copy(world, &log).await?);
-        Ok(Offline { id, survivor, records, is_copy, dir: dir.into(), _lock: lock })
+        Ok(OfflineDataDirectory { id, survivor, records, is_copy, dir: dir.into(), _lock: lock })
     }
 
     /// Writes the ids and addresses of the servers that continue. Returns the path of the file.
@@ -88,7 +88,7 @@ pub(super) async fn apply(
     config: &Config,
     dir: &Path,
     member: RaftNodeInfo,
-    data: &mut Data,
+    data: &mut DataDirectory,
     mut open_checkpoint: OpenCheckpoint,
 ) -> Result<OpenCheckpoint> {
     let path = dir.join(PEERS);
@@ -108,7 +108,7 @@ pub(super) async fn apply(
     };
     tracing::warn!(term = last.term, index = last.index, "found peers.json; recovering the cluster");
     let identity = rpc::RpcIdentity::new(data.id);
-    let _protection = Protection::begin((world, world), config, dir, &identity.authenticator).await?;
+    let _protection = NodeSecurity::begin((world, world), config, dir, &identity.authenticator).await?;
     let election = RecoveryElection::new(world, &identity, &peers, cluster, last);
     let listener = match config.ports.server {
         Some(port) => Some(election.listen(SocketAddr::new(server::listen(config), port)).await?),
@@ -157,7 +157,7 @@ pub(super) async fn apply(
 }
 
 /// Whether this start may make the server part of a fork.
-pub(super) async fn is_pending(world: &World, dir: &Path, data: &Data) -> bool {
+pub(super) async fn is_pending(world: &World, dir: &Path, data: &DataDirectory) -> bool {
     data.copied.is_some() || matches!(small::read(world, &dir.join(PEERS)).await, Ok(Some(_)))
 }
 
@@ -170,7 +170,7 @@ pub(super) async fn fork_copy(
     world: &World,
     dir: &Path,
     member: RaftNodeInfo,
-    data: &mut Data,
+    data: &mut DataDirectory,
     open_checkpoint: OpenCheckpoint,
 ) -> Result<(OpenCheckpoint, bool)> {
     if data.copied.is_none() {
@@ -236,7 +236,7 @@ async fn stored_members(world: &World, dir: &Path, name: &str) -> Result<Vec<Str
 }
 
 /// Makes gossip forget the members of the original, and marks the data as no copy any more.
-async fn begin_as_fork(world: &World, dir: &Path, data: &mut Data) -> Result<()> {
+async fn begin_as_fork(world: &World, dir: &Path, data: &mut DataDirectory) -> Result<()> {
     for name in [LAN_MEMBERS, WAN_MEMBERS] {
         // The files stay, because that of the WAN pool makes the server open its port, at which other datacenters may call.
         if !stored_members(world, dir, name).await?.is_empty() {
@@ -256,7 +256,7 @@ pub(super) async fn is_joining(world: &World, dir: &Path) -> bool {
 }
 
 /// Notes that the recovery is done.
-async fn finish(world: &World, dir: &Path, data: &mut Data) -> Result<()> {
+async fn finish(world: &World, dir: &Path, data: &mut DataDirectory) -> Result<()> {
     begin_as_fork(world, dir, data).await?;
     let path = dir.join(PEERS);
     let failed = |error| Error::io(format!("cannot rename {}", path.display()), &error);
@@ -277,7 +277,7 @@ async fn remove_note(world: &World, dir: &Path, name: &str) -> Result<()> {
 }
 
 /// Makes a server that has set its data aside join the recovered cluster. It must not bootstrap another one.
-pub(super) async fn rejoin(world: &World, config: &mut Config, dir: &Path, data: &Data) -> Result<()> {
+pub(super) async fn rejoin(world: &World, config: &mut Config, dir: &Path, data: &DataDirectory) -> Result<()> {
     if data.wal.last().is_none()
         && let Some(peers) = read_peers(world, &dir.join(APPLIED), data.id).await?
     {

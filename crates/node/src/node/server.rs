@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use super::service::Service;
-use super::{OpenCheckpoint, Stopping, data};
+use super::service::ServerRpcService;
+use super::{OpenCheckpoint, TaskStopper, data};
 use crate::config::Config;
 use crate::error::Result;
 use crate::gossip::GossipMembers;
@@ -23,32 +23,37 @@ use crate::world::World;
 use crate::{acl, limits, rpc};
 
 /// A server whose port is open, but that does not take part in raft yet.
-pub(super) struct Bound {
+pub(super) struct BoundServer {
     pub(super) cluster: ClusterIdStore,
-    service: Service,
+    service: ServerRpcService,
     /// `None` if the port is off. Then the server is alone.
     rpc: Option<rpc::RpcServer>,
 }
 
 /// A server that takes part in raft.
-pub(super) struct Server {
+pub(super) struct RunningServer {
     pub(super) raft: Raft,
     leader: LeaderDuties,
     pub(super) store: Store,
-    pub(super) service: Service,
-    _restore_wait: Stopping,
+    pub(super) service: ServerRpcService,
+    _restore_wait: TaskStopper,
     pub(super) checkpoint: Arc<dyn CheckpointStore>,
     rpc: Option<rpc::RpcServer>,
 }
 
 /// Opens the port for other nodes: on `bind_addr`, or else on all IPv4 addresses, as Consul does. With `-dev` only on
 /// loopback.
-pub(super) async fn bind(world: &World, workers: &World, config: &Config, cluster: ClusterIdStore) -> Result<Bound> {
-    let service = Service::new(workers, cluster.supported_version());
-    let Some(port) = config.ports.server else { return Ok(Bound { cluster, service, rpc: None }) };
+pub(super) async fn bind(
+    world: &World,
+    workers: &World,
+    config: &Config,
+    cluster: ClusterIdStore,
+) -> Result<BoundServer> {
+    let service = ServerRpcService::new(workers, cluster.supported_version());
+    let Some(port) = config.ports.server else { return Ok(BoundServer { cluster, service, rpc: None }) };
     let addr = SocketAddr::new(listen(config), port);
     let rpc = rpc::serve(world, addr, cluster.identity(), Arc::new(service.clone())).await?;
-    Ok(Bound { cluster, service, rpc: Some(rpc) })
+    Ok(BoundServer { cluster, service, rpc: Some(rpc) })
 }
 
 /// The address to listen on for other nodes.
@@ -57,7 +62,7 @@ pub(super) fn listen(config: &Config) -> IpAddr {
     config.bind_addr.unwrap_or(IpAddr::V4(any))
 }
 
-impl Bound {
+impl BoundServer {
     /// The port. 0 if it is off.
     pub(super) fn port(&self) -> u16 {
         self.rpc.as_ref().map_or(0, |rpc| rpc.addr.port())
@@ -77,7 +82,7 @@ impl Bound {
         nodes: Option<DatacenterMembers>,
         (dir, wal, copied): (&Path, Wal, Option<PathBuf>),
         (open_checkpoint, mut observers): (OpenCheckpoint, Vec<Arc<dyn StateViewObserver>>),
-    ) -> Result<Server> {
+    ) -> Result<RunningServer> {
         let checkpoint: Arc<dyn CheckpointStore> = open_checkpoint(world.clone(), data::checkpoint(dir)).await?;
         let watch = Arc::new(WatchIndex::remembering(world.entropy.portion(limits::WATCH_RECENT)));
         let updates = StateUpdates::new(world);
@@ -112,12 +117,12 @@ impl Bound {
         let leader =
             LeaderDuties::start(world, identity.clone(), leading(config, world), nodes, raft.clone(), &updates, domain);
         let store = Store::new(world, identity.clone(), settings, (raft.clone(), leader.clone()), watch);
-        let _restore_wait = Stopping(world.spawn(store.clone().report_restore_wait()));
-        Ok(Server { raft, leader, store, _restore_wait, checkpoint, service: self.service, rpc: self.rpc })
+        let _restore_wait = TaskStopper(world.spawn(store.clone().report_restore_wait()));
+        Ok(RunningServer { raft, leader, store, _restore_wait, checkpoint, service: self.service, rpc: self.rpc })
     }
 }
 
-impl Server {
+impl RunningServer {
     /// The address for other nodes.
     pub(super) fn addr(&self) -> Option<SocketAddr> {
         self.rpc.as_ref().map(|rpc| rpc.addr)

@@ -12,7 +12,7 @@ use crate::agent::SyncService;
 use crate::context::{Context, remote_permissions};
 use crate::error::{Error, Result};
 use crate::forward::{self, Streams};
-use crate::http::Forwarded;
+use crate::http::ForwardedRequestHandler;
 use crate::rpc::table::{CallType, StreamType};
 use crate::rpc::{self, RpcPeer, StreamReceiver, StreamSender};
 use crate::store::AuthorizedStore;
@@ -22,10 +22,10 @@ use crate::{dns, gossip, raft};
 
 /// The port opens before the server is ready, so that an occupied port is noticed early.
 #[derive(Clone)]
-pub(super) struct Service {
+pub(super) struct ServerRpcService {
     /// Where the requests of client agents run.
     pub(super) workers: World,
-    dns_settings: Arc<dns::SettingsCache>,
+    dns_settings: Arc<dns::DnsSettingsCache>,
     supported_version: u8,
     pub(super) raft: raft::RaftRpcService,
     handlers: Arc<OnceLock<Handlers>>,
@@ -40,15 +40,15 @@ pub(super) struct Service {
 pub(super) struct Handlers {
     pub context: Arc<Context>,
     pub store: AuthorizedStore,
-    pub http: Forwarded,
+    pub http: ForwardedRequestHandler,
     pub sync: Arc<SyncService>,
 }
 
-impl Service {
-    pub(super) fn new(workers: &World, supported_version: u8) -> Service {
+impl ServerRpcService {
+    pub(super) fn new(workers: &World, supported_version: u8) -> ServerRpcService {
         let (raft, streams) = (raft::RaftRpcService::default(), Streams::default());
         let (handlers, gossip_port, wan, authenticator, dns_settings) = Default::default();
-        Service {
+        ServerRpcService {
             workers: workers.clone(),
             dns_settings,
             supported_version,
@@ -80,7 +80,7 @@ fn starting() -> Error {
 }
 
 #[async_trait]
-impl rpc::RpcService for Service {
+impl rpc::RpcService for ServerRpcService {
     fn is_member(&self, peer: &RpcPeer) -> bool {
         self.raft.is_member(peer)
     }
@@ -134,7 +134,7 @@ impl rpc::RpcService for Service {
             | CallType::MemoryLimit
             | CallType::Recovery => self.raft.call(peer, kind, body).await,
             CallType::Dns => {
-                dns::Resolver::new(&self.handlers()?.store, self.wan().as_ref())
+                dns::DnsResolver::new(&self.handlers()?.store, self.wan().as_ref())
                     .handle_call(&body, &self.dns_settings)
                     .await
             }
@@ -165,7 +165,7 @@ impl rpc::RpcService for Service {
     }
 }
 
-impl Service {
+impl ServerRpcService {
     /// `mark` changes the headers of each request.
     pub(super) async fn serve_http(&self, incoming: StreamReceiver, outgoing: StreamSender, mark: fn(&mut HeaderMap)) {
         // A server that is starting refuses each request. If it only ended the stream, the agent would not know whether a
@@ -181,7 +181,7 @@ impl Service {
 
 async fn handle_forwarded(handlers: Arc<OnceLock<Handlers>>, request: Request<Body>) -> Response<Body> {
     let Some(Handlers { store, http, .. }) = handlers.get() else {
-        return Box::pin(Forwarded::default().handle(request)).await;
+        return Box::pin(ForwardedRequestHandler::default().handle(request)).await;
     };
     let handler = |request| match forward::probe_response(store.unchecked(), &request) {
         Some(response) => Either::Left(ready(response)),
@@ -204,7 +204,7 @@ mod tests {
     fn a_server_that_is_starting_sends_a_write_elsewhere() {
         let test = |world: World| async move {
             let [own, agent] = [1, 2].map(|id| rpc::RpcIdentity::new(Uuid::from_u128(id)));
-            let service = Arc::new(Service::new(&world, STATE_FORMAT));
+            let service = Arc::new(ServerRpcService::new(&world, STATE_FORMAT));
             let server = rpc::serve(&world, "127.0.0.1:0".parse().unwrap(), &own, service).await.unwrap();
             let client = rpc::RpcClient::new(&world, &agent, server.addr, None);
             let (outgoing, mut incoming) = client.stream(forward::STREAM).await.unwrap();

@@ -67,19 +67,19 @@ pub(super) fn shared(config: &Config) -> SharedSettings {
     settings.into_iter().map(|(key, value)| (key.into(), value)).collect()
 }
 
-struct Cluster {
+struct ClusterSettingsCheck {
     store: Store,
     has_caught_up: Arc<AtomicBool>,
     secondary: Option<Arc<Tokens>>,
 }
 
-impl fmt::Debug for Cluster {
+impl fmt::Debug for ClusterSettingsCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Cluster").field("has_caught_up", &self.has_caught_up).finish_non_exhaustive()
     }
 }
 
-impl ClusterView for Cluster {
+impl ClusterView for ClusterSettingsCheck {
     fn acl_mode(&self) -> AclMode {
         self.store.read_local(State::acl_mode)
     }
@@ -109,7 +109,11 @@ pub(super) fn follow(
     secondary: Option<Arc<Tokens>>,
 ) -> impl Future<Output = ()> + use<> {
     let (store, configured, has_caught_up) = (store.clone(), access.configured_mode(), Arc::<AtomicBool>::default());
-    access.join(Box::new(Cluster { store: store.clone(), has_caught_up: has_caught_up.clone(), secondary }));
+    access.join(Box::new(ClusterSettingsCheck {
+        store: store.clone(),
+        has_caught_up: has_caught_up.clone(),
+        secondary,
+    }));
     async move {
         while store.read_once(&ReadOptions::default(), |_| ()).await.is_err() {
             store.world().sleep(limits::SETTINGS_POLL).await;

@@ -7,8 +7,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use http::HeaderValue;
 
-use super::server::{self, Server};
-use super::service::Service;
+use super::server::{self, RunningServer};
+use super::service::ServerRpcService;
 use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::fork::WAN_MEMBERS;
@@ -27,7 +27,7 @@ use crate::world::World;
 pub(super) async fn start(
     config: &Config,
     own: &Identity,
-    server: &Server,
+    server: &RunningServer,
     (known_as, keyring, lan): (rpc::RpcIdentity, GossipKeyring, Option<Gossip>),
 ) -> Result<Wan> {
     let (wan, known) = (&config.wan, config.data_dir.as_ref().map(|dir| dir.join(WAN_MEMBERS)));
@@ -64,7 +64,7 @@ pub(super) async fn start(
 
 /// Gossip has checked that the peer is a server from an allowed network.
 struct WanService {
-    service: Service,
+    service: ServerRpcService,
     identity: rpc::RpcIdentity,
     lan: Option<Gossip>,
 }

@@ -33,7 +33,7 @@ const NAMES: [&[u8]; 2] = [b"\x0a:authority", b"\x88\xb8\x3b\x53\x39\xec\x32\x7d
 const REPLACEMENT: &[u8] = b"\x01-";
 
 /// The bytes of a client, from the start of its connection.
-pub(super) struct AnyAuthority<R> {
+pub(super) struct AuthorityRewriter<R> {
     inner: R,
     /// The next bytes that pass unchanged.
     passing: u64,
@@ -43,11 +43,11 @@ pub(super) struct AnyAuthority<R> {
     pending: BytesMut,
 }
 
-impl<R> AnyAuthority<R> {
+impl<R> AuthorityRewriter<R> {
     /// Unless `is_on`, it changes nothing.
     pub fn new(inner: R, is_on: bool) -> Self {
         let passing = if is_on { PREFACE } else { u64::MAX };
-        AnyAuthority { inner, passing, frame: Vec::new(), pending: BytesMut::new() }
+        AuthorityRewriter { inner, passing, frame: Vec::new(), pending: BytesMut::new() }
     }
 
     fn push(&mut self, mut input: &[u8]) {
@@ -79,7 +79,7 @@ impl<R> AnyAuthority<R> {
     }
 }
 
-impl<R: AsyncRead + Unpin> AsyncRead for AnyAuthority<R> {
+impl<R: AsyncRead + Unpin> AsyncRead for AuthorityRewriter<R> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let (this, from) = (self.get_mut(), buffer.filled().len());
         while this.pending.is_empty() {
@@ -184,7 +184,7 @@ mod tests {
     /// What h2 gets of these frames if it reads `size` bytes at a time.
     fn filtered(frames: &[u8], size: usize) -> Vec<u8> {
         let input = [&[b'P'; PREFACE as usize], frames].concat();
-        let (mut reader, mut piece, mut output) = (AnyAuthority::new(&input[..], true), vec![0; size], Vec::new());
+        let (mut reader, mut piece, mut output) = (AuthorityRewriter::new(&input[..], true), vec![0; size], Vec::new());
         while let length @ 1.. = reader.read(&mut piece).now_or_never().unwrap().unwrap() {
             output.extend_from_slice(&piece[..length]);
         }

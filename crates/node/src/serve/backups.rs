@@ -19,15 +19,15 @@ use crate::world::World;
 
 /// The permits for the transfers in one direction.
 #[derive(Clone)]
-pub struct Permits {
+pub struct TransferPermits {
     free: Arc<Semaphore>,
     /// Each request that waits holds a receiver.
     waiting: watch::Sender<()>,
 }
 
-impl Permits {
-    pub fn new(count: usize) -> Permits {
-        Permits { free: Arc::new(Semaphore::new(count)), waiting: watch::Sender::default() }
+impl TransferPermits {
+    pub fn new(count: usize) -> TransferPermits {
+        TransferPermits { free: Arc::new(Semaphore::new(count)), waiting: watch::Sender::default() }
     }
 
     pub async fn acquire(&self, world: &World) -> Result<OwnedSemaphorePermit> {
@@ -46,11 +46,11 @@ impl Permits {
 
 /// How long a client may let the server wait. It earns that time with its bytes, so the server's own work never counts
 /// against it.
-pub struct Credit(Duration);
+pub struct TransferTimeCredit(Duration);
 
-impl Credit {
-    pub fn new() -> Credit {
-        Credit(limits::BODY_TIMEOUT)
+impl TransferTimeCredit {
+    pub fn new() -> TransferTimeCredit {
+        TransferTimeCredit(limits::BODY_TIMEOUT)
     }
 
     /// For the next piece.
@@ -70,7 +70,7 @@ pub fn send(
     world: &World,
     account: &BudgetAccount,
     encoder: AsyncBackupEncoder,
-    permits: &Permits,
+    permits: &TransferPermits,
     permit: OwnedSemaphorePermit,
 ) -> Body {
     let ((sender, pieces), size) = (mpsc::channel(1), encoder.size);
@@ -99,9 +99,9 @@ async fn produce(
     world: &World,
     mut encoder: AsyncBackupEncoder,
     sender: &mpsc::Sender<Bytes>,
-    permits: &Permits,
+    permits: &TransferPermits,
 ) -> Result<()> {
-    let mut credit = Credit::new();
+    let mut credit = TransferTimeCredit::new();
     while let Some(piece) = encoder.next().await? {
         let (began, mut timeout) = (world.clock.now(), credit.timeout());
         let slot = loop {

@@ -1,6 +1,6 @@
 //! The certificates of a port that only servers have.
 
-use super::Reload;
+use super::PreparedReload;
 use crate::config::Certificates;
 use crate::context::Context;
 use crate::error::{Error, Result};
@@ -24,7 +24,7 @@ pub(crate) async fn prepare_reload<'a>(
     acceptor: Option<&'a tls::Acceptor>,
     wanted: Option<&Certificates>,
     port: &str,
-) -> Result<Reload<'a>> {
+) -> Result<PreparedReload<'a>> {
     match (acceptor, wanted) {
         (Some(acceptor), Some(wanted)) => {
             let served = read(context, wanted).await?;

@@ -22,8 +22,8 @@ use tokio::sync::watch;
 use super::body::holding;
 use super::browser::HostCheck;
 use super::idle_deadline::{IdleDeadline, Watched};
-use super::rejections::Limit;
-use super::{Accepted, Port, Response, Tracked, http2};
+use super::rejections::ExceededLimit;
+use super::{BacklogTrackedStream, IncomingConnection, ProtocolPort, Response, http2};
 use crate::budget::BudgetConnection;
 use crate::budget::eviction::evicted;
 use crate::budget::pace::paced;
@@ -65,12 +65,12 @@ pub(crate) trait RequestHandler: Send + Sync + 'static {
     }
 
     /// Handles one request.
-    fn handle(&self, request: hyper::Request<Body>, client: Client) -> impl Future<Output = Response> + Send;
+    fn handle(&self, request: hyper::Request<Body>, client: ClientInfo) -> impl Future<Output = Response> + Send;
 }
 
 /// The client of a request.
 #[derive(Clone)]
-pub(crate) struct Client {
+pub(crate) struct ClientInfo {
     pub address: IpAddr,
     pub connection: BudgetConnection,
     /// That of its listener.
@@ -78,22 +78,22 @@ pub(crate) struct Client {
 }
 
 /// Accepts the connections of one address.
-pub(crate) struct Acceptor<R> {
+pub(crate) struct HttpAcceptor<R> {
     pub router: Arc<R>,
     pub host_check: HostCheck,
     /// Does the TLS handshakes, if the listener is for HTTPS.
-    pub tls: Option<Tls>,
+    pub tls: Option<ListenerTls>,
 }
 
 /// The TLS settings of a listener.
 #[derive(Clone)]
-pub(crate) struct Tls {
+pub(crate) struct ListenerTls {
     pub acceptor: tls::Acceptor,
     /// The longest time for a handshake.
     pub handshake_timeout: Duration,
 }
 
-impl Tls {
+impl ListenerTls {
     /// Waits for a handshake, and reports a failure, because many clients only show a timeout.
     pub async fn finish<T>(
         &self,
@@ -122,17 +122,17 @@ async fn detect_http2(world: &World, stream: BoxStream) -> Option<tls::Negotiate
     Some(tls::Negotiated { stream: Box::new(stream), is_http2, common_name: None })
 }
 
-impl<R: RequestHandler> Acceptor<R> {
-    pub fn spawn(self, port: &Port, listener: BoxListener) {
-        let (Acceptor { router, host_check, tls }, world) = (self, port.world.clone());
+impl<R: RequestHandler> HttpAcceptor<R> {
+    pub fn spawn(self, port: &ProtocolPort, listener: BoxListener) {
+        let (HttpAcceptor { router, host_check, tls }, world) = (self, port.world.clone());
         let protocol = port.protocol;
         // With TLS, a response would need a handshake.
-        let refusal = tls.is_none().then_some(refusal as fn(Limit) -> Bytes);
+        let refusal = tls.is_none().then_some(refusal as fn(ExceededLimit) -> Bytes);
         port.accept(listener, refusal, move |accepted| {
-            let Accepted { stream, client, stopping, permit, probes_only, late, connection, .. } = accepted;
+            let IncomingConnection { stream, client, stopping, permit, probes_only, late, connection, .. } = accepted;
             let (world, router, tls) = (world.clone(), router.clone(), tls.clone());
-            let stream: BoxStream = Box::new(Tracked::new(stream, connection.clone()));
-            let client = Client { address: client, connection, host_check };
+            let stream: BoxStream = Box::new(BacklogTrackedStream::new(stream, connection.clone()));
+            let client = ClientInfo { address: client, connection, host_check };
             async move {
                 let http1 = |stream| tls::Negotiated { stream, is_http2: false, common_name: None };
                 let negotiated = match tls {
@@ -163,7 +163,7 @@ pub(crate) async fn serve_connection<R: RequestHandler>(
     world: World,
     router: Arc<R>,
     mut stopping: watch::Receiver<bool>,
-    client: Client,
+    client: ClientInfo,
     stream: BoxStream,
     is_late: bool,
 ) {
@@ -203,13 +203,13 @@ pub(crate) async fn serve_connection<R: RequestHandler>(
 }
 
 /// The response to a connection above a limit. For a client with too many, it has Consul's status.
-fn refusal(limit: Limit) -> Bytes {
+fn refusal(limit: ExceededLimit) -> Bytes {
     let (status, text) = match limit {
-        Limit::Memory => (
+        ExceededLimit::Memory => (
             "503 Service Unavailable",
             "This node is nearly out of memory (limits.memory): try another node, or connect again later",
         ),
-        Limit::Port | Limit::Client => {
+        ExceededLimit::Port | ExceededLimit::Client => {
             ("429 Too Many Requests", "Too many connections from this address (limits.http_max_conns_per_client)")
         }
     };

@@ -1,7 +1,7 @@
 //! Sends the frames of many HTTP/2 responses with one system call.
 //!
 //! h2 flushes after each data frame above 256 bytes. So a flush does nothing here, and the owner of the connection
-//! calls [`Cork::poll_send`] after each poll of it, with the same waker.
+//! calls [`CorkedStream::poll_send`] after each poll of it, with the same waker.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -20,18 +20,18 @@ const PING_ACK: [u8; 9] = [0, 0, 8, 6, 1, 0, 0, 0, 0];
 
 /// A stream that collects what is written. Clones share it.
 #[derive(Clone)]
-pub(super) struct Cork(Arc<Mutex<Corked>>);
+pub(super) struct CorkedStream(Arc<Mutex<CorkState>>);
 
-struct Corked {
+struct CorkState {
     stream: BoxStream,
     buffer: BytesMut,
     /// When a response to a ping is sent by itself.
     ack_due: Option<Sleep>,
 }
 
-impl Cork {
-    pub fn new(stream: BoxStream) -> Cork {
-        Cork(Arc::new(Mutex::new(Corked { stream, buffer: BytesMut::new(), ack_due: None })))
+impl CorkedStream {
+    pub fn new(stream: BoxStream) -> CorkedStream {
+        CorkedStream(Arc::new(Mutex::new(CorkState { stream, buffer: BytesMut::new(), ack_due: None })))
     }
 
     /// Sends what was written. Go's gRPC pings after each message that it gets, so the response to a ping waits a
@@ -48,12 +48,12 @@ impl Cork {
         Pin::new(&mut corked.stream).poll_flush(cx)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Corked> {
+    fn lock(&self) -> MutexGuard<'_, CorkState> {
         self.0.locked()
     }
 }
 
-impl Corked {
+impl CorkState {
     fn poll_drain(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while !self.buffer.is_empty() {
             match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.buffer))? {
@@ -67,13 +67,13 @@ impl Corked {
     }
 }
 
-impl AsyncRead for Cork {
+impl AsyncRead for CorkedStream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.lock().stream).poll_read(cx, buffer)
     }
 }
 
-impl AsyncWrite for Cork {
+impl AsyncWrite for CorkedStream {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
     }
@@ -124,7 +124,7 @@ mod tests {
     fn a_slow_reader_gets_all_in_order_and_stops_the_writer() {
         let run = block_on(async |_| {
             let (near, mut far) = duplex(1_000);
-            let mut cork = Cork::new(Box::new(near));
+            let mut cork = CorkedStream::new(Box::new(near));
             let sent = Vec::from_iter((0..500_000u32).map(|number| (number % 251) as u8));
             let (small, large) = sent.split_at(300_000);
             let shared = cork.clone();
@@ -147,7 +147,8 @@ mod tests {
     fn the_answer_to_a_ping_leaves_with_the_next_frame_or_by_itself() {
         let run = block_on(async |world| {
             let (near, mut far) = duplex(1_000);
-            let (mut cork, ack, mut read) = (Cork::new(Box::new(near)), [&PING_ACK[..], &[7; 8]].concat(), [0; 100]);
+            let (mut cork, ack, mut read) =
+                (CorkedStream::new(Box::new(near)), [&PING_ACK[..], &[7; 8]].concat(), [0; 100]);
             cork.write_all(&ack).await.unwrap();
             assert!(poll_fn(|cx| cork.poll_send(&world, cx)).now_or_never().is_none());
             cork.write_all(b"frame").await.unwrap();

@@ -27,10 +27,10 @@ use hyper_util::rt::TokioIo;
 use tokio::sync::watch;
 use tokio::task::coop::{has_budget_remaining, unconstrained};
 
-use super::authority::AnyAuthority;
+use super::authority::AuthorityRewriter;
 use super::body::holding;
-use super::cork::Cork;
-use super::{Client, RequestHandler};
+use super::cork::CorkedStream;
+use super::{ClientInfo, RequestHandler};
 use crate::budget::BudgetConnection;
 use crate::budget::admission::is_still_late;
 use crate::budget::backlog::{UnsentChunk, stalled_for};
@@ -43,30 +43,33 @@ use crate::world::{BoxStream, World};
 
 /// What has ended.
 #[derive(PartialEq)]
-enum Ended {
+enum FinishedTask {
     Stream,
     Connection,
 }
 
 /// The streams that hyper has accepted, and that do not run yet.
-type Queue = Mutex<Vec<BoxFuture<'static, Ended>>>;
+type AcceptedStreams = Mutex<Vec<BoxFuture<'static, FinishedTask>>>;
 
 /// Adds streams to the queue. Each of them keeps a clone, so a strong reference would be a cycle.
 #[derive(Clone)]
-struct Accepted(Weak<Queue>);
+struct StreamExecutor(Weak<AcceptedStreams>);
 
-impl<F: Future + Send + 'static> Executor<F> for Accepted {
+impl<F: Future + Send + 'static> Executor<F> for StreamExecutor {
     fn execute(&self, stream: F) {
         let Some(queue) = self.0.upgrade() else { return };
         // A panic resets only its own stream.
-        let stream = AssertUnwindSafe(stream).catch_unwind().map(|_| Ended::Stream).boxed();
+        let stream = AssertUnwindSafe(stream).catch_unwind().map(|_| FinishedTask::Stream).boxed();
         queue.locked().push(stream);
     }
 }
 
 /// Makes a [`FuturesUnordered`] yield when the task has used up its turn. tokio's own deferred wakes would let it poll
 /// all its other members in vain, and reverse their order. It also yields when the connection must pause.
-fn cooperative<'a>(connection: &'a BudgetConnection, mut member: BoxFuture<'a, Ended>) -> impl Future<Output = Ended> {
+fn cooperative<'a>(
+    connection: &'a BudgetConnection,
+    mut member: BoxFuture<'a, FinishedTask>,
+) -> impl Future<Output = FinishedTask> {
     poll_fn(move |cx| {
         if has_budget_remaining() && !must_pause(connection) {
             return member.poll_unpin(cx);
@@ -80,12 +83,12 @@ pub(super) async fn serve<R: RequestHandler>(
     world: World,
     router: Arc<R>,
     stopping: watch::Receiver<bool>,
-    client: Client,
+    client: ClientInfo,
     stream: BoxStream,
     late: Option<ConnectionPermit>,
 ) {
-    let (queue, cork) = (Arc::<Queue>::default(), Cork::new(stream));
-    let accepted = Accepted(Arc::downgrade(&queue));
+    let (queue, cork) = (Arc::<AcceptedStreams>::default(), CorkedStream::new(stream));
+    let accepted = StreamExecutor(Arc::downgrade(&queue));
     let budget = client.connection.clone();
     let connection = run_connection(world.clone(), router, stopping, client, cork.clone(), accepted, late);
     let mut connection = pin!(connection);
@@ -94,12 +97,16 @@ pub(super) async fn serve<R: RequestHandler>(
         let has_ended = connection.as_mut().poll(cx).is_ready();
         // The connection may have used up this task's turn.
         let sent = unconstrained(poll_fn(|cx| cork.poll_send(&world, cx))).poll_unpin(cx);
-        if has_ended || matches!(sent, Poll::Ready(Err(_))) { Poll::Ready(Ended::Connection) } else { Poll::Pending }
+        if has_ended || matches!(sent, Poll::Ready(Err(_))) {
+            Poll::Ready(FinishedTask::Connection)
+        } else {
+            Poll::Pending
+        }
     });
     let mut running = FuturesUnordered::from_iter([cooperative(&budget, connection.boxed())]);
     let serving = pin!(poll_fn(|cx| {
         while let Poll::Ready(Some(ended)) = running.poll_next_unpin(cx) {
-            if ended == Ended::Connection {
+            if ended == FinishedTask::Connection {
                 return Poll::Ready(());
             }
         }
@@ -122,9 +129,9 @@ async fn run_connection<R: RequestHandler>(
     world: World,
     router: Arc<R>,
     mut stopping: watch::Receiver<bool>,
-    client: Client,
-    stream: Cork,
-    accepted: Accepted,
+    client: ClientInfo,
+    stream: CorkedStream,
+    accepted: StreamExecutor,
     late: Option<ConnectionPermit>,
 ) {
     // Each open request holds a reference.
@@ -154,7 +161,7 @@ async fn run_connection<R: RequestHandler>(
         .max_send_buf_size(limits::HTTP2_SEND_BUFFER)
         .max_frame_size(limits::HTTP2_FRAME as u32)
         .max_header_list_size(limits::MAX_HEAD as u32);
-    let stream = tokio::io::join(AnyAuthority::new(stream.clone(), R::IGNORES_AUTHORITY), stream);
+    let stream = tokio::io::join(AuthorityRewriter::new(stream.clone(), R::IGNORES_AUTHORITY), stream);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
     let idle = async {
         // A late connection stays only for a request that is open, such as the stream that keeps a lease alive.
@@ -220,8 +227,8 @@ mod tests {
 
     struct Large;
 
-    fn client(world: &World) -> Client {
-        Client {
+    fn client(world: &World) -> ClientInfo {
+        ClientInfo {
             address: [127, 0, 0, 1].into(),
             connection: ClientBudgets::new(world).connection(),
             host_check: crate::serve::browser::HostCheck::AllClients,
@@ -229,7 +236,7 @@ mod tests {
     }
 
     impl RequestHandler for Large {
-        async fn handle(&self, request: Request<Body>, _: Client) -> Response {
+        async fn handle(&self, request: Request<Body>, _: ClientInfo) -> Response {
             assert!(request.uri() != "/panic", "in a handler");
             Response::new(Bytes::from(vec![7; LARGE]).into())
         }
@@ -241,7 +248,7 @@ mod tests {
     impl RequestHandler for Echo {
         const IGNORES_AUTHORITY: bool = true;
 
-        async fn handle(&self, request: Request<Body>, _: Client) -> Response {
+        async fn handle(&self, request: Request<Body>, _: ClientInfo) -> Response {
             let mut response = Response::default();
             *response.headers_mut() = request.into_parts().0.headers;
             response

@@ -1,7 +1,7 @@
 //! Every attempt to log in with a name and a password passes here, in any protocol. It limits guesses, and reports them.
 //!
 //! Failures slow down only their own pair of address and user, and lock no account. An attempt waits before its password
-//! is looked at, so a client that does not wait learns nothing. Start with [`Logins::admit`].
+//! is looked at, so a client that does not wait learns nothing. Start with [`LoginThrottle::admit`].
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ impl<K: Ord, V: Default> KeyedLocks<K, V> {
 }
 
 /// The logins at one port.
-pub(crate) struct Logins {
+pub(crate) struct LoginThrottle {
     world: World,
     protocol: &'static str,
     /// Leaky buckets of failures, each as the time when it is empty. All unknown names of an address share one, so they
@@ -45,17 +45,17 @@ pub(crate) struct Logins {
 }
 
 /// The permission to check one password. It counts as a failure unless it ends as a success.
-pub(crate) struct Attempt<'a> {
-    logins: &'a Logins,
+pub(crate) struct PasswordAttempt<'a> {
+    logins: &'a LoginThrottle,
     address: Option<IpAddr>,
     user: Option<&'a str>,
     bucket: OwnedMutexGuard<Instant>,
     before: Instant,
 }
 
-impl Logins {
-    pub fn new(world: &World, protocol: &'static str) -> Logins {
-        Logins { world: world.clone(), protocol, buckets: KeyedLocks::new() }
+impl LoginThrottle {
+    pub fn new(world: &World, protocol: &'static str) -> LoginThrottle {
+        LoginThrottle { world: world.clone(), protocol, buckets: KeyedLocks::new() }
     }
 
     /// Waits until a client may try a password. `user` is `None` if no user has the name.
@@ -68,7 +68,7 @@ impl Logins {
         address: Option<IpAddr>,
         user: Option<&'a str>,
         timeout: Duration,
-    ) -> Result<Attempt<'a>> {
+    ) -> Result<PasswordAttempt<'a>> {
         let world = &self.world;
         let address = address.map(|address| address.to_canonical());
         let waiting = async {
@@ -85,7 +85,7 @@ impl Logins {
         })?;
         let before = *bucket;
         *bucket = after_failure(before, world.clock.now());
-        Ok(Attempt { logins: self, address, user, bucket, before })
+        Ok(PasswordAttempt { logins: self, address, user, bucket, before })
     }
 
     /// Enters a refused login in the register of problems.
@@ -95,7 +95,7 @@ impl Logins {
     }
 }
 
-impl Attempt<'_> {
+impl PasswordAttempt<'_> {
     pub fn end(mut self, is_right: bool) {
         match self.user {
             _ if is_right => *self.bucket = self.before,
@@ -124,7 +124,7 @@ mod tests {
     #[tokio::test]
     async fn failures_delay_only_their_own_address_and_user() {
         let (world, clock) = test_world();
-        let logins = Logins::new(&world, "test");
+        let logins = LoginThrottle::new(&world, "test");
         let admit = |host: u8, user| {
             logins.admit(Some([127, 0, 0, host].into()), Some(user), limits::LOGIN_TIMEOUT).map(Result::unwrap)
         };

@@ -1,7 +1,7 @@
 //! What every protocol needs to serve clients: a port, its share of the open files, and HTTP connections.
 //!
-//! It knows no protocol. Start with [`Protocol`], and then `port.rs`, which accepts connections. `connection.rs` speaks
-//! HTTP on them.
+//! It knows no protocol. Start with [`ProtocolServer`], and then `port.rs`, which accepts connections. `connection.rs`
+//! speaks HTTP on them.
 
 mod authority;
 pub(crate) mod backups;
@@ -31,12 +31,12 @@ use std::task::Poll;
 
 use async_trait::async_trait;
 
-pub(crate) use self::connection::{Acceptor, Client, RequestHandler, Tls, serve_connection};
+pub(crate) use self::connection::{ClientInfo, HttpAcceptor, ListenerTls, RequestHandler, serve_connection};
 pub(crate) use self::implicit_token::{CertificateTokens, ImplicitToken};
-pub(crate) use self::logins::Logins;
-pub(crate) use self::passwords::Passwords;
-pub(crate) use self::port::{Accepted, Capacity, Port, Ports, listen};
-pub(crate) use self::tracked::Tracked;
+pub(crate) use self::logins::LoginThrottle;
+pub(crate) use self::passwords::PasswordHasher;
+pub(crate) use self::port::{IncomingConnection, PortCapacity, PortPlanner, ProtocolPort, listen};
+pub(crate) use self::tracked::BacklogTrackedStream;
 use crate::config::Config;
 use crate::error::Result;
 
@@ -44,12 +44,12 @@ pub(crate) type Response = http::Response<axum::body::Body>;
 
 /// A running protocol. Dropping it stops it without waiting.
 #[async_trait]
-pub(crate) trait Protocol: Send + Sync {
+pub(crate) trait ProtocolServer: Send + Sync {
     /// Where it listens for the port with this name in `ports`. A port that was configured as 0 has its real number.
     fn addrs(&self, port: &str) -> &[SocketAddr];
 
     /// Checks a new configuration and reads its files. Nothing changes until the result is called.
-    async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<Reload<'a>>;
+    async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<PreparedReload<'a>>;
 
     /// Its name in `ports` and its acceptor, if it has certificates of its own.
     fn tls(&self) -> Option<(&'static str, crate::tls::Acceptor)> {
@@ -66,7 +66,7 @@ pub(crate) trait Protocol: Send + Sync {
 }
 
 /// Applies a configuration that has been checked.
-pub(crate) type Reload<'a> = Box<dyn FnOnce() -> Result<()> + Send + 'a>;
+pub(crate) type PreparedReload<'a> = Box<dyn FnOnce() -> Result<()> + Send + 'a>;
 
 /// Lets other tasks run, while a call goes through a long history or a long list.
 pub(crate) async fn yield_now() {

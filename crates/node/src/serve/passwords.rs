@@ -19,7 +19,7 @@ use crate::secret::Secret;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::World;
 
-pub(crate) struct Passwords {
+pub(crate) struct PasswordHasher {
     world: World,
     addresses: KeyedLocks<Option<IpAddr>, ()>,
     threads: Arc<Semaphore>,
@@ -27,9 +27,9 @@ pub(crate) struct Passwords {
     verified: Mutex<Lru<String, hmac::Tag>>,
 }
 
-impl Passwords {
-    pub fn new(world: &World) -> Passwords {
-        Passwords {
+impl PasswordHasher {
+    pub fn new(world: &World) -> PasswordHasher {
+        PasswordHasher {
             world: world.clone(),
             addresses: KeyedLocks::new(),
             threads: Arc::new(Semaphore::new(limits::PASSWORD_THREADS)),

@@ -10,7 +10,7 @@ use quorate_base::probe;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::watch;
 
-use super::rejections::{Limit, Rejections};
+use super::rejections::{ConnectionRejections, ExceededLimit};
 use crate::budget::admission::{is_nearly_full, late_connections, mark_late};
 use crate::budget::{BudgetConnection, ClientBudgets, client_connections};
 use crate::connection_limiter::{Admission, ConnectionLimiter, ConnectionPermit, affordable};
@@ -22,18 +22,18 @@ use crate::telemetry::metrics::Metric;
 use crate::world::{BoxListener, BoxStream, ProblemKind, World};
 
 /// Divides the open files of a node among its protocols.
-pub(crate) struct Ports {
+pub(crate) struct PortPlanner {
     pub context: Arc<Context>,
     /// The connections of each open port, by its name in `ports`.
     pub connections: Vec<(&'static str, Arc<ConnectionLimiter>)>,
     /// The eighths of the open files that no port has taken.
     files: usize,
     opened: Option<watch::Receiver<()>>,
-    rejections: Arc<Mutex<Vec<Arc<Rejections>>>>,
+    rejections: Arc<Mutex<Vec<Arc<ConnectionRejections>>>>,
 }
 
 /// How many connections a port may have.
-pub(crate) struct Capacity {
+pub(crate) struct PortCapacity {
     /// Its name in `ports`.
     pub port: &'static str,
     pub connections: usize,
@@ -45,28 +45,28 @@ pub(crate) struct Capacity {
     pub files: usize,
 }
 
-impl Ports {
+impl PortPlanner {
     /// No connection is accepted until the sender of `opened` is dropped.
-    pub fn new(context: Arc<Context>, files: usize, opened: Option<watch::Receiver<()>>) -> Ports {
-        let rejections = Arc::<Mutex<Vec<Arc<Rejections>>>>::default();
+    pub fn new(context: Arc<Context>, files: usize, opened: Option<watch::Receiver<()>>) -> PortPlanner {
+        let rejections = Arc::<Mutex<Vec<Arc<ConnectionRejections>>>>::default();
         let ports = rejections.clone();
         context.metrics.register(move || {
             let samples = ports.locked().iter().flat_map(|port| port.samples()).collect();
             let help = "Connections refused at the limit of a port, of a client address or of the memory.";
             vec![Metric { name: "quorate_rejected_connections_total", help, samples }]
         });
-        Ports { context, connections: Vec::new(), files, opened, rejections }
+        PortPlanner { context, connections: Vec::new(), files, opened, rejections }
     }
 
     /// `protocol` is its name in the log.
-    pub fn open(&mut self, protocol: &'static str, mut capacity: Capacity) -> Port {
+    pub fn open(&mut self, protocol: &'static str, mut capacity: PortCapacity) -> ProtocolPort {
         let budgets = self.context.budgets.clone();
         capacity.connections = capacity.connections.min(client_connections(budgets.memory()));
         let (world, files) = (&self.context.world, capacity.files.min(self.files));
         self.files -= files;
         let most = affordable(world.disk.open_files(), capacity.connections, files);
         let name = capacity.port;
-        let port = Port::new(world, budgets, protocol, capacity, most, self.opened.clone());
+        let port = ProtocolPort::new(world, budgets, protocol, capacity, most, self.opened.clone());
         self.connections.push((name, port.limiter.clone()));
         self.rejections.locked().push(port.rejections.clone());
         port
@@ -84,7 +84,7 @@ pub(crate) async fn listen(world: &World, addr: SocketAddr, protocol: &str) -> R
 }
 
 /// All listeners and connections of one protocol. Dropping it stops them without waiting.
-pub(crate) struct Port {
+pub(crate) struct ProtocolPort {
     pub(super) world: World,
     pub(super) protocol: &'static str,
     budgets: Arc<ClientBudgets>,
@@ -93,56 +93,56 @@ pub(crate) struct Port {
     late: Arc<ConnectionLimiter>,
     /// For the probes that get no permit from `limiter`.
     reserve: Arc<ConnectionLimiter>,
-    rejections: Arc<Rejections>,
+    rejections: Arc<ConnectionRejections>,
     opened: Option<watch::Receiver<()>>,
     stop: watch::Sender<bool>,
 }
 
 /// A new connection.
-pub(crate) struct Accepted {
+pub(crate) struct IncomingConnection {
     pub stream: BoxStream,
     pub client: IpAddr,
     pub client_port: u16,
-    /// The connection is above a limit, and ends soon. See [`Port::with_probes`].
+    /// The connection is above a limit, and ends soon. See [`ProtocolPort::with_probes`].
     pub probes_only: bool,
     /// Set if the node is nearly out of memory. The connection then gets no wait, and stays only while it
     /// has a request or a session. That is enough to renew, to delete and to diagnose.
     pub late: Option<ConnectionPermit>,
     /// What its requests are charged to.
     pub connection: BudgetConnection,
-    /// See [`Port::stopping`].
+    /// See [`ProtocolPort::stopping`].
     pub stopping: watch::Receiver<bool>,
     /// The connection counts until this is dropped.
     pub permit: ConnectionPermit,
 }
 
-impl Port {
+impl ProtocolPort {
     pub(super) fn new(
         world: &World,
         budgets: Arc<ClientBudgets>,
         protocol: &'static str,
-        capacity: Capacity,
+        capacity: PortCapacity,
         affordable: usize,
         opened: Option<watch::Receiver<()>>,
-    ) -> Port {
+    ) -> ProtocolPort {
         let limiter = ConnectionLimiter::new(affordable, capacity.per_client);
-        let rejections = Arc::new(Rejections::new(capacity, affordable));
+        let rejections = Arc::new(ConnectionRejections::new(capacity, affordable));
         let reserve = ConnectionLimiter::new(0, 0);
         let late = late_connections(budgets.memory());
         let (late, stop) = (ConnectionLimiter::new(late, late / 2), watch::Sender::new(false));
-        Port { world: world.clone(), protocol, budgets, limiter, late, reserve, rejections, opened, stop }
+        ProtocolPort { world: world.clone(), protocol, budgets, limiter, late, reserve, rejections, opened, stop }
     }
 
     /// Accepts a few short connections above the limits, on which the protocol must respond only to probes. Otherwise a
     /// supervisor would restart a server because it is busy.
-    pub fn with_probes(self) -> Port {
-        Port {
+    pub fn with_probes(self) -> ProtocolPort {
+        ProtocolPort {
             reserve: ConnectionLimiter::new(limits::PROBE_CONNECTIONS, limits::PROBE_CONNECTIONS_PER_CLIENT),
             ..self
         }
     }
 
-    /// Turns true, or loses its sender, when the port stops. [`Port::shutdown`] waits until it is dropped.
+    /// Turns true, or loses its sender, when the port stops. [`ProtocolPort::shutdown`] waits until it is dropped.
     pub fn stopping(&self) -> watch::Receiver<bool> {
         self.stop.subscribe()
     }
@@ -152,8 +152,8 @@ impl Port {
     pub fn accept<F>(
         &self,
         listener: BoxListener,
-        refusal: Option<fn(Limit) -> Bytes>,
-        serve: impl Fn(Accepted) -> F + Send + 'static,
+        refusal: Option<fn(ExceededLimit) -> Bytes>,
+        serve: impl Fn(IncomingConnection) -> F + Send + 'static,
     ) where
         F: Future<Output = ()> + Send + 'static,
     {
@@ -185,7 +185,16 @@ impl Port {
                     if late.is_some() {
                         mark_late(&connection);
                     }
-                    serve(Accepted { stream, client, client_port, probes_only, late, connection, stopping, permit })
+                    serve(IncomingConnection {
+                        stream,
+                        client,
+                        client_port,
+                        probes_only,
+                        late,
+                        connection,
+                        stopping,
+                        permit,
+                    })
                 };
                 let (limit, permit) = match limiter.admit(client) {
                     Admission::Granted(permit) => match is_nearly_full(&budgets).then(|| late.admit(client)) {
@@ -198,11 +207,11 @@ impl Port {
                             world.spawn(accept(stream, permit, false, Some(late)));
                             continue;
                         }
-                        Some(_) => (Limit::Memory, Some(permit)),
+                        Some(_) => (ExceededLimit::Memory, Some(permit)),
                     },
-                    Admission::ClientFull(permit) => (Limit::Client, Some(permit)),
+                    Admission::ClientFull(permit) => (ExceededLimit::Client, Some(permit)),
                     // A full port may have no file descriptors left for a refusal.
-                    Admission::Full => (Limit::Port, None),
+                    Admission::Full => (ExceededLimit::Port, None),
                 };
                 rejections.record(limit, client, &world);
                 if let Admission::Granted(permit) = reserve.admit(client) {

@@ -3,50 +3,50 @@
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use super::Capacity;
+use super::PortCapacity;
 use crate::api::metrics::Labels;
 use crate::telemetry::metrics::Value;
 use crate::world::{ProblemKind, World};
 
 /// The limit that a connection exceeds.
 #[derive(Clone, Copy)]
-pub(crate) enum Limit {
+pub(crate) enum ExceededLimit {
     Port,
     Client,
     Memory,
 }
 
 /// Those of one port.
-pub(super) struct Rejections {
-    capacity: Capacity,
+pub(super) struct ConnectionRejections {
+    capacity: PortCapacity,
     /// The connections that the open files allow.
     affordable: usize,
-    /// By [`Limit`].
+    /// By [`ExceededLimit`].
     counts: [AtomicU64; 3],
 }
 
-impl Rejections {
-    pub fn new(capacity: Capacity, affordable: usize) -> Self {
-        Rejections { capacity, affordable, counts: Default::default() }
+impl ConnectionRejections {
+    pub fn new(capacity: PortCapacity, affordable: usize) -> Self {
+        ConnectionRejections { capacity, affordable, counts: Default::default() }
     }
 
-    pub fn record(&self, limit: Limit, client: IpAddr, world: &World) {
+    pub fn record(&self, limit: ExceededLimit, client: IpAddr, world: &World) {
         self.counts[limit as usize].fetch_add(1, Relaxed);
         let subject = format!("{} to ports.{}", client.to_canonical(), self.capacity.port);
         world.problems().report(ProblemKind::ConnectionRejected, subject, self.cause(limit));
     }
 
-    fn cause(&self, limit: Limit) -> String {
-        let Capacity { connections, per_client, per_client_setting, .. } = self.capacity;
+    fn cause(&self, limit: ExceededLimit) -> String {
+        let PortCapacity { connections, per_client, per_client_setting, .. } = self.capacity;
         let most = self.affordable;
         let grow = match most < connections {
             true => "raise the limit of open files (ulimit -Hn, or LimitNOFILE in systemd)",
             false => "spread the clients over more nodes",
         };
         match limit {
-            Limit::Port => format!("the port has its {most} connections; {grow}"),
-            Limit::Memory => "this node is nearly out of memory (limits.memory); spread the clients over more nodes, or give it more memory".into(),
-            Limit::Client => format!(
+            ExceededLimit::Port => format!("the port has its {most} connections; {grow}"),
+            ExceededLimit::Memory => "this node is nearly out of memory (limits.memory); spread the clients over more nodes, or give it more memory".into(),
+            ExceededLimit::Client => format!(
                 "one address may have {per_client} connections{}, and never the last of the port's {most}; have the client \
                  reuse its connections, or {grow}",
                 per_client_setting.map(|setting| format!(" ({setting})")).unwrap_or_default()
@@ -55,10 +55,12 @@ impl Rejections {
     }
 
     pub fn samples(&self) -> [(Labels, Value); 3] {
-        [(Limit::Port, "port"), (Limit::Client, "client"), (Limit::Memory, "memory")].map(|(limit, name)| {
-            let labels = Labels::from([("port", self.capacity.port.into()), ("limit", name.into())]);
-            (labels, Value::Counter(self.counts[limit as usize].load(Relaxed)))
-        })
+        [(ExceededLimit::Port, "port"), (ExceededLimit::Client, "client"), (ExceededLimit::Memory, "memory")].map(
+            |(limit, name)| {
+                let labels = Labels::from([("port", self.capacity.port.into()), ("limit", name.into())]);
+                (labels, Value::Counter(self.counts[limit as usize].load(Relaxed)))
+            },
+        )
     }
 }
 
@@ -69,10 +71,10 @@ mod tests {
     #[test]
     fn each_limit_names_its_cure() {
         let capacity =
-            Capacity { port: "http", connections: 900, per_client: 9, per_client_setting: Some("key"), files: 1 };
-        let rejections = Rejections::new(capacity, 448);
-        let full = rejections.cause(Limit::Port);
+            PortCapacity { port: "http", connections: 900, per_client: 9, per_client_setting: Some("key"), files: 1 };
+        let rejections = ConnectionRejections::new(capacity, 448);
+        let full = rejections.cause(ExceededLimit::Port);
         assert!(full.contains("448 connections; raise the limit of open files"), "{full}");
-        assert!(rejections.cause(Limit::Client).contains("9 connections (key)"));
+        assert!(rejections.cause(ExceededLimit::Client).contains("9 connections (key)"));
     }
 }

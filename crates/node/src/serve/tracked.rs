@@ -12,15 +12,15 @@ use crate::budget::backlog::UnsentChunk;
 use crate::world::BoxStream;
 
 /// A stream whose connection has a backlog while a write waits. It belongs below TLS, which has a buffer of its own.
-pub(crate) struct Tracked {
+pub(crate) struct BacklogTrackedStream {
     stream: BoxStream,
     connection: BudgetConnection,
     blocked: Option<UnsentChunk>,
 }
 
-impl Tracked {
-    pub fn new(stream: BoxStream, connection: BudgetConnection) -> Tracked {
-        Tracked { stream, connection, blocked: None }
+impl BacklogTrackedStream {
+    pub fn new(stream: BoxStream, connection: BudgetConnection) -> BacklogTrackedStream {
+        BacklogTrackedStream { stream, connection, blocked: None }
     }
 
     fn note<T>(&mut self, written: Poll<T>) -> Poll<T> {
@@ -32,13 +32,13 @@ impl Tracked {
     }
 }
 
-impl AsyncRead for Tracked {
+impl AsyncRead for BacklogTrackedStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_read(cx, buffer)
     }
 }
 
-impl AsyncWrite for Tracked {
+impl AsyncWrite for BacklogTrackedStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
         self.note(written)

@@ -1,7 +1,7 @@
 //! Encodes a long reply in chunks from its view, so that a slow reader holds one chunk and not a copy of its reply.
 //!
-//! A frame begins with its length. So a reply is a sequence of [`Piece`]s, which is read twice: to measure it, and as its
-//! client takes the chunks.
+//! A frame begins with its length. So a reply is a sequence of [`ReplyPiece`]s, which is read twice: to measure it, and
+//! as its client takes the chunks.
 
 use std::iter::once;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 
 use super::replies::{ReplyTo, end, failed, part, write_result};
-use super::wire::Writer;
+use super::wire::JuteWriter;
 use super::wire::opcode::{GET_CHILDREN, MULTI_READ};
 use crate::limits;
 use crate::serve::yield_now;
@@ -21,7 +21,7 @@ use crate::state::zookeeper::Code;
 use crate::store::zookeeper::ZnodeReadResult;
 
 #[derive(Clone)]
-enum Piece {
+enum ReplyPiece {
     /// Encoded fields, or the data of a node, which it shares with the state.
     Raw(Bytes),
     /// An element of a list of texts.
@@ -30,20 +30,20 @@ enum Piece {
     Skipped,
 }
 
-impl Piece {
-    fn of(fields: impl FnOnce(&mut Writer) -> &mut Writer) -> Piece {
-        let mut out = Writer::default();
+impl ReplyPiece {
+    fn of(fields: impl FnOnce(&mut JuteWriter) -> &mut JuteWriter) -> ReplyPiece {
+        let mut out = JuteWriter::default();
         fields(&mut out);
-        Piece::Raw(out.0.into())
+        ReplyPiece::Raw(out.0.into())
     }
 }
 
-type Pieces = Box<dyn Iterator<Item = Piece> + Send>;
+type ReplyPieces = Box<dyn Iterator<Item = ReplyPiece> + Send>;
 
 /// The rest of a frame.
 pub(super) struct LongReply {
     current: Bytes,
-    pieces: Pieces,
+    pieces: ReplyPieces,
 }
 
 impl LongReply {
@@ -52,10 +52,10 @@ impl LongReply {
         let is_multi = to.opcode == MULTI_READ;
         let opcodes = if is_multi { &to.parts[..] } else { std::slice::from_ref(&to.opcode) };
         let results = Arc::new(Vec::from_iter(opcodes.iter().copied().zip(results)));
-        let body = || -> Pieces {
+        let body = || -> ReplyPieces {
             let results = results.clone();
             let parts = (0..results.len()).flat_map(move |position| pieces(&results[position], is_multi));
-            Box::new(parts.chain(is_multi.then(|| Piece::of(end))))
+            Box::new(parts.chain(is_multi.then(|| ReplyPiece::of(end))))
         };
         let most = if is_multi { limits::ZOOKEEPER_REPLY } else { usize::MAX };
         LongReply::new(to, zxid, measure(body(), most).await?.0, body())
@@ -64,16 +64,15 @@ impl LongReply {
     /// The reply with those paths that begin with a text. `None` if it is too long.
     pub async fn to_paths(to: &ReplyTo, zxid: u64, paths: impl Cursor<String>, prefix: &str) -> Option<LongReply> {
         let prefix = Arc::<str>::from(prefix);
-        let paths =
-            paths.map(
-                move |path| if path.starts_with(&*prefix) { Piece::Text(path.as_str().into()) } else { Piece::Skipped },
-            );
+        let paths = paths.map(move |path| {
+            if path.starts_with(&*prefix) { ReplyPiece::Text(path.as_str().into()) } else { ReplyPiece::Skipped }
+        });
         let (length, count) = measure(Box::new(paths.clone()), usize::MAX).await?;
-        LongReply::new(to, zxid, 4 + length, Box::new(once(Piece::of(|out| out.count(count))).chain(paths)))
+        LongReply::new(to, zxid, 4 + length, Box::new(once(ReplyPiece::of(|out| out.count(count))).chain(paths)))
     }
 
-    fn new(to: &ReplyTo, zxid: u64, body_length: usize, pieces: Pieces) -> Option<LongReply> {
-        let mut head = Writer::default();
+    fn new(to: &ReplyTo, zxid: u64, body_length: usize, pieces: ReplyPieces) -> Option<LongReply> {
+        let mut head = JuteWriter::default();
         to.status(&mut head, zxid, Ok(()));
         let length = i32::try_from(head.0.len() - 4 + body_length).ok()?;
         head.0[..4].copy_from_slice(&length.to_be_bytes());
@@ -81,9 +80,9 @@ impl LongReply {
     }
 
     /// A chunk has about `size` bytes, or fewer if rows are left out.
-    pub fn into_chunks(self, size: usize) -> BoxStream<'static, Writer> {
+    pub fn into_chunks(self, size: usize) -> BoxStream<'static, JuteWriter> {
         let chunks = stream::unfold(Some(self), move |reply| async move {
-            let (mut reply, mut chunk) = (reply?, Writer::default());
+            let (mut reply, mut chunk) = (reply?, JuteWriter::default());
             yield_now().await;
             let has_more = reply.fill(&mut chunk, size);
             Some((chunk, has_more.then_some(reply)))
@@ -92,7 +91,7 @@ impl LongReply {
     }
 
     /// Returns whether more may follow.
-    fn fill(&mut self, chunk: &mut Writer, size: usize) -> bool {
+    fn fill(&mut self, chunk: &mut JuteWriter, size: usize) -> bool {
         for _ in 0..limits::ZOOKEEPER_LONG_LIST {
             let taken = self.current.len().min(size.saturating_sub(chunk.0.len()));
             chunk.0.extend_from_slice(&self.current[..taken]);
@@ -101,9 +100,9 @@ impl LongReply {
                 break;
             }
             match self.pieces.next() {
-                Some(Piece::Raw(bytes)) => self.current = bytes,
-                Some(Piece::Text(text)) => _ = chunk.bytes(text.as_bytes()),
-                Some(Piece::Skipped) => {}
+                Some(ReplyPiece::Raw(bytes)) => self.current = bytes,
+                Some(ReplyPiece::Text(text)) => _ = chunk.bytes(text.as_bytes()),
+                Some(ReplyPiece::Skipped) => {}
                 None => return false,
             }
         }
@@ -112,13 +111,13 @@ impl LongReply {
 }
 
 /// The bytes and the number of texts. `None` above `most` bytes.
-async fn measure(pieces: Pieces, most: usize) -> Option<(usize, usize)> {
+async fn measure(pieces: ReplyPieces, most: usize) -> Option<(usize, usize)> {
     let (mut length, mut texts) = (0, 0);
     for (seen, piece) in (1_usize..).zip(pieces) {
         match piece {
-            Piece::Raw(bytes) => length += bytes.len(),
-            Piece::Text(text) => (length, texts) = (length + 4 + text.as_bytes().len(), texts + 1),
-            Piece::Skipped => {}
+            ReplyPiece::Raw(bytes) => length += bytes.len(),
+            ReplyPiece::Text(text) => (length, texts) = (length + 4 + text.as_bytes().len(), texts + 1),
+            ReplyPiece::Skipped => {}
         }
         if length > most {
             return None;
@@ -131,23 +130,23 @@ async fn measure(pieces: Pieces, most: usize) -> Option<(usize, usize)> {
 }
 
 /// The same bytes as in [`ReplyTo::read`].
-fn pieces((opcode, result): &(i32, Result<ZnodeReadResult, Code>), is_multi: bool) -> Pieces {
+fn pieces((opcode, result): &(i32, Result<ZnodeReadResult, Code>), is_multi: bool) -> ReplyPieces {
     let result = match result {
         Ok(result) => result,
-        Err(code) => return Box::new(once(Piece::of(|out| failed(out, *code as i32)))),
+        Err(code) => return Box::new(once(ReplyPiece::of(|out| failed(out, *code as i32)))),
     };
-    let header = is_multi.then(|| Piece::of(|out| part(out, *opcode, 0))).into_iter();
+    let header = is_multi.then(|| ReplyPiece::of(|out| part(out, *opcode, 0))).into_iter();
     match result {
         ZnodeReadResult::Data(node) if node.data.is_some() => {
             let data = node.data.clone().map(Bytes::from).unwrap_or_default();
-            let length = Piece::of(|out| out.count(data.len()));
-            Box::new(header.chain([length, Piece::Raw(data), Piece::of(|out| out.stat(&node.stat()))]))
+            let length = ReplyPiece::of(|out| out.count(data.len()));
+            Box::new(header.chain([length, ReplyPiece::Raw(data), ReplyPiece::of(|out| out.stat(&node.stat()))]))
         }
         ZnodeReadResult::Children(children, stat) => {
-            let count = Piece::of(|out| out.count(stat.children as usize));
-            let stat = (*opcode != GET_CHILDREN).then(|| Piece::of(|out| out.stat(stat)));
-            Box::new(header.chain([count]).chain(child_names(children).map(Piece::Text)).chain(stat))
+            let count = ReplyPiece::of(|out| out.count(stat.children as usize));
+            let stat = (*opcode != GET_CHILDREN).then(|| ReplyPiece::of(|out| out.stat(stat)));
+            Box::new(header.chain([count]).chain(child_names(children).map(ReplyPiece::Text)).chain(stat))
         }
-        short => Box::new(header.chain([Piece::of(|out| write_result(out, *opcode, short))])),
+        short => Box::new(header.chain([ReplyPiece::of(|out| write_result(out, *opcode, short))])),
     }
 }

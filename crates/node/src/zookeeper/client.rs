@@ -8,51 +8,55 @@ use bytes::Bytes;
 use tokio::io::AsyncWriteExt;
 
 pub use super::sasl::sasl_response;
-use super::wire::{Frames, Hello, Malformed, Reader, Writer};
+use super::wire::{ConnectHandshake, FrameBuffer, JuteReader, JuteWriter, MalformedFrame};
 use crate::limits;
 use crate::world::BoxStream;
 
-pub struct Client {
+pub struct ZooKeeperFrameClient {
     stream: BoxStream,
-    frames: Frames,
-    unsent: Writer,
+    frames: FrameBuffer,
+    unsent: JuteWriter,
 }
 
 /// A reply or an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Reply {
+pub struct ReplyFrame {
     pub xid: i32,
     pub zxid: u64,
     pub error: i32,
     pub body: Bytes,
 }
 
-impl Reply {
-    pub fn fields(&self) -> Reader<'_> {
-        Reader(&self.body)
+impl ReplyFrame {
+    pub fn fields(&self) -> JuteReader<'_> {
+        JuteReader(&self.body)
     }
 }
 
-impl From<Malformed> for io::Error {
-    fn from(Malformed: Malformed) -> io::Error {
-        io::Error::new(io::ErrorKind::InvalidData, Malformed)
+impl From<MalformedFrame> for io::Error {
+    fn from(MalformedFrame: MalformedFrame) -> io::Error {
+        io::Error::new(io::ErrorKind::InvalidData, MalformedFrame)
     }
 }
 
-impl Client {
+impl ZooKeeperFrameClient {
     /// Does the handshake for a client that has seen a zxid, and returns the server's response.
-    pub async fn connect(stream: BoxStream, zxid: u64, hello: &Hello) -> io::Result<(Client, Hello)> {
-        let mut client = Client { stream, frames: Frames::default(), unsent: Writer::default() };
+    pub async fn connect(
+        stream: BoxStream,
+        zxid: u64,
+        hello: &ConnectHandshake,
+    ) -> io::Result<(ZooKeeperFrameClient, ConnectHandshake)> {
+        let mut client = ZooKeeperFrameClient { stream, frames: FrameBuffer::default(), unsent: JuteWriter::default() };
         client.unsent.frame(|out| hello.write(out.int(0).unsigned(zxid)));
         client.flush().await?;
         let frame = client.frame().await?;
-        let fields = &mut Reader(&frame);
-        let response = fields.int().and_then(|_version| Hello::read(fields))?;
+        let fields = &mut JuteReader(&frame);
+        let response = fields.int().and_then(|_version| ConnectHandshake::read(fields))?;
         Ok((client, response))
     }
 
-    /// Adds a request to those that [`Client::flush`] sends.
-    pub fn queue(&mut self, xid: i32, opcode: i32, fields: impl FnOnce(&mut Writer) -> &mut Writer) {
+    /// Adds a request to those that [`ZooKeeperFrameClient::flush`] sends.
+    pub fn queue(&mut self, xid: i32, opcode: i32, fields: impl FnOnce(&mut JuteWriter) -> &mut JuteWriter) {
         self.unsent.frame(|out| _ = fields(out.int(xid).int(opcode)));
     }
 
@@ -62,10 +66,10 @@ impl Client {
     }
 
     /// Nothing is lost if the future is dropped.
-    pub async fn receive(&mut self) -> io::Result<Reply> {
+    pub async fn receive(&mut self) -> io::Result<ReplyFrame> {
         let frame = self.frame().await?;
-        let fields = &mut Reader(&frame);
-        Ok(Reply {
+        let fields = &mut JuteReader(&frame);
+        Ok(ReplyFrame {
             xid: fields.int()?,
             zxid: fields.unsigned()?,
             error: fields.int()?,

@@ -10,13 +10,13 @@ use sha2::{Digest, Sha256};
 use tokio::io::{AsyncWriteExt, ReadHalf};
 use tokio::sync::{mpsc, watch};
 
-use super::metrics::Closed;
-use super::pipeline::{Output, Pipeline, Queued};
+use super::metrics::ConnectionEndReason;
+use super::pipeline::{FrameOutput, QueuedRequest, RequestPipeline};
 use super::registry::ConnectionStats;
-use super::requests::Request;
-use super::transport::Transport;
-use super::wire::{Frames, Hello, Malformed, Reader, Writer};
-use super::{Service, words};
+use super::requests::ZooKeeperRequest;
+use super::transport::TlsMode;
+use super::wire::{ConnectHandshake, FrameBuffer, JuteReader, JuteWriter, MalformedFrame};
+use super::{ZooKeeperService, words};
 use crate::budget::admission::{admit_work, is_still_late};
 use crate::budget::eviction::evicted;
 use crate::budget::pace::paced;
@@ -24,7 +24,7 @@ use crate::budget::{self, BudgetAccount, BudgetPermit, BudgetResource};
 use crate::error::Error;
 use crate::limits;
 use crate::opaque::Opaque;
-use crate::serve::{Accepted, ImplicitToken, Tracked, view};
+use crate::serve::{BacklogTrackedStream, ImplicitToken, IncomingConnection, view};
 use crate::state::Quota;
 use crate::state::zookeeper::{Credentials, Handshake, Identity};
 use crate::store::zookeeper::{ConnectionLease, ZooKeeperCaller};
@@ -34,11 +34,19 @@ use crate::world::{BoxStream, Instant};
 /// The length of a session's password.
 const PASSWORD: usize = 16;
 
-pub(super) async fn serve(service: Opaque<Service>, transport: Transport, accepted: Accepted) {
-    let Accepted { stream, client, client_port, probes_only, late, connection: budget, mut stopping, permit: _permit } =
-        accepted;
+pub(super) async fn serve(service: Opaque<ZooKeeperService>, transport: TlsMode, accepted: IncomingConnection) {
+    let IncomingConnection {
+        stream,
+        client,
+        client_port,
+        probes_only,
+        late,
+        connection: budget,
+        mut stopping,
+        permit: _permit,
+    } = accepted;
     let (_open, address) = (service.counters.open_connection(), client.to_canonical());
-    let stream: BoxStream = Box::new(Tracked::new(stream, budget.clone()));
+    let stream: BoxStream = Box::new(BacklogTrackedStream::new(stream, budget.clone()));
     let evicted = evicted(&budget);
     let running = run(
         &service,
@@ -74,33 +82,33 @@ pub(super) async fn serve(service: Opaque<Service>, transport: Transport, accept
 }
 
 async fn run(
-    service: &Opaque<Service>,
-    transport: Transport,
+    service: &Opaque<ZooKeeperService>,
+    transport: TlsMode,
     (stream, budget): (BoxStream, budget::BudgetConnection),
     peer: SocketAddr,
     probes_only: bool,
     stopping: watch::Receiver<bool>,
-) -> Result<(), Closed> {
+) -> Result<(), ConnectionEndReason> {
     let address = peer.ip();
-    let (world, mut frames) = (&service.world, Frames::default());
+    let (world, mut frames) = (&service.world, FrameBuffer::default());
     let (stream, is_tls) =
-        world.timeout(limits::HEAD_TIMEOUT, transport.detect(stream)).await.ok_or(Closed::Silent)??;
+        world.timeout(limits::HEAD_TIMEOUT, transport.detect(stream)).await.ok_or(ConnectionEndReason::Silent)??;
     let (mut stream, names) = if is_tls { secure(service, stream, address).await? } else { (stream, None) };
     let first = world.timeout(limits::HEAD_TIMEOUT, first_frame(&mut stream, &mut frames)).await;
     let (client, implicit_token) = identify(service, address, names, &budget);
-    let (zxid, hello) = match first.ok_or(Closed::Silent)?? {
-        Opening::Word(word) => {
+    let (zxid, hello) = match first.ok_or(ConnectionEndReason::Silent)?? {
+        FirstMessage::Word(word) => {
             let text = Box::pin(words::respond(service, word, client)).await?;
             return say(service, &mut stream, &Vec::from_iter(text.chunks.iter().map(|(chunk, _)| &chunk[..]))).await;
         }
         // The port has counted and logged it.
-        Opening::Handshake(..) if probes_only => return Ok(()),
-        Opening::Handshake(zxid, hello) => (zxid, hello),
+        FirstMessage::Handshake(..) if probes_only => return Ok(()),
+        FirstMessage::Handshake(zxid, hello) => (zxid, hello),
     };
     // The client should try the next server at once.
     if !service.store().knows_leader() {
         probe!("a server without a leader turns a ZooKeeper client away");
-        return Err(Closed::NoLeader);
+        return Err(ConnectionEndReason::NoLeader);
     }
     // A client that returns must be able to keep its session alive.
     if hello.session == 0 {
@@ -112,14 +120,14 @@ async fn run(
     let connecting = world.timeout(handshake.timeout / 3, service.nodes.connect(client, handshake, quota));
     let connected = tokio::select! {
         biased;
-        connected = connecting => connected.ok_or(Closed::NoLeader)??,
+        connected = connecting => connected.ok_or(ConnectionEndReason::NoLeader)??,
         // The client has gone on to another server, whose connection a late entry would end.
-        () = disconnected(&mut stream, &mut frames) => return Err(Closed::ByClient),
+        () = disconnected(&mut stream, &mut frames) => return Err(ConnectionEndReason::ByClient),
     };
     let Some((session, lease)) = connected else {
         probe!("a ZooKeeper client returns to an expired session");
-        response = Hello { timeout: 0, session: 0, password: vec![0; PASSWORD], ..response };
-        let mut out = Writer::default();
+        response = ConnectHandshake { timeout: 0, session: 0, password: vec![0; PASSWORD], ..response };
+        let mut out = JuteWriter::default();
         out.frame(|out| response.write(out.int(0)));
         return say(service, &mut stream, &[&out.0]).await;
     };
@@ -127,60 +135,64 @@ async fn run(
     lease.hear(world.clock.now());
     let ((input, socket), (sender, inbox)) = (tokio::io::split(stream), mpsc::channel(limits::ZOOKEEPER_BATCH));
     let registration = service.connections.register(peer, &response, world);
-    let mut output = Output::new(world, socket, &lease, &registration.stats);
+    let mut output = FrameOutput::new(world, socket, &lease, &registration.stats);
     output.frames.frame(|out| response.write(out.int(0)));
-    let pipeline = Pipeline::new(service, session, output, zxid, (budget, account), implicit_token);
+    let pipeline = RequestPipeline::new(service, session, output, zxid, (budget, account), implicit_token);
     tokio::select! {
         biased;
         result = receive(service, (input, frames), &lease, &registration.stats, accounts, sender) => result,
         result = pipeline.run(inbox, stopping) => result,
         ended = lease.keep_alive() => Err(ended.into()),
-        () = service.context.diverted() => Err(Closed::NoLeader),
+        () = service.context.diverted() => Err(ConnectionEndReason::NoLeader),
     }
 }
 
-async fn secure(service: &Service, stream: BoxStream, client: IpAddr) -> Result<(BoxStream, Option<Names>), Closed> {
+async fn secure(
+    service: &ZooKeeperService,
+    stream: BoxStream,
+    client: IpAddr,
+) -> Result<(BoxStream, Option<Names>), ConnectionEndReason> {
     let Some(tls) = &service.tls else { return Ok((stream, None)) };
     tls.finish(&service.world, client, super::NAME, Box::pin(tls.acceptor.accept_named(stream)))
         .await
-        .ok_or(Closed::Handshake)
+        .ok_or(ConnectionEndReason::Handshake)
 }
 
 /// What a client sends first.
-enum Opening {
+enum FirstMessage {
     Word(String),
     /// With the client's newest zxid.
-    Handshake(u64, Hello),
+    Handshake(u64, ConnectHandshake),
 }
 
-async fn first_frame(stream: &mut BoxStream, frames: &mut Frames) -> Result<Opening, Closed> {
+async fn first_frame(stream: &mut BoxStream, frames: &mut FrameBuffer) -> Result<FirstMessage, ConnectionEndReason> {
     loop {
         frames.fill(stream).await?;
         // No frame is so long that its length consists of letters.
         if let Some(letters) = frames.head().filter(|head| head.iter().all(u8::is_ascii_lowercase)) {
-            return Ok(Opening::Word(letters.into_iter().map(char::from).collect()));
+            return Ok(FirstMessage::Word(letters.into_iter().map(char::from).collect()));
         }
         if let Some(frame) = frames.take(limits::ZOOKEEPER_HANDSHAKE)? {
-            let fields = &mut Reader(&frame);
+            let fields = &mut JuteReader(&frame);
             let (_version, zxid) = (fields.int()?, fields.unsigned()?);
-            return Ok(Opening::Handshake(zxid, Hello::read(fields)?));
+            return Ok(FirstMessage::Handshake(zxid, ConnectHandshake::read(fields)?));
         }
     }
 }
 
 /// Sends the last bytes of a connection that has no session.
-async fn say(service: &Service, stream: &mut BoxStream, chunks: &[&[u8]]) -> Result<(), Closed> {
+async fn say(service: &ZooKeeperService, stream: &mut BoxStream, chunks: &[&[u8]]) -> Result<(), ConnectionEndReason> {
     let saying = async {
         for chunk in chunks {
             stream.write_all(chunk).await?;
         }
         stream.shutdown().await
     };
-    Ok(service.world.timeout(limits::REFUSAL_TIME, saying).await.ok_or(Closed::Silent)??)
+    Ok(service.world.timeout(limits::REFUSAL_TIME, saying).await.ok_or(ConnectionEndReason::Silent)??)
 }
 
 /// Clients send their first requests right behind the handshake.
-async fn disconnected(stream: &mut BoxStream, frames: &mut Frames) {
+async fn disconnected(stream: &mut BoxStream, frames: &mut FrameBuffer) {
     while frames.buffered() < limits::ZOOKEEPER_READ {
         if frames.fill(stream).await.is_err() {
             return;
@@ -191,7 +203,7 @@ async fn disconnected(stream: &mut BoxStream, frames: &mut Frames) {
 
 /// Who the client is until it sends a token.
 fn identify(
-    service: &Service,
+    service: &ZooKeeperService,
     address: IpAddr,
     names: Option<Names>,
     budget: &budget::BudgetConnection,
@@ -207,7 +219,12 @@ fn identify(
 }
 
 /// The response to a handshake if it succeeds, and what the store needs for that. Only a new session has a quota.
-fn negotiate(service: &Service, address: IpAddr, zxid: u64, mut hello: Hello) -> (Hello, Handshake, Option<Quota>) {
+fn negotiate(
+    service: &ZooKeeperService,
+    address: IpAddr,
+    zxid: u64,
+    mut hello: ConnectHandshake,
+) -> (ConnectHandshake, Handshake, Option<Quota>) {
     let (entropy, settings) = (&service.world.entropy, &service.settings);
     let wanted = Duration::from_millis(hello.timeout.max(0).unsigned_abs().into());
     let timeout = wanted.clamp(settings.min_session_timeout, settings.max_session_timeout);
@@ -225,13 +242,13 @@ fn negotiate(service: &Service, address: IpAddr, zxid: u64, mut hello: Hello) ->
 
 /// Decodes requests, and queues them. It stops reading while the client's share of the memory is used up.
 async fn receive(
-    service: &Service,
-    (mut input, mut frames): (ReadHalf<BoxStream>, Frames),
+    service: &ZooKeeperService,
+    (mut input, mut frames): (ReadHalf<BoxStream>, FrameBuffer),
     lease: &ConnectionLease,
     stats: &ConnectionStats,
     account: watch::Receiver<BudgetAccount>,
-    inbox: mpsc::Sender<Vec<Queued>>,
-) -> Result<(), Closed> {
+    inbox: mpsc::Sender<Vec<QueuedRequest>>,
+) -> Result<(), ConnectionEndReason> {
     let (world, most) = (&service.world, service.settings.max_request_bytes);
     let acquire = async |resource, amount| {
         let account = account.borrow().clone();
@@ -250,15 +267,16 @@ async fn receive(
             let permit =
                 acquire(BudgetResource::Decoded, bytes * limits::ZOOKEEPER_REQUEST_COPIES + limits::UNCOUNTED_BYTES)
                     .await;
-            let queued = |frame: Bytes| Ok(Queued::new(service, Request::decode(&frame)?, frame.len(), arrived));
-            let mut piece = whole.into_iter().map(queued).collect::<Result<Vec<Queued>, Malformed>>()?;
+            let queued =
+                |frame: Bytes| Ok(QueuedRequest::new(service, ZooKeeperRequest::decode(&frame)?, frame.len(), arrived));
+            let mut piece = whole.into_iter().map(queued).collect::<Result<Vec<QueuedRequest>, MalformedFrame>>()?;
             piece.last_mut().into_iter().zip([permit]).for_each(|(last, permit)| last.permit = permit);
             reserved = None;
             stats.receive(piece.len());
-            inbox.send(piece).await.map_err(|_| Closed::ByClient)?;
+            inbox.send(piece).await.map_err(|_| ConnectionEndReason::ByClient)?;
         }
         match (&reserved, frames.length(most)?) {
-            (Some((_, deadline)), _) if arrived > *deadline => return Err(Closed::Silent),
+            (Some((_, deadline)), _) if arrived > *deadline => return Err(ConnectionEndReason::Silent),
             (None, Some(length)) if length > limits::ZOOKEEPER_READ => {
                 reserved = Some((acquire(BudgetResource::Requests, length).await, world.clock.now() + lease.timeout()));
             }
@@ -274,8 +292,8 @@ async fn receive(
     }
 }
 
-impl From<Malformed> for Closed {
-    fn from(Malformed: Malformed) -> Closed {
-        Closed::Malformed
+impl From<MalformedFrame> for ConnectionEndReason {
+    fn from(MalformedFrame: MalformedFrame) -> ConnectionEndReason {
+        ConnectionEndReason::Malformed
     }
 }

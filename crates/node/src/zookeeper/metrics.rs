@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use super::Service;
+use super::ZooKeeperService;
 use crate::api::metrics::Labels;
 use crate::error::Error;
 use crate::store::zookeeper::LeaseLossReason;
@@ -17,7 +17,7 @@ use crate::world::{Instant, ProblemKind, World};
 
 /// Why a connection has ended without closeSession.
 #[derive(Debug)]
-pub(super) enum Closed {
+pub(super) enum ConnectionEndReason {
     ByClient,
     SessionEnded,
     Silent,
@@ -27,33 +27,33 @@ pub(super) enum Closed {
     Failed(Error),
 }
 
-/// The labels of [`Closed`].
+/// The labels of [`ConnectionEndReason`].
 const REASONS: [&str; 6] = ["client", "session_ended", "silent", "no_leader", "malformed", "failed"];
 
-impl From<io::Error> for Closed {
-    fn from(_: io::Error) -> Closed {
-        Closed::ByClient
+impl From<io::Error> for ConnectionEndReason {
+    fn from(_: io::Error) -> ConnectionEndReason {
+        ConnectionEndReason::ByClient
     }
 }
 
-impl From<Error> for Closed {
-    fn from(error: Error) -> Closed {
-        Closed::Failed(error)
+impl From<Error> for ConnectionEndReason {
+    fn from(error: Error) -> ConnectionEndReason {
+        ConnectionEndReason::Failed(error)
     }
 }
 
-impl From<LeaseLossReason> for Closed {
-    fn from(ended: LeaseLossReason) -> Closed {
+impl From<LeaseLossReason> for ConnectionEndReason {
+    fn from(ended: LeaseLossReason) -> ConnectionEndReason {
         match ended {
-            LeaseLossReason::Session => Closed::SessionEnded,
-            LeaseLossReason::Silent => Closed::Silent,
-            LeaseLossReason::NoLeader => Closed::NoLeader,
+            LeaseLossReason::Session => ConnectionEndReason::SessionEnded,
+            LeaseLossReason::Silent => ConnectionEndReason::Silent,
+            LeaseLossReason::NoLeader => ConnectionEndReason::NoLeader,
         }
     }
 }
 
 #[derive(Default)]
-pub(super) struct Counters {
+pub(super) struct ZooKeeperCounters {
     /// Each connection holds a reference to the first, and each request without a reply to the second.
     connections: Arc<()>,
     outstanding: Arc<()>,
@@ -66,13 +66,13 @@ pub(super) struct Counters {
 }
 
 /// A request counts as outstanding until this is dropped.
-pub(super) struct Outstanding {
+pub(super) struct OutstandingRequest {
     arrived: Instant,
     _counted: Arc<()>,
 }
 
 /// The counters at one moment.
-pub(super) struct Traffic {
+pub(super) struct TrafficSnapshot {
     pub connections: u64,
     pub outstanding: u64,
     pub received: u64,
@@ -81,18 +81,18 @@ pub(super) struct Traffic {
     pub latency: (u64, f64, u64),
 }
 
-impl Counters {
+impl ZooKeeperCounters {
     pub fn open_connection(&self) -> Arc<()> {
         self.connections.clone()
     }
 
-    pub fn receive(&self, arrived: Instant) -> Outstanding {
+    pub fn receive(&self, arrived: Instant) -> OutstandingRequest {
         self.received.fetch_add(1, Relaxed);
-        Outstanding { arrived, _counted: self.outstanding.clone() }
+        OutstandingRequest { arrived, _counted: self.outstanding.clone() }
     }
 
     /// Returns the latency of the request.
-    pub fn reply(&self, request: &Outstanding, now: Instant) -> Duration {
+    pub fn reply(&self, request: &OutstandingRequest, now: Instant) -> Duration {
         let latency = now.since(request.arrived);
         let ([shortest, sum, longest], micros) = (&self.latency, latency.as_micros() as u64);
         self.replied.fetch_add(1, Relaxed);
@@ -107,18 +107,18 @@ impl Counters {
     }
 
     /// Counts the end of a connection. The client cannot be told why, so the operator is.
-    pub fn close(&self, client: IpAddr, closed: &Closed, world: &World) {
+    pub fn close(&self, client: IpAddr, closed: &ConnectionEndReason, world: &World) {
         let (reason, detail) = match closed {
-            Closed::ByClient => (0, None),
-            Closed::SessionEnded => (1, None),
-            Closed::Silent => (2, None),
+            ConnectionEndReason::ByClient => (0, None),
+            ConnectionEndReason::SessionEnded => (1, None),
+            ConnectionEndReason::Silent => (2, None),
             // This and a failed handshake are problems of their own.
-            Closed::NoLeader => (3, None),
-            Closed::Malformed => {
+            ConnectionEndReason::NoLeader => (3, None),
+            ConnectionEndReason::Malformed => {
                 (4, Some("a frame is malformed, or above zookeeper.max_request_bytes; is TLS on at both ends?".into()))
             }
-            Closed::Handshake => (5, None),
-            Closed::Failed(error) => (5, Some(error.to_string())),
+            ConnectionEndReason::Handshake => (5, None),
+            ConnectionEndReason::Failed(error) => (5, Some(error.to_string())),
         };
         self.closed[reason].fetch_add(1, Relaxed);
         tracing::debug!(%client, reason = REASONS[reason], why = detail, "the connection of a ZooKeeper client has ended");
@@ -127,17 +127,17 @@ impl Counters {
         }
     }
 
-    pub fn traffic(&self) -> Traffic {
+    pub fn traffic(&self) -> TrafficSnapshot {
         let [connections, outstanding] =
             [&self.connections, &self.outstanding].map(|it| Arc::strong_count(it) as u64 - 1);
         let [received, replied, events] = [&self.received, &self.replied, &self.events].map(|it| it.load(Relaxed));
         let [shortest, sum, longest] = self.latency.each_ref().map(|it| it.load(Relaxed));
         let latency = ((!shortest).min(longest) / 1_000, sum as f64 / 1e3 / replied.max(1) as f64, longest / 1_000);
-        Traffic { connections, outstanding, received, sent: replied + events, latency }
+        TrafficSnapshot { connections, outstanding, received, sent: replied + events, latency }
     }
 }
 
-pub(super) fn collect(service: &Service) -> Vec<Metric> {
+pub(super) fn collect(service: &ZooKeeperService) -> Vec<Metric> {
     let (zxid, counts) = service.store().read_local(|state| (state.zookeeper().zxid(), state.zookeeper().counts()));
     let (counters, traffic) = (&service.counters, service.counters.traffic());
     let closed = REASONS.iter().zip(&counters.closed);

@@ -25,14 +25,17 @@ use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use tokio::sync::Semaphore;
 
-use self::metrics::Counters;
-use self::transport::Transport;
+use self::metrics::ZooKeeperCounters;
+use self::transport::TlsMode;
 use crate::config::{Config, ZooKeeper, ZooKeeperUser};
 use crate::context::{Backend, Context};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::opaque::Opaque;
-use crate::serve::{self, Capacity, Logins, Port, Ports, Protocol, Reload, Tls, certificates};
+use crate::serve::{
+    self, ListenerTls, LoginThrottle, PortCapacity, PortPlanner, PreparedReload, ProtocolPort, ProtocolServer,
+    certificates,
+};
 use crate::store::Store;
 use crate::store::zookeeper::{self, ZooKeeperStore};
 use crate::world::{Instant, Task, World};
@@ -41,42 +44,42 @@ use crate::world::{Instant, Task, World};
 const NAME: &str = "ZooKeeper's protocol";
 
 /// The part of one server.
-struct Server {
+struct ZooKeeperServer {
     /// `None` if the port is off.
-    listening: Option<Listening>,
-    task: Background,
+    listening: Option<ZooKeeperListener>,
+    task: BackgroundTask,
 }
 
-struct Listening {
+struct ZooKeeperListener {
     addrs: Vec<SocketAddr>,
-    service: Opaque<Service>,
-    port: Port,
+    service: Opaque<ZooKeeperService>,
+    port: ProtocolPort,
 }
 
 /// It ends with the server, after its connections.
-struct Background(Task<()>);
+struct BackgroundTask(Task<()>);
 
-impl Drop for Background {
+impl Drop for BackgroundTask {
     fn drop(&mut self) {
         self.0.abort();
     }
 }
 
 /// What all connections share.
-struct Service {
+struct ZooKeeperService {
     world: World,
     context: Arc<Context>,
     nodes: Arc<ZooKeeperStore>,
     settings: ZooKeeper,
     port: u16,
     sessions_per_client: u32,
-    tls: Option<Tls>,
+    tls: Option<ListenerTls>,
     certificate_tokens: serve::CertificateTokens,
     users: ArcSwap<BTreeMap<String, ZooKeeperUser>>,
-    logins: Logins,
+    logins: LoginThrottle,
     long_lists: Arc<Semaphore>,
-    counters: Counters,
-    connections: registry::Registry,
+    counters: ZooKeeperCounters,
+    connections: registry::ConnectionRegistry,
     started: Instant,
 }
 
@@ -84,36 +87,41 @@ struct Service {
 ///
 /// # Errors
 /// [`Error::Operator`] if an address or a certificate cannot be used.
-pub(crate) async fn start(ports: &mut Ports, config: &Config, workers: usize) -> Result<Option<Box<dyn Protocol>>> {
+pub(crate) async fn start(
+    ports: &mut PortPlanner,
+    config: &Config,
+    workers: usize,
+) -> Result<Option<Box<dyn ProtocolServer>>> {
     let context = ports.context.clone();
     let (Backend::Server(store), world) = (&context.backend, &context.world) else { return Ok(None) };
     // A leader without the port reaps for the clients of the others.
     let interval = config.zookeeper.as_ref().map_or(limits::ZOOKEEPER_REAP_INTERVAL, |it| it.reap_interval);
     let reaping = zookeeper::reap(store.unchecked().clone(), interval);
     let Some(settings) = config.zookeeper.clone() else {
-        return Ok(Some(Box::new(Server { listening: None, task: Background(world.spawn(reaping)) })));
+        return Ok(Some(Box::new(ZooKeeperServer { listening: None, task: BackgroundTask(world.spawn(reaping)) })));
     };
     let mut listeners = Vec::new();
-    for (addr, transport) in Transport::of_addrs(config, &settings) {
+    for (addr, transport) in TlsMode::of_addrs(config, &settings) {
         let (addr, listener) = serve::listen(world, addr, NAME).await?;
         listeners.push((addr, listener, transport));
     }
     let addrs = Vec::from_iter(listeners.iter().map(|(addr, ..)| *addr));
     let acceptor = certificates::acceptor(&context, settings.tls.as_ref()).await?;
     let (nodes, serving) = ZooKeeperStore::new(store.clone(), workers);
-    let service = Opaque::new(Service {
+    let service = Opaque::new(ZooKeeperService {
         world: world.clone(),
         context: context.clone(),
         nodes,
         port: addrs.first().map_or(0, SocketAddr::port),
         sessions_per_client: config.limits.sessions_per_client.unwrap_or(limits::ZOOKEEPER_SESSIONS_PER_CLIENT),
-        tls: acceptor.map(|acceptor| Tls { acceptor, handshake_timeout: config.limits.https_handshake_timeout }),
+        tls: acceptor
+            .map(|acceptor| ListenerTls { acceptor, handshake_timeout: config.limits.https_handshake_timeout }),
         certificate_tokens: ArcSwap::from_pointee(settings.certificate_tokens.clone()),
         users: ArcSwap::from_pointee(settings.users.clone()),
-        logins: Logins::new(world, NAME),
+        logins: LoginThrottle::new(world, NAME),
         long_lists: Arc::new(Semaphore::new(workers.max(1))),
-        counters: Counters::default(),
-        connections: registry::Registry::default(),
+        counters: ZooKeeperCounters::default(),
+        connections: registry::ConnectionRegistry::default(),
         started: world.clock.now(),
         settings,
     });
@@ -123,7 +131,7 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config, workers: usize) ->
     let (per_client, files) = (limits::ZOOKEEPER_CONNECTIONS_PER_CLIENT, limits::ZOOKEEPER_FILES);
     let port = ports.open(
         NAME,
-        Capacity {
+        PortCapacity {
             port: "zookeeper",
             per_client_setting: None,
             connections: limits::HTTP_CONNECTIONS,
@@ -136,12 +144,12 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config, workers: usize) ->
         let service = service.clone();
         port.accept(listener, None, move |accepted| connection::serve(service.clone(), transport, accepted));
     }
-    let task = Background(world.spawn(async { _ = tokio::join!(reaping, serving) }));
-    Ok(Some(Box::new(Server { listening: Some(Listening { addrs, service, port }), task })))
+    let task = BackgroundTask(world.spawn(async { _ = tokio::join!(reaping, serving) }));
+    Ok(Some(Box::new(ZooKeeperServer { listening: Some(ZooKeeperListener { addrs, service, port }), task })))
 }
 
 #[async_trait]
-impl Protocol for Server {
+impl ProtocolServer for ZooKeeperServer {
     fn addrs(&self, port: &str) -> &[SocketAddr] {
         self.listening.as_ref().filter(|_| port == "zookeeper").map_or(&[], |listening| &listening.addrs)
     }
@@ -151,8 +159,10 @@ impl Protocol for Server {
     }
 
     /// New connections get the new certificates, and all of them the new tokens and users.
-    async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<Reload<'a>> {
-        let Some((Listening { service, .. }, settings)) = self.listening.as_ref().zip(config.zookeeper.as_ref()) else {
+    async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<PreparedReload<'a>> {
+        let Some((ZooKeeperListener { service, .. }, settings)) =
+            self.listening.as_ref().zip(config.zookeeper.as_ref())
+        else {
             return Ok(Box::new(|| Ok(())));
         };
         let acceptor = service.tls.as_ref().map(|tls| &tls.acceptor);
@@ -168,7 +178,7 @@ impl Protocol for Server {
 
     /// The clients take their sessions to other servers.
     async fn shutdown(self: Box<Self>) {
-        let Server { listening, task } = *self;
+        let ZooKeeperServer { listening, task } = *self;
         if let Some(listening) = listening {
             listening.port.shutdown().await;
         }
@@ -176,7 +186,7 @@ impl Protocol for Server {
     }
 }
 
-impl Service {
+impl ZooKeeperService {
     fn store(&self) -> &Store {
         self.nodes.authorized().unchecked()
     }

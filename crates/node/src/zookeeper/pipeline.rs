@@ -14,14 +14,14 @@ use futures_util::StreamExt;
 use tokio::io::{AsyncWrite, AsyncWriteExt, WriteHalf};
 use tokio::sync::{mpsc, watch};
 
-use super::Service;
+use super::ZooKeeperService;
 use super::chunked::LongReply;
-use super::metrics::{Closed, Outstanding};
+use super::metrics::{ConnectionEndReason, OutstandingRequest};
 use super::registry::ConnectionStats;
 use super::replies::{self, ReplyTo};
-use super::requests::{Body, Request};
-use super::sasl::Challenge;
-use super::wire::{Writer, opcode};
+use super::requests::{ZooKeeperRequest, ZooKeeperRequestBody};
+use super::sasl::SaslChallenge;
+use super::wire::{JuteWriter, opcode};
 use crate::budget::{self, BudgetAccount, BudgetPermit, BudgetResource};
 use crate::config::ZooKeeperUser;
 use crate::context::Audited;
@@ -34,63 +34,76 @@ use crate::store::zookeeper::{ConnectionLease, ResumedWatches, ZnodeRead, ZnodeR
 use crate::world::{BoxStream, Instant, World};
 
 /// A request that waits for its turn.
-pub(super) struct Queued {
-    request: Request,
+pub(super) struct QueuedRequest {
+    request: ZooKeeperRequest,
     /// The length of its frame.
     pub bytes: usize,
     /// The last request of those that arrived together holds the memory of all.
     pub permit: BudgetPermit,
-    outstanding: Outstanding,
+    outstanding: OutstandingRequest,
 }
 
-impl Queued {
-    pub fn new(service: &Service, request: Request, bytes: usize, arrived: Instant) -> Queued {
-        Queued { request, bytes, permit: BudgetPermit::default(), outstanding: service.counters.receive(arrived) }
+impl QueuedRequest {
+    pub fn new(service: &ZooKeeperService, request: ZooKeeperRequest, bytes: usize, arrived: Instant) -> QueuedRequest {
+        QueuedRequest {
+            request,
+            bytes,
+            permit: BudgetPermit::default(),
+            outstanding: service.counters.receive(arrived),
+        }
     }
 }
 
 /// A request under way. If the connection ends first, the audit log says that its outcome is unknown.
-struct Begun {
+struct InFlightRequest {
     xid: i32,
     opcode: i32,
     audited: Option<Audited>,
-    outstanding: Outstanding,
+    outstanding: OutstandingRequest,
     _permit: BudgetPermit,
 }
 
-impl Drop for Begun {
+impl Drop for InFlightRequest {
     fn drop(&mut self) {
         self.audited.take().into_iter().for_each(|audited| audited.end(500));
     }
 }
 
 /// The frames that are not sent yet.
-pub(super) struct Output<'a> {
+pub(super) struct FrameOutput<'a> {
     world: &'a World,
     socket: WriteHalf<BoxStream>,
     lease: &'a ConnectionLease,
     stats: &'a ConnectionStats,
-    pub frames: Writer,
+    pub frames: JuteWriter,
     permits: Vec<BudgetPermit>,
     /// Whether the client has closed its end.
     is_closed: bool,
 }
 
-impl<'a> Output<'a> {
+impl<'a> FrameOutput<'a> {
     pub fn new(
         world: &'a World,
         socket: WriteHalf<BoxStream>,
         lease: &'a ConnectionLease,
         stats: &'a ConnectionStats,
-    ) -> Output<'a> {
-        Output { world, socket, lease, stats, frames: Writer::default(), permits: Vec::new(), is_closed: false }
+    ) -> FrameOutput<'a> {
+        FrameOutput {
+            world,
+            socket,
+            lease,
+            stats,
+            frames: JuteWriter::default(),
+            permits: Vec::new(),
+            is_closed: false,
+        }
     }
 
     /// Drops the frames for a client that has left. Its remaining requests, such as closeSession, are still executed.
-    async fn flush(&mut self) -> Result<(), Closed> {
+    async fn flush(&mut self) -> Result<(), ConnectionEndReason> {
         if !self.is_closed {
             match self.send().await {
-                Err(Closed::ByClient) => self.is_closed = true,
+                Err(ConnectionEndReason::ByClient) => self.is_closed = true,
                 sent => sent?,
             }
         }
@@ -102,7 +115,7 @@ impl<'a> Output<'a> {
 
     /// Hands no byte to the socket without a valid lease (Z4). A client that makes room in a full socket is alive, although
     /// kazoo sends no ping while it reads.
-    async fn send(&mut self) -> Result<(), Closed> {
+    async fn send(&mut self) -> Result<(), ConnectionEndReason> {
         let mut unsent = &self.frames.0[..];
         while !unsent.is_empty() {
             self.lease.valid().await;
@@ -115,8 +128,14 @@ impl<'a> Output<'a> {
                 }
                 false => Poll::Ready(None),
             });
-            match self.world.timeout(limits::IDLE_TIMEOUT, write).await.ok_or(Closed::Silent)?.transpose()? {
-                Some(0) => return Err(Closed::ByClient),
+            match self
+                .world
+                .timeout(limits::IDLE_TIMEOUT, write)
+                .await
+                .ok_or(ConnectionEndReason::Silent)?
+                .transpose()?
+            {
+                Some(0) => return Err(ConnectionEndReason::ByClient),
                 Some(written) => {
                     unsent = &unsent[written..];
                     if was_full {
@@ -127,17 +146,20 @@ impl<'a> Output<'a> {
             }
         }
         if !self.frames.0.is_empty() {
-            self.world.timeout(limits::IDLE_TIMEOUT, self.socket.flush()).await.ok_or(Closed::Silent)??;
+            self.world
+                .timeout(limits::IDLE_TIMEOUT, self.socket.flush())
+                .await
+                .ok_or(ConnectionEndReason::Silent)??;
         }
         Ok(())
     }
 
-    async fn flush_if_full(&mut self) -> Result<(), Closed> {
+    async fn flush_if_full(&mut self) -> Result<(), ConnectionEndReason> {
         if self.frames.0.len() < limits::ZOOKEEPER_WRITE { Ok(()) } else { self.flush().await }
     }
 
     /// Charges the memory for a reply.
-    async fn reserve(&mut self, account: &BudgetAccount, size: usize) -> Result<(), Closed> {
+    async fn reserve(&mut self, account: &BudgetAccount, size: usize) -> Result<(), ConnectionEndReason> {
         let permit = match account.try_acquire(BudgetResource::Responses, size) {
             Some(permit) => permit,
             None => {
@@ -151,11 +173,11 @@ impl<'a> Output<'a> {
     }
 }
 
-pub(super) struct Pipeline<'a> {
-    service: &'a Service,
+pub(super) struct RequestPipeline<'a> {
+    service: &'a ZooKeeperService,
     session: ZooKeeperSession,
-    output: Output<'a>,
-    queue: VecDeque<Queued>,
+    output: FrameOutput<'a>,
+    queue: VecDeque<QueuedRequest>,
     /// The number of queued requests that had arrived when the last round or entry began. They need no other round.
     confirmed: usize,
     /// The client has got all events up to this zxid. It resumes its watches after the zxid of its last reply.
@@ -167,21 +189,21 @@ pub(super) struct Pipeline<'a> {
     implicit_token: Option<ImplicitToken>,
     /// Those that the client has logged in as, as they were then.
     users: BTreeMap<String, ZooKeeperUser>,
-    challenge: Option<Challenge>,
+    challenge: Option<SaslChallenge>,
     is_over: bool,
 }
 
-impl<'a> Pipeline<'a> {
+impl<'a> RequestPipeline<'a> {
     /// `promised` is the zxid of the client's handshake.
     pub fn new(
-        service: &'a Service,
+        service: &'a ZooKeeperService,
         session: ZooKeeperSession,
-        output: Output<'a>,
+        output: FrameOutput<'a>,
         promised: u64,
         (budget, account): (budget::BudgetConnection, watch::Sender<BudgetAccount>),
         implicit_token: ImplicitToken,
-    ) -> Pipeline<'a> {
-        Pipeline {
+    ) -> RequestPipeline<'a> {
+        RequestPipeline {
             service,
             session,
             output,
@@ -199,9 +221,9 @@ impl<'a> Pipeline<'a> {
 
     pub async fn run(
         mut self,
-        mut inbox: mpsc::Receiver<Vec<Queued>>,
+        mut inbox: mpsc::Receiver<Vec<QueuedRequest>>,
         mut stopping: watch::Receiver<bool>,
-    ) -> Result<(), Closed> {
+    ) -> Result<(), ConnectionEndReason> {
         while !self.is_over {
             while self.queue.len() < limits::ZOOKEEPER_BATCH
                 && let Ok(piece) = inbox.try_recv()
@@ -211,11 +233,18 @@ impl<'a> Pipeline<'a> {
             self.check_users()?;
             self.refresh_token().await?;
             let next = self.queue.front().map(|queued| &queued.request.body);
-            if !matches!(next, None | Some(Body::Auth { .. } | Body::Sasl(_) | Body::ResumeWatches(_))) {
+            if !matches!(
+                next,
+                None | Some(
+                    ZooKeeperRequestBody::Auth { .. }
+                        | ZooKeeperRequestBody::Sasl(_)
+                        | ZooKeeperRequestBody::ResumeWatches(_)
+                )
+            ) {
                 self.session.settle_watches()?;
             }
             match next {
-                Some(Body::Write(_)) => self.write().await?,
+                Some(ZooKeeperRequestBody::Write(_)) => self.write().await?,
                 Some(body) if self.confirmed == 0 && self.needs_round(body) => {
                     self.output.flush().await?;
                     self.confirmed = self.queue.len();
@@ -227,7 +256,7 @@ impl<'a> Pipeline<'a> {
                     self.output.flush().await?;
                     tokio::select! {
                         biased;
-                        piece = inbox.recv() => self.queue.extend(piece.ok_or(Closed::ByClient)?),
+                        piece = inbox.recv() => self.queue.extend(piece.ok_or(ConnectionEndReason::ByClient)?),
                         () = self.session.has_events() => {}
                         _ = stopping.changed() => self.is_over = true,
                     }
@@ -239,8 +268,8 @@ impl<'a> Pipeline<'a> {
         Ok(self.output.socket.shutdown().await?)
     }
 
-    async fn refresh_token(&mut self) -> Result<(), Closed> {
-        let Service { context, certificate_tokens, .. } = self.service;
+    async fn refresh_token(&mut self) -> Result<(), ConnectionEndReason> {
+        let ZooKeeperService { context, certificate_tokens, .. } = self.service;
         if let Some(implicit) = &self.implicit_token
             && let Some(caller) = implicit.replacement(context, certificate_tokens, &self.session.client.caller)
         {
@@ -259,21 +288,26 @@ impl<'a> Pipeline<'a> {
         self.account.send_replace(client.account.clone());
     }
 
-    fn needs_round(&self, body: &Body) -> bool {
-        matches!(body, Body::Sync(_))
-            || (matches!(body, Body::Reads(_) | Body::AddWatch(..)) && !self.service.settings.reads_locally)
+    fn needs_round(&self, body: &ZooKeeperRequestBody) -> bool {
+        matches!(body, ZooKeeperRequestBody::Sync(_))
+            || (matches!(body, ZooKeeperRequestBody::Reads(_) | ZooKeeperRequestBody::AddWatch(..))
+                && !self.service.settings.reads_locally)
     }
 
-    fn begin(&mut self) -> Option<(ReplyTo, Body, Begun)> {
-        let Queued { request, permit, outstanding, .. } = self.queue.pop_front()?;
+    fn begin(&mut self) -> Option<(ReplyTo, ZooKeeperRequestBody, InFlightRequest)> {
+        let QueuedRequest { request, permit, outstanding, .. } = self.queue.pop_front()?;
         self.confirmed = self.confirmed.saturating_sub(1);
         let (context, caller) = (&self.service.context, &self.session.client.caller);
         let audited = request.audited().and_then(|(name, paths)| context.audit(caller, name, paths));
-        let Request { xid, opcode, parts, body } = request;
-        Some((ReplyTo { xid, opcode, parts }, body, Begun { xid, opcode, audited, outstanding, _permit: permit }))
+        let ZooKeeperRequest { xid, opcode, parts, body } = request;
+        Some((
+            ReplyTo { xid, opcode, parts },
+            body,
+            InFlightRequest { xid, opcode, audited, outstanding, _permit: permit },
+        ))
     }
 
-    fn end(&self, mut begun: Begun, status: Result<(), Code>) {
+    fn end(&self, mut begun: InFlightRequest, status: Result<(), Code>) {
         let now = self.service.world.clock.now();
         let latency = self.service.counters.reply(&begun.outstanding, now);
         self.output.stats.reply(begun.xid, begun.opcode, now, latency);
@@ -288,7 +322,7 @@ impl<'a> Pipeline<'a> {
         }
     }
 
-    async fn send_events(&mut self, zxid: u64) -> Result<(), Closed> {
+    async fn send_events(&mut self, zxid: u64) -> Result<(), ConnectionEndReason> {
         while let Some(events) = self.session.events(zxid)? {
             if events.is_empty() {
                 tokio::task::yield_now().await;
@@ -302,26 +336,28 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Sends the events that precede a reply with this zxid.
-    async fn promise(&mut self, zxid: u64) -> Result<(), Closed> {
+    async fn promise(&mut self, zxid: u64) -> Result<(), ConnectionEndReason> {
         self.promised = zxid;
         self.output.stats.set_zxid(zxid);
         self.send_events(zxid).await
     }
 
     /// Executes the writes at the head of the queue.
-    async fn write(&mut self) -> Result<(), Closed> {
+    async fn write(&mut self) -> Result<(), ConnectionEndReason> {
         self.output.flush().await?;
         let (mut requests, mut pending, mut bytes) = (Vec::new(), Vec::new(), 0);
         // Each grant to `auth` grows by these.
         let identities: usize = self.session.client.credentials.identities.iter().map(Identity::bytes).sum();
         let most = self.service.world.entropy.portion(limits::ZOOKEEPER_BATCH);
-        while let Some(next) = self.queue.front().filter(|next| matches!(next.request.body, Body::Write(_))) {
+        while let Some(next) =
+            self.queue.front().filter(|next| matches!(next.request.body, ZooKeeperRequestBody::Write(_)))
+        {
             bytes += next.bytes + identities * auth_grants(&next.request.body);
             if self.is_over || requests.len() == most || (bytes > limits::ZOOKEEPER_BATCH_BYTES && !requests.is_empty())
             {
                 break;
             }
-            let Some((to, Body::Write(request), begun)) = self.begin() else { break };
+            let Some((to, ZooKeeperRequestBody::Write(request), begun)) = self.begin() else { break };
             self.is_over = request == zookeeper::Request::Close;
             requests.push(request);
             pending.push((to, begun));
@@ -342,25 +378,25 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Handles the request at the head of the queue, which is no write.
-    async fn respond(&mut self) -> Result<(), Closed> {
+    async fn respond(&mut self) -> Result<(), ConnectionEndReason> {
         let Some((to, body, begun)) = self.begin() else { return Ok(()) };
         if changes_watches(&body) {
             self.session.catch_up().await;
         }
         let status = match body {
-            Body::Reads(reads) => self.read(to, &reads).await?,
-            Body::Sync(path) => {
+            ZooKeeperRequestBody::Reads(reads) => self.read(to, &reads).await?,
+            ZooKeeperRequestBody::Sync(path) => {
                 let (zxid, _) = self.session.read(&[])?;
                 self.promise(zxid).await?;
                 self.output.reserve(&self.session.client.account, path.len()).await?;
                 to.with(&mut self.output.frames, zxid, |out| out.bytes(path));
                 Ok(())
             }
-            Body::WhoAmI => {
+            ZooKeeperRequestBody::WhoAmI => {
                 to.identities(&mut self.output.frames, self.promised, &self.session.client.credentials);
                 Ok(())
             }
-            Body::AddWatch(path, watches) => {
+            ZooKeeperRequestBody::AddWatch(path, watches) => {
                 let (zxid, status) = self.session.add_watch(&path, watches)?;
                 self.promise(zxid).await?;
                 match status {
@@ -370,29 +406,29 @@ impl<'a> Pipeline<'a> {
                 }
                 status
             }
-            Body::FindWatch(path, watches) => {
+            ZooKeeperRequestBody::FindWatch(path, watches) => {
                 let (zxid, status) = self.session.find_watch(&path, watches, to.opcode == opcode::REMOVE_WATCHES)?;
                 self.promise(zxid).await?;
                 self.reply(&to, status)
             }
-            Body::ResumeWatches(resumed) => {
+            ZooKeeperRequestBody::ResumeWatches(resumed) => {
                 // More parts can follow, whose events are not sent yet. So the reply promises nothing new.
                 let zxid = Box::pin(self.resume_watches(*resumed)).await?;
                 self.send_events(zxid).await?;
                 self.reply(&to, Ok(()))
             }
-            Body::Auth { scheme, secret } => {
+            ZooKeeperRequestBody::Auth { scheme, secret } => {
                 let is_accepted = Box::pin(self.authenticate(&scheme, &secret)).await?;
                 self.reply(&to, if is_accepted { Ok(()) } else { Err(Code::AuthFailed) })
             }
-            Body::Sasl(message) => {
+            ZooKeeperRequestBody::Sasl(message) => {
                 let next = Box::pin(self.sasl(&message)).await?;
                 to.sasl(&mut self.output.frames, self.promised, next.as_deref());
                 next.map(drop).ok_or(Code::AuthFailed)
             }
-            Body::Ping => self.reply(&to, Ok(())),
-            Body::Refused(code) => self.reply(&to, Err(code)),
-            Body::Write(_) => return Err(Error::Bug("a write has left the pipeline".into()).into()),
+            ZooKeeperRequestBody::Ping => self.reply(&to, Ok(())),
+            ZooKeeperRequestBody::Refused(code) => self.reply(&to, Err(code)),
+            ZooKeeperRequestBody::Write(_) => return Err(Error::Bug("a write has left the pipeline".into()).into()),
         };
         self.is_over = status == Err(Code::AuthFailed);
         self.end(begun, status);
@@ -403,7 +439,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Sets the watches in parts, as if the client had sent several requests.
-    async fn resume_watches(&mut self, mut rest: ResumedWatches) -> Result<u64, Closed> {
+    async fn resume_watches(&mut self, mut rest: ResumedWatches) -> Result<u64, ConnectionEndReason> {
         loop {
             let mut remaining = self.service.world.entropy.portion(limits::ZOOKEEPER_RESUMED_AT_ONCE);
             let ResumedWatches { zxid, data, missing, children, persistent, recursive } = &mut rest;
@@ -429,7 +465,7 @@ impl<'a> Pipeline<'a> {
         status
     }
 
-    async fn read(&mut self, to: ReplyTo, reads: &[ZnodeRead]) -> Result<Result<(), Code>, Closed> {
+    async fn read(&mut self, to: ReplyTo, reads: &[ZnodeRead]) -> Result<Result<(), Code>, ConnectionEndReason> {
         if let [ZnodeRead { query: ZnodeReadKind::Ephemerals, path, .. }] = reads {
             let (zxid, paths) = self.session.ephemerals()?;
             let reply = Box::pin(LongReply::to_paths(&to, zxid, paths, path.trim())).await;
@@ -453,7 +489,7 @@ impl<'a> Pipeline<'a> {
         to: &ReplyTo,
         zxid: u64,
         reply: Option<LongReply>,
-    ) -> Result<Result<(), Code>, Closed> {
+    ) -> Result<Result<(), Code>, ConnectionEndReason> {
         let account = self.session.client.account.clone();
         let size = self.service.world.entropy.portion(limits::ZOOKEEPER_WRITE);
         let chunks = reply.map(|reply| view::evictable(&account, reply.into_chunks(size).map(Ok).boxed()).boxed());
@@ -469,16 +505,21 @@ impl<'a> Pipeline<'a> {
     }
 }
 
-fn changes_watches(body: &Body) -> bool {
+fn changes_watches(body: &ZooKeeperRequestBody) -> bool {
     match body {
-        Body::Reads(reads) => reads.iter().any(|read| read.watch),
-        other => matches!(other, Body::AddWatch(..) | Body::FindWatch(..) | Body::ResumeWatches(_)),
+        ZooKeeperRequestBody::Reads(reads) => reads.iter().any(|read| read.watch),
+        other => matches!(
+            other,
+            ZooKeeperRequestBody::AddWatch(..)
+                | ZooKeeperRequestBody::FindWatch(..)
+                | ZooKeeperRequestBody::ResumeWatches(_)
+        ),
     }
 }
 
 /// The number of grants to the sender's identities in a write.
-fn auth_grants(body: &Body) -> usize {
-    let Body::Write(zookeeper::Request::Ops(ops)) = body else { return 0 };
+fn auth_grants(body: &ZooKeeperRequestBody) -> usize {
+    let ZooKeeperRequestBody::Write(zookeeper::Request::Ops(ops)) = body else { return 0 };
     let count = |op: &Op| match op {
         Op::Create { acl, .. } | Op::SetAcl { acl, .. } => {
             acl.grants().iter().filter(|grant| grant.identity.scheme == "auth").count()

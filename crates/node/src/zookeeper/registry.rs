@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use super::wire::{Hello, opcode};
+use super::wire::{ConnectHandshake, opcode};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, WallTime, World};
 
 #[derive(Default)]
-pub(super) struct Registry {
+pub(super) struct ConnectionRegistry {
     next_id: AtomicU64,
     connections: Mutex<BTreeMap<u64, Arc<ConnectionStats>>>,
 }
@@ -25,12 +25,12 @@ pub(super) struct ConnectionStats {
     events: AtomicU64,
     /// The zxid of the last reply.
     zxid: AtomicU64,
-    replies: Mutex<Replies>,
+    replies: Mutex<ReplyStats>,
 }
 
 /// The replies of a connection after its handshake.
 #[derive(Clone, Copy, Default)]
-struct Replies {
+struct ReplyStats {
     count: u64,
     /// The last xid that the client has counted. Pings and logins have fixed negative ones.
     xid: i32,
@@ -45,22 +45,22 @@ struct Replies {
 }
 
 /// The connection is listed until this is dropped.
-pub(super) struct Registration<'a> {
-    registry: &'a Registry,
+pub(super) struct RegisteredConnection<'a> {
+    registry: &'a ConnectionRegistry,
     id: u64,
     pub stats: Arc<ConnectionStats>,
 }
 
-impl Drop for Registration<'_> {
+impl Drop for RegisteredConnection<'_> {
     fn drop(&mut self) {
         self.registry.connections.locked().remove(&self.id);
     }
 }
 
-impl Registry {
+impl ConnectionRegistry {
     /// `hello` is the server's response to the handshake, which counts as the first request.
-    pub fn register(&self, peer: SocketAddr, hello: &Hello, world: &World) -> Registration<'_> {
-        let Hello { session, timeout, .. } = *hello;
+    pub fn register(&self, peer: SocketAddr, hello: &ConnectHandshake, world: &World) -> RegisteredConnection<'_> {
+        let ConnectHandshake { session, timeout, .. } = *hello;
         let stats = Arc::new(ConnectionStats {
             peer,
             session,
@@ -73,7 +73,7 @@ impl Registry {
         });
         let id = self.next_id.fetch_add(1, Relaxed);
         self.connections.locked().insert(id, stats.clone());
-        Registration { registry: self, id, stats }
+        RegisteredConnection { registry: self, id, stats }
     }
 
     /// The oldest first.
@@ -90,7 +90,7 @@ impl ConnectionStats {
     pub fn reply(&self, xid: i32, opcode: i32, now: Instant, latency: Duration) {
         let mut replies = self.replies.locked();
         let before = *replies;
-        *replies = Replies {
+        *replies = ReplyStats {
             count: before.count + 1,
             xid: if xid < 0 { before.xid } else { xid },
             opcode: Some(opcode),
@@ -122,7 +122,7 @@ impl ConnectionStats {
     }
 
     /// Parsers expect all these fields, in this order.
-    fn details(&self, replies: &Replies) -> String {
+    fn details(&self, replies: &ReplyStats) -> String {
         let ConnectionStats { session, timeout, established: (WallTime(established), _), .. } = self;
         let [time, last, shortest, longest, total] =
             [replies.time, replies.latency, replies.shortest, replies.longest, replies.total]

@@ -1,7 +1,7 @@
 //! Encodes replies and events. A reply begins with the xid of its request, a zxid and an error. An error has no body.
 
 use super::wire::opcode::*;
-use super::wire::{EVENT, Writer};
+use super::wire::{EVENT, JuteWriter};
 use crate::limits;
 use crate::state::zookeeper::{Applied, Code, Credentials, Event, Failure, Identity, Op, Request, Written};
 use crate::store::zookeeper::ZnodeReadResult;
@@ -22,22 +22,22 @@ pub(super) struct ReplyTo {
 }
 
 impl ReplyTo {
-    pub fn with(&self, out: &mut Writer, zxid: u64, body: impl FnOnce(&mut Writer) -> &mut Writer) {
+    pub fn with(&self, out: &mut JuteWriter, zxid: u64, body: impl FnOnce(&mut JuteWriter) -> &mut JuteWriter) {
         out.frame(|out| _ = body(out.int(self.xid).unsigned(zxid).int(0)));
     }
 
     /// A reply without a body.
-    pub fn status(&self, out: &mut Writer, zxid: u64, status: Result<(), Code>) {
+    pub fn status(&self, out: &mut JuteWriter, zxid: u64, status: Result<(), Code>) {
         out.frame(|out| _ = out.int(self.xid).unsigned(zxid).int(status.map_or_else(|code| code as i32, |()| 0)));
     }
 
     /// Even a refusal has a body. Without one, Java's client would take it for a broken connection, and try again for ever.
-    pub fn sasl(&self, out: &mut Writer, zxid: u64, message: Option<&str>) {
+    pub fn sasl(&self, out: &mut JuteWriter, zxid: u64, message: Option<&str>) {
         let error = message.map_or(Code::AuthFailed as i32, |_| 0);
         out.frame(|out| _ = out.int(self.xid).unsigned(zxid).int(error).data(message.map(str::as_bytes)));
     }
 
-    pub fn written(&self, out: &mut Writer, Written { zxid, result }: &Written) {
+    pub fn written(&self, out: &mut JuteWriter, Written { zxid, result }: &Written) {
         match (self.opcode, result) {
             (MULTI, Ok(results)) => self.with(out, *zxid, |out| {
                 for (opcode, result) in self.parts.iter().zip(results) {
@@ -61,7 +61,7 @@ impl ReplyTo {
         }
     }
 
-    pub fn read(&self, out: &mut Writer, zxid: u64, results: &[Result<ZnodeReadResult, Code>]) {
+    pub fn read(&self, out: &mut JuteWriter, zxid: u64, results: &[Result<ZnodeReadResult, Code>]) {
         match (self.opcode, results) {
             (MULTI_READ, _) => self.with(out, zxid, |out| {
                 for (opcode, result) in self.parts.iter().zip(results) {
@@ -79,7 +79,7 @@ impl ReplyTo {
         }
     }
 
-    pub fn identities(&self, out: &mut Writer, zxid: u64, Credentials { address, identities, .. }: &Credentials) {
+    pub fn identities(&self, out: &mut JuteWriter, zxid: u64, Credentials { address, identities, .. }: &Credentials) {
         self.with(out, zxid, |out| {
             out.count(address.iter().count() + identities.len());
             address.iter().for_each(|address| _ = out.bytes(Identity::IP).bytes(address.to_string()));
@@ -93,7 +93,7 @@ impl ReplyTo {
 }
 
 /// As in ZooKeeper, an event that a client has missed while it was away has no zxid.
-pub(super) fn event(out: &mut Writer, event: &Event) {
+pub(super) fn event(out: &mut JuteWriter, event: &Event) {
     let zxid = if event.zxid == 0 { -1 } else { event.zxid.cast_signed() };
     out.frame(|out| {
         _ = out.int(EVENT).long(zxid).int(0).int(event.kind as i32).int(CONNECTED).bytes(event.path.as_bytes())
@@ -125,19 +125,19 @@ pub(super) fn written_size(request: &Request) -> usize {
     RESULT_BYTES + if let Request::Ops(ops) = request { ops.iter().map(size).sum() } else { 0 }
 }
 
-pub(super) fn part(out: &mut Writer, opcode: i32, error: i32) -> &mut Writer {
+pub(super) fn part(out: &mut JuteWriter, opcode: i32, error: i32) -> &mut JuteWriter {
     out.int(opcode).flag(false).int(error)
 }
 
-pub(super) fn failed(out: &mut Writer, error: i32) -> &mut Writer {
+pub(super) fn failed(out: &mut JuteWriter, error: i32) -> &mut JuteWriter {
     part(out, ERROR, error).int(error)
 }
 
-pub(super) fn end(out: &mut Writer) -> &mut Writer {
+pub(super) fn end(out: &mut JuteWriter) -> &mut JuteWriter {
     out.int(ERROR).flag(true).int(-1)
 }
 
-fn applied<'a>(out: &'a mut Writer, opcode: i32, result: &Applied) -> &'a mut Writer {
+fn applied<'a>(out: &'a mut JuteWriter, opcode: i32, result: &Applied) -> &'a mut JuteWriter {
     match result {
         Applied::Created(path, _) if opcode == CREATE => out.bytes(path),
         Applied::Created(path, stat) => out.bytes(path).stat(stat),
@@ -146,7 +146,7 @@ fn applied<'a>(out: &'a mut Writer, opcode: i32, result: &Applied) -> &'a mut Wr
     }
 }
 
-pub(super) fn write_result<'a>(out: &'a mut Writer, opcode: i32, result: &ZnodeReadResult) -> &'a mut Writer {
+pub(super) fn write_result<'a>(out: &'a mut JuteWriter, opcode: i32, result: &ZnodeReadResult) -> &'a mut JuteWriter {
     match result {
         ZnodeReadResult::Stat(stat) => out.stat(stat),
         ZnodeReadResult::Data(node) => out.data(node.data.as_deref()).stat(&node.stat()),

@@ -1,22 +1,22 @@
 //! Decodes the requests of a client. A request that is well-formed but wrong gets its error in its turn.
 
 use super::wire::opcode::*;
-use super::wire::{Malformed, Reader};
+use super::wire::{JuteReader, MalformedFrame};
 use crate::state::zookeeper::{self, Code, Mode, Op};
 use crate::store::zookeeper::{ResumedWatches, ZnodeRead, ZnodeReadKind, ZnodeWatchKinds};
 
 /// The longest TTL of a node in ZooKeeper, in milliseconds.
 const MAX_TTL: i64 = (1 << 40) - 1;
 
-pub(super) struct Request {
+pub(super) struct ZooKeeperRequest {
     pub xid: i32,
     pub opcode: i32,
     /// The opcodes of a multi's operations.
     pub parts: Vec<i32>,
-    pub body: Body,
+    pub body: ZooKeeperRequestBody,
 }
 
-pub(super) enum Body {
+pub(super) enum ZooKeeperRequestBody {
     Write(zookeeper::Request),
     Reads(Vec<ZnodeRead>),
     Sync(String),
@@ -30,48 +30,48 @@ pub(super) enum Body {
     Refused(Code),
 }
 
-impl Request {
-    pub fn decode(frame: &[u8]) -> Result<Request, Malformed> {
-        let fields = &mut Reader(frame);
+impl ZooKeeperRequest {
+    pub fn decode(frame: &[u8]) -> Result<ZooKeeperRequest, MalformedFrame> {
+        let fields = &mut JuteReader(frame);
         let (xid, opcode, mut parts) = (fields.int()?, fields.int()?, Vec::new());
         let body = match opcode {
-            MULTI => Body::Write(zookeeper::Request::Ops(multi(fields, &mut parts, operation)?)),
-            MULTI_READ => Body::Reads(multi(fields, &mut parts, |opcode, fields| match opcode {
+            MULTI => ZooKeeperRequestBody::Write(zookeeper::Request::Ops(multi(fields, &mut parts, operation)?)),
+            MULTI_READ => ZooKeeperRequestBody::Reads(multi(fields, &mut parts, |opcode, fields| match opcode {
                 // ZooKeeper sets no watches here.
                 GET_DATA | GET_CHILDREN => Ok(read(opcode, fields)?.map(|read| ZnodeRead { watch: false, ..read })),
                 _ => Ok(None),
             })?),
-            CLOSE_SESSION => Body::Write(zookeeper::Request::Close),
-            SYNC => Body::Sync(fields.text()?),
-            PING => Body::Ping,
+            CLOSE_SESSION => ZooKeeperRequestBody::Write(zookeeper::Request::Close),
+            SYNC => ZooKeeperRequestBody::Sync(fields.text()?),
+            PING => ZooKeeperRequestBody::Ping,
             AUTH => {
                 let (_kind, scheme) = (fields.int()?, fields.text()?);
-                Body::Auth { scheme, secret: fields.buffer()?.unwrap_or_default().into() }
+                ZooKeeperRequestBody::Auth { scheme, secret: fields.buffer()?.unwrap_or_default().into() }
             }
-            WHO_AM_I => Body::WhoAmI,
-            SET_WATCHES | SET_ALL_WATCHES => Body::ResumeWatches(resumed(opcode, fields)?.into()),
+            WHO_AM_I => ZooKeeperRequestBody::WhoAmI,
+            SET_WATCHES | SET_ALL_WATCHES => ZooKeeperRequestBody::ResumeWatches(resumed(opcode, fields)?.into()),
             ADD_WATCH => match (fields.text()?, fields.int()?) {
-                (path, 0) => Body::AddWatch(path, ZnodeWatchKinds::PERSISTENT),
-                (path, 1) => Body::AddWatch(path, ZnodeWatchKinds::RECURSIVE),
-                _ => Body::Refused(Code::BadArguments),
+                (path, 0) => ZooKeeperRequestBody::AddWatch(path, ZnodeWatchKinds::PERSISTENT),
+                (path, 1) => ZooKeeperRequestBody::AddWatch(path, ZnodeWatchKinds::RECURSIVE),
+                _ => ZooKeeperRequestBody::Refused(Code::BadArguments),
             },
             CHECK_WATCHES | REMOVE_WATCHES => match (fields.text()?, fields.int()?) {
-                (path, 1) => Body::FindWatch(path, ZnodeWatchKinds::CHILDREN),
-                (path, 2) => Body::FindWatch(path, ZnodeWatchKinds::DATA),
-                (path, 3) => Body::FindWatch(path, ZnodeWatchKinds::ANY),
-                (path, 4) => Body::FindWatch(path, ZnodeWatchKinds::PERSISTENT),
-                (path, 5) => Body::FindWatch(path, ZnodeWatchKinds::RECURSIVE),
-                _ => Body::Refused(Code::BadArguments),
+                (path, 1) => ZooKeeperRequestBody::FindWatch(path, ZnodeWatchKinds::CHILDREN),
+                (path, 2) => ZooKeeperRequestBody::FindWatch(path, ZnodeWatchKinds::DATA),
+                (path, 3) => ZooKeeperRequestBody::FindWatch(path, ZnodeWatchKinds::ANY),
+                (path, 4) => ZooKeeperRequestBody::FindWatch(path, ZnodeWatchKinds::PERSISTENT),
+                (path, 5) => ZooKeeperRequestBody::FindWatch(path, ZnodeWatchKinds::RECURSIVE),
+                _ => ZooKeeperRequestBody::Refused(Code::BadArguments),
             },
-            RECONFIG => Body::Refused(Code::ReconfigDisabled),
-            SASL => Body::Sasl(fields.buffer()?.unwrap_or_default().into()),
+            RECONFIG => ZooKeeperRequestBody::Refused(Code::ReconfigDisabled),
+            SASL => ZooKeeperRequestBody::Sasl(fields.buffer()?.unwrap_or_default().into()),
             _ => match (operation(opcode, fields)?, read(opcode, fields)?) {
-                (Some(op), _) => Body::Write(zookeeper::Request::Ops(vec![op])),
-                (_, Some(read)) => Body::Reads(vec![read]),
-                _ => Body::Refused(Code::Unimplemented),
+                (Some(op), _) => ZooKeeperRequestBody::Write(zookeeper::Request::Ops(vec![op])),
+                (_, Some(read)) => ZooKeeperRequestBody::Reads(vec![read]),
+                _ => ZooKeeperRequestBody::Refused(Code::Unimplemented),
             },
         };
-        Ok(Request { xid, opcode, parts, body })
+        Ok(ZooKeeperRequest { xid, opcode, parts, body })
     }
 
     /// Its name and its paths for the audit log. `None` if it needs no permission and gives none.
@@ -91,13 +91,15 @@ impl Request {
             MULTI_READ => "multiRead",
             ADD_WATCH => "addWatch",
             AUTH => "auth",
-            SASL if matches!(&self.body, Body::Sasl(message) if !message.is_empty()) => "sasl",
+            SASL if matches!(&self.body, ZooKeeperRequestBody::Sasl(message) if !message.is_empty()) => "sasl",
             _ => return None,
         };
         let paths = || match &self.body {
-            Body::Write(zookeeper::Request::Ops(ops)) => Vec::from_iter(ops.iter().filter_map(Op::path)).join(" "),
-            Body::Reads(reads) => Vec::from_iter(reads.iter().map(|read| read.path.as_str())).join(" "),
-            Body::AddWatch(path, _) => path.clone(),
+            ZooKeeperRequestBody::Write(zookeeper::Request::Ops(ops)) => {
+                Vec::from_iter(ops.iter().filter_map(Op::path)).join(" ")
+            }
+            ZooKeeperRequestBody::Reads(reads) => Vec::from_iter(reads.iter().map(|read| read.path.as_str())).join(" "),
+            ZooKeeperRequestBody::AddWatch(path, _) => path.clone(),
             _ => String::new(),
         };
         Some((name, paths))
@@ -107,30 +109,30 @@ impl Request {
 /// All opcodes that a server knows. The decoder is their only table, so this tries each number.
 pub fn zookeeper_opcodes() -> impl Iterator<Item = i32> {
     (-128..128).filter(|opcode: &i32| {
-        let request = Request::decode(&[[0; 4], opcode.to_be_bytes()].concat());
-        !matches!(request, Ok(Request { body: Body::Refused(Code::Unimplemented), .. }))
+        let request = ZooKeeperRequest::decode(&[[0; 4], opcode.to_be_bytes()].concat());
+        !matches!(request, Ok(ZooKeeperRequest { body: ZooKeeperRequestBody::Refused(Code::Unimplemented), .. }))
     })
 }
 
 /// Reads the operations of a multi. `part` returns `None` for an opcode that does not belong into it.
 fn multi<T>(
-    fields: &mut Reader<'_>,
+    fields: &mut JuteReader<'_>,
     opcodes: &mut Vec<i32>,
-    part: fn(i32, &mut Reader<'_>) -> Result<Option<T>, Malformed>,
-) -> Result<Vec<T>, Malformed> {
+    part: fn(i32, &mut JuteReader<'_>) -> Result<Option<T>, MalformedFrame>,
+) -> Result<Vec<T>, MalformedFrame> {
     let mut parts = Vec::new();
     loop {
         let (opcode, is_end, _error) = (fields.int()?, fields.flag()?, fields.int()?);
         if is_end {
             return Ok(parts);
         }
-        parts.push(part(opcode, fields)?.ok_or(Malformed)?);
+        parts.push(part(opcode, fields)?.ok_or(MalformedFrame)?);
         opcodes.push(opcode);
     }
 }
 
 /// `None` if the opcode is no write.
-fn operation(opcode: i32, fields: &mut Reader<'_>) -> Result<Option<Op>, Malformed> {
+fn operation(opcode: i32, fields: &mut JuteReader<'_>) -> Result<Option<Op>, MalformedFrame> {
     Ok(Some(match opcode {
         CREATE | CREATE_WITH_STAT | CREATE_CONTAINER | CREATE_WITH_TTL => {
             let (path, data, acl, flags) = (fields.text()?, fields.data()?, fields.acl()?, fields.int()?);
@@ -152,7 +154,7 @@ fn operation(opcode: i32, fields: &mut Reader<'_>) -> Result<Option<Op>, Malform
 }
 
 /// `None` if the opcode is no read.
-fn read(opcode: i32, fields: &mut Reader<'_>) -> Result<Option<ZnodeRead>, Malformed> {
+fn read(opcode: i32, fields: &mut JuteReader<'_>) -> Result<Option<ZnodeRead>, MalformedFrame> {
     let (query, can_watch) = match opcode {
         EXISTS => (ZnodeReadKind::Exists, true),
         GET_DATA => (ZnodeReadKind::Data, true),
@@ -165,9 +167,9 @@ fn read(opcode: i32, fields: &mut Reader<'_>) -> Result<Option<ZnodeRead>, Malfo
     Ok(Some(ZnodeRead { query, path: fields.text()?, watch: can_watch && fields.flag()? }))
 }
 
-fn resumed(opcode: i32, fields: &mut Reader<'_>) -> Result<ResumedWatches, Malformed> {
+fn resumed(opcode: i32, fields: &mut JuteReader<'_>) -> Result<ResumedWatches, MalformedFrame> {
     let zxid = fields.unsigned()?;
-    let mut paths = |is_sent: bool| if is_sent { fields.list(Reader::text) } else { Ok(Vec::new()) };
+    let mut paths = |is_sent: bool| if is_sent { fields.list(JuteReader::text) } else { Ok(Vec::new()) };
     let (data, missing, children) = (paths(true)?, paths(true)?, paths(true)?);
     let (persistent, recursive) = (paths(opcode == SET_ALL_WATCHES)?, paths(opcode == SET_ALL_WATCHES)?);
     Ok(ResumedWatches { zxid, data, missing, children, persistent, recursive })

@@ -17,16 +17,16 @@ use crate::limits;
 const REALM: &str = "zk-sasl-md5";
 
 /// A challenge that waits for its response. It can be answered once.
-pub(super) struct Challenge {
+pub(super) struct SaslChallenge {
     nonce: String,
 }
 
 /// A response that fits its challenge. Its password is not checked yet.
-pub(super) struct Response(BTreeMap<String, String>);
+pub(super) struct SaslResponse(BTreeMap<String, String>);
 
-impl Challenge {
-    pub fn new(random: Uuid) -> Challenge {
-        Challenge { nonce: random.simple().to_string() }
+impl SaslChallenge {
+    pub fn new(random: Uuid) -> SaslChallenge {
+        SaslChallenge { nonce: random.simple().to_string() }
     }
 
     pub fn encode(&self) -> String {
@@ -34,11 +34,11 @@ impl Challenge {
     }
 
     /// `None` if it is malformed, belongs to another challenge, or asks for encryption or for another user's identity.
-    pub fn decode_response(self, bytes: &[u8]) -> Option<Response> {
+    pub fn decode_response(self, bytes: &[u8]) -> Option<SaslResponse> {
         let text = str::from_utf8(bytes).ok().filter(|text| text.len() <= limits::ZOOKEEPER_SASL_RESPONSE)?;
         let list: Vec<_> = separated(1.., directive, ',').parse(text).ok()?;
         let count = list.len();
-        let response = Response(BTreeMap::from_iter(list));
+        let response = SaslResponse(BTreeMap::from_iter(list));
         let fits = response.0.len() == count
             && response.get("nonce") == self.nonce
             && response.get("nc") == "00000001"
@@ -59,7 +59,7 @@ pub fn sasl_response(challenge: &[u8], user: &str, password: &str, random: Uuid)
     let nonce = offered.get("nonce")?.as_str();
     let quoted = [("username", user), ("realm", realm), ("nonce", nonce), ("cnonce", &cnonce), ("digest-uri", &uri)];
     let directives = quoted.into_iter().chain([("nc", "00000001")]);
-    let response = Response(directives.map(|(name, value)| (name.into(), value.into())).collect());
+    let response = SaslResponse(directives.map(|(name, value)| (name.into(), value.into())).collect());
     let secret = [user, realm, password].map(latin1_if_possible).join(&b':');
     let quoted =
         quoted.map(|(name, value)| format!(r#"{name}="{}""#, value.replace('\\', r"\\").replace('"', r#"\""#)));
@@ -77,7 +77,7 @@ fn directive(input: &mut &str) -> Result<(String, String), EmptyError> {
     separated_pair(name, '=', value).parse_next(input)
 }
 
-impl Response {
+impl SaslResponse {
     pub fn user(&self) -> &str {
         self.get("username")
     }
@@ -119,8 +119,8 @@ mod tests {
         nc=00000001,cnonce="OA6MHXh6VqTrRk",digest-uri="imap/elwood.innosoft.com",
         response=d388dad90d4bbd760a152321f2143af7,qop=auth"#;
 
-    fn decode(text: &str) -> Option<Response> {
-        Challenge { nonce: "OA6MG9tEQGm2hh".into() }.decode_response(text.as_bytes())
+    fn decode(text: &str) -> Option<SaslResponse> {
+        SaslChallenge { nonce: "OA6MG9tEQGm2hh".into() }.decode_response(text.as_bytes())
     }
 
     #[test]

@@ -13,29 +13,29 @@ const TLS_HANDSHAKE: u8 = 22;
 
 /// What a listener accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Transport {
+pub(super) enum TlsMode {
     Plain,
     Tls,
     Both,
 }
 
-impl Transport {
+impl TlsMode {
     /// All addresses to listen on.
-    pub fn of_addrs(config: &Config, settings: &ZooKeeper) -> Vec<(SocketAddr, Transport)> {
+    pub fn of_addrs(config: &Config, settings: &ZooKeeper) -> Vec<(SocketAddr, TlsMode)> {
         let separate = config.zookeeper_tls_addrs();
         let main = match settings.tls_port {
-            None if settings.tls.is_some() => Transport::Tls,
-            Some(_) if separate.is_empty() => Transport::Both,
-            _ => Transport::Plain,
+            None if settings.tls.is_some() => TlsMode::Tls,
+            Some(_) if separate.is_empty() => TlsMode::Both,
+            _ => TlsMode::Plain,
         };
-        let separate = separate.into_iter().map(|addr| (addr, Transport::Tls));
+        let separate = separate.into_iter().map(|addr| (addr, TlsMode::Tls));
         config.zookeeper_addrs().into_iter().map(|addr| (addr, main)).chain(separate).collect()
     }
 
     /// The unread stream, and whether it has TLS.
     pub async fn detect(self, mut stream: BoxStream) -> io::Result<(BoxStream, bool)> {
-        if self != Transport::Both {
-            return Ok((stream, self == Transport::Tls));
+        if self != TlsMode::Both {
+            return Ok((stream, self == TlsMode::Tls));
         }
         let first = stream.read_u8().await?;
         let (input, output) = tokio::io::split(stream);

@@ -50,56 +50,56 @@ pub const EVENT: i32 = -1;
 /// A frame ends before its fields do, or has an impossible length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("that is no frame of ZooKeeper's protocol")]
-pub struct Malformed;
+pub struct MalformedFrame;
 
 /// Reads the fields of one frame. It allocates only for what the frame really has.
-pub struct Reader<'a>(pub &'a [u8]);
+pub struct JuteReader<'a>(pub &'a [u8]);
 
-impl<'a> Reader<'a> {
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], Malformed> {
-        let (array, rest) = self.0.split_first_chunk().ok_or(Malformed)?;
+impl<'a> JuteReader<'a> {
+    fn array<const N: usize>(&mut self) -> Result<[u8; N], MalformedFrame> {
+        let (array, rest) = self.0.split_first_chunk().ok_or(MalformedFrame)?;
         self.0 = rest;
         Ok(*array)
     }
 
-    pub fn int(&mut self) -> Result<i32, Malformed> {
+    pub fn int(&mut self) -> Result<i32, MalformedFrame> {
         self.array().map(i32::from_be_bytes)
     }
 
-    pub fn long(&mut self) -> Result<i64, Malformed> {
+    pub fn long(&mut self) -> Result<i64, MalformedFrame> {
         self.array().map(i64::from_be_bytes)
     }
 
     /// A zxid or a time. A negative one counts as 0.
-    pub fn unsigned(&mut self) -> Result<u64, Malformed> {
+    pub fn unsigned(&mut self) -> Result<u64, MalformedFrame> {
         self.long().map(|number| number.max(0).unsigned_abs())
     }
 
-    pub fn flag(&mut self) -> Result<bool, Malformed> {
+    pub fn flag(&mut self) -> Result<bool, MalformedFrame> {
         self.array().map(|[byte]| byte != 0)
     }
 
-    fn count(&mut self) -> Result<Option<usize>, Malformed> {
+    fn count(&mut self) -> Result<Option<usize>, MalformedFrame> {
         match self.int()? {
             -1 => Ok(None),
-            count => usize::try_from(count).map(Some).map_err(|_| Malformed),
+            count => usize::try_from(count).map(Some).map_err(|_| MalformedFrame),
         }
     }
 
-    pub fn buffer(&mut self) -> Result<Option<&'a [u8]>, Malformed> {
+    pub fn buffer(&mut self) -> Result<Option<&'a [u8]>, MalformedFrame> {
         let Some(length) = self.count()? else { return Ok(None) };
-        let (buffer, rest) = self.0.split_at_checked(length).ok_or(Malformed)?;
+        let (buffer, rest) = self.0.split_at_checked(length).ok_or(MalformedFrame)?;
         self.0 = rest;
         Ok(Some(buffer))
     }
 
     /// A copy, so that the state does not keep the whole frame.
-    pub fn data(&mut self) -> Result<Option<Bytes>, Malformed> {
+    pub fn data(&mut self) -> Result<Option<Bytes>, MalformedFrame> {
         Ok(self.buffer()?.map(Bytes::copy_from_slice))
     }
 
     /// Null is empty. A byte that is no UTF-8 becomes a zero, which no path may have.
-    pub fn text(&mut self) -> Result<String, Malformed> {
+    pub fn text(&mut self) -> Result<String, MalformedFrame> {
         let bytes = self.buffer()?.unwrap_or_default();
         let whole =
             bytes.utf8_chunks().flat_map(|chunk| [chunk.valid(), if chunk.invalid().is_empty() { "" } else { "\0" }]);
@@ -107,18 +107,18 @@ impl<'a> Reader<'a> {
     }
 
     /// Null is empty.
-    pub fn list<T>(&mut self, item: impl Fn(&mut Self) -> Result<T, Malformed>) -> Result<Vec<T>, Malformed> {
+    pub fn list<T>(&mut self, item: impl Fn(&mut Self) -> Result<T, MalformedFrame>) -> Result<Vec<T>, MalformedFrame> {
         (0..self.count()?.unwrap_or(0)).map(|_| item(self)).collect()
     }
 
-    pub fn acl(&mut self) -> Result<Acl, Malformed> {
+    pub fn acl(&mut self) -> Result<Acl, MalformedFrame> {
         let grant = |it: &mut Self| {
             Ok(Grant { permissions: it.int()?, identity: Identity { scheme: it.text()?, id: it.text()? } })
         };
         self.list(grant).map(Acl::from)
     }
 
-    pub fn stat(&mut self) -> Result<Stat, Malformed> {
+    pub fn stat(&mut self) -> Result<Stat, MalformedFrame> {
         Ok(Stat {
             czxid: self.unsigned()?,
             mzxid: self.unsigned()?,
@@ -137,11 +137,11 @@ impl<'a> Reader<'a> {
 
 /// Collects frames.
 #[derive(Debug, Default)]
-pub struct Writer(pub Vec<u8>);
+pub struct JuteWriter(pub Vec<u8>);
 
-impl Writer {
+impl JuteWriter {
     /// Writes a frame with these fields.
-    pub fn frame(&mut self, fields: impl FnOnce(&mut Writer)) -> &mut Self {
+    pub fn frame(&mut self, fields: impl FnOnce(&mut JuteWriter)) -> &mut Self {
         let start = self.0.len();
         fields(self.int(0));
         let length = (self.0.len() - start - 4) as u32;
@@ -187,7 +187,7 @@ impl Writer {
     }
 
     pub fn texts<T: AsRef<[u8]>>(&mut self, texts: &[T]) -> &mut Self {
-        texts.iter().fold(self.count(texts.len()), Writer::bytes)
+        texts.iter().fold(self.count(texts.len()), JuteWriter::bytes)
     }
 
     pub fn acl(&mut self, acl: &Acl) -> &mut Self {
@@ -205,22 +205,22 @@ impl Writer {
 
 /// The bytes that have arrived on a connection, and are no frame yet.
 #[derive(Default)]
-pub struct Frames(BytesMut);
+pub struct FrameBuffer(BytesMut);
 
-impl Frames {
+impl FrameBuffer {
     /// The next four bytes: a length, or a four-letter word.
     pub fn head(&self) -> Option<[u8; 4]> {
         self.0.first_chunk().copied()
     }
 
     /// The length of the next frame, once it has arrived.
-    pub fn length(&self, most: usize) -> Result<Option<usize>, Malformed> {
+    pub fn length(&self, most: usize) -> Result<Option<usize>, MalformedFrame> {
         let length = self.head().map(|head| u32::from_be_bytes(head) as usize);
-        if length > Some(most) { Err(Malformed) } else { Ok(length) }
+        if length > Some(most) { Err(MalformedFrame) } else { Ok(length) }
     }
 
     /// Takes the next frame, if it is complete.
-    pub fn take(&mut self, most: usize) -> Result<Option<Bytes>, Malformed> {
+    pub fn take(&mut self, most: usize) -> Result<Option<Bytes>, MalformedFrame> {
         let Some(length) = self.length(most)?.filter(|length| self.0.len() >= 4 + length) else { return Ok(None) };
         self.0.advance(4);
         let frame = self.0.split_to(length).freeze();
@@ -249,7 +249,7 @@ impl Frames {
 
 /// The first frame in each direction.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Hello {
+pub struct ConnectHandshake {
     /// In milliseconds. A server responds with 0 for a session that has expired.
     pub timeout: i32,
     /// 0 asks for a new session.
@@ -259,14 +259,14 @@ pub struct Hello {
     pub has_read_only: bool,
 }
 
-impl Hello {
+impl ConnectHandshake {
     /// Reads what follows the version, and in a request the zxid.
-    pub fn read(fields: &mut Reader<'_>) -> Result<Hello, Malformed> {
+    pub fn read(fields: &mut JuteReader<'_>) -> Result<ConnectHandshake, MalformedFrame> {
         let (timeout, session, password) = (fields.int()?, fields.long()?, fields.buffer()?.unwrap_or_default().into());
-        Ok(Hello { timeout, session, password, has_read_only: fields.flag().is_ok() })
+        Ok(ConnectHandshake { timeout, session, password, has_read_only: fields.flag().is_ok() })
     }
 
-    pub fn write(&self, out: &mut Writer) {
+    pub fn write(&self, out: &mut JuteWriter) {
         out.int(self.timeout).long(self.session).bytes(&self.password);
         if self.has_read_only {
             out.flag(false);

@@ -3,8 +3,8 @@
 
 use std::iter::once;
 
-use super::Service;
-use super::metrics::Traffic;
+use super::ZooKeeperService;
+use super::metrics::TrafficSnapshot;
 use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
 use crate::error::Result;
 use crate::limits;
@@ -19,12 +19,12 @@ const WORDS: &str = "conf, cons, dump, envi, isro, mntr, ruok, srvr, stat, wchc,
 
 /// A response in chunks. The first is no larger than a connection's buffer, and those of lists are charged before they
 /// are made.
-pub(super) struct Text {
+pub(super) struct FourLetterWordResponse {
     account: BudgetAccount,
     pub chunks: Vec<(Vec<u8>, BudgetPermit)>,
 }
 
-impl Text {
+impl FourLetterWordResponse {
     /// Adds a few lines, whatever the client's share is.
     fn push(&mut self, text: &str) {
         match self.chunks.last_mut() {
@@ -60,11 +60,15 @@ impl Text {
     }
 }
 
-pub(super) async fn respond(service: &Opaque<Service>, word: String, client: ZooKeeperCaller) -> Result<Text> {
+pub(super) async fn respond(
+    service: &Opaque<ZooKeeperService>,
+    word: String,
+    client: ZooKeeperCaller,
+) -> Result<FourLetterWordResponse> {
     let is_long = matches!(word.as_str(), "cons" | "dump" | "stat" | "wchc" | "wchp" | "wchs");
     let shared = service.clone();
     let work = move || {
-        let mut text = Text { account: client.account.clone(), chunks: Vec::new() };
+        let mut text = FourLetterWordResponse { account: client.account.clone(), chunks: Vec::new() };
         let end = render(&shared, &word, &client, &mut text);
         text.push(&end);
         text
@@ -73,11 +77,16 @@ pub(super) async fn respond(service: &Opaque<Service>, word: String, client: Zoo
 }
 
 /// Adds the lists of a response to `text`, and returns what follows them.
-fn render(service: &Service, word: &str, client: &ZooKeeperCaller, text: &mut Text) -> String {
+fn render(
+    service: &ZooKeeperService,
+    word: &str,
+    client: &ZooKeeperCaller,
+    text: &mut FourLetterWordResponse,
+) -> String {
     let store = service.store();
     let may_inspect = service.nodes.may_inspect(client);
     let (zxid, counts) = store.read_local(|state| (state.zookeeper().zxid(), state.zookeeper().counts()));
-    let Traffic { connections, outstanding, received, sent, latency: (shortest, mean, longest) } =
+    let TrafficSnapshot { connections, outstanding, received, sent, latency: (shortest, mean, longest) } =
         service.counters.traffic();
     let (mode, nodes) = (mode(service), counts.nodes);
     let is_serving = store.knows_leader() && !store.awaits_restore() && store.read_local(State::is_current);
@@ -155,7 +164,7 @@ fn render(service: &Service, word: &str, client: &ZooKeeperCaller, text: &mut Te
     }
 }
 
-fn configuration(service: &Service) -> String {
+fn configuration(service: &ZooKeeperService) -> String {
     let settings = &service.settings;
     let secure_port = settings.tls.as_ref().map_or(-1, |_| i32::from(settings.tls_port.unwrap_or(service.port)));
     let [shortest, longest] = [settings.min_session_timeout, settings.max_session_timeout].map(|it| it.as_millis());
@@ -169,7 +178,7 @@ fn configuration(service: &Service) -> String {
     )
 }
 
-fn mode(service: &Service) -> &'static str {
+fn mode(service: &ZooKeeperService) -> &'static str {
     let (store, voters) = (service.store(), service.store().raft().voters());
     match () {
         () if voters.iter().all(|(id, _)| *id != store.identity().id) => "observer",
@@ -180,7 +189,7 @@ fn mode(service: &Service) -> &'static str {
 }
 
 /// The fields of `mntr` about open files, where the operating system tells them.
-fn files(service: &Service) -> Vec<(&'static str, usize)> {
+fn files(service: &ZooKeeperService) -> Vec<(&'static str, usize)> {
     let Some(usage) = service.world.spawn.usage() else { return Vec::new() };
     vec![
         ("open_file_descriptor_count", usage.open_files as usize),
@@ -189,7 +198,7 @@ fn files(service: &Service) -> Vec<(&'static str, usize)> {
 }
 
 /// The fields of `mntr` about the other servers. Only the leader knows which of them respond.
-fn ensemble(service: &Service, mode: &str) -> Vec<(&'static str, usize)> {
+fn ensemble(service: &ZooKeeperService, mode: &str) -> Vec<(&'static str, usize)> {
     let raft = service.store().raft();
     let voters = raft.voters();
     let mut fields = vec![("quorum_size", voters.len())];
@@ -207,12 +216,18 @@ fn ensemble(service: &Service, mode: &str) -> Vec<(&'static str, usize)> {
     fields
 }
 
-fn list_connections(service: &Service, with_sessions: bool, text: &mut Text) {
+fn list_connections(service: &ZooKeeperService, with_sessions: bool, text: &mut FourLetterWordResponse) {
     text.list(service.connections.list().iter().map(|connection| connection.line(with_sessions)));
 }
 
 /// Each path with its sessions, or each session with its paths.
-fn list_watches(service: &Service, client: &ZooKeeperCaller, state: &State, by_path: bool, text: &mut Text) {
+fn list_watches(
+    service: &ZooKeeperService,
+    client: &ZooKeeperCaller,
+    state: &State,
+    by_path: bool,
+    text: &mut FourLetterWordResponse,
+) {
     let visible = |path: Key| {
         let path = String::from_utf8_lossy(path.as_bytes()).into_owned();
         service.nodes.may_see(client, state, &path).then_some(path)
@@ -230,7 +245,7 @@ fn list_watches(service: &Service, client: &ZooKeeperCaller, state: &State, by_p
 }
 
 /// The sessions of the whole cluster, their ephemeral nodes, and the connections of this server.
-fn dump(service: &Service, client: &ZooKeeperCaller, state: &State, text: &mut Text) {
+fn dump(service: &ZooKeeperService, client: &ZooKeeperCaller, state: &State, text: &mut FourLetterWordResponse) {
     let namespace = state.zookeeper();
     text.push(&format!("SessionTracker dump:\nGlobal Sessions({}):\n", namespace.counts().sessions));
     text.list(namespace.sessions().map(|it| format!("{:#x}\t{}ms\n", it.id, it.timeout.as_millis())));

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_node::zookeeper::client::Reply;
+use quorate_node::zookeeper::client::ReplyFrame;
 use quorate_node::zookeeper::wire::{EVENT, opcode};
 
 use super::Checker;
@@ -157,13 +157,13 @@ impl Checker<'_> {
 }
 
 impl Visit {
-    fn reply(&self, index: usize) -> Option<&Reply> {
+    fn reply(&self, index: usize) -> Option<&ReplyFrame> {
         self.frames.iter().map(|(_, frame)| frame).find(|frame| frame.xid == index as i32)
     }
 }
 
 /// The error of a multi is in its parts.
-fn errors(request: &Request, reply: &Reply) -> Vec<i32> {
+fn errors(request: &Request, reply: &ReplyFrame) -> Vec<i32> {
     let (mut fields, mut errors) = (reply.fields(), vec![reply.error]);
     while matches!(request, Request::Multi(_))
         && let (Ok(opcode::ERROR), Ok(false), Ok(_), Ok(error)) =
@@ -174,7 +174,7 @@ fn errors(request: &Request, reply: &Reply) -> Vec<i32> {
     errors
 }
 
-fn is_success(request: &Request, reply: &Reply) -> bool {
+fn is_success(request: &Request, reply: &ReplyFrame) -> bool {
     errors(request, reply).iter().all(|error| *error == 0)
 }
 
@@ -259,7 +259,7 @@ impl<'a> Follower<'a> {
         Err(Violation::new("Z1", "a connection breaks without a fault"))
     }
 
-    fn event(&mut self, received: Instant, frame: &Reply) -> Judged {
+    fn event(&mut self, received: Instant, frame: &ReplyFrame) -> Judged {
         let (zxid, mut fields) = (frame.zxid.cast_signed(), frame.fields());
         let (kind, _state) = (fields.int().unwrap_or_default(), fields.int());
         self.heard.push((zxid, kind, fields.text().unwrap_or_default()));
@@ -271,7 +271,13 @@ impl<'a> Follower<'a> {
         }
     }
 
-    fn reply(&mut self, index: usize, request: &'a Request, [sent, received]: [Instant; 2], reply: &Reply) -> Judged {
+    fn reply(
+        &mut self,
+        index: usize,
+        request: &'a Request,
+        [sent, received]: [Instant; 2],
+        reply: &ReplyFrame,
+    ) -> Judged {
         let (moments, zxid) = (&self.checker.moments, reply.zxid.cast_signed());
         // These replies repeat the zxid of the one before.
         let is_stateless = matches!(request, Request::Ping | Request::Auth(_) | Request::SetWatches { .. });
@@ -345,7 +351,7 @@ impl<'a> Follower<'a> {
     }
 
     /// For a request that looks for a watch, returns whether there was one, if the model knows.
-    fn change_watches(&mut self, request: &'a Request, reply: &Reply) -> Option<bool> {
+    fn change_watches(&mut self, request: &'a Request, reply: &ReplyFrame) -> Option<bool> {
         let watches = self.watches.as_mut()?;
         match (request, reply.error) {
             (Request::Read(read), error) if read.watches => match (read.opcode, error) {

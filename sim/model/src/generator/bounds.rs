@@ -1,6 +1,6 @@
 //! Takes a request to a limit of the manual or of a type, or just beyond it.
 
-use quorate_node::http::parameters::{COMMON, Kind};
+use quorate_node::http::parameters::{COMMON, ParameterType};
 use serde_json::Value;
 
 use super::draw::Draw;
@@ -13,7 +13,9 @@ use crate::request::list;
 pub fn vary_parameter(d: &mut Draw<'_>) {
     let Some(route) = route_of(d.request.method, &d.request.path()) else { return };
     let declared = route.parameters.iter().copied().flatten().filter(|parameter| d.request.has(parameter.name));
-    let typed = Vec::from_iter(declared.filter(|parameter| [Kind::Number, Kind::Duration].contains(&parameter.kind)));
+    let typed = Vec::from_iter(
+        declared.filter(|parameter| [ParameterType::Number, ParameterType::Duration].contains(&parameter.kind)),
+    );
     if typed.is_empty() || d.chance(20) {
         let (name, token) = (COMMON[d.below(COMMON.len() as u64) as usize].name, d.request.token.clone());
         match name {
@@ -25,7 +27,9 @@ pub fn vary_parameter(d: &mut Draw<'_>) {
     }
     let parameter = d.pick(&typed);
     let (valid, invalid): (&[&str], &[&str]) = match parameter.kind {
-        Kind::Number => (&["1", "9007199254740993", "18446744073709551615"], &["-1", "18446744073709551616", "x"]),
+        ParameterType::Number => {
+            (&["1", "9007199254740993", "18446744073709551615"], &["-1", "18446744073709551616", "x"])
+        }
         _ => (&["1ms"], &["1", "x", "9999999h"]),
     };
     d.request.is_invalid = d.chance(40);

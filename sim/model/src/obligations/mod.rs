@@ -24,7 +24,7 @@ use std::fmt;
 use quorate_base::probe::CoverageProbe;
 use quorate_node::etcd::router::{etcd_call, etcd_calls};
 use quorate_node::http::parameters::{COMMON, FRESH, UNDER, WAIT};
-use quorate_node::http::routes::{self, Route};
+use quorate_node::http::routes::{self, HttpRoute};
 use quorate_node::state::Command;
 use quorate_node::state::refusal::Refusal;
 use quorate_node::world::FaultPoint;
@@ -107,7 +107,7 @@ pub fn all() -> BTreeSet<Item> {
 }
 
 /// A route, and some of its parameters. One piece of code reads the shared parameters, so they belong to no route.
-fn of_route(route: &Route, has: impl Fn(&str) -> bool) -> Vec<Item> {
+fn of_route(route: &HttpRoute, has: impl Fn(&str) -> bool) -> Vec<Item> {
     let own = format!("{} {}", route.method, route.path);
     let mut items = vec![Item::new(Kind::Route, &own)];
     for parameter in route.parameters.iter().copied().flatten().chain(COMMON).filter(|it| has(it.name)) {
@@ -119,7 +119,7 @@ fn of_route(route: &Route, has: impl Fn(&str) -> bool) -> Vec<Item> {
 }
 
 /// The route that fits best: an exact one, or else the one with the longest text around its name.
-pub fn route_of(method: &str, path: &str) -> Option<&'static Route> {
+pub fn route_of(method: &str, path: &str) -> Option<&'static HttpRoute> {
     let fit = |pattern: &str| match pattern.split_once('{') {
         None => (pattern == path).then_some(usize::MAX),
         Some((before, rest)) => {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use quorate_node::zookeeper::wire::Writer;
+use quorate_node::zookeeper::wire::JuteWriter;
 use serde_json::Value;
 
 const VALID: &str = "the notation is valid";
@@ -57,7 +57,7 @@ impl Scope<'_> {
 }
 
 /// The fields in their order. A list has its length first, unless its name ends with `*`. `64` ends the name of a long.
-pub fn jute(out: &mut Writer, name: &str, value: &Value) {
+pub fn jute(out: &mut JuteWriter, name: &str, value: &Value) {
     match value {
         Value::Null => {}
         Value::Bool(flag) => _ = out.flag(*flag),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_node::world::BoxStream;
 use quorate_node::zookeeper::wire::opcode::*;
-use quorate_node::zookeeper::wire::{EVENT, Hello, Malformed, Reader, Writer};
+use quorate_node::zookeeper::wire::{ConnectHandshake, EVENT, JuteReader, JuteWriter, MalformedFrame};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::Result;
@@ -18,11 +18,11 @@ pub const PORT: u16 = 2181;
 const SILENCE: Duration = Duration::from_millis(50);
 const MALFORMED: &str = "a malformed frame";
 
-type Rendered = std::result::Result<String, Malformed>;
+type Rendered = std::result::Result<String, MalformedFrame>;
 
 pub struct Session {
     stream: BoxStream,
-    hello: Hello,
+    hello: ConnectHandshake,
     /// Of the requests, by their xids.
     opcodes: Vec<i32>,
 }
@@ -30,20 +30,21 @@ pub struct Session {
 impl Session {
     /// Begins a session, or resumes an old one on a new connection.
     pub fn open(nodes: &Nodes, host: &Host, timeout: i32, old: Option<&Session>) -> Result<(Session, String)> {
-        let hello = old.map_or(Hello { password: vec![0; 16], ..Hello::default() }, |old| old.hello.clone());
-        let (hello, mut out) = (Hello { timeout, ..hello }, Writer::default());
+        let hello = old
+            .map_or(ConnectHandshake { password: vec![0; 16], ..ConnectHandshake::default() }, |old| old.hello.clone());
+        let (hello, mut out) = (ConnectHandshake { timeout, ..hello }, JuteWriter::default());
         out.frame(|out| hello.write(out.int(0).long(0)));
         let mut session = Session { stream: nodes.connect(host, PORT)?, hello, opcodes: Vec::new() };
         nodes.wait(session.stream.write_all(&out.0))??;
         let Ok(frame) = nodes.wait(session.frame())? else { return Ok((session, "closed".into())) };
-        let hello = Hello::read(&mut Reader(frame.get(4..).ok_or(MALFORMED)?)).map_err(|_| MALFORMED)?;
+        let hello = ConnectHandshake::read(&mut JuteReader(frame.get(4..).ok_or(MALFORMED)?)).map_err(|_| MALFORMED)?;
         let output = format!("timeout={} resumed={}", hello.timeout, hello.session == session.hello.session);
         Ok((Session { hello, ..session }, output))
     }
 
     /// Sends each pair of an opcode and its fields at once, and shows all that arrives.
     pub fn exchange(&mut self, nodes: &Nodes, requests: &[&str]) -> Result {
-        let (mut out, mut output) = (Writer::default(), String::new());
+        let (mut out, mut output) = (JuteWriter::default(), String::new());
         for request in requests.chunks(2) {
             let opcode = request[0].split('/').next().unwrap_or_default().parse()?;
             let fields = serde_json::from_str(request.get(1).unwrap_or(&"null"))?;
@@ -54,7 +55,7 @@ impl Session {
         let _ = nodes.wait(self.stream.write_all(&out.0))?;
         while let Some(frame) = nodes.within(SILENCE, self.frame()) {
             let Ok(frame) = frame else { return Ok(output + "closed") };
-            let fields = &mut Reader(&frame);
+            let fields = &mut JuteReader(&frame);
             output += self.show(fields).ok().filter(|_| fields.0.is_empty()).ok_or(MALFORMED)?.trim_end();
             output.push('\n');
         }
@@ -66,12 +67,12 @@ impl Session {
         (&mut self.stream).take(length.into()).read_to_end(&mut frame).await.map(|_| frame)
     }
 
-    fn show(&self, fields: &mut Reader<'_>) -> Rendered {
+    fn show(&self, fields: &mut JuteReader<'_>) -> Rendered {
         let (xid, zxid, error) = (fields.int()?, fields.long()?, fields.int()?);
         if xid == EVENT {
             return Ok(format!("zxid={zxid} event={} state={} {}", fields.int()?, fields.int()?, fields.text()?));
         }
-        let opcode = *self.opcodes.get(xid as usize).ok_or(Malformed)?;
+        let opcode = *self.opcodes.get(xid as usize).ok_or(MalformedFrame)?;
         // A reconfiguration never succeeds.
         if error == 0 || opcode == RECONFIG {
             obligations::count_opcode(Origin::Fixed, opcode);
@@ -81,7 +82,7 @@ impl Session {
         Ok(format!("zxid={zxid} {status} {body}"))
     }
 
-    fn body(&self, opcode: i32, fields: &mut Reader<'_>) -> Rendered {
+    fn body(&self, opcode: i32, fields: &mut JuteReader<'_>) -> Rendered {
         Ok(match opcode {
             CREATE | SYNC | SASL => text(fields)?,
             CREATE_WITH_STAT | CREATE_CONTAINER | CREATE_WITH_TTL | GET_DATA => {
@@ -105,7 +106,7 @@ impl Session {
         })
     }
 
-    fn stat(&self, fields: &mut Reader<'_>) -> Rendered {
+    fn stat(&self, fields: &mut JuteReader<'_>) -> Rendered {
         let stat = fields.stat()?;
         let owner = match stat.ephemeral_owner {
             0 => "none",
@@ -120,15 +121,15 @@ impl Session {
     }
 }
 
-fn text(fields: &mut Reader<'_>) -> Rendered {
+fn text(fields: &mut JuteReader<'_>) -> Rendered {
     Ok(fields.buffer()?.map_or("null".into(), |bytes| format!("'{}'", String::from_utf8_lossy(bytes))))
 }
 
-fn identity(fields: &mut Reader<'_>) -> Rendered {
+fn identity(fields: &mut JuteReader<'_>) -> Rendered {
     Ok(format!("{}:{}", fields.text()?, fields.text()?))
 }
 
-fn list(fields: &mut Reader<'_>, item: fn(&mut Reader<'_>) -> Rendered) -> Rendered {
+fn list(fields: &mut JuteReader<'_>, item: fn(&mut JuteReader<'_>) -> Rendered) -> Rendered {
     Ok(match &fields.list(item)?[..] {
         [first, between @ .., last] if between.len() > 20 => format!("[{first}, {} more, {last}]", between.len()),
         items => format!("[{}]", items.join(", ")),

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_node::world::World;
-use quorate_node::zookeeper::client::Client;
-use quorate_node::zookeeper::wire::{EVENT, Hello};
+use quorate_node::zookeeper::client::ZooKeeperFrameClient;
+use quorate_node::zookeeper::wire::{ConnectHandshake, EVENT};
 
 use super::{Login, Request, TIMEOUT, Visit, wire};
 use crate::choose::Choose;
@@ -28,7 +28,7 @@ pub struct ZooKeeperClient {
 
 #[derive(Clone)]
 struct Session {
-    hello: Hello,
+    hello: ConnectHandshake,
     login: Login,
     /// See [`Visit::generation`].
     generation: u64,
@@ -37,7 +37,7 @@ struct Session {
 }
 
 struct Connection {
-    socket: Client,
+    socket: ZooKeeperFrameClient,
     session: Session,
     /// Its number in the history.
     visit: usize,
@@ -93,7 +93,11 @@ impl ZooKeeperClient {
     }
 
     fn new_session(&self) -> Session {
-        let hello = Hello { timeout: TIMEOUT.as_millis() as i32, password: vec![0; 16], ..Hello::default() };
+        let hello = ConnectHandshake {
+            timeout: TIMEOUT.as_millis() as i32,
+            password: vec![0; 16],
+            ..ConnectHandshake::default()
+        };
         Session { hello, login: self.generator.draw_login(&*self.world.entropy), generation: 0, zxid: 0 }
     }
 
@@ -111,8 +115,9 @@ impl ZooKeeperClient {
     /// `None` if it gets no session.
     async fn connect(&self, mut session: Session, servers: &[SocketAddr]) -> Option<Connection> {
         let (began, server) = (self.history.instant(), self.pick(servers));
-        let connecting =
-            async { Client::connect(self.world.net.connect(server).await?, session.zxid, &session.hello).await };
+        let connecting = async {
+            ZooKeeperFrameClient::connect(self.world.net.connect(server).await?, session.zxid, &session.hello).await
+        };
         let (socket, hello) = self.world.timeout(TIMEOUT, connecting).await?.ok()?;
         let is_expired = hello.timeout == 0;
         let visit = self.history.visited(Visit {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use quorate_node::zookeeper::client::Reply;
+use quorate_node::zookeeper::client::ReplyFrame;
 use quorate_node::zookeeper::wire::opcode;
 
 use super::Request;
@@ -58,7 +58,7 @@ pub fn expected(expected: &Outcome) -> String {
 }
 
 /// A reply does not describe its fields, so this reads it with the types of the expected ones.
-pub fn actual(expected: &Outcome, reply: &Reply) -> String {
+pub fn actual(expected: &Outcome, reply: &ReplyFrame) -> String {
     if reply.error != 0 {
         return error(reply.error);
     }

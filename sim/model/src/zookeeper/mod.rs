@@ -12,7 +12,7 @@ pub mod wire;
 
 use std::time::Duration;
 
-use quorate_node::zookeeper::client::Reply;
+use quorate_node::zookeeper::client::ReplyFrame;
 
 pub use self::client::ZooKeeperClient;
 pub use self::display::{actual, expected};
@@ -47,7 +47,7 @@ pub struct Visit {
     /// The xid of each is its position in this list.
     pub requests: Vec<(Instant, Request)>,
     /// Replies and events.
-    pub frames: Vec<(Instant, Reply)>,
+    pub frames: Vec<(Instant, ReplyFrame)>,
     /// When the server closed the connection, or left a request without a reply for too long.
     pub broken: Option<Instant>,
 }

@@ -1,7 +1,7 @@
 //! The fields of requests and replies.
 
-use quorate_node::zookeeper::client::Reply;
-use quorate_node::zookeeper::wire::Writer;
+use quorate_node::zookeeper::client::ReplyFrame;
+use quorate_node::zookeeper::wire::JuteWriter;
 
 use super::tree::Grant;
 
@@ -44,7 +44,7 @@ pub fn failed(error: i32) -> (i32, i32, Vec<Field>) {
     (-1, error, vec![Field::Int(error)])
 }
 
-pub fn write<'a>(out: &'a mut Writer, field: &Field) -> &'a mut Writer {
+pub fn write<'a>(out: &'a mut JuteWriter, field: &Field) -> &'a mut JuteWriter {
     match field {
         Field::Int(number) => out.int(*number),
         Field::Long(number) => out.long(*number),
@@ -55,7 +55,7 @@ pub fn write<'a>(out: &'a mut Writer, field: &Field) -> &'a mut Writer {
 }
 
 /// Whether a reply has these fields, or this error.
-pub fn explains(expected: &Outcome, reply: &Reply) -> bool {
+pub fn explains(expected: &Outcome, reply: &ReplyFrame) -> bool {
     let mut found = reply.fields();
     let is_next = |field: &Field| match field {
         Field::Int(number) => found.int() == Ok(*number),

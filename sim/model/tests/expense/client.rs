@@ -10,7 +10,7 @@ use quorate_model::script::notation::{Scope, Variables, jute, protobuf};
 use quorate_node::codec;
 use quorate_node::state::{Command, Origin, migration};
 use quorate_node::world::BoxStream;
-use quorate_node::zookeeper::wire::{EVENT, Hello, Writer, opcode};
+use quorate_node::zookeeper::wire::{ConnectHandshake, EVENT, JuteWriter, opcode};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -82,7 +82,7 @@ impl<'a> Client<'a> {
                 Message::Grpc { path: target, bytes }
             }
             "ZK" | "NEWZK" => {
-                let mut out = Writer::default();
+                let mut out = JuteWriter::default();
                 out.frame(|out| jute(out.int(1).int(opcode_of(step)), "", &fields()));
                 Message::ZooKeeper { is_new_session: step.method == "NEWZK", bytes: out.0.into() }
             }
@@ -152,8 +152,8 @@ impl<'a> Client<'a> {
     }
 
     async fn new_session(&self) -> BoxStream {
-        let (mut stream, mut out) = (self.connect(2181).await, Writer::default());
-        let hello = Hello { timeout: i32::MAX, password: vec![0; 16], ..Hello::default() };
+        let (mut stream, mut out) = (self.connect(2181).await, JuteWriter::default());
+        let hello = ConnectHandshake { timeout: i32::MAX, password: vec![0; 16], ..ConnectHandshake::default() };
         out.frame(|out| hello.write(out.int(0).long(0)));
         stream.write_all(&std::mem::take(&mut out.0)).await.unwrap();
         self.frame(&mut stream, TIMEOUT).await.expect("a session begins");

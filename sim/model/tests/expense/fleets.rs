@@ -8,7 +8,7 @@ use std::sync::Arc;
 use quorate_cluster::budget::charged::charged_bytes;
 use quorate_model::script::notation::protobuf;
 use quorate_node::world::BoxStream;
-use quorate_node::zookeeper::wire::{Hello, Writer, opcode};
+use quorate_node::zookeeper::wire::{ConnectHandshake, JuteWriter, opcode};
 use quorate_testkit::machine::Site;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -108,7 +108,10 @@ fn grpc(token: &str) -> Vec<u8> {
 }
 
 fn zookeeper(token: &str) -> Vec<u8> {
-    let (mut out, hello) = (Writer::default(), Hello { timeout: i32::MAX, password: vec![0; 16], ..Hello::default() });
+    let (mut out, hello) = (
+        JuteWriter::default(),
+        ConnectHandshake { timeout: i32::MAX, password: vec![0; 16], ..ConnectHandshake::default() },
+    );
     out.frame(|out| hello.write(out.int(0).long(0)));
     out.frame(|out| _ = out.int(-4).int(opcode::AUTH).int(0).bytes("digest").bytes(format!("quorate:{token}")));
     for number in 0..WATCHES {

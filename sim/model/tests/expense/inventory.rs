@@ -3,17 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::obligations::{self, Kind};
-use quorate_node::http::routes::Route;
+use quorate_node::http::routes::HttpRoute;
 use quorate_node::state::StoredRow;
 
 use crate::client::opcode_of;
 use crate::script::Step;
 
-pub fn route_name(route: &Route) -> String {
+pub fn route_name(route: &HttpRoute) -> String {
     format!("{} {}", route.method, route.path)
 }
 
-pub fn route_of(step: &Step) -> Option<&'static Route> {
+pub fn route_of(step: &Step) -> Option<&'static HttpRoute> {
     obligations::route_of(&step.method, step.path())
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{join, join_all};
-use quorate_node::http::routes::{self, Route};
+use quorate_node::http::routes::{self, HttpRoute};
 use quorate_testkit::machine::Site as Machines;
 use serde_json::Value;
 
@@ -113,7 +113,7 @@ pub async fn run(machines: &Arc<Machines>) -> Findings {
 
 impl Search<'_> {
     /// Tries each name of the data in the path, and varies the reads with the longest responses.
-    async fn read(&mut self, route: &Route) {
+    async fn read(&mut self, route: &HttpRoute) {
         let targets = match route.path.split_once('{') {
             None => vec![route.path.into()],
             Some((start, rest)) => {
@@ -151,7 +151,7 @@ impl Search<'_> {
         }
     }
 
-    async fn vary_parameters(&mut self, route: &Route, seed: &Probe) {
+    async fn vary_parameters(&mut self, route: &HttpRoute, seed: &Probe) {
         let mut has_filter = false;
         for (name, request) in variants::parameters(route, &seed.request) {
             let most = if matches!(name, "pretty" | "filter") { usize::MAX } else { IMPATIENT };

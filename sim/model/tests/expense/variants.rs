@@ -1,7 +1,7 @@
 //! Derives large requests from a small one: by each declared parameter, and by each text, list and map of its body.
 
-use quorate_node::http::parameters::{COMMON, FRESH, Kind};
-use quorate_node::http::routes::Route;
+use quorate_node::http::parameters::{COMMON, FRESH, ParameterType};
+use quorate_node::http::routes::HttpRoute;
 use serde_json::{Value, json};
 
 use crate::script::{self, Step};
@@ -14,7 +14,7 @@ const MOST_ITEMS: usize = 16_000;
 const DEPTH: usize = 7;
 
 /// The step with each value of each parameter, and with a long name in its path. Each has the name of its parameter.
-pub fn parameters(route: &Route, step: &Step) -> Vec<(&'static str, Step)> {
+pub fn parameters(route: &HttpRoute, step: &Step) -> Vec<(&'static str, Step)> {
     let (given, mut variants) = (script::section("seeds.txt", "parameters"), Vec::new());
     let declared = route.parameters.iter().copied().flatten().chain(COMMON.iter().filter(|it| it.name == "pretty"));
     // These only choose the server and the moment.
@@ -25,11 +25,11 @@ pub fn parameters(route: &Route, step: &Step) -> Vec<(&'static str, Step)> {
         let mut pairs = Vec::from_iter(given.iter().filter(|pair| pair.split('=').next() == Some(name)).cloned());
         if pairs.is_empty() {
             pairs.push(match parameter.kind {
-                Kind::Flag => name.into(),
-                Kind::Number => format!("{name}=10000"),
-                Kind::Text => format!("{name}=<x:4000>"),
-                Kind::Texts => format!("<repeat:500:{name}=k#:v&>"),
-                Kind::Duration => format!("{name}=1s"),
+                ParameterType::Flag => name.into(),
+                ParameterType::Number => format!("{name}=10000"),
+                ParameterType::Text => format!("{name}=<x:4000>"),
+                ParameterType::Texts => format!("<repeat:500:{name}=k#:v&>"),
+                ParameterType::Duration => format!("{name}=1s"),
             });
         }
         let with = |pair| Step { target: format!("{}?{pair}&{query}", step.path()), ..step.clone() };
@@ -127,7 +127,7 @@ fn descend<'a>(value: &'a mut Value, segment: &Segment) -> &'a mut Value {
 }
 
 /// The sites of a step's body, and those that the OpenAPI document adds for its route.
-pub fn sites(step: &Step, route: Option<&Route>, document: &Value) -> Vec<Site> {
+pub fn sites(step: &Step, route: Option<&HttpRoute>, document: &Value) -> Vec<Site> {
     let Ok(seed) = serde_json::from_str::<Value>(&step.body) else {
         let whole = Site { path: Vec::new(), shape: Shape::Text(String::new()), is_in_seed: true };
         return Vec::from_iter((!step.body.is_empty()).then_some(whole));

@@ -7,8 +7,8 @@ use futures_util::FutureExt;
 use futures_util::future::{join, join_all};
 use quorate_model::{ok, status};
 use quorate_node::world::BoxStream;
-use quorate_node::zookeeper::client::Client as ZooKeeper;
-use quorate_node::zookeeper::wire::{Hello, opcode};
+use quorate_node::zookeeper::client::ZooKeeperFrameClient as ZooKeeper;
+use quorate_node::zookeeper::wire::{ConnectHandshake, opcode};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -108,7 +108,7 @@ async fn connect(t: &Testbed, server: &str, port: u16) -> BoxStream {
 }
 
 async fn open_session(t: &Testbed, server: &str) -> Option<ZooKeeper> {
-    let hello = Hello { timeout: 40_000, password: vec![0; 16], ..Hello::default() };
+    let hello = ConnectHandshake { timeout: 40_000, password: vec![0; 16], ..ConnectHandshake::default() };
     Some(ZooKeeper::connect(connect(t, server, 2181).await, 0, &hello).await.ok()?.0)
 }
 

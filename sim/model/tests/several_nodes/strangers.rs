@@ -3,7 +3,7 @@
 use futures_util::future::join_all;
 use quorate_model::{ok, status, text};
 use quorate_node::http::routes;
-use quorate_node::zookeeper::wire::{Hello, Writer, opcode};
+use quorate_node::zookeeper::wire::{ConnectHandshake, JuteWriter, opcode};
 use serde_json::{Value, json};
 
 use crate::testbed::{DEFAULT_DENY, MANAGEMENT, Testbed};
@@ -197,8 +197,8 @@ async fn send_etcd_calls(audit: &mut Audit<'_>) -> Checked {
 }
 
 /// Fields that are valid for an opcode. The server ignores those that follow the last one.
-fn fields<'a>(out: &'a mut Writer, code: i32, path: &str) -> &'a mut Writer {
-    fn open_list(out: &mut Writer) -> &mut Writer {
+fn fields<'a>(out: &'a mut JuteWriter, code: i32, path: &str) -> &'a mut JuteWriter {
+    fn open_list(out: &mut JuteWriter) -> &mut JuteWriter {
         out.int(1).int(31).bytes("world").bytes("anyone")
     }
     match code {
@@ -224,7 +224,7 @@ async fn send_opcodes(audit: &mut Audit<'_>) -> Checked {
         }
         audit.note(&format!("the opcode {code}"), is_understood).await?;
     }
-    let guess = Hello { password: vec![1; 16], ..session.hello };
+    let guess = ConnectHandshake { password: vec![1; 16], ..session.hello };
     audit.note("a wrong password", Session::open(audit.testbed, "s1", Some(&guess)).await?.hello.session == 0).await?;
     // A refused login closes the new session. That entry takes the place of its expiry.
     audit.entries += 1;
@@ -235,7 +235,7 @@ async fn send_opcodes(audit: &mut Audit<'_>) -> Checked {
 
 pub async fn handshakes_without_a_token(t: &Testbed) -> Checked {
     t.bootstrap(&["s1"], &[DEFAULT_DENY, PORTS]).await?;
-    let connect = async |token, earlier: Option<Hello>| -> Checked<Hello> {
+    let connect = async |token, earlier: Option<ConnectHandshake>| -> Checked<ConnectHandshake> {
         let mut session = Session::open(t, "s1", earlier.as_ref()).await?;
         session.log_in(token).await.map(|()| session.hello)
     };

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures_util::future::join;
 use quorate_model::ok;
-use quorate_node::zookeeper::client::{Client, Reply};
-use quorate_node::zookeeper::wire::{EVENT, Hello, Writer, opcode};
+use quorate_node::zookeeper::client::{ReplyFrame, ZooKeeperFrameClient};
+use quorate_node::zookeeper::wire::{ConnectHandshake, EVENT, JuteWriter, opcode};
 use quorate_testkit::machine::Link;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -25,32 +25,41 @@ pub const TIMEOUT: Duration = Duration::from_secs(6);
 
 pub struct Session<'a> {
     testbed: &'a Testbed,
-    pub client: Client,
-    pub hello: Hello,
+    pub client: ZooKeeperFrameClient,
+    pub hello: ConnectHandshake,
     pub events: usize,
 }
 
 impl<'a> Session<'a> {
-    pub async fn open(testbed: &'a Testbed, server: &str, earlier: Option<&Hello>) -> Checked<Session<'a>> {
-        let new = Hello { timeout: TIMEOUT.as_millis() as i32, password: vec![0; 16], ..Hello::default() };
+    pub async fn open(testbed: &'a Testbed, server: &str, earlier: Option<&ConnectHandshake>) -> Checked<Session<'a>> {
+        let new = ConnectHandshake {
+            timeout: TIMEOUT.as_millis() as i32,
+            password: vec![0; 16],
+            ..ConnectHandshake::default()
+        };
         let stream =
             testbed.world.net.connect(SocketAddr::new(ip(server), 2181)).await.map_err(|error| error.to_string())?;
-        let (client, hello) =
-            Client::connect(stream, 0, earlier.unwrap_or(&new)).await.map_err(|error| error.to_string())?;
+        let (client, hello) = ZooKeeperFrameClient::connect(stream, 0, earlier.unwrap_or(&new))
+            .await
+            .map_err(|error| error.to_string())?;
         Ok(Session { testbed, client, hello, events: 0 })
     }
 
     /// `None` if the connection ends.
-    async fn next(&mut self) -> Option<Reply> {
+    async fn next(&mut self) -> Option<ReplyFrame> {
         self.testbed.world.timeout(TIMEOUT * 3, self.client.receive()).await.expect("a connection hangs").ok()
     }
 
-    pub async fn call(&mut self, opcode: i32, fields: impl FnOnce(&mut Writer) -> &mut Writer) -> Option<Reply> {
+    pub async fn call(
+        &mut self,
+        opcode: i32,
+        fields: impl FnOnce(&mut JuteWriter) -> &mut JuteWriter,
+    ) -> Option<ReplyFrame> {
         self.client.queue(1, opcode, fields);
         self.client.flush().await.ok()?;
         loop {
             match self.next().await? {
-                Reply { xid: EVENT, .. } => self.events += 1,
+                ReplyFrame { xid: EVENT, .. } => self.events += 1,
                 reply => return Some(reply),
             }
         }
@@ -60,8 +69,8 @@ impl<'a> Session<'a> {
         &mut self,
         code: i32,
         opcode: i32,
-        fields: impl FnOnce(&mut Writer) -> &mut Writer,
-    ) -> Checked<Reply> {
+        fields: impl FnOnce(&mut JuteWriter) -> &mut JuteWriter,
+    ) -> Checked<ReplyFrame> {
         let reply = self.call(opcode, fields).await;
         reply
             .clone()
@@ -85,7 +94,7 @@ impl<'a> Session<'a> {
     }
 
     pub async fn create(&mut self, code: i32, path: &str, flags: i32) -> Checked {
-        let open = |out: &mut Writer| _ = out.bytes(path).bytes("").int(1).int(31).bytes("world").bytes("anyone");
+        let open = |out: &mut JuteWriter| _ = out.bytes(path).bytes("").int(1).int(31).bytes("world").bytes("anyone");
         self.expect(code, opcode::CREATE, |out| {
             open(out);
             out.int(flags)

@@ -8,8 +8,8 @@ use base64::engine::general_purpose::STANDARD;
 use futures_util::future::try_join;
 use hyper::Method;
 use quorate::state::zookeeper::Acl;
-use quorate::zookeeper::client::Client as ZooKeeperClient;
-use quorate::zookeeper::wire::{EVENT, Hello, Writer, opcode};
+use quorate::zookeeper::client::ZooKeeperFrameClient as ZooKeeperClient;
+use quorate::zookeeper::wire::{ConnectHandshake, EVENT, JuteWriter, opcode};
 use quorate_model::text;
 use serde_json::{Value, json};
 
@@ -79,12 +79,12 @@ pub async fn etcd(Tenant { mut client, name, .. }: Tenant) -> Result<(), String>
 }
 
 pub async fn zookeeper(Tenant { client, name, .. }: Tenant) -> Result<(), String> {
-    type Fields<'a> = &'a (dyn Fn(&mut Writer) -> &mut Writer + Sync);
+    type Fields<'a> = &'a (dyn Fn(&mut JuteWriter) -> &mut JuteWriter + Sync);
 
     let world = &client.world;
     let server = SocketAddr::new(client.http.server().ip(), ZOOKEEPER);
     let failure = |request: &str, error: io::Error| format!("ZooKeeper's {request} at {server} fails: {error}");
-    let hello = Hello { timeout: 20_000, password: vec![0; 16], ..Hello::default() };
+    let hello = ConnectHandshake { timeout: 20_000, password: vec![0; 16], ..ConnectHandshake::default() };
     let connecting = async { ZooKeeperClient::connect(world.net.connect(server).await?, 0, &hello).await };
     let connected = world.timeout(TIMEOUT, connecting).await.unwrap_or_else(timed_out);
     let (mut connection, _) = connected.map_err(|error| failure("handshake", error))?;

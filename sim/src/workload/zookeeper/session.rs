@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use quorate::zookeeper::client::{self, Reply};
-use quorate::zookeeper::wire::{Hello, Writer};
+use quorate::zookeeper::client::{self, ReplyFrame};
+use quorate::zookeeper::wire::{ConnectHandshake, JuteWriter};
 
 use super::{ZooKeeper, servers};
 use crate::trace;
@@ -18,7 +18,7 @@ pub struct Broken;
 
 pub struct Session<'a> {
     pub run: &'a ZooKeeper,
-    hello: Hello,
+    hello: ConnectHandshake,
     /// That of the last reply.
     zxid: u64,
     began: Duration,
@@ -27,7 +27,7 @@ pub struct Session<'a> {
 }
 
 pub struct Connection {
-    socket: client::Client,
+    socket: client::ZooKeeperFrameClient,
     /// When each request without a reply was sent.
     open: VecDeque<Duration>,
 }
@@ -39,7 +39,11 @@ pub enum Connected {
 
 impl<'a> Session<'a> {
     pub fn new(run: &'a ZooKeeper) -> Session<'a> {
-        let hello = Hello { timeout: TIMEOUT.as_millis() as i32, password: vec![0; 16], ..Hello::default() };
+        let hello = ConnectHandshake {
+            timeout: TIMEOUT.as_millis() as i32,
+            password: vec![0; 16],
+            ..ConnectHandshake::default()
+        };
         Session { run, hello, zxid: 0, began: trace::now(), safe_until: Duration::ZERO }
     }
 
@@ -50,8 +54,9 @@ impl<'a> Session<'a> {
     /// Opens or resumes the session at any server.
     pub async fn connect(&mut self, client: &mut Client) -> Result<Connected, Broken> {
         let (server, sent) = (*client.rng.pick(&servers(client)), trace::now());
-        let connecting =
-            async { client::Client::connect(client.world.net.connect(server).await?, self.zxid, &self.hello).await };
+        let connecting = async {
+            client::ZooKeeperFrameClient::connect(client.world.net.connect(server).await?, self.zxid, &self.hello).await
+        };
         let Some(Ok((socket, hello))) = client.world.timeout(TIMEOUT / 3, connecting).await else {
             client.pause(20, 200).await;
             return Err(Broken);
@@ -74,7 +79,7 @@ impl<'a> Session<'a> {
     }
 
     /// The next reply.
-    pub async fn receive(&mut self, client: &Client, connection: &mut Connection) -> Result<Reply, Broken> {
+    pub async fn receive(&mut self, client: &Client, connection: &mut Connection) -> Result<ReplyFrame, Broken> {
         let receiving = async {
             connection.socket.flush().await?;
             connection.socket.receive().await
@@ -87,7 +92,7 @@ impl<'a> Session<'a> {
 }
 
 impl Connection {
-    pub fn send(&mut self, opcode: i32, fields: impl FnOnce(&mut Writer) -> &mut Writer) {
+    pub fn send(&mut self, opcode: i32, fields: impl FnOnce(&mut JuteWriter) -> &mut JuteWriter) {
         self.open.push_back(trace::now());
         self.socket.queue(1, opcode, fields);
     }

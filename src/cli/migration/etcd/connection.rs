@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, ensure};
 use prost::Message;
-use quorate_node::etcd::client::{Client, Watch};
+use quorate_node::etcd::client::{EtcdClient, EtcdClientWatch};
 use quorate_node::etcd::messages::{Empty, StatusResponse, WatchCreateRequest, WatchResponse};
 
 use crate::cli::migration::{Login, fatal};
@@ -13,7 +13,7 @@ use crate::world::World;
 
 pub struct Connection {
     world: World,
-    client: Client,
+    client: EtcdClient,
     /// The user and the password.
     login: Option<(String, String)>,
     has_token: bool,
@@ -49,7 +49,7 @@ impl Refusal {
 
 impl Connection {
     pub async fn open(world: &World, address: &Address, logins: &[Login]) -> anyhow::Result<Connection> {
-        let client = Client::connect(world, address)
+        let client = EtcdClient::connect(world, address)
             .await
             .context("cannot connect to the source: check its URL, -etcd-ca-file and -etcd-cert")?;
         let login = match logins {
@@ -85,7 +85,7 @@ impl Connection {
     }
 
     /// Returns once the source has accepted the watch. `None` if the user may not read its keys.
-    pub async fn watch(&mut self, create: WatchCreateRequest) -> anyhow::Result<Option<Watch>> {
+    pub async fn watch(&mut self, create: WatchCreateRequest) -> anyhow::Result<Option<EtcdClientWatch>> {
         let (mut watch, mut response) = self.create_watch(create.clone()).await?;
         // Older versions report a token that has ended as a missing permission.
         if response.canceled && self.login.is_some() {
@@ -99,7 +99,7 @@ impl Connection {
         Ok(Some(watch))
     }
 
-    async fn create_watch(&mut self, create: WatchCreateRequest) -> anyhow::Result<(Watch, WatchResponse)> {
+    async fn create_watch(&mut self, create: WatchCreateRequest) -> anyhow::Result<(EtcdClientWatch, WatchResponse)> {
         let mut watch = self.client.watch(create).await?;
         let response = self.world.timeout(limits::IMPORT_TIMEOUT, watch.receive()).await;
         Ok((watch, response.context("the source does not confirm the watch")??))

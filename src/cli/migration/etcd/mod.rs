@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use indicatif::ProgressBar;
 use prost::Message;
-use quorate_node::etcd::client::Watch;
+use quorate_node::etcd::client::EtcdClientWatch;
 use quorate_node::etcd::messages::{
     DeleteRangeRequest, Empty, Event, KeyValue, LeaseGrantRequest, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
     PutRequest, RangeRequest, RangeResponse, WatchCreateRequest, WatchResponse,
@@ -39,7 +39,7 @@ pub struct EtcdSource {
     cluster: u64,
     follows: bool,
     /// `None` before the first read, and if the user may not watch. Then each change takes another snapshot.
-    watch: Option<Watch>,
+    watch: Option<EtcdClientWatch>,
     /// Its responses that no poll has taken yet, and their size.
     backlog: VecDeque<WatchResponse>,
     backlog_bytes: usize,
@@ -196,7 +196,7 @@ impl EtcdSource {
         Ok(records)
     }
 
-    async fn open_watch(&mut self, after: u64) -> anyhow::Result<Option<Watch>> {
+    async fn open_watch(&mut self, after: u64) -> anyhow::Result<Option<EtcdClientWatch>> {
         let prefix = if self.has_ordered_progress { self.scope.root.as_str() } else { "" };
         let (key, range_end) = range(prefix.as_bytes());
         // One revision early, because etcd can lose the deletions of the revision at which it has compacted.

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
-use quorate_node::zookeeper::client::{Client, Reply};
-use quorate_node::zookeeper::wire::{EVENT, Hello, opcode};
+use quorate_node::zookeeper::client::{ReplyFrame, ZooKeeperFrameClient};
+use quorate_node::zookeeper::wire::{ConnectHandshake, EVENT, opcode};
 use quorate_state::state::zookeeper::{EventKind, path};
 use tokio::sync::mpsc;
 
@@ -24,7 +24,7 @@ pub struct Request {
 }
 
 /// A reply, and the nodes whose Stats have changed, by the events since the previous one.
-type Received = io::Result<(Reply, BTreeSet<String>)>;
+type Received = io::Result<(ReplyFrame, BTreeSet<String>)>;
 
 /// Dropping it ends the task.
 pub struct Connection {
@@ -36,8 +36,9 @@ impl Connection {
     /// Begins a session.
     pub async fn open(world: &World, stream: BoxStream) -> io::Result<Connection> {
         let timeout = limits::ZOOKEEPER_IMPORT_SESSION.as_millis() as i32;
-        let hello = Hello { timeout, password: vec![0; 16], has_read_only: true, ..Hello::default() };
-        let (client, granted) = Client::connect(stream, 0, &hello).await?;
+        let hello =
+            ConnectHandshake { timeout, password: vec![0; 16], has_read_only: true, ..ConnectHandshake::default() };
+        let (client, granted) = ZooKeeperFrameClient::connect(stream, 0, &hello).await?;
         let interval = (Duration::from_millis(granted.timeout.unsigned_abs().into()) / 3).max(limits::IMPORT_POLL);
         let (requests, queued) = mpsc::channel(1);
         // No more requests are ever outstanding, so the task does not wait for the importer.
@@ -68,7 +69,7 @@ impl Connection {
 
 async fn run(
     world: &World,
-    mut client: Client,
+    mut client: ZooKeeperFrameClient,
     interval: Duration,
     mut requests: mpsc::Receiver<Vec<Request>>,
     replies: &mpsc::Sender<Received>,
@@ -105,7 +106,7 @@ async fn run(
     }
 }
 
-fn note_event(event: &Reply, changed: &mut BTreeSet<String>) -> io::Result<()> {
+fn note_event(event: &ReplyFrame, changed: &mut BTreeSet<String>) -> io::Result<()> {
     let mut fields = event.fields();
     let kind = fields.int()?;
     let path = fields.int().and_then(|_state| fields.text())?;
@@ -116,7 +117,7 @@ fn note_event(event: &Reply, changed: &mut BTreeSet<String>) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_node::zookeeper::wire::Writer;
+    use quorate_node::zookeeper::wire::JuteWriter;
     use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
     use super::*;
@@ -132,8 +133,8 @@ mod tests {
         let world = crate::world::real::world();
         // The events do not fit into it.
         let (near, mut far) = tokio::io::duplex(100);
-        let mut out = Writer::default();
-        out.frame(|out| Hello { timeout: 1, ..Hello::default() }.write(out.int(0)));
+        let mut out = JuteWriter::default();
+        out.frame(|out| ConnectHandshake { timeout: 1, ..ConnectHandshake::default() }.write(out.int(0)));
         far.write_all(&std::mem::take(&mut out).0).await.unwrap();
         let mut connection = Connection::open(&world, Box::new(near)).await.unwrap();
         read_frame(&mut far).await;

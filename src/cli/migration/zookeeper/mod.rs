@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 
 use indicatif::ProgressBar;
-use quorate_node::zookeeper::client::Reply;
-use quorate_node::zookeeper::wire::{Reader, opcode};
+use quorate_node::zookeeper::client::ReplyFrame;
+use quorate_node::zookeeper::wire::{JuteReader, opcode};
 use quorate_state::state::Key;
 use quorate_state::state::migration::{Record, Scope, Transaction};
 use quorate_state::state::zookeeper::{Acl, Grant, Identity, Stat, Znode, path};
@@ -230,7 +230,7 @@ impl ZooKeeperSource {
         let mut unknown = Vec::new();
         for ((parent, _), reply) in parents.iter().zip(self.session.read_all(opcode::GET_CHILDREN, &sizes).await?) {
             let Some(reply) = reply else { continue };
-            let children = reply.fields().list(Reader::text)?.into_iter().map(|name| path::join(parent, &name));
+            let children = reply.fields().list(JuteReader::text)?.into_iter().map(|name| path::join(parent, &name));
             unknown.extend(children.filter(|child| !self.stats.contains_key(child)));
         }
         Ok(unknown)
@@ -272,7 +272,7 @@ impl ZooKeeperSource {
     }
 }
 
-fn decode_acl(path: &str, reply: &Reply) -> anyhow::Result<(Acl, Stat)> {
+fn decode_acl(path: &str, reply: &ReplyFrame) -> anyhow::Result<(Acl, Stat)> {
     let mut fields = reply.fields();
     let acl = fields.acl()?;
     let is_hidden = |Grant { identity, .. }: &Grant| identity.scheme == Identity::DIGEST && identity.id.ends_with(":x");
@@ -283,7 +283,7 @@ fn decode_acl(path: &str, reply: &Reply) -> anyhow::Result<(Acl, Stat)> {
 }
 
 /// Joins data with an access list that was read `before`. `None` if the node of that list has been deleted since.
-fn decode_node(acl: Acl, before: &Stat, reply: &Reply) -> anyhow::Result<Option<(Znode, Stat)>> {
+fn decode_node(acl: Acl, before: &Stat, reply: &ReplyFrame) -> anyhow::Result<Option<(Znode, Stat)>> {
     let mut fields = reply.fields();
     let data = fields.data()?.map(Into::into);
     // With this version, a change of the list between the two replies shows later.

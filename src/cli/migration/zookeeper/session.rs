@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, bail, ensure};
-use quorate_node::zookeeper::client::{Reply, sasl_response};
-use quorate_node::zookeeper::wire::{Malformed, Reader, Writer, opcode};
+use quorate_node::zookeeper::client::{ReplyFrame, sasl_response};
+use quorate_node::zookeeper::wire::{JuteReader, JuteWriter, MalformedFrame, opcode};
 use quorate_state::state::zookeeper::{Code, Identity, Stat, path};
 
 use super::connection::{Connection, Request};
@@ -109,7 +109,7 @@ impl Session {
 
     /// Sends one kind of read for many nodes, each given by its path and the expected size of its reply. `None` for a
     /// node that does not exist.
-    pub async fn read_all(&mut self, code: i32, nodes: &[(&str, usize)]) -> anyhow::Result<Vec<Option<Reply>>> {
+    pub async fn read_all(&mut self, code: i32, nodes: &[(&str, usize)]) -> anyhow::Result<Vec<Option<ReplyFrame>>> {
         let mut window = self.windows.remove(&code).unwrap_or_default();
         let mut waiting = nodes.iter().peekable();
         let mut replies = Vec::new();
@@ -163,16 +163,20 @@ impl Session {
         });
     }
 
-    pub fn queue(&mut self, opcode: i32, fields: impl FnOnce(&mut Writer) -> &mut Writer) {
+    pub fn queue(&mut self, opcode: i32, fields: impl FnOnce(&mut JuteWriter) -> &mut JuteWriter) {
         // Negative ones have special meanings.
         self.xid = self.xid % i32::MAX + 1;
-        let mut out = Writer::default();
+        let mut out = JuteWriter::default();
         fields(&mut out);
         self.unsent.push(Request { xid: self.xid, opcode, fields: out.0 });
     }
 
     /// Sends one request, and returns its error code.
-    pub async fn call(&mut self, opcode: i32, fields: impl FnOnce(&mut Writer) -> &mut Writer) -> anyhow::Result<i32> {
+    pub async fn call(
+        &mut self,
+        opcode: i32,
+        fields: impl FnOnce(&mut JuteWriter) -> &mut JuteWriter,
+    ) -> anyhow::Result<i32> {
         self.queue(opcode, fields);
         self.next_code(opcode).await
     }
@@ -195,13 +199,13 @@ impl Session {
     }
 
     /// The next reply, which is about `path`. `None` if there is no such node.
-    pub async fn receive(&mut self, path: &str) -> anyhow::Result<Option<Reply>> {
+    pub async fn receive(&mut self, path: &str) -> anyhow::Result<Option<ReplyFrame>> {
         let reply = self.next_reply().await?;
         if_exists(path, if reply.error == 0 { Ok(reply) } else { Err(reply.error) })
     }
 
     /// [`Session::receive`] for a node that must exist.
-    pub async fn expect(&mut self, path: &str) -> anyhow::Result<Reply> {
+    pub async fn expect(&mut self, path: &str) -> anyhow::Result<ReplyFrame> {
         let reply = self.next_reply().await?;
         check_code(path, reply.error).map(|()| reply)
     }
@@ -215,7 +219,7 @@ impl Session {
         let _ = world.timeout(limits::IMPORT_RETRY, closed).await;
     }
 
-    async fn next_reply(&mut self) -> anyhow::Result<Reply> {
+    async fn next_reply(&mut self) -> anyhow::Result<ReplyFrame> {
         let exchange = self.connection.exchange(std::mem::take(&mut self.unsent));
         let received = self.world.timeout(limits::IMPORT_TIMEOUT, exchange).await;
         let (reply, changed) =
@@ -226,11 +230,11 @@ impl Session {
 }
 
 /// The Stat or the error code of the next `getData` in the reply to a `multiRead`.
-fn next_result(fields: &mut Reader<'_>) -> Result<Result<Stat, i32>, Malformed> {
+fn next_result(fields: &mut JuteReader<'_>) -> Result<Result<Stat, i32>, MalformedFrame> {
     match (fields.int()?, fields.flag()?, fields.int()?) {
         (opcode::GET_DATA, false, _) => fields.buffer().and_then(|_data| fields.stat()).map(Ok),
         (opcode::ERROR, false, _) => fields.int().map(Err),
-        _ => Err(Malformed),
+        _ => Err(MalformedFrame),
     }
 }
 

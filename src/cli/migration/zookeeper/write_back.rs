@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_node::zookeeper::wire::{Writer, opcode};
+use quorate_node::zookeeper::wire::{JuteWriter, opcode};
 use quorate_state::state::migration::Record;
 use quorate_state::state::zookeeper::{Acl, Code, Credentials, Grant, Identity, Permission, Znode, path};
 
@@ -165,7 +165,7 @@ impl WriteBack {
         session: &mut Session,
         guard: &str,
         opcode: i32,
-        fields: impl Fn(&mut Writer) -> &mut Writer,
+        fields: impl Fn(&mut JuteWriter) -> &mut JuteWriter,
     ) -> anyhow::Result<i32> {
         let code = session.call(opcode, &fields).await?;
         if code != Code::NoAuth as i32 {
@@ -225,7 +225,7 @@ async fn set_acl(session: &mut Session, path: &str, acl: &Acl) -> anyhow::Result
 }
 
 /// The operations of a `multi`, so nobody ever sees the node.
-fn create_and_delete<'a>(out: &'a mut Writer, path: &str) -> &'a mut Writer {
+fn create_and_delete<'a>(out: &'a mut JuteWriter, path: &str) -> &'a mut JuteWriter {
     out.int(opcode::CREATE).flag(false).int(-1).bytes(path).data(None).acl(&Acl::default()).int(PERSISTENT);
     out.int(opcode::DELETE).flag(false).int(-1).bytes(path).int(ANY_VERSION);
     out.int(-1).flag(true).int(-1)

@@ -15,7 +15,7 @@ use crate::state::refusal::Refusal;
 use crate::tls::enrollment::host::Proof;
 
 /// What the primary datacenter knows of an application.
-struct Observed<'a> {
+struct DatacenterApplication<'a> {
     /// The row of the applicant's datacenter, unless that is new or revoked.
     row: Option<&'a DatacenterRow>,
     /// Why the join token admits no server now.
@@ -25,7 +25,7 @@ struct Observed<'a> {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Step {
+enum DatacenterAdmissionStep {
     /// Uses the join token, and records the applicant as the first server of a new datacenter.
     Bootstrap,
     /// Gives that server its first report and the gossip keys.
@@ -37,14 +37,18 @@ enum Step {
 }
 
 /// For an applicant that has proven this key.
-fn next_step(application: &Application, key: &PublicKey, seen: Observed<'_>) -> Result<Step, EnrollError> {
+fn next_step(
+    application: &Application,
+    key: &PublicKey,
+    seen: DatacenterApplication<'_>,
+) -> Result<DatacenterAdmissionStep, EnrollError> {
     // An applicant that has used the join token before may have spent it, so it is not asked for it again.
     if let Some(DatacenterRow { datacenter, issued, .. }) = seen.row {
         if !has_reported(datacenter) && datacenter.roll.servers.get(&application.id) == Some(key) {
-            return Ok(Step::Welcome);
+            return Ok(DatacenterAdmissionStep::Welcome);
         }
         if issued.iter().any(|ticket| ticket.hash == application.ticket && seen.now < ticket.expires) {
-            return Ok(Step::Refer { servers: datacenter.servers.clone(), ca: datacenter.ca });
+            return Ok(DatacenterAdmissionStep::Refer { servers: datacenter.servers.clone(), ca: datacenter.ca });
         }
     }
     // Any other needs a valid join token, and without one it learns nothing of the datacenters.
@@ -53,13 +57,13 @@ fn next_step(application: &Application, key: &PublicKey, seen: Observed<'_>) -> 
     }
     let name = &application.datacenter;
     match seen.row {
-        Some(row) if has_reported(&row.datacenter) => Ok(Step::IssueTicket),
+        Some(row) if has_reported(&row.datacenter) => Ok(DatacenterAdmissionStep::IssueTicket),
         Some(_) => Err(EnrollError::Unavailable(format!(
             "the first server of {name} has not reported yet. It must run, and reach the WAN ports of the primary \
              datacenter. If it is lost, revoke {name} with the flag -whole-datacenter of join-token revoke, and \
              create a new join token"
         ))),
-        None if seen.has_capacity => Ok(Step::Bootstrap),
+        None if seen.has_capacity => Ok(DatacenterAdmissionStep::Bootstrap),
         None => Err(EnrollError::Rejected("there are too many datacenters: revoke one first".into())),
     }
 }
@@ -86,21 +90,26 @@ impl OtherDatacenters {
             let (state, now) = (self.newest_state().await?, self.now());
             let view = EnrollmentView::of(&state);
             let (known, token_refusal) = (view.datacenters(), view.authorize_server(&token, now).err());
-            let seen = Observed { row: known.get(name), token_refusal, has_capacity: !known.is_full(), now };
+            let seen =
+                DatacenterApplication { row: known.get(name), token_refusal, has_capacity: !known.is_full(), now };
             let change = match next_step(&application, &proof.key, seen)? {
-                Step::Bootstrap => {
+                DatacenterAdmissionStep::Bootstrap => {
                     self.wan.open().await?;
                     let roll = Roll { servers: [(id, proof.key.clone())].into(), ..Roll::default() }.into();
                     let datacenter = Datacenter { name: name.clone(), first_server: id, roll, ..Datacenter::default() };
                     DatacenterChange::Bootstrap { token, now, datacenter }
                 }
-                Step::Welcome => {
+                DatacenterAdmissionStep::Welcome => {
                     self.wan.open().await?;
                     let report = self.report_to(&state, name, self.describe(&state).await?);
                     return Ok(DatacenterResponse::Bootstrap(Base64Encoded((report, self.keyring.export()?))));
                 }
-                Step::IssueTicket => DatacenterChange::Admit { token, now, name: name.clone(), ticket },
-                Step::Refer { servers, ca } => return Ok(DatacenterResponse::Referred { servers, ca }),
+                DatacenterAdmissionStep::IssueTicket => {
+                    DatacenterChange::Admit { token, now, name: name.clone(), ticket }
+                }
+                DatacenterAdmissionStep::Refer { servers, ca } => {
+                    return Ok(DatacenterResponse::Referred { servers, ca });
+                }
             };
             self.store.submit(None, Command::from(change)).await?.reply?;
             tracing::info!(datacenter = name, %id, "a server of another datacenter has applied with a join token");
@@ -143,8 +152,11 @@ mod tests {
         ];
         for (name, row, has_token, has_capacity, expected) in cases {
             let token_refusal = (!has_token).then_some(Refusal::InvalidJoinToken);
-            let step =
-                next_step(&application, &key, Observed { row: row.as_ref(), token_refusal, has_capacity, now: 10 });
+            let step = next_step(
+                &application,
+                &key,
+                DatacenterApplication { row: row.as_ref(), token_refusal, has_capacity, now: 10 },
+            );
             let outcome = step.map_or_else(|error| error.to_string(), |step| format!("{step:?}"));
             assert!(outcome.starts_with(expected), "{name}: {outcome}");
         }

@@ -15,7 +15,7 @@ use quorate_base::probe;
 use super::OtherDatacenters;
 use super::messages::{ClusterIdentity, DatacenterRequest, DatacenterResponse, decode};
 use super::reports::unknown;
-use crate::enrollment::leader::Duty;
+use crate::enrollment::leader::LeaderDuty;
 use crate::enrollment::messages::EnrollError;
 use crate::enrollment::server_name;
 use crate::error::Result;
@@ -66,10 +66,10 @@ fn sighting(
     }
 }
 
-pub(super) struct Follower<'a>(pub &'a OtherDatacenters);
+pub(super) struct DatacenterForkFollower<'a>(pub &'a OtherDatacenters);
 
 #[async_trait]
-impl Duty for Follower<'_> {
+impl LeaderDuty for DatacenterForkFollower<'_> {
     const NAME: &'static str = "following the fork of another datacenter";
     const PERIOD: Duration = limits::FEDERATION_POLL;
 

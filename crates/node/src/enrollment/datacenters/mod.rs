@@ -17,9 +17,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 
-use self::following::Follower;
+use self::following::DatacenterForkFollower;
 use self::messages::DatacenterRequest;
-use self::reports::Reporter;
+use self::reports::DatacenterReporter;
 use super::authenticators::PortAuthenticators;
 use super::leader::while_leading;
 use super::messages::{Base64Encoded, EnrollError};
@@ -86,8 +86,8 @@ impl OtherDatacenters {
 
     /// Runs until it is dropped.
     pub(super) async fn run(&self, lan: &Gossip) {
-        let reports = while_leading(&self.store, Reporter::new(self));
-        let forks = while_leading(&self.store, Follower(self));
+        let reports = while_leading(&self.store, DatacenterReporter::new(self));
+        let forks = while_leading(&self.store, DatacenterForkFollower(self));
         tokio::join!(reports, forks, self.join_pool(), self.exclude_revoked(), self.spread_keys(lan));
     }
 

@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use super::messages::{DatacenterRequest, DatacenterResponse, decode};
 use super::{OtherDatacenters, callable};
-use crate::enrollment::leader::Duty;
+use crate::enrollment::leader::LeaderDuty;
 use crate::enrollment::messages::{Base64Encoded, EnrollError};
 use crate::enrollment::server_name;
 use crate::error::{Error, Result};
@@ -38,15 +38,15 @@ struct SentReport {
     repeat_at: Instant,
 }
 
-pub(super) struct Reporter<'a> {
+pub(super) struct DatacenterReporter<'a> {
     datacenters: &'a OtherDatacenters,
     /// By the name of the receiver.
     sent: BTreeMap<String, SentReport>,
 }
 
-impl<'a> Reporter<'a> {
+impl<'a> DatacenterReporter<'a> {
     pub fn new(datacenters: &'a OtherDatacenters) -> Self {
-        Reporter { datacenters, sent: BTreeMap::new() }
+        DatacenterReporter { datacenters, sent: BTreeMap::new() }
     }
 
     /// Forgets the reports to all other datacenters, with their failures.
@@ -58,7 +58,7 @@ impl<'a> Reporter<'a> {
 }
 
 #[async_trait]
-impl Duty for Reporter<'_> {
+impl LeaderDuty for DatacenterReporter<'_> {
     const NAME: &'static str = "reports to other datacenters";
     const PERIOD: Duration = limits::FEDERATION_POLL;
 

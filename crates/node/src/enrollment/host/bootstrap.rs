@@ -5,9 +5,9 @@
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-use super::Host;
+use super::HostEnrollment;
 use super::init::commit;
-use super::join::Via;
+use super::join::EnrollmentRoute;
 use crate::config::enrollment::join_token::primary_of;
 use crate::config::{Config, JoinToken};
 use crate::enrollment::datacenters::messages::{Application, DatacenterRequest, DatacenterResponse, decode};
@@ -31,12 +31,12 @@ use crate::tls::cluster_ca;
 use crate::tls::enrollment::host::{HostCertificate, HostKey, Proof};
 use crate::tls::issue::Issued;
 
-impl Host {
+impl HostEnrollment {
     /// One attempt of a host to join, with any kind of token.
     pub(super) async fn try_to_join(&mut self, keyring: &GossipKeyring) -> Result<(), EnrollError> {
         let token = self.settings.join_token.clone();
         let Some((token, primary)) = token.as_ref().and_then(|token| Some((token, primary_of(token)?))) else {
-            return self.enroll(keyring, Via::Servers(None)).await.map(drop);
+            return self.enroll(keyring, EnrollmentRoute::Servers(None)).await.map(drop);
         };
         // It follows from the host's secret, so it is the same after a crash.
         let digest = Sha256::new_with_prefix("quorate ticket\0").chain_update(&self.credentials.secret.0).finalize();
@@ -49,7 +49,7 @@ impl Host {
             DatacenterResponse::Referred { servers, ca } => {
                 let referral = JoinToken { fingerprint: ca, secret: ticket, addresses: servers, ..token.clone() };
                 self.settings.join_token = Some(referral);
-                let outcome = self.enroll(keyring, Via::Servers(None)).await;
+                let outcome = self.enroll(keyring, EnrollmentRoute::Servers(None)).await;
                 self.settings.join_token = Some(token.clone());
                 outcome.map(drop).map_err(|error| match error {
                     EnrollError::Rejected(reason) if reason == Refusal::InvalidJoinToken.to_string() => {

@@ -1,7 +1,7 @@
 //! The CAs that an enrolled host has: the one that signs, and the next and former ones of a rotation.
 
-use super::credentials::Credentials;
-use super::{Host, certificate};
+use super::credentials::HostCredentials;
+use super::{HostEnrollment, certificate};
 use crate::config::Managed;
 use crate::limits;
 use crate::lineage::lineage;
@@ -10,7 +10,7 @@ use crate::storage::small;
 use crate::tls::cluster_ca::{self, Fingerprint};
 use crate::tls::enrollment::succession;
 
-impl Credentials {
+impl HostCredentials {
     /// `in_use` is the fingerprint in the host's join token, which must stay known for the next start.
     pub(super) fn set_cas(&mut self, ca: String, others: OtherCas, in_use: Fingerprint) {
         let is_new = |new: &Fingerprint| *new != self.identity.fingerprint && !self.fingerprints.contains(new);
@@ -24,7 +24,7 @@ impl Credentials {
     }
 }
 
-impl Host {
+impl HostEnrollment {
     /// The CA by which this host recognizes a server that is not in its roll.
     pub(super) fn pinned_ca(&self) -> Fingerprint {
         self.settings.join_token.as_ref().map_or(self.credentials.identity.fingerprint, |token| token.fingerprint)

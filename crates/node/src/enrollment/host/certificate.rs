@@ -3,8 +3,8 @@
 use std::ops::Range;
 use std::path::Path;
 
-use super::credentials::Credentials;
-use super::{Host, in_place, write};
+use super::credentials::HostCredentials;
+use super::{HostEnrollment, in_place, write};
 use crate::config::Managed;
 use crate::enrollment::authenticators::PresentedIdentity;
 use crate::enrollment::names::{common_names, server_name};
@@ -24,7 +24,7 @@ pub(super) async fn read(world: &World, dir: &Path) -> String {
     bytes.and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_default()
 }
 
-pub(super) fn presented(credentials: &Credentials, chain: &str) -> Result<PresentedIdentity> {
+pub(super) fn presented(credentials: &HostCredentials, chain: &str) -> Result<PresentedIdentity> {
     let key = credentials.host_key()?;
     let endorsements = credentials.endorsements.clone().map(|it| it.0).unwrap_or_default();
     let certificate = HostCertificate::new(&key, chain, &endorsements.encode(), credentials.identity.server)?;
@@ -32,7 +32,7 @@ pub(super) fn presented(credentials: &Credentials, chain: &str) -> Result<Presen
     Ok(PresentedIdentity { key, endorsements, certificate, in_place })
 }
 
-impl Host {
+impl HostEnrollment {
     /// Does nothing on a client agent.
     pub(super) async fn sign_own_certificate(&self) -> Result<()> {
         let Some((ca, ca_key)) = self.credentials.signer() else { return Ok(()) };
@@ -86,7 +86,7 @@ impl Host {
         let now = self.world.clock.wall().0 / 1000;
         let has_moved = !self.credentials.identity.server && self.credentials.address != Some(self.advertise);
         let is_fresh = |valid: Range<u64>| valid.start <= now && now + limits::HOST_RENEWAL.as_secs() < valid.end;
-        let Credentials { ca, other_cas, .. } = &self.credentials;
+        let HostCredentials { ca, other_cas, .. } = &self.credentials;
         has_moved
             || !self.validity().await.is_some_and(is_fresh)
             || !self.has_files_for(ca.as_deref().unwrap_or_default(), other_cas).await

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::config::{HostIdentity, Managed};
-use crate::enrollment::attestation::Attestation;
+use crate::enrollment::attestation::RevocationAttestation;
 use crate::enrollment::messages::Base64Encoded;
 use crate::error::{Error, Result};
 use crate::rpc::enrollment::endorsements::EndorsementChain;
@@ -29,7 +29,7 @@ pub(crate) const FORMER_CREDENTIALS: &str = "former-credentials";
 
 /// Stored as JSON. The configuration reads `identity`, `in_place` and `ca` too.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Credentials {
+pub(super) struct HostCredentials {
     pub identity: HostIdentity,
     /// Whether the host had its data before its join token.
     #[serde(default)]
@@ -65,7 +65,7 @@ pub(super) struct Credentials {
     pub roll: Option<Base64Encoded<Arc<Roll>>>,
     /// The cluster that has issued `roll`.
     pub cluster: Option<Uuid>,
-    pub attestation: Option<Base64Encoded<Attestation>>,
+    pub attestation: Option<Base64Encoded<RevocationAttestation>>,
     pub endorsements: Option<Base64Encoded<EndorsementChain>>,
     /// `None` while it is the one that follows from `secret`.
     pub agent_token: Option<Secret>,
@@ -83,10 +83,10 @@ pub(super) struct Credentials {
     pub token_addresses: Vec<String>,
 }
 
-impl Credentials {
-    pub fn new(world: &World, identity: HostIdentity) -> Credentials {
+impl HostCredentials {
+    pub fn new(world: &World, identity: HostIdentity) -> HostCredentials {
         let secret = Secret(world.entropy.uuid().to_string());
-        Credentials {
+        HostCredentials {
             identity,
             in_place: false,
             secret,
@@ -115,7 +115,7 @@ impl Credentials {
         }
     }
 
-    pub async fn load(world: &World, dir: &Path) -> Result<Option<Credentials>> {
+    pub async fn load(world: &World, dir: &Path) -> Result<Option<HostCredentials>> {
         let path = dir.join(Managed::CREDENTIALS);
         let unreadable = |reason: &dyn Display| {
             let cure = "Repair the file, or join again with an empty directory";

@@ -13,20 +13,25 @@ use crate::tls::enrollment::host::Proof;
 
 /// What vouches for a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Voucher {
+pub(super) enum TrustAnchor {
     Roll,
     RebuildKey,
     Ca,
 }
 
 /// Why a host with this roll trusts a server that has shown this proof.
-pub(super) fn voucher(roll: Option<&Roll>, proof: &Proof, is_server: bool, trusts_ca: bool) -> Result<Voucher, String> {
+pub(super) fn voucher(
+    roll: Option<&Roll>,
+    proof: &Proof,
+    is_server: bool,
+    trusts_ca: bool,
+) -> Result<TrustAnchor, String> {
     if let Some(roll) = roll {
         if server_in(roll, proof).is_some() {
-            return Ok(Voucher::Roll);
+            return Ok(TrustAnchor::Roll);
         }
         if !is_server && is_rebuilt_from(roll, proof) {
-            return Ok(Voucher::RebuildKey);
+            return Ok(TrustAnchor::RebuildKey);
         }
         // A revoked server has the CA's key too. So the CA counts only if an operator has given this host a new join token.
         if !trusts_ca {
@@ -39,20 +44,20 @@ pub(super) fn voucher(roll: Option<&Roll>, proof: &Proof, is_server: bool, trust
     }
     match &proof.objection {
         Some(reason) => Err(reason.clone()),
-        None => Ok(Voucher::Ca),
+        None => Ok(TrustAnchor::Ca),
     }
 }
 
 /// Whose decision a host accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Wanted {
+pub(super) enum AcceptedCluster {
     Original,
     Fork,
 }
 
 /// What the servers have shown in a round in which none has decided.
 #[derive(Default)]
-pub(super) struct Round {
+pub(super) struct EnrollmentRound {
     /// A server of the roll runs, and has not named another cluster. It may only lack a leader.
     pub has_original: bool,
     /// Servers of the roll that have another cluster id.
@@ -61,7 +66,7 @@ pub(super) struct Round {
     pub failures: Vec<String>,
 }
 
-impl Round {
+impl EnrollmentRound {
     /// A recovered cluster comes first, because it has newer data than one from a backup.
     pub fn forks(&self) -> Vec<SocketAddr> {
         [&self.recovered[..], &self.rebuilt].concat()
@@ -74,23 +79,23 @@ impl Round {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Step {
-    Ask(Wanted),
+pub(super) enum FollowStep {
+    Ask(AcceptedCluster),
     /// The host stays in its cluster, and tries again later.
     Stay,
 }
 
 /// What a host does after a round.
-pub(super) fn next_step(round: &Round, finished_rounds: u32, is_server: bool) -> Step {
+pub(super) fn next_step(round: &EnrollmentRound, finished_rounds: u32, is_server: bool) -> FollowStep {
     // A server never changes its cluster, and no host asks a fork while its own cluster responds.
     if is_server || round.has_original || round.forks().is_empty() {
-        return Step::Stay;
+        return FollowStep::Stay;
     }
     match finished_rounds {
         // The original gets a second round, because a cut of this host may have ended in the middle of the first one.
-        1 => Step::Ask(Wanted::Original),
-        2 => Step::Ask(Wanted::Fork),
-        _ => Step::Stay,
+        1 => FollowStep::Ask(AcceptedCluster::Original),
+        2 => FollowStep::Ask(AcceptedCluster::Fork),
+        _ => FollowStep::Stay,
     }
 }
 
@@ -101,16 +106,16 @@ mod tests {
     #[test]
     fn only_a_client_agent_whose_cluster_does_not_answer_asks_a_fork() {
         let server = vec![SocketAddr::from(([127, 0, 0, 1], 8300))];
-        let recovered = || Round { recovered: server.clone(), ..Round::default() };
-        let rebuilt = || Round { rebuilt: server.clone(), ..Round::default() };
+        let recovered = || EnrollmentRound { recovered: server.clone(), ..EnrollmentRound::default() };
+        let rebuilt = || EnrollmentRound { rebuilt: server.clone(), ..EnrollmentRound::default() };
         let cases = [
-            ("nobody answers", Round::default(), 1, false, Step::Stay),
-            ("the first round", recovered(), 1, false, Step::Ask(Wanted::Original)),
-            ("the second round", recovered(), 2, false, Step::Ask(Wanted::Fork)),
-            ("the fork does not decide", recovered(), 3, false, Step::Stay),
-            ("a rebuilt cluster", rebuilt(), 2, false, Step::Ask(Wanted::Fork)),
-            ("the original answers", Round { has_original: true, ..rebuilt() }, 2, false, Step::Stay),
-            ("a server", recovered(), 2, true, Step::Stay),
+            ("nobody answers", EnrollmentRound::default(), 1, false, FollowStep::Stay),
+            ("the first round", recovered(), 1, false, FollowStep::Ask(AcceptedCluster::Original)),
+            ("the second round", recovered(), 2, false, FollowStep::Ask(AcceptedCluster::Fork)),
+            ("the fork does not decide", recovered(), 3, false, FollowStep::Stay),
+            ("a rebuilt cluster", rebuilt(), 2, false, FollowStep::Ask(AcceptedCluster::Fork)),
+            ("the original answers", EnrollmentRound { has_original: true, ..rebuilt() }, 2, false, FollowStep::Stay),
+            ("a server", recovered(), 2, true, FollowStep::Stay),
         ];
         for (name, round, finished_rounds, is_server, expected) in cases {
             assert_eq!(next_step(&round, finished_rounds, is_server), expected, "{name}");

@@ -5,8 +5,8 @@
 
 use uuid::Uuid;
 
-use super::Host;
-use super::credentials::Credentials;
+use super::HostEnrollment;
+use super::credentials::HostCredentials;
 use crate::enrollment::names::server_name;
 use crate::error::Result;
 use crate::raft;
@@ -16,13 +16,13 @@ use crate::tls::issue;
 
 /// What the authenticators need of such a host. Its peers could not verify it before it has a certificate, so it has no
 /// CA then.
-pub(super) fn for_authenticators(credentials: &Credentials, has_certificate: bool) -> Result<Option<InPlace>> {
+pub(super) fn for_authenticators(credentials: &HostCredentials, has_certificate: bool) -> Result<Option<InPlace>> {
     let ca = credentials.ca.as_deref().filter(|_| credentials.in_place && has_certificate);
     let (ca, server_name) = (ca.map(issue::parse).transpose()?, server_name(&credentials.identity.datacenter));
     Ok(credentials.in_place.then_some(InPlace { ca, server_name, expects_servers: false }))
 }
 
-impl Host {
+impl HostEnrollment {
     pub fn is_in_place(&self) -> bool {
         self.credentials.in_place
     }

@@ -8,8 +8,8 @@ use std::path::Path;
 
 use quorate_base::probe;
 
-use super::credentials::Credentials;
-use super::{Host, write};
+use super::credentials::HostCredentials;
+use super::{HostEnrollment, write};
 use crate::archive::{BackupArchive, BackupReadPurpose};
 use crate::backup::reading::{AgeIdentityFile, BackupReader};
 use crate::backup::{AsyncBackupDecoder, dir_with_backups};
@@ -67,7 +67,7 @@ pub(super) async fn create_credentials(
     world: &World,
     (settings, datacenter): (&Managed, &str),
     identity: impl Fn(Fingerprint) -> HostIdentity,
-) -> Result<Credentials> {
+) -> Result<HostCredentials> {
     let file = InitFile::of(settings);
     let new = |ca| FirstSecrets { ca, rebuild_key: None, backup: None };
     let FirstSecrets { ca: Issued { certificate, key }, rebuild_key, backup } = match &settings.init_from {
@@ -79,14 +79,14 @@ pub(super) async fn create_credentials(
     };
     let identity = identity(cluster_ca::fingerprint(&certificate)?);
     let admin = file.map_or_else(|| Secret(world.entropy.uuid().to_string()), |file| file.admin.clone());
-    Ok(Credentials {
+    Ok(HostCredentials {
         first_join_tokens: file.into_iter().flat_map(InitFile::rows).collect(),
         ca: Some(certificate),
         ca_key: Some(Secret(key)),
         admin: Some((world.entropy.uuid(), admin)),
         rebuild_secret: Some(Secret(rebuild_key.unwrap_or_else(|| HostKey::generate(world)).pem())),
         rebuilt_from: backup,
-        ..Credentials::new(world, identity)
+        ..HostCredentials::new(world, identity)
     })
 }
 
@@ -138,7 +138,7 @@ async fn read_secrets(
     })
 }
 
-impl Host {
+impl HostEnrollment {
     /// No other host can have a gossip key of an earlier attempt, because no client was served.
     pub(super) async fn prepare_init(&mut self, config: &mut Config) -> Result<()> {
         config.bootstrap = true;
@@ -160,7 +160,7 @@ impl Host {
     /// Writes the admin token, the CA, this host and the roll to the log. It comes before any client is served, who could
     /// otherwise take the first token with `acl bootstrap`.
     pub async fn commit_init(&self, store: &Store) -> Result<()> {
-        let Credentials { identity, secret, ca: Some(ca), ca_key: Some(key), admin: Some(admin), .. } =
+        let HostCredentials { identity, secret, ca: Some(ca), ca_key: Some(key), admin: Some(admin), .. } =
             &self.credentials
         else {
             return Ok(());

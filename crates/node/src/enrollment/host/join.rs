@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use quorate_base::probe;
 
-use super::Host;
+use super::HostEnrollment;
 use crate::backoff::Backoff;
 use crate::config::Join;
 use crate::config::enrollment::in_place::{has_implied_deny, has_token_file};
@@ -22,7 +22,7 @@ use crate::world::problems::StartupWait;
 
 /// Whom a host asks.
 #[derive(Clone, Copy)]
-pub(super) enum Via {
+pub(super) enum EnrollmentRoute {
     /// This server itself, which has all but the gossip keys in its state.
     State,
     /// Other servers, first the one with this address.
@@ -30,12 +30,12 @@ pub(super) enum Via {
 }
 
 /// The secret and the key with which a host enrolls.
-struct Claim {
+struct EnrollmentSecrets {
     secret: Secret,
     key: HostKey,
 }
 
-impl Host {
+impl HostEnrollment {
     /// Enrolls before the node starts, and waits for a server as `retry_max` allows.
     pub(super) async fn join(&mut self, join: &Join) -> Result<()> {
         let world = self.world.clone();
@@ -65,8 +65,8 @@ impl Host {
 
     /// Tries each server once, and stores the first response. The credentials come last, and complete a join. Returns the
     /// version of the roll, or 0.
-    pub(super) async fn enroll(&mut self, keyring: &GossipKeyring, via: Via) -> Result<u64, EnrollError> {
-        let (Claim { secret, key }, response) = Box::pin(self.authenticate(via)).await?;
+    pub(super) async fn enroll(&mut self, keyring: &GossipKeyring, via: EnrollmentRoute) -> Result<u64, EnrollError> {
+        let (EnrollmentSecrets { secret, key }, response) = Box::pin(self.authenticate(via)).await?;
         let roll = response.roll.clone().map(|roll| roll.0);
         // Before any write, because a full disk must not keep a revoked server trusted.
         if let Some(roll) = &roll {
@@ -147,10 +147,12 @@ impl Host {
 
     /// Returns the response with the claim that the servers have accepted. A revoked host joins with a new secret and a new
     /// key, because the old ones would make its revoked ACL token valid again, and every copy of its disk.
-    async fn authenticate(&mut self, via: Via) -> Result<(Claim, EnrollResponse), EnrollError> {
+    async fn authenticate(&mut self, via: EnrollmentRoute) -> Result<(EnrollmentSecrets, EnrollResponse), EnrollError> {
         let mut join_secret = self.settings.join_token.as_ref().map(|token| token.secret.clone());
-        let mut claim =
-            Claim { secret: self.credentials.secret.clone(), key: self.authenticators.presented().key.clone() };
+        let mut claim = EnrollmentSecrets {
+            secret: self.credentials.secret.clone(),
+            key: self.authenticators.presented().key.clone(),
+        };
         if self.credentials.ca.is_some() {
             let pending = self.credentials.next_secret.clone();
             let error = match self.request(via, &claim, None).await {
@@ -178,15 +180,17 @@ impl Host {
 
     async fn request(
         &self,
-        via: Via,
-        claim: &Claim,
+        via: EnrollmentRoute,
+        claim: &EnrollmentSecrets,
         join_secret: Option<Secret>,
     ) -> Result<EnrollResponse, EnrollError> {
         let request = self.enroll_request(claim.secret.clone(), &claim.key, join_secret).await?;
         let first = match (via, &self.issuer) {
-            (Via::State, Some(issuer)) => return issuer.issue(self.advertise, claim.key.public(), request).await,
-            (Via::State, None) => None,
-            (Via::Servers(first), _) => first,
+            (EnrollmentRoute::State, Some(issuer)) => {
+                return issuer.issue(self.advertise, claim.key.public(), request).await;
+            }
+            (EnrollmentRoute::State, None) => None,
+            (EnrollmentRoute::Servers(first), _) => first,
         };
         Box::pin(self.ask_servers(first, &claim.key, request)).await
     }

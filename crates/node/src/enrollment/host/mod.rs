@@ -3,8 +3,9 @@
 //! A host stores each secret before it uses it, and every later step can be repeated. So the same command line continues
 //! after a crash or a lost response. The certificate goes into a file, which the node serves like any other.
 //!
-//! Start with [`Host::open`]. `init.rs` creates a cluster, `bootstrap.rs` a further datacenter, and `join.rs` enrolls.
-//! `renewal.rs` repeats that while the host runs. `following.rs` decides which servers, and which cluster, may enroll it.
+//! Start with [`HostEnrollment::open`]. `init.rs` creates a cluster, `bootstrap.rs` a further datacenter, and `join.rs`
+//! enrolls. `renewal.rs` repeats that while the host runs. `following.rs` decides which servers, and which cluster, may
+//! enroll it.
 
 mod bootstrap;
 mod cas;
@@ -27,11 +28,11 @@ use futures_util::future::BoxFuture;
 use quorate_base::probe;
 use uuid::Uuid;
 
-use self::credentials::Credentials;
+use self::credentials::HostCredentials;
 use super::authenticators::{Inviter, PortAuthenticators};
 use super::datacenters::OtherDatacenters;
-use super::issuer::Issuer;
-use super::rivals::Rivals;
+use super::issuer::CredentialIssuer;
+use super::rivals::OriginalClusterClient;
 use super::{leader, messages};
 use crate::config::enrollment::in_place::is_in_place;
 use crate::config::enrollment::init_file::InitFile;
@@ -56,10 +57,10 @@ pub(crate) use self::credentials::FORMER_CREDENTIALS;
 pub(crate) use self::init::ADMIN_ENV;
 
 /// This node as an enrolled host, or as one that is about to enroll.
-pub(crate) struct Host {
+pub(crate) struct HostEnrollment {
     world: World,
     settings: Managed,
-    credentials: Credentials,
+    credentials: HostCredentials,
     id: Uuid,
     advertise: IpAddr,
     /// That of DNS.
@@ -68,11 +69,11 @@ pub(crate) struct Host {
     retry_join: Vec<String>,
     authenticators: Arc<PortAuthenticators>,
     /// That of this server, once it runs.
-    issuer: Option<Arc<Issuer>>,
+    issuer: Option<Arc<CredentialIssuer>>,
     datacenters: Option<Arc<OtherDatacenters>>,
 }
 
-impl Host {
+impl HostEnrollment {
     /// Creates or obtains what is missing in a locked data directory.
     /// Only a host without a certificate waits for a server. A host that begins to join gets a new id.
     /// `None` if the host has no join token, and is no host of `-init`.
@@ -84,7 +85,7 @@ impl Host {
         config: &'a mut Config,
         id: &'a mut Uuid,
         advertise: IpAddr,
-    ) -> BoxFuture<'a, Result<Option<Box<Host>>>> {
+    ) -> BoxFuture<'a, Result<Option<Box<HostEnrollment>>>> {
         Box::pin(async move {
             let Some(mut settings) = config.managed.as_deref().cloned() else { return Ok(None) };
             let mut credentials = open_credentials(world, config, &settings, id).await?;
@@ -108,7 +109,7 @@ impl Host {
                 // An agent that named no cluster would enroll with a recovered copy at once.
                 hosts.set_cluster(last.or(credentials.cluster));
             }
-            let mut host = Box::new(Host {
+            let mut host = Box::new(HostEnrollment {
                 world: world.clone(),
                 authenticators: PortAuthenticators::new(world, hosts, certificate::presented(&credentials, &chain)?)
                     .into(),
@@ -162,7 +163,7 @@ impl Host {
     }
 
     pub fn original_check(&self, store: &Store) -> Box<dyn OriginalCheck> {
-        Box::new(Rivals { store: store.clone(), authenticators: self.authenticators.clone() })
+        Box::new(OriginalClusterClient { store: store.clone(), authenticators: self.authenticators.clone() })
     }
 
     /// Makes the authenticators of the port for servers and of gossip admit only hosts. It comes before the ports open.
@@ -192,7 +193,7 @@ impl Host {
             Some(OtherDatacenters::start(store, wan, keyring, &self.authenticators, config.other_primary.clone()));
         if self.credentials.signer().is_some() || self.is_in_place() {
             let location = (self.domain.clone(), self.credentials.primary.clone());
-            self.issuer = Some(Issuer::start(store, gossip, keyring, &self.authenticators, location));
+            self.issuer = Some(CredentialIssuer::start(store, gossip, keyring, &self.authenticators, location));
         }
     }
 
@@ -202,7 +203,7 @@ impl Host {
             (self.authenticators.clone(), self.datacenters.clone(), self.settings.absent_host_ttl);
         let as_server = async {
             if let Some((store, datacenters)) = context.backend.store().zip(datacenters.as_deref()) {
-                let rivals = Rivals { store: store.clone(), authenticators: authenticators.clone() };
+                let rivals = OriginalClusterClient { store: store.clone(), authenticators: authenticators.clone() };
                 tokio::join!(
                     Box::pin(rivals.run(&gossip)),
                     Box::pin(leader::run(store, &gossip, datacenters, ttl)),
@@ -237,7 +238,7 @@ impl Host {
     }
 
     /// Changes the credentials, first on disk.
-    async fn update(&mut self, change: impl FnOnce(&mut Credentials)) -> Result<()> {
+    async fn update(&mut self, change: impl FnOnce(&mut HostCredentials)) -> Result<()> {
         let mut changed = self.credentials.clone();
         change(&mut changed);
         if changed != self.credentials {
@@ -248,7 +249,12 @@ impl Host {
     }
 }
 
-async fn open_credentials(world: &World, config: &Config, settings: &Managed, id: &mut Uuid) -> Result<Credentials> {
+async fn open_credentials(
+    world: &World,
+    config: &Config,
+    settings: &Managed,
+    id: &mut Uuid,
+) -> Result<HostCredentials> {
     let dir = &settings.dir;
     let identity = |fingerprint| HostIdentity {
         name: config.node_name.clone(),
@@ -257,7 +263,7 @@ async fn open_credentials(world: &World, config: &Config, settings: &Managed, id
         fingerprint,
     };
     let joining = settings.join_token.as_ref().map(|token| identity(token.fingerprint));
-    let stored = Credentials::load(world, dir).await?;
+    let stored = HostCredentials::load(world, dir).await?;
     // An unfinished join keeps its secret, which the servers may have recorded. Another cluster never sees that secret.
     if let Some(stored) = stored.filter(|it| it.ca.is_some() || Some(&it.identity) == joining.as_ref()) {
         probe!(stored.ca.is_none(), "a restarted host resumes its join");
@@ -266,7 +272,7 @@ async fn open_credentials(world: &World, config: &Config, settings: &Managed, id
     if is_in_place(settings)
         && let Some(identity) = joining.clone()
     {
-        let credentials = Credentials { in_place: true, ..Credentials::new(world, identity) };
+        let credentials = HostCredentials { in_place: true, ..HostCredentials::new(world, identity) };
         return credentials.save(world, dir).await.map(|()| credentials);
     }
     if has_met_others(world, dir).await {
@@ -283,7 +289,7 @@ async fn open_credentials(world: &World, config: &Config, settings: &Managed, id
     let credentials = match joining {
         Some(identity) if !creates_cluster => {
             renew_id(world, dir, config, id).await?;
-            Credentials::new(world, identity)
+            HostCredentials::new(world, identity)
         }
         _ if settings.init && !config.read_replica => {
             init::check_no_cluster(world, config).await?;

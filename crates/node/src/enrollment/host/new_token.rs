@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 
 use uuid::Uuid;
 
-use super::Host;
+use super::HostEnrollment;
 use crate::config::enrollment::JoinToken;
 use crate::config::enrollment::join_token::primary_of;
 use crate::enrollment::messages::{EnrollError, EnrollResponse};
@@ -18,7 +18,7 @@ use crate::rpc::enrollment::exchange::enroll_host;
 use crate::secret::Secret;
 use crate::tls::enrollment::host::Proof;
 
-impl Host {
+impl HostEnrollment {
     /// # Errors
     /// [`Error::Operator`] unless the token is of this host's cluster.
     pub(super) async fn check_join_token(&self) -> Result<()> {

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use quorate_base::probe;
 
-use super::Host;
-use super::join::Via;
+use super::HostEnrollment;
+use super::join::EnrollmentRoute;
 use crate::enrollment::messages::EnrollError;
 use crate::enrollment::names::other_servers;
 use crate::gossip::{Gossip, GossipKeyring, GossipMember, MemberStatus};
@@ -14,7 +14,7 @@ use crate::rpc::enrollment::hosts::Notice;
 use crate::tokens::Tokens;
 use crate::world::{Instant, ProblemKind};
 
-impl Host {
+impl HostEnrollment {
     /// Runs until it is dropped.
     pub(super) async fn renew(mut self: Box<Self>, gossip: Gossip, keyring: GossipKeyring, tokens: Arc<Tokens>) {
         let (world, mut notices) = (self.world.clone(), self.authenticators.hosts.notices());
@@ -70,18 +70,21 @@ impl Host {
         let asks_others = has_others && (confirmed.is_none() || is_due || (notice.is_some() && !is_server));
         let asks_state =
             self.issuer.as_ref().is_some_and(|issuer| is_pending || notice.is_some() || issuer.is_incomplete(self.id));
-        let vias = [asks_state.then_some(Via::State), asks_others.then_some(Via::Servers(notice.map(|it| it.sender)))];
+        let vias = [
+            asks_state.then_some(EnrollmentRoute::State),
+            asks_others.then_some(EnrollmentRoute::Servers(notice.map(|it| it.sender))),
+        ];
         let mut outcome = Ok(None);
         for via in vias.into_iter().flatten() {
             // The servers that have not moved would report each attempt as that of a stranger.
             let is_current = self.credentials.ca.is_some() && (is_pending || !is_isolated);
             let needs_no_others = is_server && self.is_moving() && is_current;
-            if needs_no_others && matches!(via, Via::Servers(_)) {
+            if needs_no_others && matches!(via, EnrollmentRoute::Servers(_)) {
                 continue;
             }
             match (self.enroll(keyring, via).await, via) {
-                (Ok(version), Via::State) => outcome = Ok(Some(version)),
-                (Ok(version), Via::Servers(_)) => {
+                (Ok(version), EnrollmentRoute::State) => outcome = Ok(Some(version)),
+                (Ok(version), EnrollmentRoute::Servers(_)) => {
                     probe!(is_isolated, "a host without a live server enrolls again");
                     let jitter = limits::HOST_REFRESH / 100 * self.world.entropy.below(50) as u32;
                     (outcome, *confirmed) = (Ok(Some(version)), Some(now + (limits::HOST_REFRESH - jitter)));

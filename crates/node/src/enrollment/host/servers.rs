@@ -7,8 +7,8 @@ use std::sync::OnceLock;
 use quorate_base::probe;
 use uuid::Uuid;
 
-use super::Host;
-use super::following::{Round, Step, Voucher, Wanted, next_step, voucher};
+use super::HostEnrollment;
+use super::following::{AcceptedCluster, EnrollmentRound, FollowStep, TrustAnchor, next_step, voucher};
 use crate::enrollment::messages::{EnrollError, EnrollRequest, EnrollResponse};
 use crate::enrollment::names::server_name;
 use crate::error::Error;
@@ -18,29 +18,29 @@ use crate::rpc::enrollment::exchange::enroll_host;
 use crate::tls::enrollment::host::{HostCertificate, HostKey, Proof};
 use crate::{limits, rpc};
 
-type Outcome = Result<EnrollResponse, EnrollError>;
+type EnrollResult = Result<EnrollResponse, EnrollError>;
 
-impl Host {
+impl HostEnrollment {
     /// Asks the servers until one decides, first the one with this address.
     pub(super) async fn ask_servers(
         &self,
         first: Option<IpAddr>,
         key: &HostKey,
         mut request: EnrollRequest,
-    ) -> Outcome {
+    ) -> EnrollResult {
         let own = HostCertificate::new(key, "", &EndorsementChain::default().encode(), true)?;
-        let (mut failures, mut round) = (Vec::new(), Round::default());
+        let (mut failures, mut round) = (Vec::new(), EnrollmentRound::default());
         let dialed = self.dialed_addresses(&mut failures).await;
         let invitation = self.authenticators.hosts.invitation();
         let invited = invitation.servers.into_iter().filter(|server| !dialed.contains(server));
         let mut servers = Vec::from_iter(dialed.iter().copied().chain(invited));
         servers.sort_by_key(|server| Some(server.ip()) != first);
-        let mut step = Step::Ask(Wanted::Original);
+        let mut step = FollowStep::Ask(AcceptedCluster::Original);
         for finished_rounds in 1.. {
-            let Step::Ask(wanted) = step else { break };
+            let FollowStep::Ask(wanted) = step else { break };
             let last = std::mem::take(&mut round);
             request.cluster = self.cluster();
-            if wanted == Wanted::Fork {
+            if wanted == AcceptedCluster::Fork {
                 (request.cluster, servers) = (None, last.forks());
             }
             for server in &servers {
@@ -48,14 +48,14 @@ impl Host {
                 let Some(response) = self.ask((*server, is_dialed), (&own, &request), wanted, &mut round).await? else {
                     continue;
                 };
-                if wanted == Wanted::Fork
+                if wanted == AcceptedCluster::Fork
                     && let Err(stay) = last.may_follow(response.is_declared, self.has_rejected(&response).await)
                 {
                     probe!("a client agent does not follow an undeclared fork");
                     round.failures.push(format!("{server}: {stay}"));
                     continue;
                 }
-                probe!(wanted == Wanted::Fork, "a client agent enrolls with the successor of its cluster");
+                probe!(wanted == AcceptedCluster::Fork, "a client agent enrolls with the successor of its cluster");
                 return Ok(response);
             }
             step = next_step(&round, finished_rounds, self.credentials.identity.server);
@@ -80,8 +80,8 @@ impl Host {
         &self,
         (server, is_dialed): (SocketAddr, bool),
         (own, request): (&HostCertificate, &EnrollRequest),
-        wanted: Wanted,
-        round: &mut Round,
+        wanted: AcceptedCluster,
+        round: &mut EnrollmentRound,
     ) -> Result<Option<EnrollResponse>, EnrollError> {
         let request = serde_json::to_vec(request).map_err(|error| Error::Bug(error.to_string()))?;
         let pin = (self.pinned_ca(), &*server_name(&self.credentials.identity.datacenter));
@@ -96,14 +96,16 @@ impl Host {
                 trusts_ca,
             )?;
             match (vouched.get_or_init(|| found), wanted) {
-                (Voucher::RebuildKey, Wanted::Original) => Err("it belongs to a rebuilt cluster".to_owned()),
+                (TrustAnchor::RebuildKey, AcceptedCluster::Original) => {
+                    Err("it belongs to a rebuilt cluster".to_owned())
+                }
                 _ => Ok(()),
             }
         };
         let response = enroll_host(&self.world, (own, pin), (server, &check), &request).await;
         // A server that is starting responds in the format of `auto_encrypt`.
         let decode =
-            |bytes: Vec<u8>| serde_json::from_slice::<Outcome>(&bytes).map_err(|_| "it is not ready".to_owned());
+            |bytes: Vec<u8>| serde_json::from_slice::<EnrollResult>(&bytes).map_err(|_| "it is not ready".to_owned());
         let error = match response.and_then(decode) {
             Ok(Ok(response)) if self.is_from_lost_cluster(&response) => EnrollError::OtherCluster,
             Ok(Err(error @ (EnrollError::Unavailable(_) | EnrollError::OtherCluster))) => error,
@@ -111,12 +113,12 @@ impl Host {
             Err(reason) => EnrollError::Unavailable(reason),
         };
         match (vouched.get(), &error) {
-            (Some(Voucher::Roll), EnrollError::OtherCluster) => round.recovered.push(server),
-            (Some(Voucher::Roll), _) => round.has_original = true,
-            (Some(Voucher::RebuildKey), _) | (Some(Voucher::Ca), EnrollError::OtherCluster) => {
+            (Some(TrustAnchor::Roll), EnrollError::OtherCluster) => round.recovered.push(server),
+            (Some(TrustAnchor::Roll), _) => round.has_original = true,
+            (Some(TrustAnchor::RebuildKey), _) | (Some(TrustAnchor::Ca), EnrollError::OtherCluster) => {
                 round.rebuilt.push(server)
             }
-            (Some(Voucher::Ca) | None, _) => {}
+            (Some(TrustAnchor::Ca) | None, _) => {}
         }
         round.failures.push(format!("{server}: {error}"));
         Ok(None)

@@ -20,7 +20,7 @@ use crate::state::session::SERF_HEALTH;
 use crate::state::{AclMode, Command, State};
 
 /// A host that asks for credentials. Only `proven_key` and `source` are facts, and all else is its claim.
-pub(super) struct Applicant<'a> {
+pub(super) struct EnrollmentApplicant<'a> {
     /// The row that it would have.
     pub host: &'a NewHost,
     /// From its TLS handshake.
@@ -30,7 +30,7 @@ pub(super) struct Applicant<'a> {
 }
 
 /// After all but the last, the issuer decides again.
-pub(super) enum Decision {
+pub(super) enum EnrollmentDecision {
     /// Uses a join token.
     Join(Command),
     Write(Command),
@@ -58,8 +58,8 @@ fn rejected<T>(reason: impl Into<String>) -> Result<T, EnrollError> {
 pub(super) fn decide(
     state: &State,
     (cluster, members): (Option<Uuid>, &[GossipMember]),
-    applicant: &Applicant<'_>,
-) -> Result<Decision, EnrollError> {
+    applicant: &EnrollmentApplicant<'_>,
+) -> Result<EnrollmentDecision, EnrollError> {
     let (view, claimed) = (EnrollmentView::of(state), &applicant.host.row);
     // The roll begins when the servers have their keys. A client agent needs the roll to use its own, unless it moves in place.
     let takes_key = view.roll().is_some() || claimed.server || view.is_moving();
@@ -69,7 +69,7 @@ pub(super) fn decide(
     let Some(row) = row_with_secret(state, claimed, key) else {
         let command = admit(state, members, applicant, key)?;
         check_move_in_place(state, (cluster, members), applicant.request)?;
-        return Ok(Decision::Join(command));
+        return Ok(EnrollmentDecision::Join(command));
     };
     // Once the cluster has the host's key, the secret alone opens nothing, not even with a join token.
     if let Some(recorded) = view.key_of(row)
@@ -112,7 +112,7 @@ fn not_enrolled(view: EnrollmentView<'_>, id: Uuid, key: Option<&PublicKey>) -> 
 fn admit(
     state: &State,
     members: &[GossipMember],
-    Applicant { host, source, request, .. }: &Applicant<'_>,
+    EnrollmentApplicant { host, source, request, .. }: &EnrollmentApplicant<'_>,
     key: Option<&PublicKey>,
 ) -> Result<Command, EnrollError> {
     let (view, claimed) = (EnrollmentView::of(state), &host.row);
@@ -147,9 +147,9 @@ fn admit(
 fn serve(
     state: &State,
     members: &[GossipMember],
-    applicant: &Applicant<'_>,
+    applicant: &EnrollmentApplicant<'_>,
     (row, key): (&HostRow, Option<&PublicKey>),
-) -> Result<Decision, EnrollError> {
+) -> Result<EnrollmentDecision, EnrollError> {
     let (view, claimed) = (EnrollmentView::of(state), &applicant.host.row);
     let HostRow { ref name, id, server, hash, .. } = *claimed;
 
@@ -163,23 +163,27 @@ fn serve(
             ));
         }
         check_id(view, claimed)?;
-        return Ok(Decision::Write(RollChange::Identify { name: name.clone(), hash, id, key: key.cloned() }.into()));
+        return Ok(EnrollmentDecision::Write(
+            RollChange::Identify { name: name.clone(), hash, id, key: key.cloned() }.into(),
+        ));
     }
     // A host without a key gets only its certificate and the gossip keys.
-    let (Some(_), Some(key_row)) = (key, view.host_key(id)) else { return Ok(Decision::Issue(HostRecord::default())) };
+    let (Some(_), Some(key_row)) = (key, view.host_key(id)) else {
+        return Ok(EnrollmentDecision::Issue(HostRecord::default()));
+    };
 
     // What it brings may revoke this very host, so that comes before it gets anything.
     if let Some(revocations) = missed_revocations(state, applicant.request) {
         probe!("a host brings a recovered cluster the roll that it has missed");
-        return Ok(Decision::Write(RollChange::Repeat(revocations.clone()).into()));
+        return Ok(EnrollmentDecision::Write(RollChange::Repeat(revocations.clone()).into()));
     }
     match state.acl().token(row.accessor) {
-        Some(token) if !view.rotation().is_token_due(state, row) => Ok(Decision::Issue(HostRecord {
+        Some(token) if !view.rotation().is_token_due(state, row) => Ok(EnrollmentDecision::Issue(HostRecord {
             roll: view.roll().map(|row| row.roll.clone()),
             agent_token: Some(token.token.secret.clone()),
             since: key_row.since,
         })),
-        _ => Ok(Decision::ReplaceToken { replaces: row.accessor }),
+        _ => Ok(EnrollmentDecision::ReplaceToken { replaces: row.accessor }),
     }
 }
 

@@ -14,8 +14,8 @@ use quorate_base::probe;
 use tokio::sync::watch;
 use uuid::Uuid;
 
-use self::decision::{Applicant, Decision, HostRecord, decide, missed_revocations};
-use super::attestation::Attestation;
+use self::decision::{EnrollmentApplicant, EnrollmentDecision, HostRecord, decide, missed_revocations};
+use super::attestation::RevocationAttestation;
 use super::authenticators::PortAuthenticators;
 use super::messages::{self, Base64Encoded, EnrollError, EnrollRequest, EnrollResponse, Grant};
 use super::names::{common_names, other_servers};
@@ -32,7 +32,7 @@ use crate::state::refusal::Refusal;
 use crate::state::{Command, State};
 use crate::store::{ReadOptions, Store};
 
-pub(crate) struct Issuer {
+pub(crate) struct CredentialIssuer {
     store: Store,
     members: watch::Receiver<GossipMembers>,
     keyring: GossipKeyring,
@@ -42,7 +42,7 @@ pub(crate) struct Issuer {
 }
 
 #[async_trait]
-impl EnrollmentHandler for Issuer {
+impl EnrollmentHandler for CredentialIssuer {
     async fn enroll(&self, source: IpAddr, key: PublicKey, request: &[u8]) -> Vec<u8> {
         let Ok(request) = serde_json::from_slice(request) else { return Vec::new() };
         serde_json::to_vec(&self.issue(source.to_canonical(), key, request).await).unwrap_or_default()
@@ -55,7 +55,7 @@ impl From<Refusal> for EnrollError {
     }
 }
 
-impl Issuer {
+impl CredentialIssuer {
     /// Serves enrollments for as long as it exists. `domain` is that of DNS, and `primary` the primary datacenter, if
     /// it is another one.
     pub(super) fn start(
@@ -64,10 +64,16 @@ impl Issuer {
         keyring: &GossipKeyring,
         authenticators: &Arc<PortAuthenticators>,
         (domain, primary): (String, Option<String>),
-    ) -> Arc<Issuer> {
+    ) -> Arc<CredentialIssuer> {
         let (store, members, keyring) = (store.clone(), gossip.follow(), keyring.clone());
-        let issuer =
-            Arc::new(Issuer { store, members, keyring, domain, primary, authenticators: authenticators.clone() });
+        let issuer = Arc::new(CredentialIssuer {
+            store,
+            members,
+            keyring,
+            domain,
+            primary,
+            authenticators: authenticators.clone(),
+        });
         authenticators.hosts.set_registrar(Arc::downgrade(&(issuer.clone() as Arc<dyn EnrollmentHandler>)));
         issuer
     }
@@ -121,7 +127,7 @@ impl Issuer {
                 lineage(&ca.certificate, &other_cas).sign(&world, &ca.key.0, &wanted, request.public_key)?;
             Grant::Client { certificate }
         };
-        let attestation = roll.as_ref().map(|roll| Base64Encoded(Attestation::new(&own, roll)));
+        let attestation = roll.as_ref().map(|roll| Base64Encoded(RevocationAttestation::new(&own, roll)));
         let (ca, keyring, roll) = (ca.certificate, self.keyring.export()?, roll.map(Base64Encoded));
         Ok(EnrollResponse {
             ca,
@@ -159,21 +165,21 @@ impl Issuer {
             let state = self.store.read_once(&ReadOptions::default(), State::clone).await?.value;
             let state = state.ok_or_else(|| EnrollError::Unavailable("it has no state".into()))?;
             let members = self.members.borrow().clone();
-            let applicant = Applicant { host: &host, proven_key: key, source, request };
+            let applicant = EnrollmentApplicant { host: &host, proven_key: key, source, request };
             match decide(&state, (self.store.cluster_id(), &members), &applicant)? {
                 // From the state of the roll, so that the host's acknowledgement covers the CAs.
-                Decision::Issue(record) => {
+                EnrollmentDecision::Issue(record) => {
                     let ca = state.cluster_ca().ok_or_else(|| EnrollError::Unavailable("it has no CA".into()))?;
                     return Ok((record, ca.clone(), EnrollmentView::of(&state).rotation().other_cas()));
                 }
-                Decision::Write(command) => drop(self.store.submit(None, command).await?.reply?),
-                Decision::ReplaceToken { replaces } => {
+                EnrollmentDecision::Write(command) => drop(self.store.submit(None, command).await?.reply?),
+                EnrollmentDecision::ReplaceToken { replaces } => {
                     probe!("a host gets a new ACL token");
                     let (agent_token, accessor) = (Secret(world.entropy.uuid().to_string()), world.entropy.uuid());
                     let host = NewHost { row: HostRow { accessor, ..host.row.clone() }, agent_token, ..host.clone() };
                     self.store.submit(None, Command::from(RollChange::ReplaceToken { host, replaces })).await?.reply?;
                 }
-                Decision::Join(command) => {
+                EnrollmentDecision::Join(command) => {
                     self.store.submit(None, command).await?.reply?;
                     probe!("a server has admitted a host, and has not answered it");
                     tracing::info!(node = %host.row.name, server = host.row.server, %source, "enrolled a host");

@@ -12,7 +12,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::future::OptionFuture;
 
-use self::notices::{Announcer, Notices};
+use self::notices::{RollAcknowledgements, RollAnnouncer};
 use self::roll::RollUpdater;
 use self::rotation::RotationDriver;
 use super::datacenters::OtherDatacenters;
@@ -25,7 +25,7 @@ pub(super) use self::roll::{rebuild_key, rebuild_key_of_ca};
 
 /// Work that a server repeats while it leads.
 #[async_trait]
-pub(crate) trait Duty: Send {
+pub(crate) trait LeaderDuty: Send {
     /// For the problem that a lasting failure causes.
     const NAME: &'static str;
     const PERIOD: Duration;
@@ -38,7 +38,7 @@ pub(crate) trait Duty: Send {
 }
 
 /// Runs until it is dropped.
-pub(crate) async fn while_leading<D: Duty>(store: &Store, mut duty: D) {
+pub(crate) async fn while_leading<D: LeaderDuty>(store: &Store, mut duty: D) {
     let mut retry = Retry::new(store.world(), D::NAME, D::PERIOD);
     loop {
         store.world().sleep(D::PERIOD).await;
@@ -58,11 +58,11 @@ pub(super) async fn run(
     datacenters: &OtherDatacenters,
     absent_host_ttl: Option<Duration>,
 ) {
-    let notices = Notices::default();
+    let notices = RollAcknowledgements::default();
     tokio::join!(
         OptionFuture::from(absent_host_ttl.map(|ttl| Box::pin(expiry::run(store.clone(), ttl)))),
         while_leading(store, RollUpdater::new(store, gossip)),
-        while_leading(store, Announcer::new(store, gossip, &notices)),
+        while_leading(store, RollAnnouncer::new(store, gossip, &notices)),
         while_leading(store, RotationDriver::new(store, gossip, &notices, datacenters)),
     );
 }

@@ -9,7 +9,7 @@ use futures_util::{StreamExt, stream};
 use quorate_base::probe;
 use uuid::Uuid;
 
-use super::Duty;
+use super::LeaderDuty;
 use crate::error::Result;
 use crate::gossip::{Gossip, GossipMember, GossipMembers, MemberStatus};
 use crate::limits;
@@ -19,12 +19,12 @@ use crate::sync::{Mutex, MutexExt};
 
 /// What the members have responded to this server's notices.
 #[derive(Default)]
-pub(super) struct Notices {
+pub(super) struct RollAcknowledgements {
     /// The newest version that each member has acknowledged.
     acknowledged: Mutex<BTreeMap<Uuid, u64>>,
 }
 
-impl Notices {
+impl RollAcknowledgements {
     /// The live members that have yet to acknowledge this version of the roll.
     pub fn waiting_for(&self, members: &GossipMembers, version: u64) -> Vec<GossipMember> {
         let acknowledged = self.acknowledged.locked();
@@ -33,16 +33,16 @@ impl Notices {
     }
 }
 
-pub(super) struct Announcer<'a> {
+pub(super) struct RollAnnouncer<'a> {
     store: &'a Store,
     gossip: &'a Gossip,
-    notices: &'a Notices,
+    notices: &'a RollAcknowledgements,
     /// The members that have all acknowledged this version.
     settled: (GossipMembers, u64),
 }
 
 #[async_trait]
-impl Duty for Announcer<'_> {
+impl LeaderDuty for RollAnnouncer<'_> {
     const NAME: &'static str = "announcement of the roll";
     const PERIOD: Duration = limits::ROLL_POLL;
 
@@ -74,9 +74,9 @@ impl Duty for Announcer<'_> {
     }
 }
 
-impl<'a> Announcer<'a> {
-    pub fn new(store: &'a Store, gossip: &'a Gossip, notices: &'a Notices) -> Self {
-        Announcer { store, gossip, notices, settled: Default::default() }
+impl<'a> RollAnnouncer<'a> {
+    pub fn new(store: &'a Store, gossip: &'a Gossip, notices: &'a RollAcknowledgements) -> Self {
+        RollAnnouncer { store, gossip, notices, settled: Default::default() }
     }
 
     fn version(&self) -> Option<u64> {

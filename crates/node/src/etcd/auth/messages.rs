@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde_json::Value;
 
-use crate::etcd::json::{self, Json, Sink};
+use crate::etcd::json::{self, GatewayJson, JsonSink};
 use crate::etcd::messages::{ResponseHeader, messages};
 
 messages! {

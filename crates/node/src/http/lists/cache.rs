@@ -18,18 +18,18 @@ use quorate_base::probe::expensive_check;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
 use super::messages::{Position, Update};
-use super::rows::{self, Delta, Rows};
-use super::{ListQuery, NOT_SELECTING, Part, target};
+use super::rows::{self, Delta, EncodedRows};
+use super::{ListQuery, NOT_SELECTING, RowSelection, target};
 use crate::acl::{Authorizer, CatalogVisibility, FilteredByAclFlag, Permissions};
 use crate::api::json::Style;
 use crate::budget::BudgetResource;
 use crate::error::Error;
 use crate::http::ServerCall;
-use crate::http::server::document::Chunked;
-use crate::http::server::held::{self, Reservation};
-use crate::http::server::reply::{self, Failure, Response};
+use crate::http::server::charging::{self, MemoryReservation};
+use crate::http::server::document::ChunkedBody;
+use crate::http::server::reply::{self, HttpError, Response};
 use crate::http::server::{offload, take_all};
-use crate::http::server_call::Seen;
+use crate::http::server_call::AuthorizedState;
 use crate::limits;
 use crate::lru::Lru;
 use crate::state::{Key, State};
@@ -41,11 +41,11 @@ const CHECKED_ROWS: usize = 100;
 
 type ListKey = (String, CatalogVisibility);
 
-pub struct ListCache(Mutex<Lru<ListKey, Arc<AsyncMutex<List>>>>);
+pub struct ListCache(Mutex<Lru<ListKey, Arc<AsyncMutex<CachedList>>>>);
 
 #[derive(Default)]
-struct List {
-    rows: Rows,
+struct CachedList {
+    rows: EncodedRows,
     /// The selected rows that the class may not see.
     hidden: BTreeSet<Key>,
     /// `None` before the rows are first encoded.
@@ -63,28 +63,28 @@ struct List {
 }
 
 /// Why a list has no rows for a request.
-enum NoRows {
+enum ListUnavailable {
     TooLarge,
     /// The client's share has no capacity for encoding them.
     NoCapacity,
-    Failed(Failure),
+    Failed(HttpError),
 }
 
-impl From<Failure> for NoRows {
-    fn from(failure: Failure) -> NoRows {
-        NoRows::Failed(failure)
+impl From<HttpError> for ListUnavailable {
+    fn from(failure: HttpError) -> ListUnavailable {
+        ListUnavailable::Failed(failure)
     }
 }
 
-pub(super) fn too_large() -> Failure {
+pub(super) fn too_large() -> HttpError {
     Error::TooLarge("The list is too large for the view of an agent".into()).into()
 }
 
 /// A list that one request has to itself. Dropping it tells the cache the new size.
-struct Locked<'a> {
+struct LockedList<'a> {
     cache: &'a ListCache,
     key: ListKey,
-    list: OwnedMutexGuard<List>,
+    list: OwnedMutexGuard<CachedList>,
 }
 
 struct EncodedRow {
@@ -103,20 +103,20 @@ impl ListCache {
         drop(evicted);
     }
 
-    async fn lock(&self, key: ListKey) -> Locked<'_> {
+    async fn lock(&self, key: ListKey) -> LockedList<'_> {
         let list = {
             let mut lists = self.0.locked();
             lists.get(&key).cloned().unwrap_or_else(|| {
-                let list = Arc::<AsyncMutex<List>>::default();
+                let list = Arc::<AsyncMutex<CachedList>>::default();
                 lists.insert(key.clone(), list.clone(), limits::LIST_OVERHEAD);
                 list
             })
         };
-        Locked { cache: self, key, list: list.lock_owned().await }
+        LockedList { cache: self, key, list: list.lock_owned().await }
     }
 }
 
-impl Drop for Locked<'_> {
+impl Drop for LockedList<'_> {
     fn drop(&mut self) {
         let memory = limits::LIST_OVERHEAD + self.key.0.len() + self.key.1.bytes() + self.list.memory();
         let list = OwnedMutexGuard::mutex(&self.list).clone();
@@ -135,9 +135,9 @@ impl ListQuery {
     pub async fn respond(
         self: &Arc<Self>,
         call: &ServerCall,
-        seen: &Seen,
+        seen: &AuthorizedState,
         headers: &HeaderMap,
-    ) -> Result<Option<Response>, Failure> {
+    ) -> Result<Option<Response>, HttpError> {
         let (state, authorizer) = &**seen;
         let (revision, index) = (state.revision(), state.index_of(self.table.scope().subject()));
         // An empty response stands for `None`. It takes no capacity.
@@ -152,8 +152,8 @@ impl ListQuery {
                 None if *list.first_index.get_or_insert(index) >= index => return Ok(Response::default()),
                 _ => match list.advance(call, self, authorizer.permissions()).await {
                     Ok(position) => position,
-                    Err(NoRows::TooLarge | NoRows::NoCapacity) => return Ok(Response::default()),
-                    Err(NoRows::Failed(failure)) => return Err(failure),
+                    Err(ListUnavailable::TooLarge | ListUnavailable::NoCapacity) => return Ok(Response::default()),
+                    Err(ListUnavailable::Failed(failure)) => return Err(failure),
                 },
             };
             let body = list.rows.body(&call.offload(), reply::accepts_gzip(&call.head.headers)).await?;
@@ -166,7 +166,7 @@ impl ListQuery {
             headers.insert(reply::INDEX, position.index.max(1).into());
             Ok(body.response(&call.context, headers))
         };
-        let response = held::make_with(&call.account, response).await?;
+        let response = charging::make_with(&call.account, response).await?;
         Ok((!response.body().is_end_stream()).then_some(response))
     }
 
@@ -176,13 +176,13 @@ impl ListQuery {
         call: &ServerCall,
         permissions: &Permissions,
         digest: Option<u64>,
-    ) -> Result<Update, Failure> {
+    ) -> Result<Update, HttpError> {
         let mut locked = self.lock(call, permissions).await?;
         let list = &mut *locked.list;
         let position = list.advance(call, self, permissions).await.map_err(|reason| match reason {
-            NoRows::TooLarge => too_large(),
-            NoRows::NoCapacity => call.account.refuse(BudgetResource::Responses).into(),
-            NoRows::Failed(failure) => failure,
+            ListUnavailable::TooLarge => too_large(),
+            ListUnavailable::NoCapacity => call.account.refuse(BudgetResource::Responses).into(),
+            ListUnavailable::Failed(failure) => failure,
         })?;
         let deltas = digest.and_then(|digest| list.deltas_after(digest));
         let is_snapshot = deltas.is_none();
@@ -194,7 +194,7 @@ impl ListQuery {
         Ok(Update { position, is_snapshot, deltas, digest: list.rows.digest() })
     }
 
-    async fn lock<'a>(&self, call: &'a ServerCall, permissions: &Permissions) -> Result<Locked<'a>, Error> {
+    async fn lock<'a>(&self, call: &'a ServerCall, permissions: &Permissions) -> Result<LockedList<'a>, Error> {
         let key = (target(&call.head.uri, NOT_SELECTING), self.table.visibility(permissions));
         call.context.world.stall_point(FaultPoint::SharedList).await;
         call.context
@@ -209,21 +209,22 @@ impl ListQuery {
         &self,
         (state, permissions, style): (&State, Permissions, Style),
         keys: BTreeSet<Key>,
-        (reservation, most): (&mut Reservation, usize),
-    ) -> Result<Vec<EncodedRow>, NoRows> {
+        (reservation, most): (&mut MemoryReservation, usize),
+    ) -> Result<Vec<EncodedRow>, ListUnavailable> {
         let filtered = FilteredByAclFlag::default();
         let authorizer = Authorizer::new(permissions, filtered.clone());
         let (mut encoded, mut bytes) = (Vec::with_capacity(keys.len()), 0);
         for key in keys {
-            let document = (self.select)(state, &authorizer, Part(Some(&String::from_utf8_lossy(key.as_bytes()))));
+            let document =
+                (self.select)(state, &authorizer, RowSelection(Some(&String::from_utf8_lossy(key.as_bytes()))));
             let mut array = Vec::new();
             for chunk in document.chunks(style, limits::LIST_CHUNK) {
                 bytes += chunk.len();
                 if bytes > most {
-                    return Err(NoRows::TooLarge);
+                    return Err(ListUnavailable::TooLarge);
                 }
                 if !reservation.grow_to(bytes) {
-                    return Err(NoRows::NoCapacity);
+                    return Err(ListUnavailable::NoCapacity);
                 }
                 if array.is_empty() { array = chunk } else { array.extend(chunk) }
             }
@@ -233,22 +234,22 @@ impl ListQuery {
     }
 }
 
-impl List {
+impl CachedList {
     /// Brings the list up to this server's newest state. If the request is cancelled, the list stays as it was.
     async fn advance(
         &mut self,
         call: &ServerCall,
         query: &Arc<ListQuery>,
         permissions: &Permissions,
-    ) -> Result<Position, NoRows> {
+    ) -> Result<Position, ListUnavailable> {
         let clock = &call.context.world.clock;
         if self.overflowed.is_some_and(|at| clock.now().since(at) < limits::VIEW_RETRY) {
-            return Err(NoRows::TooLarge);
+            return Err(ListUnavailable::TooLarge);
         }
         let position = self.apply_changes(call, query, permissions).await;
-        if matches!(position, Err(NoRows::TooLarge)) || self.rows.bytes() > call.context.max_whole_body {
-            *self = List { overflowed: Some(clock.now()), ..List::default() };
-            return Err(NoRows::TooLarge);
+        if matches!(position, Err(ListUnavailable::TooLarge)) || self.rows.bytes() > call.context.max_whole_body {
+            *self = CachedList { overflowed: Some(clock.now()), ..CachedList::default() };
+            return Err(ListUnavailable::TooLarge);
         }
         expensive_check(|| position.iter().for_each(|position| self.assert_fresh(call, query, permissions, position)));
         position
@@ -274,7 +275,8 @@ impl List {
         );
         debug_assert_eq!(position.epoch, view.state.epoch(), "a list has missed a restore");
         let filtered = FilteredByAclFlag::default();
-        let fresh = (query.select)(&view.state, &Authorizer::new(permissions.clone(), filtered.clone()), Part::ALL);
+        let fresh =
+            (query.select)(&view.state, &Authorizer::new(permissions.clone(), filtered.clone()), RowSelection::ALL);
         self.rows.assert_content(&Vec::from_iter(fresh.chunks(call.style(), limits::LIST_CHUNK)).concat());
         debug_assert_eq!(position.is_filtered, filtered.get(), "a list is wrong about its hidden rows");
     }
@@ -284,7 +286,7 @@ impl List {
         call: &ServerCall,
         query: &Arc<ListQuery>,
         permissions: &Permissions,
-    ) -> Result<Position, NoRows> {
+    ) -> Result<Position, ListUnavailable> {
         let store = call.store.unchecked();
         let view = store.raft().view();
         let scope = query.table.scope();
@@ -314,7 +316,7 @@ impl List {
         let query = query.clone();
         let permissions = permissions.clone();
         let (style, most) = (call.style(), call.context.max_whole_body);
-        let mut reservation = Reservation::new(&call.account, BudgetResource::Responses);
+        let mut reservation = MemoryReservation::new(&call.account, BudgetResource::Responses);
         let encode = move || {
             let mut keys = keys;
             keys.extend(if is_rebuilt { query.table.keys(view.state.catalog()) } else { Vec::new() });
@@ -327,7 +329,7 @@ impl List {
             let delta = Delta::encode(&call.offload(), edits.clone()).await?;
             self.record(delta, call.context.world.entropy.portion(limits::LIST_DELTAS));
         }
-        self.rows.apply(edits).map_err(|error| Failure::from(Error::Bug(error.to_string())))?;
+        self.rows.apply(edits).map_err(|error| HttpError::from(Error::Bug(error.to_string())))?;
         for row in rows {
             self.hidden.remove(&row.key);
             self.hidden.extend(row.is_hidden.then_some(row.key));

@@ -13,7 +13,7 @@
 //! changed. Encoding each row alone costs more than encoding the list, so a server keeps rows only for a list that an
 //! agent polls, or that is requested again after a change.
 //!
-//! Start with [`ListQuery::respond`] for servers, and with [`Views::respond`] for client agents.
+//! Start with [`ListQuery::respond`] for servers, and with [`MaterializedViews::respond`] for client agents.
 
 mod cache;
 mod messages;
@@ -28,10 +28,10 @@ use http::Uri;
 
 pub(super) use self::cache::ListCache;
 pub(super) use self::messages::{POLL, is_poll};
-pub(super) use self::subscription::{Subscriptions, poll};
-pub(super) use self::view::{ViewRequest, Views};
+pub(super) use self::subscription::{ListSubscriptions, poll};
+pub(super) use self::view::{MaterializedViews, ViewRequest};
 use crate::acl::{Authorizer, CatalogVisibility, Permissions};
-use crate::http::server::document::Document;
+use crate::http::server::document::LazyJson;
 use crate::state::catalog::{NodeRow, ServiceRow, in_mesh, watch_key};
 use crate::state::{Catalog, Key, State, Subject};
 use crate::store::WatchScope;
@@ -56,61 +56,61 @@ fn parameters(uri: &Uri) -> impl Iterator<Item = (&str, &str)> {
 }
 
 /// The rows that a list selects from. The key of a row is that of its changes, without the prefix of the scope.
-pub(super) enum Table {
+pub(super) enum ListSource {
     /// The nodes that have these pairs in their metadata.
     Nodes(Vec<(String, String)>),
     /// The instances that the catalog lists under this name.
     Instances(String),
 }
 
-impl Table {
+impl ListSource {
     pub fn scope(&self) -> WatchScope {
         WatchScope::Prefix(
-            if matches!(self, Table::Nodes(_)) { Subject::Node } else { Subject::Service },
+            if matches!(self, ListSource::Nodes(_)) { Subject::Node } else { Subject::Service },
             self.prefix(),
         )
     }
 
     fn count(&self, catalog: &Catalog) -> usize {
         match self {
-            Table::Nodes(_) => catalog.counts().nodes,
-            Table::Instances(name) => catalog.instance_count(name),
+            ListSource::Nodes(_) => catalog.counts().nodes,
+            ListSource::Instances(name) => catalog.instance_count(name),
         }
     }
 
     pub fn visibility(&self, permissions: &Permissions) -> CatalogVisibility {
         let service = match self {
-            Table::Nodes(_) => Some(""),
+            ListSource::Nodes(_) => Some(""),
             // The proxies of a service have any names.
-            Table::Instances(name) => Some(name.as_str()).filter(|name| !name.contains('\0')),
+            ListSource::Instances(name) => Some(name.as_str()).filter(|name| !name.contains('\0')),
         };
         CatalogVisibility::new(permissions, service)
     }
 
     fn prefix(&self) -> Key {
         match self {
-            Table::Nodes(_) => "".into(),
-            Table::Instances(name) => watch_key(name, "", ""),
+            ListSource::Nodes(_) => "".into(),
+            ListSource::Instances(name) => watch_key(name, "", ""),
         }
     }
 
     fn keys(&self, catalog: &Catalog) -> Vec<Key> {
         let key = |text: &str| Key::from(&*text.to_ascii_lowercase());
         match self {
-            Table::Nodes(meta) => catalog.nodes_with_meta(meta).map(|row| key(&row.node.name)).collect(),
-            Table::Instances(name) => {
+            ListSource::Nodes(meta) => catalog.nodes_with_meta(meta).map(|row| key(&row.node.name)).collect(),
+            ListSource::Instances(name) => {
                 catalog.instances(name).map(|row| key(&format!("{}\0{}", row.node_name, row.service.id))).collect()
             }
         }
     }
 }
 
-/// The rows of a [`Table`] that a handler must look at: all, or the one with a key.
+/// The rows of a [`ListSource`] that a handler must look at: all, or the one with a key.
 #[derive(Clone, Copy)]
-pub(super) struct Part<'a>(Option<&'a str>);
+pub(super) struct RowSelection<'a>(Option<&'a str>);
 
-impl Part<'_> {
-    pub const ALL: Part<'static> = Part(None);
+impl RowSelection<'_> {
+    pub const ALL: RowSelection<'static> = RowSelection(None);
 
     pub fn nodes<'a>(
         self,
@@ -133,10 +133,10 @@ impl Part<'_> {
 }
 
 /// Selects the JSON array for a part of a table.
-type Select = dyn Fn(&State, &Authorizer, Part<'_>) -> Document + Send + Sync;
+type SelectRows = dyn Fn(&State, &Authorizer, RowSelection<'_>) -> LazyJson + Send + Sync;
 
 /// A list, as its handler defines it.
 pub(super) struct ListQuery {
-    pub table: Table,
-    pub select: Box<Select>,
+    pub table: ListSource,
+    pub select: Box<SelectRows>,
 }

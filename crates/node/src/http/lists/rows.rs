@@ -14,14 +14,14 @@ use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_128;
 
 use super::messages;
-use crate::http::server::offload::Offload;
-use crate::http::server::reply::{Encoded, Failure};
+use crate::http::server::offload::BackgroundRunner;
+use crate::http::server::reply::{EncodedBody, HttpError};
 use crate::http::server::shared_body::SharedBody;
 use crate::limits;
 use crate::state::Key;
 
 #[derive(Default)]
-pub struct Rows {
+pub struct EncodedRows {
     /// The elements of the JSON array, without the commas between the rows.
     rows: BTreeMap<Key, Bytes>,
     digest: u64,
@@ -74,7 +74,7 @@ fn measure(key: &Key, row: &[u8]) -> (u64, usize) {
     if row.is_empty() { (0, 0) } else { (hash as u64, key.as_bytes().len() + row.len() + limits::LIST_ROW_OVERHEAD) }
 }
 
-impl Rows {
+impl EncodedRows {
     pub fn digest(&self) -> u64 {
         self.digest
     }
@@ -137,14 +137,14 @@ impl Rows {
     /// The body of a response. It is made once between two changes.
     ///
     /// # Errors
-    /// As [`Offload::run`].
-    pub async fn body(&mut self, offload: &Offload, gzip: bool) -> Result<Arc<SharedBody>, Failure> {
+    /// As [`BackgroundRunner::run`].
+    pub async fn body(&mut self, offload: &BackgroundRunner, gzip: bool) -> Result<Arc<SharedBody>, HttpError> {
         let cached = &mut self.bodies[usize::from(gzip)];
         if let Some(body) = cached {
             return Ok(body.clone());
         }
         let rows = Vec::from_iter(self.rows.values().cloned());
-        let encode = move || Encoded::accepting(gzip, array(&rows));
+        let encode = move || EncodedBody::accepting(gzip, array(&rows));
         let encoded = offload.run_if(self.bytes > limits::INLINE_LIST_BYTES, encode).await?;
         Ok(cached.insert(SharedBody::new(encoded)).clone())
     }
@@ -152,8 +152,8 @@ impl Rows {
 
 impl Delta {
     /// # Errors
-    /// As [`Offload::run`].
-    pub async fn encode(offload: &Offload, edits: Vec<Edit>) -> Result<Delta, Failure> {
+    /// As [`BackgroundRunner::run`].
+    pub async fn encode(offload: &BackgroundRunner, edits: Vec<Edit>) -> Result<Delta, HttpError> {
         let bytes: usize = edits.iter().map(|edit| edit.key.as_bytes().len() + edit.middle.len()).sum();
         offload.run_if(bytes > limits::INLINE_LIST_BYTES, move || Delta::compress(messages::encode(&edits))).await
     }
@@ -186,7 +186,7 @@ impl Delta {
     }
 }
 
-impl Rows {
+impl EncodedRows {
     pub(super) fn assert_content(&self, fresh: &[u8]) {
         let (mut digest, mut bytes) = (0_u64, 0);
         for (key, row) in &self.rows {
@@ -223,7 +223,7 @@ mod tests {
             style in prop::sample::select(vec![Style::Compact, Style::Indented]),
         ) {
             let mut model = BTreeMap::new();
-            let mut rows = Rows::default();
+            let mut rows = EncodedRows::default();
             for (key, values) in changes {
                 let edit = rows.edit(Key::from(&*key), &elements(&json::to_vec(&values, style)));
                 rows.apply(sent(edit.as_slice())).unwrap();
@@ -231,7 +231,7 @@ mod tests {
                 let whole = json::to_vec(&Vec::from_iter(model.values().flatten()), style);
                 prop_assert_eq!(array(&Vec::from_iter(rows.rows.values().cloned())), whole);
             }
-            let mut copy = Rows::default();
+            let mut copy = EncodedRows::default();
             copy.apply(sent(&rows.snapshot())).unwrap();
             prop_assert_eq!((copy.rows, copy.digest, copy.bytes), (rows.rows, rows.digest, rows.bytes));
         }
@@ -241,7 +241,7 @@ mod tests {
     fn an_edit_beyond_its_row_is_refused() {
         for (prefix, suffix) in [(4, 0), (0, 4), (2, 2), (usize::MAX, usize::MAX)] {
             let edit = |prefix, suffix| Edit { key: "a".into(), prefix, middle: "123".into(), suffix };
-            assert!(Rows::default().apply(vec![edit(0, 0), edit(prefix, suffix)]).is_err());
+            assert!(EncodedRows::default().apply(vec![edit(0, 0), edit(prefix, suffix)]).is_err());
         }
     }
 }

@@ -20,7 +20,7 @@ use crate::limits;
 use crate::secret::Secret;
 use crate::world::Instant;
 
-pub struct Query {
+pub struct ViewQuery {
     pub token: Secret,
     pub index: u64,
     pub wait: Option<Duration>,
@@ -29,10 +29,10 @@ pub struct Query {
     /// The first [`Grant::permissions`] that its token has had since it arrived.
     pub permissions: Option<u64>,
     /// If this is dropped, the query is forwarded as it came.
-    pub reply: oneshot::Sender<Reply>,
+    pub reply: oneshot::Sender<ViewQueryOutcome>,
 }
 
-pub enum Reply {
+pub enum ViewQueryOutcome {
     Rows(HeaderMap, Arc<SharedBody>),
     /// The query must be forwarded with this wait.
     Forward(Duration),
@@ -40,10 +40,10 @@ pub enum Reply {
 }
 
 #[derive(Default)]
-pub struct Subscriber {
+pub struct ListSubscriber {
     subscription: NewSubscription,
     /// By their tokens.
-    members: BTreeMap<String, Member>,
+    members: BTreeMap<String, SubscriberToken>,
     last_member: u64,
     /// The former members that the server may still have.
     leaves: BTreeSet<u64>,
@@ -53,7 +53,7 @@ pub struct Subscriber {
     last_confirmation: Option<Instant>,
 }
 
-struct Member {
+struct SubscriberToken {
     number: u64,
     /// `None` if the server has refused the token. Its queries are then forwarded for a while.
     grant: Option<Grant>,
@@ -61,28 +61,28 @@ struct Member {
 }
 
 #[derive(Default)]
-pub struct Request {
+pub struct IndexedPollRequest {
     pub message: PollRequest,
     /// What a poll waits for, unless it is a confirmation.
     pub index: u64,
 }
 
-pub type Poll = queries::Poll<Request>;
+pub type ListPoll = queries::Poll<IndexedPollRequest>;
 
-impl Query {
-    pub fn send(self, reply: Reply) {
+impl ViewQuery {
+    pub fn send(self, reply: ViewQueryOutcome) {
         // A client that has disconnected needs no reply.
         let _ = self.reply.send(reply);
     }
 }
 
-impl Source for Subscriber {
-    type Query = Query;
-    type Request = Request;
+impl Source for ListSubscriber {
+    type Query = ViewQuery;
+    type Request = IndexedPollRequest;
 
-    fn admit(&mut self, query: &mut Query, others: usize) -> bool {
+    fn admit(&mut self, query: &mut ViewQuery, others: usize) -> bool {
         match self.members.get(&query.token.0) {
-            Some(Member { grant: Some(grant), .. }) => query.permissions = Some(grant.permissions),
+            Some(SubscriberToken { grant: Some(grant), .. }) => query.permissions = Some(grant.permissions),
             None if self.members.len() < limits::VIEW_MEMBERS => {}
             _ => return false,
         }
@@ -90,11 +90,11 @@ impl Source for Subscriber {
         true
     }
 
-    fn wait(&self, query: &Query) -> (Instant, Duration) {
+    fn wait(&self, query: &ViewQuery) -> (Instant, Duration) {
         (query.arrived, query.wait.unwrap_or(self.subscription.default_wait).min(self.subscription.max_wait))
     }
 
-    fn confirmation_time(&self, query: &Query) -> Option<Instant> {
+    fn confirmation_time(&self, query: &ViewQuery) -> Option<Instant> {
         let Some((grant, position)) = self.grant(query).filter(|_| query.index > 0) else { return Some(query.arrived) };
         let watchers = u32::try_from(self.peak.max(self.members.len())).unwrap_or(u32::MAX);
         let spacing = (limits::CONFIRMATION_SPACING * watchers.saturating_sub(1)).min(limits::MAX_CONFIRMATION_SPACING);
@@ -102,7 +102,7 @@ impl Source for Subscriber {
         is_behind.then(|| self.last_confirmation.map_or(query.arrived, |last| last + spacing))
     }
 
-    fn request(&mut self, queries: &Waiting<Query>, wait: Option<Duration>, now: Instant) -> Request {
+    fn request(&mut self, queries: &Waiting<ViewQuery>, wait: Option<Duration>, now: Instant) -> IndexedPollRequest {
         if wait.is_none() {
             self.last_confirmation = Some(now);
         }
@@ -129,17 +129,17 @@ impl Source for Subscriber {
         });
         let index = self.positions.values().map(|position| position.index).min();
         debug_assert!(wait.is_none() || index.is_some(), "a poll waits for a list that the view does not have");
-        Request { message, index: index.unwrap_or(0).max(1) }
+        IndexedPollRequest { message, index: index.unwrap_or(0).max(1) }
     }
 }
 
 /// Returns the queries that a response belongs to.
 pub fn receive(
-    queries: &mut Queries<Subscriber>,
-    poll: &Poll,
+    queries: &mut Queries<ListSubscriber>,
+    poll: &ListPoll,
     response: &PollResponse,
     now: Instant,
-) -> Vec<(Query, Class, Position)> {
+) -> Vec<(ViewQuery, Class, Position)> {
     let request = &poll.request.message;
     queries.source.update_members(request, response, now);
     queries.update(|subscriber, query| subscriber.skip_unchanged(query, &request.digests, response));
@@ -151,7 +151,7 @@ pub fn receive(
         let Some((grant, position)) = subscriber.grant(&query) else {
             // A token that was a member has lost its permissions, which ends the wait (A2).
             if query.permissions.is_some() {
-                query.send(Reply::Forward(Duration::ZERO));
+                query.send(ViewQueryOutcome::Forward(Duration::ZERO));
             }
             return None;
         };
@@ -170,7 +170,7 @@ pub fn receive(
 
 /// Forwards all queries after a poll has failed. If no server could serve it, those that it covers get the `error`
 /// instead, and the others stay if they wait for a change.
-pub fn fail(queries: &mut Queries<Subscriber>, poll: &Poll, error: Option<&Error>, now: Instant) {
+pub fn fail(queries: &mut Queries<ListSubscriber>, poll: &ListPoll, error: Option<&Error>, now: Instant) {
     let leaves = &mut queries.source.leaves;
     leaves.extend(poll.request.message.joins.keys().take(limits::VIEW_MEMBERS.saturating_sub(leaves.len())));
     queries.settle(poll, |subscriber, query, is_covered| {
@@ -178,19 +178,19 @@ pub fn fail(queries: &mut Queries<Subscriber>, poll: &Poll, error: Option<&Error
             subscriber.grant(&query).is_none_or(|(grant, _)| query.permissions != Some(grant.permissions));
         let wait = if has_changed { Duration::ZERO } else { subscriber.remaining_wait(&query, now) };
         match error {
-            Some(error) if is_covered => query.send(Reply::Failed(error.clone())),
+            Some(error) if is_covered => query.send(ViewQueryOutcome::Failed(error.clone())),
             Some(_) if subscriber.confirmation_time(&query).is_none() => return Some(query),
-            _ if query.permissions.is_some() => query.send(Reply::Forward(wait)),
+            _ if query.permissions.is_some() => query.send(ViewQueryOutcome::Forward(wait)),
             _ => {}
         }
         None
     });
 }
 
-impl Subscriber {
+impl ListSubscriber {
     /// That of the members. A query is charged to its client.
     pub fn memory(&self) -> usize {
-        self.members.len() * (size_of::<(String, Member)>() + limits::MAX_VIEW_TOKEN)
+        self.members.len() * (size_of::<(String, SubscriberToken)>() + limits::MAX_VIEW_TOKEN)
     }
 
     fn update_members(&mut self, request: &PollRequest, response: &PollResponse, now: Instant) {
@@ -207,13 +207,13 @@ impl Subscriber {
         self.remove_members(|member| response.evicted.contains(&member.number));
         for (&number, Secret(token)) in &request.joins {
             let grant = response.grants.get(&number).copied();
-            self.members.insert(token.clone(), Member { number, grant, used: now });
+            self.members.insert(token.clone(), SubscriberToken { number, grant, used: now });
         }
     }
 
     /// Raises the index of a query that had the rows before a response, if the response leaves them as they were. A
     /// server also reports a change for a row that the list does not select, and whenever it has forgotten what has changed.
-    fn skip_unchanged(&self, query: &mut Query, digests: &BTreeMap<Class, u64>, response: &PollResponse) {
+    fn skip_unchanged(&self, query: &mut ViewQuery, digests: &BTreeMap<Class, u64>, response: &PollResponse) {
         if let Some((Grant { class, .. }, old)) = self.grant(query)
             && (old.last_change.max(1)..=old.index).contains(&query.index)
             && let Some(update) = response.updates.get(&class)
@@ -229,12 +229,12 @@ impl Subscriber {
         }
     }
 
-    fn remove_members(&mut self, must_leave: impl Fn(&Member) -> bool) {
+    fn remove_members(&mut self, must_leave: impl Fn(&SubscriberToken) -> bool) {
         let removed = self.members.extract_if(.., |_, member| must_leave(member));
         self.leaves.extend(removed.map(|(_, member)| member.number));
     }
 
-    fn grant(&self, query: &Query) -> Option<(Grant, Position)> {
+    fn grant(&self, query: &ViewQuery) -> Option<(Grant, Position)> {
         let grant = self.members.get(&query.token.0)?.grant?;
         Some((grant, *self.positions.get(&grant.class)?))
     }

@@ -19,14 +19,14 @@ use uuid::Uuid;
 use super::cache::too_large;
 use super::messages::{self, Class, Grant, NewSubscription, POLL, PollRequest, PollResponse};
 use super::rows::Delta;
-use super::{ListQuery, Table};
+use super::{ListQuery, ListSource};
 use crate::acl::Permissions;
 use crate::budget::BudgetResource;
 use crate::error::Error;
-use crate::http::server::held::Reservation;
-use crate::http::server::reply::{self, Failure};
+use crate::http::server::charging::MemoryReservation;
+use crate::http::server::reply::{self, HttpError};
 use crate::http::server::take_all;
-use crate::http::{Outcome, ServerCall};
+use crate::http::{HandlerResult, ServerCall};
 use crate::lru::Lru;
 use crate::state::State;
 use crate::store::{Caller, CallerGroup, ReadOptions, ReadResponse, ReadResult};
@@ -34,15 +34,15 @@ use crate::sync::{Mutex, MutexExt};
 use crate::world::{FaultPoint, Instant};
 use crate::{context, limits};
 
-type Shared = Arc<AsyncMutex<Subscription>>;
+type SharedSubscription = Arc<AsyncMutex<ListSubscription>>;
 
 /// A class depends on the service, so an id counts only together with its path.
 type SubscriptionKey = (Uuid, String);
 
 /// Each with the time of its last poll.
-pub struct Subscriptions(Mutex<Lru<SubscriptionKey, (Instant, Shared)>>);
+pub struct ListSubscriptions(Mutex<Lru<SubscriptionKey, (Instant, SharedSubscription)>>);
 
-struct Subscription {
+struct ListSubscription {
     group: CallerGroup,
     grants: BTreeMap<u64, Grant>,
     /// The permissions of any member, and the number of members.
@@ -52,9 +52,9 @@ struct Subscription {
     last_join: u64,
 }
 
-impl Subscriptions {
-    pub fn new(capacity: usize) -> Subscriptions {
-        Subscriptions(Mutex::new(Lru::new(usize::MAX, capacity)))
+impl ListSubscriptions {
+    pub fn new(capacity: usize) -> ListSubscriptions {
+        ListSubscriptions(Mutex::new(Lru::new(usize::MAX, capacity)))
     }
 
     pub fn clear(&self) {
@@ -62,11 +62,11 @@ impl Subscriptions {
         drop(evicted);
     }
 
-    fn get(&self, key: &SubscriptionKey) -> Option<Shared> {
+    fn get(&self, key: &SubscriptionKey) -> Option<SharedSubscription> {
         self.0.locked().get(key).map(|(_, subscription)| subscription.clone())
     }
 
-    fn insert(&self, key: SubscriptionKey, subscription: Shared, members: usize, now: Instant) {
+    fn insert(&self, key: SubscriptionKey, subscription: SharedSubscription, members: usize, now: Instant) {
         let memory = limits::LIST_OVERHEAD + key.1.len() + members * limits::MEMBER_BYTES;
         let mut all = self.0.locked();
         let mut gone = all.insert(key, (now, subscription), memory);
@@ -79,15 +79,15 @@ impl Subscriptions {
 ///
 /// # Errors
 /// 501 if the agent must forward all its queries. Otherwise those of a read.
-pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> Outcome {
+pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> HandlerResult {
     let store = call.store.unchecked();
     if call.context.has_audit_log() {
         let text = "This server sends no deltas, because it has an audit log";
-        return Err(Failure::new(StatusCode::NOT_IMPLEMENTED, text));
+        return Err(HttpError::new(StatusCode::NOT_IMPLEMENTED, text));
     }
     let request = call.head.headers.get(POLL).and_then(PollRequest::from_header);
     let request =
-        request.ok_or_else(|| Failure::bad_request("Invalid X-Quorate-Poll: only agents send this header"))?;
+        request.ok_or_else(|| HttpError::bad_request("Invalid X-Quorate-Poll: only agents send this header"))?;
     let known = call.context.subscriptions.get(&(request.subscription, call.head.uri.path().into()));
     let known = call.context.world.fault_point(FaultPoint::Subscription).await.ok().and(known);
     let new_subscription = known.is_none().then(|| NewSubscription {
@@ -96,7 +96,7 @@ pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> O
         max_wait: store.query_time(Some(Duration::MAX)),
     });
     let id = new_subscription.map_or(request.subscription, |new| new.id);
-    let shared = known.unwrap_or_else(|| Subscription::shared(CallerGroup::new(&call.store, id)));
+    let shared = known.unwrap_or_else(|| ListSubscription::shared(CallerGroup::new(&call.store, id)));
 
     let changes = shared.lock().await.prepare_wait(&request.leaves);
     let reply = read(call, &query.table, changes).await?;
@@ -108,7 +108,7 @@ pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> O
     let key = (id, call.head.uri.path().into());
     call.context.subscriptions.insert(key, shared.clone(), subscription.members(), call.context.world.clock.now());
     let mut updates = BTreeMap::new();
-    let (mut reservation, mut bytes) = (Reservation::new(&call.account, BudgetResource::Responses), 0);
+    let (mut reservation, mut bytes) = (MemoryReservation::new(&call.account, BudgetResource::Responses), 0);
     for (class, (permissions, _)) in &subscription.classes {
         let update = Box::pin(query.update(call, permissions, request.digests.get(class).copied())).await?;
         bytes += update.deltas.iter().map(Delta::size).sum::<usize>();
@@ -138,9 +138,9 @@ pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> O
 /// at most until the permissions of a member change.
 async fn read(
     call: &ServerCall,
-    table: &Table,
+    table: &ListSource,
     changes: Option<watch::Receiver<()>>,
-) -> Result<ReadResponse<u64>, Failure> {
+) -> Result<ReadResponse<u64>, HttpError> {
     let store = call.store.unchecked();
     let subject = table.scope().subject();
     let options = call.discovery_options()?;
@@ -156,9 +156,9 @@ async fn read(
     Ok(store.read(&ReadOptions { index: 0, ..options }, table.scope(), &evaluate).await?)
 }
 
-impl Subscription {
-    fn shared(group: CallerGroup) -> Shared {
-        Arc::new(AsyncMutex::new(Subscription {
+impl ListSubscription {
+    fn shared(group: CallerGroup) -> SharedSubscription {
+        Arc::new(AsyncMutex::new(ListSubscription {
             group,
             grants: BTreeMap::new(),
             classes: BTreeMap::new(),
@@ -182,7 +182,7 @@ impl Subscription {
         (self.evicted.is_empty() && !self.grants.is_empty()).then_some(changes)
     }
 
-    fn join(&mut self, number: u64, caller: Caller, table: &Table) {
+    fn join(&mut self, number: u64, caller: Caller, table: &ListSource) {
         let fits = self.members() < limits::VIEW_MEMBERS && caller.token().len() <= limits::MAX_VIEW_TOKEN;
         if number <= self.last_join || !fits {
             return;
@@ -220,7 +220,7 @@ fn hash(value: &impl Serialize) -> u64 {
     u64::from_le_bytes(std::array::from_fn(|position| digest[position]))
 }
 
-impl Subscription {
+impl ListSubscription {
     fn assert_consistent(&self) {
         let mut members = BTreeMap::<Class, usize>::new();
         for (number, grant) in &self.grants {

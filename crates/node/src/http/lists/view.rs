@@ -19,18 +19,18 @@ use quorate_base::probe::expensive_check;
 use tokio::sync::{Notify, oneshot};
 
 use super::messages::{Class, POLL, PollResponse};
-use super::rows::{Delta, InvalidDelta, Rows};
-use super::subscriber::{self, Poll, Query, Reply, Subscriber};
+use super::rows::{Delta, EncodedRows, InvalidDelta};
+use super::subscriber::{self, ListPoll, ListSubscriber, ViewQuery, ViewQueryOutcome};
 use super::{REARRANGING, parameters, target};
 use crate::budget::BudgetAccount;
 use crate::error::Error;
 use crate::forward::line::{Line, Registration};
 use crate::forward::{self, Content, Forwarder, OtherDatacenter};
 use crate::http::middleware::{self, gate};
-use crate::http::server::held;
-use crate::http::server::offload::Offload;
-use crate::http::server::reply::{self, Failure, Response};
-use crate::http::{HttpContext, Incoming};
+use crate::http::server::charging;
+use crate::http::server::offload::BackgroundRunner;
+use crate::http::server::reply::{self, HttpError, Response};
+use crate::http::{HttpContext, RoutedRequest};
 use crate::limits;
 use crate::secret::Secret;
 use crate::store::ReadOptions;
@@ -50,9 +50,9 @@ const ROUTES: [&str; 6] = [
 ];
 
 #[derive(Default)]
-pub struct Views {
+pub struct MaterializedViews {
     /// By target. `None` for a while after the view has failed.
-    views: Mutex<BTreeMap<String, Option<Arc<View>>>>,
+    views: Mutex<BTreeMap<String, Option<Arc<MaterializedView>>>>,
     /// When a server has last said that it sends no deltas.
     unsupported: Mutex<Option<Instant>>,
     capacity: usize,
@@ -67,8 +67,8 @@ pub struct Views {
     failures: AtomicU64,
 }
 
-struct View {
-    line: Arc<Line<Subscriber>>,
+struct MaterializedView {
+    line: Arc<Line<ListSubscriber>>,
     /// The rows of its largest class.
     rows: AtomicUsize,
 }
@@ -100,22 +100,22 @@ enum PollError {
     Shed,
 }
 
-/// Counts the response to a poll in [`Views::memory`] while it arrives.
-struct Arriving<'a> {
-    views: &'a Views,
+/// Counts the response to a poll in [`MaterializedViews::memory`] while it arrives.
+struct ArrivingPollResponse<'a> {
+    views: &'a MaterializedViews,
     bytes: Vec<u8>,
     counted: usize,
 }
 
-impl Drop for Arriving<'_> {
+impl Drop for ArrivingPollResponse<'_> {
     fn drop(&mut self) {
         self.views.memory.fetch_sub(self.counted, Relaxed);
     }
 }
 
 impl ViewRequest {
-    pub(in crate::http) fn of(context: &HttpContext, incoming: &Incoming) -> Option<Box<ViewRequest>> {
-        let Incoming { route, head, query, .. } = incoming;
+    pub(in crate::http) fn of(context: &HttpContext, incoming: &RoutedRequest) -> Option<Box<ViewRequest>> {
+        let RoutedRequest { route, head, query, .. } = incoming;
         let is_eligible = !context.identity.server
             && ROUTES.contains(&route.path)
             && head.extensions.get::<OtherDatacenter>().is_none()
@@ -130,9 +130,9 @@ impl ViewRequest {
     }
 }
 
-impl Views {
-    pub fn new(capacity: usize, max_list: usize) -> Arc<Views> {
-        Arc::new(Views { capacity, max_list, ..Views::default() })
+impl MaterializedViews {
+    pub fn new(capacity: usize, max_list: usize) -> Arc<MaterializedViews> {
+        Arc::new(MaterializedViews { capacity, max_list, ..MaterializedViews::default() })
     }
 
     /// Drops the rows of all views. Their queries are forwarded for [`limits::VIEW_RETRY`].
@@ -142,7 +142,7 @@ impl Views {
 
     /// Reads the response to a poll, as long as the views have capacity for it.
     async fn receive(&self, mut body: Body) -> Result<Vec<u8>, PollError> {
-        let mut arriving = Arriving { views: self, bytes: Vec::new(), counted: 0 };
+        let mut arriving = ArrivingPollResponse { views: self, bytes: Vec::new(), counted: 0 };
         while let Some(frame) = body.frame().await {
             let data = frame.map_err(|_| PollError::Interrupted)?.into_data().unwrap_or_default();
             arriving.counted += data.len();
@@ -164,27 +164,27 @@ impl Views {
         account: BudgetAccount,
     ) -> Option<Response> {
         let (sender, receiver) = oneshot::channel();
-        let _registration = Views::register(context, forwarder, request, sender)?;
+        let _registration = MaterializedViews::register(context, forwarder, request, sender)?;
         let outcome = match receiver.await.ok()? {
-            Reply::Rows(headers, body) => {
-                Box::pin(held::make(&account, || body.response(context, headers.clone()))).await
+            ViewQueryOutcome::Rows(headers, body) => {
+                Box::pin(charging::make(&account, || body.response(context, headers.clone()))).await
             }
-            Reply::Failed(error) => Err(error.into()),
-            Reply::Forward(wait) => {
+            ViewQueryOutcome::Failed(error) => Err(error.into()),
+            ViewQueryOutcome::Forward(wait) => {
                 let rest = if wait.is_zero() { "index=0".into() } else { format!("wait={}ns", wait.as_nanos()) };
                 *head = forward::with_parameters(head, &rest)?;
                 return None;
             }
         };
-        Some(outcome.unwrap_or_else(Failure::into_response))
+        Some(outcome.unwrap_or_else(HttpError::into_response))
     }
 
     fn register(
         context: &HttpContext,
         forwarder: &Forwarder,
         request: &ViewRequest,
-        reply: oneshot::Sender<Reply>,
-    ) -> Option<Registration<Subscriber>> {
+        reply: oneshot::Sender<ViewQueryOutcome>,
+    ) -> Option<Registration<ListSubscriber>> {
         let ReadOptions { index, wait, .. } = request.options;
         let arrived = context.world.clock.now();
         let mut views = context.views.views.locked();
@@ -193,7 +193,7 @@ impl Views {
             && views.len() < limits::VIEWS
             && context.views.unsupported.locked().is_none_or(|since| arrived.since(since) > limits::VIEW_RETRY)
         {
-            views.insert(request.target.clone(), Some(Poller::spawn(context, forwarder, request.target.clone())));
+            views.insert(request.target.clone(), Some(ViewPoller::spawn(context, forwarder, request.target.clone())));
         }
         let view = views.get(&request.target)?.clone()?;
         // A read that does not wait interrupts the open poll, which costs more than a short list.
@@ -201,7 +201,7 @@ impl Views {
             return None;
         }
         let token = request.token.clone();
-        view.line.join(Query { token, index, wait, gzip: request.gzip, arrived, permissions: None, reply })
+        view.line.join(ViewQuery { token, index, wait, gzip: request.gzip, arrived, permissions: None, reply })
     }
 
     pub fn metrics(&self) -> [Metric; 6] {
@@ -223,22 +223,22 @@ impl Views {
 }
 
 /// The task of a view.
-struct Poller {
+struct ViewPoller {
     world: World,
     forwarder: Forwarder,
-    offload: Offload,
-    views: Arc<Views>,
+    offload: BackgroundRunner,
+    views: Arc<MaterializedViews>,
     target: String,
-    view: Arc<View>,
-    classes: BTreeMap<Class, Rows>,
-    /// Its part of [`Views::memory`].
+    view: Arc<MaterializedView>,
+    classes: BTreeMap<Class, EncodedRows>,
+    /// Its part of [`MaterializedViews::memory`].
     memory: usize,
 }
 
-impl Poller {
-    fn spawn(context: &HttpContext, forwarder: &Forwarder, target: String) -> Arc<View> {
-        let view = Arc::new(View { line: Line::new(Subscriber::default()), rows: AtomicUsize::new(0) });
-        let mut poller = Poller {
+impl ViewPoller {
+    fn spawn(context: &HttpContext, forwarder: &Forwarder, target: String) -> Arc<MaterializedView> {
+        let view = Arc::new(MaterializedView { line: Line::new(ListSubscriber::default()), rows: AtomicUsize::new(0) });
+        let mut poller = ViewPoller {
             world: context.world.clone(),
             forwarder: forwarder.clone(),
             offload: context.offload.clone(),
@@ -267,7 +267,7 @@ impl Poller {
             () = self.run() => return,
         }
         probe!("memory pressure ends a view");
-        self.suspend(&Poll::default(), &PollError::Shed).await;
+        self.suspend(&ListPoll::default(), &PollError::Shed).await;
     }
 
     async fn run(&mut self) {
@@ -292,7 +292,7 @@ impl Poller {
     }
 
     /// `None` when the view has been idle for long, and is removed.
-    async fn next_poll(&self) -> Option<Poll> {
+    async fn next_poll(&self) -> Option<ListPoll> {
         loop {
             if let Some(poll) = self.view.line.next_poll(&self.world, limits::VIEW_IDLE).await {
                 return Some(poll);
@@ -305,7 +305,7 @@ impl Poller {
         }
     }
 
-    async fn send(&self, poll: &Poll) -> Result<(HeaderMap, PollResponse), PollError> {
+    async fn send(&self, poll: &ListPoll) -> Result<(HeaderMap, PollResponse), PollError> {
         let index = poll.request.index;
         let blocks = poll.wait.map(|wait| format!("index={index}&wait={}ms", wait.as_micros().div_ceil(1000).max(1)));
         // With an index, an outage ends a confirmation as soon as a poll that waits (R8).
@@ -374,11 +374,11 @@ impl Poller {
             let remaining = limits::VIEW_CLASSES.saturating_sub(self.classes.len());
             self.classes.extend(old.into_iter().take(remaining));
         }
-        self.view.rows.store(self.classes.values().map(Rows::count).max().unwrap_or(0), Relaxed);
+        self.view.rows.store(self.classes.values().map(EncodedRows::count).max().unwrap_or(0), Relaxed);
         Ok(())
     }
 
-    async fn apply_response(&mut self, poll: &Poll, headers: &HeaderMap, response: &PollResponse) {
+    async fn apply_response(&mut self, poll: &ListPoll, headers: &HeaderMap, response: &PollResponse) {
         let completed = subscriber::receive(&mut self.view.line.queries(), poll, response, self.world.clock.now());
         let mut is_busy = false;
         for (query, class, position) in completed {
@@ -392,12 +392,14 @@ impl Poller {
             if position.is_filtered && !query.token.0.is_empty() {
                 headers.insert(reply::FILTERED, HeaderValue::from_static("true"));
             }
-            query.send(body.map_or(Reply::Forward(Duration::ZERO), |body| Reply::Rows(headers, body)));
+            query.send(
+                body.map_or(ViewQueryOutcome::Forward(Duration::ZERO), |body| ViewQueryOutcome::Rows(headers, body)),
+            );
         }
         self.charge();
     }
 
-    fn fail(&self, poll: &Poll, error: &PollError) {
+    fn fail(&self, poll: &ListPoll, error: &PollError) {
         probe!(matches!(error, PollError::Unavailable(_)), "no server answers the poll of a view");
         probe!(matches!(error, PollError::Interrupted), "the response to the poll of a view breaks off");
         self.views.failures.fetch_add(1, Relaxed);
@@ -413,7 +415,7 @@ impl Poller {
     }
 
     /// Ends the view after a failure that the next poll may meet too, and lets no other one begin for a while.
-    async fn suspend(&mut self, poll: &Poll, error: &PollError) {
+    async fn suspend(&mut self, poll: &ListPoll, error: &PollError) {
         self.views.views.locked().insert(self.target.clone(), None);
         if matches!(error, PollError::Unsupported) {
             *self.views.unsupported.locked() = Some(self.world.clock.now());
@@ -429,7 +431,7 @@ impl Poller {
     /// Counts the memory of this view, and returns that of all.
     fn charge(&mut self) -> usize {
         let members = if self.classes.is_empty() { 0 } else { self.view.line.queries().source.memory() };
-        let memory = members + self.classes.values().map(Rows::memory).sum::<usize>();
+        let memory = members + self.classes.values().map(EncodedRows::memory).sum::<usize>();
         debug_assert!(self.views.memory.load(Relaxed) >= self.memory, "the memory of a view is not counted");
         self.views.memory.fetch_sub(std::mem::replace(&mut self.memory, memory), Relaxed);
         self.views.memory.fetch_add(memory, Relaxed) + memory

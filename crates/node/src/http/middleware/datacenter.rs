@@ -21,22 +21,22 @@ use crate::context::Backend;
 use crate::error::Error;
 use crate::forward::{self, AGENT, ELSEWHERE, ORIGIN, OtherDatacenter};
 use crate::http::extract;
-use crate::http::routes::{AccessLevel, By, Content, Handler, Owner, Permission};
-use crate::http::server::body::Limit;
-use crate::http::server::reply::{Failure, Response};
-use crate::http::{BodyPermits, HttpContext, Incoming, Outcome};
+use crate::http::routes::{AccessLevel, Handler, Owner, Permission, RequestBodyKind, ServedBy};
+use crate::http::server::body::BodyLimit;
+use crate::http::server::reply::{HttpError, Response};
+use crate::http::{BodyPermits, HandlerResult, HttpContext, RoutedRequest};
 use crate::limits;
 use crate::store::Store;
 use crate::wan::{NO_PATH, Wan};
 
 /// Serves a request in this datacenter.
-pub(in crate::http) type Local<'a> = Box<dyn FnOnce(Incoming, Body) -> BoxFuture<'static, Response> + Send + 'a>;
+pub(in crate::http) type Local<'a> = Box<dyn FnOnce(RoutedRequest, Body) -> BoxFuture<'static, Response> + Send + 'a>;
 
 /// A request at a server of a secondary datacenter, as the rule of its route sees it.
 pub(in crate::http) struct InSecondary<'a> {
     pub context: &'a HttpContext,
     pub store: &'a Store,
-    pub incoming: &'a Incoming,
+    pub incoming: &'a RoutedRequest,
     json: &'a [u8],
 }
 
@@ -53,10 +53,10 @@ impl InSecondary<'_> {
 }
 
 /// Whether a request needs [`serve`]. If this misses one, its target is refused later.
-pub(in crate::http) fn may_leave(context: &HttpContext, incoming: &Incoming) -> bool {
+pub(in crate::http) fn may_leave(context: &HttpContext, incoming: &RoutedRequest) -> bool {
     let route = incoming.route;
     // Of the endpoints about one node, only events can be for another datacenter.
-    if route.by == By::Node && route.needs != [Permission::Event(AccessLevel::Write)] {
+    if route.by == ServedBy::Node && route.needs != [Permission::Event(AccessLevel::Write)] {
         return false;
     }
     let is_server = matches!(context.backend, Backend::Server(_));
@@ -67,16 +67,16 @@ pub(in crate::http) fn may_leave(context: &HttpContext, incoming: &Incoming) -> 
 }
 
 /// Whether the body can have the field `Datacenter`. Those of folders cannot, and they are larger than all that can.
-fn can_name_datacenter(Incoming { route, .. }: &Incoming) -> bool {
-    matches!(route.body, Content::Json(_)) && !route.path.starts_with("/v1/folder/")
+fn can_name_datacenter(RoutedRequest { route, .. }: &RoutedRequest) -> bool {
+    matches!(route.body, RequestBodyKind::Json(_)) && !route.path.starts_with("/v1/folder/")
 }
 
 pub(in crate::http) async fn serve(
     context: &HttpContext,
-    mut incoming: Incoming,
+    mut incoming: RoutedRequest,
     body: Body,
     local: Local<'_>,
-) -> Outcome {
+) -> HandlerResult {
     let route = incoming.route;
     let (json, body, permits) = read_json(context, &incoming, body).await?;
     incoming.source.is_charged |= permits.is_some();
@@ -99,7 +99,7 @@ pub(in crate::http) async fn serve(
             gate::carry(context, forwarder, incoming, body).await
         }
         (Backend::Server(_), Some(_)) if incoming.head.headers.contains_key(ORIGIN) => {
-            return Err(Failure::internal(NO_PATH));
+            return Err(HttpError::internal(NO_PATH));
         }
         (Backend::Server(_), Some(target)) => forward(context, &target, incoming, body).await?,
         (Backend::Server(store), None)
@@ -125,9 +125,9 @@ pub(in crate::http) async fn serve(
 /// The bytes of a JSON body, and the body again. A client agent passes a large one on unread.
 async fn read_json(
     context: &HttpContext,
-    incoming: &Incoming,
+    incoming: &RoutedRequest,
     body: Body,
-) -> Result<(Bytes, Body, Option<BodyPermits>), Failure> {
+) -> Result<(Bytes, Body, Option<BodyPermits>), HttpError> {
     let most = match context.backend {
         _ if !can_name_datacenter(incoming) => return Ok((Bytes::new(), body, None)),
         Backend::Server(_) => context.config.max_body.max(context.config.max_value),
@@ -136,7 +136,7 @@ async fn read_json(
         }
         Backend::Client(_) => return Ok((Bytes::new(), body, None)),
     };
-    let limit = Limit::new("Request body", most, "limits.txn_max_req_len");
+    let limit = BodyLimit::new("Request body", most, "limits.txn_max_req_len");
     let (bytes, permits) = context.read_in_transit(incoming, body, &limit).await?;
     Ok((bytes.clone(), Body::from(bytes), Some(permits)))
 }
@@ -150,30 +150,30 @@ fn field(json: &[u8], name: &str) -> Option<Value> {
 }
 
 /// Makes a request name this datacenter.
-fn retarget(incoming: Incoming, datacenter: &str) -> Result<Incoming, Failure> {
+fn retarget(incoming: RoutedRequest, datacenter: &str) -> Result<RoutedRequest, HttpError> {
     let is_name = datacenter.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
     let named =
         is_name.then(|| forward::with_parameters(&incoming.head, &format!("datacenter={datacenter}"))).flatten();
-    Incoming::parse(incoming.route, named.ok_or_else(|| Failure::internal(NO_PATH))?, incoming.source)
+    RoutedRequest::parse(incoming.route, named.ok_or_else(|| HttpError::internal(NO_PATH))?, incoming.source)
 }
 
-fn check_hops(head: &Parts) -> Result<(), Failure> {
+fn check_hops(head: &Parts) -> Result<(), HttpError> {
     match head.headers.get_all(ORIGIN).iter().count() {
         0 | 1 => Ok(()),
-        _ => Err(Failure::internal("The datacenters do not agree on primary_datacenter")),
+        _ => Err(HttpError::internal("The datacenters do not agree on primary_datacenter")),
     }
 }
 
 /// Sends a request from this server to another datacenter.
-async fn forward(context: &HttpContext, target: &str, mut incoming: Incoming, body: Body) -> Outcome {
+async fn forward(context: &HttpContext, target: &str, mut incoming: RoutedRequest, body: Body) -> HandlerResult {
     let Some(wan) = context.node.wan.as_ref().filter(|wan| wan.pool().is_some()) else {
         // Other servers of this datacenter may be in the WAN pool.
-        let mut refusal = Failure::internal(NO_PATH).into_response();
+        let mut refusal = HttpError::internal(NO_PATH).into_response();
         refusal.headers_mut().extend(incoming.source.peer.is_none().then_some((ELSEWHERE, forward::ONCE)));
         return Ok(refusal);
     };
     let link = wan.link(target).await?;
-    let Incoming { head, query, .. } = &mut incoming;
+    let RoutedRequest { head, query, .. } = &mut incoming;
     gate::add_default_token(context, head);
     if wan.is_local_token(&context.access, &gate::token(context, query, &head.headers)) {
         remove_token(head)?;
@@ -189,12 +189,12 @@ async fn forward(context: &HttpContext, target: &str, mut incoming: Incoming, bo
     Ok(response)
 }
 
-fn remove_token(head: &mut Parts) -> Result<(), Failure> {
+fn remove_token(head: &mut Parts) -> Result<(), HttpError> {
     head.headers.remove(gate::TOKEN);
     head.headers.remove(AUTHORIZATION);
     let parts: Vec<&str> =
         head.uri.query().unwrap_or_default().split('&').filter(|part| !extract::is_token(part)).collect();
     let uri = format!("{}?{}", head.uri.path(), parts.join("&"));
-    head.uri = uri.parse().map_err(|_| Failure::bad_request("Invalid query parameters"))?;
+    head.uri = uri.parse().map_err(|_| HttpError::bad_request("Invalid query parameters"))?;
     Ok(())
 }

@@ -7,10 +7,10 @@ use axum::body::Body;
 use http::{HeaderMap, HeaderValue, StatusCode};
 
 use crate::api::fence::{self, MARKER};
-use crate::http::Incoming;
-use crate::http::extract::{KV, Query};
-use crate::http::routes::Route;
-use crate::http::server::reply::{Failure, Response};
+use crate::http::RoutedRequest;
+use crate::http::extract::{KV, QueryParams};
+use crate::http::routes::HttpRoute;
+use crate::http::server::reply::{HttpError, Response};
 use crate::limits;
 use crate::state::{Fence, Key, Reply, State};
 use crate::store::Caller;
@@ -19,7 +19,7 @@ use crate::store::Caller;
 ///
 /// # Errors
 /// The route cannot honour it, or it is incomplete or ambiguous.
-pub(super) fn of(route: &Route, query: &Query) -> Result<Option<Fence>, Failure> {
+pub(super) fn of(route: &HttpRoute, query: &QueryParams) -> Result<Option<Fence>, HttpError> {
     for name in ["lock", "fence"] {
         let reason = match query.sent(name).count() {
             0 => continue,
@@ -27,32 +27,32 @@ pub(super) fn of(route: &Route, query: &Query) -> Result<Option<Fence>, Failure>
             1 => continue,
             _ => "a write can have only one fence; use a transaction with check-fence for several",
         };
-        return Err(Failure::bad_request(format!("Invalid query parameter: {name:?} - {reason}")));
+        return Err(HttpError::bad_request(format!("Invalid query parameter: {name:?} - {reason}")));
     }
     let token = if query.sent("fence").next().is_some() { query.number("fence")? } else { None };
     match (query.sent("lock").next(), token) {
         (None, None) => Ok(None),
-        (Some(b""), _) => Err(Failure::bad_request("Missing key name: ?lock= names the lock that is held")),
+        (Some(b""), _) => Err(HttpError::bad_request("Missing key name: ?lock= names the lock that is held")),
         (Some(lock), Some(token)) => Ok(Some(Fence { lock: Key::from(lock), token })),
-        (Some(_), None) => Err(Failure::bad_request("Missing fence: ?lock= needs the &fence= that it is held under")),
+        (Some(_), None) => Err(HttpError::bad_request("Missing fence: ?lock= needs the &fence= that it is held under")),
         (None, Some(_)) if !route.declares("lock") || (route.declares("release") && query.has("release")) => Ok(None),
         (None, Some(_)) => {
-            Err(Failure::bad_request("Missing lock: ?fence= needs the &lock= that it belongs to, or &release="))
+            Err(HttpError::bad_request("Missing lock: ?fence= needs the &lock= that it belongs to, or &release="))
         }
     }
 }
 
 /// Refuses a caller whose fence is outdated in this state. It is for a request that may get no entry in the log.
-pub(in crate::http) fn check(caller: &Caller, state: &State) -> Result<(), Failure> {
+pub(in crate::http) fn check(caller: &Caller, state: &State) -> Result<(), HttpError> {
     match caller.fence().and_then(|fence| state.fenced_off(&fence.lock, fence.token)) {
-        Some(Reply::FencedOff { current }) => Err(Failure::fenced_off(current)),
+        Some(Reply::FencedOff { current }) => Err(HttpError::fenced_off(current)),
         _ => Ok(()),
     }
 }
 
 /// Checks a request that another server will respond, and adds the marker if an old one would drop its fence. Returns
 /// whether it has the marker.
-pub(super) fn mark(Incoming { route, head, query, .. }: &mut Incoming) -> Result<bool, Failure> {
+pub(super) fn mark(RoutedRequest { route, head, query, .. }: &mut RoutedRequest) -> Result<bool, HttpError> {
     let needs_marker = of(route, query)?.is_some() && !route.path.starts_with(KV);
     if needs_marker && !head.headers.get_all(MARKER.0).iter().any(|value| value == MARKER.1) {
         head.headers.append(MARKER.0, HeaderValue::from_static(MARKER.1));
@@ -74,8 +74,8 @@ pub(super) async fn explained(response: Response) -> Response {
     }
     let (head, body) = response.into_parts();
     match axum::body::to_bytes(body, limits::SUBREQUEST_BODY).await {
-        Ok(text) if fence::is_marker_refused(&text) => Failure::bad_request(fence::old_server()).into_response(),
+        Ok(text) if fence::is_marker_refused(&text) => HttpError::bad_request(fence::old_server()).into_response(),
         Ok(text) => Response::from_parts(head, Body::from(text)),
-        Err(error) => Failure::bad_request(format!("Cannot read the server's refusal: {error}")).into_response(),
+        Err(error) => HttpError::bad_request(format!("Cannot read the server's refusal: {error}")).into_response(),
     }
 }

@@ -5,19 +5,19 @@
 use http::StatusCode;
 
 use crate::forward;
-use crate::http::server::reply::Failure;
-use crate::http::{Incoming, Settings};
+use crate::http::server::reply::HttpError;
+use crate::http::{HttpSettings, RoutedRequest};
 use crate::store::ReadConsistency;
 
 /// Changes the head of a request as the settings say.
 ///
 /// # Errors
 /// The settings forbid the request, or it is malformed.
-pub(super) fn apply_settings(config: &Settings, incoming: &mut Incoming) -> Result<(), Failure> {
-    let Incoming { route, head, query, .. } = incoming;
+pub(super) fn apply_settings(config: &HttpSettings, incoming: &mut RoutedRequest) -> Result<(), HttpError> {
+    let RoutedRequest { route, head, query, .. } = incoming;
     if !config.coordinates && route.path.starts_with("/v1/coordinate/") {
         let text = "Coordinates are turned off on this agent (disable_coordinates)";
-        return Err(Failure::new(StatusCode::UNAUTHORIZED, text));
+        return Err(HttpError::new(StatusCode::UNAUTHORIZED, text));
     }
     if let Some(max_stale) = config.discovery_max_stale
         && ["/v1/catalog/", "/v1/health/"].iter().any(|discovery| route.path.starts_with(discovery))

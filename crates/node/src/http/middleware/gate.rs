@@ -24,14 +24,14 @@ use crate::acl::AgentTokenPurpose;
 use crate::context::Backend;
 use crate::error::Error;
 use crate::forward::{self, Age, Content, Forwarder};
-use crate::http::extract::Query;
-use crate::http::lists::{ViewRequest, Views};
+use crate::http::extract::QueryParams;
+use crate::http::lists::{MaterializedViews, ViewRequest};
 use crate::http::routes::{Handler, NodeHandler, ResponseFuture, ServerHandler};
-use crate::http::server::body::Limit;
-use crate::http::server::reply::{Failure, Response};
-use crate::http::transit::Transit;
+use crate::http::server::body::BodyLimit;
+use crate::http::server::reply::{HttpError, Response};
+use crate::http::transit::RequestInTransit;
 use crate::http::v1::near::FORWARDED_FOR;
-use crate::http::{Call, ENDLESS, HttpContext, Incoming, ServerCall, extract, may_wait, on_its_own};
+use crate::http::{ENDLESS, HttpCall, HttpContext, RoutedRequest, ServerCall, extract, may_wait, on_its_own};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::secret::Secret;
@@ -45,34 +45,38 @@ pub const TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
 #[allow(clippy::large_enum_variant, reason = "it is taken apart at once, and a box would cost each request")]
 pub(in crate::http) enum Admitted<'a> {
     /// The handler of this node serves it. The call is boxed, because each future on its way would hold it twice.
-    Local(Box<Call>, Bound),
+    Local(Box<HttpCall>, BoundHandler),
     /// A server serves it.
-    Elsewhere(&'a Forwarder, Incoming),
+    Elsewhere(&'a Forwarder, RoutedRequest),
 }
 
 /// A handler, with what it needs of this node.
-pub enum Bound {
+pub enum BoundHandler {
     Node(NodeHandler),
     Server(ServerHandler, AuthorizedStore),
 }
 
-impl Bound {
+impl BoundHandler {
     /// Starts the handler.
-    pub fn run(self, call: Box<Call>, body: Body) -> ResponseFuture {
+    pub fn run(self, call: Box<HttpCall>, body: Body) -> ResponseFuture {
         match self {
-            Bound::Node(handler) => handler(*call, body),
-            Bound::Server(handler, store) => handler(ServerCall { call, store }, body),
+            BoundHandler::Node(handler) => handler(*call, body),
+            BoundHandler::Server(handler, store) => handler(ServerCall { call, store }, body),
         }
     }
 }
 
 /// Keeps a foreign web page from the permissions of the anonymous token, and from creating the first token.
-pub(in crate::http) fn check_page(context: &HttpContext, incoming: &Incoming, check: HostCheck) -> Result<(), Failure> {
-    let Incoming { route, head, query, .. } = incoming;
+pub(in crate::http) fn check_page(
+    context: &HttpContext,
+    incoming: &RoutedRequest,
+    check: HostCheck,
+) -> Result<(), HttpError> {
+    let RoutedRequest { route, head, query, .. } = incoming;
     let Some(reason) = foreign_page(&head.headers, check, &context.config.allowed_hosts) else { return Ok(()) };
     let is_anonymous = matches!(&*token(context, query, &head.headers), "" | "anonymous");
     if (is_anonymous && !route.needs.is_empty()) || route.path == "/v1/acl/bootstrap" {
-        return Err(Failure::new(http::StatusCode::FORBIDDEN, reason));
+        return Err(HttpError::new(http::StatusCode::FORBIDDEN, reason));
     }
     Ok(())
 }
@@ -81,15 +85,18 @@ pub(in crate::http) fn check_page(context: &HttpContext, incoming: &Incoming, ch
 ///
 /// # Errors
 /// What is wrong with it, as its client sees it.
-pub(in crate::http) fn admit(context: &Opaque<HttpContext>, mut incoming: Incoming) -> Result<Admitted<'_>, Failure> {
+pub(in crate::http) fn admit(
+    context: &Opaque<HttpContext>,
+    mut incoming: RoutedRequest,
+) -> Result<Admitted<'_>, HttpError> {
     if let Some(forwarder) = relay(context, &incoming) {
         incoming.head.headers.insert(forward::RELAYED, HeaderValue::from_static("true"));
         return Ok(Admitted::Elsewhere(forwarder, incoming));
     }
     let handler = match (incoming.route.handler, &context.backend) {
-        (Handler::Node(handler), _) => Bound::Node(handler),
+        (Handler::Node(handler), _) => BoundHandler::Node(handler),
         (Handler::Server(handler) | Handler::Primary(_, handler), Backend::Server(store)) => {
-            Bound::Server(handler, store.clone())
+            BoundHandler::Server(handler, store.clone())
         }
         (_, Backend::Client(carrier)) => return Ok(Admitted::Elsewhere(carrier, incoming)),
     };
@@ -97,7 +104,7 @@ pub(in crate::http) fn admit(context: &Opaque<HttpContext>, mut incoming: Incomi
     if fence.is_some() {
         fence::unmark(&mut incoming.head.headers);
     }
-    let Incoming { route, head, query, source } = &incoming;
+    let RoutedRequest { route, head, query, source } = &incoming;
     target::check(route, query, &head.headers, &context.identity.datacenter)?;
     let caller = caller_of(context, query, &head.headers, source.peer).under(fence);
     let reads = route.method == Method::GET;
@@ -110,11 +117,11 @@ pub(in crate::http) fn admit(context: &Opaque<HttpContext>, mut incoming: Incomi
     };
     let caller = if route.has_etcd_keys() { caller.with_users(None) } else { caller };
     let caller = caller.needing(if reads { route.needs } else { &[] }).confirming(confirm);
-    Ok(Admitted::Local(Box::new(Call::new(context.clone(), incoming, caller)), handler))
+    Ok(Admitted::Local(Box::new(HttpCall::new(context.clone(), incoming, caller)), handler))
 }
 
 /// Whether this server's state is within `max_stale`. An older one may lack a token, so it must not refuse alone (R7).
-fn is_fresh_enough(context: &HttpContext, query: &Query) -> bool {
+fn is_fresh_enough(context: &HttpContext, query: &QueryParams) -> bool {
     // The handler refuses an invalid value.
     let (Backend::Server(store), Ok(options)) = (&context.backend, query.freshness()) else { return true };
     let is_within = |most| store.unchecked().figures().raft.last_contact.is_some_and(|age| age <= most);
@@ -122,24 +129,24 @@ fn is_fresh_enough(context: &HttpContext, query: &Query) -> bool {
 }
 
 /// Who sends a request to this node.
-pub fn caller_of(context: &HttpContext, query: &Query, headers: &HeaderMap, peer: Option<IpAddr>) -> Caller {
+pub fn caller_of(context: &HttpContext, query: &QueryParams, headers: &HeaderMap, peer: Option<IpAddr>) -> Caller {
     caller(context.names.clone(), Secret(token(context, query, headers)), headers, peer)
 }
 
 /// The way to another server, if this one lags.
-fn relay<'a>(context: &'a HttpContext, incoming: &Incoming) -> Option<&'a Forwarder> {
+fn relay<'a>(context: &'a HttpContext, incoming: &RoutedRequest) -> Option<&'a Forwarder> {
     context.relay.as_ref()?.route(&incoming.head.headers).filter(|_| can_relay(incoming))
 }
 
 /// A client that asks for `stale` data of any age gets that of this server.
-fn can_relay(Incoming { route, query, .. }: &Incoming) -> bool {
+fn can_relay(RoutedRequest { route, query, .. }: &RoutedRequest) -> bool {
     let has = |name: &str| route.declares(name) && query.has(name);
     !matches!(route.handler, Handler::Node(_)) && (!has("stale") || has("max_stale"))
 }
 
 /// The wait of a blocking query that this server serves, and must relay if it begins to lag (R8).
-pub(in crate::http) fn relayable_wait(context: &HttpContext, incoming: &Incoming) -> Option<Duration> {
-    let Incoming { route, head, query, .. } = incoming;
+pub(in crate::http) fn relayable_wait(context: &HttpContext, incoming: &RoutedRequest) -> Option<Duration> {
+    let RoutedRequest { route, head, query, .. } = incoming;
     let is_query = may_wait(&head.uri) && route.method == Method::GET && !ENDLESS.contains(&route.path);
     let options = (is_query && route.declares("index") && can_relay(incoming)).then(|| query.read_options())?.ok()?;
     let Backend::Server(store) = &context.backend else { return None };
@@ -165,7 +172,7 @@ fn caller(
 }
 
 /// The secret of the request's token. Without one, the default token of the agent that the client asked counts.
-pub fn token(context: &HttpContext, query: &Query, headers: &HeaderMap) -> String {
+pub fn token(context: &HttpContext, query: &QueryParams, headers: &HeaderMap) -> String {
     // Also without access control: a wait, a stream or a registration can last until it is turned on.
     let asked = query.text("token").filter(|token| !token.is_empty()).map(Cow::into_owned);
     match asked.or_else(|| bearer_token(headers)) {
@@ -187,7 +194,7 @@ fn bearer_token(headers: &HeaderMap) -> Option<String> {
 }
 
 /// Whether a request can share its response with others.
-enum Sharing {
+enum SharingMode {
     Nothing,
     /// With all requests that wait for the same change. They wait at most this long.
     Wait(Duration),
@@ -197,21 +204,21 @@ enum Sharing {
 }
 
 /// How a request can be shared. If the request is malformed, the server will say so.
-fn sharing(context: &HttpContext, incoming: &Incoming) -> Result<Sharing, Failure> {
-    let Incoming { route, head, query, source } = incoming;
+fn sharing(context: &HttpContext, incoming: &RoutedRequest) -> Result<SharingMode, HttpError> {
+    let RoutedRequest { route, head, query, source } = incoming;
     let waits = route.declares("index") && !ENDLESS.contains(&route.path);
     // Only the first agent has a cache. It would take an old response of a second one for a new one.
     let is_first = source.peer.is_some() && !head.headers.contains_key(forward::RELAYED);
     let cached = route.declares("cached") && context.config.cached && is_first;
     if route.method != Method::GET || !(waits || cached) {
-        return Ok(Sharing::Nothing);
+        return Ok(SharingMode::Nothing);
     }
     let options = if waits { query.read_options()? } else { query.freshness()? };
     let wait = options.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME);
     Ok(match options.index {
-        index if cached && query.has("cached") => Sharing::Cached(Age::asked(&head.headers)?, (index, wait)),
-        0 => Sharing::Nothing,
-        _ => Sharing::Wait(wait),
+        index if cached && query.has("cached") => SharingMode::Cached(Age::asked(&head.headers)?, (index, wait)),
+        0 => SharingMode::Nothing,
+        _ => SharingMode::Wait(wait),
     })
 }
 
@@ -231,10 +238,10 @@ pub fn add_default_token(context: &HttpContext, head: &mut Parts) {
 pub(in crate::http) async fn carry(
     context: &HttpContext,
     carrier: &Forwarder,
-    mut incoming: Incoming,
+    mut incoming: RoutedRequest,
     body: Body,
 ) -> Response {
-    let Incoming { head, source, .. } = &mut incoming;
+    let RoutedRequest { head, source, .. } = &mut incoming;
     add_default_token(context, head);
     if let Some(peer) = source.peer
         && let Ok(address) = HeaderValue::try_from(peer.to_canonical().to_string())
@@ -259,27 +266,27 @@ pub(in crate::http) async fn carry(
     let (content, _permits) = match small {
         false => (Content::Once(body), None),
         true => {
-            let limit = Limit::new("Request body", limits::CARRIED_BODY, "limits.txn_max_req_len");
+            let limit = BodyLimit::new("Request body", limits::CARRIED_BODY, "limits.txn_max_req_len");
             match Box::pin(context.read_in_transit(&incoming, body, &limit)).await {
                 Ok((body, permits)) => (Content::Whole(body), Some(permits)),
                 Err(refused) => return refused.into_response(),
             }
         }
     };
-    let transit = Transit::new(context, &incoming);
+    let transit = RequestInTransit::new(context, &incoming);
     // Only a server has queues for other datacenters.
     if context.identity.server {
         incoming.head.extensions.insert(transit.client());
     }
     let view = ViewRequest::of(context, &incoming);
-    let Incoming { route, head, query, .. } = incoming;
+    let RoutedRequest { route, head, query, .. } = incoming;
     // A request that waits should not hold it.
     drop(query);
-    let head = if matches!(sharing, Sharing::Nothing) { head } else { on_its_own(head) };
+    let head = if matches!(sharing, SharingMode::Nothing) { head } else { on_its_own(head) };
     let send = async |head, content| match sharing {
-        Sharing::Nothing => carrier.send(head, content).await,
-        Sharing::Wait(wait) => context.shared_queries.ask(carrier, head, wait).await,
-        Sharing::Cached(age, newer) => context.cache.ask(carrier, head, age, newer).await,
+        SharingMode::Nothing => carrier.send(head, content).await,
+        SharingMode::Wait(wait) => context.shared_queries.ask(carrier, head, wait).await,
+        SharingMode::Cached(age, newer) => context.cache.ask(carrier, head, age, newer).await,
     };
     let again = (route.method == Method::GET).then(|| {
         let head = head.clone();
@@ -289,7 +296,7 @@ pub(in crate::http) async fn carry(
         let mut head = head;
         let Some(request) = view else { return send(head, content).await };
         let uri = head.uri.clone();
-        match Views::respond(context, carrier, &request, &mut head, transit.account()).await {
+        match MaterializedViews::respond(context, carrier, &request, &mut head, transit.account()).await {
             Some(response) => Ok(response),
             None if head.uri == uri => send(head, content).await,
             // It has less time left than the queries that it would be combined with.
@@ -305,7 +312,7 @@ pub(in crate::http) async fn carry(
             Err(Error::Retry("This agent is shutting down; repeat the query at another one".into()))
         }
     };
-    let reply = reply.unwrap_or_else(|error| Failure::from(error).into_response());
+    let reply = reply.unwrap_or_else(|error| HttpError::from(error).into_response());
     if is_marked { Box::pin(fence::explained(reply)).await } else { reply }
 }
 

@@ -8,14 +8,14 @@ use std::net::IpAddr;
 
 use http::{Method, StatusCode};
 
-use crate::http::server::reply::Failure;
+use crate::http::server::reply::HttpError;
 use crate::limits;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::Instant;
 
 /// The allowed requests per second. `None` means no limit.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
-pub struct Rates {
+pub struct RateLimits {
     /// For requests that change nothing.
     pub read: Option<f64>,
     /// For all other requests.
@@ -26,23 +26,23 @@ pub struct Rates {
 
 /// The buckets of the recent clients.
 #[derive(Default)]
-pub(crate) struct Clients(Mutex<BTreeMap<(IpAddr, bool), Bucket>>);
+pub(crate) struct ClientRateLimiter(Mutex<BTreeMap<(IpAddr, bool), TokenBucket>>);
 
 #[derive(Clone, Copy)]
-struct Bucket {
+struct TokenBucket {
     left: f64,
     at: Instant,
 }
 
-impl Clients {
-    /// The refusal of a request whose client has sent too many. With [`Rates::permissive`], it is only reported.
+impl ClientRateLimiter {
+    /// The refusal of a request whose client has sent too many. With [`RateLimits::permissive`], it is only reported.
     pub fn refused(
         &self,
-        rates: &Rates,
+        rates: &RateLimits,
         method: &Method,
         client: IpAddr,
         now: impl FnOnce() -> Instant,
-    ) -> Option<Failure> {
+    ) -> Option<HttpError> {
         let writes = !method.is_safe();
         let rate = if writes { rates.write } else { rates.read }?;
         let now = now();
@@ -56,17 +56,17 @@ impl Clients {
             }
         }
         let full = rate.max(1.0);
-        let bucket = clients.entry((client.to_canonical(), writes)).or_insert(Bucket { left: full, at: now });
+        let bucket = clients.entry((client.to_canonical(), writes)).or_insert(TokenBucket { left: full, at: now });
         let filled = (bucket.left + now.since(bucket.at).as_secs_f64() * rate).min(full);
         let admitted = filled >= 1.0;
-        *bucket = Bucket { left: if admitted { filled - 1.0 } else { filled }, at: now };
+        *bucket = TokenBucket { left: if admitted { filled - 1.0 } else { filled }, at: now };
         if admitted {
             return None;
         }
         let what = if writes { "write" } else { "read" };
         let text =
             format!("Too many requests from this address: {rate} in a second may {what} (limits.request_limits)");
-        Some(Failure::new(StatusCode::TOO_MANY_REQUESTS, text))
+        Some(HttpError::new(StatusCode::TOO_MANY_REQUESTS, text))
     }
 }
 
@@ -76,8 +76,8 @@ mod tests {
 
     #[test]
     fn who_sends_too_many_waits_and_others_do_not() {
-        let clients = Clients::default();
-        let rates = Rates { read: Some(2.0), write: None, permissive: false };
+        let clients = ClientRateLimiter::default();
+        let rates = RateLimits { read: Some(2.0), write: None, permissive: false };
         let asks = |client: &str, method: Method, millis: u64| {
             clients.refused(&rates, &method, client.parse().unwrap(), || Instant(millis * 1_000_000)).is_none()
         };
@@ -92,8 +92,8 @@ mod tests {
     }
     #[test]
     fn many_clients_at_once_take_no_more_room() {
-        let clients = Clients::default();
-        let rates = Rates { read: Some(2.0), write: None, permissive: false };
+        let clients = ClientRateLimiter::default();
+        let rates = RateLimits { read: Some(2.0), write: None, permissive: false };
         for client in 0..2 * u32::try_from(limits::RATED_CLIENTS).unwrap() {
             assert!(clients.refused(&rates, &Method::GET, IpAddr::V4(client.into()), || Instant(0)).is_none());
         }

@@ -5,13 +5,13 @@ use std::net::IpAddr;
 use http::{Method, StatusCode};
 use percent_encoding::percent_decode_str;
 
-use crate::http::Settings;
-use crate::http::server::reply::Failure;
+use crate::http::HttpSettings;
+use crate::http::server::reply::HttpError;
 use crate::http::v1::diff;
 
 /// Refuses blocked paths, and writes from networks that may only read.
-pub fn refused(config: &Settings, method: &Method, path: &str, client: IpAddr) -> Option<Failure> {
-    let forbidden = |reason| Some(Failure::new(StatusCode::FORBIDDEN, reason));
+pub fn refused(config: &HttpSettings, method: &Method, path: &str, client: IpAddr) -> Option<HttpError> {
+    let forbidden = |reason| Some(HttpError::new(StatusCode::FORBIDDEN, reason));
     if !config.closed.is_empty() {
         // Escaped letters must not help a client to reach a blocked path.
         let path: Vec<u8> = percent_decode_str(path).collect();
@@ -31,13 +31,14 @@ pub fn refused(config: &Settings, method: &Method, path: &str, client: IpAddr) -
 mod tests {
     use super::*;
 
-    fn asked(config: &Settings, method: Method, path: &str, client: &str) -> bool {
+    fn asked(config: &HttpSettings, method: Method, path: &str, client: &str) -> bool {
         refused(config, &method, path, client.parse().unwrap()).is_none()
     }
 
     #[test]
     fn a_closed_path_is_closed_however_it_is_written() {
-        let config = Settings { closed: vec!["/v1/kv/secret".into(), "/v1/event/".into()], ..Settings::default() };
+        let config =
+            HttpSettings { closed: vec!["/v1/kv/secret".into(), "/v1/event/".into()], ..HttpSettings::default() };
         for closed in ["/v1/kv/secret", "/v1/kv/secrets/a", "/v1/kv/%73ecret", "/v1/event/fire/x"] {
             assert!(!asked(&config, Method::GET, closed, "127.0.0.1"), "{closed}");
         }
@@ -49,7 +50,7 @@ mod tests {
     #[test]
     fn only_some_networks_may_write() {
         let writers = ["10.0.0.0/8", "127.0.0.1/32", "fd00::/8"].map(|net| net.parse().unwrap()).into();
-        let config = Settings { writers, ..Settings::default() };
+        let config = HttpSettings { writers, ..HttpSettings::default() };
         for (client, may) in [
             ("10.1.2.3", true),
             ("::ffff:10.1.2.3", true),
@@ -63,6 +64,6 @@ mod tests {
             assert_eq!(asked(&config, Method::DELETE, "/v1/kv/a", client), may, "{client}");
             assert!(asked(&config, Method::GET, "/v1/kv/a", client), "everybody may read");
         }
-        assert!(asked(&Settings::default(), Method::PUT, "/v1/kv/a", "203.0.113.1"));
+        assert!(asked(&HttpSettings::default(), Method::PUT, "/v1/kv/a", "203.0.113.1"));
     }
 }

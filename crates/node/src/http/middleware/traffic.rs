@@ -7,11 +7,11 @@ use std::time::Duration;
 use http::{Method, StatusCode};
 
 use crate::api::metrics::Labels;
-use crate::http::routes::{self, Route};
+use crate::http::routes::{self, HttpRoute};
 use crate::telemetry::metrics::{Latency, Metric, Value};
 
 /// The traffic of every route, in the order of [`routes::all`].
-pub struct Traffic(Vec<RouteTraffic>);
+pub struct HttpTraffic(Vec<RouteTraffic>);
 
 /// The traffic of one route.
 #[derive(Default)]
@@ -35,10 +35,10 @@ impl RouteTraffic {
     }
 }
 
-impl Traffic {
+impl HttpTraffic {
     /// Counters that begin at zero.
-    pub fn new() -> Traffic {
-        Traffic(routes::all().map(|_| RouteTraffic::default()).collect())
+    pub fn new() -> HttpTraffic {
+        HttpTraffic(routes::all().map(|_| RouteTraffic::default()).collect())
     }
 
     /// The counters of the route at this position in the table.
@@ -96,6 +96,6 @@ impl Traffic {
     }
 }
 
-fn labels(route: &Route) -> Labels {
+fn labels(route: &HttpRoute) -> Labels {
     Labels::from([("method", route.method.to_string()), ("path", route.documented_path())])
 }

@@ -14,9 +14,9 @@ use serde_json::Value;
 
 use crate::api::json::{self, Style};
 use crate::error::Error;
-use crate::http::routes::Route;
-use crate::http::server::reply::{self, Gzip, Response};
-use crate::http::{HttpContext, Outcome};
+use crate::http::routes::HttpRoute;
+use crate::http::server::reply::{self, GzipCompressor, Response};
+use crate::http::{HandlerResult, HttpContext};
 use crate::limits;
 use crate::world::World;
 
@@ -27,25 +27,30 @@ const EXECUTE: &str = "/v1/query/{name}/execute";
 const LISTS: [&str; 5] =
     ["/v1/catalog/node", "/v1/catalog/service/", "/v1/catalog/connect/", "/v1/health/service/", "/v1/health/connect/"];
 
-pub fn applies(route: &Route, is_for_other_datacenter: bool) -> bool {
+pub fn applies(route: &HttpRoute, is_for_other_datacenter: bool) -> bool {
     route.path == EXECUTE || (is_for_other_datacenter && LISTS.iter().any(|list| route.path.starts_with(list)))
 }
 
 /// Rewrites a response that is not compressed. `asked` are the headers of the client.
-pub async fn response(context: &HttpContext, route: &Route, asked: &HeaderMap, response: Response) -> Outcome {
+pub async fn response(
+    context: &HttpContext,
+    route: &HttpRoute,
+    asked: &HeaderMap,
+    response: Response,
+) -> HandlerResult {
     if response.status() != StatusCode::OK {
         return Ok(response);
     }
     let (mut head, body) = response.into_parts();
     head.headers.remove(CONTENT_LENGTH);
-    let translator = Translator::new(Shape::of(route.path), &context.identity.datacenter);
-    let mut chunks = Chunks { world: context.world.clone(), body, unread: Bytes::new(), translator };
+    let translator = WanAddressTranslator::new(CatalogJsonShape::of(route.path), &context.identity.datacenter);
+    let mut chunks = TranslatedBody { world: context.world.clone(), body, unread: Bytes::new(), translator };
     let (first, is_last) = chunks.read().await?;
     if is_last {
         return Ok(reply::json(asked, head.headers, chunks.translator.push(&first)?));
     }
     let gzip = reply::accepts_gzip(asked);
-    let start = Some((chunks, gzip.then(Gzip::new), Some(first)));
+    let start = Some((chunks, gzip.then(GzipCompressor::new), Some(first)));
     let chunks = stream::try_unfold(start, |open| async move {
         let Some((mut chunks, mut compressor, first)) = open else { return Ok::<_, Error>(None) };
         let (chunk, is_last) = match first {
@@ -70,14 +75,14 @@ fn failed(reason: impl std::fmt::Display) -> Error {
     Error::Retry(format!("Cannot translate the addresses of the answer: {reason}"))
 }
 
-struct Chunks {
+struct TranslatedBody {
     world: World,
     body: Body,
     unread: Bytes,
-    translator: Translator,
+    translator: WanAddressTranslator,
 }
 
-impl Chunks {
+impl TranslatedBody {
     /// The next chunk of the original response, and whether it is the last.
     async fn read(&mut self) -> Result<(Vec<u8>, bool), Error> {
         let mut chunk = Vec::new();
@@ -94,7 +99,7 @@ impl Chunks {
 
 /// Where the nodes and the instances of a response are. A node always comes before its instances.
 #[derive(Clone, Copy)]
-enum Shape {
+enum CatalogJsonShape {
     /// An array of nodes, each alone or with the fields of an instance.
     Flat,
     /// Objects with a `Node` and a `Service`, which are the only objects at this depth.
@@ -103,20 +108,20 @@ enum Shape {
     NodeServices,
 }
 
-impl Shape {
-    fn of(path: &str) -> Shape {
+impl CatalogJsonShape {
+    fn of(path: &str) -> CatalogJsonShape {
         match path {
-            EXECUTE => Shape::Entries(3),
-            _ if path.starts_with("/v1/health/") => Shape::Entries(2),
-            "/v1/catalog/node/{*node}" | "/v1/catalog/node-services/{*node}" => Shape::NodeServices,
-            _ => Shape::Flat,
+            EXECUTE => CatalogJsonShape::Entries(3),
+            _ if path.starts_with("/v1/health/") => CatalogJsonShape::Entries(2),
+            "/v1/catalog/node/{*node}" | "/v1/catalog/node-services/{*node}" => CatalogJsonShape::NodeServices,
+            _ => CatalogJsonShape::Flat,
         }
     }
 }
 
 /// Rewrites JSON that arrives in pieces. All bytes but those of a translated row stay as they are.
-struct Translator {
-    shape: Shape,
+struct WanAddressTranslator {
+    shape: CatalogJsonShape,
     own: String,
     /// The open arrays and objects.
     depth: usize,
@@ -130,10 +135,19 @@ struct Translator {
     is_foreign: bool,
 }
 
-impl Translator {
-    fn new(shape: Shape, own: &str) -> Translator {
+impl WanAddressTranslator {
+    fn new(shape: CatalogJsonShape, own: &str) -> WanAddressTranslator {
         let (own, name) = (own.into(), Vec::new());
-        Translator { shape, own, depth: 0, is_in_string: false, is_escaped: false, name, row: None, is_foreign: false }
+        WanAddressTranslator {
+            shape,
+            own,
+            depth: 0,
+            is_in_string: false,
+            is_escaped: false,
+            name,
+            row: None,
+            is_foreign: false,
+        }
     }
 
     fn push(&mut self, piece: &[u8]) -> Result<Vec<u8>, Error> {
@@ -169,9 +183,9 @@ impl Translator {
             }
             b'{' | b'[' => {
                 let is_row = match self.shape {
-                    Shape::Flat => self.depth == 1,
-                    Shape::Entries(depth) => self.depth == depth,
-                    Shape::NodeServices => self.depth == 2 || (self.depth == 1 && self.name == b"Node"),
+                    CatalogJsonShape::Flat => self.depth == 1,
+                    CatalogJsonShape::Entries(depth) => self.depth == depth,
+                    CatalogJsonShape::NodeServices => self.depth == 2 || (self.depth == 1 && self.name == b"Node"),
                 };
                 if byte == b'{' && is_row && self.row.is_none() {
                     self.row = Some((self.depth, Vec::new()));
@@ -185,7 +199,8 @@ impl Translator {
 
     fn translate(&mut self, depth: usize, row: Vec<u8>) -> Result<Vec<u8>, Error> {
         let mut value: Value = serde_json::from_slice(&row).map_err(failed)?;
-        let is_node = if matches!(self.shape, Shape::Entries(_)) { self.name == b"Node" } else { depth == 1 };
+        let is_node =
+            if matches!(self.shape, CatalogJsonShape::Entries(_)) { self.name == b"Node" } else { depth == 1 };
         if is_node {
             self.is_foreign = value["Datacenter"].as_str().is_some_and(|name| name != self.own);
         }
@@ -255,7 +270,7 @@ mod tests {
                 assert!(crate::http::routes::all().any(|route| route.path == *path), "{path}");
                 for (style, size) in [(Style::Compact, 1), (Style::Pretty, 7), (Style::Compact, usize::MAX)] {
                     let (mut translator, original) =
-                        (Translator::new(Shape::of(path), "dc1"), json::to_vec(original, style));
+                        (WanAddressTranslator::new(CatalogJsonShape::of(path), "dc1"), json::to_vec(original, style));
                     let pieces =
                         Vec::from_iter(original.chunks(size).flat_map(|piece| translator.push(piece).unwrap()));
                     assert_eq!(String::from_utf8(pieces), String::from_utf8(json::to_vec(&expected, style)), "{path}");

@@ -4,10 +4,10 @@
 //! ignores what it does not know, as in Consul.
 
 use super::target;
-use crate::http::extract::Query;
-use crate::http::parameters::{COMMON, Kind};
-use crate::http::routes::Route;
-use crate::http::server::reply::Failure;
+use crate::http::extract::QueryParams;
+use crate::http::parameters::{COMMON, ParameterType};
+use crate::http::routes::HttpRoute;
+use crate::http::server::reply::HttpError;
 
 /// The options of Consul's client libraries that say how to respond to a read. Some libraries add them to every
 /// request.
@@ -32,12 +32,12 @@ const LIST_OPTIONS: &[&str] = &["filter", "node-meta", "tag"];
 const TAKE_LIST_OPTIONS: &[&str] = &["/v1/txn", "/v1/catalog/register", "/v1/agent/service/", "/v1/agent/check/"];
 
 /// Checks the names of all parameters of a write, and the values of its flags.
-pub(in crate::http) fn check(route: &Route, query: &Query) -> Result<(), Failure> {
+pub(in crate::http) fn check(route: &HttpRoute, query: &QueryParams) -> Result<(), HttpError> {
     for (name, _) in query.pairs() {
         let name = String::from_utf8_lossy(name);
         let mut declared = [COMMON].iter().chain(route.parameters).copied().flatten();
         match declared.find(|parameter| parameter.name == name) {
-            Some(parameter) if parameter.kind == Kind::Flag => drop(query.switch(parameter.name)?),
+            Some(parameter) if parameter.kind == ParameterType::Flag => drop(query.switch(parameter.name)?),
             Some(_) => {}
             None if is_tolerated(route, &name) => {}
             None => return Err(refusal(route, &name)),
@@ -46,7 +46,7 @@ pub(in crate::http) fn check(route: &Route, query: &Query) -> Result<(), Failure
     Ok(())
 }
 
-fn is_tolerated(route: &Route, name: &str) -> bool {
+fn is_tolerated(route: &HttpRoute, name: &str) -> bool {
     // `target` and `fence` refuse these with better messages.
     let is_checked_later = target::is_selector(name) || ["lock", "fence"].contains(&name);
     let is_list_option =
@@ -54,11 +54,11 @@ fn is_tolerated(route: &Route, name: &str) -> bool {
     is_checked_later || is_list_option || READ_OPTIONS.contains(&name)
 }
 
-fn refusal(route: &Route, name: &str) -> Failure {
+fn refusal(route: &HttpRoute, name: &str) -> HttpError {
     let own = Vec::from_iter(route.parameters.iter().copied().flatten().map(|parameter| parameter.name));
     let known = if own.is_empty() { "no parameters of its own".into() } else { format!("only {}", own.join(", ")) };
     let (method, path) = (&route.method, route.documented_path());
-    Failure::bad_request(format!(
+    HttpError::bad_request(format!(
         "Invalid query parameter: {name:.100?} - {method} {path} takes {known}. Nothing was done: correct it, or leave it out"
     ))
 }

@@ -6,27 +6,27 @@ use std::pin::Pin;
 use axum::body::Body;
 use http::Method;
 
-use super::super::parameters::Parameter;
-use super::super::{Call, ServerCall};
+use super::super::parameters::QueryParameterSpec;
+use super::super::{HttpCall, ServerCall};
 pub use crate::acl::{AccessLevel, Permission};
 use crate::http::middleware::datacenter::InSecondary;
-use crate::http::server::reply::{Failure, Response};
+use crate::http::server::reply::{HttpError, Response};
 
 /// The future of a handler's response.
-pub(in crate::http) type ResponseFuture = Pin<Box<dyn Future<Output = Result<Response, Failure>> + Send>>;
+pub(in crate::http) type ResponseFuture = Pin<Box<dyn Future<Output = Result<Response, HttpError>> + Send>>;
 
 /// Starts the work of an endpoint.
 #[derive(Clone, Copy)]
 pub(in crate::http) enum Handler {
-    /// For [`By::Node`]. It runs on client agents too, so it has no store.
+    /// For [`ServedBy::Node`]. It runs on client agents too, so it has no store.
     Node(NodeHandler),
-    /// For [`By::Server`] and [`By::Leader`].
+    /// For [`ServedBy::Server`] and [`ServedBy::Leader`].
     Server(ServerHandler),
     /// The same. In a secondary datacenter, the rule decides first whether the primary one responses.
     Primary(PrimaryRule, ServerHandler),
 }
 
-pub(in crate::http) type PrimaryRule = fn(&InSecondary<'_>) -> Result<Owner, Failure>;
+pub(in crate::http) type PrimaryRule = fn(&InSecondary<'_>) -> Result<Owner, HttpError>;
 
 /// The datacenter that serves a request which names none.
 pub(in crate::http) enum Owner {
@@ -37,11 +37,11 @@ pub(in crate::http) enum Owner {
     },
 }
 
-pub(in crate::http) type NodeHandler = fn(Call, Body) -> ResponseFuture;
+pub(in crate::http) type NodeHandler = fn(HttpCall, Body) -> ResponseFuture;
 pub(in crate::http) type ServerHandler = fn(ServerCall, Body) -> ResponseFuture;
 
 /// An endpoint: one method on one path.
-pub struct Route {
+pub struct HttpRoute {
     /// The method. `OPTIONS` works on every path.
     pub method: Method,
     /// The path. `{*key}` stands for the rest of the path, slashes included.
@@ -50,31 +50,40 @@ pub struct Route {
     pub docs: &'static str,
     /// The parameters, besides [`COMMON`](super::super::parameters::COMMON). A write refuses others. A read
     /// ignores them, as in Consul, unless they select a target.
-    pub parameters: &'static [&'static [Parameter]],
-    pub body: Content,
+    pub parameters: &'static [&'static [QueryParameterSpec]],
+    pub body: RequestBodyKind,
     /// The permissions that a client needs, all of them. If there are none, everybody may ask.
     pub needs: &'static [Permission],
     /// Who may respond.
-    pub by: By,
+    pub by: ServedBy,
     pub(in crate::http) handler: Handler,
 }
 
-impl Route {
+impl HttpRoute {
     /// A list for people, which any server can respond.
     pub(in crate::http) const fn summary(
         path: &'static str,
         docs: &'static str,
-        parameters: &'static [&'static [Parameter]],
+        parameters: &'static [&'static [QueryParameterSpec]],
         needs: &'static [Permission],
         handler: ServerHandler,
-    ) -> Route {
+    ) -> HttpRoute {
         let handler = Handler::Server(handler);
-        Route { method: Method::GET, path, docs, parameters, body: Content::Nothing, needs, by: By::Server, handler }
+        HttpRoute {
+            method: Method::GET,
+            path,
+            docs,
+            parameters,
+            body: RequestBodyKind::Nothing,
+            needs,
+            by: ServedBy::Server,
+            handler,
+        }
     }
 
     /// The same endpoint for servers, with a rule for secondary datacenters. The rows are statics, so the panic can only
     /// happen at compile time.
-    pub(in crate::http) const fn in_primary(mut self, rule: PrimaryRule) -> Route {
+    pub(in crate::http) const fn in_primary(mut self, rule: PrimaryRule) -> HttpRoute {
         let Handler::Server(handler) = self.handler else { panic!("only a server asks the primary datacenter") };
         self.handler = Handler::Primary(rule, handler);
         self
@@ -87,7 +96,7 @@ impl Route {
             "/v1/acl/bootstrap" | "/v1/acl/replication" => false,
             "/v1/snapshot" => self.method == Method::GET,
             "/v1/operator/usage" | "/v1/operator/autopilot/configuration" => true,
-            path => self.by != By::Node && !path.starts_with("/v1/status/") && !path.starts_with("/v1/operator/"),
+            path => self.by != ServedBy::Node && !path.starts_with("/v1/status/") && !path.starts_with("/v1/operator/"),
         }
     }
 
@@ -109,7 +118,7 @@ impl Route {
 
 /// The body of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Content {
+pub enum RequestBodyKind {
     /// No body. If the client sends one, it is not read.
     Nothing,
     /// A JSON document, and its description.
@@ -120,7 +129,7 @@ pub enum Content {
 
 /// Who may serve a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum By {
+pub enum ServedBy {
     /// Only the node that the client asks, because the response is about this node.
     Node,
     /// Any server of the datacenter.

@@ -10,7 +10,7 @@ use super::*;
 
 #[test]
 fn every_route_says_what_it_does_in_one_sentence() {
-    for Route { method, path, docs, .. } in all() {
+    for HttpRoute { method, path, docs, .. } in all() {
         assert!(docs.ends_with('.') && !docs.trim_end_matches('.').contains(". "), "{method} {path}: {docs}");
     }
 }
@@ -27,8 +27,8 @@ fn no_method_is_listed_twice_and_the_methods_of_a_path_stand_together() {
 
 #[test]
 fn a_handler_has_the_store_if_and_only_if_servers_answer() {
-    for Route { method, path, by, handler, .. } in all() {
-        assert_eq!(matches!(handler, Handler::Node(_)), *by == By::Node, "{method} {path}");
+    for HttpRoute { method, path, by, handler, .. } in all() {
+        assert_eq!(matches!(handler, Handler::Node(_)), *by == ServedBy::Node, "{method} {path}");
     }
 }
 
@@ -37,7 +37,7 @@ fn no_parameter_is_listed_twice_and_each_is_read_somewhere() {
     let declaration = Regex::new(r#"[^.]\b(flag|number|texts?|duration)\(\s*"[^"]*","#).unwrap();
     let sources = sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src/http"));
     let code = declaration.replace_all(&sources, "");
-    for Route { method, path, parameters, .. } in all() {
+    for HttpRoute { method, path, parameters, .. } in all() {
         let names: Vec<&str> = [COMMON].iter().chain(*parameters).copied().flatten().map(|one| one.name).collect();
         for (at, name) in names.iter().enumerate() {
             assert!(!names[..at].contains(name), "{method} {path}: {name} is there twice");

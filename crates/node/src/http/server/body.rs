@@ -14,9 +14,9 @@ use http_body_util::BodyExt;
 use hyper::body::Body as HttpBody;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
-use super::reply::Failure;
+use super::reply::HttpError;
 use crate::api::decode::{self, Unknown, same_name};
-use crate::http::Call;
+use crate::http::HttpCall;
 use crate::http::middleware::target;
 use crate::limits;
 use crate::serve::body::drain;
@@ -24,7 +24,7 @@ pub(crate) use crate::serve::body::{discard, refuse};
 use crate::world::World;
 
 /// The limits of a body.
-pub struct Limit {
+pub struct BodyLimit {
     /// What error messages call the body.
     pub name: &'static str,
     /// The largest size in bytes.
@@ -33,10 +33,10 @@ pub struct Limit {
     pub key: &'static str,
 }
 
-impl Limit {
+impl BodyLimit {
     /// The limit of a body that the client sends at once.
-    pub fn new(name: &'static str, bytes: usize, key: &'static str) -> Limit {
-        Limit { name, bytes, key }
+    pub fn new(name: &'static str, bytes: usize, key: &'static str) -> BodyLimit {
+        BodyLimit { name, bytes, key }
     }
 }
 
@@ -45,7 +45,7 @@ impl Limit {
 /// # Errors
 /// 413 if it is too large: at once if its length is declared, else at the first byte too many. 408 if it takes
 /// longer than [`limits::BODY_TIMEOUT`]. 400 if it ends early.
-pub async fn read(world: &World, headers: &HeaderMap, body: Body, limit: &Limit) -> Result<Bytes, Failure> {
+pub async fn read(world: &World, headers: &HeaderMap, body: Body, limit: &BodyLimit) -> Result<Bytes, HttpError> {
     let mut body = pin!(body);
     let declared = body.size_hint().lower();
     let result = if declared > limit.bytes as u64 {
@@ -71,7 +71,7 @@ pub async fn read(world: &World, headers: &HeaderMap, body: Body, limit: &Limit)
 ///
 /// # Errors
 /// 408 if its beginning takes too long.
-pub async fn measured(world: &World, body: Body, limit: &Limit) -> Result<Body, Failure> {
+pub async fn measured(world: &World, body: Body, limit: &BodyLimit) -> Result<Body, HttpError> {
     if body.size_hint().exact().is_some() || limit.bytes <= limits::SMALL_REQUEST {
         return Ok(body);
     }
@@ -93,28 +93,28 @@ pub async fn measured(world: &World, body: Body, limit: &Limit) -> Result<Body, 
 ///
 /// # Errors
 /// 400 with the field that is wrong. 500 if the body names another datacenter.
-pub fn json<T: DeserializeOwned>(call: &Call, body: &[u8], unknown: Unknown) -> Result<T, Failure> {
-    let wrong = |error| Failure::bad_request(format!("Request decode failed: {error}"));
+pub fn json<T: DeserializeOwned>(call: &HttpCall, body: &[u8], unknown: Unknown) -> Result<T, HttpError> {
+    let wrong = |error| HttpError::bad_request(format!("Request decode failed: {error}"));
     let document = decode::document(body).map_err(wrong)?;
     target::check_body(&document, &call.context.identity.datacenter)?;
     decode::from_value(document, unknown).map_err(wrong)
 }
 
-fn too_large(limit: &Limit, size: &str) -> Failure {
-    let Limit { name, bytes, key, .. } = limit;
+fn too_large(limit: &BodyLimit, size: &str) -> HttpError {
+    let BodyLimit { name, bytes, key, .. } = limit;
     let text = format!("{name} too large: {size}, the limit is {bytes} bytes ({key})");
-    Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text)
+    HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text)
 }
 
-fn too_late(limit: &Limit, time: Duration) -> Failure {
+fn too_late(limit: &BodyLimit, time: Duration) -> HttpError {
     let text = format!("{} not received in {} s", limit.name, time.as_secs());
-    Failure::new(StatusCode::REQUEST_TIMEOUT, text)
+    HttpError::new(StatusCode::REQUEST_TIMEOUT, text)
 }
 
-async fn collect(mut body: Pin<&mut Body>, limit: &Limit) -> Result<Bytes, Failure> {
+async fn collect(mut body: Pin<&mut Body>, limit: &BodyLimit) -> Result<Bytes, HttpError> {
     let mut collected = Vec::new();
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|_| Failure::bad_request(format!("{} ended early or is malformed", limit.name)))?;
+        let frame = frame.map_err(|_| HttpError::bad_request(format!("{} ended early or is malformed", limit.name)))?;
         // Trailers are ignored.
         let Ok(data) = frame.into_data() else { continue };
         if collected.len() + data.len() > limit.bytes {
@@ -147,7 +147,7 @@ mod tests {
     use super::*;
     use crate::serve::testing::test_world;
 
-    const LIMIT: Limit = Limit { name: "Value", bytes: 4, key: "limits.x" };
+    const LIMIT: BodyLimit = BodyLimit { name: "Value", bytes: 4, key: "limits.x" };
 
     fn chunks(chunks: &'static [&'static str]) -> Body {
         Body::from_stream(stream::iter(chunks.iter().copied().map(Ok::<_, Infallible>)))

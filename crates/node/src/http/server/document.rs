@@ -10,40 +10,40 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::held::Reservation;
-use super::reply::Failure;
+use super::charging::MemoryReservation;
+use super::reply::HttpError;
 use crate::api::json::{self, Style, Writer};
 use crate::budget::{BudgetAccount, BudgetResource};
 use crate::busy;
 use crate::world::ProblemKind;
 
-pub type Chunks = Box<dyn Iterator<Item = Vec<u8>> + Send>;
+pub type ChunkIterator = Box<dyn Iterator<Item = Vec<u8>> + Send>;
 
 /// A body that can be encoded in chunks, any number of times.
-pub trait Chunked: Send {
+pub trait ChunkedBody: Send {
     /// Each chunk but the last has `size` bytes, and the rest of its last element.
-    fn chunks(&self, style: Style, size: usize) -> Chunks;
+    fn chunks(&self, style: Style, size: usize) -> ChunkIterator;
 
     /// What it holds beside the rows of the state, unless it has charged that itself.
     fn memory(&self) -> usize;
 }
 
 #[derive(Clone)]
-pub struct Document {
-    node: Node,
+pub struct LazyJson {
+    node: LazyJsonNode,
     memory: usize,
 }
 
 #[derive(Clone)]
-enum Node {
+enum LazyJsonNode {
     /// Compact JSON.
     Value(Bytes),
-    Container(Container),
+    Container(LazyJsonContainer),
 }
 
 /// An array or an object.
 #[derive(Clone)]
-struct Container {
+struct LazyJsonContainer {
     /// `None` if its items belong to the container around it.
     brackets: Option<[u8; 2]>,
     /// The items that are not written yet.
@@ -52,40 +52,40 @@ struct Container {
 }
 
 /// Writes an element or a field. If its value is a container, it only opens that, and returns it.
-type WriteItem = dyn Fn(usize, &mut Writer) -> Option<Container> + Send + Sync;
+type WriteItem = dyn Fn(usize, &mut Writer) -> Option<LazyJsonContainer> + Send + Sync;
 
 const ARRAY: [u8; 2] = *b"[]";
 const OBJECT: [u8; 2] = *b"{}";
 
-impl Document {
+impl LazyJson {
     /// A value whose size does not grow with the number of rows.
-    pub fn value(value: &impl Serialize) -> Document {
+    pub fn value(value: &impl Serialize) -> LazyJson {
         let compact = json::to_vec(value, Style::Compact);
-        Document { memory: compact.capacity(), node: Node::Value(compact.into()) }
+        LazyJson { memory: compact.capacity(), node: LazyJsonNode::Value(compact.into()) }
     }
 
     /// An array of small values.
     pub fn list<H: Send + Sync + 'static, T: Serialize>(
         handles: impl IntoIterator<Item = H>,
         convert: impl Fn(&H) -> T + Send + Sync + 'static,
-    ) -> Document {
-        Document::filter_list(handles, move |handle| Some(convert(handle)))
+    ) -> LazyJson {
+        LazyJson::filter_list(handles, move |handle| Some(convert(handle)))
     }
 
-    /// [`Document::list`] for the rows of a table.
+    /// [`LazyJson::list`] for the rows of a table.
     pub fn rows<'a, R: Send + Sync + 'static, T: Serialize>(
         rows: impl Iterator<Item = &'a Arc<R>>,
         convert: impl Fn(&R) -> T + Send + Sync + 'static,
-    ) -> Document {
-        Document::list(rows.cloned(), move |row| convert(row))
+    ) -> LazyJson {
+        LazyJson::list(rows.cloned(), move |row| convert(row))
     }
 
-    /// [`Document::list`] for handles that need a lookup.
+    /// [`LazyJson::list`] for handles that need a lookup.
     pub fn filter_list<H: Send + Sync + 'static, T: Serialize>(
         handles: impl IntoIterator<Item = H>,
         convert: impl Fn(&H) -> Option<T> + Send + Sync + 'static,
-    ) -> Document {
-        Document::container(ARRAY, handles, move |handle, writer| {
+    ) -> LazyJson {
+        LazyJson::container(ARRAY, handles, move |handle, writer| {
             let value = convert(handle)?;
             writer.element();
             writer.value(&value);
@@ -96,9 +96,9 @@ impl Document {
     /// An array of elements that can be large themselves.
     pub fn nested<H: Send + Sync + 'static>(
         handles: impl IntoIterator<Item = H>,
-        convert: impl Fn(&H) -> Option<Document> + Send + Sync + 'static,
-    ) -> Document {
-        Document::container(ARRAY, handles, move |handle, writer| {
+        convert: impl Fn(&H) -> Option<LazyJson> + Send + Sync + 'static,
+    ) -> LazyJson {
+        LazyJson::container(ARRAY, handles, move |handle, writer| {
             let element = convert(handle)?;
             writer.element();
             element.begin(writer)
@@ -108,11 +108,11 @@ impl Document {
     /// One array with the elements of several, for a list that is too long to have a handle for each element.
     pub fn concat<H: Send + Sync + 'static>(
         handles: impl IntoIterator<Item = H>,
-        convert: impl Fn(&H) -> Document + Send + Sync + 'static,
-    ) -> Document {
-        Document::container(ARRAY, handles, move |handle, _| match convert(handle).node {
-            Node::Container(part) => Some(Container { brackets: None, ..part }),
-            Node::Value(_) => unreachable!("a part of an array is an array"),
+        convert: impl Fn(&H) -> LazyJson + Send + Sync + 'static,
+    ) -> LazyJson {
+        LazyJson::container(ARRAY, handles, move |handle, _| match convert(handle).node {
+            LazyJsonNode::Container(part) => Some(LazyJsonContainer { brackets: None, ..part }),
+            LazyJsonNode::Value(_) => unreachable!("a part of an array is an array"),
         })
     }
 
@@ -121,18 +121,18 @@ impl Document {
         handles: impl IntoIterator<Item = H>,
         name: fn(&H) -> &str,
         convert: impl Fn(&H) -> T + Send + Sync + 'static,
-    ) -> Document {
-        Document::container(OBJECT, handles, move |handle, writer| {
+    ) -> LazyJson {
+        LazyJson::container(OBJECT, handles, move |handle, writer| {
             writer.name(name(handle));
             writer.value(&convert(handle));
             None
         })
     }
 
-    pub fn object<N: AsRef<str> + Send + Sync + 'static>(fields: impl IntoIterator<Item = (N, Document)>) -> Document {
+    pub fn object<N: AsRef<str> + Send + Sync + 'static>(fields: impl IntoIterator<Item = (N, LazyJson)>) -> LazyJson {
         let fields = Vec::from_iter(fields);
         let inner = fields.iter().map(|(name, value)| name.as_ref().len() + value.memory).sum();
-        let object = Document::container(OBJECT, fields, |(name, value), writer| {
+        let object = LazyJson::container(OBJECT, fields, |(name, value), writer| {
             writer.name(name.as_ref());
             value.begin(writer)
         });
@@ -140,16 +140,16 @@ impl Document {
     }
 
     /// A struct of the API in which some fields get other values: the lists that were left empty in it.
-    pub fn envelope<const N: usize>(envelope: &impl Serialize, lists: [(&str, Document); N]) -> Document {
-        Document::replace_fields(serde_json::to_value(envelope).unwrap_or_default(), &lists)
+    pub fn envelope<const N: usize>(envelope: &impl Serialize, lists: [(&str, LazyJson); N]) -> LazyJson {
+        LazyJson::replace_fields(serde_json::to_value(envelope).unwrap_or_default(), &lists)
     }
 
-    fn replace_fields(envelope: Value, lists: &[(&str, Document)]) -> Document {
+    fn replace_fields(envelope: Value, lists: &[(&str, LazyJson)]) -> LazyJson {
         debug_assert!(lists.iter().all(|(name, _)| envelope.get(name).is_some()), "{envelope} lacks a field");
-        let Value::Object(fields) = envelope else { return Document::value(&envelope) };
-        Document::object(fields.into_iter().map(|(name, value)| {
+        let Value::Object(fields) = envelope else { return LazyJson::value(&envelope) };
+        LazyJson::object(fields.into_iter().map(|(name, value)| {
             let list = lists.iter().find(|(own, _)| *own == name);
-            (name, list.map_or_else(|| Document::value(&value), |(_, list)| list.clone()))
+            (name, list.map_or_else(|| LazyJson::value(&value), |(_, list)| list.clone()))
         }))
     }
 
@@ -160,28 +160,28 @@ impl Document {
     pub fn built<T: Serialize>(
         account: &BudgetAccount,
         values: impl IntoIterator<Item = T>,
-    ) -> Result<Document, Failure> {
-        Document::charged(account, ARRAY, &mut values.into_iter().map(|value| (None, Document::value(&value))))
+    ) -> Result<LazyJson, HttpError> {
+        LazyJson::charged(account, ARRAY, &mut values.into_iter().map(|value| (None, LazyJson::value(&value))))
     }
 
-    /// [`Document::built`] for an object.
+    /// [`LazyJson::built`] for an object.
     ///
     /// # Errors
     /// The same.
     pub fn built_map<T: Serialize>(
         account: &BudgetAccount,
         fields: impl IntoIterator<Item = (String, T)>,
-    ) -> Result<Document, Failure> {
-        let mut fields = fields.into_iter().map(|(name, value)| (Some(name), Document::value(&value)));
-        Document::charged(account, OBJECT, &mut fields)
+    ) -> Result<LazyJson, HttpError> {
+        let mut fields = fields.into_iter().map(|(name, value)| (Some(name), LazyJson::value(&value)));
+        LazyJson::charged(account, OBJECT, &mut fields)
     }
 
     fn charged(
         account: &BudgetAccount,
         brackets: [u8; 2],
-        items: &mut dyn Iterator<Item = (Option<String>, Document)>,
-    ) -> Result<Document, Failure> {
-        let mut reservation = Reservation::new(account, BudgetResource::Decoded);
+        items: &mut dyn Iterator<Item = (Option<String>, LazyJson)>,
+    ) -> Result<LazyJson, HttpError> {
+        let mut reservation = MemoryReservation::new(account, BudgetResource::Decoded);
         let (mut retained, mut bytes) = (Vec::new(), 0);
         for item in items {
             // The vector can have twice the capacity that it needs.
@@ -195,7 +195,7 @@ impl Document {
             retained.push(item);
         }
         let memory = bytes.saturating_sub(reservation.bytes());
-        let document = Document::container(brackets, retained, move |(name, value), writer| {
+        let document = LazyJson::container(brackets, retained, move |(name, value), writer| {
             let _held = &reservation;
             match name {
                 Some(name) => writer.name(name),
@@ -203,19 +203,19 @@ impl Document {
             }
             value.begin(writer)
         });
-        Ok(Document { memory, ..document })
+        Ok(LazyJson { memory, ..document })
     }
 
     /// Adds the memory that the handles own.
-    pub fn holding(self, bytes: usize) -> Document {
-        Document { memory: self.memory + bytes, ..self }
+    pub fn holding(self, bytes: usize) -> LazyJson {
+        LazyJson { memory: self.memory + bytes, ..self }
     }
 
     fn container<H: Send + Sync + 'static>(
         brackets: [u8; 2],
         handles: impl IntoIterator<Item = H>,
-        write: impl Fn(&H, &mut Writer) -> Option<Container> + Send + Sync + 'static,
-    ) -> Document {
+        write: impl Fn(&H, &mut Writer) -> Option<LazyJsonContainer> + Send + Sync + 'static,
+    ) -> LazyJson {
         let handles = Box::<[H]>::from_iter(handles);
         let (memory, positions) = (handles.len() * size_of::<H>(), 0..handles.len());
         // `write` can hold the charge for the handles, so it is dropped after them.
@@ -224,16 +224,19 @@ impl Document {
             let (handles, write) = &items;
             write(&handles[position], writer)
         });
-        Document { node: Node::Container(Container { brackets: Some(brackets), positions, write }), memory }
+        LazyJson {
+            node: LazyJsonNode::Container(LazyJsonContainer { brackets: Some(brackets), positions, write }),
+            memory,
+        }
     }
 
-    fn begin(&self, writer: &mut Writer) -> Option<Container> {
+    fn begin(&self, writer: &mut Writer) -> Option<LazyJsonContainer> {
         match &self.node {
-            Node::Value(compact) => {
+            LazyJsonNode::Value(compact) => {
                 writer.encoded(compact);
                 None
             }
-            Node::Container(container) => {
+            LazyJsonNode::Container(container) => {
                 container.brackets.iter().for_each(|[open, _]| writer.begin(*open));
                 Some(container.clone())
             }
@@ -241,8 +244,8 @@ impl Document {
     }
 }
 
-impl Chunked for Document {
-    fn chunks(&self, style: Style, size: usize) -> Chunks {
+impl ChunkedBody for LazyJson {
+    fn chunks(&self, style: Style, size: usize) -> ChunkIterator {
         let mut writer = Writer::new(style);
         let mut open = Vec::from_iter(self.begin(&mut writer));
         Box::new(std::iter::from_fn(move || {
@@ -290,19 +293,19 @@ mod tests {
     }
 
     /// Below `depth`, the values are whole.
-    fn document(value: &Value, depth: usize) -> Document {
+    fn document(value: &Value, depth: usize) -> LazyJson {
         match value.clone() {
-            Value::Array(all) if depth == 1 => Document::list(all, Value::clone),
-            Value::Object(all) if depth == 1 => Document::map(all, |(name, _)| name, |(_, value)| value.clone()),
-            Value::Array(all) if depth > 1 => Document::nested(all, move |one| Some(document(one, depth - 1))),
+            Value::Array(all) if depth == 1 => LazyJson::list(all, Value::clone),
+            Value::Object(all) if depth == 1 => LazyJson::map(all, |(name, _)| name, |(_, value)| value.clone()),
+            Value::Array(all) if depth > 1 => LazyJson::nested(all, move |one| Some(document(one, depth - 1))),
             Value::Object(all) if depth > 1 => {
-                Document::object(all.into_iter().map(|(name, one)| (name, document(&one, depth - 1))))
+                LazyJson::object(all.into_iter().map(|(name, one)| (name, document(&one, depth - 1))))
             }
-            _ => Document::value(value),
+            _ => LazyJson::value(value),
         }
     }
 
-    fn text(document: &Document) -> String {
+    fn text(document: &LazyJson) -> String {
         String::from_utf8(document.chunks(Style::Compact, 1).flatten().collect()).unwrap()
     }
 
@@ -321,23 +324,23 @@ mod tests {
     #[test]
     fn a_chunk_converts_only_its_own_elements_also_inside_a_large_one() {
         static CONVERTED: AtomicUsize = AtomicUsize::new(0);
-        let inner = |_: &u32| Some(Document::list(0..1000, |_| CONVERTED.fetch_add(1, Relaxed) + 100_000_000));
-        let mut chunks = Document::nested(0..1000, inner).chunks(Style::Compact, 100);
+        let inner = |_: &u32| Some(LazyJson::list(0..1000, |_| CONVERTED.fetch_add(1, Relaxed) + 100_000_000));
+        let mut chunks = LazyJson::nested(0..1000, inner).chunks(Style::Compact, 100);
         assert_eq!(CONVERTED.load(Relaxed), 0);
         assert_eq!((chunks.next().unwrap().len(), CONVERTED.load(Relaxed)), (101, 10));
     }
 
     #[test]
     fn parts_make_one_array() {
-        let parts = |parts: Vec<Vec<u8>>| Document::concat(parts, |part| Document::list(part.clone(), |one| *one));
+        let parts = |parts: Vec<Vec<u8>>| LazyJson::concat(parts, |part| LazyJson::list(part.clone(), |one| *one));
         assert_eq!(text(&parts(vec![vec![], vec![1, 2], vec![], vec![3]])), "[1,2,3]");
         assert_eq!(text(&parts(vec![vec![]])), "[]");
     }
 
     #[test]
     fn an_envelope_keeps_the_order_of_its_fields() {
-        let list = Document::filter_list([1, 2, 3], |number| (*number != 1).then_some(*number));
-        let document = Document::envelope(&json!({"C": 1, "B": [], "A": null}), [("B", list)]);
+        let list = LazyJson::filter_list([1, 2, 3], |number| (*number != 1).then_some(*number));
+        let document = LazyJson::envelope(&json!({"C": 1, "B": [], "A": null}), [("B", list)]);
         assert_eq!(text(&document), r#"{"C":1,"B":[2,3],"A":null}"#);
     }
 
@@ -346,12 +349,12 @@ mod tests {
         let budgets = ClientBudgets::new(&test_world().0.with_memory_limit(256 << 20));
         let account = budgets.connection().account(BudgetClient::Host(ClientHost::new(None, "")));
         let (value, used) = ("x".repeat(limits::LIST_CHUNK), || budgets.usage(BudgetResource::Decoded).used);
-        let document = Document::built(&account, std::iter::repeat_n(&value, 10)).unwrap();
+        let document = LazyJson::built(&account, std::iter::repeat_n(&value, 10)).unwrap();
         assert!(used() + document.memory() >= 10 * limits::LIST_CHUNK && used() > 0);
-        let refusal = Document::built(&account, std::iter::repeat(&value)).err().unwrap();
+        let refusal = LazyJson::built(&account, std::iter::repeat(&value)).err().unwrap();
         assert!(refusal.to_string().starts_with("503 This response needs more memory"), "{refusal}");
         drop(document);
         assert_eq!(used(), 0);
-        assert_eq!(text(&Document::built_map(&account, [("a".into(), 1)]).unwrap()), r#"{"a":1}"#);
+        assert_eq!(text(&LazyJson::built_map(&account, [("a".into(), 1)]).unwrap()), r#"{"a":1}"#);
     }
 }

@@ -10,18 +10,18 @@ use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
 
-use super::Server;
+use super::HttpServer;
 use crate::client::address::Address;
-use crate::http::router::Router;
+use crate::http::router::HttpRouter;
 use crate::limits;
 use crate::serve::browser::HostCheck;
-use crate::serve::{Client, serve_connection};
+use crate::serve::{ClientInfo, serve_connection};
 use crate::world::{BoxListener, BoxStream, Interface, Network, World};
 
 /// The host in the errors of such requests.
 const HOST: &str = "in-process";
 
-impl Server {
+impl HttpServer {
     /// A world in which every connection leads to this server, and an address for a client in that world.
     pub(crate) fn in_process(&self, world: &World) -> (World, Address) {
         // The address that a connection to the agent's own port would have, which `allow_write_http_from` may name.
@@ -31,24 +31,24 @@ impl Server {
             _ => Ipv4Addr::LOCALHOST.into(),
         };
         let router = Arc::downgrade(&self.router);
-        (World { net: Arc::new(InProcess { router, address }), ..world.clone() }, Address::open(HOST, 0))
+        (World { net: Arc::new(InProcessTransport { router, address }), ..world.clone() }, Address::open(HOST, 0))
     }
 }
 
-struct InProcess {
+struct InProcessTransport {
     /// Weak, because the server's shutdown waits until the router is dropped.
-    router: Weak<Router>,
+    router: Weak<HttpRouter>,
     address: IpAddr,
 }
 
 #[async_trait]
-impl Network for InProcess {
+impl Network for InProcessTransport {
     async fn connect(&self, _: SocketAddr) -> io::Result<BoxStream> {
         let router = self.router.upgrade().filter(|router| !router.context.is_stopping());
         let router = router.ok_or_else(|| io::Error::other("the agent is stopping"))?;
         let (world, stopping) = (router.context.world.clone(), router.context.stopping.clone());
         let (ours, theirs) = tokio::io::duplex(limits::IN_PROCESS_BUFFER);
-        let client = Client {
+        let client = ClientInfo {
             address: self.address,
             connection: router.context.budgets.connection(),
             host_check: HostCheck::AllClients,

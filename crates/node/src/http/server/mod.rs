@@ -1,8 +1,8 @@
 //! Starts and stops the HTTP API of a node. The other files read bodies and write responses.
 
 pub(crate) mod body;
+pub(crate) mod charging;
 pub(super) mod document;
-pub(crate) mod held;
 mod in_process;
 pub(super) mod offload;
 mod refusal;
@@ -18,15 +18,15 @@ use async_trait::async_trait;
 use axum::body::Body;
 use tokio::sync::Semaphore;
 
-use self::offload::Offload;
-use self::rendered::Bodies;
-use self::reply::{Failure, Response};
-use super::lists::{ListCache, Subscriptions, Views};
-use super::middleware::traffic::Traffic;
-use super::router::Router;
-use super::v1::folder::Canaries;
+use self::offload::BackgroundRunner;
+use self::rendered::RenderedBodyCache;
+use self::reply::{HttpError, Response};
+use super::lists::{ListCache, ListSubscriptions, MaterializedViews};
+use super::middleware::traffic::HttpTraffic;
+use super::router::HttpRouter;
+use super::v1::folder::CanaryFilterCache;
 use super::v1::{activity, metrics};
-use super::{HttpContext, NodeParts, Settings};
+use super::{HttpContext, HttpSettings, NodeParts};
 use crate::budget::NodeMemory;
 use crate::budget::eviction::{evicted, on_pressure};
 use crate::budget::pace::paced;
@@ -38,27 +38,29 @@ use crate::limits;
 use crate::lru::Lru;
 use crate::opaque::Opaque;
 use crate::serve::browser::HostCheck;
-use crate::serve::{self, Acceptor, Capacity, Port, Ports, Protocol, Reload, Tls};
+use crate::serve::{
+    self, HttpAcceptor, ListenerTls, PortCapacity, PortPlanner, PreparedReload, ProtocolPort, ProtocolServer,
+};
 use crate::telemetry::log;
 use crate::world::{BoxListener, World};
 
 /// A running HTTP server.
-pub(crate) struct Server {
+pub(crate) struct HttpServer {
     addrs: Vec<SocketAddr>,
     secure: Vec<SocketAddr>,
-    port: Port,
+    port: ProtocolPort,
     /// Keeps the router alive for requests that client agents send here.
-    router: Arc<Router>,
+    router: Arc<HttpRouter>,
 }
 
 /// Listens on all addresses. The API takes all open files that the ports before it have left.
 ///
 /// # Errors
 /// [`Error::Operator`] if an address cannot be used. Then the server listens on none.
-pub(crate) async fn start(ports: &mut Ports, node: NodeParts, config: Settings) -> Result<Server> {
+pub(crate) async fn start(ports: &mut PortPlanner, node: NodeParts, config: HttpSettings) -> Result<HttpServer> {
     let common = ports.context.clone();
     let listeners = listen(&common.world, &config).await?;
-    let capacity = Capacity {
+    let capacity = PortCapacity {
         port: "http",
         connections: limits::HTTP_CONNECTIONS,
         per_client: config.connections_per_client,
@@ -73,14 +75,14 @@ pub(crate) async fn start(ports: &mut Ports, node: NodeParts, config: Settings) 
     if let Some(store) = context.backend.store() {
         context.world.spawn(activity::note(context.clone(), store.clone()));
     }
-    let router = Arc::new(Router::new(&context));
+    let router = Arc::new(HttpRouter::new(&context));
     let (mut addrs, mut secure) = (Vec::new(), Vec::new());
-    for Listening { listener, addr, tls } in listeners {
+    for HttpListener { listener, addr, tls } in listeners {
         if tls.is_some() { &mut secure } else { &mut addrs }.extend(addr);
         let host_check = HostCheck::of(addr, tls.is_some());
-        Acceptor { router: router.clone(), host_check, tls }.spawn(&port, listener);
+        HttpAcceptor { router: router.clone(), host_check, tls }.spawn(&port, listener);
     }
-    Ok(Server { addrs, secure, port, router })
+    Ok(HttpServer { addrs, secure, port, router })
 }
 
 /// Empties a cache, and returns its values. Freeing them takes long, so it should come after the lock.
@@ -88,16 +90,17 @@ pub(super) fn take_all<K: Ord, V>(cache: &mut Lru<K, V>) -> Vec<V> {
     std::iter::from_fn(|| cache.evict_if(|_| true)).collect()
 }
 
-struct Listening {
+struct HttpListener {
     listener: BoxListener,
     /// `None` for a Unix socket.
     addr: Option<SocketAddr>,
-    tls: Option<Tls>,
+    tls: Option<ListenerTls>,
 }
 
-async fn listen(world: &World, config: &Settings) -> Result<Vec<Listening>> {
+async fn listen(world: &World, config: &HttpSettings) -> Result<Vec<HttpListener>> {
     let (secure, sockets) = (config.secure.as_ref(), &config.sockets);
-    let tls = secure.map(|secure| Tls { acceptor: secure.acceptor.clone(), handshake_timeout: config.handshake });
+    let tls =
+        secure.map(|secure| ListenerTls { acceptor: secure.acceptor.clone(), handshake_timeout: config.handshake });
     let kinds = [
         ("HTTP", &config.listen[..], &sockets.http, None),
         ("HTTPS", secure.map_or(&[][..], |secure| &secure.listen), &sockets.https, tls),
@@ -106,20 +109,20 @@ async fn listen(world: &World, config: &Settings) -> Result<Vec<Listening>> {
     for (name, addrs, paths, tls) in kinds {
         for addr in addrs {
             let (addr, listener) = serve::listen(world, *addr, name).await?;
-            all.push(Listening { listener, addr: Some(addr), tls: tls.clone() });
+            all.push(HttpListener { listener, addr: Some(addr), tls: tls.clone() });
         }
         for path in paths {
             let listener = world.net.listen_path(path, &sockets.owner).await;
             let listener =
                 listener.map_err(|error| Error::io(format!("cannot listen on {}", path.display()), &error))?;
-            all.push(Listening { listener, addr: None, tls: tls.clone() });
+            all.push(HttpListener { listener, addr: None, tls: tls.clone() });
         }
     }
     Ok(all)
 }
 
 impl HttpContext {
-    fn new(common: Arc<Context>, node: NodeParts, config: Settings, port: &Port) -> HttpContext {
+    fn new(common: Arc<Context>, node: NodeParts, config: HttpSettings, port: &ProtocolPort) -> HttpContext {
         let world = &common.world;
         let memory = usize::try_from(common.budgets.memory().bytes()).unwrap_or(usize::MAX);
         let max_whole_body = (memory / limits::WHOLE_BODY_MEMORY_DIVISOR).min(limits::MAX_VIEW_BYTES);
@@ -131,26 +134,26 @@ impl HttpContext {
             log_level: ArcSwap::from_pointee(config.log_level),
             stopping: port.stopping(),
             offload: match &node.background {
-                Some((pool, threads)) => Offload::on(pool, *threads),
-                None => Offload::new(world),
+                Some((pool, threads)) => BackgroundRunner::on(pool, *threads),
+                None => BackgroundRunner::new(world),
             },
             autopilot: Default::default(),
-            traffic: Traffic::new(),
+            traffic: HttpTraffic::new(),
             activity: Default::default(),
             clients: Default::default(),
             backups: Default::default(),
-            bodies: Bodies::new(scaled(limits::RENDERED_BYTES)),
+            bodies: RenderedBodyCache::new(scaled(limits::RENDERED_BYTES)),
             lists: ListCache::new(memory / limits::LIST_MEMORY_DIVISOR),
-            subscriptions: Subscriptions::new(memory / limits::SUBSCRIPTION_MEMORY_DIVISOR),
+            subscriptions: ListSubscriptions::new(memory / limits::SUBSCRIPTION_MEMORY_DIVISOR),
             shared_bodies: Arc::new(Semaphore::new(shared_body_capacity)),
             shared_body_capacity,
             max_whole_body,
-            views: Views::new(memory / limits::LIST_MEMORY_DIVISOR, max_whole_body),
+            views: MaterializedViews::new(memory / limits::LIST_MEMORY_DIVISOR, max_whole_body),
             shared_queries: SharedQueries::default(),
             cache: ResponseCache::with_capacity(scaled(limits::CACHED_RESPONSES_KIB)),
             verifiers: Default::default(),
             leaves: Default::default(),
-            canaries: Arc::new(Canaries::new(scaled(limits::CANARY_CACHE_BYTES))),
+            canaries: Arc::new(CanaryFilterCache::new(scaled(limits::CANARY_CACHE_BYTES))),
             common,
             node,
             config,
@@ -168,10 +171,10 @@ impl HttpContext {
     }
 }
 
-impl Server {
+impl HttpServer {
     /// What serves the requests of client agents.
-    pub fn forwarded(&self) -> Forwarded {
-        Forwarded(Arc::downgrade(&self.router))
+    pub fn forwarded(&self) -> ForwardedRequestHandler {
+        ForwardedRequestHandler(Arc::downgrade(&self.router))
     }
 
     /// Changes the DNS domain.
@@ -181,7 +184,7 @@ impl Server {
 }
 
 #[async_trait]
-impl Protocol for Server {
+impl ProtocolServer for HttpServer {
     fn addrs(&self, port: &str) -> &[SocketAddr] {
         match port {
             "http" => &self.addrs,
@@ -190,7 +193,7 @@ impl Protocol for Server {
         }
     }
 
-    async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<Reload<'a>> {
+    async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<PreparedReload<'a>> {
         Ok(Box::new(|| {
             self.rename(&config.dns.domain);
             self.router.context.log_level.store(Arc::new(log::level(config.log_level).as_str()));
@@ -206,13 +209,13 @@ impl Protocol for Server {
 
 /// Serves requests that client agents send here. The default is that of a server that is starting: it refuses them.
 #[derive(Clone, Default)]
-pub(crate) struct Forwarded(Weak<Router>);
+pub(crate) struct ForwardedRequestHandler(Weak<HttpRouter>);
 
-impl Forwarded {
+impl ForwardedRequestHandler {
     pub async fn handle(self, mut request: hyper::Request<Body>) -> Response {
         // A server that stops waits for the requests that hold its router. Those of a busy agent would overlap for ever.
         let Some(router) = self.0.upgrade().filter(|router| !router.context.is_stopping()) else {
-            return Failure::from(context::not_serving()).into_response();
+            return HttpError::from(context::not_serving()).into_response();
         };
         let connection = router.context.budgets.forwarded();
         // The outcome of a write that is cut short would be unknown.
@@ -221,7 +224,7 @@ impl Forwarded {
         let routed = std::pin::pin!(router.route(request, None));
         let mut response = tokio::select! {
             biased;
-            () = evicted, if is_read => return Failure::from(crate::serve::view::out_of_memory()).into_response(),
+            () = evicted, if is_read => return HttpError::from(crate::serve::view::out_of_memory()).into_response(),
             response = paced(&connection, routed) => response,
         };
         // The agent takes a shorter response at once, whether its client reads or not.

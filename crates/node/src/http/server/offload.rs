@@ -15,10 +15,10 @@ use quorate_api::limits::REQUEST_STEPS;
 use quorate_api::steps;
 use quorate_cluster::fair_queue::FairQueue;
 
-use super::reply::Failure;
+use super::reply::HttpError;
 use crate::budget::{BudgetAccount, BudgetClient, ClientHost};
 use crate::error::Error;
-use crate::http::Call;
+use crate::http::HttpCall;
 use crate::serve::view;
 use crate::world::World;
 use crate::{busy, limits};
@@ -36,8 +36,8 @@ fn exhausted() -> Error {
 
 /// Runs work on other threads, for one request or for the node itself.
 #[derive(Clone)]
-pub struct Offload {
-    pool: Arc<Pool>,
+pub struct BackgroundRunner {
+    pool: Arc<BackgroundPool>,
     client: BudgetClient,
     /// The steps that the request has left. Without a request, each piece has a whole budget.
     steps: Option<Arc<AtomicU64>>,
@@ -45,25 +45,25 @@ pub struct Offload {
     is_costly: bool,
 }
 
-struct Pool {
+struct BackgroundPool {
     world: World,
     queue: FairQueue,
 }
 
 /// Stops a piece when its future is dropped.
-struct Cancel(Arc<AtomicBool>);
+struct CancelFlag(Arc<AtomicBool>);
 
-impl Drop for Cancel {
+impl Drop for CancelFlag {
     fn drop(&mut self) {
         self.0.store(true, Relaxed);
     }
 }
 
-impl Call {
+impl HttpCall {
     /// Runs work with a permit of this request's client, and within this request's budget of steps.
-    pub(in crate::http) fn offload(&self) -> Offload {
+    pub(in crate::http) fn offload(&self) -> BackgroundRunner {
         let filter = self.route.declares("filter").then(|| self.query.text("filter")).flatten();
-        Offload {
+        BackgroundRunner {
             pool: self.context.offload.pool.clone(),
             client: self.account.client(),
             steps: Some(self.steps.get_or_init(|| Arc::new(REQUEST_STEPS.into())).clone()),
@@ -72,35 +72,36 @@ impl Call {
     }
 }
 
-impl Offload {
+impl BackgroundRunner {
     /// Uses the world's threads for blocking work.
-    pub fn new(world: &World) -> Offload {
-        Offload::on(world, 1)
+    pub fn new(world: &World) -> BackgroundRunner {
+        BackgroundRunner::on(world, 1)
     }
 
     /// Uses a pool. Each of its threads finds its next piece waiting, and one client leaves a thread to the others.
-    pub fn on(pool: &World, threads: usize) -> Offload {
+    pub fn on(pool: &World, threads: usize) -> BackgroundRunner {
         let queue = FairQueue::new(2 * threads.max(1), threads.saturating_sub(1).max(1));
-        let pool = Arc::new(Pool { world: pool.clone(), queue });
-        Offload { pool, client: BudgetClient::Host(ClientHost::new(None, "")), steps: None, is_costly: false }
+        let pool = Arc::new(BackgroundPool { world: pool.clone(), queue });
+        BackgroundRunner { pool, client: BudgetClient::Host(ClientHost::new(None, "")), steps: None, is_costly: false }
     }
 
     /// Runs one piece of work.
     ///
     /// # Errors
     /// 503 if it waits for [`limits::OFFLOAD_WAIT`] behind other work of its client. 400 if it runs out of steps.
-    pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Failure> {
+    pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, HttpError> {
         let timeout = async { self.pool.world.sleep(limits::OFFLOAD_WAIT).await };
         // Boxed, because the future of a waiting query would have room for it.
         Ok(Box::pin(self.in_turn(timeout, work)).await?)
     }
 
-    /// [`Offload::run`] without a timeout, for a stream: it is delayed, and never refused.
+    /// [`BackgroundRunner::run`] without a timeout, for a stream: it is delayed, and never refused.
     pub async fn run_eventually<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
         Box::pin(self.in_turn(pending(), work)).await.ok()
     }
 
-    /// [`Offload::run`] if the work `is_long`, or the request has a costly filter. Otherwise it runs on this thread.
+    /// [`BackgroundRunner::run`] if the work `is_long`, or the request has a costly filter. Otherwise it runs on this
+    /// thread.
     ///
     /// # Errors
     /// The same.
@@ -108,16 +109,19 @@ impl Offload {
         &self,
         is_long: bool,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, HttpError> {
         if is_long || self.is_costly { self.run(work).await } else { Ok(work()) }
     }
 
     /// Tries work without side effects on this thread. After [`limits::INLINE_STEPS`], it starts again as
-    /// [`Offload::run`].
+    /// [`BackgroundRunner::run`].
     ///
     /// # Errors
     /// The same.
-    pub async fn run_if_costly<T: Send + 'static>(&self, work: impl Fn() -> T + Send + 'static) -> Result<T, Failure> {
+    pub async fn run_if_costly<T: Send + 'static>(
+        &self,
+        work: impl Fn() -> T + Send + 'static,
+    ) -> Result<T, HttpError> {
         if let Some(result) = steps::within(limits::INLINE_STEPS, &work) {
             return Ok(result);
         }
@@ -142,7 +146,7 @@ impl Offload {
     ) -> Result<T, Error> {
         let permit = self.pool.queue.take(self.client, timeout).await.ok_or_else(busy)?;
         let most = self.steps.as_ref().map_or(REQUEST_STEPS, |left| left.load(Relaxed));
-        let cancel = Cancel(Arc::default());
+        let cancel = CancelFlag(Arc::default());
         let cancelled = cancel.0.clone();
         let piece = move || {
             let _permit = permit;
@@ -169,8 +173,8 @@ mod tests {
     use super::*;
     use crate::serve::testing::{test_account, test_world};
 
-    fn request(node: &Offload, client: &str, steps: u64) -> Offload {
-        Offload {
+    fn request(node: &BackgroundRunner, client: &str, steps: u64) -> BackgroundRunner {
+        BackgroundRunner {
             client: BudgetClient::Host(ClientHost::new(None, client)),
             steps: Some(Arc::new(steps.into())),
             ..node.clone()
@@ -179,7 +183,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_pieces_of_a_request_share_its_steps() {
-        let offload = request(&Offload::new(&test_world().0), "a", 100);
+        let offload = request(&BackgroundRunner::new(&test_world().0), "a", 100);
         assert!(offload.run(|| steps::spend(60)).await.is_ok_and(|is_granted| is_granted));
         let refused = offload.run(|| steps::spend(60)).await.unwrap_err();
         assert_eq!(refused.into_response().status(), 400);
@@ -189,7 +193,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_costly_work_leaves_its_thread() {
-        let (offload, here) = (Offload::new(&test_world().0), thread::current().id());
+        let (offload, here) = (BackgroundRunner::new(&test_world().0), thread::current().id());
         for (needed, stays) in [(limits::INLINE_STEPS, true), (limits::INLINE_STEPS + 1, false)] {
             let done = offload.run_if_costly(move || (steps::spend(needed as usize), thread::current().id() == here));
             assert_eq!(done.await.ok(), Some((true, stays)));
@@ -198,7 +202,7 @@ mod tests {
 
     #[tokio::test]
     async fn endless_work_delays_only_its_own_client_and_stops_when_that_leaves() {
-        let node = Offload::new(&test_world().0);
+        let node = BackgroundRunner::new(&test_world().0);
         let (greedy, (began, has_begun)) = (request(&node, "greedy", u64::MAX), mpsc::channel());
         let endless = || {
             let began = began.clone();
@@ -219,7 +223,7 @@ mod tests {
     #[allow(clippy::disallowed_methods, reason = "real threads get real time to meet each other")]
     async fn chunks_are_made_on_other_threads_and_one_at_a_time() {
         let (world, _clock) = test_world();
-        let offload = Offload::new(&world);
+        let offload = BackgroundRunner::new(&world);
         let (at_once, server) = (Arc::new(AtomicUsize::new(0)), thread::current().id());
         let body = || {
             let at_once = at_once.clone();

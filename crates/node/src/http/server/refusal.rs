@@ -2,58 +2,58 @@
 
 use http::StatusCode;
 
-use super::reply::Failure;
+use super::reply::HttpError;
 use crate::api::phrase;
 use crate::state::refusal::{Entity, Refusal};
 use crate::state::replica::Dataset;
 use crate::store::WriteError;
 
-impl Failure {
+impl HttpError {
     /// Most refusals say that the request is invalid. Consul's status for that differs between endpoints, so `invalid`
     /// chooses it.
-    pub(crate) fn refused(refusal: &Refusal, invalid: fn(String) -> Failure) -> Failure {
+    pub(crate) fn refused(refusal: &Refusal, invalid: fn(String) -> HttpError) -> HttpError {
         let text = refusal.to_string();
         match refusal {
-            Refusal::QuotaExceeded { .. } => Failure::internal(text),
-            Refusal::PartlyApplied => Failure::new(StatusCode::GATEWAY_TIMEOUT, text),
+            Refusal::QuotaExceeded { .. } => HttpError::internal(text),
+            Refusal::PartlyApplied => HttpError::new(StatusCode::GATEWAY_TIMEOUT, text),
             // These are final. After a 500, the clients of locks would try again.
             Refusal::ReviewRequired { .. }
             | Refusal::LockHasTwin { .. }
             | Refusal::LockWithoutValue { .. }
-            | Refusal::ReadOnlyCopy { dataset: Dataset::Prefix(_), .. } => Failure::bad_request(text),
-            Refusal::NotPublisher { .. } => Failure::new(StatusCode::FORBIDDEN, text),
+            | Refusal::ReadOnlyCopy { dataset: Dataset::Prefix(_), .. } => HttpError::bad_request(text),
+            Refusal::NotPublisher { .. } => HttpError::new(StatusCode::FORBIDDEN, text),
             Refusal::TxnReadsTooMuch { .. } | Refusal::CopiesTooMuch { .. } => {
-                Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text)
+                HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text)
             }
             Refusal::AclNameTaken { name, what: Entity::Policy, .. } => {
-                Failure::internal(phrase::name_taken("Policy", name))
+                HttpError::internal(phrase::name_taken("Policy", name))
             }
             Refusal::AclNameTaken { name, what: Entity::Role, .. } => {
-                Failure::internal(phrase::name_taken("Role", name))
+                HttpError::internal(phrase::name_taken("Role", name))
             }
             // The endpoint for transactions shows the operations itself, so a client has used a request id twice.
-            Refusal::RolledBack(_) => Failure::refused(&Refusal::RequestIdReused, invalid),
-            Refusal::RequestIdReused => Failure::new(StatusCode::UNPROCESSABLE_ENTITY, text),
-            Refusal::RequestIdOfAnotherToken => Failure::new(StatusCode::GATEWAY_TIMEOUT, text),
-            _ if refusal.is_conflict() => Failure::new(StatusCode::CONFLICT, text),
+            Refusal::RolledBack(_) => HttpError::refused(&Refusal::RequestIdReused, invalid),
+            Refusal::RequestIdReused => HttpError::new(StatusCode::UNPROCESSABLE_ENTITY, text),
+            Refusal::RequestIdOfAnotherToken => HttpError::new(StatusCode::GATEWAY_TIMEOUT, text),
+            _ if refusal.is_conflict() => HttpError::new(StatusCode::CONFLICT, text),
             _ => invalid(text),
         }
     }
 
-    /// [`Failure::refused`] for any error of a write.
-    pub(crate) fn of_write(error: WriteError, invalid: fn(String) -> Failure) -> Failure {
+    /// [`HttpError::refused`] for any error of a write.
+    pub(crate) fn of_write(error: WriteError, invalid: fn(String) -> HttpError) -> HttpError {
         match error {
-            WriteError::Refused(refusal) => Failure::refused(&refusal, invalid),
-            WriteError::Modified => Failure::new(StatusCode::CONFLICT, crate::store::MODIFIED),
+            WriteError::Refused(refusal) => HttpError::refused(&refusal, invalid),
+            WriteError::Modified => HttpError::new(StatusCode::CONFLICT, crate::store::MODIFIED),
             error => error.untyped().into(),
         }
     }
 }
 
 /// For the endpoints that respond to an invalid request with 400.
-impl From<WriteError> for Failure {
-    fn from(error: WriteError) -> Failure {
-        Failure::of_write(error, Failure::bad_request)
+impl From<WriteError> for HttpError {
+    fn from(error: WriteError) -> HttpError {
+        HttpError::of_write(error, HttpError::bad_request)
     }
 }
 
@@ -67,7 +67,8 @@ mod tests {
     /// The failure at a follower. The endpoint responds to an invalid request with 418.
     fn forwarded(refusal: &Refusal) -> String {
         let response = Response { revision: 1, reply: Err(refusal.clone()) }.encode().decode();
-        Failure::refused(&response.reply.unwrap_err(), |text| Failure::new(StatusCode::IM_A_TEAPOT, text)).to_string()
+        HttpError::refused(&response.reply.unwrap_err(), |text| HttpError::new(StatusCode::IM_A_TEAPOT, text))
+            .to_string()
     }
 
     #[test]

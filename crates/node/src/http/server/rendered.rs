@@ -27,7 +27,7 @@ use crate::sync::{Mutex, MutexExt, MutexGuard};
 pub struct RenderKey {
     /// The path and the parameters.
     target: String,
-    audience: Audience,
+    audience: VisibilityGroup,
     gzip: bool,
     epoch: u64,
     /// The agent or the address that `near` stands for.
@@ -36,24 +36,24 @@ pub struct RenderKey {
 
 /// Clients that see the same rows in every state.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Audience {
+pub enum VisibilityGroup {
     /// Of nodes, services and checks.
     Catalog(CatalogVisibility),
     /// Of any list: a hash of their permissions. `None` while access control is off.
     Any(Option<[u8; 32]>),
 }
 
-impl Audience {
-    pub fn of(authorizer: &Authorizer) -> Audience {
+impl VisibilityGroup {
+    pub fn of(authorizer: &Authorizer) -> VisibilityGroup {
         // Cryptographic, so that nobody can write a policy with the hash of another.
         let encoded =
             || postcard::to_vec(&authorizer.permissions().rules_and_default()).expect("every map has a length");
-        Audience::Any((!authorizer.is_open()).then(|| Sha256::digest(encoded()).into()))
+        VisibilityGroup::Any((!authorizer.is_open()).then(|| Sha256::digest(encoded()).into()))
     }
 }
 
 impl RenderKey {
-    pub fn of(head: &Parts, audience: Audience, epoch: u64) -> RenderKey {
+    pub fn of(head: &Parts, audience: VisibilityGroup, epoch: u64) -> RenderKey {
         let (target, gzip) = (target(&head.uri, NOT_SELECTING), reply::accepts_gzip(&head.headers));
         RenderKey { target, audience, gzip, epoch, origin: String::new() }
     }
@@ -63,35 +63,35 @@ impl RenderKey {
     }
 
     fn bytes(&self) -> usize {
-        let rules = if let Audience::Catalog(visibility) = &self.audience { visibility.bytes() } else { 0 };
-        size_of::<(RenderKey, Entry, SharedBody)>() + self.target.len() + self.origin.len() + rules
+        let rules = if let VisibilityGroup::Catalog(visibility) = &self.audience { visibility.bytes() } else { 0 };
+        size_of::<(RenderKey, BodyCacheEntry, SharedBody)>() + self.target.len() + self.origin.len() + rules
     }
 }
 
 #[derive(Clone)]
-pub struct Rendered {
+pub struct RenderedBody {
     /// `None` if it is too large to be shared.
     pub body: Option<Arc<SharedBody>>,
     /// Whether the body leaves out something that the client may not see.
     pub hides: bool,
 }
 
-pub struct Bodies(Mutex<Lru<RenderKey, Arc<Entry>>>);
+pub struct RenderedBodyCache(Mutex<Lru<RenderKey, Arc<BodyCacheEntry>>>);
 
-struct Entry {
+struct BodyCacheEntry {
     /// The first and the last index that is known to have this body.
     from: u64,
     until: AtomicU64,
     /// Reads that come while it is made wait for it.
-    body: OnceCell<Rendered>,
+    body: OnceCell<RenderedBody>,
 }
 
 /// Says whether the rows of a key are the same from one index up to another.
-pub type Unchanged<'a> = &'a (dyn Fn(u64, u64) -> bool + Sync);
+pub type UnchangedPredicate<'a> = &'a (dyn Fn(u64, u64) -> bool + Sync);
 
-impl Bodies {
-    pub fn new(capacity: usize) -> Bodies {
-        Bodies(Mutex::new(Lru::new(limits::RENDERED_BODIES, capacity)))
+impl RenderedBodyCache {
+    pub fn new(capacity: usize) -> RenderedBodyCache {
+        RenderedBodyCache(Mutex::new(Lru::new(limits::RENDERED_BODIES, capacity)))
     }
 
     pub fn clear(&self) {
@@ -106,16 +106,16 @@ impl Bodies {
     pub async fn get<E>(
         &self,
         render_key: &RenderKey,
-        (index, unchanged): (u64, Unchanged<'_>),
-        render: impl Future<Output = Result<Rendered, E>>,
-    ) -> Result<Rendered, E> {
+        (index, unchanged): (u64, UnchangedPredicate<'_>),
+        render: impl Future<Output = Result<RenderedBody, E>>,
+    ) -> Result<RenderedBody, E> {
         let entry = self.entry(render_key, index, unchanged);
         let weighed = || async { render.await.inspect(|rendered| self.weigh(render_key, &entry, rendered)) };
         entry.body.get_or_try_init(weighed).await.cloned()
     }
 
     /// Counts a new body, unless its entry has been replaced.
-    fn weigh(&self, render_key: &RenderKey, entry: &Arc<Entry>, rendered: &Rendered) {
+    fn weigh(&self, render_key: &RenderKey, entry: &Arc<BodyCacheEntry>, rendered: &RenderedBody) {
         let (mut entries, bytes) =
             (self.lock(), render_key.bytes() + rendered.body.as_ref().map_or(0, |body| body.size()));
         let is_cached = entries.get(render_key).is_some_and(|cached| Arc::ptr_eq(cached, entry));
@@ -124,12 +124,12 @@ impl Bodies {
         drop((entries, evicted));
     }
 
-    fn lock(&self) -> MutexGuard<'_, Lru<RenderKey, Arc<Entry>>> {
+    fn lock(&self) -> MutexGuard<'_, Lru<RenderKey, Arc<BodyCacheEntry>>> {
         self.0.locked()
     }
 
-    fn entry(&self, render_key: &RenderKey, index: u64, unchanged: Unchanged<'_>) -> Arc<Entry> {
-        let new = || Arc::new(Entry { from: index, until: index.into(), body: OnceCell::new() });
+    fn entry(&self, render_key: &RenderKey, index: u64, unchanged: UnchangedPredicate<'_>) -> Arc<BodyCacheEntry> {
+        let new = || Arc::new(BodyCacheEntry { from: index, until: index.into(), body: OnceCell::new() });
         let cached = self.lock().get(render_key).cloned();
         if let Some(entry) = cached {
             let until = entry.until.load(Relaxed);
@@ -159,21 +159,23 @@ mod tests {
 
     fn render_key(uri: &str, coding: &str) -> RenderKey {
         let (head, ()) = Request::get(uri).header("Accept-Encoding", coding).body(()).unwrap().into_parts();
-        RenderKey::of(&head, Audience::Any(None), 0)
+        RenderKey::of(&head, VisibilityGroup::Any(None), 0)
     }
 
     /// Whether a read has to make its body, which has this size.
-    fn renders(bodies: &Bodies, uri: &str, index: u64, permissions: &Permissions, size: usize) -> bool {
+    fn renders(bodies: &RenderedBodyCache, uri: &str, index: u64, permissions: &Permissions, size: usize) -> bool {
         let mut rendered = false;
         let render = async {
             rendered = true;
-            let body = SharedBody::new(reply::Encoded::new(&HeaderMap::new(), vec![0; size].into()));
-            Ok::<_, ()>(Rendered { body: Some(body), hides: false })
+            let body = SharedBody::new(reply::EncodedBody::new(&HeaderMap::new(), vec![0; size].into()));
+            Ok::<_, ()>(RenderedBody { body: Some(body), hides: false })
         };
         // The rows change at index 6.
         let unchanged = |from, to| !(from + 1..=to).contains(&6);
-        let render_key =
-            RenderKey { audience: Audience::Catalog(CatalogVisibility::new(permissions, None)), ..render_key(uri, "") };
+        let render_key = RenderKey {
+            audience: VisibilityGroup::Catalog(CatalogVisibility::new(permissions, None)),
+            ..render_key(uri, "")
+        };
         assert!(bodies.get(&render_key, (index, &unchanged), render).now_or_never().unwrap().is_ok());
         rendered
     }
@@ -189,7 +191,7 @@ mod tests {
 
     #[test]
     fn a_body_serves_only_the_same_rows_and_rights() {
-        let (bodies, all) = (Bodies::new(limits::RENDERED_BYTES), Permissions::everything());
+        let (bodies, all) = (RenderedBodyCache::new(limits::RENDERED_BYTES), Permissions::everything());
         let at = |index| renders(&bodies, "/web", index, &all, 1);
         assert_eq!([4, 5, 6, 5, 9, 7].map(at), [true, false, true, true, false, false]);
         let none = Permissions::new(TokenBearer::Agent("n".into()), AclRules::default(), AccessLevel::Deny);
@@ -201,20 +203,22 @@ mod tests {
         let of = |name: &str, rules: &str, otherwise| {
             let permissions =
                 Permissions::new(TokenBearer::Agent(name.into()), AclRules::parse(rules).unwrap(), otherwise);
-            Audience::of(&Authorizer::new(permissions, Default::default()))
+            VisibilityGroup::of(&Authorizer::new(permissions, Default::default()))
         };
         let read = "session \"n\" { policy = \"read\" }";
         assert_eq!(of("a", read, AccessLevel::Deny), of("b", read, AccessLevel::Deny));
-        for other in
-            [of("a", "", AccessLevel::Deny), of("a", read, AccessLevel::Write), Audience::of(&Authorizer::open())]
-        {
+        for other in [
+            of("a", "", AccessLevel::Deny),
+            of("a", read, AccessLevel::Write),
+            VisibilityGroup::of(&Authorizer::open()),
+        ] {
             assert_ne!(other, of("a", read, AccessLevel::Deny));
         }
     }
 
     #[test]
     fn a_cleared_body_is_made_again() {
-        let (bodies, all) = (Bodies::new(limits::RENDERED_BYTES), Permissions::everything());
+        let (bodies, all) = (RenderedBodyCache::new(limits::RENDERED_BYTES), Permissions::everything());
         assert!(renders(&bodies, "/web", 1, &all, 1) && !renders(&bodies, "/web", 1, &all, 1));
         bodies.clear();
         assert!(renders(&bodies, "/web", 1, &all, 1));
@@ -223,7 +227,7 @@ mod tests {
     #[test]
     fn many_questions_take_no_more_room() {
         for (count, size) in [(limits::RENDERED_BODIES, 1), (4, limits::RENDERED_BYTES / 4)] {
-            let (bodies, all) = (Bodies::new(limits::RENDERED_BYTES), Permissions::everything());
+            let (bodies, all) = (RenderedBodyCache::new(limits::RENDERED_BYTES), Permissions::everything());
             assert!((0..=count).chain([0]).all(|number| renders(&bodies, &format!("/{number}"), 1, &all, size)));
         }
     }

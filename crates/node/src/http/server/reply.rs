@@ -12,7 +12,7 @@ use flate2::write::GzEncoder;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, VARY, X_CONTENT_TYPE_OPTIONS};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 
-use super::offload::Offload;
+use super::offload::BackgroundRunner;
 use crate::acl::{PermissionDenied, UnknownToken};
 use crate::api::fence::FENCED_OFF;
 use crate::api::phrase::NO_LEADER;
@@ -74,7 +74,7 @@ const HEADERS: usize = 11;
 
 /// A failed request, as the client sees it.
 #[derive(Debug)]
-pub struct Failure {
+pub struct HttpError {
     status: StatusCode,
     text: Cow<'static, str>,
     /// The value of [`OLDEST`].
@@ -85,37 +85,37 @@ pub struct Failure {
     pub(in crate::http) denial: Option<Box<AccessError>>,
 }
 
-impl Failure {
+impl HttpError {
     /// 409: nothing was written, because the lock is not held with the given fence (G3). It has no header with the current
     /// fence, which a script could take for its own.
     pub fn fenced_off(current: Option<u64>) -> Self {
         let held = current.map_or("not held".into(), |current| format!("held under fence {current}"));
-        Failure::new(StatusCode::CONFLICT, format!("{FENCED_OFF}: the lock is {held}. Nothing was written"))
+        HttpError::new(StatusCode::CONFLICT, format!("{FENCED_OFF}: the lock is {held}. Nothing was written"))
     }
 
     /// A failure with the status that Consul's clients expect.
     pub fn new(status: StatusCode, text: impl Into<Cow<'static, str>>) -> Self {
-        Failure { status, text: text.into(), oldest: None, elsewhere: false, denial: None }
+        HttpError { status, text: text.into(), oldest: None, elsewhere: false, denial: None }
     }
 
     /// 503, whatever status the error usually has.
     pub(in crate::http) fn unavailable(error: Error) -> Self {
-        Failure { status: StatusCode::SERVICE_UNAVAILABLE, ..error.into() }
+        HttpError { status: StatusCode::SERVICE_UNAVAILABLE, ..error.into() }
     }
 
     /// The same text with another status.
     pub(in crate::http) fn with_status(self, status: StatusCode) -> Self {
-        Failure::new(status, self.text)
+        HttpError::new(status, self.text)
     }
 
     /// 400: the request can never succeed.
     pub fn bad_request(text: impl Into<Cow<'static, str>>) -> Self {
-        Failure::new(StatusCode::BAD_REQUEST, text)
+        HttpError::new(StatusCode::BAD_REQUEST, text)
     }
 
     /// 500. Also where 400 would be right, but Consul responds with 500.
     pub fn internal(text: impl Into<Cow<'static, str>>) -> Self {
-        Failure::new(StatusCode::INTERNAL_SERVER_ERROR, text)
+        HttpError::new(StatusCode::INTERNAL_SERVER_ERROR, text)
     }
 
     /// 410: the requested changes are not stored any more.
@@ -124,7 +124,7 @@ impl Failure {
             "Gone: the changes since that index are not stored any more, the oldest index is {oldest}. Read the data again, and \
              continue from its index"
         );
-        Failure { oldest: Some(oldest), ..Failure::new(StatusCode::GONE, text) }
+        HttpError { oldest: Some(oldest), ..HttpError::new(StatusCode::GONE, text) }
     }
 
     /// Whether the client lacks a permission, or its token is unknown.
@@ -149,32 +149,32 @@ impl Failure {
     }
 }
 
-impl fmt::Display for Failure {
+impl fmt::Display for HttpError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.status.as_u16(), self.text)
     }
 }
 
 /// The client lacks a permission.
-impl From<PermissionDenied> for Failure {
+impl From<PermissionDenied> for HttpError {
     fn from(denied: PermissionDenied) -> Self {
         AccessError::from(denied).into()
     }
 }
 
 /// The client's token does not exist.
-impl From<UnknownToken> for Failure {
+impl From<UnknownToken> for HttpError {
     fn from(unknown: UnknownToken) -> Self {
         AccessError::from(unknown).into()
     }
 }
 
-impl From<AccessError> for Failure {
+impl From<AccessError> for HttpError {
     fn from(error: AccessError) -> Self {
         match error {
             AccessError::Denied(_) | AccessError::UnknownToken(_) => {
-                let failure = Failure::new(StatusCode::FORBIDDEN, error.to_string());
-                Failure { denial: Some(error.into()), ..failure }
+                let failure = HttpError::new(StatusCode::FORBIDDEN, error.to_string());
+                HttpError { denial: Some(error.into()), ..failure }
             }
             AccessError::Failed(error) => error.into(),
         }
@@ -182,14 +182,14 @@ impl From<AccessError> for Failure {
 }
 
 /// An agent tries another server.
-impl From<MemoryNearlyFull> for Failure {
+impl From<MemoryNearlyFull> for HttpError {
     fn from(full: MemoryNearlyFull) -> Self {
-        Failure { elsewhere: true, ..Error::from(full).into() }
+        HttpError { elsewhere: true, ..Error::from(full).into() }
     }
 }
 
 /// The status follows from who must act.
-impl From<Error> for Failure {
+impl From<Error> for HttpError {
     fn from(error: Error) -> Self {
         let status = match &error {
             Error::Request(_) => StatusCode::BAD_REQUEST,
@@ -212,7 +212,7 @@ impl From<Error> for Failure {
             text += ": this server reaches no leader with a majority, so nothing was done. Check that most servers \
                      run and reach each other";
         }
-        Failure { elsewhere: matches!(error, Error::Retry(_)), ..Failure::new(status, text) }
+        HttpError { elsewhere: matches!(error, Error::Retry(_)), ..HttpError::new(status, text) }
     }
 }
 
@@ -286,12 +286,12 @@ pub fn leased(lease: Option<Duration>) -> HeaderMap {
 }
 
 pub fn json(request: &HeaderMap, headers: HeaderMap, body: Vec<u8>) -> Response {
-    Encoded::new(request, body.into()).json(headers)
+    EncodedBody::new(request, body.into()).json(headers)
 }
 
 /// A JSON document whose chunks are made as the client reads them.
 pub fn json_chunks(
-    (offload, account): (&Offload, &BudgetAccount),
+    (offload, account): (&BackgroundRunner, &BudgetAccount),
     gzip: bool,
     headers: HeaderMap,
     chunks: impl Iterator<Item = Vec<u8>> + Send + 'static,
@@ -299,7 +299,7 @@ pub fn json_chunks(
     if !gzip {
         return json_stream(false, headers, offload.body(account, chunks));
     }
-    let mut compressor = Gzip::new();
+    let mut compressor = GzipCompressor::new();
     let chunks = chunks.map(Some).chain([None]).map(move |chunk| compressor.push(chunk.as_deref()));
     // An empty piece would cost a system call.
     json_stream(true, headers, offload.body(account, chunks.filter(|piece| !piece.is_empty())))
@@ -334,29 +334,29 @@ pub fn raw(request: &HeaderMap, mut headers: HeaderMap, value: Bytes) -> Respons
 
 /// Compresses the body if it is long enough and the client accepts gzip.
 pub fn whole(request: &HeaderMap, headers: HeaderMap, body: Bytes) -> Response {
-    Encoded::new(request, body).respond(headers)
+    EncodedBody::new(request, body).respond(headers)
 }
 
 /// A whole body as it is sent.
 #[derive(Clone)]
-pub struct Encoded {
+pub struct EncodedBody {
     pub bytes: Bytes,
     pub gzip: bool,
 }
 
-impl Encoded {
-    pub fn new(request: &HeaderMap, body: Bytes) -> Encoded {
-        Encoded::accepting(body.len() >= limits::GZIP_MIN && accepts_gzip(request), body)
+impl EncodedBody {
+    pub fn new(request: &HeaderMap, body: Bytes) -> EncodedBody {
+        EncodedBody::accepting(body.len() >= limits::GZIP_MIN && accepts_gzip(request), body)
     }
 
     /// The same for a client that accepts gzip, or does not.
-    pub fn accepting(gzip: bool, body: Bytes) -> Encoded {
+    pub fn accepting(gzip: bool, body: Bytes) -> EncodedBody {
         let gzip = gzip && body.len() >= limits::GZIP_MIN;
         if !gzip {
-            return Encoded { bytes: body, gzip };
+            return EncodedBody { bytes: body, gzip };
         }
-        let mut compressor = Gzip::new();
-        Encoded { bytes: [compressor.push(Some(&body)), compressor.push(None)].concat().into(), gzip }
+        let mut compressor = GzipCompressor::new();
+        EncodedBody { bytes: [compressor.push(Some(&body)), compressor.push(None)].concat().into(), gzip }
     }
 
     /// The response, if the body is JSON.
@@ -393,11 +393,11 @@ pub fn accepts_gzip(request: &HeaderMap) -> bool {
 }
 
 /// Compresses chunks as they come. It uses the fastest level, because this thread has other work too.
-pub struct Gzip(GzEncoder<Vec<u8>>);
+pub struct GzipCompressor(GzEncoder<Vec<u8>>);
 
-impl Gzip {
-    pub fn new() -> Gzip {
-        Gzip(GzEncoder::new(Vec::new(), Compression::fast()))
+impl GzipCompressor {
+    pub fn new() -> GzipCompressor {
+        GzipCompressor(GzEncoder::new(Vec::new(), Compression::fast()))
     }
 
     /// Takes the next chunk, or `None` at the end. It may hold back bytes, and then returns nothing.
@@ -460,7 +460,7 @@ mod tests {
     #[tokio::test]
     async fn chunks_make_the_same_document_compressed_or_not() {
         let (world, _clock) = test_world();
-        let offload = Offload::new(&world);
+        let offload = BackgroundRunner::new(&world);
         for count in [0, 1, 2, 5] {
             let chunks = move || (0..count).map(|n| vec![b'0' + n; 1000]);
             let whole = chunks().flatten().collect::<Vec<u8>>();
@@ -522,7 +522,7 @@ mod tests {
             (Error::Operator("full".into()), "500 full"),
             (Error::Bug("oh".into()), "500 bug: oh"),
         ] {
-            assert_eq!(Failure::from(error).to_string(), expected);
+            assert_eq!(HttpError::from(error).to_string(), expected);
         }
     }
 

@@ -10,14 +10,14 @@ use bytes::Bytes;
 use http::HeaderMap;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::held::Charged;
-use super::reply::{Encoded, Response};
+use super::charging::ChargedMarker;
+use super::reply::{EncodedBody, Response};
 use crate::http::HttpContext;
 use crate::limits;
 use crate::sync::{Mutex, MutexExt};
 
 pub struct SharedBody {
-    encoded: Encoded,
+    encoded: EncodedBody,
     permit: Mutex<Weak<OwnedSemaphorePermit>>,
 }
 
@@ -33,7 +33,7 @@ impl AsRef<[u8]> for InFlight {
 }
 
 impl SharedBody {
-    pub fn new(encoded: Encoded) -> Arc<SharedBody> {
+    pub fn new(encoded: EncodedBody) -> Arc<SharedBody> {
         Arc::new(SharedBody { encoded, permit: Mutex::default() })
     }
 
@@ -41,20 +41,21 @@ impl SharedBody {
         self.encoded.bytes.len()
     }
 
-    /// Must be called inside of [`held::make`](super::held::make), which charges the client if the capacity is used up.
+    /// Must be called inside of [`held::make`](super::charging::make), which charges the client if the capacity is used
+    /// up.
     pub fn response(&self, context: &HttpContext, headers: HeaderMap) -> Response {
         let mut encoded = self.encoded.clone();
         let permit = (self.size() > limits::UNCOUNTED_BYTES).then(|| self.acquire(&context.shared_bodies));
         let Some(permit) = permit.flatten() else { return encoded.json(headers) };
         encoded.bytes = Bytes::from_owner(InFlight { bytes: encoded.bytes, _permit: permit });
         let mut response = encoded.json(headers);
-        response.extensions_mut().insert(Charged);
+        response.extensions_mut().insert(ChargedMarker);
         response
     }
 
     /// Panics unless a client would decode these bytes.
     pub fn assert_content(&self, fresh: &[u8]) {
-        let Encoded { bytes, gzip } = &self.encoded;
+        let EncodedBody { bytes, gzip } = &self.encoded;
         let mut inflated = Vec::new();
         let is_inflated = *gzip && flate2::read::GzDecoder::new(&bytes[..]).read_to_end(&mut inflated).is_ok();
         let plain = if is_inflated { &inflated[..] } else { &bytes[..] };
@@ -77,7 +78,7 @@ mod tests {
     #[test]
     fn a_body_counts_once_and_until_its_last_reader_is_done() {
         let capacity = Arc::new(Semaphore::new(15));
-        let [body, other] = [0, 1].map(|byte| SharedBody::new(Encoded::accepting(false, vec![byte; 10].into())));
+        let [body, other] = [0, 1].map(|byte| SharedBody::new(EncodedBody::accepting(false, vec![byte; 10].into())));
         let [fast, slow] = [(); 2].map(|()| body.acquire(&capacity).unwrap());
         drop(fast);
         assert!(other.acquire(&capacity).is_none());

@@ -10,7 +10,7 @@ use http::{HeaderMap, HeaderValue, Method, StatusCode};
 
 use crate::http::extract;
 use crate::http::server::reply::{self, Response};
-use crate::http::ui::{File, Ui};
+use crate::http::ui::{UiAssets, UiFile};
 
 /// The page runs only its own scripts, connects only to this agent, and never makes HTML from text.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; font-src 'self'; img-src 'self'; \
@@ -20,7 +20,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; f
 pub const OFF: &str = "The web page is off: start the agent with -ui, or set ui_config.enabled";
 
 /// Handles a request for the page, or returns `None` if the path is outside of it.
-pub async fn get(ui: &Ui, head: &Parts) -> Option<Response> {
+pub async fn get(ui: &UiAssets, head: &Parts) -> Option<Response> {
     if ![Method::GET, Method::HEAD].contains(&head.method) {
         return None;
     }
@@ -49,7 +49,7 @@ pub fn to(target: &str) -> Response {
     reply::empty(StatusCode::TEMPORARY_REDIRECT, location.collect())
 }
 
-fn sent(request: &HeaderMap, file: File) -> Response {
+fn sent(request: &HeaderMap, file: UiFile) -> Response {
     let tag = format!("W/\"{:x}\"", twox_hash::XxHash3_128::oneshot(&file.content));
     let mut headers = HeaderMap::from_iter([
         (CONTENT_TYPE, HeaderValue::from_static(file.kind)),
@@ -74,7 +74,7 @@ mod tests {
 
     #[test]
     fn a_file_that_the_browser_has_is_not_sent_again() {
-        let file = |content: &'static str| File { kind: "text/css", content: Bytes::from(content) };
+        let file = |content: &'static str| UiFile { kind: "text/css", content: Bytes::from(content) };
         let first = sent(&HeaderMap::new(), file("a"));
         assert_eq!(first.status(), StatusCode::OK);
         let known = HeaderMap::from_iter([(IF_NONE_MATCH, first.headers()[ETAG].clone())]);

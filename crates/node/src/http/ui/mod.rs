@@ -20,14 +20,14 @@ use crate::limits;
 use crate::world::{Disk, OpenMode};
 
 #[derive(Clone)]
-pub struct Ui {
+pub struct UiAssets {
     path: String,
     /// `None` for the files in the program.
     dir: Option<PathBuf>,
     disk: Arc<dyn Disk>,
 }
 
-pub struct File {
+pub struct UiFile {
     /// The media type.
     pub kind: &'static str,
     pub content: Bytes,
@@ -120,10 +120,10 @@ static FILES: &[(&str, &[u8])] = files! {
     "zookeeper.js"
 };
 
-impl Ui {
+impl UiAssets {
     /// `path` begins and ends with a slash.
-    pub fn new(path: &str, dir: Option<PathBuf>, disk: Arc<dyn Disk>) -> Ui {
-        Ui { path: path.into(), dir, disk }
+    pub fn new(path: &str, dir: Option<PathBuf>, disk: Arc<dyn Disk>) -> UiAssets {
+        UiAssets { path: path.into(), dir, disk }
     }
 
     /// Such as `/ui/`.
@@ -131,13 +131,13 @@ impl Ui {
         &self.path
     }
 
-    pub async fn file(&self, name: &str) -> Option<File> {
+    pub async fn file(&self, name: &str) -> Option<UiFile> {
         let content = match &self.dir {
             None => Bytes::from_static(FILES.iter().find(|(own, _)| *own == name)?.1),
             Some(dir) if is_plain(name) => self.read(dir.join(name)).await?,
             Some(_) => return None,
         };
-        Some(File { kind: kind(name), content })
+        Some(UiFile { kind: kind(name), content })
     }
 
     async fn read(&self, path: PathBuf) -> Option<Bytes> {
@@ -147,7 +147,7 @@ impl Ui {
     }
 }
 
-impl fmt::Debug for Ui {
+impl fmt::Debug for UiAssets {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Ui").field("path", &self.path).field("dir", &self.dir).finish_non_exhaustive()
     }

@@ -99,7 +99,7 @@ fn a_directory_gives_its_files_and_no_others() {
     for path in ["/page/index.html", "/page/a/b.js", "/page/.secret", "/key.pem"] {
         write(path).now_or_never().unwrap();
     }
-    let ui = Ui::new("/ui/", Some("/page".into()), disk);
+    let ui = UiAssets::new("/ui/", Some("/page".into()), disk);
     let file = |name: &str| ui.file(name).now_or_never().unwrap().map(|file| (file.kind, file.content));
     assert_eq!(file("a/b.js"), Some(("text/javascript; charset=utf-8", "/page/a/b.js".into())));
     for name in ["../key.pem", "a/../../key.pem", "%2e%2e/key.pem", ".secret", "/key.pem", "", "a//b.js", "none.js"] {

@@ -25,13 +25,13 @@ use crate::acl::{AccessLevel, AclResource, AclRules, AgentTokenPurpose, Authoriz
 use crate::api::decode::Unknown;
 use crate::api::login::Extended;
 use crate::api::{acl as api, json, phrase};
-use crate::http::parameters::{ETAG, FRESH, Parameter, WAIT, flag, text};
-use crate::http::routes::{By, Content, Handler, Permission, Route, ServerHandler, boxed};
-use crate::http::server::body::{self, Limit};
-use crate::http::server::document::Document;
-use crate::http::server::reply::{self, Failure};
-use crate::http::server_call::Reuse;
-use crate::http::{Call, Outcome, ServerCall, extract};
+use crate::http::parameters::{ETAG, FRESH, QueryParameterSpec, WAIT, flag, text};
+use crate::http::routes::{Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, ServerHandler, boxed};
+use crate::http::server::body::{self, BodyLimit};
+use crate::http::server::document::LazyJson;
+use crate::http::server::reply::{self, HttpError};
+use crate::http::server_call::BodyReuse;
+use crate::http::{HandlerResult, HttpCall, ServerCall, extract};
 use crate::secret::Secret;
 use crate::state::acl::identity::create_token;
 use crate::state::acl::{
@@ -44,17 +44,17 @@ use crate::store::{ReadResult, WatchScope};
 use crate::world::WallTime;
 use crate::{acl, limits, tokens};
 
-const WITH_POLICY: Parameter = text("policy", "Only results linked to the policy with this id.");
+const WITH_POLICY: QueryParameterSpec = text("policy", "Only results linked to the policy with this id.");
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/acl/bootstrap",
         docs: "Creates the first ACL token, which has all permissions.",
         parameters: &[],
-        body: Content::Json("The secret of the token (`BootstrapSecret`). Can be empty."),
+        body: RequestBodyKind::Json("The secret of the token (`BootstrapSecret`). Can be empty."),
         needs: &[],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, body| boxed(bootstrap(call, body))),
     },
     read_route(
@@ -74,9 +74,12 @@ pub static ROUTES: &[Route] = &[
         |call, _| boxed(tokens(call)),
     )
     .in_primary(primary::token_read),
-    write_route("/v1/acl/token", "Creates a token.", Content::Json("The token's policies and roles."), |call, body| {
-        boxed(set_token(call, body))
-    })
+    write_route(
+        "/v1/acl/token",
+        "Creates a token.",
+        RequestBodyKind::Json("The token's policies and roles."),
+        |call, body| boxed(set_token(call, body)),
+    )
     .in_primary(primary::token_change),
     read_route(
         "/v1/acl/token/self",
@@ -97,7 +100,7 @@ pub static ROUTES: &[Route] = &[
     conditional(write_route(
         "/v1/acl/token/{*accessor}",
         "Replaces a token or, if the path ends in `/clone`, creates a token with the same permissions.",
-        Content::Json("The whole token."),
+        RequestBodyKind::Json("The whole token."),
         |call, body| boxed(set_token(call, body)),
     ))
     .in_primary(primary::token_change),
@@ -113,7 +116,7 @@ pub static ROUTES: &[Route] = &[
     write_route(
         "/v1/acl/policy",
         "Creates a policy.",
-        Content::Json("The policy's `Name` and `Rules`."),
+        RequestBodyKind::Json("The policy's `Name` and `Rules`."),
         |call, body| boxed(set_policy(call, body)),
     )
     .in_primary(primary::always),
@@ -127,7 +130,7 @@ pub static ROUTES: &[Route] = &[
     conditional(write_route(
         "/v1/acl/policy/{*id}",
         "Replaces a policy.",
-        Content::Json("The whole policy."),
+        RequestBodyKind::Json("The whole policy."),
         |call, body| boxed(set_policy(call, body)),
     ))
     .in_primary(primary::always),
@@ -140,9 +143,12 @@ pub static ROUTES: &[Route] = &[
         &[Permission::Acl(AccessLevel::Read)],
         |call, _| boxed(roles(call)),
     ),
-    write_route("/v1/acl/role", "Creates a role.", Content::Json("The role's `Name` and policies."), |call, body| {
-        boxed(set_role(call, body))
-    })
+    write_route(
+        "/v1/acl/role",
+        "Creates a role.",
+        RequestBodyKind::Json("The role's `Name` and policies."),
+        |call, body| boxed(set_role(call, body)),
+    )
     .in_primary(primary::always),
     read_route(
         "/v1/acl/role/{*id}",
@@ -154,20 +160,20 @@ pub static ROUTES: &[Route] = &[
     conditional(write_route(
         "/v1/acl/role/{*id}",
         "Replaces a role.",
-        Content::Json("The whole role."),
+        RequestBodyKind::Json("The whole role."),
         |call, body| boxed(set_role(call, body)),
     ))
     .in_primary(primary::always),
     conditional(delete_route("/v1/acl/role/{*id}", "Deletes a role.", |call, _| boxed(delete_role(call))))
         .in_primary(primary::always),
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/agent/token/{*kind}",
         docs: "Sets an ACL token of this agent, such as `default`, which applies to requests without a token.",
         parameters: &[],
-        body: Content::Json("The secret, as `Token`. An empty string removes the token."),
+        body: RequestBodyKind::Json("The secret, as `Token`. An empty string removes the token."),
         needs: &[Permission::Agent(AccessLevel::Write)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, body| boxed(agent_token(call, body))),
     },
 ];
@@ -175,51 +181,56 @@ pub static ROUTES: &[Route] = &[
 const fn read_route(
     path: &'static str,
     docs: &'static str,
-    parameters: &'static [&'static [Parameter]],
+    parameters: &'static [&'static [QueryParameterSpec]],
     needs: &'static [Permission],
     handler: ServerHandler,
-) -> Route {
-    Route {
+) -> HttpRoute {
+    HttpRoute {
         method: Method::GET,
         path,
         docs,
         parameters,
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs,
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(handler),
     }
 }
 
-const fn write_route(path: &'static str, docs: &'static str, body: Content, handler: ServerHandler) -> Route {
-    Route {
+const fn write_route(
+    path: &'static str,
+    docs: &'static str,
+    body: RequestBodyKind,
+    handler: ServerHandler,
+) -> HttpRoute {
+    HttpRoute {
         method: Method::PUT,
         path,
         docs,
         parameters: &[],
         body,
         needs: &[Permission::Acl(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(handler),
     }
 }
 
 /// The same route with the parameter `etag`.
-const fn conditional(mut route: Route) -> Route {
+const fn conditional(mut route: HttpRoute) -> HttpRoute {
     route.parameters = &[ETAG];
     route
 }
 
-const fn delete_route(path: &'static str, docs: &'static str, handler: ServerHandler) -> Route {
-    let (method, body) = (Method::DELETE, Content::Nothing);
-    Route {
+const fn delete_route(path: &'static str, docs: &'static str, handler: ServerHandler) -> HttpRoute {
+    let (method, body) = (Method::DELETE, RequestBodyKind::Nothing);
+    HttpRoute {
         method,
         path,
         docs,
         parameters: &[],
         body,
         needs: &[Permission::Acl(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(handler),
     }
 }
@@ -231,11 +242,11 @@ const ROLE: &str = "/v1/acl/role/";
 pub(crate) const HIDDEN: &str = "<hidden>";
 
 /// `PUT /v1/acl/bootstrap`
-pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
+pub async fn bootstrap(call: ServerCall, body: Body) -> HandlerResult {
     is_on(&call)?;
     // The operator expects the tokens of the primary here, and so will never take the first one.
     if let Some(primary) = &call.context.config.primary {
-        return Err(Failure::internal(format!(
+        return Err(HttpError::internal(format!(
             "Only the primary datacenter {primary} can bootstrap access control: send the request there. Its tokens count \
              here once the servers have acl.tokens.replication"
         )));
@@ -258,7 +269,7 @@ pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
     let origin = Origin::new(request, None, None);
     let Response { revision, reply } =
         call.store.unchecked().write_if_effective(origin, Command::Acl(Box::new(change))).await?;
-    match reply.map_err(|refusal| Failure::refused(&refusal, Failure::internal))? {
+    match reply.map_err(|refusal| HttpError::refused(&refusal, HttpError::internal))? {
         Reply::Done(true) => {
             tokens::has_reset(world, dir).await;
             // Nobody else knows the secret, so the response must not depend on another read.
@@ -268,7 +279,7 @@ pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
         }
         Reply::Done(false) => {
             let index = call.store.unchecked().read_local(State::bootstrapped);
-            Err(Failure::new(
+            Err(HttpError::new(
                 StatusCode::FORBIDDEN,
                 format!(
                     "{}: {} (reset index: {index}). If the first token is lost, write \
@@ -284,7 +295,7 @@ pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
 }
 
 /// `GET /v1/acl/tokens`
-pub async fn tokens(call: ServerCall) -> Outcome {
+pub async fn tokens(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let id =
         |name| call.query.text(name).filter(|id| !id.is_empty()).map(|id| Uuid::try_parse(&id).unwrap_or_default());
@@ -305,18 +316,18 @@ pub async fn tokens(call: ServerCall) -> Outcome {
         let mut rows = owned(acl.tokens_with(&links).filter(|(_, row)| !row.has_expired(state, || now)));
         // By age, with the anonymous token last, as in Consul.
         rows.sort_by_key(|(id, row)| (*id == ANONYMOUS, row.create_index));
-        Document::list(rows, move |(id, row)| token_of(&acl, *id, row, has_secrets))
+        LazyJson::list(rows, move |(id, row)| token_of(&acl, *id, row, has_secrets))
     };
-    call.respond_with_subject(everything(), Reuse::Never, all).await
+    call.respond_with_subject(everything(), BodyReuse::Never, all).await
 }
 
-/// The handles of rows for a [`Document`].
+/// The handles of rows for a [`LazyJson`].
 fn owned<'a, R: 'a>(rows: impl Iterator<Item = (Uuid, &'a Arc<R>)>) -> Vec<(Uuid, Arc<R>)> {
     rows.map(|(id, row)| (id, row.clone())).collect()
 }
 
 /// `GET /v1/acl/token/self`
-pub async fn own_token(call: ServerCall) -> Outcome {
+pub async fn own_token(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let wants_subject = call.query.switch("subject")?;
     let look = |state: &State, _: &Authorizer| {
@@ -332,7 +343,7 @@ pub async fn own_token(call: ServerCall) -> Outcome {
 }
 
 /// `GET /v1/acl/token/:accessor`
-pub async fn token(call: ServerCall) -> Outcome {
+pub async fn token(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let id = accessor(&named(&call, TOKEN, "token AccessorID")?)?;
     let expanded = call.query.switch("expanded")?;
@@ -341,7 +352,7 @@ pub async fn token(call: ServerCall) -> Outcome {
         let row =
             acl.token(id).filter(|row| !row.has_expired(state, || call.context.access.time())).ok_or_else(no_token)?;
         let token = token_of(acl, id, row, may_write(authorizer));
-        let body = if expanded { behind(&call, acl, row, token) } else { Document::value(&token) };
+        let body = if expanded { behind(&call, acl, row, token) } else { LazyJson::value(&token) };
         Ok(ReadResult { value: Some((body, state.etag(&Editable::Token(id)))), index: state.index_of(Subject::Acl) })
     };
     let response = call.read(&call.query.read_options()?, everything(), look).await?;
@@ -350,7 +361,7 @@ pub async fn token(call: ServerCall) -> Outcome {
 }
 
 /// `PUT /v1/acl/token`, also with an accessor at the end.
-pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
+pub async fn set_token(call: ServerCall, body: Body) -> HandlerResult {
     is_on(&call)?;
     let path = extract::rest(&call.head.uri, TOKEN)?;
     if let Some(of) = path.strip_suffix("/clone") {
@@ -362,12 +373,12 @@ pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
         && !asked.accessor_id.is_empty()
         && accessor(&asked.accessor_id)? != id
     {
-        return Err(Failure::bad_request("The accessor in the path differs from that in the body"));
+        return Err(HttpError::bad_request("The accessor in the path differs from that in the body"));
     }
     let world = &call.context.world;
     let created = call.context.access.time();
     if let Some(id) = named.filter(|_| asked.expiration_ttl.is_some_and(|ttl| ttl.0 != 0)) {
-        return Err(Failure::internal(format!(
+        return Err(HttpError::internal(format!(
             "Cannot change expiration time of {id}: leave out ExpirationTTL, or make a new token"
         )));
     }
@@ -379,9 +390,9 @@ pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
     if let Some(method) = extension.auth_method.take()
         && !resolve(&call, |acl| named.and_then(|id| acl.auth_method_of(id)) == Some(&method)).await?
     {
-        return Err(Failure::internal("Only a login sets the AuthMethod of a token: leave it out"));
+        return Err(HttpError::internal("Only a login sets the AuthMethod of a token: leave it out"));
     }
-    let grants = resolve(&call, |acl| grants(acl, &asked)).await?.map_err(Failure::internal)?;
+    let grants = resolve(&call, |acl| grants(acl, &asked)).await?.map_err(HttpError::internal)?;
     let secret = match (asked.secret_id.is_empty(), named) {
         (true, None) => world.entropy.uuid().to_string(),
         (true, Some(_)) => String::new(),
@@ -406,7 +417,7 @@ pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
     if named.is_none()
         && call.store.unchecked().read_local(|state| publishes_a_secret(state.acl(), id, &token.secret.0))
     {
-        return Err(Failure::internal(
+        return Err(HttpError::internal(
             "An AccessorID is public, and must not be the SecretID of any token: choose another",
         ));
     }
@@ -422,14 +433,14 @@ fn publishes_a_secret(acl: &Acl, accessor: Uuid, secret: &str) -> bool {
     is_accessor || acl.by_secret(&accessor.to_string()).is_some()
 }
 
-async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> Outcome {
+async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> HandlerResult {
     let api::Copied { description } = body::json(call, &read_bytes(call, body).await?, Unknown::Ignored)?;
     let (world, id) = (&call.context.world, call.new_id()?);
     let find = |acl: &Acl| (acl.token(of).cloned(), acl.extension(Owner::Token(of)).cloned(), acl.principal(of));
     let (row, extension, principal) = resolve(call, find).await?;
     let (row, extension) = (row.ok_or_else(no_token)?, extension.as_deref().cloned().unwrap_or_default());
     if extension.auth_method.is_some() {
-        return Err(Failure::internal("A token from a login cannot be cloned: log in again"));
+        return Err(HttpError::internal("A token from a login cannot be cloned: log in again"));
     }
     let description = if description.is_empty() { row.token.description.clone() } else { description };
     let (secret, created) = (Secret(world.entropy.uuid().to_string()), call.context.access.time());
@@ -445,14 +456,14 @@ async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> Outcome {
     store_token(call, Change::Identity(change), id).await
 }
 
-async fn store_token(call: &ServerCall, change: Change, id: Uuid) -> Outcome {
+async fn store_token(call: &ServerCall, change: Change, id: Uuid) -> HandlerResult {
     change_or_refuse(call, change).await?;
     let stored = made(call, |acl| acl.token(id).map(|row| token_of(acl, id, row, true))).await?;
     respond(call, &stored)
 }
 
 /// `DELETE /v1/acl/token/:accessor`
-pub async fn delete_token(call: ServerCall) -> Outcome {
+pub async fn delete_token(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let id = accessor(&named(&call, TOKEN, "token AccessorID")?)?;
     // So whoever deletes tokens keeps one that can create others. This server has just authorized it, so it knows it.
@@ -461,24 +472,24 @@ pub async fn delete_token(call: ServerCall) -> Outcome {
         .unchecked()
         .read_local(|state| state.acl().by_secret(call.caller.token()).is_some_and(|(own, _)| own == id))
     {
-        return Err(Failure::internal("A token cannot delete itself: use another token with the right acl:write"));
+        return Err(HttpError::internal("A token cannot delete itself: use another token with the right acl:write"));
     }
     delete(&call, Change::DropToken(id), "token").await
 }
 
 /// `GET /v1/acl/policies`
-pub async fn policies(call: ServerCall) -> Outcome {
+pub async fn policies(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let all = |state: &State, _: &Authorizer| {
         let mut rows = owned(state.acl().all_policies());
         rows.sort_by(|(_, a), (_, b)| a.policy.name.cmp(&b.policy.name));
-        Document::list(rows, |(id, row)| api::PolicyHead::from(policy_of(*id, row)))
+        LazyJson::list(rows, |(id, row)| api::PolicyHead::from(policy_of(*id, row)))
     };
-    call.respond_with_subject(everything(), Reuse::Watchers, all).await
+    call.respond_with_subject(everything(), BodyReuse::Watchers, all).await
 }
 
 /// `GET /v1/acl/policy/:id`, and `name/:name`
-pub async fn policy(call: ServerCall) -> Outcome {
+pub async fn policy(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let asked = named(&call, POLICY, "policy ID")?;
     one(&call, |acl| {
@@ -499,13 +510,13 @@ fn storable(rules: String) -> Result<String, String> {
 }
 
 /// `PUT /v1/acl/policy`, also with an id at the end.
-pub async fn set_policy(call: ServerCall, body: Body) -> Outcome {
+pub async fn set_policy(call: ServerCall, body: Body) -> HandlerResult {
     is_on(&call)?;
     let asked: api::Policy = read(&call, body).await?;
     let (id, new) = id_to_set(&call, POLICY, &asked.id).await?;
     fine_name("policy", &asked.name, "/-_")?;
     let rules = call.store.run_parser(&call.caller, asked.rules.len(), move || storable(asked.rules)).await?;
-    let rules = rules.map_err(|reason| Failure::internal(format!("The rules cannot be read: {reason}")))?;
+    let rules = rules.map_err(|reason| HttpError::internal(format!("The rules cannot be read: {reason}")))?;
     let policy = Policy {
         name: asked.name.clone(),
         description: asked.description,
@@ -514,7 +525,7 @@ pub async fn set_policy(call: ServerCall, body: Body) -> Outcome {
     };
     // Nobody could undo it here.
     if id == crate::state::acl::MANAGEMENT && !policy.datacenters.is_empty() {
-        return Err(Failure::internal(
+        return Err(HttpError::internal(
             "Changing the Datacenters of the builtin global-management policy is not permitted",
         ));
     }
@@ -523,14 +534,14 @@ pub async fn set_policy(call: ServerCall, body: Body) -> Outcome {
 }
 
 /// `DELETE /v1/acl/policy/:id`
-pub async fn delete_policy(call: ServerCall) -> Outcome {
+pub async fn delete_policy(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let id = accessor(&named(&call, POLICY, "policy ID")?)?;
     delete(&call, Change::DropPolicy(id), "policy").await
 }
 
 /// `GET /v1/acl/roles`
-pub async fn roles(call: ServerCall) -> Outcome {
+pub async fn roles(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let policy =
         call.query.text("policy").filter(|id| !id.is_empty()).map(|id| Uuid::try_parse(&id).unwrap_or_default());
@@ -538,13 +549,13 @@ pub async fn roles(call: ServerCall) -> Outcome {
         let acl = state.acl().clone();
         let mut rows = owned(acl.roles_with(policy));
         rows.sort_by(|(_, a), (_, b)| a.role.name.cmp(&b.role.name));
-        Document::list(rows, move |(id, row)| role_of(&acl, *id, row))
+        LazyJson::list(rows, move |(id, row)| role_of(&acl, *id, row))
     };
-    call.respond_with_subject(everything(), Reuse::Watchers, all).await
+    call.respond_with_subject(everything(), BodyReuse::Watchers, all).await
 }
 
 /// `GET /v1/acl/role/:id`, and `name/:name`
-pub async fn role(call: ServerCall) -> Outcome {
+pub async fn role(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let asked = named(&call, ROLE, "role ID")?;
     one(&call, |acl| {
@@ -556,11 +567,11 @@ pub async fn role(call: ServerCall) -> Outcome {
 }
 
 /// `PUT /v1/acl/role`, also with an id at the end.
-pub async fn set_role(call: ServerCall, body: Body) -> Outcome {
+pub async fn set_role(call: ServerCall, body: Body) -> HandlerResult {
     is_on(&call)?;
     let (asked, extension) = read_extended::<api::Role>(&call, body).await?;
     if extension.auth_method.is_some() {
-        return Err(Failure::bad_request("A role has no AuthMethod: a binding rule gives it to logins"));
+        return Err(HttpError::bad_request("A role has no AuthMethod: a binding rule gives it to logins"));
     }
     let (id, new) = id_to_set(&call, ROLE, &asked.id).await?;
     fine_name("role", &asked.name, "-_")?;
@@ -570,21 +581,21 @@ pub async fn set_role(call: ServerCall, body: Body) -> Outcome {
         node_identities: asked.node_identities,
         ..Default::default()
     };
-    let grants = resolve(&call, |acl| grants(acl, &links)).await?.map_err(Failure::internal)?;
+    let grants = resolve(&call, |acl| grants(acl, &links)).await?.map_err(HttpError::internal)?;
     let role = Role { name: asked.name.clone(), description: asked.description, grants };
     change_or_refuse(&call, Change::SetRole { id, new, role }.extended(extension)).await?;
     respond(&call, &made(&call, |acl| acl.role(id).map(|row| role_of(acl, id, row))).await?)
 }
 
 /// `DELETE /v1/acl/role/:id`
-pub async fn delete_role(call: ServerCall) -> Outcome {
+pub async fn delete_role(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let id = accessor(&named(&call, ROLE, "role ID")?)?;
     delete(&call, Change::DropRole(id), "role").await
 }
 
 /// `PUT /v1/agent/token/:kind`
-pub async fn agent_token(call: Call, body: Body) -> Outcome {
+pub async fn agent_token(call: HttpCall, body: Body) -> HandlerResult {
     is_on(&call)?;
     let kind = extract::rest(&call.head.uri, "/v1/agent/token/")?;
     let asked: api::AgentToken = read(&call, body).await?;
@@ -594,18 +605,18 @@ pub async fn agent_token(call: Call, body: Body) -> Outcome {
             "An agent has no token {kind:?}: there are default, agent, agent_recovery, replication, \
              config_file_service_registration and dns"
         );
-        Failure::new(StatusCode::NOT_FOUND, text)
+        HttpError::new(StatusCode::NOT_FOUND, text)
     })?;
     call.context.tokens.give(purpose, Secret(asked.token)).await?;
     Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
 }
 
 /// Consul's clients recognize a datacenter without access control by this status.
-fn is_on(call: &Call) -> Result<(), Failure> {
+fn is_on(call: &HttpCall) -> Result<(), HttpError> {
     if call.context.access.is_on() {
         return Ok(());
     }
-    Err(Failure::new(StatusCode::UNAUTHORIZED, phrase::ACL_DISABLED))
+    Err(HttpError::new(StatusCode::UNAUTHORIZED, phrase::ACL_DISABLED))
 }
 
 fn everything() -> WatchScope {
@@ -616,11 +627,11 @@ fn may_write(authorizer: &Authorizer) -> bool {
     authorizer.permissions().allows(AclResource::Acl, "", AccessLevel::Write)
 }
 
-fn no_token() -> Failure {
-    Failure::new(StatusCode::FORBIDDEN, phrase::ACL_NOT_FOUND)
+fn no_token() -> HttpError {
+    HttpError::new(StatusCode::FORBIDDEN, phrase::ACL_NOT_FOUND)
 }
 
-fn respond(call: &Call, body: &impl Serialize) -> Outcome {
+fn respond(call: &HttpCall, body: &impl Serialize) -> HandlerResult {
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(body, call.style())))
 }
 
@@ -628,22 +639,22 @@ fn json_of(body: &impl Serialize) -> serde_json::Value {
     serde_json::to_value(body).unwrap_or_default()
 }
 
-async fn read_bytes(call: &Call, body: Body) -> Result<bytes::Bytes, Failure> {
-    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
+async fn read_bytes(call: &HttpCall, body: Body) -> Result<bytes::Bytes, HttpError> {
+    let limit = BodyLimit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     call.read_body(body, &limit).await
 }
 
-async fn read<T: DeserializeOwned>(call: &Call, body: Body) -> Result<T, Failure> {
+async fn read<T: DeserializeOwned>(call: &HttpCall, body: Body) -> Result<T, HttpError> {
     body::json(call, &read_bytes(call, body).await?, Unknown::Refused)
 }
 
 /// Reads a token or a role.
-async fn read_extended<T: DeserializeOwned>(call: &Call, body: Body) -> Result<(T, Extension), Failure> {
+async fn read_extended<T: DeserializeOwned>(call: &HttpCall, body: Body) -> Result<(T, Extension), HttpError> {
     let document = body::json(call, &read_bytes(call, body).await?, Unknown::Refused)?;
     let Extended { base, extension } = Extended::decode(document, Unknown::Refused)
-        .map_err(|error| Failure::bad_request(format!("Request decode failed: {error}")))?;
+        .map_err(|error| HttpError::bad_request(format!("Request decode failed: {error}")))?;
     let extension = Extension::from(extension);
-    extension.templates.iter().try_for_each(|templated| templated.rules().map(drop)).map_err(Failure::internal)?;
+    extension.templates.iter().try_for_each(|templated| templated.rules().map(drop)).map_err(HttpError::internal)?;
     Ok((base, extension))
 }
 
@@ -651,84 +662,84 @@ async fn read_extended<T: DeserializeOwned>(call: &Call, body: Body) -> Result<(
 async fn one<T: Serialize + Send + 'static>(
     call: &ServerCall,
     find: impl Fn(&Acl) -> Option<(T, Option<Editable>)> + Sync,
-) -> Outcome {
+) -> HandlerResult {
     let look = |state: &State, _: &Authorizer| {
         let value = find(state.acl()).map(|(body, object)| (body, object.and_then(|object| state.etag(&object))));
         Ok(ReadResult { value, index: state.index_of(Subject::Acl) })
     };
     let response = call.read(&call.query.read_options()?, everything(), look).await?;
     let Some((found, etag)) = &response.value else {
-        return Err(Failure::new(StatusCode::NOT_FOUND, "ACL not found: there is none with this id or name"));
+        return Err(HttpError::new(StatusCode::NOT_FOUND, "ACL not found: there is none with this id or name"));
     };
     let headers = reply::with_etag(reply::indexed(&response), etag.as_deref());
     Ok(reply::json(&call.head.headers, headers, json::to_vec(found, call.style())))
 }
 
-async fn change_or_refuse(call: &ServerCall, change: Change) -> Result<(), Failure> {
+async fn change_or_refuse(call: &ServerCall, change: Change) -> Result<(), HttpError> {
     super::kv::done(write_change(call, change).await?).map(drop)
 }
 
 /// Consul responds with 500 to an invalid change.
-async fn write_change(call: &ServerCall, change: Change) -> Result<Reply, Failure> {
-    call.write_or(Command::Acl(Box::new(change)), Failure::internal).await
+async fn write_change(call: &ServerCall, change: Change) -> Result<Reply, HttpError> {
+    call.write_or(Command::Acl(Box::new(change)), HttpError::internal).await
 }
 
-async fn delete(call: &ServerCall, change: Change, what: &str) -> Outcome {
+async fn delete(call: &ServerCall, change: Change, what: &str) -> HandlerResult {
     match write_change(call, change).await? {
-        Reply::Done(false) => Err(Failure::new(StatusCode::NOT_FOUND, phrase::nothing_to_delete(what))),
+        Reply::Done(false) => Err(HttpError::new(StatusCode::NOT_FOUND, phrase::nothing_to_delete(what))),
         reply => super::kv::done(reply),
     }
 }
 
 /// The rest of the path after a route.
-fn named(call: &Call, route: &str, what: &str) -> Result<String, Failure> {
+fn named(call: &HttpCall, route: &str, what: &str) -> Result<String, HttpError> {
     let name = extract::rest(&call.head.uri, route)?;
-    if name.is_empty() { Err(Failure::bad_request(format!("Missing {what}"))) } else { Ok(name) }
+    if name.is_empty() { Err(HttpError::bad_request(format!("Missing {what}"))) } else { Ok(name) }
 }
 
 /// The id of the policy or role to store, and whether it is new.
-async fn id_to_set(call: &ServerCall, route: &str, asked: &str) -> Result<(Uuid, bool), Failure> {
+async fn id_to_set(call: &ServerCall, route: &str, asked: &str) -> Result<(Uuid, bool), HttpError> {
     match extract::rest(&call.head.uri, route)? {
         path if !path.is_empty() && (asked.is_empty() || asked == path) => Ok((accessor(&path)?, false)),
-        path if !path.is_empty() => Err(Failure::bad_request("The id in the path differs from that in the body")),
+        path if !path.is_empty() => Err(HttpError::bad_request("The id in the path differs from that in the body")),
         _ if asked.is_empty() => Ok((call.new_id()?, true)),
-        _ => Err(Failure::bad_request("A new policy or role gets its ID from the cluster: leave it out")),
+        _ => Err(HttpError::bad_request("A new policy or role gets its ID from the cluster: leave it out")),
     }
 }
 
 /// Parses an id. Consul responds with 500 to an invalid one.
-fn accessor(text: &str) -> Result<Uuid, Failure> {
+fn accessor(text: &str) -> Result<Uuid, HttpError> {
     let known = if text == "anonymous" { Some(ANONYMOUS) } else { Uuid::try_parse(text).ok() };
-    known.ok_or_else(|| Failure::internal(format!("{text:?} is not an id: an id is a UUID with 36 characters")))
+    known.ok_or_else(|| HttpError::internal(format!("{text:?} is not an id: an id is a UUID with 36 characters")))
 }
 
 /// Refuses the placeholder that a client has read instead of a secret, and now writes back. The stored secret cannot
 /// stand in for it: the client could then use permissions that it does not have.
-pub(crate) fn check_not_hidden(secret: &str) -> Result<(), Failure> {
+pub(crate) fn check_not_hidden(secret: &str) -> Result<(), HttpError> {
     if secret != HIDDEN {
         return Ok(());
     }
-    Err(Failure::internal(format!(
+    Err(HttpError::internal(format!(
         "Token is {HIDDEN:?}, which stands for a secret that only acl:write may see: send a real secret, or none"
     )))
 }
 
 /// Checks a secret that the client has chosen. It keeps its spelling, because secrets are compared byte by byte.
-fn new_secret(text: &str) -> Result<String, Failure> {
+fn new_secret(text: &str) -> Result<String, HttpError> {
     match Uuid::try_parse(text) {
-        Err(_) => Err(Failure::internal("A secret of your own must be a UUID, so that nobody can guess it")),
+        Err(_) => Err(HttpError::internal("A secret of your own must be a UUID, so that nobody can guess it")),
         // Consul reserves these.
-        Ok(id) if id.as_u128() < 0x100 => Err(Failure::internal("Secrets that begin with zeros are reserved")),
+        Ok(id) if id.as_u128() < 0x100 => Err(HttpError::internal("Secrets that begin with zeros are reserved")),
         Ok(_) => Ok(text.into()),
     }
 }
 
-fn fine_name(what: &str, name: &str, also: &str) -> Result<(), Failure> {
+fn fine_name(what: &str, name: &str, also: &str) -> Result<(), HttpError> {
     let fine = |c: char| c.is_ascii_alphanumeric() || also.contains(c);
     if !name.is_empty() && name.len() <= limits::MAX_ACL_NAME && name.chars().all(fine) {
         return Ok(());
     }
-    Err(Failure::internal(format!(
+    Err(HttpError::internal(format!(
         "The name of a {what} has 1 to {} letters, digits and any of {also:?}; found {name:?}",
         limits::MAX_ACL_NAME
     )))

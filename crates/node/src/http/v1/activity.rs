@@ -7,30 +7,30 @@ use http::{HeaderMap, Method};
 use crate::api::json;
 use crate::api::summary::Moment;
 use crate::http::parameters::number;
-use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
+use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
 use crate::http::server::reply;
-use crate::http::{HttpContext, Outcome, ServerCall};
+use crate::http::{HandlerResult, HttpContext, ServerCall};
 use crate::limits::{ACTIVITY_INTERVAL, ACTIVITY_MOMENTS};
 use crate::opaque::Opaque;
 use crate::store::Store;
 use crate::sync::MutexExt;
 
-pub static ROUTES: &[Route] = &[Route {
+pub static ROUTES: &[HttpRoute] = &[HttpRoute {
     method: Method::GET,
     path: "/v1/agent/activity",
     docs: "Lists periodic samples of the number of reads, the number of writes and the newest index.",
     parameters: &[&[number("since", "Only samples after this time, in milliseconds since 1970.")]],
-    body: Content::Nothing,
+    body: RequestBodyKind::Nothing,
     needs: &[Permission::Agent(AccessLevel::Read)],
-    by: By::Server,
+    by: ServedBy::Server,
     handler: Handler::Server(|call, _| boxed(get(call))),
 }];
 
 /// The remembered moments, oldest first. Older moments are thinned out.
 #[derive(Default)]
-pub struct Activity(Mutex<Vec<Moment>>);
+pub struct ActivityHistory(Mutex<Vec<Moment>>);
 
-impl Activity {
+impl ActivityHistory {
     fn note(&self, moment: Moment) {
         // No code panics while it holds this lock.
         let mut moments = self.0.locked();
@@ -79,7 +79,7 @@ pub async fn note(context: Opaque<HttpContext>, store: Store) {
 }
 
 /// `GET /v1/agent/activity`
-pub async fn get(call: ServerCall) -> Outcome {
+pub async fn get(call: ServerCall) -> HandlerResult {
     let moments = call.context.activity.since(call.query.index("since")?.unwrap_or(0));
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&moments, call.style())))
 }
@@ -90,7 +90,7 @@ mod tests {
 
     #[test]
     fn what_is_long_ago_is_remembered_in_fewer_moments_and_never_forgotten() {
-        let activity = Activity::default();
+        let activity = ActivityHistory::default();
         let most = ACTIVITY_MOMENTS as u64;
         for time in 1..=10 * most {
             activity.note(Moment { time, index: time, writes: 0, reads: 0 });

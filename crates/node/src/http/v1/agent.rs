@@ -12,56 +12,56 @@ use crate::api::coordinate::Coord;
 use crate::api::json;
 use crate::context::Backend;
 use crate::gossip::{Gossip, MemberStatus};
-use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::reply::{self, Failure};
+use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::reply::{self, HttpError};
 use crate::http::ui;
-use crate::http::{Ask, Call, HttpContext, Outcome};
+use crate::http::{Ask, HandlerResult, HttpCall, HttpContext};
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::GET,
         path: "/v1/agent/self",
         docs: "Describes this node: its configuration, its membership and its metrics.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Agent(AccessLevel::Read)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(own(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/agent/reload",
         docs: "Reads the configuration again: services, checks and the log level take effect at once.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Agent(AccessLevel::Write)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(reload(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/agent/version",
         docs: "Shows this program's version.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(version(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/",
         docs: "Redirects to the web UI, or returns the program's name if the UI is off.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(root(call))),
     },
 ];
 
 /// `GET /v1/agent/self`
-pub async fn own(call: Call) -> Outcome {
+pub async fn own(call: HttpCall) -> HandlerResult {
     let style = call.style();
     let identity = &call.context.identity;
     let body = AgentSelf {
@@ -111,7 +111,7 @@ fn fingerprint(context: &HttpContext) -> [(&'static str, serde_json::Value); 12]
 }
 
 /// Metrics for people, in sections. They have Consul's names where Consul has them.
-fn stats(context: &HttpContext) -> Stats {
+fn stats(context: &HttpContext) -> AgentStats {
     let mut stats = match &context.backend {
         Backend::Server(store) => store.unchecked().stats(),
         Backend::Client(carrier) => BTreeMap::from([
@@ -148,7 +148,7 @@ fn stats(context: &HttpContext) -> Stats {
     stats
 }
 
-type Stats = BTreeMap<&'static str, BTreeMap<&'static str, String>>;
+type AgentStats = BTreeMap<&'static str, BTreeMap<&'static str, String>>;
 
 fn debug_config(context: &HttpContext) -> DebugConfig {
     let (config, nowhere) = (&context.config, SocketAddr::new(context.identity.advertise, 0));
@@ -165,17 +165,17 @@ fn debug_config(context: &HttpContext) -> DebugConfig {
 }
 
 /// `PUT /v1/agent/reload`
-pub async fn reload(call: Call) -> Outcome {
+pub async fn reload(call: HttpCall) -> HandlerResult {
     let (responder, done) = oneshot::channel();
     let asked = call.context.node.asks.send(Ask::Reload(responder)).await.is_ok();
     match done.await {
-        Ok(done) if asked => done.map(|()| reply::empty(StatusCode::OK, HeaderMap::new())).map_err(Failure::from),
-        _ => Err(Failure::internal("This agent has no configuration to reload")),
+        Ok(done) if asked => done.map(|()| reply::empty(StatusCode::OK, HeaderMap::new())).map_err(HttpError::from),
+        _ => Err(HttpError::internal("This agent has no configuration to reload")),
     }
 }
 
 /// `GET /v1/agent/version`
-pub async fn version(call: Call) -> Outcome {
+pub async fn version(call: HttpCall) -> HandlerResult {
     let style = call.style();
     let human_version = call.context.identity.version;
     let body = Version { sha: REVISION, build_date: BUILD_DATE, human_version, fips: "" };
@@ -183,7 +183,7 @@ pub async fn version(call: Call) -> Outcome {
 }
 
 /// `GET /`
-pub async fn root(call: Call) -> Outcome {
+pub async fn root(call: HttpCall) -> HandlerResult {
     Ok(match &call.context.config.ui {
         Some(ui) => ui::handler::to(ui.path()),
         None => {

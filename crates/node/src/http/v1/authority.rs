@@ -10,11 +10,11 @@ use crate::api::json;
 use crate::api::time::date;
 use crate::error::Error;
 use crate::http::parameters::{CACHED, FRESH, WAIT, flag};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::document::Document;
-use crate::http::server::reply::{self, Failure};
-use crate::http::server_call::Reuse;
-use crate::http::{Outcome, ServerCall};
+use crate::http::routes::{Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::document::LazyJson;
+use crate::http::server::reply::{self, HttpError};
+use crate::http::server_call::BodyReuse;
+use crate::http::{HandlerResult, ServerCall};
 use crate::leader::authority;
 use crate::state::{Authority, Command, Reply, RootRow, State, Subject};
 use crate::store::{ReadOptions, WatchScope};
@@ -26,78 +26,78 @@ use crate::world::World;
 pub const ROOTS: &str = "/v1/agent/connect/ca/roots";
 pub const SIGN: &str = "/v1/connect/ca/sign";
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::GET,
         path: ROOTS,
         docs: "Lists the root certificates of the service mesh (blocking).",
         parameters: &[FRESH, WAIT, &[CACHED]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(roots(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/connect/ca/roots",
         docs: "Lists the root certificates of the service mesh, if the mesh is enabled (blocking).",
         parameters: &[FRESH, WAIT, &[flag("pem", "Only the certificates, in PEM.")]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(mesh_roots(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/connect/ca/configuration",
         docs: "Shows the configuration of the certificate authority, without a private key.",
         parameters: &[FRESH],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Operator(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(configuration(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/connect/ca/configuration",
         docs: "Configures the certificate authority, and rotates the root certificate if the key changes.",
         parameters: &[],
-        body: Content::Json("`Provider` and `Config`."),
+        body: RequestBodyKind::Json("`Provider` and `Config`."),
         needs: &[Permission::Operator(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, body| boxed(configure(call, body))),
     },
-    Route {
+    HttpRoute {
         method: Method::POST,
         path: "/v1/connect/ca/rotate",
         docs: "Replaces the root certificate and its private key.",
         parameters: &[&[flag("revoke", "Stops trusting certificates signed by earlier roots.")]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Operator(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(rotate(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::POST,
         path: SIGN,
         docs: "Signs a service's public key; agents call this route to get leaf certificates.",
         parameters: &[],
-        body: Content::Json("`Service` and `PublicKey`."),
+        body: RequestBodyKind::Json("`Service` and `PublicKey`."),
         needs: &[Permission::Service(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, body| boxed(sign(call, body))),
     },
 ];
 
 /// `GET /v1/agent/connect/ca/roots`. Some clients wait for it also without a mesh.
-async fn roots(call: ServerCall) -> Outcome {
+async fn roots(call: ServerCall) -> HandlerResult {
     let world = cluster_world(&call);
-    let roots = move |state: &State, _: &Authorizer| Document::value(&to_api(&world, state.authority()));
-    call.respond_with_subject(WatchScope::Prefix(Subject::Root, "".into()), Reuse::Never, roots).await
+    let roots = move |state: &State, _: &Authorizer| LazyJson::value(&to_api(&world, state.authority()));
+    call.respond_with_subject(WatchScope::Prefix(Subject::Root, "".into()), BodyReuse::Never, roots).await
 }
 
 /// `GET /v1/connect/ca/roots`
-async fn mesh_roots(call: ServerCall) -> Outcome {
+async fn mesh_roots(call: ServerCall) -> HandlerResult {
     call.require_mesh()?;
     if !call.query.switch("pem")? {
         return roots(call).await;
@@ -141,20 +141,20 @@ fn root_to_api(RootRow { root, create_index }: &RootRow) -> Root {
     body
 }
 
-async fn newest(call: &ServerCall, options: &ReadOptions) -> Result<Authority, Failure> {
+async fn newest(call: &ServerCall, options: &ReadOptions) -> Result<Authority, HttpError> {
     call.require_mesh()?;
     Ok(call.read_once(options, |state, _| Ok(state.authority().clone())).await?.value.unwrap_or_default())
 }
 
 /// `GET /v1/connect/ca/configuration`
-async fn configuration(call: ServerCall) -> Outcome {
+async fn configuration(call: ServerCall) -> HandlerResult {
     let mut configuration = authority::configuration(&newest(&call, &call.query.freshness()?).await?);
     configuration.config = configuration.public_fields();
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&configuration, call.style())))
 }
 
 /// `PUT /v1/connect/ca/configuration`
-async fn configure(call: ServerCall, body: Body) -> Outcome {
+async fn configure(call: ServerCall, body: Body) -> HandlerResult {
     let wanted: Configuration = read(&call, body).await?;
     let current = newest(&call, &ReadOptions::default()).await?;
     write(&call, authority::configure(&cluster_world(&call), &current, &wanted)).await?;
@@ -162,36 +162,36 @@ async fn configure(call: ServerCall, body: Body) -> Outcome {
 }
 
 /// `POST /v1/connect/ca/rotate`
-async fn rotate(call: ServerCall) -> Outcome {
+async fn rotate(call: ServerCall) -> HandlerResult {
     let (revoke, current) = (call.query.switch("revoke")?, newest(&call, &ReadOptions::default()).await?);
     write(&call, authority::rotate(&cluster_world(&call), &current, revoke)).await?;
     let roots = to_api(&cluster_world(&call), &newest(&call, &ReadOptions::default()).await?);
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&roots, call.style())))
 }
 
-async fn write(call: &ServerCall, command: Result<Command, Error>) -> Result<(), Failure> {
+async fn write(call: &ServerCall, command: Result<Command, Error>) -> Result<(), HttpError> {
     // Consul responds with 500 to an invalid configuration.
-    match call.write_or(command.map_err(|error| Failure::internal(error.to_string()))?, Failure::internal).await? {
+    match call.write_or(command.map_err(|error| HttpError::internal(error.to_string()))?, HttpError::internal).await? {
         Reply::Done(true) => Ok(()),
         Reply::Done(false) => {
-            Err(Failure::new(StatusCode::CONFLICT, "Another change came in between; nothing was done"))
+            Err(HttpError::new(StatusCode::CONFLICT, "Another change came in between; nothing was done"))
         }
         other => super::kv::done(other).map(drop),
     }
 }
 
 /// Refuses a name that no certificate can have.
-pub fn check_service(name: &str) -> Result<(), Failure> {
+pub fn check_service(name: &str) -> Result<(), HttpError> {
     match ServiceId::is_name(name) && name.len() <= crate::limits::MAX_NAME {
         true => Ok(()),
         false => {
-            Err(Failure::bad_request("The name of a service in the mesh has only letters, digits, '-', '_' and '.'"))
+            Err(HttpError::bad_request("The name of a service in the mesh has only letters, digits, '-', '_' and '.'"))
         }
     }
 }
 
 /// `POST /v1/connect/ca/sign`
-async fn sign(call: ServerCall, body: Body) -> Outcome {
+async fn sign(call: ServerCall, body: Body) -> HandlerResult {
     call.require_mesh()?;
     let SignRequest { service, public_key } = read(&call, body).await?;
     let allowed = |state: &State, authorizer: &Authorizer| {
@@ -201,7 +201,7 @@ async fn sign(call: ServerCall, body: Body) -> Outcome {
     let (current, roots_index) = call.read_once(&ReadOptions::default(), allowed).await?.value.unwrap_or_default();
     check_service(&service)?;
     let public = quorate_api::text::decode_base64(public_key)
-        .map_err(|_| Failure::bad_request("PublicKey must be in base64"))?;
+        .map_err(|_| HttpError::bad_request("PublicKey must be in base64"))?;
     let (world, (root, signer)) = (&cluster_world(&call), authority::signer(&current)?);
     let (trust_domain, datacenter) =
         (format!("{}.consul", root.trust_domain), call.context.identity.datacenter.clone());

@@ -12,60 +12,60 @@ use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::api::time::date;
 use crate::http::parameters::{FRESH, number};
-use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::body::{self, Limit};
-use crate::http::server::reply::{self, Failure};
-use crate::http::{Outcome, ServerCall};
+use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::body::{self, BodyLimit};
+use crate::http::server::reply::{self, HttpError};
+use crate::http::{HandlerResult, ServerCall};
 use crate::limits;
 use crate::state::catalog::Node;
 use crate::state::{AutopilotConfig, AutopilotRow, Command, State as Data};
 use crate::store::{Condition, ReadOptions};
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::GET,
         path: "/v1/operator/autopilot/configuration",
         docs: "Shows the settings of autopilot: when servers get a vote, and when dead servers are removed.",
         parameters: &[FRESH],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Operator(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(configuration(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/operator/autopilot/configuration",
         docs: "Replaces the settings of autopilot.",
         parameters: &[&[number("cas", "Replaces the settings only if this is their `ModifyIndex`.")]],
-        body: Content::Json("All settings. A missing setting gets its default, but `MinQuorum` becomes 0."),
+        body: RequestBodyKind::Json("All settings. A missing setting gets its default, but `MinQuorum` becomes 0."),
         needs: &[Permission::Operator(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, body| boxed(configure(call, body))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/operator/autopilot/health",
         docs: "Shows the health of each server, with status 429 if any server is unhealthy.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Operator(AccessLevel::Read)],
-        by: By::Leader,
+        by: ServedBy::Leader,
         handler: Handler::Server(|call, _| boxed(health(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/operator/autopilot/state",
         docs: "Shows the health of each server, the voters, and how many of them can fail.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Operator(AccessLevel::Read)],
-        by: By::Leader,
+        by: ServedBy::Leader,
         handler: Handler::Server(|call, _| boxed(state(call))),
     },
 ];
 
 /// `GET /v1/operator/autopilot/configuration`
-pub async fn configuration(call: ServerCall) -> Outcome {
+pub async fn configuration(call: ServerCall) -> HandlerResult {
     let look = |state: &Data, _: &Authorizer| Ok(state.autopilot().config().map(to_api).unwrap_or_default());
     let response = call.read_once(&call.query.freshness()?, look).await?;
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&response.value, call.style())))
@@ -86,12 +86,12 @@ fn to_api(row: &AutopilotRow) -> Configuration {
 }
 
 /// `PUT /v1/operator/autopilot/configuration`
-pub async fn configure(call: ServerCall, body: Body) -> Outcome {
-    let wrong = |text: &str| Failure::bad_request(format!("Invalid cas {text:?}: expected a ModifyIndex"));
+pub async fn configure(call: ServerCall, body: Body) -> HandlerResult {
+    let wrong = |text: &str| HttpError::bad_request(format!("Invalid cas {text:?}: expected a ModifyIndex"));
     let cas = call.query.text("cas").map(|text| text.parse::<u64>().map_err(|_| wrong(&text))).transpose()?;
-    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
+    let limit = BodyLimit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
-    let mut config = meant(&body::json(&call, &body, Unknown::Refused)?).map_err(Failure::bad_request)?;
+    let mut config = meant(&body::json(&call, &body, Unknown::Refused)?).map_err(HttpError::bad_request)?;
     // Any other setting that is left out gets its default. This one protects the quorum, so it stays.
     if !body::has_field(&body, "MinQuorum") {
         let present = |state: &Data| state.autopilot().config().map_or(0, |row| row.config.min_quorum);
@@ -122,7 +122,7 @@ fn meant(wanted: &Configuration) -> Result<AutopilotConfig, String> {
 }
 
 /// `GET /v1/operator/autopilot/health`
-pub async fn health(call: ServerCall) -> Outcome {
+pub async fn health(call: ServerCall) -> HandlerResult {
     let conditions = call.store.unchecked().health().await?;
     let server = |condition: &Condition| {
         let Condition { server, healthy, last_term, .. } = condition;
@@ -157,7 +157,7 @@ pub async fn health(call: ServerCall) -> Outcome {
 }
 
 /// `GET /v1/operator/autopilot/state`
-pub async fn state(call: ServerCall) -> Outcome {
+pub async fn state(call: ServerCall) -> HandlerResult {
     let conditions = call.store.unchecked().health().await?;
     let ids =
         |which: fn(&Condition) -> bool| conditions.iter().filter(|one| which(one)).map(|one| one.server.id).collect();

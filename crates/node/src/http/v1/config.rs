@@ -10,51 +10,51 @@ use crate::api::config_entry::{ConfigEntry, Invalid, check_kind, has_field};
 use crate::api::phrase;
 use crate::filter;
 use crate::http::middleware::datacenter::InSecondary;
-use crate::http::parameters::{FILTER, FRESH, Parameter, WAIT, number};
-use crate::http::routes::{By, Content, Handler, Owner, Permission, Route, boxed};
-use crate::http::server::document::Document;
-use crate::http::server::reply::{self, Failure};
-use crate::http::server_call::Reuse;
-use crate::http::{Outcome, ServerCall, extract};
+use crate::http::parameters::{FILTER, FRESH, QueryParameterSpec, WAIT, number};
+use crate::http::routes::{Handler, HttpRoute, Owner, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::document::LazyJson;
+use crate::http::server::reply::{self, HttpError};
+use crate::http::server_call::BodyReuse;
+use crate::http::{HandlerResult, ServerCall, extract};
 use crate::state::config::{self, ConfigChange};
 use crate::state::replica::Dataset;
 use crate::state::{Command, Reply, State, Subject};
 use crate::store::WatchScope;
 
-const CAS: Parameter =
+const CAS: QueryParameterSpec =
     number("cas", "Check-and-set: the `ModifyIndex` that the entry must have, or 0 if it must not exist.");
 const ENTRY: &str = "/v1/config/";
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/config",
         docs: "Creates or replaces a config entry, which holds settings of the service mesh.",
         parameters: &[&[CAS]],
-        body: Content::Json("The entry, with its `Kind` and `Name`."),
+        body: RequestBodyKind::Json("The entry, with its `Kind` and `Name`."),
         needs: &[Permission::Service(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, body| boxed(set(call, body))),
     }
     .in_primary(owner),
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/config/{*entry}",
         docs: "Lists the config entries of `KIND`, or shows the entry `KIND/NAME` (blocking).",
         parameters: &[FRESH, WAIT, &[FILTER]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Service(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(get(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::DELETE,
         path: "/v1/config/{*entry}",
         docs: "Deletes the config entry `KIND/NAME`.",
         parameters: &[&[CAS]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Service(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(delete(call))),
     }
     .in_primary(owner),
@@ -62,25 +62,25 @@ pub static ROUTES: &[Route] = &[
 
 /// Config entries belong to the primary datacenter. One that had entries before it became a secondary one keeps them
 /// until replication begins.
-pub(in crate::http) fn owner(request: &InSecondary<'_>) -> Result<Owner, Failure> {
+pub(in crate::http) fn owner(request: &InSecondary<'_>) -> Result<Owner, HttpError> {
     let is_copy = |state: &State| state.replicas().get(&Dataset::Config).is_some() || !state.has_own(&Dataset::Config);
     let leaves = request.context.node.wan.is_some() && request.store.read_local(is_copy);
     Ok(if leaves { Owner::Primary { awaits_copy: false } } else { Owner::Local })
 }
 
 /// The statuses are Consul's.
-impl From<Invalid> for Failure {
+impl From<Invalid> for HttpError {
     fn from(invalid: Invalid) -> Self {
         match invalid {
-            Invalid::Malformed(reason) => Failure::bad_request(format!("Request decoding failed: {reason}")),
-            Invalid::Rejected(reason) => Failure::internal(reason),
-            Invalid::Unsupported(_) => Failure::new(StatusCode::NOT_IMPLEMENTED, invalid.to_string()),
+            Invalid::Malformed(reason) => HttpError::bad_request(format!("Request decoding failed: {reason}")),
+            Invalid::Rejected(reason) => HttpError::internal(reason),
+            Invalid::Unsupported(_) => HttpError::new(StatusCode::NOT_IMPLEMENTED, invalid.to_string()),
         }
     }
 }
 
 /// The kind in the path, and the name, which can be empty.
-fn target(call: &ServerCall) -> Result<(String, String), Failure> {
+fn target(call: &ServerCall) -> Result<(String, String), HttpError> {
     let rest = extract::rest(&call.head.uri, ENTRY)?;
     let (kind, name) = rest.split_once('/').unwrap_or((&rest, ""));
     check_kind(kind)?;
@@ -88,13 +88,15 @@ fn target(call: &ServerCall) -> Result<(String, String), Failure> {
 }
 
 /// `GET /v1/config/:kind` and `GET /v1/config/:kind/:name`
-async fn get(call: ServerCall) -> Outcome {
+async fn get(call: ServerCall) -> HandlerResult {
     let (kind, name) = target(&call)?;
     if name.is_empty() {
         let selected = call.filter::<Value>().await?;
         let paths = filter::paths(&call.query.text("filter").unwrap_or_default());
         if let Some(path) = paths.iter().find(|path| !has_field(&kind, path)) {
-            return Err(Failure::internal(format!("Invalid filter: entries of the kind {kind} have no field {path}")));
+            return Err(HttpError::internal(format!(
+                "Invalid filter: entries of the kind {kind} have no field {path}"
+            )));
         }
         let scope = WatchScope::Prefix(Subject::Config, config::key(&kind, ""));
         let all = move |state: &State, authorizer: &Authorizer| {
@@ -103,9 +105,9 @@ async fn get(call: ServerCall) -> Outcome {
             let names = Vec::from_iter(wanted.map(|own| own.entry.name.clone()));
             let (table, kind, bytes) = (state.config().clone(), kind.clone(), names.iter().map(String::len).sum());
             let to_body = move |name: &String| table.get(&kind, name).map(|own| own.entry.shown(own.indexes));
-            Document::filter_list(names, to_body).holding(bytes)
+            LazyJson::filter_list(names, to_body).holding(bytes)
         };
-        return call.respond_with_subject(scope, Reuse::Watchers, all).await;
+        return call.respond_with_subject(scope, BodyReuse::Watchers, all).await;
     }
     let one = |state: &State, authorizer: &Authorizer| {
         match acl::guarding(&kind) {
@@ -114,30 +116,30 @@ async fn get(call: ServerCall) -> Outcome {
         }
         Ok(state.config().get(&kind, &name).map(|own| own.entry.shown(own.indexes)))
     };
-    let missing = || Failure::new(StatusCode::NOT_FOUND, phrase::no_config_entry(&kind, &name));
+    let missing = || HttpError::new(StatusCode::NOT_FOUND, phrase::no_config_entry(&kind, &name));
     call.respond_checked(&[WatchScope::Key(Subject::Config, config::key(&kind, &name))], one, missing).await
 }
 
 /// `PUT /v1/config`
-async fn set(call: ServerCall, body: Body) -> Outcome {
+async fn set(call: ServerCall, body: Body) -> HandlerResult {
     let entry = ConfigEntry::read(read::<Value>(&call, body).await?)?;
     entry.validate()?;
     write(&call, ConfigChange::Set { entry: (&entry).into(), cas: call.query.index("cas")? }).await.map(reply::done)
 }
 
 /// `DELETE /v1/config/:kind/:name`
-async fn delete(call: ServerCall) -> Outcome {
+async fn delete(call: ServerCall) -> HandlerResult {
     let ((kind, name), cas) = (target(&call)?, call.query.index("cas")?);
     if name.is_empty() {
-        return Err(Failure::bad_request("Must provide both a kind and name to delete"));
+        return Err(HttpError::bad_request("Must provide both a kind and name to delete"));
     }
     let done = write(&call, ConfigChange::Delete { kind, name, cas }).await?;
     Ok(if cas.is_some() { reply::done(done) } else { reply::json(&call.head.headers, HeaderMap::new(), b"{}".into()) })
 }
 
-pub async fn write(call: &ServerCall, change: ConfigChange) -> Result<bool, Failure> {
+pub async fn write(call: &ServerCall, change: ConfigChange) -> Result<bool, HttpError> {
     // Consul responds with 500 to an entry that does not fit the others.
-    match call.write_or(Command::Config(change.into()), Failure::internal).await? {
+    match call.write_or(Command::Config(change.into()), HttpError::internal).await? {
         Reply::Done(done) => Ok(done),
         other => super::kv::done(other).map(|_| true),
     }

@@ -12,55 +12,55 @@ use crate::api::json;
 use crate::coordinate::Coordinate;
 use crate::gossip::{Gossip, MemberStatus};
 use crate::http::parameters::{FRESH, SEGMENT, WAIT};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::body::{self, Limit};
-use crate::http::server::document::Document;
-use crate::http::server::reply::{self, Failure};
-use crate::http::server_call::Reuse;
-use crate::http::{Call, Outcome, ServerCall, extract};
+use crate::http::routes::{Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::body::{self, BodyLimit};
+use crate::http::server::document::LazyJson;
+use crate::http::server::reply::{self, HttpError};
+use crate::http::server_call::BodyReuse;
+use crate::http::{HandlerResult, HttpCall, ServerCall, extract};
 use crate::state::{Key, State, Subject};
 use crate::store::{ReadResult, WatchScope};
 use crate::wan::Wan;
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::GET,
         path: "/v1/coordinate/datacenters",
         docs: "Lists the network coordinates of each datacenter's servers.",
         parameters: &[FRESH],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Node(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(datacenters(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/coordinate/nodes",
         docs: "Lists the nodes' network coordinates, from which round-trip times are estimated (blocking).",
         parameters: &[FRESH, WAIT, &[SEGMENT]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Node(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(nodes(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/coordinate/node/{*node}",
         docs: "Shows the network coordinate of a node (blocking).",
         parameters: &[FRESH, WAIT, &[SEGMENT]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Node(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(node(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/coordinate/update",
         docs: "Updates the network coordinate of a node, with a delay of a few seconds.",
         parameters: &[],
-        body: Content::Json("A `Node` and its `Coord`."),
+        body: RequestBodyKind::Json("A `Node` and its `Coord`."),
         needs: &[Permission::Node(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, body| boxed(update(call, body))),
     },
 ];
@@ -71,7 +71,7 @@ const NODE: &str = "/v1/coordinate/node/";
 const SERVERS: &str = "consul";
 
 /// `GET /v1/coordinate/datacenters`
-pub async fn datacenters(call: ServerCall) -> Outcome {
+pub async fn datacenters(call: ServerCall) -> HandlerResult {
     check_on(&call)?;
     let pool = call.context.node.wan.as_ref().and_then(Wan::pool).filter(Gossip::has_datacenters);
     let look = |state: &State, authorizer: &Authorizer| {
@@ -111,20 +111,20 @@ fn of_wan(pool: &Gossip, authorizer: &Authorizer) -> Vec<Datacenter> {
 }
 
 /// `GET /v1/coordinate/nodes`
-pub async fn nodes(call: ServerCall) -> Outcome {
+pub async fn nodes(call: ServerCall) -> HandlerResult {
     check_on(&call)?;
     let in_segment = is_of_this_segment(&call);
     let nodes = move |state: &State, authorizer: &Authorizer| {
         let all = state.catalog().coordinates().filter(|(node, _)| in_segment && authorizer.node(node));
         let all = Vec::from_iter(all.map(|(node, at)| (node.to_owned(), at.clone())));
         let names = all.iter().map(|(node, _)| node.len()).sum();
-        Document::list(all, |(node, at)| to_api(node, at)).holding(names)
+        LazyJson::list(all, |(node, at)| to_api(node, at)).holding(names)
     };
-    call.respond_with_subject(WatchScope::Prefix(Subject::Coordinate, "".into()), Reuse::Watchers, nodes).await
+    call.respond_with_subject(WatchScope::Prefix(Subject::Coordinate, "".into()), BodyReuse::Watchers, nodes).await
 }
 
 /// `GET /v1/coordinate/node/:node`
-pub async fn node(call: ServerCall) -> Outcome {
+pub async fn node(call: ServerCall) -> HandlerResult {
     check_on(&call)?;
     let name = extract::rest(&call.head.uri, NODE)?;
     let in_segment = is_of_this_segment(&call);
@@ -139,26 +139,26 @@ pub async fn node(call: ServerCall) -> Outcome {
     };
     let scope = WatchScope::Key(Subject::Coordinate, Key::from(&*name.to_ascii_lowercase()));
     let response = call.read(&call.query.read_options()?, scope, look).await?;
-    let unknown = || Failure::new(StatusCode::NOT_FOUND, format!("The node {name:?} has no coordinate"));
+    let unknown = || HttpError::new(StatusCode::NOT_FOUND, format!("The node {name:?} has no coordinate"));
     let found = response.value.as_ref().ok_or_else(unknown)?;
     Ok(reply::json(&call.head.headers, reply::indexed(&response), json::to_vec(found, call.style())))
 }
 
 /// `PUT /v1/coordinate/update`
-pub async fn update(call: ServerCall, body: Body) -> Outcome {
+pub async fn update(call: ServerCall, body: Body) -> HandlerResult {
     check_on(&call)?;
-    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
+    let limit = BodyLimit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
     let Update { node, segment, coord, .. } = body::json(&call, &body, Unknown::Refused)?;
     if node.is_empty() {
-        return Err(Failure::bad_request("Node is missing"));
+        return Err(HttpError::bad_request("Node is missing"));
     }
     if !segment.is_empty() {
-        return Err(Failure::bad_request("Segment must be empty: there are no network segments"));
+        return Err(HttpError::bad_request("Segment must be empty: there are no network segments"));
     }
     // Consul responds with 500 here.
     let at =
-        Coordinate::try_from(coord).map_err(|reason| Failure::internal(format!("Invalid coordinate: {reason}")))?;
+        Coordinate::try_from(coord).map_err(|reason| HttpError::internal(format!("Invalid coordinate: {reason}")))?;
     call.store.update_coordinate(&call.caller, node, at).await?;
     Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
 }
@@ -168,12 +168,12 @@ fn to_api(node: &str, at: &Coordinate) -> Place {
 }
 
 /// There are no network segments, so a named segment has no nodes.
-fn is_of_this_segment(call: &Call) -> bool {
+fn is_of_this_segment(call: &HttpCall) -> bool {
     call.query.text("segment").is_none_or(|segment| segment.is_empty())
 }
 
-fn check_on(call: &Call) -> Result<(), Failure> {
+fn check_on(call: &HttpCall) -> Result<(), HttpError> {
     let off =
-        || Failure::new(StatusCode::UNAUTHORIZED, "Coordinates are turned off on this server (disable_coordinates)");
+        || HttpError::new(StatusCode::UNAUTHORIZED, "Coordinates are turned off on this server (disable_coordinates)");
     if call.context.config.coordinates { Ok(()) } else { Err(off()) }
 }

@@ -7,9 +7,9 @@ use http::{HeaderMap, Method};
 use crate::api::datacenter::{Federation, Link, Replica};
 use crate::api::metrics::Labels;
 use crate::api::{acl, json};
-use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
+use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
 use crate::http::server::reply;
-use crate::http::{HttpContext, Outcome, ServerCall};
+use crate::http::{HandlerResult, HttpContext, ServerCall};
 use crate::replication::{ReplicaStatus, Replication};
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::replica::Dataset;
@@ -18,25 +18,25 @@ use crate::telemetry::metrics::Metric;
 use crate::telemetry::metrics::Value::{self, Gauge, Seconds};
 use crate::wan::{LinkStatus, Wan};
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::GET,
         path: "/v1/operator/datacenters",
         docs: "Shows the links to other datacenters, and the replication lag.",
         parameters: &[super::problems::STALE],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Operator(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(federation(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/acl/replication",
         docs: "Shows how tokens, policies and roles are replicated from the primary datacenter.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(acl_replication(call))),
     },
 ];
@@ -62,7 +62,7 @@ fn describe(replica: &ReplicaStatus) -> (String, String) {
 }
 
 /// `GET /v1/operator/datacenters`
-async fn federation(call: ServerCall) -> Outcome {
+async fn federation(call: ServerCall) -> HandlerResult {
     let mut body = Federation::default();
     (body.datacenter, body.server) = (call.context.identity.datacenter.clone(), call.context.identity.name.clone());
     for LinkStatus { datacenter, servers, alive, reachable, round_trip, queued } in links(&call.context) {
@@ -94,7 +94,7 @@ async fn federation(call: ServerCall) -> Outcome {
 }
 
 /// `GET /v1/acl/replication`
-async fn acl_replication(call: ServerCall) -> Outcome {
+async fn acl_replication(call: ServerCall) -> HandlerResult {
     let mut body = acl::Replication { last_success: NEVER.into(), last_error: NEVER.into(), ..Default::default() };
     if let Some(status) = replicas(&call.context).into_iter().find(|status| status.dataset == Dataset::Acl) {
         let (last_error, last_error_message) = status.health.last_error.clone().unzip();

@@ -8,28 +8,28 @@ use similar::ChangeTag;
 use crate::acl::{AccessLevel, AclResource};
 use crate::api::decode::Unknown;
 use crate::api::diff::{DiffRequest, DiffRun};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::body::{self, Limit};
-use crate::http::server::document::Document;
-use crate::http::server::reply::Failure;
-use crate::http::{Outcome, ServerCall};
+use crate::http::routes::{Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::body::{self, BodyLimit};
+use crate::http::server::document::LazyJson;
+use crate::http::server::reply::HttpError;
+use crate::http::{HandlerResult, ServerCall};
 use crate::limits;
 
 /// It changes nothing, although its method is POST.
 pub const PATH: &str = "/v1/diff";
 
-pub static ROUTES: &[Route] = &[Route {
+pub static ROUTES: &[HttpRoute] = &[HttpRoute {
     method: Method::POST,
     path: PATH,
     docs: "Compares two texts line by line, for a token that may read some key, some service or the tokens.",
     parameters: &[],
-    body: Content::Json("The two texts."),
+    body: RequestBodyKind::Json("The two texts."),
     needs: &[Permission::Key(AccessLevel::Read), Permission::Service(AccessLevel::Read)],
-    by: By::Server,
+    by: ServedBy::Server,
     handler: Handler::Server(|call, body| boxed(compare(call, body))),
 }];
 
-async fn compare(call: ServerCall, body: Body) -> Outcome {
+async fn compare(call: ServerCall, body: Body) -> HandlerResult {
     // The work is for those who can read something that people edit.
     let authorizer = call.store.local_authorizer(&call.caller)?;
     let may_read = |resource| authorizer.permissions().allows_some(resource, "", AccessLevel::Read);
@@ -39,15 +39,15 @@ async fn compare(call: ServerCall, body: Body) -> Outcome {
     {
         authorizer.demand(AclResource::Key, "", AccessLevel::Read)?;
     }
-    let body = call.read_body(body, &Limit::new("Request body", limits::MAX_DIFF, "compare shorter texts")).await?;
+    let body = call.read_body(body, &BodyLimit::new("Request body", limits::MAX_DIFF, "compare shorter texts")).await?;
     let request: DiffRequest = body::json(&call, &body, Unknown::Refused)?;
     let breaks = [&request.before, &request.after].map(|text| text.matches(['\n', '\r']).count());
     if breaks.iter().sum::<usize>() > limits::MAX_DIFF_LINES {
         let text = format!("The texts have more than {} line breaks: compare shorter texts", limits::MAX_DIFF_LINES);
-        return Err(Failure::new(http::StatusCode::PAYLOAD_TOO_LARGE, text));
+        return Err(HttpError::new(http::StatusCode::PAYLOAD_TOO_LARGE, text));
     }
     let runs = call.store.run_parser(&call.caller, body.len(), move || runs(&request)).await?;
-    call.send(HeaderMap::new(), Document::built(&call.account, runs)?).await
+    call.send(HeaderMap::new(), LazyJson::built(&call.account, runs)?).await
 }
 
 fn runs(request: &DiffRequest) -> Vec<DiffRun> {

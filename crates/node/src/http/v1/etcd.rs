@@ -8,19 +8,19 @@ use crate::api::decode::Unknown;
 use crate::api::etcd::{Entry, Import, Keys, lease_id, lease_text};
 use crate::api::json;
 use crate::http::parameters::{FRESH, WAIT, number, text};
-use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::body::{self, Limit};
-use crate::http::server::document::Document;
-use crate::http::server::reply::{self, Failure};
-use crate::http::server_call::{Reuse, seen};
-use crate::http::{Outcome, ServerCall};
+use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::body::{self, BodyLimit};
+use crate::http::server::document::LazyJson;
+use crate::http::server::reply::{self, HttpError};
+use crate::http::server_call::{BodyReuse, seen};
+use crate::http::{HandlerResult, ServerCall};
 use crate::limits;
 use crate::state::etcd::{self, Change, KeyRange, KeyRow, Query};
 use crate::state::{Command, Key, Reply, State, Subject};
 use crate::store::{ReadResult, WatchScope};
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::GET,
         path: "/v1/etcd/keys",
         docs: "Lists keys of etcd's key space, or shows one key with its value, in base64.",
@@ -34,28 +34,28 @@ pub static ROUTES: &[Route] = &[
             WAIT,
             FRESH,
         ],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::EtcdKey(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(keys(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/etcd/import",
         docs: "Imports etcd keys, raises the key space's revision above the imported revisions, and compacts its \
                history.",
         parameters: &[],
-        body: Content::Json(
+        body: RequestBodyKind::Json(
             "`Revision`, `Leases` with `ID` and `TTL`, and `Keys` with values, as `/v1/etcd/keys` returns them.",
         ),
         needs: &[Permission::EtcdKey(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, body| boxed(import(call, body))),
     },
 ];
 
 /// `GET /v1/etcd/keys`
-async fn keys(call: ServerCall) -> Outcome {
+async fn keys(call: ServerCall) -> HandlerResult {
     call.query.check_exclusive(&["key", "prefix"])?;
     let (one, prefix) = (call.query.bytes("key"), call.query.bytes("prefix").unwrap_or_default());
     let mut range = one.map_or_else(|| KeyRange::prefix(prefix), |key| KeyRange::new(key, b""));
@@ -77,9 +77,9 @@ async fn keys(call: ServerCall) -> Outcome {
         let page = space.snapshot().read(&query);
         let keys =
             Keys { revision: space.revision(), compacted: space.compacted(), count: page.count, keys: Vec::new() };
-        Ok(Document::envelope(&keys, [("Keys", Document::list(page.rows, move |(key, row)| entry(key, row, is_one)))]))
+        Ok(LazyJson::envelope(&keys, [("Keys", LazyJson::list(page.rows, move |(key, row)| entry(key, row, is_one)))]))
     };
-    call.show((response, headers), !is_one, Reuse::Watchers, select).await
+    call.show((response, headers), !is_one, BodyReuse::Watchers, select).await
 }
 
 fn entry(key: &Key, row: &KeyRow, with_value: bool) -> Entry {
@@ -90,22 +90,25 @@ fn entry(key: &Key, row: &KeyRow, with_value: bool) -> Entry {
 }
 
 /// `PUT /v1/etcd/import`. The response is the new revision.
-async fn import(call: ServerCall, body: Body) -> Outcome {
-    let limit = Limit::new("Request body", limits::ETCD_JSON_REQUEST, "send fewer keys at once");
+async fn import(call: ServerCall, body: Body) -> HandlerResult {
+    let limit = BodyLimit::new("Request body", limits::ETCD_JSON_REQUEST, "send fewer keys at once");
     let body = call.read_body(body, &limit).await?;
     let Import { revision, leases, keys } = body::json(&call, &body, Unknown::Refused)?;
     if leases.len().max(keys.len()) > limits::ETCD_LISTED_KEYS {
-        return Err(Failure::bad_request(format!("Send at most {} keys and leases at once", limits::ETCD_LISTED_KEYS)));
+        return Err(HttpError::bad_request(format!(
+            "Send at most {} keys and leases at once",
+            limits::ETCD_LISTED_KEYS
+        )));
     }
-    let id = |text: &str| lease_id(text).ok_or_else(|| Failure::bad_request("The id of a lease is hexadecimal"));
-    let leases = leases.iter().map(|lease| Ok((id(&lease.id)?, lease.ttl))).collect::<Result<_, Failure>>()?;
+    let id = |text: &str| lease_id(text).ok_or_else(|| HttpError::bad_request("The id of a lease is hexadecimal"));
+    let leases = leases.iter().map(|lease| Ok((id(&lease.id)?, lease.ttl))).collect::<Result<_, HttpError>>()?;
     let row = |Entry { key, value, create_revision, mod_revision, version, lease, .. }| {
         Ok((
             Key::from(&key[..]),
             KeyRow { value: value.into(), create_revision, mod_revision, version, lease: id(&lease)? },
         ))
     };
-    let rows = keys.into_iter().map(row).collect::<Result<_, Failure>>()?;
+    let rows = keys.into_iter().map(row).collect::<Result<_, HttpError>>()?;
     match call.write(Command::Etcd(Change::Import(etcd::Import { revision, leases, rows }).into())).await? {
         Reply::Etcd(Ok(done)) => {
             Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&done.revision, call.style())))

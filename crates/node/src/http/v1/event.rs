@@ -12,14 +12,14 @@ use crate::api::exec::EVENT;
 use crate::api::json;
 use crate::gossip::GossipUserEvent;
 use crate::http::parameters::{FRESH, WAIT, text};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::body::Limit;
-use crate::http::server::reply::{self, Failure};
-use crate::http::{Call, Outcome, extract};
+use crate::http::routes::{Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::body::BodyLimit;
+use crate::http::server::reply::{self, HttpError};
+use crate::http::{HandlerResult, HttpCall, extract};
 use crate::limits;
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/event/fire/{*name}",
         docs: "Broadcasts an event, a short message, to all agents or to the agents that match the filters.",
@@ -28,50 +28,50 @@ pub static ROUTES: &[Route] = &[
             text("service", "Only nodes with a service whose name matches this regular expression."),
             text("tag", "With `service`: a tag of the service must match this regular expression."),
         ]],
-        body: Content::Bytes("The event's payload."),
+        body: RequestBodyKind::Bytes("The event's payload."),
         needs: &[Permission::Event(AccessLevel::Write)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, body| boxed(fire(call, body))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/event/list",
         docs: "Lists the events that this agent has received (blocking).",
         parameters: &[FRESH, WAIT, &[text("name", "Only events with this name.")]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Event(AccessLevel::Read)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(list(call))),
     },
 ];
 
 /// `PUT /v1/event/fire/:name`
-pub async fn fire(call: Call, body: Body) -> Outcome {
+pub async fn fire(call: HttpCall, body: Body) -> HandlerResult {
     let name = extract::rest(&call.head.uri, "/v1/event/fire/")?;
     if name.is_empty() {
-        return Err(Failure::bad_request("Missing name"));
+        return Err(HttpError::bad_request("Missing name"));
     }
     let known = call.context.checks_tokens().await || call.context.enforces_tokens().is_some();
     call.demand(&|authorizer| authorizer.demand(AclResource::Event, &name, AccessLevel::Write)).await?;
     // No server sees an event before it spreads.
     if !known {
         let reason = "No known servers: this agent cannot tell yet whether events need a token; repeat the request";
-        return Err(Failure::internal(reason));
+        return Err(HttpError::internal(reason));
     }
     let filter = |name: &str| call.query.text(name).unwrap_or_default().into_owned();
     let (node, service, tag) = (filter("node"), filter("service"), filter("tag"));
     if !tag.is_empty() && service.is_empty() {
-        return Err(Failure::internal("A tag needs a service: name the service as well"));
+        return Err(HttpError::internal("A tag needs a service: name the service as well"));
     }
     for (what, text) in [("node", &node), ("service", &service), ("tag", &tag)] {
         let text = text.clone();
         let compiled = call.offload().run_if(!text.is_empty(), move || pattern(&text).map(drop)).await?;
-        compiled.map_err(|error| Failure::internal(format!("Invalid pattern for the {what}: {error}")))?;
+        compiled.map_err(|error| HttpError::internal(format!("Invalid pattern for the {what}: {error}")))?;
     }
-    let limit = Limit::new("Payload", limits::EVENT_BYTES, "a datagram takes no more");
+    let limit = BodyLimit::new("Payload", limits::EVENT_BYTES, "a datagram takes no more");
     let payload = call.read_body(body, &limit).await?.to_vec();
     let gossip = call.context.node.gossip.as_ref();
-    let gossip = gossip.ok_or_else(|| Failure::internal("This agent does not gossip (ports.serf_lan is -1)"))?;
+    let gossip = gossip.ok_or_else(|| HttpError::internal("This agent does not gossip (ports.serf_lan is -1)"))?;
     let id = call.context.world.entropy.uuid();
     let event = GossipUserEvent { id, time: gossip.events().next_time(), name, payload, node, service, tag };
     gossip.fire(event.clone()).await?;
@@ -80,7 +80,7 @@ pub async fn fire(call: Call, body: Body) -> Outcome {
 }
 
 /// `GET /v1/event/list`
-pub async fn list(call: Call) -> Outcome {
+pub async fn list(call: HttpCall) -> HandlerResult {
     let options = call.query.read_options()?;
     let name = call.query.text("name").filter(|name| !name.is_empty());
     let wait = options.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME);
@@ -103,7 +103,7 @@ pub async fn list(call: Call) -> Outcome {
         }
         tokio::select! {
             _ = call.context.world.timeout(left, events.changed()) => {}
-            () = call.context.stopped() => return Err(Failure::internal("This agent is shutting down")),
+            () = call.context.stopped() => return Err(HttpError::internal("This agent is shutting down")),
         }
     }
 }

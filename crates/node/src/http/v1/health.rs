@@ -4,45 +4,45 @@ use std::sync::Arc;
 
 use http::Method;
 
-use super::catalog::{Wanted, listing};
-use super::visible::Visible;
+use super::catalog::{InstanceFilter, listing};
+use super::visible::RowAuthorizer;
 use crate::acl::Authorizer;
 use crate::convert::filter::{HealthInstance, selector};
 use crate::convert::to_api;
 use crate::http::extract;
-use crate::http::lists::{Part, Table};
+use crate::http::lists::{ListSource, RowSelection};
 use crate::http::parameters::{CACHED, FILTER, FRESH, IN_MESH, NEAR, NODE_META, TAG, WAIT, flag};
-use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::document::Document;
-use crate::http::server::reply::Failure;
-use crate::http::server_call::Reuse;
-use crate::http::{Call, Outcome, ServerCall};
+use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::document::LazyJson;
+use crate::http::server::reply::HttpError;
+use crate::http::server_call::BodyReuse;
+use crate::http::{HandlerResult, HttpCall, ServerCall};
 use crate::state::catalog::{CheckRow, ServiceRow, Status, watch_node};
 use crate::state::{Catalog, State, Subject};
 use crate::store::WatchScope;
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::GET,
         path: "/v1/health/node/{*node}",
         docs: "Lists the checks on a node (blocking).",
         parameters: &[FRESH, WAIT, &[FILTER]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Node(AccessLevel::Read), Permission::Service(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(node(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/health/checks/{*service}",
         docs: "Lists the checks of a service (blocking).",
         parameters: &[FRESH, WAIT, &[NODE_META, NEAR, FILTER]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Node(AccessLevel::Read), Permission::Service(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(checks(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/health/service/{*service}",
         docs: "Lists the instances of a service with their health checks (blocking).",
@@ -51,12 +51,12 @@ pub static ROUTES: &[Route] = &[
             WAIT,
             &[CACHED, flag("passing", "Only instances whose checks all pass."), TAG, NODE_META, NEAR, FILTER],
         ],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Node(AccessLevel::Read), Permission::Service(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(service(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/health/connect/{*service}",
         docs: "Lists the proxies of a service in a service mesh, and the instances that need no proxy, with their checks (blocking).",
@@ -65,19 +65,19 @@ pub static ROUTES: &[Route] = &[
             WAIT,
             &[CACHED, flag("passing", "Only instances whose checks all pass."), TAG, NODE_META, NEAR, FILTER, IN_MESH],
         ],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Node(AccessLevel::Read), Permission::Service(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(connect(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/health/state/{*state}",
         docs: "Lists the checks with a status: `passing`, `warning`, `critical` or `any` (blocking).",
         parameters: &[FRESH, WAIT, &[NODE_META, NEAR, FILTER]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Node(AccessLevel::Read), Permission::Service(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(state(call))),
     },
 ];
@@ -89,54 +89,54 @@ const CONNECT: &str = "/v1/health/connect/";
 const STATE: &str = "/v1/health/state/";
 
 /// `GET /v1/health/node/:node`
-pub async fn node(call: ServerCall) -> Outcome {
+pub async fn node(call: ServerCall) -> HandlerResult {
     let name = named(&call, NODE, "Missing node name")?;
     let (scope, filter) = (WatchScope::Prefix(Subject::Check, watch_node(&name)), call.filter::<CheckRow>().await?);
     let checks = move |state: &State, authorizer: &Authorizer| {
-        let mut visible = Visible::new(authorizer);
+        let mut visible = RowAuthorizer::new(authorizer);
         let checks = state.catalog().checks_on(&name).filter(|row| visible.check(row) && filter.wants(row));
-        Document::rows(checks, to_api::check)
+        LazyJson::rows(checks, to_api::check)
     };
-    call.respond_with_subject(scope, Reuse::Watchers, checks).await
+    call.respond_with_subject(scope, BodyReuse::Watchers, checks).await
 }
 
 /// `GET /v1/health/checks/:service`
-pub async fn checks(call: ServerCall) -> Outcome {
+pub async fn checks(call: ServerCall) -> HandlerResult {
     let name = named(&call, CHECKS, "Missing service name")?;
-    let (wanted, filter, near) = (Wanted::on_nodes(&call.query), call.filter::<CheckRow>().await?, call.near());
-    let table = Table::Instances(name.clone());
-    let checks = move |state: &State, authorizer: &Authorizer, part: Part<'_>| {
-        let (catalog, mut visible) = (state.catalog(), Visible::new(authorizer));
+    let (wanted, filter, near) = (InstanceFilter::on_nodes(&call.query), call.filter::<CheckRow>().await?, call.near());
+    let table = ListSource::Instances(name.clone());
+    let checks = move |state: &State, authorizer: &Authorizer, part: RowSelection<'_>| {
+        let (catalog, mut visible) = (state.catalog(), RowAuthorizer::new(authorizer));
         let rows = part.instances(catalog, &name).filter(|row| wanted.has(catalog, row) && visible.instance(row));
         let own = rows.flat_map(|row| catalog.own_checks(&row.node_name, &row.service.id));
-        Document::rows(near.sorted(catalog, own.filter(|row| filter.wants(row)), |row| &row.node_name), to_api::check)
+        LazyJson::rows(near.sorted(catalog, own.filter(|row| filter.wants(row)), |row| &row.node_name), to_api::check)
     };
     call.respond_with_rows(table, checks).await
 }
 
 /// `GET /v1/health/service/:service`
-pub async fn service(call: ServerCall) -> Outcome {
+pub async fn service(call: ServerCall) -> HandlerResult {
     instances(&call, listing(&call, SERVICE)?).await
 }
 
 /// `GET /v1/health/connect/:service`
-pub async fn connect(call: ServerCall) -> Outcome {
+pub async fn connect(call: ServerCall) -> HandlerResult {
     instances(&call, listing(&call, CONNECT)?).await
 }
 
-async fn instances(call: &ServerCall, name: String) -> Outcome {
+async fn instances(call: &ServerCall, name: String) -> HandlerResult {
     let query = &call.query;
-    let table = Table::Instances(name.clone());
-    let (wanted, near) = (Wanted::tagged(query), call.near());
+    let table = ListSource::Instances(name.clone());
+    let (wanted, near) = (InstanceFilter::tagged(query), call.near());
     let filter = call.filter::<HealthInstance>().await?;
     // Without a value, or with a Boolean, as in Consul.
     let passing = match query.text("passing").as_deref() {
         None | Some("false" | "0" | "f" | "F" | "FALSE" | "False") => false,
         Some("" | "true" | "1" | "t" | "T" | "TRUE" | "True") => true,
-        Some(_) => return Err(Failure::bad_request("Invalid value for ?passing")),
+        Some(_) => return Err(HttpError::bad_request("Invalid value for ?passing")),
     };
-    let instances = move |state: &State, authorizer: &Authorizer, part: Part<'_>| {
-        let (catalog, mut visible) = (state.catalog(), Visible::new(authorizer));
+    let instances = move |state: &State, authorizer: &Authorizer, part: RowSelection<'_>| {
+        let (catalog, mut visible) = (state.catalog(), RowAuthorizer::new(authorizer));
         let well = |row: &ServiceRow| {
             !passing
                 || catalog.checks_of(&row.node_name, &row.service.id).all(|row| row.check.status == Status::Passing)
@@ -150,21 +150,21 @@ async fn instances(call: &ServerCall, name: String) -> Outcome {
 }
 
 /// The list of [`to_api::service_entry`]. Each instance repeats all checks of its node, so these are a list of their own.
-pub(super) fn service_entries(catalog: &Catalog, rows: impl IntoIterator<Item = Arc<ServiceRow>>) -> Document {
+pub(super) fn service_entries(catalog: &Catalog, rows: impl IntoIterator<Item = Arc<ServiceRow>>) -> LazyJson {
     let catalog = catalog.clone();
-    Document::nested(rows, move |row| {
-        Some(Document::object([
-            ("Node", Document::value(&to_api::node(catalog.node(&row.node_name)?))),
-            ("Service", Document::value(&to_api::service(row))),
-            ("Checks", Document::rows(catalog.checks_of(&row.node_name, &row.service.id), to_api::check)),
+    LazyJson::nested(rows, move |row| {
+        Some(LazyJson::object([
+            ("Node", LazyJson::value(&to_api::node(catalog.node(&row.node_name)?))),
+            ("Service", LazyJson::value(&to_api::service(row))),
+            ("Checks", LazyJson::rows(catalog.checks_of(&row.node_name, &row.service.id), to_api::check)),
         ]))
     })
 }
 
 /// `GET /v1/health/state/:state`
-pub async fn state(call: ServerCall) -> Outcome {
+pub async fn state(call: ServerCall) -> HandlerResult {
     let name = named(&call, STATE, "Missing check state")?;
-    let (wanted, filter, near) = (Wanted::on_nodes(&call.query), call.filter::<CheckRow>().await?, call.near());
+    let (wanted, filter, near) = (InstanceFilter::on_nodes(&call.query), call.filter::<CheckRow>().await?, call.near());
     let status = to_api::status_named(&name);
     let failing = status.filter(|status| *status != Status::Passing);
     let scope = match failing {
@@ -172,7 +172,7 @@ pub async fn state(call: ServerCall) -> Outcome {
         None => WatchScope::Prefix(Subject::Check, "".into()),
     };
     let checks = move |state: &State, authorizer: &Authorizer| {
-        let (catalog, mut visible) = (state.catalog(), Visible::new(authorizer));
+        let (catalog, mut visible) = (state.catalog(), RowAuthorizer::new(authorizer));
         // An unknown state gives an empty list: some programs ask for Consul's "maintenance".
         let in_state = |row: &CheckRow| name == "any" || status == Some(row.check.status);
         let candidates: Box<dyn Iterator<Item = _>> = match failing {
@@ -182,12 +182,12 @@ pub async fn state(call: ServerCall) -> Outcome {
         };
         let rows =
             candidates.filter(|row| in_state(row) && wanted.has_node(catalog, &row.node_name) && visible.check(row));
-        Document::rows(near.sorted(catalog, rows.filter(|row| filter.wants(row)), |row| &row.node_name), to_api::check)
+        LazyJson::rows(near.sorted(catalog, rows.filter(|row| filter.wants(row)), |row| &row.node_name), to_api::check)
     };
     call.respond_with_list((scope, Subject::Check), checks).await
 }
 
-fn named(call: &Call, route: &str, missing: &'static str) -> Result<String, Failure> {
+fn named(call: &HttpCall, route: &str, missing: &'static str) -> Result<String, HttpError> {
     let name = extract::rest(&call.head.uri, route)?;
-    if name.is_empty() { Err(Failure::bad_request(missing)) } else { Ok(name) }
+    if name.is_empty() { Err(HttpError::bad_request(missing)) } else { Ok(name) }
 }

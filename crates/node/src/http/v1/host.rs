@@ -7,20 +7,20 @@ use http::{HeaderMap, Method};
 
 use crate::api::host::{Cpu, Disk, Host, Memory, System};
 use crate::api::json;
-use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::reply::{self, Failure};
-use crate::http::{Call, Outcome};
+use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::reply::{self, HttpError};
+use crate::http::{HandlerResult, HttpCall};
 use crate::limits;
 use crate::world::Machine;
 
-pub static ROUTES: &[Route] = &[Route {
+pub static ROUTES: &[HttpRoute] = &[HttpRoute {
     method: Method::GET,
     path: "/v1/agent/host",
     docs: "Describes the machine: its memory, processors, system, and the disk of the data directory.",
     parameters: &[],
-    body: Content::Nothing,
+    body: RequestBodyKind::Nothing,
     needs: &[Permission::Operator(AccessLevel::Read)],
-    by: By::Node,
+    by: ServedBy::Node,
     handler: Handler::Node(|call, _| boxed(get(call))),
 }];
 
@@ -28,16 +28,16 @@ pub static ROUTES: &[Route] = &[Route {
 static READING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 /// `GET /v1/agent/host`
-pub async fn get(call: Call) -> Outcome {
+pub async fn get(call: HttpCall) -> HandlerResult {
     let (world, dir) = (&call.context.world, &call.context.config.data_dir);
     let reading = async {
         let _guard = READING.lock().await;
         world.spawn.machine(dir).await
     };
-    let late = || Failure::internal("This machine does not give its data in time: check the disk of data_dir");
+    let late = || HttpError::internal("This machine does not give its data in time: check the disk of data_dir");
     let machine = world.timeout(limits::HOST_TIMEOUT, reading).await.ok_or_else(late)?;
     let machine =
-        machine.map_err(|error| Failure::internal(format!("Cannot read the data of this machine: {error}")))?;
+        machine.map_err(|error| HttpError::internal(format!("Cannot read the data of this machine: {error}")))?;
     let body = to_api(machine, dir.display().to_string(), Duration::from_millis(world.clock.wall().0));
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, call.style())))
 }

@@ -24,12 +24,12 @@ use crate::api::json;
 use crate::api::phrase;
 use crate::api::time::date;
 use crate::client::path::Path;
-use crate::http::parameters::{CACHED, ETAG, FILTER, FRESH, Parameter, WAIT, text, texts};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::document::Document;
-use crate::http::server::reply::{self, Failure};
-use crate::http::server_call::{Reuse, no_state, seen};
-use crate::http::{Call, HttpContext, Outcome, ServerCall, extract};
+use crate::http::parameters::{CACHED, ETAG, FILTER, FRESH, QueryParameterSpec, WAIT, text, texts};
+use crate::http::routes::{Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::document::LazyJson;
+use crate::http::server::reply::{self, HttpError};
+use crate::http::server_call::{BodyReuse, no_state, seen};
+use crate::http::{HandlerResult, HttpCall, HttpContext, ServerCall, extract};
 use crate::state::config::{self, ConfigChange, Selector};
 use crate::state::etag::Editable;
 use crate::state::replica::Dataset;
@@ -41,34 +41,34 @@ const ALL: &str = "/v1/connect/intentions";
 const MATCH: &str = "/v1/connect/intentions/match";
 const EXACT: &str = "/v1/connect/intentions/exact";
 const BY_ID: &str = "/v1/connect/intentions/{id}";
-const PAIR: &[Parameter] = &[
+const PAIR: &[QueryParameterSpec] = &[
     text("source", "The service that connects, or `*`."),
     text("destination", "The service that receives the connection, or `*`."),
 ];
-const INTENTION: Content = Content::Json("The intention, with its `Action`.");
+const INTENTION: RequestBodyKind = RequestBodyKind::Json("The intention, with its `Action`.");
 const READ: &[Permission] = &[Permission::Intention(AccessLevel::Read)];
 const WRITE: &[Permission] = &[Permission::Intention(AccessLevel::Write)];
 
-pub static ROUTES: &[Route] = &[
-    Route::summary(
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute::summary(
         ALL,
         "Lists the intentions, which allow or deny connections between services, by precedence (blocking).",
         &[FRESH, WAIT, &[FILTER]],
         READ,
         |call, _| boxed(list(call)),
     ),
-    Route {
+    HttpRoute {
         method: Method::POST,
         path: ALL,
         docs: "Creates an intention, and returns its id.",
         parameters: &[],
         body: INTENTION,
         needs: WRITE,
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, body| boxed(create(call, body))),
     }
     .in_primary(super::config::owner),
-    Route::summary(
+    HttpRoute::summary(
         MATCH,
         "Lists the intentions that apply to services, by precedence (blocking).",
         &[
@@ -83,69 +83,73 @@ pub static ROUTES: &[Route] = &[
         READ,
         |call, _| boxed(matching(call)),
     ),
-    Route::summary(
+    HttpRoute::summary(
         "/v1/connect/intentions/check",
         "Checks whether the intentions allow a connection from `source` to `destination`.",
         &[FRESH, PAIR, &[text("source-type", "Must be `consul`.")]],
         &[Permission::Service(AccessLevel::Read)],
         |call, _| boxed(check(call)),
     ),
-    Route::summary(EXACT, "Shows the intention from `source` to `destination`.", &[FRESH, PAIR], READ, |call, _| {
-        boxed(get(call))
-    }),
-    Route {
+    HttpRoute::summary(
+        EXACT,
+        "Shows the intention from `source` to `destination`.",
+        &[FRESH, PAIR],
+        READ,
+        |call, _| boxed(get(call)),
+    ),
+    HttpRoute {
         method: Method::PUT,
         path: EXACT,
         docs: "Creates or replaces the intention from `source` to `destination`.",
         parameters: &[PAIR, ETAG],
         body: INTENTION,
         needs: WRITE,
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, body| boxed(set(call, body))),
     }
     .in_primary(super::config::owner),
-    Route {
+    HttpRoute {
         method: Method::DELETE,
         path: EXACT,
         docs: "Deletes the intention from `source` to `destination`.",
         parameters: &[PAIR, ETAG],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: WRITE,
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(delete(call))),
     }
     .in_primary(super::config::owner),
-    Route::summary(BY_ID, "Shows the intention with this id.", &[FRESH], READ, |call, _| boxed(get(call))),
-    Route {
+    HttpRoute::summary(BY_ID, "Shows the intention with this id.", &[FRESH], READ, |call, _| boxed(get(call))),
+    HttpRoute {
         method: Method::PUT,
         path: BY_ID,
         docs: "Replaces the intention with this id.",
         parameters: &[ETAG],
         body: INTENTION,
         needs: WRITE,
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, body| boxed(update(call, body))),
     }
     .in_primary(super::config::owner),
-    Route {
+    HttpRoute {
         method: Method::DELETE,
         path: BY_ID,
         docs: "Deletes the intention with this id.",
         parameters: &[ETAG],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: WRITE,
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(delete_by_id(call))),
     }
     .in_primary(super::config::owner),
-    Route {
+    HttpRoute {
         method: Method::POST,
         path: "/v1/agent/connect/authorize",
         docs: "Checks whether a client may connect to a service; the caller must verify the client's certificate.",
         parameters: &[],
-        body: Content::Json("`Target` and `ClientCertURI`."),
+        body: RequestBodyKind::Json("`Target` and `ClientCertURI`."),
         needs: &[Permission::Service(AccessLevel::Write)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, body| boxed(authorize(call, body))),
     },
 ];
@@ -154,22 +158,22 @@ fn scope() -> WatchScope {
     WatchScope::Prefix(Subject::Config, config::key(SERVICE_INTENTIONS, ""))
 }
 
-fn respond(call: &Call, body: &impl serde::Serialize) -> Outcome {
+fn respond(call: &HttpCall, body: &impl serde::Serialize) -> HandlerResult {
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(body, call.style())))
 }
 
-fn missing() -> Failure {
-    Failure::new(StatusCode::NOT_FOUND, phrase::INTENTION_NOT_FOUND)
+fn missing() -> HttpError {
+    HttpError::new(StatusCode::NOT_FOUND, phrase::INTENTION_NOT_FOUND)
 }
 
-fn service(call: &Call, parameter: &str) -> Result<String, Failure> {
+fn service(call: &HttpCall, parameter: &str) -> Result<String, HttpError> {
     let text = call.query.text(parameter).unwrap_or_default();
     service_in(&text)
         .map(str::to_owned)
-        .map_err(|reason| Failure::bad_request(format!("Invalid {parameter}: {reason}")))
+        .map_err(|reason| HttpError::bad_request(format!("Invalid {parameter}: {reason}")))
 }
 
-fn pair(call: &Call) -> Result<(String, String), Failure> {
+fn pair(call: &HttpCall) -> Result<(String, String), HttpError> {
     call.require_mesh()?;
     Ok((service(call, "source")?, service(call, "destination")?))
 }
@@ -206,7 +210,7 @@ fn sorted<'a>(intentions: impl Iterator<Item = &'a Intention>) -> Vec<&'a Intent
 }
 
 /// The handle of an intention is its destination, and its position in the entry of that.
-fn document<'a>(state: &'a State, intentions: impl Iterator<Item = &'a Intention>) -> Document {
+fn document<'a>(state: &'a State, intentions: impl Iterator<Item = &'a Intention>) -> LazyJson {
     let table = state.config().clone();
     let handle = |own: &Intention| {
         let entry = state.config().get(SERVICE_INTENTIONS, &own.destination_name)?;
@@ -217,25 +221,25 @@ fn document<'a>(state: &'a State, intentions: impl Iterator<Item = &'a Intention
     let find = move |(name, position): &(String, usize)| {
         table.get(SERVICE_INTENTIONS, name)?.intentions.get(*position).map(to_api)
     };
-    Document::filter_list(handles, find).holding(names)
+    LazyJson::filter_list(handles, find).holding(names)
 }
 
 /// `GET /v1/connect/intentions`
-async fn list(call: ServerCall) -> Outcome {
+async fn list(call: ServerCall) -> HandlerResult {
     call.require_mesh()?;
     let filter = call.filter::<Intention>().await?;
     let all = move |state: &State, authorizer: &Authorizer| {
         document(state, state.config().intentions().filter(|own| filter.wants(own) && authorizer.intention(own)))
     };
-    call.respond_with_subject(scope(), Reuse::Watchers, all).await
+    call.respond_with_subject(scope(), BodyReuse::Watchers, all).await
 }
 
 /// `GET /v1/connect/intentions/match`
-async fn matching(call: ServerCall) -> Outcome {
+async fn matching(call: ServerCall) -> HandlerResult {
     call.require_mesh()?;
     let (by, names) = (call.query.text("by").unwrap_or_default(), Vec::from_iter(call.query.texts("name")));
     if !["source", "destination"].contains(&&*by) || names.is_empty() || names.len() > crate::limits::MAX_PAIRS {
-        return Err(Failure::bad_request("Give by=source or by=destination, and one name or a few"));
+        return Err(HttpError::bad_request("Give by=source or by=destination, and one name or a few"));
     }
     let is_by_source = by == "source";
     let of_destination = |name: &str| WatchScope::Key(Subject::Intention, name.to_ascii_lowercase().as_str().into());
@@ -248,7 +252,7 @@ async fn matching(call: ServerCall) -> Outcome {
         for text in &names {
             authorizer.demand(
                 AclResource::Intention,
-                service_in(text).map_err(Failure::bad_request)?,
+                service_in(text).map_err(HttpError::bad_request)?,
                 AccessLevel::Read,
             )?;
         }
@@ -264,9 +268,9 @@ async fn matching(call: ServerCall) -> Outcome {
     let names = BTreeSet::from_iter(names);
     let select = move |state: &State, _: &Authorizer| {
         let of = |text: &String| (text.clone(), document(state, matches(state, text, is_by_source)));
-        Ok(Document::object(names.iter().map(of)))
+        Ok(LazyJson::object(names.iter().map(of)))
     };
-    call.show((response, headers), is_long, Reuse::Watchers, select).await
+    call.show((response, headers), is_long, BodyReuse::Watchers, select).await
 }
 
 fn matches<'a>(state: &'a State, text: &'a str, is_by_source: bool) -> Box<dyn Iterator<Item = &'a Intention> + 'a> {
@@ -275,10 +279,10 @@ fn matches<'a>(state: &'a State, text: &'a str, is_by_source: bool) -> Box<dyn I
 }
 
 /// `GET /v1/connect/intentions/check`
-async fn check(call: ServerCall) -> Outcome {
+async fn check(call: ServerCall) -> HandlerResult {
     let (source, destination) = pair(&call)?;
     if call.query.text("source-type").is_some_and(|kind| !["", "consul"].contains(&&*kind)) {
-        return Err(Failure::bad_request("Invalid source-type: the only one is consul"));
+        return Err(HttpError::bad_request("Invalid source-type: the only one is consul"));
     }
     let allowed = |state: &State, authorizer: &Authorizer| {
         authorizer.demand(AclResource::Service, &destination, AccessLevel::Read)?;
@@ -289,7 +293,7 @@ async fn check(call: ServerCall) -> Outcome {
 }
 
 /// The intention that the path or the parameters name, with its ETag.
-async fn find(call: &ServerCall, options: &ReadOptions) -> Result<(Intention, Option<String>), Failure> {
+async fn find(call: &ServerCall, options: &ReadOptions) -> Result<(Intention, Option<String>), HttpError> {
     call.require_mesh()?;
     let names = (call.route.path == EXACT).then(|| pair(call)).transpose()?;
     let id = extract::rest(&call.head.uri, "/v1/connect/intentions/")?;
@@ -313,15 +317,15 @@ async fn find(call: &ServerCall, options: &ReadOptions) -> Result<(Intention, Op
 }
 
 /// `GET /v1/connect/intentions/exact` and `GET /v1/connect/intentions/:id`
-async fn get(call: ServerCall) -> Outcome {
+async fn get(call: ServerCall) -> HandlerResult {
     let (intention, etag) = find(&call, &call.query.freshness()?).await?;
     let headers = reply::with_etag(HeaderMap::new(), etag.as_deref());
     Ok(reply::json(&call.head.headers, headers, json::to_vec(&intention, call.style())))
 }
 
 /// Puts an intention in the place of another, or adds it.
-async fn replace(call: &ServerCall, old: Option<Selector>, new: Intention) -> Result<(), Failure> {
-    let (destination, source) = new.into_source().map_err(Failure::bad_request)?;
+async fn replace(call: &ServerCall, old: Option<Selector>, new: Intention) -> Result<(), HttpError> {
+    let (destination, source) = new.into_source().map_err(HttpError::bad_request)?;
     // It takes the way of a config entry, so that both have the same rules.
     let entry = json!({"Kind": SERVICE_INTENTIONS, "Name": destination, "Sources": [source]});
     drop(source);
@@ -329,16 +333,16 @@ async fn replace(call: &ServerCall, old: Option<Selector>, new: Intention) -> Re
     write(call, ConfigChange::Intention { destination, old, new }).await?.then_some(()).ok_or_else(missing)
 }
 
-fn now(call: &Call) -> String {
+fn now(call: &HttpCall) -> String {
     date(call.context.world.clock.wall().0 / 1000)
 }
 
 /// `POST /v1/connect/intentions`
-async fn create(call: ServerCall, body: Body) -> Outcome {
+async fn create(call: ServerCall, body: Body) -> HandlerResult {
     call.require_mesh()?;
     let mut new: Intention = read(&call, body).await?;
     if !new.id.is_empty() {
-        return Err(Failure::bad_request("ID must be empty when creating a new intention"));
+        return Err(HttpError::bad_request("ID must be empty when creating a new intention"));
     }
     let id = call.new_id()?.to_string();
     (new.id, new.created_at, new.updated_at) = (id.clone(), now(&call), now(&call));
@@ -347,7 +351,7 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
 }
 
 /// `PUT /v1/connect/intentions/exact`
-async fn set(call: ServerCall, body: Body) -> Outcome {
+async fn set(call: ServerCall, body: Body) -> HandlerResult {
     let (mut new, (source, destination)) = (read::<Intention>(&call, body).await?, pair(&call)?);
     (new.source_name, new.destination_name) = (source.clone(), destination);
     (new.id, new.created_at, new.updated_at) = Default::default();
@@ -355,10 +359,10 @@ async fn set(call: ServerCall, body: Body) -> Outcome {
 }
 
 /// `PUT /v1/connect/intentions/:id`
-async fn update(call: ServerCall, body: Body) -> Outcome {
+async fn update(call: ServerCall, body: Body) -> HandlerResult {
     let (mut new, old) = (read::<Intention>(&call, body).await?, find(&call, &ReadOptions::default()).await?.0);
     if new.destination_name != old.destination_name {
-        return Err(Failure::internal("Cannot modify DestinationName: delete the intention, and create another"));
+        return Err(HttpError::internal("Cannot modify DestinationName: delete the intention, and create another"));
     }
     (new.id, new.created_at, new.updated_at) = (old.id.clone(), old.created_at, now(&call));
     replace(&call, Some(Selector::Id(old.id.clone())), new).await?;
@@ -366,7 +370,7 @@ async fn update(call: ServerCall, body: Body) -> Outcome {
 }
 
 /// `DELETE /v1/connect/intentions/exact`
-async fn delete(call: ServerCall) -> Outcome {
+async fn delete(call: ServerCall) -> HandlerResult {
     let (source, destination) = pair(&call)?;
     write(&call, ConfigChange::Intention { destination, old: Some(Selector::Source(source)), new: None })
         .await
@@ -374,20 +378,20 @@ async fn delete(call: ServerCall) -> Outcome {
 }
 
 /// `DELETE /v1/connect/intentions/:id`
-async fn delete_by_id(call: ServerCall) -> Outcome {
+async fn delete_by_id(call: ServerCall) -> HandlerResult {
     let Intention { id, destination_name: destination, .. } = find(&call, &ReadOptions::default()).await?.0;
     write(&call, ConfigChange::Intention { destination, old: Some(Selector::Id(id)), new: None }).await.map(reply::done)
 }
 
 /// `POST /v1/agent/connect/authorize`. A client agent responds from its cache, also while no server does.
-async fn authorize(call: Call, body: Body) -> Outcome {
+async fn authorize(call: HttpCall, body: Body) -> HandlerResult {
     call.require_mesh()?;
     let AuthorizeRequest { target, client_cert_uri, .. } = read(&call, body).await?;
     if target.is_empty() {
-        return Err(Failure::bad_request("Target service must be specified"));
+        return Err(HttpError::bad_request("Target service must be specified"));
     }
     let client = ServiceId::parse(&client_cert_uri);
-    let client = client.ok_or_else(|| Failure::bad_request("ClientCertURI not a valid Connect identifier"))?;
+    let client = client.ok_or_else(|| HttpError::bad_request("ClientCertURI not a valid Connect identifier"))?;
     call.demand(&|authorizer| authorizer.demand(AclResource::Service, &target, AccessLevel::Write)).await?;
     let (_, roots) = call.subrequest::<Roots>(Method::GET, &format!("{ROOTS}?cached&stale"), Vec::new()).await?;
     if client.trust_domain != roots.trust_domain {

@@ -12,70 +12,70 @@ use crate::api::json;
 use crate::api::operator::{Key, Keyring};
 use crate::error::Error;
 use crate::gossip::{Gossip, KeyringOperation};
-use crate::http::parameters::{Parameter, flag, text};
-use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::body::{self, Limit};
-use crate::http::server::reply::{self, Failure};
-use crate::http::{Call, Outcome, ServerCall};
+use crate::http::parameters::{QueryParameterSpec, flag, text};
+use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::body::{self, BodyLimit};
+use crate::http::server::reply::{self, HttpError};
+use crate::http::{HandlerResult, HttpCall, ServerCall};
 use crate::wan::keyring::ListKeysResponse;
 
 /// Parameters of requests about keys of the keyring.
-const KEYRING: &[Parameter] = &[
+const KEYRING: &[QueryParameterSpec] = &[
     flag("local-only", "Leaves out other datacenters and the gossip between them."),
     text("relay-factor", "From 0 to 5. Has no effect: every agent is contacted directly."),
 ];
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::GET,
         path: "/v1/operator/keyring",
         docs: "Lists the gossip encryption keys, and how many agents have each key.",
         parameters: &[KEYRING],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Keyring(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(list(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::POST,
         path: "/v1/operator/keyring",
         docs: "Installs an additional gossip encryption key on all agents.",
         parameters: &[KEYRING],
-        body: Content::Json("The key."),
+        body: RequestBodyKind::Json("The key."),
         needs: &[Permission::Keyring(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, body| boxed(change(call, KeyringOperation::Install, body))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/operator/keyring",
         docs: "Makes an installed key the primary key, which encrypts outgoing gossip.",
         parameters: &[KEYRING],
-        body: Content::Json("The key."),
+        body: RequestBodyKind::Json("The key."),
         needs: &[Permission::Keyring(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, body| boxed(change(call, KeyringOperation::Use, body))),
     },
-    Route {
+    HttpRoute {
         method: Method::DELETE,
         path: "/v1/operator/keyring",
         docs: "Removes a gossip encryption key other than the primary key.",
         parameters: &[KEYRING],
-        body: Content::Json("The key."),
+        body: RequestBodyKind::Json("The key."),
         needs: &[Permission::Keyring(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, body| boxed(change(call, KeyringOperation::Remove, body))),
     },
 ];
 
 /// `GET /v1/operator/keyring`
-pub async fn list(call: ServerCall) -> Outcome {
+pub async fn list(call: ServerCall) -> HandlerResult {
     check(&call)?;
     let held = gossip(&call)?.keys().await;
     let servers = ListKeysResponse::of(held.iter().filter(|(member, _)| member.server_port.is_some()).cloned())?;
     let own = ListKeysResponse::of(held)?;
     if own.0.iter().all(Vec::is_empty) {
-        return Err(Failure::internal(
+        return Err(HttpError::internal(
             "There are no keys: the traffic between these agents is not encrypted (encrypt)",
         ));
     }
@@ -90,7 +90,7 @@ pub async fn list(call: ServerCall) -> Outcome {
 }
 
 /// See [`Wan::keys`](crate::wan::Wan::keys).
-async fn of_others(call: &Call) -> Result<Option<(ListKeysResponse, Vec<(String, ListKeysResponse)>)>, Error> {
+async fn of_others(call: &HttpCall) -> Result<Option<(ListKeysResponse, Vec<(String, ListKeysResponse)>)>, Error> {
     match &call.context.node.wan {
         Some(wan) => wan.keys().await,
         None => Ok(None),
@@ -114,44 +114,44 @@ fn counted(datacenter: &str, wan: bool, members: &ListKeysResponse) -> Keyring {
 }
 
 /// `POST`, `PUT` and `DELETE /v1/operator/keyring`
-pub async fn change(call: ServerCall, step: KeyringOperation, body: Body) -> Outcome {
+pub async fn change(call: ServerCall, step: KeyringOperation, body: Body) -> HandlerResult {
     check(&call)?;
     if call.query.switch("local-only")? {
-        return Err(Failure::bad_request("local-only is only for reading: a change affects all agents"));
+        return Err(HttpError::bad_request("local-only is only for reading: a change affects all agents"));
     }
-    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
+    let limit = BodyLimit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
     let Key { key } = body::json(&call, &body, Unknown::Ignored)?;
     let key =
-        quorate_api::text::decode_base64(key).map_err(|_| Failure::internal("The key is not written in base64"))?;
+        quorate_api::text::decode_base64(key).map_err(|_| HttpError::internal("The key is not written in base64"))?;
     // Consul responds with 500 to any error with a key.
     if key.is_empty() {
-        return Err(Failure::internal("The key is empty: send it in the field Key"));
+        return Err(HttpError::internal("The key is empty: send it in the field Key"));
     }
     if step != KeyringOperation::Install {
         // A datacenter that has not got the new key would be shut out for good.
         let unsure =
-            |error| Failure::internal(format!("Nothing was changed, because a datacenter may lack the key: {error}"));
+            |error| HttpError::internal(format!("Nothing was changed, because a datacenter may lack the key: {error}"));
         of_others(&call).await.map_err(unsure)?;
     }
-    gossip(&call)?.change_keys(step, &key).await.map_err(|error| Failure::internal(error.to_string()))?;
+    gossip(&call)?.change_keys(step, &key).await.map_err(|error| HttpError::internal(error.to_string()))?;
     let partly = |error| {
-        Failure::internal(format!("Done here, but not in all datacenters; repeat this before you go on: {error}"))
+        HttpError::internal(format!("Done here, but not in all datacenters; repeat this before you go on: {error}"))
     };
     of_others(&call).await.map_err(partly)?;
     Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
 }
 
-fn gossip(call: &Call) -> Result<&Gossip, Failure> {
+fn gossip(call: &HttpCall) -> Result<&Gossip, HttpError> {
     let gossip = call.context.node.gossip.as_ref();
-    gossip.ok_or_else(|| Failure::internal("This agent does not gossip (ports.serf_lan is -1)"))
+    gossip.ok_or_else(|| HttpError::internal("This agent does not gossip (ports.serf_lan is -1)"))
 }
 
 /// Checks `relay-factor`. Consul can ask through other members. Here every member is asked directly, so the parameter
 /// has no effect.
-fn check(call: &Call) -> Result<(), Failure> {
+fn check(call: &HttpCall) -> Result<(), HttpError> {
     match call.query.text("relay-factor").as_deref().map(str::parse::<u8>) {
         None | Some(Ok(0..=5)) => Ok(()),
-        Some(_) => Err(Failure::bad_request("Invalid relay-factor: a number from 0 to 5 is expected")),
+        Some(_) => Err(HttpError::bad_request("Invalid relay-factor: a number from 0 to 5 is expected")),
     }
 }

@@ -6,23 +6,23 @@ use hyper::body::Body as _;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use uuid::Uuid;
 
-use super::listing::{self, Page, Selection, Shape};
+use super::listing::{self, KeyListFormat, KeyListPage, KeyListQuery};
 use crate::acl::{AccessLevel, AclResource, Authorizer};
 use crate::api::json::{self, Writer};
 use crate::api::phrase;
-use crate::http::extract::{self, Query};
+use crate::http::extract::{self, QueryParams};
 use crate::http::parameters::{FRESH, UNDER, WAIT, duration, flag, number, text};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::body::Limit;
-use crate::http::server::held;
-use crate::http::server::reply::{self, Failure};
-use crate::http::{Outcome, ServerCall};
+use crate::http::routes::{Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::body::BodyLimit;
+use crate::http::server::charging;
+use crate::http::server::reply::{self, HttpError};
+use crate::http::{HandlerResult, ServerCall};
 use crate::limits;
 use crate::state::{Command, Key, KvRow, KvTable, Reply, State, Subject};
 use crate::store::{ReadResponse, ReadResult, WatchScope};
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::GET,
         path: "/v1/kv/{*key}",
         docs: "Reads a key, or lists the keys with a prefix (blocking).",
@@ -40,12 +40,12 @@ pub static ROUTES: &[Route] = &[
                 number("at", "Shows the keys as they were at this index."),
             ],
         ],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Key(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(get(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/kv/{*key}",
         docs: "Writes a key, optionally with check-and-set (`cas`) or a lock operation (`acquire`, `release`).",
@@ -59,12 +59,12 @@ pub static ROUTES: &[Route] = &[
                 duration("expire", "Deletes the key after this time, unless it is written again."),
             ],
         ],
-        body: Content::Bytes("The value."),
+        body: RequestBodyKind::Bytes("The value."),
         needs: &[Permission::Key(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, body| boxed(put(call, body))),
     },
-    Route {
+    HttpRoute {
         method: Method::DELETE,
         path: "/v1/kv/{*key}",
         docs: "Deletes a key, optionally with check-and-set (`cas`), or all keys with a prefix (`recurse`).",
@@ -75,9 +75,9 @@ pub static ROUTES: &[Route] = &[
                 number("cas", "Deletes only if this is the key's `ModifyIndex`."),
             ],
         ],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Key(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(delete(call))),
     },
 ];
@@ -86,34 +86,35 @@ pub static ROUTES: &[Route] = &[
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
 
 /// `GET /v1/kv/:key`
-pub async fn get(call: ServerCall) -> Outcome {
+pub async fn get(call: ServerCall) -> HandlerResult {
     let query = &call.query;
     let key = extract::key(&call.head.uri)?;
     if query.has("keys") {
         let separator = query.bytes("separator").or_else(|| query.bytes("seperator")).unwrap_or_default();
-        return Box::pin(list(&call, Name::new(key), Shape::Names { separator: separator.to_vec() })).await;
+        return Box::pin(list(&call, KeyLookupName::new(key), KeyListFormat::Names { separator: separator.to_vec() }))
+            .await;
     }
     if query.has("recurse") {
-        return Box::pin(list(&call, Name::new(key), Shape::Entries)).await;
+        return Box::pin(list(&call, KeyLookupName::new(key), KeyListFormat::Entries)).await;
     }
     check_named(&key)?;
-    one(&call, Name::new(key)).await
+    one(&call, KeyLookupName::new(key)).await
 }
 
 /// The name in a read. Consul redirects `a//b` and `/a/b` to `a/b`, and templates that join paths rely on it. So a read
 /// that finds nothing under its name tries that one.
-struct Name {
+struct KeyLookupName {
     exact: Key,
     cleaned: Option<Key>,
 }
 
-impl Name {
-    fn new(exact: Key) -> Name {
+impl KeyLookupName {
+    fn new(exact: Key) -> KeyLookupName {
         let bytes = exact.as_bytes();
         let is_extra = |at: usize| bytes[at] == b'/' && (at == 0 || bytes[at - 1] == b'/');
         let cleaned = || (0..bytes.len()).filter(|at| !is_extra(*at)).map(|at| bytes[at]).collect::<Vec<u8>>();
         let cleaned = (0..bytes.len()).any(is_extra).then(|| Key::from(&cleaned()[..]));
-        Name { exact, cleaned }
+        KeyLookupName { exact, cleaned }
     }
 
     /// What both names begin with.
@@ -124,7 +125,7 @@ impl Name {
     }
 
     /// The first result for a name that the client may read. It is refused only if it may read neither.
-    fn find<T>(&self, read: impl Fn(&Key) -> Result<Option<T>, Failure>) -> Result<Option<T>, Failure> {
+    fn find<T>(&self, read: impl Fn(&Key) -> Result<Option<T>, HttpError>) -> Result<Option<T>, HttpError> {
         match (read(&self.exact), &self.cleaned) {
             (Ok(None), Some(cleaned)) => Ok(read(cleaned).unwrap_or_default()),
             (Err(refused), Some(cleaned)) => read(cleaned).map_err(|_| refused),
@@ -134,7 +135,7 @@ impl Name {
 }
 
 /// Reads one key.
-async fn one(call: &ServerCall, name: Name) -> Outcome {
+async fn one(call: &ServerCall, name: KeyLookupName) -> HandlerResult {
     let options = call.query.read_options()?;
     let find = |table: &KvTable, authorizer: &Authorizer| {
         name.find(|key| {
@@ -169,7 +170,7 @@ async fn one(call: &ServerCall, name: Name) -> Outcome {
         headers.insert(reply::FENCE, holder.fence.into());
     }
     if row.value.len() > limits::UNCOUNTED_BYTES {
-        return Box::pin(held::make(&call.account, || key_response(call, headers.clone(), &key, &row))).await;
+        return Box::pin(charging::make(&call.account, || key_response(call, headers.clone(), &key, &row))).await;
     }
     Ok(key_response(call, headers, &key, &row))
 }
@@ -188,26 +189,26 @@ fn key_response(call: &ServerCall, headers: HeaderMap, key: &Key, row: &KvRow) -
 
 /// Lists the keys with a prefix. A blocking query waits for the index of the prefix. The body is written only once, at
 /// the end, from the snapshot in the response.
-async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
+async fn list(call: &ServerCall, name: KeyLookupName, shape: KeyListFormat) -> HandlerResult {
     let (query, prefix) = (&call.query, name.prefix());
     let options = query.read_options()?;
     let limit = page_limit(query)?;
     let start_after = query.bytes("start_after").map(<[u8]>::to_vec);
     // Consul responds to `?keys` on an empty store with an empty list, and all other listings without a result with
     // 404.
-    let never_missing = matches!(shape, Shape::Names { .. }) && name.exact.as_bytes().is_empty();
+    let never_missing = matches!(shape, KeyListFormat::Names { .. }) && name.exact.as_bytes().is_empty();
     let selected = |table: &KvTable, authorizer: &Authorizer| {
         name.find(|prefix| {
             call.context.access.authorize_listing(authorizer, prefix.as_bytes())?;
             let (prefix, shape, start_after) = (prefix.clone(), shape.clone(), start_after.clone());
-            let selection = Selection { prefix, shape, start_after, authorizer: authorizer.clone() };
+            let selection = KeyListQuery { prefix, shape, start_after, authorizer: authorizer.clone() };
             Ok((!selection.is_empty(table)).then(|| (table.clone(), selection)))
         })
     };
     let page = (prefix.clone(), shape.clone(), start_after.clone(), limit.filter(|_| name.cleaned.is_none()));
     let undo = move |now: &KvTable, at, authorizer: &Authorizer| {
         let (prefix, shape, start_after, limit) = page;
-        Selection { prefix, shape, start_after, authorizer: authorizer.clone() }.as_of(now, at, limit)
+        KeyListQuery { prefix, shape, start_after, authorizer: authorizer.clone() }.as_of(now, at, limit)
     };
     let reply = if let Some((then, authorizer)) = past(call, (&prefix, true), undo).await? {
         let listed = then.value.as_ref().map_or(Ok(None), |table| selected(table, &authorizer))?;
@@ -234,7 +235,7 @@ async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
         None => return Ok(reply::empty(StatusCode::NOT_FOUND, headers)),
     };
     let is_long = selection.visits(&table, limit) > call.context.world.entropy.portion(limits::INLINE_KEYS);
-    let cut = move || Page { end: limit.and_then(|limit| selection.page_end(&table, limit)), selection, table };
+    let cut = move || KeyListPage { end: limit.and_then(|limit| selection.page_end(&table, limit)), selection, table };
     let page = Box::pin(async { call.offload().run_if(is_long && limit.is_some(), cut).await }).await?;
     if let Some(end) = &page.end {
         let next = HeaderValue::try_from(percent_encode(end, ESCAPED).to_string());
@@ -256,7 +257,7 @@ async fn past(
     call: &ServerCall,
     (prefix, recurse): (&Key, bool),
     undo: impl FnOnce(&KvTable, u64, &Authorizer) -> KvTable + Send + 'static,
-) -> Result<Option<(ReadResponse<KvTable>, Authorizer)>, Failure> {
+) -> Result<Option<(ReadResponse<KvTable>, Authorizer)>, HttpError> {
     let query = &call.query;
     query.check_exclusive(&["at", "index"])?;
     let Some(at) = query.index("at")? else { return Ok(None) };
@@ -265,7 +266,9 @@ async fn past(
         let (now, authorizer) = match now {
             Ok(now) => now,
             Err(forgotten) => {
-                return Box::pin(versioned(call, (prefix.clone(), recurse), at)).await?.ok_or(Failure::gone(forgotten));
+                return Box::pin(versioned(call, (prefix.clone(), recurse), at))
+                    .await?
+                    .ok_or(HttpError::gone(forgotten));
             }
         };
         call.offload().run(move || (now.map(|table| Some(undo(&table, at, &authorizer))), authorizer)).await
@@ -279,7 +282,7 @@ async fn versioned(
     call: &ServerCall,
     (prefix, recurse): (Key, bool),
     at: u64,
-) -> Result<Option<(ReadResponse<KvTable>, Authorizer)>, Failure> {
+) -> Result<Option<(ReadResponse<KvTable>, Authorizer)>, HttpError> {
     let seen = |state: &State, authorizer: &Authorizer| Ok((state.clone(), authorizer.clone()));
     let mut response = call.read_once(&call.query.freshness()?, seen).await?;
     let Some((state, authorizer)) = response.value.take() else { return Ok(None) };
@@ -288,7 +291,7 @@ async fn versioned(
 }
 
 /// `PUT /v1/kv/:key`
-pub async fn put(call: ServerCall, body: Body) -> Outcome {
+pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
     let query = &call.query;
     let key = extract::key(&call.head.uri)?;
     check_named(&key)?;
@@ -296,26 +299,27 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     query.check_exclusive(&["lock", "acquire", "release"])?;
     let flags = query.number("flags")?.unwrap_or_default();
     let cas = query.number("cas")?;
-    let lock = Lock::of(query)?;
+    let lock = LockOperation::of(query)?;
 
     let max_value = call.context.config.max_value;
-    let limit = Limit::new("Value", max_value, "limits.kv_max_value_size");
+    let limit = BodyLimit::new("Value", max_value, "limits.kv_max_value_size");
     // Releasing a lock for a session that cannot exist needs no permission.
     let may = |authorizer: &Authorizer| match lock {
-        Some(Lock::ReleaseNothing) => Ok(()),
+        Some(LockOperation::ReleaseNothing) => Ok(()),
         _ => authorizer.permissions().demand(AclResource::Key, key.as_bytes(), AccessLevel::Write),
     };
     let value = call.read_body_if(body, &limit, &may).await?;
     let is_delayed = cas.is_some() && call.store.unchecked().read_local(|state| state.is_delayed_semaphore(&key));
     let command = match lock {
         None => Command::KvSet { key, value, flags, cas },
-        Some(Lock::Acquire(session)) => Command::KvAcquire { key, value, flags, session },
-        Some(Lock::Release(session, fence)) => Command::KvRelease { key, value, flags, session, fence },
+        Some(LockOperation::Acquire(session)) => Command::KvAcquire { key, value, flags, session },
+        Some(LockOperation::Release(session, fence)) => Command::KvRelease { key, value, flags, session, fence },
         // No session has such an id, so none holds the key.
-        Some(Lock::ReleaseNothing) => return Ok(reply::done(false)),
+        Some(LockOperation::ReleaseNothing) => return Ok(reply::done(false)),
     };
     // Consul responds with 500 for a session that does not exist.
-    let invalid = if matches!(lock, Some(Lock::Acquire(_))) { Failure::internal } else { Failure::bad_request };
+    let invalid =
+        if matches!(lock, Some(LockOperation::Acquire(_))) { HttpError::internal } else { HttpError::bad_request };
     match call.write_or(command, invalid).await? {
         Reply::Done(false) if is_delayed => {
             call.context.world.sleep(limits::SEMAPHORE_PAUSE).await;
@@ -327,31 +331,31 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
 
 /// The lock operation of a write.
 #[derive(Clone, Copy)]
-enum Lock {
+enum LockOperation {
     Acquire(Uuid),
     /// With a fence, only if the lock is held with this fence (G5).
     Release(Uuid, Option<u64>),
     ReleaseNothing,
 }
 
-impl Lock {
-    fn of(query: &Query) -> Result<Option<Lock>, Failure> {
+impl LockOperation {
+    fn of(query: &QueryParams) -> Result<Option<LockOperation>, HttpError> {
         let fence = query.number("fence")?;
         let acquires = query.has("acquire");
         let Some(session) = query.text(if acquires { "acquire" } else { "release" }) else { return Ok(None) };
         match (Uuid::try_parse(&session), acquires) {
             // For example from a script with an empty variable.
-            _ if session.is_empty() => Err(Failure::internal(phrase::MISSING_SESSION)),
-            (Ok(id), true) => Ok(Some(Lock::Acquire(id))),
-            (Err(_), true) => Err(Failure::internal(format!("{} {session:?}", phrase::INVALID_SESSION))),
-            (Ok(id), false) => Ok(Some(Lock::Release(id, fence))),
-            (Err(_), false) => Ok(Some(Lock::ReleaseNothing)),
+            _ if session.is_empty() => Err(HttpError::internal(phrase::MISSING_SESSION)),
+            (Ok(id), true) => Ok(Some(LockOperation::Acquire(id))),
+            (Err(_), true) => Err(HttpError::internal(format!("{} {session:?}", phrase::INVALID_SESSION))),
+            (Ok(id), false) => Ok(Some(LockOperation::Release(id, fence))),
+            (Err(_), false) => Ok(Some(LockOperation::ReleaseNothing)),
         }
     }
 }
 
 /// `DELETE /v1/kv/:key`
-pub async fn delete(call: ServerCall) -> Outcome {
+pub async fn delete(call: ServerCall) -> HandlerResult {
     let query = &call.query;
     let key = extract::key(&call.head.uri)?;
     query.check_exclusive(&["recurse", "cas"])?;
@@ -365,11 +369,11 @@ pub async fn delete(call: ServerCall) -> Outcome {
 }
 
 /// Turns the result of a write into a response.
-pub fn done(reply: Reply) -> Outcome {
+pub fn done(reply: Reply) -> HandlerResult {
     match reply {
         Reply::Done(done) => Ok(reply::done(done)),
         Reply::Granted { fence } => Ok(reply::fenced(reply::done(true), fence)),
-        Reply::FencedOff { current } => Ok(Failure::fenced_off(current).into_response()),
+        Reply::FencedOff { current } => Ok(HttpError::fenced_off(current).into_response()),
         Reply::Queued { .. }
         | Reply::Session(_)
         | Reply::Query(_)
@@ -377,8 +381,8 @@ pub fn done(reply: Reply) -> Outcome {
         | Reply::Etcd(_)
         | Reply::Folder(_)
         | Reply::ZooKeeper(_)
-        | Reply::PermissionsChanged => Err(Failure::internal("bug: the answer to another kind of write")),
-        Reply::Forgotten => Err(Failure::new(
+        | Reply::PermissionsChanged => Err(HttpError::internal("bug: the answer to another kind of write")),
+        Reply::Forgotten => Err(HttpError::new(
             StatusCode::GATEWAY_TIMEOUT,
             "Unknown outcome: the request id is too old to be remembered. An earlier attempt may have been applied; this \
              one was not",
@@ -386,14 +390,14 @@ pub fn done(reply: Reply) -> Outcome {
     }
 }
 
-fn check_named(key: &Key) -> Result<(), Failure> {
-    if key.as_bytes().is_empty() { Err(Failure::bad_request("Missing key name")) } else { Ok(()) }
+fn check_named(key: &Key) -> Result<(), HttpError> {
+    if key.as_bytes().is_empty() { Err(HttpError::bad_request("Missing key name")) } else { Ok(()) }
 }
 
 /// The size of a page, from `?limit=`.
-pub fn page_limit(query: &Query) -> Result<Option<usize>, Failure> {
+pub fn page_limit(query: &QueryParams) -> Result<Option<usize>, HttpError> {
     let Some(text) = query.text("limit") else { return Ok(None) };
     let limit = text.parse().ok().filter(|limit| (1..=limits::MAX_PAGE).contains(limit));
     let most = limits::MAX_PAGE;
-    limit.map(Some).ok_or_else(|| Failure::bad_request(format!("Invalid limit {text:?}: expected 1 to {most}")))
+    limit.map(Some).ok_or_else(|| HttpError::bad_request(format!("Invalid limit {text:?}: expected 1 to {most}")))
 }

@@ -17,9 +17,9 @@ use crate::api::ca::{Leaf, Roots, SignRequest, SignResponse};
 use crate::api::json;
 use crate::context::Backend;
 use crate::http::parameters::{CACHED, FRESH, WAIT};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::reply::{self, Failure};
-use crate::http::{Call, Outcome, extract};
+use crate::http::routes::{Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::reply::{self, HttpError};
+use crate::http::{HandlerResult, HttpCall, extract};
 use crate::limits;
 use crate::lru::Lru;
 use crate::secret::Secret;
@@ -29,25 +29,25 @@ use crate::tls::issue::KeyPair;
 use crate::tls::pem;
 use crate::world::{FaultPoint, Instant, WallTime};
 
-pub static ROUTES: &[Route] = &[Route {
+pub static ROUTES: &[HttpRoute] = &[HttpRoute {
     method: Method::GET,
     path: "/v1/agent/connect/ca/leaf/{*service}",
     docs: "Shows a service's mesh certificate and private key, or waits for their renewal (blocking).",
     parameters: &[FRESH, WAIT, &[CACHED]],
-    body: Content::Nothing,
+    body: RequestBodyKind::Nothing,
     needs: &[Permission::Service(AccessLevel::Write)],
-    by: By::Node,
+    by: ServedBy::Node,
     handler: Handler::Node(|call, _| boxed(leaf(call))),
 }];
 
 /// The cache, by service.
-pub struct Leaves(Mutex<Lru<String, Slot>>);
+pub struct LeafCertCache(Mutex<Lru<String, LeafCertSlot>>);
 
 /// Locked during a renewal, so that requests share it.
-type Slot = Arc<AsyncMutex<Option<Cached>>>;
+type LeafCertSlot = Arc<AsyncMutex<Option<CachedLeafCert>>>;
 
 #[derive(Clone)]
-struct Cached {
+struct CachedLeafCert {
     leaf: Leaf,
     root_id: String,
     roots_index: u64,
@@ -59,14 +59,14 @@ struct Cached {
     retry_at: Instant,
 }
 
-impl Default for Leaves {
+impl Default for LeafCertCache {
     fn default() -> Self {
-        Leaves(Mutex::new(Lru::counting(limits::CACHED_LEAVES)))
+        LeafCertCache(Mutex::new(Lru::counting(limits::CACHED_LEAVES)))
     }
 }
 
-impl Leaves {
-    fn slot(&self, service: String) -> Slot {
+impl LeafCertCache {
+    fn slot(&self, service: String) -> LeafCertSlot {
         let mut all = self.0.locked();
         let slot = all.get(&service).cloned().unwrap_or_default();
         all.insert(service, slot.clone(), 0);
@@ -75,7 +75,7 @@ impl Leaves {
 }
 
 /// `GET /v1/agent/connect/ca/leaf/:service`
-async fn leaf(call: Call) -> Outcome {
+async fn leaf(call: HttpCall) -> HandlerResult {
     call.require_mesh()?;
     let (service, options) = (extract::rest(&call.head.uri, "/v1/agent/connect/ca/leaf/")?, call.query.read_options()?);
     let (world, wait) =
@@ -109,14 +109,14 @@ async fn leaf(call: Call) -> Outcome {
         };
         tokio::select! {
             biased;
-            () = call.context.stopped() => return Err(Failure::internal("This agent is shutting down")),
+            () = call.context.stopped() => return Err(HttpError::internal("This agent is shutting down")),
             () = generation_ended(&call, generation) => {}
             changed = world.timeout(left, Box::pin(changed)) => roots = changed.or(roots),
         }
     }
 }
 
-async fn generation_ended(call: &Call, generation: u64) {
+async fn generation_ended(call: &HttpCall, generation: u64) {
     match &call.context.backend {
         Backend::Client(forwarder) => forwarder.generation_ended(generation).await,
         Backend::Server(_) => std::future::pending().await,
@@ -134,24 +134,24 @@ fn without_expired(chain: &str, now: WallTime) -> String {
 }
 
 /// The index of the roots and the id of the active one, as far as this agent knows them.
-async fn active_root(call: &Call, index: u64, wait: Duration) -> Option<(u64, String)> {
+async fn active_root(call: &HttpCall, index: u64, wait: Duration) -> Option<(u64, String)> {
     let target = format!("{ROOTS}?cached&stale&index={index}&wait={}ms", wait.as_millis());
     let (headers, roots) = call.subrequest::<Roots>(Method::GET, &target, Vec::new()).await.ok()?;
     Some((headers.get(reply::INDEX)?.to_str().ok()?.parse().ok()?, roots.active_root_id))
 }
 
-impl Cached {
+impl CachedLeafCert {
     fn is_due(&self, now: Instant, roots: Option<&(u64, String)>) -> bool {
         now >= self.renew_at || roots.is_some_and(|(index, id)| *index > self.roots_index && *id != self.root_id)
     }
 }
 
 /// A valid certificate. One that is due still serves while the servers cannot renew it.
-async fn current(call: &Call, service: &str, roots: Option<&(u64, String)>) -> Result<Cached, Failure> {
+async fn current(call: &HttpCall, service: &str, roots: Option<&(u64, String)>) -> Result<CachedLeafCert, HttpError> {
     let world = &call.context.world;
     let slot = call.context.leaves.slot(service.into());
     let locked = world.timeout(limits::LEADER_WAIT * 2, slot.lock()).await;
-    let mut slot = locked.ok_or_else(|| Failure::internal(crate::api::NO_LEADER))?;
+    let mut slot = locked.ok_or_else(|| HttpError::internal(crate::api::NO_LEADER))?;
     let (now, index) = (world.clock.now(), slot.as_ref().map_or(0, |cached| cached.leaf.modify_index));
     let renewed = match slot
         .as_mut()
@@ -172,7 +172,7 @@ async fn current(call: &Call, service: &str, roots: Option<&(u64, String)>) -> R
 }
 
 /// Makes a key, and has a server sign it. `index` is that of the certificate before it.
-async fn sign(call: &Call, service: &str, index: u64) -> Result<Cached, Failure> {
+async fn sign(call: &HttpCall, service: &str, index: u64) -> Result<CachedLeafCert, HttpError> {
     let (world, KeyPair { public, private }) = (&call.context.world, KeyPair::new(&call.context.world)?);
     let request = SignRequest { service: service.into(), public_key: STANDARD.encode(public) };
     let (asked, generation) = (world.clock.now(), call.context.backend.generation());
@@ -185,7 +185,7 @@ async fn sign(call: &Call, service: &str, index: u64) -> Result<Cached, Failure>
     let life = Duration::from_secs(lifetime);
     // Between 60 and 70 % of its life, so that agents do not all ask at once.
     let renew_at = asked + life.mul_f64(0.6 + world.entropy.below(1000) as f64 / 10_000.0);
-    Ok(Cached {
+    Ok(CachedLeafCert {
         leaf,
         root_id,
         roots_index,

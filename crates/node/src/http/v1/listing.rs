@@ -5,13 +5,13 @@
 use crate::acl::{AccessLevel, AclResource, Authorizer};
 use crate::api::json::{Style, Writer};
 use crate::api::kv::KvEntryRef;
-use crate::http::server::document::{Chunked, Chunks};
+use crate::http::server::document::{ChunkIterator, ChunkedBody};
 use crate::state::cursor::key_count;
 use crate::state::{Key, KvRow, KvTable};
 
 /// What the list shows of each key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Shape {
+pub enum KeyListFormat {
     /// The whole entry (`recurse`).
     Entries,
     /// The name alone (`keys`), cut after the first separator behind the prefix. An empty separator cuts nothing.
@@ -20,18 +20,18 @@ pub enum Shape {
 
 /// The keys of a list.
 #[derive(Debug, Clone)]
-pub struct Selection {
+pub struct KeyListQuery {
     /// All keys begin with this.
     pub prefix: Key,
     /// What the list shows of each key.
-    pub shape: Shape,
+    pub shape: KeyListFormat,
     /// The list begins after this name.
     pub start_after: Option<Vec<u8>>,
     /// What the client may see.
     pub authorizer: Authorizer,
 }
 
-impl Selection {
+impl KeyListQuery {
     /// The elements after a name, ascending and distinct. All keys with the same cut name are skipped at once, not
     /// read.
     ///
@@ -41,7 +41,7 @@ impl Selection {
         &'a self,
         table: &'a KvTable,
         above: Option<&'a [u8]>,
-    ) -> impl Iterator<Item = Element<'a>> {
+    ) -> impl Iterator<Item = KeyListItem<'a>> {
         // All keys are after the empty name, because no key is empty.
         let mut rows = table.prefix_after(self.prefix.as_bytes(), above.unwrap_or_default());
         std::iter::from_fn(move || {
@@ -57,7 +57,7 @@ impl Selection {
                 let name = &key.as_bytes()[..cut.unwrap_or(key.as_bytes().len())];
                 // If `above` is a cut name, the keys behind it give the same name again.
                 if above.is_none_or(|above| name > above) {
-                    return Some(Element { name, row, cut: cut.is_some() });
+                    return Some(KeyListItem { name, row, cut: cut.is_some() });
                 }
             }
         })
@@ -65,7 +65,7 @@ impl Selection {
 
     /// The length at which a key is cut, if it is cut.
     fn cut(&self, key: &[u8]) -> Option<usize> {
-        let Shape::Names { separator } = &self.shape else { return None };
+        let KeyListFormat::Names { separator } = &self.shape else { return None };
         if separator.is_empty() {
             return None;
         }
@@ -108,7 +108,7 @@ impl Selection {
 }
 
 /// An element of a list.
-pub(crate) struct Element<'a> {
+pub(crate) struct KeyListItem<'a> {
     /// The name, which may be cut.
     pub name: &'a [u8],
     /// The row of the key, or of the first key with this cut name.
@@ -119,13 +119,13 @@ pub(crate) struct Element<'a> {
 
 /// The keys of a selection, up to the name `end`.
 #[derive(Clone)]
-pub struct Page {
-    pub selection: Selection,
+pub struct KeyListPage {
+    pub selection: KeyListQuery,
     pub table: KvTable,
     pub end: Option<Vec<u8>>,
 }
 
-impl Page {
+impl KeyListPage {
     /// Shows the authorizer all keys that the chunks will.
     pub fn authorize(&self) {
         let elements = self.selection.elements(&self.table, self.selection.start_after.as_deref());
@@ -133,9 +133,9 @@ impl Page {
     }
 }
 
-impl Chunked for Page {
-    fn chunks(&self, style: Style, size: usize) -> Chunks {
-        Box::new(Listing::new(self.selection.clone(), self.table.clone(), self.end.clone(), style, size))
+impl ChunkedBody for KeyListPage {
+    fn chunks(&self, style: Style, size: usize) -> ChunkIterator {
+        Box::new(KeyListWriter::new(self.selection.clone(), self.table.clone(), self.end.clone(), style, size))
     }
 
     fn memory(&self) -> usize {
@@ -144,8 +144,8 @@ impl Chunked for Page {
 }
 
 /// Writes a list as a JSON array, in chunks.
-pub struct Listing {
-    selection: Selection,
+pub struct KeyListWriter {
+    selection: KeyListQuery,
     table: KvTable,
     /// The last name that was written or skipped.
     above: Option<Vec<u8>>,
@@ -156,23 +156,37 @@ pub struct Listing {
     finished: bool,
 }
 
-impl Listing {
+impl KeyListWriter {
     /// Begins a list that ends with the name `end`.
-    pub fn new(selection: Selection, table: KvTable, end: Option<Vec<u8>>, style: Style, chunk_bytes: usize) -> Self {
+    pub fn new(
+        selection: KeyListQuery,
+        table: KvTable,
+        end: Option<Vec<u8>>,
+        style: Style,
+        chunk_bytes: usize,
+    ) -> Self {
         let mut writer = Writer::new(style);
         writer.begin(b'[');
-        Listing { above: selection.start_after.clone(), selection, table, end, writer, chunk_bytes, finished: false }
+        KeyListWriter {
+            above: selection.start_after.clone(),
+            selection,
+            table,
+            end,
+            writer,
+            chunk_bytes,
+            finished: false,
+        }
     }
 
     /// Writes elements until the chunk is full, and then returns the last name. Returns `None` at the end of the list.
     fn write(&mut self) -> Option<Vec<u8>> {
         let end = self.end.as_deref();
-        let wanted = |element: &Element<'_>| end.is_none_or(|end| element.name <= end);
+        let wanted = |element: &KeyListItem<'_>| end.is_none_or(|end| element.name <= end);
         for element in self.selection.elements(&self.table, self.above.as_deref()).take_while(wanted) {
             self.writer.element();
             match self.selection.shape {
-                Shape::Entries => entry(element.name, element.row).write(&mut self.writer),
-                Shape::Names { .. } => self.writer.string(element.name),
+                KeyListFormat::Entries => entry(element.name, element.row).write(&mut self.writer),
+                KeyListFormat::Names { .. } => self.writer.string(element.name),
             }
             if self.writer.len() >= self.chunk_bytes {
                 return Some(element.name.to_vec());
@@ -182,7 +196,7 @@ impl Listing {
     }
 }
 
-impl Iterator for Listing {
+impl Iterator for KeyListWriter {
     type Item = Vec<u8>;
 
     fn next(&mut self) -> Option<Vec<u8>> {
@@ -264,9 +278,9 @@ mod tests {
         }
     }
 
-    fn names(prefix: &str, separator: &str, start_after: Option<&[u8]>) -> Selection {
-        let shape = Shape::Names { separator: separator.into() };
-        Selection {
+    fn names(prefix: &str, separator: &str, start_after: Option<&[u8]>) -> KeyListQuery {
+        let shape = KeyListFormat::Names { separator: separator.into() };
+        KeyListQuery {
             prefix: prefix.into(),
             shape,
             start_after: start_after.map(<[u8]>::to_vec),
@@ -274,8 +288,8 @@ mod tests {
         }
     }
 
-    fn listed(selection: Selection, table: &KvTable, end: Option<Vec<u8>>) -> Vec<String> {
-        let chunks: Vec<u8> = Listing::new(selection, table.clone(), end, Style::Compact, 8).flatten().collect();
+    fn listed(selection: KeyListQuery, table: &KvTable, end: Option<Vec<u8>>) -> Vec<String> {
+        let chunks: Vec<u8> = KeyListWriter::new(selection, table.clone(), end, Style::Compact, 8).flatten().collect();
         serde_json::from_slice(&chunks).unwrap()
     }
 
@@ -305,14 +319,14 @@ mod tests {
         let value = vec![7; limits::LIST_CHUNK / 16];
         let table = table(&keys, &value);
         for style in [Style::Compact, Style::Indented, Style::Pretty] {
-            let selection = Selection {
+            let selection = KeyListQuery {
                 prefix: "a".into(),
-                shape: Shape::Entries,
+                shape: KeyListFormat::Entries,
                 start_after: None,
                 authorizer: Authorizer::open(),
             };
             let chunks: Vec<Vec<u8>> =
-                Listing::new(selection, table.clone(), None, style, limits::LIST_CHUNK).collect();
+                KeyListWriter::new(selection, table.clone(), None, style, limits::LIST_CHUNK).collect();
             assert!(chunks.len() > 2);
             assert!(chunks.iter().all(|chunk| chunk.len() < 2 * limits::LIST_CHUNK));
             let entries: Vec<crate::api::kv::KvEntry> = serde_json::from_slice(&chunks.concat()).unwrap();
@@ -324,7 +338,7 @@ mod tests {
     #[test]
     fn nothing_is_an_empty_array() {
         let chunks = |style| {
-            Listing::new(names("", "", None), KvTable::default(), None, style, limits::LIST_CHUNK)
+            KeyListWriter::new(names("", "", None), KvTable::default(), None, style, limits::LIST_CHUNK)
                 .flatten()
                 .collect::<Vec<_>>()
         };

@@ -21,26 +21,26 @@ use crate::api::{catalog as api, json};
 use crate::budget::admission::admit_work;
 use crate::convert::to_api;
 use crate::http::parameters::{FILTER, FORMAT, FRESH, MAINTENANCE, NOTE, WAIT, flag, text};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::body::{self, Limit};
-use crate::http::server::document::Document;
-use crate::http::server::reply::{self, Failure};
-use crate::http::{Call, HttpContext, Outcome, extract};
+use crate::http::routes::{Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::body::{self, BodyLimit};
+use crate::http::server::document::LazyJson;
+use crate::http::server::reply::{self, HttpError};
+use crate::http::{HandlerResult, HttpCall, HttpContext, extract};
 use crate::limits;
 use crate::state::catalog::Status;
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::GET,
         path: "/v1/agent/services",
         docs: "Lists the services of this node.",
         parameters: &[&[FILTER]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Service(AccessLevel::Read)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(services(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/agent/checks",
         docs: "Lists the health checks of this node.",
@@ -48,12 +48,12 @@ pub static ROUTES: &[Route] = &[
             flag("changes", "Adds each check's number of status changes in the last hour, to reveal flapping."),
             FILTER,
         ]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Service(AccessLevel::Read)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(checks(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/agent/service/register",
         docs: "Registers a service of this node with its checks.",
@@ -61,129 +61,129 @@ pub static ROUTES: &[Route] = &[
             "replace-existing-checks",
             "Removes the old checks of the service that the body does not contain.",
         )]],
-        body: Content::Json("A service, with its `Check` or `Checks`, and its `Connect.SidecarService`."),
+        body: RequestBodyKind::Json("A service, with its `Check` or `Checks`, and its `Connect.SidecarService`."),
         needs: &[Permission::Service(AccessLevel::Write)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, body| boxed(register(call, body))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/agent/service/deregister/{*id}",
         docs: "Removes a service of this node with its checks.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Service(AccessLevel::Write)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(deregister(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/agent/service/maintenance/{*id}",
         docs: "Starts or ends maintenance mode, which marks a service instance as critical.",
         parameters: &[MAINTENANCE],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Service(AccessLevel::Write)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(service_maintenance(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/agent/service/{*id}",
         docs: "Shows a service of this node, or waits until it changes.",
         parameters: &[FRESH, WAIT, &[text("hash", "Waits until the service's `ContentHash` differs from this value.")]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Service(AccessLevel::Read)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(service(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/agent/maintenance",
         docs: "Starts or ends maintenance mode, which marks this node as critical.",
         parameters: &[MAINTENANCE],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Node(AccessLevel::Write)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(node_maintenance(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/agent/check/register",
         docs: "Registers a check of this node, or of a service on it.",
         parameters: &[],
-        body: Content::Json("The definition of the check."),
+        body: RequestBodyKind::Json("The definition of the check."),
         needs: &[Permission::Service(AccessLevel::Write)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, body| boxed(register_check(call, body))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/agent/check/deregister/{*id}",
         docs: "Removes a check.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Service(AccessLevel::Write)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(deregister_check(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/agent/check/pass/{*id}",
         docs: "Sets the status of a TTL check to `passing`.",
         parameters: &[&[NOTE]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Service(AccessLevel::Write)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(pass(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/agent/check/warn/{*id}",
         docs: "Sets the status of a TTL check to `warning`.",
         parameters: &[&[NOTE]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Service(AccessLevel::Write)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(warn(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/agent/check/fail/{*id}",
         docs: "Sets the status of a TTL check to `critical`.",
         parameters: &[&[NOTE]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Service(AccessLevel::Write)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(fail(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/agent/check/update/{*id}",
         docs: "Sets the status and the output of a TTL check.",
         parameters: &[],
-        body: Content::Json("`Status` and `Output`."),
+        body: RequestBodyKind::Json("`Status` and `Output`."),
         needs: &[Permission::Service(AccessLevel::Write)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, body| boxed(update(call, body))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/agent/health/service/id/{*id}",
         docs: "Shows the health of a local service instance: status 200 if passing, 429 if warning, 503 if critical.",
         parameters: &[&[FORMAT]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Service(AccessLevel::Read)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(health_by_id(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/agent/health/service/name/{*name}",
         docs: "Shows the combined health of a service's instances on this node.",
         parameters: &[&[FORMAT]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Service(AccessLevel::Read)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(health_by_name(call))),
     },
 ];
@@ -192,7 +192,7 @@ const CONTENT_HASH: HeaderName = HeaderName::from_static("x-consul-contenthash")
 const REASON: HeaderName = HeaderName::from_static("x-consul-reason");
 
 /// `GET /v1/agent/services`
-pub async fn services(call: Call) -> Outcome {
+pub async fn services(call: HttpCall) -> HandlerResult {
     let filter = call.filter::<AgentService>().await?;
     let authorizer = call.demand(&|_| Ok(())).await?;
     let (context, account) = (call.context.clone(), call.account.clone());
@@ -203,13 +203,13 @@ pub async fn services(call: Call) -> Outcome {
             seen.map(|own| service_of(&context, own)).collect()
         });
         let services = filter.of(services).into_iter().map(|service| (service.id.clone(), service));
-        Document::built_map(&account, BTreeMap::from_iter(services))
+        LazyJson::built_map(&account, BTreeMap::from_iter(services))
     };
     call.respond(HeaderMap::new(), is_long, None, select).await
 }
 
 /// `GET /v1/agent/checks`
-pub async fn checks(call: Call) -> Outcome {
+pub async fn checks(call: HttpCall) -> HandlerResult {
     let (filter, counted) = (call.filter::<api::Check>().await?, call.query.has("changes"));
     let authorizer = call.demand(&|_| Ok(())).await?;
     let (context, account, now) = (call.context.clone(), call.account.clone(), call.context.world.clock.now());
@@ -226,13 +226,13 @@ pub async fn checks(call: Call) -> Outcome {
         // A pattern can take long, and all checks of the agent would wait for its lock.
         let all: Vec<AgentCheck> = context.node.agent.look(|local| local.checks().filter(seen).map(to_body).collect());
         let wanted = all.into_iter().filter(|own| filter.wants(&own.check));
-        Document::built_map(&account, BTreeMap::from_iter(wanted.map(|own| (own.check.check_id.clone(), own))))
+        LazyJson::built_map(&account, BTreeMap::from_iter(wanted.map(|own| (own.check.check_id.clone(), own))))
     };
     call.respond(HeaderMap::new(), is_long, None, select).await
 }
 
 /// `GET /v1/agent/service/:id`. With `hash`, it waits until the service has another hash.
-pub async fn service(call: Call) -> Outcome {
+pub async fn service(call: HttpCall) -> HandlerResult {
     let (query, id) = (&call.query, named(&call, "/v1/agent/service/", "service ID")?);
     let known = query.text("hash");
     let wait = query.read_options()?.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME);
@@ -240,7 +240,7 @@ pub async fn service(call: Call) -> Outcome {
     loop {
         let (value, seen) = look(&call, &id, |_, own| service_of(&call.context, own)).await?;
         let mut service =
-            value.ok_or_else(|| Failure::new(StatusCode::NOT_FOUND, format!("unknown service ID: {id}")))?;
+            value.ok_or_else(|| HttpError::new(StatusCode::NOT_FOUND, format!("unknown service ID: {id}")))?;
         let text = json::to_vec(&service, json::Style::Compact);
         let hash = format!("{:016x}", XxHash3_128::oneshot(&text) as u64);
         let left = until.since(call.context.world.clock.now());
@@ -251,17 +251,17 @@ pub async fn service(call: Call) -> Outcome {
         }
         tokio::select! {
             () = call.context.node.agent.service_changed(&id, seen, left) => {}
-            () = call.context.stopped() => return Err(Failure::internal("This agent is shutting down")),
+            () = call.context.stopped() => return Err(HttpError::internal("This agent is shutting down")),
         }
     }
 }
 
 /// `PUT /v1/agent/service/register`
-pub async fn register(call: Call, body: Body) -> Outcome {
+pub async fn register(call: HttpCall, body: Body) -> HandlerResult {
     let replace = call.query.switch("replace-existing-checks")?;
     let all = Registration::read(read(&call, body).await?);
-    let mut all = all.map_err(|reason| Failure::bad_request(format!("Request decode failed: {reason}")))?;
-    all.service.check_proxy().map_err(|reason| Failure::bad_request(format!("Validation failed: {reason}")))?;
+    let mut all = all.map_err(|reason| HttpError::bad_request(format!("Request decode failed: {reason}")))?;
+    all.service.check_proxy().map_err(|reason| HttpError::bad_request(format!("Validation failed: {reason}")))?;
     let asked = Vec::from_iter(all.clone().definitions());
     let authorized =
         authorize(&call, move |authorizer| asked.iter().try_for_each(|one| authorizer.service(one))).await?;
@@ -275,27 +275,27 @@ pub async fn register(call: Call, body: Body) -> Outcome {
 }
 
 /// `PUT /v1/agent/service/deregister/:id`
-pub async fn deregister(call: Call) -> Outcome {
+pub async fn deregister(call: HttpCall) -> HandlerResult {
     let id = named(&call, "/v1/agent/service/deregister/", "service ID")?;
     let authorized = demand(&call, Owner::Service(id.clone())).await?;
     authorized.respond(authorized.agent.deregister(&id).await)
 }
 
 /// `PUT /v1/agent/service/maintenance/:id`
-pub async fn service_maintenance(call: Call) -> Outcome {
+pub async fn service_maintenance(call: HttpCall) -> HandlerResult {
     let id = named(&call, "/v1/agent/service/maintenance/", "service ID")?;
     maintain(&call, Some(&id)).await
 }
 
 /// `PUT /v1/agent/maintenance`
-pub async fn node_maintenance(call: Call) -> Outcome {
+pub async fn node_maintenance(call: HttpCall) -> HandlerResult {
     maintain(&call, None).await
 }
 
-async fn maintain(call: &Call, service: Option<&str>) -> Outcome {
+async fn maintain(call: &HttpCall, service: Option<&str>) -> HandlerResult {
     let query = &call.query;
     if query.bytes("enable").is_none() {
-        return Err(Failure::bad_request("Missing value for enable: use true or false"));
+        return Err(HttpError::bad_request("Missing value for enable: use true or false"));
     }
     let authorized = demand(call, service.map_or(Owner::Node, |id| Owner::Service(id.into()))).await?;
     let reason = query.text("reason").unwrap_or_default();
@@ -304,7 +304,7 @@ async fn maintain(call: &Call, service: Option<&str>) -> Outcome {
 }
 
 /// `PUT /v1/agent/check/register`
-pub async fn register_check(call: Call, body: Body) -> Outcome {
+pub async fn register_check(call: HttpCall, body: Body) -> HandlerResult {
     let mut definition: CheckDefinition = read(&call, body).await?;
     let asked = definition.clone();
     let authorized = authorize(&call, move |authorizer| authorizer.check(&asked, None)).await?;
@@ -314,28 +314,28 @@ pub async fn register_check(call: Call, body: Body) -> Outcome {
 }
 
 /// `PUT /v1/agent/check/deregister/:id`
-pub async fn deregister_check(call: Call) -> Outcome {
+pub async fn deregister_check(call: HttpCall) -> HandlerResult {
     let id = named(&call, "/v1/agent/check/deregister/", "check ID")?;
     let authorized = demand(&call, Owner::Check(id.clone())).await?;
     authorized.respond(authorized.agent.deregister_check(&id).await)
 }
 
 /// `PUT /v1/agent/check/pass/:id`
-pub async fn pass(call: Call) -> Outcome {
+pub async fn pass(call: HttpCall) -> HandlerResult {
     report(&call, "/v1/agent/check/pass/", Status::Passing).await
 }
 
 /// `PUT /v1/agent/check/warn/:id`
-pub async fn warn(call: Call) -> Outcome {
+pub async fn warn(call: HttpCall) -> HandlerResult {
     report(&call, "/v1/agent/check/warn/", Status::Warning).await
 }
 
 /// `PUT /v1/agent/check/fail/:id`
-pub async fn fail(call: Call) -> Outcome {
+pub async fn fail(call: HttpCall) -> HandlerResult {
     report(&call, "/v1/agent/check/fail/", Status::Critical).await
 }
 
-async fn report(call: &Call, route: &str, status: Status) -> Outcome {
+async fn report(call: &HttpCall, route: &str, status: Status) -> HandlerResult {
     let (query, id) = (&call.query, named(call, route, "check ID")?);
     let authorized = demand(call, Owner::Check(id.clone())).await?;
     let note = query.text("note").unwrap_or_default();
@@ -343,20 +343,20 @@ async fn report(call: &Call, route: &str, status: Status) -> Outcome {
 }
 
 /// `PUT /v1/agent/check/update/:id`
-pub async fn update(call: Call, body: Body) -> Outcome {
+pub async fn update(call: HttpCall, body: Body) -> HandlerResult {
     let id = named(&call, "/v1/agent/check/update/", "check ID")?;
     let CheckUpdate { status, output } = read(&call, body).await?;
     let authorized = demand(&call, Owner::Check(id.clone())).await?;
     let known = to_api::status_named(&status);
     let status = known.ok_or_else(|| {
-        Failure::bad_request(format!("Invalid check status {status:?}: use passing, warning or critical"))
+        HttpError::bad_request(format!("Invalid check status {status:?}: use passing, warning or critical"))
     })?;
     authorized.respond(authorized.agent.report(&id, status, &output).await)
 }
 
 /// `GET /v1/agent/health/service/id/:id`
-pub async fn health_by_id(call: Call) -> Outcome {
-    let id = named_or(&call, "/v1/agent/health/service/id/", || Failure::internal("Missing service ID"))?;
+pub async fn health_by_id(call: HttpCall) -> HandlerResult {
+    let id = named_or(&call, "/v1/agent/health/service/id/", || HttpError::internal("Missing service ID"))?;
     match look(&call, &id, |local, own| health(&call, local, own)).await?.0 {
         Some(health) => healthy(&call, health.aggregated_status, &health),
         None => {
@@ -367,8 +367,8 @@ pub async fn health_by_id(call: Call) -> Outcome {
 }
 
 /// `GET /v1/agent/health/service/name/:name`
-pub async fn health_by_name(call: Call) -> Outcome {
-    let name = named_or(&call, "/v1/agent/health/service/name/", || Failure::internal("Missing service name"))?;
+pub async fn health_by_name(call: HttpCall) -> HandlerResult {
+    let name = named_or(&call, "/v1/agent/health/service/name/", || HttpError::internal("Missing service name"))?;
     let authorizer =
         call.demand(&|authorizer| authorizer.demand(AclResource::Service, &name, AccessLevel::Read)).await?;
     let all: Vec<ServiceHealth> = call.context.node.agent.look(|local| {
@@ -393,7 +393,7 @@ fn rank(status: &str) -> Option<usize> {
     AGGREGATED.iter().position(|(word, _)| *word == status)
 }
 
-fn health(call: &Call, local: &Local, own: &OwnService) -> ServiceHealth {
+fn health(call: &HttpCall, local: &Local, own: &OwnService) -> ServiceHealth {
     let (id, node) = (&own.service.id, &call.context.identity.name);
     let maintained = |id: &str| id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE);
     let status = match local.checks_of(id).map(|check| check.status).max() {
@@ -408,17 +408,17 @@ fn health(call: &Call, local: &Local, own: &OwnService) -> ServiceHealth {
     }
 }
 
-fn healthy(call: &Call, status: &'static str, body: &impl serde::Serialize) -> Outcome {
+fn healthy(call: &HttpCall, status: &'static str, body: &impl serde::Serialize) -> HandlerResult {
     let code = rank(status).map_or(StatusCode::SERVICE_UNAVAILABLE, |rank| AGGREGATED[rank].1);
     health_response(call, code, status.into(), body)
 }
 
-fn unknown(call: &Call, reason: String, body: &impl serde::Serialize) -> Outcome {
+fn unknown(call: &HttpCall, reason: String, body: &impl serde::Serialize) -> HandlerResult {
     health_response(call, StatusCode::NOT_FOUND, reason, body)
 }
 
 /// Responds with JSON, or with the reason alone if the client wants text.
-fn health_response(call: &Call, status: StatusCode, reason: String, body: &impl serde::Serialize) -> Outcome {
+fn health_response(call: &HttpCall, status: StatusCode, reason: String, body: &impl serde::Serialize) -> HandlerResult {
     let query = &call.query;
     let accepts = call.head.headers.get(ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default();
     let text = query.text("format").is_some_and(|format| format == "text") || accepts.starts_with("text/plain");
@@ -461,16 +461,16 @@ fn service_of(context: &HttpContext, own: &OwnService) -> AgentService {
 }
 
 /// Checks the client's permission to something of this node. If that does not exist, the handler says so.
-async fn demand(call: &Call, owner: Owner) -> Result<AuthorizedAgent, Failure> {
+async fn demand(call: &HttpCall, owner: Owner) -> Result<AuthorizedAgent, HttpError> {
     authorize(call, move |authorizer| authorizer.item(&owner, AccessLevel::Write)).await
 }
 
 /// Checks the client's permissions for a change. The result checks them again when it makes the change, because another
 /// client can register the same id meanwhile.
 async fn authorize(
-    call: &Call,
+    call: &HttpCall,
     check: impl Fn(&LocalAuthorizer<'_>) -> Result<(), PermissionDenied> + Send + Sync + 'static,
-) -> Result<AuthorizedAgent, Failure> {
+) -> Result<AuthorizedAgent, HttpError> {
     let context = call.context.clone();
     let check = move |authorizer: &Authorizer, local: &Local| {
         check(&LocalAuthorizer { permissions: authorizer.permissions(), node: &context.identity, local })
@@ -492,13 +492,17 @@ struct AuthorizedAgent {
 }
 
 impl AuthorizedAgent {
-    fn respond(&self, result: Result<(), Refused>) -> Outcome {
+    fn respond(&self, result: Result<(), Refused>) -> HandlerResult {
         self.denied.get().map_or_else(|| done(result), |denied| Err(denied.clone().into()))
     }
 }
 
 /// Reads a service of this node with the client's permission to it. Also returns the number of the agent's changes.
-async fn look<T>(call: &Call, id: &str, show: impl Fn(&Local, &OwnService) -> T) -> Result<(Option<T>, u64), Failure> {
+async fn look<T>(
+    call: &HttpCall,
+    id: &str,
+    show: impl Fn(&Local, &OwnService) -> T,
+) -> Result<(Option<T>, u64), HttpError> {
     let (name, service, changes) = call.context.node.agent.look(|local| {
         let own = local.service(id);
         (own.map(|own| own.service.name.clone()), own.map(|own| show(local, own)), local.changes())
@@ -510,27 +514,27 @@ async fn look<T>(call: &Call, id: &str, show: impl Fn(&Local, &OwnService) -> T)
     Ok((service, changes))
 }
 
-pub(super) async fn read<T: DeserializeOwned>(call: &Call, body: Body) -> Result<T, Failure> {
-    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
+pub(super) async fn read<T: DeserializeOwned>(call: &HttpCall, body: Body) -> Result<T, HttpError> {
+    let limit = BodyLimit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
     body::json(call, &body, Unknown::Refused)
 }
 
-fn named(call: &Call, route: &str, what: &str) -> Result<String, Failure> {
-    named_or(call, route, || Failure::bad_request(format!("Missing {what}")))
+fn named(call: &HttpCall, route: &str, what: &str) -> Result<String, HttpError> {
+    named_or(call, route, || HttpError::bad_request(format!("Missing {what}")))
 }
 
-fn named_or(call: &Call, route: &str, missing: impl FnOnce() -> Failure) -> Result<String, Failure> {
+fn named_or(call: &HttpCall, route: &str, missing: impl FnOnce() -> HttpError) -> Result<String, HttpError> {
     let name = extract::rest(&call.head.uri, route)?;
     if name.is_empty() { Err(missing()) } else { Ok(name) }
 }
 
-fn done(done: Result<(), Refused>) -> Outcome {
+fn done(done: Result<(), Refused>) -> HandlerResult {
     let status = match &done {
         Ok(()) => return Ok(reply::empty(StatusCode::OK, HeaderMap::new())),
         Err(Refused::Invalid(_)) => StatusCode::BAD_REQUEST,
         Err(Refused::Missing(_)) => StatusCode::NOT_FOUND,
         Err(Refused::Denied(_)) => StatusCode::INTERNAL_SERVER_ERROR,
     };
-    Err(Failure::new(status, done.map_or_else(|refused| refused.text().to_string(), |()| String::new())))
+    Err(HttpError::new(status, done.map_or_else(|refused| refused.text().to_string(), |()| String::new())))
 }

@@ -13,44 +13,44 @@ use crate::api::duration::GoDuration;
 use crate::api::json;
 use crate::api::lock::{Granted, Lock, NotGranted, Waiting};
 use crate::api::phrase;
-use crate::http::extract::{self, Query};
+use crate::http::extract::{self, QueryParams};
 use crate::http::parameters::{FRESH, SESSION, WAIT, duration, number};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::reply::{self, Failure};
-use crate::http::{Call, Outcome, ServerCall};
+use crate::http::routes::{Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::reply::{self, HttpError};
+use crate::http::{HandlerResult, HttpCall, ServerCall};
 use crate::limits;
 use crate::state::{Command, Key, State, Subject};
 use crate::store::{ReadResult, WatchScope, WriteError};
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::GET,
         path: "/v1/lock/{*key}",
         docs: "Shows who holds a lock and who waits for it (blocking).",
         parameters: &[FRESH, WAIT],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Key(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(get(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/lock/{*key}",
         docs: "Acquires a lock, waiting in a first-come, first-served queue.",
         parameters: &[&[SESSION, duration("wait", "How long to wait in the queue.")]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Key(AccessLevel::Write), Permission::Session(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(put(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::DELETE,
         path: "/v1/lock/{*key}",
         docs: "Releases a lock and keeps its value.",
         parameters: &[&[SESSION, number("fence", "Releases the lock only if it is held with this fencing token.")]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Key(AccessLevel::Write), Permission::Session(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(delete(call))),
     },
 ];
@@ -59,7 +59,7 @@ pub static ROUTES: &[Route] = &[
 const ROUTE: &str = "/v1/lock/";
 
 /// `GET /v1/lock/:key`
-pub async fn get(call: ServerCall) -> Outcome {
+pub async fn get(call: ServerCall) -> HandlerResult {
     let query = &call.query;
     let key = named(&call)?;
     let options = query.read_options()?;
@@ -77,7 +77,7 @@ pub async fn get(call: ServerCall) -> Outcome {
 }
 
 /// `PUT /v1/lock/:key`
-pub async fn put(call: ServerCall) -> Outcome {
+pub async fn put(call: ServerCall) -> HandlerResult {
     let query = &call.query;
     let style = call.style();
     let key = named(&call)?;
@@ -104,7 +104,7 @@ pub async fn put(call: ServerCall) -> Outcome {
 }
 
 /// `DELETE /v1/lock/:key`
-pub async fn delete(call: ServerCall) -> Outcome {
+pub async fn delete(call: ServerCall) -> HandlerResult {
     let query = &call.query;
     let key = named(&call)?;
     let (session, fence) = (session(query)?, query.number("fence")?);
@@ -113,8 +113,8 @@ pub async fn delete(call: ServerCall) -> Outcome {
 
 /// Responds with 500 if the session does not exist, as `?acquire=` does. A refusal by a rule or a copy is final, and
 /// 400.
-fn not_granted(error: WriteError) -> Failure {
-    Failure::of_write(error, Failure::internal)
+fn not_granted(error: WriteError) -> HttpError {
+    HttpError::of_write(error, HttpError::internal)
 }
 
 fn to_api(state: &State, key: &Key) -> Option<Lock> {
@@ -132,24 +132,24 @@ fn to_api(state: &State, key: &Key) -> Option<Lock> {
     })
 }
 
-fn named(call: &Call) -> Result<Key, Failure> {
+fn named(call: &HttpCall) -> Result<Key, HttpError> {
     let key = extract::key_after(&call.head.uri, ROUTE)?;
-    if key.as_bytes().is_empty() { Err(Failure::bad_request("Missing key name")) } else { Ok(key) }
+    if key.as_bytes().is_empty() { Err(HttpError::bad_request("Missing key name")) } else { Ok(key) }
 }
 
-fn session(query: &Query) -> Result<Uuid, Failure> {
+fn session(query: &QueryParams) -> Result<Uuid, HttpError> {
     match query.text("session").as_deref() {
         None | Some("") => {
-            Err(Failure::bad_request("Missing session: name the session that wants the lock, ?session="))
+            Err(HttpError::bad_request("Missing session: name the session that wants the lock, ?session="))
         }
         Some(text) => {
-            Uuid::try_parse(text).map_err(|_| Failure::internal(format!("{} {text:?}", phrase::INVALID_SESSION)))
+            Uuid::try_parse(text).map_err(|_| HttpError::internal(format!("{} {text:?}", phrase::INVALID_SESSION)))
         }
     }
 }
 
-fn wait(query: &Query) -> Result<Option<Duration>, Failure> {
+fn wait(query: &QueryParams) -> Result<Option<Duration>, HttpError> {
     let Some(text) = query.text("wait").filter(|text| !text.is_empty()) else { return Ok(None) };
     let wait = text.parse::<GoDuration>().ok().and_then(GoDuration::to_std);
-    wait.map(Some).ok_or_else(|| Failure::bad_request(format!("Invalid wait {text:?}: expected a time such as 60s")))
+    wait.map(Some).ok_or_else(|| HttpError::bad_request(format!("Invalid wait {text:?}: expected a time such as 60s")))
 }

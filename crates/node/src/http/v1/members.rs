@@ -12,45 +12,45 @@ use crate::context::Backend;
 use crate::error::Error;
 use crate::gossip::{self, Gossip, MemberStatus};
 use crate::http::parameters::{FILTER, flag};
-use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::document::Document;
-use crate::http::server::reply::{self, Failure};
-use crate::http::{Ask, Call, HttpContext, Outcome, extract};
+use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::document::LazyJson;
+use crate::http::server::reply::{self, HttpError};
+use crate::http::{Ask, HandlerResult, HttpCall, HttpContext, extract};
 use crate::store::Store;
 use crate::wan::Wan;
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::GET,
         path: "/v1/agent/members",
         docs: "Lists the members of the datacenter with their status.",
         parameters: &[&[flag("wan", "Lists the servers of all datacenters instead."), FILTER]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Node(AccessLevel::Read)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(members(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/agent/join/{*address}",
         docs: "Joins this agent to the cluster of the node at an address.",
         parameters: &[&[flag("wan", "Joins a server of another datacenter.")]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Agent(AccessLevel::Write)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(join(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/agent/leave",
         docs: "Removes this node and its services from the datacenter, and stops its agent.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Agent(AccessLevel::Write)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(leave(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/agent/force-leave/{*node}",
         docs: "Changes the status of a failed node to `left`, as if it had left gracefully.",
@@ -58,15 +58,15 @@ pub static ROUTES: &[Route] = &[
             flag("prune", "Also removes the node from the member list."),
             flag("wan", "The node is a server in the gossip between datacenters, named `NODE.DATACENTER`."),
         ]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Operator(AccessLevel::Write)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(force_leave(call))),
     },
 ];
 
 /// `GET /v1/agent/members`
-pub async fn members(call: Call) -> Outcome {
+pub async fn members(call: HttpCall) -> HandlerResult {
     let (query, context) = (&call.query, &call.context);
     let wide = query.switch("wan").unwrap_or(true);
     let filter = call.filter::<Member>().await?;
@@ -93,7 +93,7 @@ pub async fn members(call: Call) -> Outcome {
         let wanted = seen.filter(|member| filter.wants_all() || filter.wants(&to_api(&context, member)));
         let positions = wanted.filter_map(|member| members.element_offset(member));
         let (context, members) = (context.clone(), members.clone());
-        Ok(Document::list(positions, move |position| to_api(&context, &members[*position])))
+        Ok(LazyJson::list(positions, move |position| to_api(&context, &members[*position])))
     };
     call.respond(HeaderMap::new(), is_long, None, select).await
 }
@@ -104,7 +104,7 @@ pub fn node_name(member: &gossip::GossipMember) -> &str {
 }
 
 /// This node as a member.
-pub async fn own(context: &HttpContext) -> Result<Member, Failure> {
+pub async fn own(context: &HttpContext) -> Result<Member, HttpError> {
     let members = match &context.node.gossip {
         Some(gossip) => (*gossip.members()).clone(),
         None => vec![without_gossip(context)?.member()],
@@ -114,10 +114,10 @@ pub async fn own(context: &HttpContext) -> Result<Member, Failure> {
 }
 
 /// What knows the members if this node does not gossip. Only a server can do without.
-fn without_gossip(context: &HttpContext) -> Result<&Store, Failure> {
+fn without_gossip(context: &HttpContext) -> Result<&Store, HttpError> {
     match &context.backend {
         Backend::Server(store) => Ok(store.unchecked()),
-        Backend::Client(_) => Err(Failure::internal("This agent does not gossip (ports.serf_lan is -1)")),
+        Backend::Client(_) => Err(HttpError::internal("This agent does not gossip (ports.serf_lan is -1)")),
     }
 }
 
@@ -172,27 +172,28 @@ fn to_api(context: &HttpContext, member: &gossip::GossipMember) -> Member {
 }
 
 /// The pool that a request is for.
-async fn gossip(call: &Call) -> Result<Gossip, Failure> {
+async fn gossip(call: &HttpCall) -> Result<Gossip, HttpError> {
     if call.query.switch("wan")? {
         let wan = call.context.node.wan.as_ref();
-        let wan = wan.ok_or_else(|| Failure::internal("Only servers are in the WAN pool: send this request to one"))?;
+        let wan =
+            wan.ok_or_else(|| HttpError::internal("Only servers are in the WAN pool: send this request to one"))?;
         return Ok(wan.open().await?);
     }
     call.context
         .node
         .gossip
         .clone()
-        .ok_or_else(|| Failure::internal("This agent does not gossip (ports.serf_lan is -1)"))
+        .ok_or_else(|| HttpError::internal("This agent does not gossip (ports.serf_lan is -1)"))
 }
 
-fn done() -> Outcome {
+fn done() -> HandlerResult {
     Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
 }
 
 /// `PUT /v1/agent/join/:address`
-pub async fn join(call: Call) -> Outcome {
+pub async fn join(call: HttpCall) -> HandlerResult {
     let address = extract::rest(&call.head.uri, "/v1/agent/join/")?;
-    gossip(&call).await?.join(&[address]).await.map_err(|error| Failure::internal(error.to_string()))?;
+    gossip(&call).await?.join(&[address]).await.map_err(|error| HttpError::internal(error.to_string()))?;
     if let Some(store) = call.context.common.backend.store()
         && !call.query.switch("wan")?
     {
@@ -202,22 +203,22 @@ pub async fn join(call: Call) -> Outcome {
 }
 
 /// `PUT /v1/agent/force-leave/:node`
-pub async fn force_leave(call: Call) -> Outcome {
+pub async fn force_leave(call: HttpCall) -> HandlerResult {
     let node = extract::rest(&call.head.uri, "/v1/agent/force-leave/")?;
     match gossip(&call).await?.dismiss(&node, call.query.has("prune")).await {
         Ok(()) => done(),
-        Err(Error::Request(text)) => Err(Failure::internal(text)),
+        Err(Error::Request(text)) => Err(HttpError::internal(text)),
         Err(error) => Err(error.into()),
     }
 }
 
 /// `PUT /v1/agent/leave`
-pub async fn leave(call: Call) -> Outcome {
+pub async fn leave(call: HttpCall) -> HandlerResult {
     let (responder, left) = oneshot::channel();
     let asked = call.context.node.asks.send(Ask::Leave(responder)).await.is_ok();
     match left.await {
-        Ok(left) if asked => left.map_err(Failure::from).and_then(|()| done()),
-        _ => Err(Failure::internal("This agent runs inside another program, which decides when it ends")),
+        Ok(left) if asked => left.map_err(HttpError::from).and_then(|()| done()),
+        _ => Err(HttpError::internal("This agent runs inside another program, which decides when it ends")),
     }
 }
 

@@ -16,9 +16,9 @@ use crate::context::Backend;
 use crate::convert::to_api;
 use crate::gossip::{Gossip, MemberStatus};
 use crate::http::parameters::text;
-use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
+use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
 use crate::http::server::reply;
-use crate::http::{Call, HttpContext, Outcome, extract};
+use crate::http::{HandlerResult, HttpCall, HttpContext, extract};
 use crate::limits;
 use crate::meter::LatencyMeter;
 use crate::opaque::Opaque;
@@ -29,7 +29,7 @@ use crate::telemetry::metrics::consul::{self, Renamed};
 use crate::telemetry::metrics::statsd::Sink;
 use crate::telemetry::metrics::{Metric, Value, process, server};
 
-pub static ROUTES: &[Route] = &[Route {
+pub static ROUTES: &[HttpRoute] = &[HttpRoute {
     method: Method::GET,
     path: "/v1/agent/metrics",
     docs: "Shows the metrics of this node, as JSON or in the format of Prometheus.",
@@ -37,14 +37,14 @@ pub static ROUTES: &[Route] = &[Route {
         "format",
         "`prometheus` for its text format. By default, the client's `Accept` header decides.",
     )]],
-    body: Content::Nothing,
+    body: RequestBodyKind::Nothing,
     needs: &[Permission::Agent(AccessLevel::Read)],
-    by: By::Node,
+    by: ServedBy::Node,
     handler: Handler::Node(|call, _| boxed(get(call))),
 }];
 
 /// `GET /v1/agent/metrics`
-pub async fn get(call: Call) -> Outcome {
+pub async fn get(call: HttpCall) -> HandlerResult {
     let (registry, settings) = (&call.context.metrics, &call.context.config.telemetry);
     let renamed = renamed(&call.context).await;
     if call.query.text("format").as_deref() == Some("prometheus") || is_prometheus(&call.head.headers) {
@@ -65,7 +65,7 @@ pub async fn get(call: Call) -> Outcome {
 
 /// What autopilot last said. Only the leader has it.
 #[derive(Default)]
-pub struct Autopilot {
+pub struct AutopilotMetrics {
     /// Whether all servers are healthy, and how many may fail.
     health: ArcSwapOption<(bool, usize)>,
     /// How long ago each follower had responded, whenever the metrics were read.

@@ -8,15 +8,15 @@ use http::{HeaderMap, HeaderValue, Method};
 use tokio::sync::oneshot;
 
 use crate::http::parameters::{flag, text};
-use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::reply::{self, Failure};
-use crate::http::{Ask, Call, Outcome};
+use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::reply::{self, HttpError};
+use crate::http::{Ask, HandlerResult, HttpCall};
 use crate::limits;
 use crate::telemetry::log;
 
 pub const ROUTE: &str = "/v1/agent/monitor";
 
-pub static ROUTES: &[Route] = &[Route {
+pub static ROUTES: &[HttpRoute] = &[HttpRoute {
     method: Method::GET,
     path: ROUTE,
     docs: "Streams the log of this node.",
@@ -24,21 +24,21 @@ pub static ROUTES: &[Route] = &[Route {
         text("loglevel", "The lowest level to show: `trace`, `debug`, `info`, `warn` or `error`."),
         flag("logjson", "Formats each line as JSON."),
     ]],
-    body: Content::Nothing,
+    body: RequestBodyKind::Nothing,
     needs: &[Permission::Agent(AccessLevel::Read)],
-    by: By::Node,
+    by: ServedBy::Node,
     handler: Handler::Node(|call, _| boxed(get(call))),
 }];
 
 /// `GET /v1/agent/monitor`
-pub async fn get(call: Call) -> Outcome {
+pub async fn get(call: HttpCall) -> HandlerResult {
     let name = call.query.text("loglevel").filter(|name| !name.is_empty()).unwrap_or("info".into());
     let level =
-        log::level_named(&name).map_err(|reason| Failure::bad_request(format!("Invalid loglevel: {reason}")))?;
+        log::level_named(&name).map_err(|reason| HttpError::bad_request(format!("Invalid loglevel: {reason}")))?;
     let (responder, logs) = oneshot::channel();
     let asked = call.context.node.asks.send(Ask::Logs(responder)).await;
     let (Ok(()), Ok(logs)) = (asked, logs.await) else {
-        return Err(Failure::internal("This agent runs inside another program, which keeps the log to itself"));
+        return Err(HttpError::internal("This agent runs inside another program, which keeps the log to itself"));
     };
     let reader = logs.read(level, call.query.has("logjson"))?;
     let world = call.context.world.clone();
@@ -65,7 +65,7 @@ pub async fn get(call: Call) -> Outcome {
 
 /// Waits until the client has lost its permission. Other failures do not count, because an outage is when the log is
 /// needed.
-async fn revoked(call: &Call) {
+async fn revoked(call: &HttpCall) {
     while !call.admit().await.is_err_and(|failure| failure.is_forbidden()) {
         call.context.world.sleep(limits::MONITOR_AUTHORIZATION).await;
     }

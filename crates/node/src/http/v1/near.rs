@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use http::HeaderName;
 
-use crate::http::{Call, extract};
+use crate::http::{HttpCall, extract};
 use crate::prepared_query::near::{Asking, CLIENT, sort};
 use crate::state::Catalog;
 
@@ -13,7 +13,7 @@ use crate::state::Catalog;
 pub const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 
 /// How to sort a list.
-pub struct Near {
+pub struct DistanceSorter {
     /// See [`sort`]. Empty for the usual order.
     node: String,
     /// Decides what `_agent` and `_ip` mean, as in [`Asking`].
@@ -21,7 +21,7 @@ pub struct Near {
     client: Option<IpAddr>,
 }
 
-impl Near {
+impl DistanceSorter {
     /// What the order depends on, beside the parameter and the catalog. `None` for the usual order.
     pub fn origin(&self) -> Option<String> {
         match self.node.as_str() {
@@ -45,11 +45,11 @@ impl Near {
     }
 }
 
-impl Call {
+impl HttpCall {
     /// Reads `?near=`.
-    pub fn near(&self) -> Near {
+    pub fn near(&self) -> DistanceSorter {
         let Asking { agent, client } = self.asking();
-        Near { node: self.query.text("near").unwrap_or_default().into_owned(), agent: agent.into(), client }
+        DistanceSorter { node: self.query.text("near").unwrap_or_default().into_owned(), agent: agent.into(), client }
     }
 
     /// The client of the request. A proxy names its own client.

@@ -7,19 +7,19 @@ use http::{HeaderMap, Method};
 use serde_json::{Map, Value, json};
 
 use crate::api::json::{self, Style};
-use crate::http::parameters::{COMMON, Kind, Parameter};
-use crate::http::routes::{self, By, Content, Handler, Route, boxed};
-use crate::http::server::reply::Encoded;
-use crate::http::{Call, Outcome};
+use crate::http::parameters::{COMMON, ParameterType, QueryParameterSpec};
+use crate::http::routes::{self, Handler, HttpRoute, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::reply::EncodedBody;
+use crate::http::{HandlerResult, HttpCall};
 
-pub static ROUTES: &[Route] = &[Route {
+pub static ROUTES: &[HttpRoute] = &[HttpRoute {
     method: Method::GET,
     path: "/v1/openapi.json",
     docs: "Describes this API, as an OpenAPI document.",
     parameters: &[],
-    body: Content::Nothing,
+    body: RequestBodyKind::Nothing,
     needs: &[],
-    by: By::Node,
+    by: ServedBy::Node,
     handler: Handler::Node(|call, _| boxed(get(call))),
 }];
 
@@ -34,7 +34,7 @@ const DESCRIPTION: &str = "The HTTP API of an agent.\n\n\
     `DELETE /v1/operator/keyring` needs a request body, which some generators leave out.";
 
 /// `GET /v1/openapi.json`
-pub async fn get(call: Call) -> Outcome {
+pub async fn get(call: HttpCall) -> HandlerResult {
     static COMPACT: OnceLock<Bytes> = OnceLock::new();
     static PRETTY: OnceLock<Bytes> = OnceLock::new();
     let (cache, style) = match call.style() {
@@ -42,7 +42,7 @@ pub async fn get(call: Call) -> Outcome {
         Style::Indented | Style::Pretty => (&PRETTY, Style::Pretty),
     };
     let body = cache.get_or_init(|| json::to_vec(&document(), style).into());
-    Ok(Encoded::new(&call.head.headers, body.clone()).json(HeaderMap::new()))
+    Ok(EncodedBody::new(&call.head.headers, body.clone()).json(HeaderMap::new()))
 }
 
 fn document() -> Value {
@@ -75,7 +75,7 @@ fn document() -> Value {
     document
 }
 
-fn operation(route: &Route, mut generated: Value) -> Value {
+fn operation(route: &HttpRoute, mut generated: Value) -> Value {
     let words = route.path.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     let words: Vec<&str> = words.skip_while(|word| *word == "v1").collect();
     let mut parameters: Vec<Value> = name(route)
@@ -98,7 +98,7 @@ fn operation(route: &Route, mut generated: Value) -> Value {
         "x-needs": route.needs.iter().map(|permission| format!("{permission:?}")).collect::<Vec<_>>(),
         "x-answered-by": format!("{:?}", route.by),
     });
-    if let Content::Json(docs) | Content::Bytes(docs) = route.body {
+    if let RequestBodyKind::Json(docs) | RequestBodyKind::Bytes(docs) = route.body {
         operation["requestBody"] = generated["requestBody"].take();
         operation["requestBody"]["description"] = docs.into();
     }
@@ -106,20 +106,20 @@ fn operation(route: &Route, mut generated: Value) -> Value {
 }
 
 /// The name of the variable part of the path. A star means that it can contain slashes.
-fn name(route: &Route) -> Option<&'static str> {
+fn name(route: &HttpRoute) -> Option<&'static str> {
     route.path.split(['{', '}']).nth(1).map(|name| name.trim_start_matches('*'))
 }
 
-fn parameter(parameter: &Parameter) -> Value {
+fn parameter(parameter: &QueryParameterSpec) -> Value {
     let schema = match parameter.kind {
-        Kind::Flag => json!({"type": "boolean"}),
-        Kind::Number => json!({"type": "integer", "format": "int64", "minimum": 0}),
-        Kind::Text => json!({"type": "string"}),
-        Kind::Texts => json!({"type": "array", "items": {"type": "string"}}),
-        Kind::Duration => json!({"type": "string", "example": "10s"}),
+        ParameterType::Flag => json!({"type": "boolean"}),
+        ParameterType::Number => json!({"type": "integer", "format": "int64", "minimum": 0}),
+        ParameterType::Text => json!({"type": "string"}),
+        ParameterType::Texts => json!({"type": "array", "items": {"type": "string"}}),
+        ParameterType::Duration => json!({"type": "string", "example": "10s"}),
     };
     let mut body = json!({"name": parameter.name, "in": "query", "description": parameter.docs, "schema": schema});
-    if parameter.kind == Kind::Flag {
+    if parameter.kind == ParameterType::Flag {
         body["allowEmptyValue"] = true.into();
     }
     body

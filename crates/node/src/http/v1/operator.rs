@@ -11,26 +11,26 @@ use crate::api::operator::{CONNECT, Counts, PROTOCOL, RaftConfiguration, RaftSer
 use crate::api::phrase::{LEADS_ALREADY, NO_OTHER_PEER, NO_SUCH_PEER};
 use crate::convert::to_api;
 use crate::http::parameters::{FRESH, WAIT, flag, text};
-use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
+use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
 use crate::http::server::reply;
-use crate::http::server::reply::Failure;
+use crate::http::server::reply::HttpError;
 use crate::http::server_call::{no_state, whole};
-use crate::http::{Outcome, ServerCall};
+use crate::http::{HandlerResult, ServerCall};
 use crate::state::{Catalog, State, Subject};
 use crate::store::{RaftServerInfo, ReadResult};
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::GET,
         path: "/v1/operator/raft/configuration",
         docs: "Lists the servers in the leader's Raft configuration.",
         parameters: &[&[flag("stale", "Uses the responding server's configuration, which needs no leader.")]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Operator(AccessLevel::Read)],
-        by: By::Leader,
+        by: ServedBy::Leader,
         handler: Handler::Server(|call, _| boxed(configuration(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::DELETE,
         path: "/v1/operator/raft/peer",
         docs: "Removes a server from the cluster, by its `id` or its `address`.",
@@ -38,35 +38,35 @@ pub static ROUTES: &[Route] = &[
             text("id", "The server's id."),
             text("address", "The server's address and port, instead of its id."),
         ]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Operator(AccessLevel::Write)],
-        by: By::Leader,
+        by: ServedBy::Leader,
         handler: Handler::Server(|call, _| boxed(remove_peer(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::POST,
         path: "/v1/operator/raft/transfer-leader",
         docs: "Transfers leadership to the server with this `id`, or else to the server with the most complete log.",
         parameters: &[&[text("id", "The id of the new leader.")]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Operator(AccessLevel::Write)],
-        by: By::Leader,
+        by: ServedBy::Leader,
         handler: Handler::Server(|call, _| boxed(transfer_leader(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/operator/usage",
         docs: "Counts nodes, services and their instances (blocking).",
         parameters: &[FRESH, WAIT],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Operator(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(usage(call))),
     },
 ];
 
 /// `GET /v1/operator/raft/configuration`
-pub async fn configuration(call: ServerCall) -> Outcome {
+pub async fn configuration(call: ServerCall) -> HandlerResult {
     let query = &call.query;
     let (style, stale) = (call.style(), query.has("stale"));
     let mut servers = call.store.unchecked().servers(stale).await?;
@@ -89,7 +89,7 @@ fn server(server: RaftServerInfo) -> RaftServer {
 }
 
 /// `DELETE /v1/operator/raft/peer`
-pub async fn remove_peer(call: ServerCall) -> Outcome {
+pub async fn remove_peer(call: ServerCall) -> HandlerResult {
     let query = &call.query;
     let filled = |name| query.text(name).filter(|text| !text.is_empty());
     let id = match (filled("id"), filled("address")) {
@@ -99,13 +99,13 @@ pub async fn remove_peer(call: ServerCall) -> Outcome {
             let mut at = servers.iter().filter(|server| server.member.address == address);
             match (at.next(), at.next()) {
                 (Some(server), None) => server.id,
-                (None, _) => return Err(Failure::bad_request(format!("address {address:?} {NO_SUCH_PEER}"))),
-                _ => return Err(Failure::bad_request("Several servers have that address: remove one by its ?id=")),
+                (None, _) => return Err(HttpError::bad_request(format!("address {address:?} {NO_SUCH_PEER}"))),
+                _ => return Err(HttpError::bad_request("Several servers have that address: remove one by its ?id=")),
             }
         }
-        (Some(_), Some(_)) => return Err(Failure::bad_request("Must specify only one of ?id= and ?address=")),
+        (Some(_), Some(_)) => return Err(HttpError::bad_request("Must specify only one of ?id= and ?address=")),
         (None, None) => {
-            return Err(Failure::bad_request(
+            return Err(HttpError::bad_request(
                 "Must specify either ?id= with the server's ID or ?address= with IP:port of peer to remove",
             ));
         }
@@ -115,7 +115,7 @@ pub async fn remove_peer(call: ServerCall) -> Outcome {
 }
 
 /// `POST /v1/operator/raft/transfer-leader`
-pub async fn transfer_leader(call: ServerCall) -> Outcome {
+pub async fn transfer_leader(call: ServerCall) -> HandlerResult {
     let query = &call.query;
     let style = call.style();
     let to = match query.text("id").filter(|id| !id.is_empty()) {
@@ -125,11 +125,11 @@ pub async fn transfer_leader(call: ServerCall) -> Outcome {
             let servers = call.store.unchecked().servers(false).await?;
             match servers.iter().find(|server| server.id == id && server.voter) {
                 Some(server) if server.leader => {
-                    return Err(Failure::internal(format!("{LEADS_ALREADY}: {} leads already", server.member.name)));
+                    return Err(HttpError::internal(format!("{LEADS_ALREADY}: {} leads already", server.member.name)));
                 }
                 Some(_) => Some(id),
                 // Consul's status. With 404, clients such as py-consul would report no error.
-                None => return Err(Failure::internal(format!("{NO_OTHER_PEER}: no voting server has the id {id}"))),
+                None => return Err(HttpError::internal(format!("{NO_OTHER_PEER}: no voting server has the id {id}"))),
             }
         }
     };
@@ -139,7 +139,7 @@ pub async fn transfer_leader(call: ServerCall) -> Outcome {
 }
 
 /// `GET /v1/operator/usage`
-pub async fn usage(call: ServerCall) -> Outcome {
+pub async fn usage(call: ServerCall) -> HandlerResult {
     let subjects = [Subject::Service, Subject::Node];
     let look = |state: &State, _: &Authorizer| {
         let index = subjects.iter().map(|subject| state.index_of(*subject)).fold(0, u64::max);
@@ -176,6 +176,6 @@ fn counts(catalog: &Catalog) -> Counts {
 /// All servers are instances of this service.
 const SERVERS: &str = "consul";
 
-fn server_id(text: &str) -> Result<Uuid, Failure> {
-    Uuid::try_parse(text).map_err(|_| Failure::bad_request(format!("Invalid server id {text:?}: expected a UUID")))
+fn server_id(text: &str) -> Result<Uuid, HttpError> {
+    Uuid::try_parse(text).map_err(|_| HttpError::bad_request(format!("Invalid server id {text:?}: expected a UUID")))
 }

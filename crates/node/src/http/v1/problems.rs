@@ -6,44 +6,44 @@ use crate::api::json;
 use crate::api::problem::Diagnosis;
 use crate::gossip::diagnosis::local_details;
 use crate::gossip::local_diagnosis;
-use crate::http::parameters::{Parameter, flag};
-use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
+use crate::http::parameters::{QueryParameterSpec, flag};
+use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
 use crate::http::server::reply;
-use crate::http::{Call, Outcome};
+use crate::http::{HandlerResult, HttpCall};
 
-pub(super) const STALE: &[Parameter] = &[flag(
+pub(super) const STALE: &[QueryParameterSpec] = &[flag(
     "stale",
     "Lets a server check the token against its own data, even if it has had no leader since it started.",
 )];
 
-const DETAILS: &[Parameter] =
+const DETAILS: &[QueryParameterSpec] =
     &[flag("details", "Adds the certificates and the scheduled backups of each node, and a rotation under way.")];
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::GET,
         path: "/v1/agent/problems",
         docs: "Lists the persistent problems and unsafe settings of this node, each with its cause and remedy.",
         parameters: &[STALE, DETAILS],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Agent(AccessLevel::Read)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(of_node(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/operator/problems",
         docs: "Collects the persistent problems and unsafe settings of all members, even without a leader.",
         parameters: &[STALE, DETAILS, &[flag("servers", "Leaves out the other client agents.")]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Operator(AccessLevel::Read)],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(of_members(call))),
     },
 ];
 
 /// `GET /v1/agent/problems`
-async fn of_node(call: Call) -> Outcome {
+async fn of_node(call: HttpCall) -> HandlerResult {
     let name = &call.context.identity.name;
     let mut diagnosis = local_diagnosis(&call.context.world, name);
     let source = call.context.node.details.as_deref().filter(|_| call.query.has("details"));
@@ -52,7 +52,7 @@ async fn of_node(call: Call) -> Outcome {
 }
 
 /// `GET /v1/operator/problems`
-async fn of_members(call: Call) -> Outcome {
+async fn of_members(call: HttpCall) -> HandlerResult {
     let only_servers = call.query.has("servers");
     match &call.context.node.gossip {
         Some(gossip) if call.query.has("details") => respond(&call, &gossip.diagnose_in_detail(only_servers).await),
@@ -61,6 +61,6 @@ async fn of_members(call: Call) -> Outcome {
     }
 }
 
-fn respond(call: &Call, diagnosis: &Diagnosis) -> Outcome {
+fn respond(call: &HttpCall, diagnosis: &Diagnosis) -> HandlerResult {
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(diagnosis, call.style())))
 }

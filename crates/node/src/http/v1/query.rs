@@ -11,12 +11,12 @@ use crate::api::decode::Unknown;
 use crate::api::query::{Created, Execution, Explanation, Origin, Query};
 use crate::api::{json, phrase};
 use crate::http::parameters::{CACHED, FRESH, NEAR, WAIT, flag, number};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::body::{self, Limit};
-use crate::http::server::document::Document;
-use crate::http::server::reply::{self, Failure};
-use crate::http::server_call::{Reuse, seen};
-use crate::http::{Call, Outcome, ServerCall, extract};
+use crate::http::routes::{Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::body::{self, BodyLimit};
+use crate::http::server::document::LazyJson;
+use crate::http::server::reply::{self, HttpError};
+use crate::http::server_call::{BodyReuse, seen};
+use crate::http::{HandlerResult, HttpCall, ServerCall, extract};
 use crate::prepared_query::near::Asking;
 use crate::prepared_query::{self};
 use crate::state::{Command, Key, QueryRow, Reply, State, Subject, catalog};
@@ -24,58 +24,58 @@ use crate::store::{ReadResponse, ReadResult, WatchScope};
 use crate::wan::instances::find_instances;
 use crate::wan::query::{fail_over, resolve_token};
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::GET,
         path: "/v1/query",
         docs: "Lists the prepared queries (blocking).",
         parameters: &[FRESH, WAIT],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Query(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(all(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::POST,
         path: "/v1/query",
         docs: "Creates a prepared query, which is a stored service lookup, and returns its id.",
         parameters: &[],
-        body: Content::Json("The query: its `Name`, and the `Service` that it asks for."),
+        body: RequestBodyKind::Json("The query: its `Name`, and the `Service` that it asks for."),
         needs: &[Permission::Query(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, body| boxed(create(call, body))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/query/{id}",
         docs: "Shows a prepared query (blocking).",
         parameters: &[FRESH, WAIT],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Query(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(get(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/query/{id}",
         docs: "Replaces a prepared query.",
         parameters: &[],
-        body: Content::Json("The whole query."),
+        body: RequestBodyKind::Json("The whole query."),
         needs: &[Permission::Query(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, body| boxed(update(call, body))),
     },
-    Route {
+    HttpRoute {
         method: Method::DELETE,
         path: "/v1/query/{id}",
         docs: "Deletes a prepared query.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Query(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(delete(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/query/{name}/execute",
         docs: "Lists the instances that a prepared query finds, in the order in which clients should try them.",
@@ -88,23 +88,23 @@ pub static ROUTES: &[Route] = &[
                 flag("connect", "Finds the instances in the service mesh."),
             ],
         ],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[
             Permission::Query(AccessLevel::Read),
             Permission::Node(AccessLevel::Read),
             Permission::Service(AccessLevel::Read),
         ],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(execute(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/query/{name}/explain",
         docs: "Shows the prepared query that matches a name, with its template variables filled in.",
         parameters: &[FRESH],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Query(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(explain(call))),
     },
 ];
@@ -113,27 +113,27 @@ pub static ROUTES: &[Route] = &[
 const QUERY: &str = "/v1/query/";
 
 /// `GET /v1/query`
-pub async fn all(call: ServerCall) -> Outcome {
+pub async fn all(call: ServerCall) -> HandlerResult {
     let all = |state: &State, authorizer: &Authorizer| {
         let rows = state.queries().iter().filter(|(_, row)| authorizer.query(&row.query.name, row.query.template));
         let own = authorizer.clone();
-        Document::list(rows.map(|(id, row)| (id, row.clone())), move |(id, row)| to_api_for(&own, *id, row))
+        LazyJson::list(rows.map(|(id, row)| (id, row.clone())), move |(id, row)| to_api_for(&own, *id, row))
     };
-    call.respond_with_subject(WatchScope::Prefix(Subject::Query, "".into()), Reuse::Watchers, all).await
+    call.respond_with_subject(WatchScope::Prefix(Subject::Query, "".into()), BodyReuse::Watchers, all).await
 }
 
 /// `POST /v1/query`
-pub async fn create(call: ServerCall, body: Body) -> Outcome {
+pub async fn create(call: ServerCall, body: Body) -> HandlerResult {
     let query = read(&call, body).await?;
     if !query.id.is_empty() {
-        return Err(Failure::internal("A new query gets its ID from the cluster: leave it out"));
+        return Err(HttpError::internal("A new query gets its ID from the cluster: leave it out"));
     }
     let id = store(&call, call.context.world.entropy.uuid(), true, query).await?;
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&Created { id }, call.style())))
 }
 
 /// `GET /v1/query/:id`
-pub async fn get(call: ServerCall) -> Outcome {
+pub async fn get(call: ServerCall) -> HandlerResult {
     let id = id(&call)?;
     let one = |state: &State, authorizer: &Authorizer| {
         let row = state.queries().get(id);
@@ -150,7 +150,7 @@ pub async fn get(call: ServerCall) -> Outcome {
 }
 
 /// `PUT /v1/query/:id`
-pub async fn update(call: ServerCall, body: Body) -> Outcome {
+pub async fn update(call: ServerCall, body: Body) -> HandlerResult {
     let id = id(&call)?;
     let query = read(&call, body).await?;
     store(&call, id, false, query).await?;
@@ -158,18 +158,18 @@ pub async fn update(call: ServerCall, body: Body) -> Outcome {
 }
 
 /// `DELETE /v1/query/:id`
-pub async fn delete(call: ServerCall) -> Outcome {
+pub async fn delete(call: ServerCall) -> HandlerResult {
     let id = id(&call)?;
     match call.write(Command::QueryDelete { id }).await? {
         Reply::Done(true) => Ok(reply::empty(StatusCode::OK, HeaderMap::new())),
         // Consul responds with 500 here.
-        Reply::Done(false) => Err(Failure::internal(format!("There is no query {id} to delete"))),
+        Reply::Done(false) => Err(HttpError::internal(format!("There is no query {id} to delete"))),
         reply => super::kv::done(reply),
     }
 }
 
 /// `GET /v1/query/:name/execute`
-pub async fn execute(call: ServerCall) -> Outcome {
+pub async fn execute(call: ServerCall) -> HandlerResult {
     let limit = call.query.number("limit")?.filter(|limit| *limit > 0);
     let limit = limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
     let asked_near = call.query.text("near").filter(|near| !near.is_empty()).map(|near| near.into_owned());
@@ -193,7 +193,7 @@ pub async fn execute(call: ServerCall) -> Outcome {
     let select = move || {
         let ((state, authorizer), order) = (&*seen, (Asking { agent: &agent, client }, seed, limit));
         let rows = find_instances((state, &context.access), (&caller, authorizer), &query, order)?;
-        Ok::<_, Failure>(((!rows.is_empty()).then(|| service_entries(state.catalog(), rows)), query))
+        Ok::<_, HttpError>(((!rows.is_empty()).then(|| service_entries(state.catalog(), rows)), query))
     };
     let (nodes, query) = call.offload().run_if(is_long, select).await??;
     let (service, dns, datacenter) = (query.service.service.clone(), query.dns.clone(), identity.datacenter.clone());
@@ -203,13 +203,13 @@ pub async fn execute(call: ServerCall) -> Outcome {
     }
     execution.origin = Origin { results_filtered_by_acls: call.left_out()(), ..origin };
     let remote = std::mem::take(&mut execution.nodes);
-    let nodes = nodes.map_or_else(|| Document::built(&call.account, remote), Ok)?;
-    let document = Document::envelope(&execution, [("Nodes", nodes)]);
+    let nodes = nodes.map_or_else(|| LazyJson::built(&call.account, remote), Ok)?;
+    let document = LazyJson::envelope(&execution, [("Nodes", nodes)]);
     call.send(headers, document).await
 }
 
 /// `GET /v1/query/:name/explain`
-pub async fn explain(call: ServerCall) -> Outcome {
+pub async fn explain(call: ServerCall) -> HandlerResult {
     let (origin, headers, query) = resolved(&call, "/explain", |_, authorizer, query| {
         readable(authorizer, &query.name, !query.template.kind.is_empty())?;
         Ok(Query { token: hidden(authorizer, query.token), ..query })
@@ -223,12 +223,12 @@ pub async fn explain(call: ServerCall) -> Outcome {
 async fn resolved<T>(
     call: &ServerCall,
     end: &str,
-    look: impl Fn(&State, &Authorizer, Query) -> Result<T, Failure>,
-) -> Result<(Origin, HeaderMap, Option<T>), Failure> {
+    look: impl Fn(&State, &Authorizer, Query) -> Result<T, HttpError>,
+) -> Result<(Origin, HeaderMap, Option<T>), HttpError> {
     let name = extract::rest(&call.head.uri, QUERY)?;
     let name = name.strip_suffix(end).unwrap_or(&name);
     let resolve = |state: &State, authorizer: &Authorizer| {
-        let query = prepared_query::resolve(state, name).map_err(Failure::internal)?;
+        let query = prepared_query::resolve(state, name).map_err(HttpError::internal)?;
         query.map(|query| look(state, authorizer, query)).transpose()
     };
     let response = call.read_once(&call.query.freshness()?, resolve).await?;
@@ -261,7 +261,7 @@ pub fn origin<T>(response: &ReadResponse<T>) -> Origin {
 
 /// Checks the permission to read a query. A query without a name needs none, because only those who have its id know
 /// it.
-fn readable(authorizer: &Authorizer, name: &str, template: bool) -> Result<(), Failure> {
+fn readable(authorizer: &Authorizer, name: &str, template: bool) -> Result<(), HttpError> {
     let named = !name.is_empty() || template;
     if named {
         authorizer.demand(AclResource::Query, name, AccessLevel::Read)?;
@@ -281,34 +281,34 @@ fn hidden(authorizer: &Authorizer, token: String) -> String {
     if is_visible { token } else { acl::HIDDEN.into() }
 }
 
-fn unknown() -> Failure {
-    Failure::new(StatusCode::NOT_FOUND, phrase::QUERY_NOT_FOUND)
+fn unknown() -> HttpError {
+    HttpError::new(StatusCode::NOT_FOUND, phrase::QUERY_NOT_FOUND)
 }
 
 /// The id in the path.
-fn id(call: &Call) -> Result<Uuid, Failure> {
+fn id(call: &HttpCall) -> Result<Uuid, HttpError> {
     let text = extract::rest(&call.head.uri, QUERY)?;
     // Consul responds with 500 here.
     prepared_query::id(&text)
-        .ok_or_else(|| Failure::internal(format!("{text:?} is not an id: GET /v1/query shows all ids")))
+        .ok_or_else(|| HttpError::internal(format!("{text:?} is not an id: GET /v1/query shows all ids")))
 }
 
-async fn read(call: &Call, body: Body) -> Result<Query, Failure> {
-    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
+async fn read(call: &HttpCall, body: Body) -> Result<Query, HttpError> {
+    let limit = BodyLimit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
     body::json(call, &body, Unknown::Refused)
 }
 
 /// Stores a query and returns its id. If the request is a repeat, that is the id from the first time.
-async fn store(call: &ServerCall, id: Uuid, new: bool, query: Query) -> Result<Uuid, Failure> {
+async fn store(call: &ServerCall, id: Uuid, new: bool, query: Query) -> Result<Uuid, HttpError> {
     acl::check_not_hidden(&query.token)?;
     // Consul responds with 500 to an invalid query.
-    let wrong = |reason: String| Failure::internal(format!("Invalid prepared query: {reason}"));
+    let wrong = |reason: String| HttpError::internal(format!("Invalid prepared query: {reason}"));
     let query = Box::new(prepared_query::checked(query).map_err(wrong)?);
     match call.write_or(Command::QuerySet { id, new, query }, wrong).await? {
         Reply::Query(id) => Ok(id),
         reply => {
-            super::kv::done(reply).and_then(|_| Err(Failure::internal("bug: the answer to another kind of write")))
+            super::kv::done(reply).and_then(|_| Err(HttpError::internal("bug: the answer to another kind of write")))
         }
     }
 }

@@ -14,74 +14,74 @@ use crate::convert::to_api;
 use crate::error::Error;
 use crate::http::extract;
 use crate::http::parameters::{FRESH, WAIT, flag};
-use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::body::{self, Limit};
-use crate::http::server::document::Document;
-use crate::http::server::reply::{self, Failure};
-use crate::http::server_call::Reuse;
-use crate::http::{Call, Outcome, ServerCall};
+use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::body::{self, BodyLimit};
+use crate::http::server::document::LazyJson;
+use crate::http::server::reply::{self, HttpError};
+use crate::http::server_call::BodyReuse;
+use crate::http::{HandlerResult, HttpCall, ServerCall};
 use crate::state::{Command, Key, Quota, SessionRow, State, Subject};
 use crate::store::{AccessError, WatchScope, WriteError};
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::GET,
         path: "/v1/session/list",
         docs: "Lists the sessions (blocking).",
         parameters: &[FRESH, WAIT],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Session(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(all(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/session/info/{*id}",
         docs: "Shows a session, or an empty list if the session does not exist (blocking).",
         parameters: &[FRESH, WAIT],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Session(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(info(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/session/node/{*node}",
         docs: "Lists the sessions of a node (blocking).",
         parameters: &[FRESH, WAIT],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Session(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(node(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/session/create",
         docs: "Creates a session, which can hold locks.",
         parameters: &[&[flag("exact", "The session expires one TTL after its last renewal. The default is two TTLs.")]],
-        body: Content::Json("The properties of the session. Can be empty."),
+        body: RequestBodyKind::Json("The properties of the session. Can be empty."),
         needs: &[Permission::Session(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, body| boxed(create(call, body))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/session/destroy/{*id}",
         docs: "Ends a session, whose locks pass on at once or, if it is exact, after its lease.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Session(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(destroy(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/session/renew/{*id}",
         docs: "Renews a session, and says how long its client may rely on it.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Session(AccessLevel::Write)],
-        by: By::Leader,
+        by: ServedBy::Leader,
         handler: Handler::Server(|call, _| boxed(renew(call))),
     },
 ];
@@ -93,10 +93,10 @@ const INFO: &str = "/v1/session/info/";
 const NODE: &str = "/v1/session/node/";
 
 /// `PUT /v1/session/create`
-pub async fn create(call: ServerCall, body: Body) -> Outcome {
+pub async fn create(call: ServerCall, body: Body) -> HandlerResult {
     let query = &call.query;
     let style = call.style();
-    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
+    let limit = BodyLimit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
     // An empty body means all defaults.
     let new = if body.is_empty() { NewSession::default() } else { body::json(&call, &body, Unknown::Ignored)? };
@@ -105,7 +105,9 @@ pub async fn create(call: ServerCall, body: Body) -> Outcome {
     if call.is_from_other_datacenter() && new.node.is_empty() {
         // The client's agent is no node here, so no check can tell whether the client lives.
         if !matches!(new.parsed_ttl(), Ok(Some(_)) | Err(_)) {
-            return Err(Failure::internal("A session in another datacenter needs a TTL, or a Node of that datacenter"));
+            return Err(HttpError::internal(
+                "A session in another datacenter needs a TTL, or a Node of that datacenter",
+            ));
         }
         new.node = call.context.identity.name.clone();
         new.node_checks.get_or_insert_default();
@@ -114,7 +116,7 @@ pub async fn create(call: ServerCall, body: Body) -> Outcome {
     let alive = call.writer()?.create_session(new, quota).await.map_err(not_created)?;
     let alive = alive.ok_or_else(|| {
         let text = "Too many sessions of this client (limits.sessions_per_client): destroy one, or wait until one ends";
-        Failure::new(StatusCode::TOO_MANY_REQUESTS, text)
+        HttpError::new(StatusCode::TOO_MANY_REQUESTS, text)
     })?;
     let created = Created { id: alive.id };
     Ok(reply::json(&call.head.headers, reply::leased(alive.lease), json::to_vec(&created, style)))
@@ -122,29 +124,29 @@ pub async fn create(call: ServerCall, body: Body) -> Outcome {
 
 /// The client's limit, if the operator has set one. Every host has the loopback addresses, so the programs that use
 /// them count under the name of their agent.
-fn quota(call: &Call) -> Option<Quota> {
+fn quota(call: &HttpCall) -> Option<Quota> {
     let sessions = call.context.config.sessions_per_client?;
     let address = call.caller.address().filter(|address| !address.is_loopback());
     Some(Quota { client: address.map_or_else(|| call.caller.agent().into(), |address| address.to_string()), sessions })
 }
 
 /// Consul responds with 500 to an invalid session.
-fn not_created(error: WriteError) -> Failure {
+fn not_created(error: WriteError) -> HttpError {
     match error {
-        WriteError::Failed(AccessError::Failed(Error::Request(text))) => Failure::internal(text),
-        error => Failure::of_write(error, Failure::internal),
+        WriteError::Failed(AccessError::Failed(Error::Request(text))) => HttpError::internal(text),
+        error => HttpError::of_write(error, HttpError::internal),
     }
 }
 
 /// `PUT /v1/session/destroy/:id`
-pub async fn destroy(call: ServerCall) -> Outcome {
+pub async fn destroy(call: ServerCall) -> HandlerResult {
     // An invalid id names no session, and destroying a missing session succeeds.
     let Some(id) = named(&call, DESTROY)? else { return Ok(reply::done(true)) };
     super::kv::done(call.write(Command::SessionDestroy { id }).await?)
 }
 
 /// `PUT /v1/session/renew/:id`
-pub async fn renew(call: ServerCall) -> Outcome {
+pub async fn renew(call: ServerCall) -> HandlerResult {
     let style = call.style();
     let alive = match named(&call, RENEW)? {
         Some(id) => {
@@ -163,45 +165,45 @@ pub async fn renew(call: ServerCall) -> Outcome {
 }
 
 /// `GET /v1/session/info/:id`
-pub async fn info(call: ServerCall) -> Outcome {
+pub async fn info(call: ServerCall) -> HandlerResult {
     let id = named(&call, INFO)?.unwrap_or_default();
     let scope = WatchScope::Key(Subject::Session, Key::from(&id.as_bytes()[..]));
     let one =
         move |state: &State, authorizer: &Authorizer| list(authorizer, state.sessions().get(id).map(|row| (id, row)));
     // A session has one owner, so its watchers have nothing to share.
-    call.respond_with_subject(scope, Reuse::Never, one).await
+    call.respond_with_subject(scope, BodyReuse::Never, one).await
 }
 
 /// `GET /v1/session/node/:node`
-pub async fn node(call: ServerCall) -> Outcome {
+pub async fn node(call: ServerCall) -> HandlerResult {
     let node = extract::rest(&call.head.uri, NODE)?;
     if node.is_empty() {
-        return Err(Failure::bad_request("Missing node name"));
+        return Err(HttpError::bad_request("Missing node name"));
     }
     let scope = WatchScope::Key(Subject::NodeSessions, Key::from(&*node.to_ascii_lowercase()));
-    call.respond_with_subject(scope, Reuse::Watchers, move |state, authorizer| {
+    call.respond_with_subject(scope, BodyReuse::Watchers, move |state, authorizer| {
         list(authorizer, state.sessions().on_node(&node))
     })
     .await
 }
 
 /// `GET /v1/session/list`
-pub async fn all(call: ServerCall) -> Outcome {
+pub async fn all(call: ServerCall) -> HandlerResult {
     let scope = WatchScope::Prefix(Subject::Session, "".into());
-    call.respond_with_subject(scope, Reuse::Watchers, |state, authorizer| list(authorizer, state.sessions().iter()))
+    call.respond_with_subject(scope, BodyReuse::Watchers, |state, authorizer| list(authorizer, state.sessions().iter()))
         .await
 }
 
-fn list<'a>(authorizer: &Authorizer, rows: impl IntoIterator<Item = (Uuid, &'a Arc<SessionRow>)>) -> Document {
+fn list<'a>(authorizer: &Authorizer, rows: impl IntoIterator<Item = (Uuid, &'a Arc<SessionRow>)>) -> LazyJson {
     let rows = rows.into_iter().filter(|(_, row)| authorizer.session(row)).map(|(id, row)| (id, row.clone()));
-    Document::list(rows, |(id, row)| to_api::session(*id, row))
+    LazyJson::list(rows, |(id, row)| to_api::session(*id, row))
 }
 
 /// The session in the path, or `None` if the id is invalid.
-fn named(call: &Call, route: &str) -> Result<Option<Uuid>, Failure> {
+fn named(call: &HttpCall, route: &str) -> Result<Option<Uuid>, HttpError> {
     let text = extract::rest(&call.head.uri, route)?;
     if text.is_empty() {
-        return Err(Failure::bad_request("Missing session"));
+        return Err(HttpError::bad_request("Missing session"));
     }
     Ok(Uuid::try_parse(&text).ok())
 }

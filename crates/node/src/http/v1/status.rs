@@ -4,45 +4,45 @@ use http::{HeaderMap, Method, StatusCode};
 use serde::de::IgnoredAny;
 
 use crate::api::json;
-use crate::http::routes::{By, Content, Handler, Route, boxed};
-use crate::http::server::reply::{self, Failure};
-use crate::http::{Call, Outcome, ServerCall};
+use crate::http::routes::{Handler, HttpRoute, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::reply::{self, HttpError};
+use crate::http::{HandlerResult, HttpCall, ServerCall};
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::GET,
         path: "/v1/status/leader",
         docs: "Shows the leader's address, or an empty string if there is none.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(leader(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/status/peers",
         docs: "Lists the addresses of the voting servers.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(peers(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::GET,
         path: "/v1/status/ready",
         docs: "Returns status 200 if this server votes and has caught up, or if this client agent can read from a server.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[],
-        by: By::Node,
+        by: ServedBy::Node,
         handler: Handler::Node(|call, _| boxed(ready(call))),
     },
 ];
 
 /// `GET /v1/status/leader`
-pub async fn leader(call: ServerCall) -> Outcome {
+pub async fn leader(call: ServerCall) -> HandlerResult {
     let style = call.style();
     let store = call.store.unchecked();
     // A server without a majority is no leader.
@@ -51,15 +51,15 @@ pub async fn leader(call: ServerCall) -> Outcome {
 }
 
 /// `GET /v1/status/peers`
-pub async fn peers(call: ServerCall) -> Outcome {
+pub async fn peers(call: ServerCall) -> HandlerResult {
     let style = call.style();
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&call.store.unchecked().peers(), style)))
 }
 
 /// `GET /v1/status/ready`
-async fn ready(call: Call) -> Outcome {
+async fn ready(call: HttpCall) -> HandlerResult {
     let obstacle = match call.context.backend.store() {
-        Some(store) => store.require_ready().await.err().map(Failure::from),
+        Some(store) => store.require_ready().await.err().map(HttpError::from),
         None => {
             let read = call.subrequest::<IgnoredAny>(Method::GET, "/v1/catalog/service/consul?consistent", Vec::new());
             // A server that refuses the token has responded, too.

@@ -14,12 +14,12 @@ use super::listing;
 use crate::api::json::{Style, Writer};
 use crate::budget::eviction::RetainedView;
 use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
-use crate::http::extract::{self, Query};
+use crate::http::extract::{self, QueryParams};
 use crate::http::parameters::{FRESH, duration, flag, number, text};
-use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::offload::Offload;
-use crate::http::server::reply::{self, Failure};
-use crate::http::{HttpContext, Outcome, ServerCall};
+use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::offload::BackgroundRunner;
+use crate::http::server::reply::{self, HttpError};
+use crate::http::{HandlerResult, HttpContext, ServerCall};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::state::{Change, Key, KvRow};
@@ -28,7 +28,7 @@ use crate::store::{AuthorizedStream, KeyStreamEvent};
 
 pub const ROUTE: &str = "/v1/watch";
 
-pub static ROUTES: &[Route] = &[Route {
+pub static ROUTES: &[HttpRoute] = &[HttpRoute {
     method: Method::GET,
     path: ROUTE,
     docs: "Streams every change to the keys with a `prefix`, from now or from an index still in the history.",
@@ -42,9 +42,9 @@ pub static ROUTES: &[Route] = &[Route {
             flag("prev", "Adds the old entry to each change."),
         ],
     ],
-    body: Content::Nothing,
+    body: RequestBodyKind::Nothing,
     needs: &[Permission::Key(AccessLevel::Read)],
-    by: By::Server,
+    by: ServedBy::Server,
     handler: Handler::Server(|call, _| boxed(get(call))),
 }];
 
@@ -52,20 +52,20 @@ pub static ROUTES: &[Route] = &[Route {
 const LAST_EVENT_ID: &str = "last-event-id";
 
 /// `GET /v1/watch`
-pub async fn get(call: ServerCall) -> Outcome {
+pub async fn get(call: ServerCall) -> HandlerResult {
     let query = &call.query;
     query.check_exclusive(&["since", "index"])?;
     let options = query.read_options()?;
     let prefix = extract::bounded(query.bytes("prefix").unwrap_or_default())?;
     let since = since(query, &call.head.headers)?;
-    let shape = Shape { events: wants_events(&call.head.headers), prev: query.has("prev") };
-    let stream = call.store.stream(&call.caller, &options, prefix, since).await?.map_err(Failure::gone)?;
+    let shape = EventStreamFormat { events: wants_events(&call.head.headers), prev: query.has("prev") };
+    let stream = call.store.stream(&call.caller, &options, prefix, since).await?.map_err(HttpError::gone)?;
 
     let mut headers = HeaderMap::new();
     headers.insert(reply::INDEX, stream.position().max(1).into());
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(shape.content_type()));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    let text = Text {
+    let text = EventStreamWriter {
         stream,
         shape,
         budget: ScanBudget::new(call.context.world.entropy.portion(limits::STREAM_SCAN)),
@@ -85,12 +85,12 @@ pub async fn get(call: ServerCall) -> Outcome {
 }
 
 /// The index to start after. The header of a browser that connects again overrides the parameter in the URL.
-fn since(query: &Query, headers: &HeaderMap) -> Result<Option<u64>, Failure> {
+fn since(query: &QueryParams, headers: &HeaderMap) -> Result<Option<u64>, HttpError> {
     match headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty()) {
         None => Ok(query.index("since")?.or(query.index("index")?.filter(|index| *index > 0))),
         Some(id) => {
             let index = id.to_str().ok().and_then(|id| id.parse().ok());
-            index.map(Some).ok_or_else(|| Failure::bad_request("Invalid Last-Event-ID: expected an index"))
+            index.map(Some).ok_or_else(|| HttpError::bad_request("Invalid Last-Event-ID: expected an index"))
         }
     }
 }
@@ -103,25 +103,25 @@ const EVENTS: &str = "text/event-stream";
 
 /// The format of the records.
 #[derive(Clone, Copy)]
-struct Shape {
+struct EventStreamFormat {
     /// As server-sent events.
     events: bool,
     /// With the old entry of each change.
     prev: bool,
 }
 
-impl Shape {
+impl EventStreamFormat {
     fn content_type(self) -> &'static str {
         if self.events { EVENTS } else { "application/x-ndjson" }
     }
 }
 
 /// A stream and what is written of it.
-struct Text {
+struct EventStreamWriter {
     stream: AuthorizedStream,
-    shape: Shape,
+    shape: EventStreamFormat,
     budget: ScanBudget,
-    offload: Offload,
+    offload: BackgroundRunner,
     /// The remaining changes of the current record.
     record: Option<std::vec::IntoIter<Arc<Change>>>,
     /// For those of a long revision.
@@ -134,7 +134,7 @@ struct Text {
     account: BudgetAccount,
 }
 
-impl Text {
+impl EventStreamWriter {
     /// The next piece of text. `None` at the end: the client has been told that changes are missing, its token was
     /// deleted, or the server stops or lags.
     async fn chunk(&mut self) -> Option<Vec<u8>> {

@@ -6,10 +6,10 @@ use crate::acl::Authorizer;
 use crate::api::json;
 use crate::api::successor::{NO_ORIGINAL, SuccessorStatus};
 use crate::http::parameters::flag;
-use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::reply::{self, Failure};
+use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::reply::{self, HttpError};
 use crate::http::server_call::no_state;
-use crate::http::{Outcome, ServerCall, extract};
+use crate::http::{HandlerResult, ServerCall, extract};
 use crate::serve::missing::missing_agents;
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::fork::{ForkChange, ForkView};
@@ -18,15 +18,15 @@ use crate::store::ReadOptions;
 
 const WRITE: &[Permission] = &[Permission::Acl(AccessLevel::Write)];
 
-pub static ROUTES: &[Route] = &[
-    Route::summary(
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute::summary(
         "/v1/operator/successor",
         "Returns whether this cluster is a fork, and whom it calls as the successor of its original.",
         &[],
         &[Permission::Acl(AccessLevel::Read)],
         |call, _| boxed(show(call)),
     ),
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/operator/successor",
         docs: "Makes hosts and datacenters use this cluster, which is a fork, was rolled back, or withholds its locks.",
@@ -34,24 +34,24 @@ pub static ROUTES: &[Route] = &[
             "rolled-back",
             "Says that the servers were rolled back, although no host has noticed it.",
         )]],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: WRITE,
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(declare(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::DELETE,
         path: "/v1/operator/successor/{*name}",
         docs: "Takes this datacenter back from the fork of another one, to the cluster that it has followed before.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: WRITE,
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(unfollow(call))),
     },
 ];
 
-async fn describe(call: &ServerCall) -> Result<SuccessorStatus, Failure> {
+async fn describe(call: &ServerCall) -> Result<SuccessorStatus, HttpError> {
     let snapshot = call.read_once(&ReadOptions::default(), |state: &State, _: &Authorizer| Ok(state.clone())).await?;
     let state = snapshot.value.ok_or_else(no_state)?;
     let members = call.context.node.gossip.as_ref().map(|gossip| gossip.members()).unwrap_or_default();
@@ -80,13 +80,13 @@ fn respond(call: &ServerCall, status: &SuccessorStatus) -> reply::Response {
     reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(status, call.style()))
 }
 
-async fn show(call: ServerCall) -> Outcome {
+async fn show(call: ServerCall) -> HandlerResult {
     Ok(respond(&call, &describe(&call).await?))
 }
 
-async fn declare(call: ServerCall) -> Outcome {
+async fn declare(call: ServerCall) -> HandlerResult {
     if call.query.text("rolled-back").is_some_and(|value| !["", "true"].contains(&&*value)) {
-        return Err(Failure::bad_request(
+        return Err(HttpError::bad_request(
             "Invalid query parameter: \"rolled-back\" - it takes no value; leave it out for false",
         ));
     }
@@ -97,10 +97,10 @@ async fn declare(call: ServerCall) -> Outcome {
     let is_rolled_back = !status.dissenters.is_empty() || call.query.has("rolled-back");
     let needs_acceptance = is_rolled_back || status.yields_to.is_some();
     if !status.fork && !needs_acceptance {
-        return Err(Failure::new(StatusCode::CONFLICT, NO_ORIGINAL));
+        return Err(HttpError::new(StatusCode::CONFLICT, NO_ORIGINAL));
     }
     if let Some(reason) = status.objection() {
-        return Err(Failure::new(StatusCode::CONFLICT, reason));
+        return Err(HttpError::new(StatusCode::CONFLICT, reason));
     }
     // This write checks the token, and changes nothing in a cluster that is no fork.
     call.write(ForkChange::Declare { now: call.context.access.time() }.into()).await?;
@@ -110,11 +110,11 @@ async fn declare(call: ServerCall) -> Outcome {
     Ok(respond(&call, &SuccessorStatus { declared: true, ..status }))
 }
 
-async fn unfollow(call: ServerCall) -> Outcome {
+async fn unfollow(call: ServerCall) -> HandlerResult {
     let name = extract::rest(&call.head.uri, "/v1/operator/successor/")?.to_ascii_lowercase();
     match call.write(ForkChange::Unfollow(name).into()).await? {
         Reply::Done(true) => Ok(reply::done(true)),
-        _ => Err(Failure::new(
+        _ => Err(HttpError::new(
             StatusCode::NOT_FOUND,
             "This datacenter has followed no fork of that one, or is back already. Without join tokens, stop the fork and restart the servers here",
         )),

@@ -14,8 +14,8 @@ use http::HeaderMap;
 use serde::Serialize;
 use uuid::Uuid;
 
-use self::health::{Condition, Offer, condition_of, failing_check, health, offers};
-use super::listing::{Selection, Shape};
+use self::health::{HealthCondition, ServiceRollup, condition_of, failing_check, health, offers};
+use super::listing::{KeyListFormat, KeyListQuery};
 use super::{folder, kv};
 use crate::acl::{AccessLevel, AclResource, Authorizer};
 use crate::api::folder::KeyVersion;
@@ -24,26 +24,26 @@ use crate::budget::BudgetAccount;
 use crate::convert::filter::{CatalogInstance, selector};
 use crate::convert::to_api;
 use crate::http::parameters::{BELOW, FAILING, FILTER, FRESH, PART, WAIT, number, text};
-use crate::http::routes::{Permission, Route, boxed};
-use crate::http::server::document::Document;
-use crate::http::server::reply::{self, Failure};
-use crate::http::server_call::{Reuse, Seen, no_state, seen, whole};
-use crate::http::{Call, Outcome, ServerCall, extract};
+use crate::http::routes::{HttpRoute, Permission, boxed};
+use crate::http::server::document::LazyJson;
+use crate::http::server::reply::{self, HttpError};
+use crate::http::server_call::{AuthorizedState, BodyReuse, no_state, seen, whole};
+use crate::http::{HandlerResult, HttpCall, ServerCall, extract};
 use crate::limits;
 use crate::state::catalog::{NodeRow, Status};
 use crate::state::folder::Content;
 use crate::state::{Key, KvRow, State, Subject};
 use crate::store::{ReadResponse, ReadResult, WatchScope};
 
-pub static ROUTES: &[Route] = &[
-    Route::summary(
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute::summary(
         "/v1/versions/{*key}",
         "Lists the versions of a key that are still stored, newest first (blocking).",
         &[FRESH, WAIT, PART],
         &[Permission::Key(AccessLevel::Read)],
         |call, _| boxed(versions(call)),
     ),
-    Route::summary(
+    HttpRoute::summary(
         "/v1/summary",
         "Counts services, nodes, checks, keys and locks, and lists the checks that are not passing, newest first (blocking).",
         &[FRESH, WAIT, &[number("limit", "The largest number of checks. The default is 100.")]],
@@ -55,21 +55,21 @@ pub static ROUTES: &[Route] = &[
         ],
         |call, _| boxed(overview(call)),
     ),
-    Route::summary(
+    HttpRoute::summary(
         "/v1/summary/services",
         "Counts services and lists one page of them, with the health of their instances (blocking).",
         &[FRESH, WAIT, PART, &[FAILING, FILTER]],
         &[Permission::Node(AccessLevel::Read), Permission::Service(AccessLevel::Read)],
         |call, _| boxed(services(call)),
     ),
-    Route::summary(
+    HttpRoute::summary(
         "/v1/summary/nodes",
         "Counts nodes and lists one page of them, with the health of each node and its services (blocking).",
         &[FRESH, WAIT, PART, &[FAILING, FILTER]],
         &[Permission::Node(AccessLevel::Read), Permission::Service(AccessLevel::Read)],
         |call, _| boxed(nodes(call)),
     ),
-    Route::summary(
+    HttpRoute::summary(
         "/v1/summary/keys",
         "Counts the keys with a `prefix` and lists one page of them, without values (blocking).",
         &[
@@ -81,14 +81,14 @@ pub static ROUTES: &[Route] = &[
         &[Permission::Key(AccessLevel::Read)],
         |call, _| boxed(keys(call)),
     ),
-    Route::summary(
+    HttpRoute::summary(
         "/v1/summary/locks",
         "Counts locks and lists one page of them, with their holders and queues (blocking).",
         &[FRESH, WAIT, PART, &[BELOW]],
         &[Permission::Key(AccessLevel::Read), Permission::Session(AccessLevel::Read)],
         |call, _| boxed(locks(call)),
     ),
-    Route::summary(
+    HttpRoute::summary(
         "/v1/summary/sessions",
         "Counts sessions and lists one page of them, with their locks and leases (blocking).",
         &[FRESH, WAIT, PART],
@@ -100,9 +100,9 @@ pub static ROUTES: &[Route] = &[
 const VERSIONS: &str = "/v1/versions/";
 
 /// `GET /v1/summary`
-pub async fn overview(call: ServerCall) -> Outcome {
+pub async fn overview(call: ServerCall) -> HandlerResult {
     let limit = kv::page_limit(&call.query)?.unwrap_or(limits::SUMMARY_ROWS);
-    let listing = KeyListing::new(&call, "".into());
+    let listing = KeyListPermission::new(&call, "".into());
     let overview = move |state: &State, authorizer: &Authorizer| {
         let catalog = state.catalog();
         let offers = offers(catalog, authorizer, |_| true);
@@ -115,26 +115,28 @@ pub async fn overview(call: ServerCall) -> Outcome {
         let keys = state.kv().prefix(b"").filter(|(key, _)| listing.shows(authorizer, key));
         let waiters = state.queues().locks().filter(|key| listing.shows(authorizer, key));
         let overview = api::Overview {
-            services: health(offers.values().map(Offer::condition)),
+            services: health(offers.values().map(ServiceRollup::condition)),
             instances: offers.values().map(|offer| offer.instances).sum(),
             nodes: health(nodes.map(|row| condition_of(catalog, &row.node.name, ""))),
-            checks: health(catalog.checks().filter(|row| authorizer.check(row)).map(|row| Condition::of(&row.check))),
+            checks: health(
+                catalog.checks().filter(|row| authorizer.check(row)).map(|row| HealthCondition::of(&row.check)),
+            ),
             keys: if authorizer.is_open() { state.kv().len() } else { keys.count() },
             sessions: state.sessions().iter().filter(|(_, row)| authorizer.session(row)).count(),
             locks: state.kv().holds().filter(|(_, key)| listing.shows(authorizer, key)).count(),
             waiting: waiters.count(),
             failing: Vec::new(),
         };
-        let failing = Document::rows(failing.into_iter().take(limit), failing_check);
-        Ok(Document::envelope(&overview, [("Failing", failing)]))
+        let failing = LazyJson::rows(failing.into_iter().take(limit), failing_check);
+        Ok(LazyJson::envelope(&overview, [("Failing", failing)]))
     };
     let scopes = [Subject::NodeServices, Subject::Check, Subject::Kv, Subject::Session, Subject::Lock].map(whole);
-    look(&call, &scopes, Reuse::Watchers, overview).await
+    look(&call, &scopes, BodyReuse::Watchers, overview).await
 }
 
 /// `GET /v1/summary/services`
-pub async fn services(call: ServerCall) -> Outcome {
-    let (part, filter) = (Part::of(&call)?, call.filter::<CatalogInstance>().await?);
+pub async fn services(call: ServerCall) -> HandlerResult {
+    let (part, filter) = (SummaryPageQuery::of(&call)?, call.filter::<CatalogInstance>().await?);
     let only_failing = call.query.has("failing");
     let services = move |state: &State, authorizer: &Authorizer| {
         let catalog = state.catalog();
@@ -152,12 +154,12 @@ pub async fn services(call: ServerCall) -> Outcome {
             },
         )
     };
-    look(&call, &[whole(Subject::Service)], Reuse::Watchers, services).await
+    look(&call, &[whole(Subject::Service)], BodyReuse::Watchers, services).await
 }
 
 /// `GET /v1/summary/nodes`
-pub async fn nodes(call: ServerCall) -> Outcome {
-    let (part, filter) = (Part::of(&call)?, call.filter::<NodeRow>().await?);
+pub async fn nodes(call: ServerCall) -> HandlerResult {
+    let (part, filter) = (SummaryPageQuery::of(&call)?, call.filter::<NodeRow>().await?);
     let only_failing = call.query.has("failing");
     let nodes = move |state: &State, authorizer: &Authorizer| {
         let catalog = state.catalog();
@@ -176,22 +178,22 @@ pub async fn nodes(call: ServerCall) -> Outcome {
                 node: name.clone(),
                 address: row.node.address.clone(),
                 status: to_api::status(own.status()),
-                maintenance: own == Condition::Maintenance,
+                maintenance: own == HealthCondition::Maintenance,
                 instances,
             }
         })
     };
-    look(&call, &[Subject::NodeServices, Subject::Check].map(whole), Reuse::Watchers, nodes).await
+    look(&call, &[Subject::NodeServices, Subject::Check].map(whole), BodyReuse::Watchers, nodes).await
 }
 
 /// `GET /v1/summary/keys`
-pub async fn keys(call: ServerCall) -> Outcome {
-    let (query, part) = (&call.query, Part::of(&call)?);
+pub async fn keys(call: ServerCall) -> HandlerResult {
+    let (query, part) = (&call.query, SummaryPageQuery::of(&call)?);
     let prefix = extract::bounded(query.bytes("prefix").unwrap_or_default())?;
-    let shape = Shape::Names { separator: query.bytes("separator").unwrap_or_default().to_vec() };
+    let shape = KeyListFormat::Names { separator: query.bytes("separator").unwrap_or_default().to_vec() };
     let below = prefix.clone();
     let keys = move |state: &State, authorizer: &Authorizer| {
-        let selection = Selection {
+        let selection = KeyListQuery {
             prefix: below.clone(),
             shape: shape.clone(),
             start_after: None,
@@ -214,14 +216,14 @@ pub async fn keys(call: ServerCall) -> Outcome {
             }
         })
     };
-    Box::pin(look(&call, &[WatchScope::Prefix(Subject::Kv, prefix)], Reuse::Watchers, keys)).await
+    Box::pin(look(&call, &[WatchScope::Prefix(Subject::Kv, prefix)], BodyReuse::Watchers, keys)).await
 }
 
 /// `GET /v1/summary/locks`
-pub async fn locks(call: ServerCall) -> Outcome {
-    let part = Part::of(&call)?;
+pub async fn locks(call: ServerCall) -> HandlerResult {
+    let part = SummaryPageQuery::of(&call)?;
     let prefix = extract::bounded(call.query.bytes("prefix").unwrap_or_default())?;
-    let listing = KeyListing::new(&call, prefix.clone());
+    let listing = KeyListPermission::new(&call, prefix.clone());
     let (response, headers) = Box::pin(wait(&call, &[whole(Subject::Lock)])).await?;
     let seen = response.value.clone().ok_or_else(no_state)?;
     let own_part = part.clone();
@@ -241,7 +243,7 @@ pub async fn locks(call: ServerCall) -> Outcome {
         // A session appears in the row of each of its locks, but these are visited only once.
         let mut holds = BTreeMap::new();
         for id in sessions.filter(|id| is_visible(state, authorizer, *id)) {
-            holds.entry(id).or_insert_with(|| Holds::of(state, authorizer, &listing, id));
+            holds.entry(id).or_insert_with(|| HeldLocks::of(state, authorizer, &listing, id));
         }
         (page, holds)
     };
@@ -267,7 +269,7 @@ pub async fn locks(call: ServerCall) -> Outcome {
             queue: queue(state, authorizer, key).into_iter().filter_map(session).collect(),
         })
     };
-    call.show((response, headers), true, Reuse::Never, locks).await
+    call.show((response, headers), true, BodyReuse::Never, locks).await
 }
 
 fn holder(state: &State, key: &Key) -> Option<Uuid> {
@@ -285,9 +287,9 @@ fn is_visible(state: &State, authorizer: &Authorizer, session: Uuid) -> bool {
 }
 
 /// `GET /v1/summary/sessions`
-pub async fn sessions(call: ServerCall) -> Outcome {
-    let part = Part::of(&call)?;
-    let listing = KeyListing::new(&call, "".into());
+pub async fn sessions(call: ServerCall) -> HandlerResult {
+    let part = SummaryPageQuery::of(&call)?;
+    let listing = KeyListPermission::new(&call, "".into());
     let (response, headers) = wait(&call, &[Subject::Session, Subject::Lock].map(whole)).await?;
     let (seen, own) = (response.value.clone().ok_or_else(no_state)?, part.clone());
     let select = move || {
@@ -298,18 +300,18 @@ pub async fn sessions(call: ServerCall) -> Outcome {
     let leases = Box::pin(leases(&call, page.rows.iter().copied().collect())).await;
     let sessions = move |state: &State, authorizer: &Authorizer| {
         part.document(&page, |id| {
-            session(state, authorizer, (&Holds::of(state, authorizer, &listing, *id), &leases), *id)
+            session(state, authorizer, (&HeldLocks::of(state, authorizer, &listing, *id), &leases), *id)
         })
     };
-    call.show((response, headers), true, Reuse::Never, sessions).await
+    call.show((response, headers), true, BodyReuse::Never, sessions).await
 }
 
 /// `GET /v1/versions/:key`
-pub async fn versions(call: ServerCall) -> Outcome {
-    let part = Part::of(&call)?;
+pub async fn versions(call: ServerCall) -> HandlerResult {
+    let part = SummaryPageQuery::of(&call)?;
     let key = extract::key_after(&call.head.uri, VERSIONS)?;
     if key.as_bytes().is_empty() {
-        return Err(Failure::bad_request("Missing key name"));
+        return Err(HttpError::bad_request("Missing key name"));
     }
     let scope = WatchScope::Key(Subject::Kv, key.clone());
     let (context, now) = (call.context.clone(), call.context.world.clock.wall().0);
@@ -348,7 +350,7 @@ pub async fn versions(call: ServerCall) -> Outcome {
         let all = kept.chain(earlier.into_iter().rev().map(|version| (version, false)));
         part.list(all, |(version, erased)| dated(version.clone(), *erased))
     };
-    look(&call, &[scope, whole(Subject::Folder)], Reuse::Never, versions).await
+    look(&call, &[scope, whole(Subject::Folder)], BodyReuse::Never, versions).await
 }
 
 /// The versions of a key that the history of recent changes has, oldest first.
@@ -376,13 +378,16 @@ fn remembered(state: &State, key: &Key) -> Vec<api::Version> {
 async fn look(
     call: &ServerCall,
     scopes: &[WatchScope],
-    reuse: Reuse,
-    look: impl Fn(&State, &Authorizer) -> Result<Document, Failure> + Send + Sync + 'static,
-) -> Outcome {
+    reuse: BodyReuse,
+    look: impl Fn(&State, &Authorizer) -> Result<LazyJson, HttpError> + Send + Sync + 'static,
+) -> HandlerResult {
     call.show(wait(call, scopes).await?, true, reuse, look).await
 }
 
-async fn wait(call: &ServerCall, scopes: &[WatchScope]) -> Result<(ReadResponse<Seen>, HeaderMap), Failure> {
+async fn wait(
+    call: &ServerCall,
+    scopes: &[WatchScope],
+) -> Result<(ReadResponse<AuthorizedState>, HeaderMap), HttpError> {
     let options = call.query.read_options()?;
     let index = |state: &State, scope: &WatchScope| match scope {
         WatchScope::Prefix(Subject::Kv, prefix) => state.kv().prefix_index(prefix.as_bytes()),
@@ -403,16 +408,16 @@ async fn wait(call: &ServerCall, scopes: &[WatchScope]) -> Result<(ReadResponse<
 
 /// Decides which keys a summary of other things may name or count.
 #[derive(Clone)]
-struct KeyListing {
+struct KeyListPermission {
     /// `acl.enable_key_list_policy`
     needs_list: bool,
     /// What the client has named itself.
     prefix: Key,
 }
 
-impl KeyListing {
-    fn new(call: &Call, prefix: Key) -> KeyListing {
-        KeyListing { needs_list: call.context.access.key_lists && call.context.access.is_on(), prefix }
+impl KeyListPermission {
+    fn new(call: &HttpCall, prefix: Key) -> KeyListPermission {
+        KeyListPermission { needs_list: call.context.access.key_lists && call.context.access.is_on(), prefix }
     }
 
     fn shows(&self, authorizer: &Authorizer, key: &Key) -> bool {
@@ -423,7 +428,7 @@ impl KeyListing {
 
 /// The part of the rows that the client wants.
 #[derive(Clone)]
-struct Part {
+struct SummaryPageQuery {
     /// Only rows with this text in a name. In lower case.
     contains: String,
     /// The number of rows to skip.
@@ -434,9 +439,9 @@ struct Part {
     account: BudgetAccount,
 }
 
-impl Part {
-    fn of(Call { query, account, .. }: &Call) -> Result<Part, Failure> {
-        Ok(Part {
+impl SummaryPageQuery {
+    fn of(HttpCall { query, account, .. }: &HttpCall) -> Result<SummaryPageQuery, HttpError> {
+        Ok(SummaryPageQuery {
             account: account.clone(),
             contains: query.text("contains").unwrap_or_default().to_lowercase(),
             offset: usize::try_from(query.index("offset")?.unwrap_or(0)).unwrap_or(usize::MAX),
@@ -465,9 +470,9 @@ impl Part {
         List { total, failing: None, rows: kept }
     }
 
-    fn document<R, T: Serialize>(&self, page: &List<R>, make: impl Fn(&R) -> T) -> Result<Document, Failure> {
-        let rows = Document::built(&self.account, page.rows.iter().map(make))?;
-        Ok(Document::envelope(
+    fn document<R, T: Serialize>(&self, page: &List<R>, make: impl Fn(&R) -> T) -> Result<LazyJson, HttpError> {
+        let rows = LazyJson::built(&self.account, page.rows.iter().map(make))?;
+        Ok(LazyJson::envelope(
             &List::<()> { total: page.total, failing: page.failing, rows: Vec::new() },
             [("Rows", rows)],
         ))
@@ -478,7 +483,7 @@ impl Part {
         &self,
         rows: impl Iterator<Item = R>,
         make: impl Fn(&R) -> T,
-    ) -> Result<Document, Failure> {
+    ) -> Result<LazyJson, HttpError> {
         self.document(&self.page(rows), make)
     }
 
@@ -488,7 +493,7 @@ impl Part {
         only_failing: bool,
         rows: impl Iterator<Item = (Status, R)>,
         make: impl Fn(&R) -> T,
-    ) -> Result<Document, Failure> {
+    ) -> Result<LazyJson, HttpError> {
         let (mut total, mut failing) = (0, 0);
         let wanted = rows.filter(|(status, _)| {
             let fails = *status != Status::Passing;
@@ -502,16 +507,16 @@ impl Part {
 }
 
 /// The locks of a session that the client may see.
-struct Holds {
+struct HeldLocks {
     count: usize,
     first: Vec<Key>,
 }
 
-impl Holds {
-    fn of(state: &State, authorizer: &Authorizer, listing: &KeyListing, session: Uuid) -> Holds {
+impl HeldLocks {
+    fn of(state: &State, authorizer: &Authorizer, listing: &KeyListPermission, session: Uuid) -> HeldLocks {
         let mut held = state.kv().held_by(session);
         held.retain(|key| listing.shows(authorizer, key));
-        Holds { count: held.len(), first: held.iter().take(limits::SUMMARY_NAMES).cloned().collect() }
+        HeldLocks { count: held.len(), first: held.iter().take(limits::SUMMARY_NAMES).cloned().collect() }
     }
 }
 
@@ -519,7 +524,7 @@ impl Holds {
 fn session(
     state: &State,
     authorizer: &Authorizer,
-    (holds, leases): (&Holds, &BTreeMap<Uuid, u64>),
+    (holds, leases): (&HeldLocks, &BTreeMap<Uuid, u64>),
     id: Uuid,
 ) -> Option<api::Session> {
     let session = to_api::session(id, state.sessions().get(id).filter(|row| authorizer.session(row))?);

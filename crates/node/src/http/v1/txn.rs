@@ -21,12 +21,12 @@ use crate::budget::BudgetResource;
 use crate::convert::{to_api, to_state};
 use crate::http::middleware::fence;
 use crate::http::parameters::{FRESH, UNDER};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::body::{self, Limit};
-use crate::http::server::document::{Chunked, Document};
-use crate::http::server::reply::{self, Failure};
-use crate::http::server_call::{Seen, no_state, seen};
-use crate::http::{Call, Outcome, ServerCall};
+use crate::http::routes::{Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::body::{self, BodyLimit};
+use crate::http::server::document::{ChunkedBody, LazyJson};
+use crate::http::server::reply::{self, HttpError};
+use crate::http::server_call::{AuthorizedState, no_state, seen};
+use crate::http::{HandlerResult, HttpCall, ServerCall};
 use crate::limits::{self, MAX_TXN_OPERATIONS};
 use crate::state::etcd::KeyRange;
 use crate::state::refusal::{FailedOperation, Refusal};
@@ -35,27 +35,27 @@ use crate::state::{Command, Key, KvRow, KvTable, Reply, State};
 use crate::store::authorized::DenialReporter;
 use crate::store::{AccessError, ReadConsistency, ReadOptions, WriteError};
 
-pub static ROUTES: &[Route] = &[Route {
+pub static ROUTES: &[HttpRoute] = &[HttpRoute {
     method: Method::PUT,
     path: "/v1/txn",
     docs: "Executes several operations as one atomic transaction.",
     parameters: &[FRESH, UNDER],
-    body: Content::Json("A list of operations."),
+    body: RequestBodyKind::Json("A list of operations."),
     needs: &[Permission::EachOperation],
-    by: By::Server,
+    by: ServedBy::Server,
     handler: Handler::Server(|call, body| boxed(put(call, body))),
 }];
 
 /// `PUT /v1/txn`
-pub async fn put(call: ServerCall, body: Body) -> Outcome {
+pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
     // Base64 makes a value larger by a third. The size of each value is checked later.
     let bytes = call.context.config.max_body.max(call.context.config.max_value);
-    let limit = Limit::new("Request body", bytes, "limits.txn_max_req_len");
+    let limit = BodyLimit::new("Request body", bytes, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
     let asked: Vec<api::Operation> = body::json(&call, &body, Unknown::Refused)?;
     if asked.len() > MAX_TXN_OPERATIONS {
         let text = format!("Transaction contains too many operations ({} > {MAX_TXN_OPERATIONS})", asked.len());
-        return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+        return Err(HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
     }
     let operations = match translated(&call, asked)? {
         Ok(operations) => operations,
@@ -93,7 +93,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
             failed.store(results.is_err(), Relaxed);
             Ok(match results {
                 Ok(results) => committed(results, filtered),
-                Err(failures) => Document::value(&rolled_back(failures, filtered)),
+                Err(failures) => LazyJson::value(&rolled_back(failures, filtered)),
             })
         };
         let mut response = call.respond(headers, is_long, None, select).await?;
@@ -137,7 +137,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     }
 }
 
-/// A refused transaction is no [`Failure`], because its response lists the operations.
+/// A refused transaction is no [`HttpError`], because its response lists the operations.
 fn report_denial(call: &ServerCall, operations: Vec<Operation>) {
     let Ok(authorizer) = call.store.local_authorizer(&call.caller) else { return };
     let permit = |state: &State| acl::permit(state, authorizer.permissions(), &Command::Txn(operations));
@@ -147,27 +147,27 @@ fn report_denial(call: &ServerCall, operations: Vec<Operation>) {
 }
 
 /// What a transaction executes for its caller.
-struct Plan {
+struct TxnPlan {
     operations: Vec<Operation>,
     /// The bytes that they return. Until [`measure`], it counts only as many as make a plan long.
     size: usize,
 }
 
-impl Plan {
+impl TxnPlan {
     fn is_long(&self) -> bool {
         self.size > limits::LIST_CHUNK
     }
 }
 
-fn plan(call: &Call, state: &State, authorizer: &Authorizer, operations: &[Operation]) -> Plan {
+fn plan(call: &HttpCall, state: &State, authorizer: &Authorizer, operations: &[Operation]) -> TxnPlan {
     let restricted = acl::restricted_reads(authorizer.permissions(), operations);
     call.caller.filtered().set(restricted.is_some());
     let operations = restricted.unwrap_or_else(|| operations.to_vec());
-    Plan { size: authorizer.returned_bytes(state, &operations, limits::LIST_CHUNK), operations }
+    TxnPlan { size: authorizer.returned_bytes(state, &operations, limits::LIST_CHUNK), operations }
 }
 
 /// Finds the size of a long plan in the background, and refuses many operations that each read a large tree.
-async fn measure(call: &Call, seen: Option<Seen>, plan: Plan) -> Result<Plan, Failure> {
+async fn measure(call: &HttpCall, seen: Option<AuthorizedState>, plan: TxnPlan) -> Result<TxnPlan, HttpError> {
     let Some(seen) = seen.filter(|_| plan.is_long()) else { return Ok(plan) };
     let count = move || {
         let (state, authorizer) = &*seen;
@@ -178,9 +178,9 @@ async fn measure(call: &Call, seen: Option<Seen>, plan: Plan) -> Result<Plan, Fa
     if size > limits::MAX_TXN_ANSWER {
         let most = limits::MAX_TXN_ANSWER / limits::MIB;
         let text = format!("The keys that this transaction reads have more than {most} MiB: read them in parts");
-        return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+        return Err(HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
     }
-    Ok(Plan { operations, size })
+    Ok(TxnPlan { operations, size })
 }
 
 fn worded(failed: &FailedOperation) -> txn::Failure {
@@ -194,10 +194,10 @@ fn worded(failed: &FailedOperation) -> txn::Failure {
 }
 
 /// The whole response, if it is small: that of a write, or the operations that have failed.
-fn respond(call: &Call, outcome: Result<Vec<OperationResult>, Vec<txn::Failure>>) -> reply::Response {
+fn respond(call: &HttpCall, outcome: Result<Vec<OperationResult>, Vec<txn::Failure>>) -> reply::Response {
     let (status, body) = match outcome {
-        Ok(given) => (StatusCode::OK, committed(Document::list(given, result), None)),
-        Err(failures) => (StatusCode::CONFLICT, Document::value(&rolled_back(failures, None))),
+        Ok(given) => (StatusCode::OK, committed(LazyJson::list(given, result), None)),
+        Err(failures) => (StatusCode::CONFLICT, LazyJson::value(&rolled_back(failures, None))),
     };
     let body = body.chunks(call.style(), usize::MAX).next().unwrap_or_default();
     let mut response = reply::json(&call.head.headers, HeaderMap::new(), body);
@@ -210,19 +210,19 @@ fn rolled_back(failures: Vec<txn::Failure>, filtered: Option<bool>) -> TxnAnswer
     TxnAnswer { results: None, errors: Some(failures.into_iter().map(error).collect()), filtered }
 }
 
-fn committed(results: Document, filtered: Option<bool>) -> Document {
-    Document::envelope(&TxnAnswer { results: None, errors: None, filtered }, [("Results", results)])
+fn committed(results: LazyJson, filtered: Option<bool>) -> LazyJson {
+    LazyJson::envelope(&TxnAnswer { results: None, errors: None, filtered }, [("Results", results)])
 }
 
 /// Some consecutive results of a transaction that only reads.
-enum Batch {
-    Results(Document),
+enum TxnResultBatch {
+    Results(LazyJson),
     /// The first key, and the number of keys.
     Keys(Key, usize),
 }
 
 /// Reading a tree cannot fail, so its keys are read only when they are sent.
-fn results(seen: &Seen, operations: &[Operation]) -> Result<Document, Vec<txn::Failure>> {
+fn results(seen: &AuthorizedState, operations: &[Operation]) -> Result<LazyJson, Vec<txn::Failure>> {
     let (state, authorizer) = &**seen;
     let (mut batches, mut failures, mut memory, mut position) = (Vec::new(), Vec::new(), 0, 0);
     for run in operations.chunk_by(|one, other| tree(one).is_none() && tree(other).is_none()) {
@@ -231,8 +231,8 @@ fn results(seen: &Seen, operations: &[Operation]) -> Result<Document, Vec<txn::F
                 let keys = keys_from(state.kv(), &range.from).take_while(|(key, _)| range.contains(key.as_bytes()));
                 for (number, (key, _)) in keys.enumerate() {
                     match batches.last_mut() {
-                        Some(Batch::Keys(_, count)) if number % limits::INLINE_ROWS > 0 => *count += 1,
-                        _ => batches.push(Batch::Keys(key.clone(), 1)),
+                        Some(TxnResultBatch::Keys(_, count)) if number % limits::INLINE_ROWS > 0 => *count += 1,
+                        _ => batches.push(TxnResultBatch::Keys(key.clone(), 1)),
                     }
                 }
             }
@@ -242,9 +242,9 @@ fn results(seen: &Seen, operations: &[Operation]) -> Result<Document, Vec<txn::F
                     operation_results.retain(|result| authorizer.shows_result(result));
                     // Values are shared with the state, and the rows of the catalog are copies.
                     let copies = Vec::from_iter(run.iter().filter(|it| !matches!(it, Operation::Kv { .. })).cloned());
-                    let list = Document::list(operation_results, result);
+                    let list = LazyJson::list(operation_results, result);
                     memory += list.memory() + state.returned_bytes(&copies, limits::MAX_TXN_ANSWER);
-                    batches.push(Batch::Results(list));
+                    batches.push(TxnResultBatch::Results(list));
                 }
                 Err(failed) => failures
                     .extend(failed.into_iter().map(|it| txn::Failure { operation: position + it.operation, ..it })),
@@ -256,15 +256,15 @@ fn results(seen: &Seen, operations: &[Operation]) -> Result<Document, Vec<txn::F
         return Err(failures);
     }
     let (table, authorizer) = (state.kv().clone(), authorizer.clone());
-    let list = move |batch: &Batch| match batch {
-        Batch::Results(list) => list.clone(),
-        Batch::Keys(first, count) => {
+    let list = move |batch: &TxnResultBatch| match batch {
+        TxnResultBatch::Results(list) => list.clone(),
+        TxnResultBatch::Keys(first, count) => {
             let rows = keys_from(&table, first).take(*count).filter(|(key, _)| authorizer.key(key.as_bytes()));
             let rows = rows.map(|(key, row)| (key.clone(), row.clone()));
-            Document::list(rows, |(key, row)| TxnResult::Kv(entry(key, row)))
+            LazyJson::list(rows, |(key, row)| TxnResult::Kv(entry(key, row)))
         }
     };
-    Ok(Document::concat(batches, list).holding(memory))
+    Ok(LazyJson::concat(batches, list).holding(memory))
 }
 
 /// The keys that an operation reads, if they can be many.
@@ -303,7 +303,10 @@ fn entry(key: &Key, row: &KvRow) -> KvEntry {
 }
 
 /// Converts the operations for the state, or says for each invalid one what is wrong with it.
-fn translated(call: &Call, asked: Vec<api::Operation>) -> Result<Result<Vec<Operation>, Vec<txn::Failure>>, Failure> {
+fn translated(
+    call: &HttpCall,
+    asked: Vec<api::Operation>,
+) -> Result<Result<Vec<Operation>, Vec<txn::Failure>>, HttpError> {
     let (mut operations, mut failures) = (Vec::new(), Vec::new());
     for (operation, number) in asked.into_iter().zip(0..) {
         if let api::Operation::Kv(KvOperation { key, value, .. }) = &operation {
@@ -317,12 +320,12 @@ fn translated(call: &Call, asked: Vec<api::Operation>) -> Result<Result<Vec<Oper
     Ok(if failures.is_empty() { Ok(operations) } else { Err(failures) })
 }
 
-fn check_size(key: &str, size: usize, most: usize) -> Result<(), Failure> {
+fn check_size(key: &str, size: usize, most: usize) -> Result<(), HttpError> {
     if size <= most {
         return Ok(());
     }
     let text = format!("Value for key {key:?} is {} ({size} > {most} bytes)", phrase::TOO_LARGE);
-    Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text))
+    Err(HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text))
 }
 
 fn meant(operation: api::Operation, datacenter: &str) -> Result<Operation, String> {

@@ -7,16 +7,16 @@ use crate::acl::Authorizer;
 use crate::state::catalog::{CheckRow, ServiceRow};
 
 /// For one pass over a list. The authorizer still notes that it hides rows, at the first row of a run.
-pub(super) struct Visible<'a> {
+pub(super) struct RowAuthorizer<'a> {
     authorizer: &'a Authorizer,
-    node: LastDecision<'a>,
-    service: LastDecision<'a>,
+    node: LastAclDecision<'a>,
+    service: LastAclDecision<'a>,
 }
 
 #[derive(Default)]
-struct LastDecision<'a>(Option<(&'a str, bool)>);
+struct LastAclDecision<'a>(Option<(&'a str, bool)>);
 
-impl<'a> LastDecision<'a> {
+impl<'a> LastAclDecision<'a> {
     fn allows(&mut self, name: &'a str, decide: impl FnOnce(&str) -> bool) -> bool {
         match self.0 {
             Some((last, is_allowed)) if last == name => is_allowed,
@@ -25,9 +25,9 @@ impl<'a> LastDecision<'a> {
     }
 }
 
-impl<'a> Visible<'a> {
+impl<'a> RowAuthorizer<'a> {
     pub fn new(authorizer: &'a Authorizer) -> Self {
-        Visible { authorizer, node: LastDecision::default(), service: LastDecision::default() }
+        RowAuthorizer { authorizer, node: LastAclDecision::default(), service: LastAclDecision::default() }
     }
 
     /// The same as [`Authorizer::instance`].
@@ -58,7 +58,7 @@ mod tests {
 
     #[test]
     fn a_run_of_one_name_takes_one_decision() {
-        let (mut last, mut decided) = (LastDecision::default(), String::new());
+        let (mut last, mut decided) = (LastAclDecision::default(), String::new());
         for name in ["a", "a", "a", "A", "A", "a"] {
             let is_allowed = last.allows(name, |name| {
                 decided.push_str(name);
@@ -89,7 +89,7 @@ mod tests {
                 let (filtered, expected) = (FilteredByAclFlag::default(), FilteredByAclFlag::default());
                 let authorizer = Authorizer::new(permissions.clone(), filtered.clone());
                 let alone = Authorizer::new(permissions.clone(), expected.clone());
-                let mut visible = Visible::new(&authorizer);
+                let mut visible = RowAuthorizer::new(&authorizer);
                 for (instance, check) in [first, second] {
                     assert_eq!((visible.check(check), filtered.get()), (alone.check(check), expected.get()));
                     assert_eq!(visible.instance(instance), alone.instance(instance));

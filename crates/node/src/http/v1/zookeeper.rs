@@ -9,20 +9,20 @@ use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::api::zookeeper::{self as api, Import, Listing, Node};
 use crate::http::parameters::{FRESH, WAIT, number, text};
-use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::body::{self, Limit};
-use crate::http::server::document::Document;
-use crate::http::server::reply::{self, Failure};
-use crate::http::server_call::{Reuse, seen};
-use crate::http::{Outcome, ServerCall};
+use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::body::{self, BodyLimit};
+use crate::http::server::document::LazyJson;
+use crate::http::server::reply::{self, HttpError};
+use crate::http::server_call::{BodyReuse, seen};
+use crate::http::{HandlerResult, ServerCall};
 use crate::limits;
 use crate::state::zookeeper::{self, Acl, Change, Credentials, Grant, Identity, Kind, Znode, path};
 use crate::state::{Command, Reply, State, Subject};
 use crate::store::zookeeper::Permissions;
 use crate::store::{ReadResult, WatchScope};
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::GET,
         path: "/v1/zookeeper/nodes",
         docs: "Shows a znode with its data in base64, and the names of its children.",
@@ -35,25 +35,25 @@ pub static ROUTES: &[Route] = &[
             WAIT,
             FRESH,
         ],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Znode(AccessLevel::Read)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(nodes(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/zookeeper/import",
         docs: "Imports znodes with their `Stat`, and raises the key space's zxid above the imported zxids.",
         parameters: &[],
-        body: Content::Json("`Zxid`, and `Nodes` as `/v1/zookeeper/nodes` returns them, parents first."),
+        body: RequestBodyKind::Json("`Zxid`, and `Nodes` as `/v1/zookeeper/nodes` returns them, parents first."),
         needs: &[Permission::Everything],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, body| boxed(import(call, body))),
     },
 ];
 
 /// `GET /v1/zookeeper/nodes`. The caller has no identity, so it needs a node that everybody may read.
-async fn nodes(call: ServerCall) -> Outcome {
+async fn nodes(call: ServerCall) -> HandlerResult {
     let text = |name| call.query.bytes(name).filter(|text| !text.is_empty()).map(String::from_utf8_lossy);
     let path = text("path").unwrap_or(path::ROOT.into()).into_owned();
     let after = text("after").unwrap_or_default().into_owned();
@@ -69,25 +69,25 @@ async fn nodes(call: ServerCall) -> Outcome {
     let select = move |state: &State, authorizer: &Authorizer| {
         let namespace = state.zookeeper();
         let mut listing = Listing { zxid: namespace.zxid(), ..Listing::default() };
-        let Some((node, acl)) = readable(state, authorizer, &path)? else { return Ok(Document::value(&listing)) };
+        let Some((node, acl)) = readable(state, authorizer, &path)? else { return Ok(LazyJson::value(&listing)) };
         let all = namespace.children(&path);
         let mut names = all.after(&after).map(|(name, _)| String::from_utf8_lossy(name));
-        let children = Document::built(&account, names.by_ref().take(limit))?;
+        let children = LazyJson::built(&account, names.by_ref().take(limit))?;
         (listing.node, listing.has_more) = (Some(to_api(&path, node, &acl)), names.next().is_some());
-        Ok(Document::envelope(&listing, [("Children", children)]))
+        Ok(LazyJson::envelope(&listing, [("Children", children)]))
     };
-    call.show((response, headers), call.is_long(limit), Reuse::Watchers, select).await
+    call.show((response, headers), call.is_long(limit), BodyReuse::Watchers, select).await
 }
 
 /// A node, and what the client may see of its access list.
-fn readable<'a>(state: &'a State, authorizer: &Authorizer, path: &str) -> Result<Option<(&'a Znode, Acl)>, Failure> {
+fn readable<'a>(state: &'a State, authorizer: &Authorizer, path: &str) -> Result<Option<(&'a Znode, Acl)>, HttpError> {
     authorizer.permissions().demand(AclResource::Znode, path.as_bytes(), AccessLevel::Read)?;
     let Some(node) = state.zookeeper().get(path) else { return Ok(None) };
     let permissions = Permissions::of(Some(authorizer));
     let is_listed = |wanted| permissions.is_listed(&node.acl, &Credentials::default(), wanted);
     if !is_listed(zookeeper::Permission::Read) {
         let reason = "Permission denied: the access list of this node does not let everybody read it. A token with acl = \"write\" can";
-        return Err(Failure::new(StatusCode::FORBIDDEN, reason));
+        return Err(HttpError::new(StatusCode::FORBIDDEN, reason));
     }
     Ok(Some((node, if is_listed(Permission::Admin) { node.acl.clone() } else { node.acl.redacted() })))
 }
@@ -103,12 +103,12 @@ fn to_api(path: &str, node: &Znode, acl: &Acl) -> Node {
 }
 
 /// `PUT /v1/zookeeper/import`. The response is the new zxid.
-async fn import(call: ServerCall, body: Body) -> Outcome {
-    let limit = Limit::new("Request body", limits::ZOOKEEPER_IMPORT_REQUEST, "send fewer nodes at once");
+async fn import(call: ServerCall, body: Body) -> HandlerResult {
+    let limit = BodyLimit::new("Request body", limits::ZOOKEEPER_IMPORT_REQUEST, "send fewer nodes at once");
     let body = call.read_body(body, &limit).await?;
     let Import { zxid, nodes } = body::json(&call, &body, Unknown::Refused)?;
     if nodes.len() > limits::ZOOKEEPER_LISTED_NODES {
-        return Err(Failure::bad_request(format!("Send at most {} nodes at once", limits::ZOOKEEPER_LISTED_NODES)));
+        return Err(HttpError::bad_request(format!("Send at most {} nodes at once", limits::ZOOKEEPER_LISTED_NODES)));
     }
     let import = zookeeper::Import { zxid, nodes: nodes.into_iter().map(imported).collect() };
     match call.write(Command::ZooKeeper(Change::Import(import).into())).await? {

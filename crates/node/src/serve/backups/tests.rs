@@ -44,7 +44,7 @@ fn encoder(world: &World) -> AsyncBackupEncoder {
 
 #[test]
 fn a_backup_waits_for_a_permit_and_not_for_ever() {
-    let ((world, clock), permits) = (world(), Permits::new(1));
+    let ((world, clock), permits) = (world(), TransferPermits::new(1));
     let first = permits.acquire(&world).now_or_never().unwrap().unwrap();
     let (mut second, mut third) = (Box::pin(permits.acquire(&world)), Box::pin(permits.acquire(&world)));
     assert!(second.as_mut().now_or_never().is_none() && third.as_mut().now_or_never().is_none());
@@ -59,7 +59,7 @@ fn a_backup_waits_for_a_permit_and_not_for_ever() {
 #[test]
 fn a_slow_download_goes_on_until_another_one_waits_or_it_has_stopped() {
     for is_contended in [false, true] {
-        let ((world, clock), permits, (sender, _unread)) = (world(), Permits::new(0), mpsc::channel(1));
+        let ((world, clock), permits, (sender, _unread)) = (world(), TransferPermits::new(0), mpsc::channel(1));
         let mut producing = pin!(produce(&world, encoder(&world), &sender, &permits));
         assert!(producing.as_mut().now_or_never().is_none());
         clock.advance(limits::IDLE_TIMEOUT - SECOND * 2);
@@ -75,7 +75,7 @@ fn a_slow_download_goes_on_until_another_one_waits_or_it_has_stopped() {
 #[test]
 fn a_download_that_was_ended_frees_its_permit_and_ends_with_an_error() {
     let run = crate::world::real::block_on(async |_| {
-        let ((world, clock), permits) = (world(), Permits::new(1));
+        let ((world, clock), permits) = (world(), TransferPermits::new(1));
         let client = crate::budget::BudgetClient::Host(crate::budget::ClientHost::new(None, ""));
         let account = crate::budget::ClientBudgets::new(&world).connection().account(client);
         let download =

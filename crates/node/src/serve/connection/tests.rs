@@ -16,7 +16,7 @@ use tokio::sync::{Mutex, Notify, mpsc};
 
 use super::*;
 use crate::budget::ClientBudgets;
-use crate::serve::Capacity;
+use crate::serve::PortCapacity;
 use crate::serve::testing::{HandClock, test_world};
 use crate::world::{Listener, real};
 
@@ -41,7 +41,7 @@ impl Listener for Queue {
 struct Bench {
     clock: Arc<HandClock>,
     connect: mpsc::UnboundedSender<(BoxStream, SocketAddr)>,
-    server: Port,
+    server: ProtocolPort,
     slow: Arc<Slow>,
 }
 
@@ -75,9 +75,9 @@ fn bench(per_client: usize) -> Bench {
     let router = Router::new().route("/", get(async || "hello")).route("/slow", get(handler));
     let (connect, queue) = mpsc::unbounded_channel();
     let connections = limits::HTTP_CONNECTIONS;
-    let capacity = Capacity { port: "http", connections, per_client, per_client_setting: None, files: 0 };
-    let server = Port::new(&world, ClientBudgets::new(&world), "HTTP", capacity, connections, None);
-    let acceptor = Acceptor { router: Arc::new(router), host_check: HostCheck::AllClients, tls: None };
+    let capacity = PortCapacity { port: "http", connections, per_client, per_client_setting: None, files: 0 };
+    let server = ProtocolPort::new(&world, ClientBudgets::new(&world), "HTTP", capacity, connections, None);
+    let acceptor = HttpAcceptor { router: Arc::new(router), host_check: HostCheck::AllClients, tls: None };
     acceptor.spawn(&server, Box::new(Queue(Mutex::new(queue))));
     Bench { clock, connect, server, slow }
 }
@@ -109,7 +109,7 @@ impl RequestHandler for Router {
         uri.query().is_some()
     }
 
-    async fn handle(&self, request: hyper::Request<Body>, _: Client) -> Response {
+    async fn handle(&self, request: hyper::Request<Body>, _: ClientInfo) -> Response {
         tower::ServiceExt::oneshot(self.clone(), request).await.unwrap_or_else(|never| match never {})
     }
 }
@@ -310,7 +310,7 @@ async fn no_bytes_bring_a_connection_down() {
         client.write_all(&bytes).await.unwrap();
         drop(client);
         // Not spawned, so that a panic fails the test.
-        let client = Client {
+        let client = ClientInfo {
             address: [127, 0, 0, 1].into(),
             connection: ClientBudgets::new(&world).connection(),
             host_check: HostCheck::AllClients,

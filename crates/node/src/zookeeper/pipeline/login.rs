@@ -10,15 +10,15 @@ use base64::engine::general_purpose::STANDARD;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use subtle::ConstantTimeEq;
 
-use super::Pipeline;
+use super::RequestPipeline;
 use crate::config::ZooKeeperUser;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::zookeeper::{Identity, Request};
-use crate::zookeeper::sasl::Challenge;
+use crate::zookeeper::sasl::SaslChallenge;
 
-impl Pipeline<'_> {
+impl RequestPipeline<'_> {
     /// Whether the request `auth` succeeds.
     pub(super) async fn authenticate(&mut self, scheme: &str, secret: &[u8]) -> Result<bool> {
         match scheme {
@@ -49,7 +49,7 @@ impl Pipeline<'_> {
     /// The next message of the server. `None` if the login has failed.
     pub(super) async fn sasl(&mut self, message: &[u8]) -> Result<Option<String>> {
         if message.is_empty() {
-            return Ok(Some(self.challenge.insert(Challenge::new(self.service.world.entropy.uuid())).encode()));
+            return Ok(Some(self.challenge.insert(SaslChallenge::new(self.service.world.entropy.uuid())).encode()));
         }
         let Some(response) = self.challenge.take().and_then(|challenge| challenge.decode_response(message)) else {
             let cause = "no valid response of DIGEST-MD5, which is the only mechanism of SASL here";

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use quorate_node::http::routes;
 use quorate_node::world::BoxStream;
-use quorate_node::zookeeper::wire::{Hello, opcode};
+use quorate_node::zookeeper::wire::{ConnectHandshake, opcode};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -116,7 +116,7 @@ impl Watcher {
 
 /// A session of ZooKeeper's protocol that needs no ping during the test.
 pub async fn session(t: &Testbed) -> Checked<Session<'_>> {
-    let hello = Hello { timeout: i32::MAX, password: vec![0; 16], ..Hello::default() };
+    let hello = ConnectHandshake { timeout: i32::MAX, password: vec![0; 16], ..ConnectHandshake::default() };
     let mut session = Session::open(t, "s1", Some(&hello)).await?;
     session.log_in(MANAGEMENT).await?;
     Ok(session)

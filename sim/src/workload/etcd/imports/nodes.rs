@@ -8,7 +8,7 @@ use quorate::state::Key;
 use quorate::state::migration::{Protocol, Record, Transaction};
 use quorate::state::zookeeper::{Acl, Znode};
 use quorate::zookeeper::client;
-use quorate::zookeeper::wire::{Hello, opcode};
+use quorate::zookeeper::wire::{ConnectHandshake, opcode};
 
 use super::again;
 use super::importer::{Ending, Importer};
@@ -92,8 +92,13 @@ async fn create(client: &mut Client, path: &str, is_ephemeral: bool) -> Option<(
     let server = *client.rng.pick(&servers(client));
     let world = &client.world;
     let creating = async {
-        let hello = Hello { timeout: TIMEOUT.as_millis() as i32, password: vec![0; 16], ..Hello::default() };
-        let (mut socket, _) = client::Client::connect(world.net.connect(server).await.ok()?, 0, &hello).await.ok()?;
+        let hello = ConnectHandshake {
+            timeout: TIMEOUT.as_millis() as i32,
+            password: vec![0; 16],
+            ..ConnectHandshake::default()
+        };
+        let (mut socket, _) =
+            client::ZooKeeperFrameClient::connect(world.net.connect(server).await.ok()?, 0, &hello).await.ok()?;
         socket
             .queue(1, opcode::CREATE, |out| out.bytes(path).bytes("own").acl(&Acl::default()).int(is_ephemeral.into()));
         socket.queue(2, opcode::CLOSE_SESSION, |out| out);

@@ -11,8 +11,8 @@ use async_trait::async_trait;
 use quorate_base::probe;
 use uuid::Uuid;
 
-use self::plan::{Observed, RaftMember, Step, next_steps};
-use super::Duty;
+use self::plan::{RaftMember, RollObservation, RollStep, next_steps};
+use super::LeaderDuty;
 use crate::error::Result;
 use crate::gossip::{Gossip, GossipMember, GossipMembers, MemberStatus};
 use crate::limits;
@@ -41,7 +41,7 @@ pub(super) struct RollUpdater<'a> {
 }
 
 #[async_trait]
-impl Duty for RollUpdater<'_> {
+impl LeaderDuty for RollUpdater<'_> {
     const NAME: &'static str = "revocation and admission of hosts";
     const PERIOD: Duration = limits::ROLL_POLL;
 
@@ -72,7 +72,7 @@ impl<'a> RollUpdater<'a> {
         RollUpdater { store, gossip, searched: Default::default() }
     }
 
-    fn observe_servers(&self, state: &State, servers: &[RaftServerInfo]) -> Observed {
+    fn observe_servers(&self, state: &State, servers: &[RaftServerInfo]) -> RollObservation {
         let (view, alive) = (EnrollmentView::of(state), self.store.raft().alive());
         let servers = servers.iter().map(|server| RaftMember {
             id: server.id,
@@ -81,40 +81,40 @@ impl<'a> RollUpdater<'a> {
             is_enrolled: view.host_row(&server.member.name).is_some_and(|row| row.id == server.id),
             has_key: view.host_key(server.id).is_some_and(|row| row.key.is_some()),
         });
-        Observed {
+        RollObservation {
             leader: self.store.identity().id,
             servers: servers.collect(),
             // In a cluster that moves in place, only an operator starts the roll.
             may_start: state.cluster_ca().is_some() && state.is_current() && !view.is_moving(),
-            ..Observed::default()
+            ..RollObservation::default()
         }
     }
 
-    async fn take(&self, step: Step, term: u64, state: &State) -> Result<()> {
+    async fn take(&self, step: RollStep, term: u64, state: &State) -> Result<()> {
         let raft = self.store.raft();
         let command = match step {
-            Step::Start => {
+            RollStep::Start => {
                 let Some(ca) = state.cluster_ca() else { return Ok(()) };
                 RollChange::Start(rebuild_key(&rebuild_key_of_ca(&ca.key))).into()
             }
-            Step::HandOver => {
+            RollStep::HandOver => {
                 probe!("a revoked leader hands over");
                 return raft.hand_over(None).await;
             }
-            Step::RemoveFromRaft(id) => {
+            RollStep::RemoveFromRaft(id) => {
                 probe!("a revoked server is still a member of Raft");
                 return raft.remove(id).await;
             }
-            Step::Dismiss(id) => {
+            RollStep::Dismiss(id) => {
                 probe!("a revoked server has left Raft, and is still in the roll");
                 RollChange::Dismiss(id).into()
             }
-            Step::ReplaceRebuildKey => {
+            RollStep::ReplaceRebuildKey => {
                 probe!("the leader replaces the rebuild key");
                 RollChange::SetRebuildKey(rebuild_key(&HostKey::generate(self.store.world()))).into()
             }
-            Step::Deregister(node) => Command::Deregister { node, service: None, check: None },
-            Step::Exclude(ids) => {
+            RollStep::Deregister(node) => Command::Deregister { node, service: None, check: None },
+            RollStep::Exclude(ids) => {
                 tracing::warn!(?ids, "excluding members that are no enrolled hosts");
                 RollChange::Exclude(ids).into()
             }

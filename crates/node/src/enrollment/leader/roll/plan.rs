@@ -6,7 +6,7 @@ use crate::state::enrollment::roll::RollRow;
 
 /// What the leader sees besides the roll.
 #[derive(Default)]
-pub(super) struct Observed {
+pub(super) struct RollObservation {
     pub leader: Uuid,
     pub servers: Vec<RaftMember>,
     /// Whether the leader may start the roll by itself.
@@ -27,7 +27,7 @@ pub(super) struct RaftMember {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum RollStep {
     Start,
     /// A revoked leader leaves its own removal to its successor.
     HandOver,
@@ -39,24 +39,28 @@ pub(super) enum Step {
     Exclude(Vec<Uuid>),
 }
 
-pub(super) fn next_steps(row: Option<&RollRow>, seen: &Observed) -> Vec<Step> {
+pub(super) fn next_steps(row: Option<&RollRow>, seen: &RollObservation) -> Vec<RollStep> {
     let Some(row) = row else {
-        return if seen.may_start && is_safe_to_start(&seen.servers) { vec![Step::Start] } else { Vec::new() };
+        return if seen.may_start && is_safe_to_start(&seen.servers) { vec![RollStep::Start] } else { Vec::new() };
     };
     // A revoked server leaves Raft first. Until then a quorum may need its vote, so it stays in the roll.
     for server in &seen.servers {
         if !row.roll.servers.contains_key(&server.id) || row.leaving.contains_key(&server.id) {
-            return vec![if server.id == seen.leader { Step::HandOver } else { Step::RemoveFromRaft(server.id) }];
+            return vec![if server.id == seen.leader {
+                RollStep::HandOver
+            } else {
+                RollStep::RemoveFromRaft(server.id)
+            }];
         }
     }
-    let mut steps = Vec::from_iter(row.leaving.keys().copied().map(Step::Dismiss));
+    let mut steps = Vec::from_iter(row.leaving.keys().copied().map(RollStep::Dismiss));
     // A revoked server knows the old rebuild key. The next one is made once that server can no longer read the log.
     if row.leaving.is_empty() && row.rebuild_secret.is_none() {
-        steps.push(Step::ReplaceRebuildKey);
+        steps.push(RollStep::ReplaceRebuildKey);
     }
-    steps.extend(seen.revoked_nodes.iter().cloned().map(Step::Deregister));
+    steps.extend(seen.revoked_nodes.iter().cloned().map(RollStep::Deregister));
     if !seen.strangers.is_empty() {
-        steps.push(Step::Exclude(seen.strangers.clone()));
+        steps.push(RollStep::Exclude(seen.strangers.clone()));
     }
     steps
 }
@@ -78,9 +82,14 @@ mod tests {
 
     const IDS: [Uuid; 3] = [Uuid::from_u128(1), Uuid::from_u128(2), Uuid::from_u128(3)];
 
-    fn healthy(ids: &[Uuid]) -> Observed {
+    fn healthy(ids: &[Uuid]) -> RollObservation {
         let member = |&id| RaftMember { id, is_voter: true, is_alive: true, is_enrolled: true, has_key: true };
-        Observed { leader: IDS[0], servers: ids.iter().map(member).collect(), may_start: true, ..Observed::default() }
+        RollObservation {
+            leader: IDS[0],
+            servers: ids.iter().map(member).collect(),
+            may_start: true,
+            ..RollObservation::default()
+        }
     }
 
     fn row(servers: &[Uuid], leaving: &[Uuid]) -> RollRow {
@@ -91,7 +100,7 @@ mod tests {
 
     #[test]
     fn the_roll_starts_when_it_locks_out_no_enrolled_server_and_leaves_a_quorum() {
-        type Case = (&'static str, fn(&mut Observed), bool);
+        type Case = (&'static str, fn(&mut RollObservation), bool);
         let cases: [Case; 7] = [
             ("all have keys", |_| {}, true),
             ("an operator must start it", |seen| seen.may_start = false, false),
@@ -108,7 +117,7 @@ mod tests {
         for (name, change, starts) in cases {
             let mut seen = healthy(&IDS);
             change(&mut seen);
-            assert_eq!(next_steps(None, &seen), Vec::from_iter(starts.then_some(Step::Start)), "{name}");
+            assert_eq!(next_steps(None, &seen), Vec::from_iter(starts.then_some(RollStep::Start)), "{name}");
         }
     }
 
@@ -116,15 +125,16 @@ mod tests {
     fn a_revoked_server_leaves_raft_and_then_the_roll_before_there_is_a_new_rebuild_key() {
         let ([leader, _, last], two) = (IDS, &IDS[..2]);
         let keyless = |row| RollRow { rebuild_secret: None, ..row };
-        let untidy = |seen| Observed { revoked_nodes: vec!["gone".into()], strangers: vec![Uuid::max()], ..seen };
-        let tidying = vec![Step::Deregister("gone".into()), Step::Exclude(vec![Uuid::max()])];
+        let untidy =
+            |seen| RollObservation { revoked_nodes: vec!["gone".into()], strangers: vec![Uuid::max()], ..seen };
+        let tidying = vec![RollStep::Deregister("gone".into()), RollStep::Exclude(vec![Uuid::max()])];
         let cases = [
             ("nothing to do", row(&IDS, &[]), healthy(&IDS), vec![]),
-            ("revoked", row(&IDS, &[last]), untidy(healthy(&IDS)), vec![Step::RemoveFromRaft(last)]),
-            ("the leader is revoked", row(&IDS, &[leader]), healthy(&IDS), vec![Step::HandOver]),
-            ("never in the roll", row(two, &[]), healthy(&IDS), vec![Step::RemoveFromRaft(last)]),
-            ("out of Raft", keyless(row(&IDS, &[last])), healthy(two), vec![Step::Dismiss(last)]),
-            ("out of the roll", keyless(row(two, &[])), healthy(two), vec![Step::ReplaceRebuildKey]),
+            ("revoked", row(&IDS, &[last]), untidy(healthy(&IDS)), vec![RollStep::RemoveFromRaft(last)]),
+            ("the leader is revoked", row(&IDS, &[leader]), healthy(&IDS), vec![RollStep::HandOver]),
+            ("never in the roll", row(two, &[]), healthy(&IDS), vec![RollStep::RemoveFromRaft(last)]),
+            ("out of Raft", keyless(row(&IDS, &[last])), healthy(two), vec![RollStep::Dismiss(last)]),
+            ("out of the roll", keyless(row(two, &[])), healthy(two), vec![RollStep::ReplaceRebuildKey]),
             ("still in the catalog", row(two, &[]), untidy(healthy(two)), tidying),
         ];
         for (name, row, seen, expected) in cases {

@@ -14,9 +14,9 @@ use quorate_base::probe;
 use quorate_state::limits::ROTATION_NAMES;
 use uuid::Uuid;
 
-use self::plan::{Observed, Step, is_overlap_over, key_changes, next_step};
-use super::Duty;
-use super::notices::Notices;
+use self::plan::{RotationDecision, RotationObservation, is_overlap_over, key_changes, next_step};
+use super::LeaderDuty;
+use super::notices::RollAcknowledgements;
 use crate::api::rotation::RotationStep;
 use crate::enrollment::datacenters::OtherDatacenters;
 use crate::error::{Error, Result};
@@ -44,13 +44,13 @@ struct StepWait {
 pub(super) struct RotationDriver<'a> {
     store: &'a Store,
     gossip: &'a Gossip,
-    notices: &'a Notices,
+    notices: &'a RollAcknowledgements,
     datacenters: &'a OtherDatacenters,
     wait: Option<StepWait>,
 }
 
 #[async_trait]
-impl Duty for RotationDriver<'_> {
+impl LeaderDuty for RotationDriver<'_> {
     const NAME: &'static str = "rotation of secrets";
     const PERIOD: Duration = limits::ROTATION_POLL;
 
@@ -84,7 +84,12 @@ impl Duty for RotationDriver<'_> {
 }
 
 impl<'a> RotationDriver<'a> {
-    pub fn new(store: &'a Store, gossip: &'a Gossip, notices: &'a Notices, datacenters: &'a OtherDatacenters) -> Self {
+    pub fn new(
+        store: &'a Store,
+        gossip: &'a Gossip,
+        notices: &'a RollAcknowledgements,
+        datacenters: &'a OtherDatacenters,
+    ) -> Self {
         RotationDriver { store, gossip, notices, datacenters, wait: None }
     }
 
@@ -98,7 +103,7 @@ impl<'a> RotationDriver<'a> {
     ) -> Result<()> {
         let (clock, mut has_spread_key) = (&self.store.world().clock, false);
         loop {
-            let seen = Observed {
+            let seen = RotationObservation {
                 progress: self.progress(state, roll.version, wait),
                 waited: clock.now().since(wait.began),
                 paused: wait.ended.map(|ended| clock.now().since(ended)),
@@ -106,24 +111,24 @@ impl<'a> RotationDriver<'a> {
                 has_rebuild_key: roll.rebuild_key.is_some(),
             };
             match next_step(row, &seen) {
-                Step::Wait => return Ok(()),
-                Step::SpreadKey => {
+                RotationDecision::Wait => return Ok(()),
+                RotationDecision::SpreadKey => {
                     self.spread_where_missing(row, wait).await?;
                     has_spread_key = true;
                 }
-                Step::StopWaiting => {
+                RotationDecision::StopWaiting => {
                     probe!(
                         !seen.progress.waiting_for.is_empty(),
                         "a rotation of stolen secrets stops waiting for a host"
                     );
                     wait.ended = Some(clock.now());
                 }
-                Step::Report => {
+                RotationDecision::Report => {
                     return self
                         .propose(term, RotationAction::Report { seen: row.position(), progress: seen.progress })
                         .await;
                 }
-                Step::Advance => {
+                RotationDecision::Advance => {
                     tracing::info!(step = ?row.step, hosts = seen.progress.done, "a step of the rotation of secrets is complete");
                     probe!(row.step == RotationStep::Trust, "the hosts trust the new secrets of a rotation");
                     probe!(row.step == RotationStep::Use, "the hosts use the new secrets of a rotation");

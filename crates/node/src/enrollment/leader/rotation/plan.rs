@@ -8,7 +8,7 @@ use crate::limits;
 use crate::state::enrollment::rotation::{RotationProgress, RotationRow};
 
 /// What this leader has seen of the rotation's present step.
-pub(super) struct Observed {
+pub(super) struct RotationObservation {
     pub progress: RotationProgress,
     /// Since this leader has begun to wait for the hosts.
     pub waited: Duration,
@@ -20,7 +20,7 @@ pub(super) struct Observed {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum RotationDecision {
     Wait,
     SpreadKey,
     /// Hosts that start later do not prolong the step, because they enroll by themselves.
@@ -31,20 +31,20 @@ pub(super) enum Step {
 }
 
 /// For a rotation that is under way.
-pub(super) fn next_step(rotation: &RotationRow, seen: &Observed) -> Step {
+pub(super) fn next_step(rotation: &RotationRow, seen: &RotationObservation) -> RotationDecision {
     debug_assert!(rotation.step != RotationStep::Done, "a finished rotation has no step to wait for");
     match seen.paused {
         // The pause lets requests with the former secrets end.
-        Some(paused) if paused >= limits::ROTATION_STEP_PAUSE => return Step::Advance,
+        Some(paused) if paused >= limits::ROTATION_STEP_PAUSE => return RotationDecision::Advance,
         Some(_) => {}
-        None if rotation.plan.gossip_key.is_some() && !seen.has_spread_key => return Step::SpreadKey,
-        None if may_stop_waiting(rotation, seen) => return Step::StopWaiting,
+        None if rotation.plan.gossip_key.is_some() && !seen.has_spread_key => return RotationDecision::SpreadKey,
+        None if may_stop_waiting(rotation, seen) => return RotationDecision::StopWaiting,
         None => {}
     }
-    if seen.progress == rotation.progress { Step::Wait } else { Step::Report }
+    if seen.progress == rotation.progress { RotationDecision::Wait } else { RotationDecision::Report }
 }
 
-fn may_stop_waiting(rotation: &RotationRow, seen: &Observed) -> bool {
+fn may_stop_waiting(rotation: &RotationRow, seen: &RotationObservation) -> bool {
     // The last step has voided the rebuild key, and hosts must learn the next one.
     if !seen.has_rebuild_key {
         return false;
@@ -86,37 +86,41 @@ mod tests {
     #[test]
     fn a_step_ends_after_all_hosts_have_followed_and_a_pause() {
         const LATE: Duration = limits::COMPROMISED_STEP_WAIT;
-        type Case = (&'static str, fn(&mut RotationRow, &mut Observed), Step);
+        type Case = (&'static str, fn(&mut RotationRow, &mut RotationObservation), RotationDecision);
         let cases: [Case; 11] = [
-            ("a host is behind", |_, _| {}, Step::Wait),
-            ("another host has followed", |_, seen| seen.progress.done += 1, Step::Report),
-            ("a host is behind for long", |_, seen| seen.waited = LATE, Step::Wait),
-            ("a theft", |row, _| row.plan.compromised = true, Step::Wait),
-            ("a theft, long ago", |row, seen| (row.plan.compromised, seen.waited) = (true, LATE), Step::StopWaiting),
-            ("all have followed", |_, seen| seen.progress.waiting_for.clear(), Step::StopWaiting),
+            ("a host is behind", |_, _| {}, RotationDecision::Wait),
+            ("another host has followed", |_, seen| seen.progress.done += 1, RotationDecision::Report),
+            ("a host is behind for long", |_, seen| seen.waited = LATE, RotationDecision::Wait),
+            ("a theft", |row, _| row.plan.compromised = true, RotationDecision::Wait),
+            (
+                "a theft, long ago",
+                |row, seen| (row.plan.compromised, seen.waited) = (true, LATE),
+                RotationDecision::StopWaiting,
+            ),
+            ("all have followed", |_, seen| seen.progress.waiting_for.clear(), RotationDecision::StopWaiting),
             (
                 "the rebuild key is missing",
                 |_, seen| (seen.progress.waiting_for, seen.has_rebuild_key) = (vec![], false),
-                Step::Report,
+                RotationDecision::Report,
             ),
             (
                 "the gossip key comes first",
                 |row, seen| (row.plan.gossip_key, seen.progress.waiting_for) = (Some(Default::default()), vec![]),
-                Step::SpreadKey,
+                RotationDecision::SpreadKey,
             ),
             (
                 "the gossip key is sent",
                 |row, seen| (row.plan.gossip_key, seen.has_spread_key) = (Some(Default::default()), true),
-                Step::Wait,
+                RotationDecision::Wait,
             ),
-            ("in the pause", |_, seen| seen.paused = Some(Duration::ZERO), Step::Wait),
-            ("after the pause", |_, seen| seen.paused = Some(limits::ROTATION_STEP_PAUSE), Step::Advance),
+            ("in the pause", |_, seen| seen.paused = Some(Duration::ZERO), RotationDecision::Wait),
+            ("after the pause", |_, seen| seen.paused = Some(limits::ROTATION_STEP_PAUSE), RotationDecision::Advance),
         ];
         for (name, change, expected) in cases {
             let progress = RotationProgress { hosts: 3, done: 1, waiting_for: vec!["slow".into()] };
             let mut row = RotationRow::default();
             (row.step, row.progress) = (RotationStep::Trust, progress.clone());
-            let mut seen = Observed {
+            let mut seen = RotationObservation {
                 progress,
                 waited: Duration::ZERO,
                 paused: None,

@@ -7,8 +7,8 @@ use uuid::Uuid;
 use super::{HIDDEN, json_of, owned};
 use crate::api::acl as api;
 use crate::api::login::Extended;
-use crate::http::Call;
-use crate::http::server::document::Document;
+use crate::http::HttpCall;
+use crate::http::server::document::LazyJson;
 use crate::state::Acl;
 use crate::state::acl::identity::{spelled_accessor, subject_of};
 use crate::state::acl::{
@@ -109,7 +109,7 @@ fn nodes(grants: &Grants) -> Vec<api::NodeIdentity> {
 }
 
 /// A token with its policies and roles in full.
-pub(super) fn behind(call: &Call, acl: &Acl, row: &TokenRow, token: Extended<api::Token>) -> Document {
+pub(super) fn behind(call: &HttpCall, acl: &Acl, row: &TokenRow, token: Extended<api::Token>) -> LazyJson {
     let grants = &row.token.grants;
     let roles = owned(grants.roles.iter().filter_map(|id| Some((*id, acl.role(*id)?))));
     let ids = grants.policies.iter().chain(roles.iter().flat_map(|(_, row)| &row.role.grants.policies));
@@ -125,9 +125,9 @@ pub(super) fn behind(call: &Call, acl: &Acl, row: &TokenRow, token: Extended<api
         namespace_default_policy_ids: None,
         namespace_default_role_ids: None,
     };
-    let (acl, null) = (acl.clone(), || Document::value(&()));
-    let policies = if policies.is_empty() { null() } else { Document::list(policies, |(id, row)| policy_of(*id, row)) };
-    let roles = if roles.is_empty() { null() } else { Document::list(roles, move |(id, row)| role_of(&acl, *id, row)) };
+    let (acl, null) = (acl.clone(), || LazyJson::value(&()));
+    let policies = if policies.is_empty() { null() } else { LazyJson::list(policies, |(id, row)| policy_of(*id, row)) };
+    let roles = if roles.is_empty() { null() } else { LazyJson::list(roles, move |(id, row)| role_of(&acl, *id, row)) };
     let lists = [("ExpandedPolicies", policies), ("ExpandedRoles", roles)];
-    Document::envelope(&Extended { base, extension: token.extension }, lists)
+    LazyJson::envelope(&Extended { base, extension: token.extension }, lists)
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::api::{acl as api, time};
-use crate::http::server::reply::Failure;
+use crate::http::server::reply::HttpError;
 use crate::http::v1::datacenters::NEVER;
 use crate::limits;
 use crate::world::WallTime;
@@ -12,8 +12,8 @@ use crate::world::WallTime;
 const YEAR_10000: u64 = 253_402_300_800_000;
 
 /// The time until a new token expires.
-pub(super) fn life(asked: &api::Token, now: WallTime) -> Result<Option<Duration>, Failure> {
-    let wrong = |reason: &str| Failure::internal(format!("Invalid expiration of the token: {reason}"));
+pub(super) fn life(asked: &api::Token, now: WallTime) -> Result<Option<Duration>, HttpError> {
+    let wrong = |reason: &str| HttpError::internal(format!("Invalid expiration of the token: {reason}"));
     let written = Some(&*asked.expiration_time).filter(|time| *time != NEVER);
     let life = match (&asked.expiration_ttl, written.unwrap_or_default()) {
         (Some(ttl), "") => ttl.to_std().ok_or_else(|| wrong("ExpirationTTL must be above 0"))?,
@@ -37,10 +37,10 @@ pub(super) fn life(asked: &api::Token, now: WallTime) -> Result<Option<Duration>
 }
 
 /// An update cannot change when a token expires. Clients send back the time that they have read, some in whole seconds.
-pub(super) fn check_same_expiration(written: &str, ends: Option<u64>) -> Result<(), Failure> {
+pub(super) fn check_same_expiration(written: &str, ends: Option<u64>) -> Result<(), HttpError> {
     let same = time::unix_millis(written).zip(ends).is_some_and(|(written, ends)| written.abs_diff(ends) < 1000);
     if same || written.is_empty() || written == NEVER {
         return Ok(());
     }
-    Err(Failure::internal("The ExpirationTime of a token cannot change: leave it out, or make a new token"))
+    Err(HttpError::internal("The ExpirationTime of a token cannot change: leave it out, or make a new token"))
 }

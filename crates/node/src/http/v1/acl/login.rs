@@ -17,12 +17,12 @@ use crate::acl::{AccessLevel, Authorizer};
 use crate::api::login as api;
 use crate::convert::acl::{auth_method, binding_rule};
 use crate::http::parameters::{FRESH, WAIT, text};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::document::Document;
-use crate::http::server::reply::{self, Failure, Response};
-use crate::http::server_call::Reuse;
+use crate::http::routes::{Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::document::LazyJson;
+use crate::http::server::reply::{self, HttpError, Response};
+use crate::http::server_call::BodyReuse;
 use crate::http::v1::kv;
-use crate::http::{Outcome, ServerCall, extract};
+use crate::http::{HandlerResult, ServerCall, extract};
 use crate::limits;
 use crate::login::attempt::LoginAttempt;
 use crate::login::binding::{self, Bound};
@@ -36,28 +36,29 @@ use crate::state::{Acl, Command, Reply, State};
 const METHOD: &str = "/v1/acl/auth-method/";
 const RULE: &str = "/v1/acl/binding-rule/";
 const READ: &[Permission] = &[Permission::Acl(AccessLevel::Read)];
-const A_METHOD: Content = Content::Json("The auth method's `Name`, `Type` and `Config`.");
-const A_RULE: Content = Content::Json("The rule's `AuthMethod`, `Selector`, `BindType` and `BindName`.");
+const A_METHOD: RequestBodyKind = RequestBodyKind::Json("The auth method's `Name`, `Type` and `Config`.");
+const A_RULE: RequestBodyKind =
+    RequestBodyKind::Json("The rule's `AuthMethod`, `Selector`, `BindType` and `BindName`.");
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::POST,
         path: "/v1/acl/login",
         docs: "Exchanges a credential of another system for a token.",
         parameters: &[],
-        body: Content::Json("The name of an `AuthMethod`, and the `BearerToken`."),
+        body: RequestBodyKind::Json("The name of an `AuthMethod`, and the `BearerToken`."),
         needs: &[],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, body| boxed(login(call, body))),
     },
-    Route {
+    HttpRoute {
         method: Method::POST,
         path: "/v1/acl/logout",
         docs: "Deletes the request's own token, which must come from a login.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(logout(call))),
     }
     .in_primary(super::primary::logout),
@@ -107,13 +108,13 @@ pub static ROUTES: &[Route] = &[
     delete_route("/v1/acl/binding-rule/{*id}", "Deletes a binding rule.", |call, _| boxed(delete_rule(call))),
 ];
 
-async fn login(call: ServerCall, body: Body) -> Outcome {
+async fn login(call: ServerCall, body: Body) -> HandlerResult {
     is_on(&call)?;
     let api::Login { auth_method: name, bearer_token, meta } = read(&call, body).await?;
     for _ in 0..limits::LOGIN_ATTEMPTS {
         let row = usable_method(&call, &name).await?;
         let verified = attempt(&call).authenticate(&row, &bearer_token).await;
-        if let Some(response) = issue_token(&call, &row, verified.map_err(Failure::internal)?, &meta).await? {
+        if let Some(response) = issue_token(&call, &row, verified.map_err(HttpError::internal)?, &meta).await? {
             return Ok(response);
         }
     }
@@ -128,19 +129,19 @@ pub(super) fn attempt(call: &ServerCall) -> LoginAttempt<'_> {
 }
 
 /// Logs why a login has failed. The verifiers log their own refusals, because they know more than the response says.
-fn logged(call: &ServerCall, method: &str, failure: Failure) -> Failure {
+fn logged(call: &ServerCall, method: &str, failure: HttpError) -> HttpError {
     attempt(call).log_failure(method, &failure.to_string());
     failure
 }
 
-pub(super) fn method_changed(call: &ServerCall, method: &str) -> Failure {
-    logged(call, method, Failure::internal("The auth method has just changed: log in again"))
+pub(super) fn method_changed(call: &ServerCall, method: &str) -> HttpError {
+    logged(call, method, HttpError::internal("The auth method has just changed: log in again"))
 }
 
 /// The method of a login, if this datacenter can store its tokens.
-pub(super) async fn usable_method(call: &ServerCall, name: &str) -> Result<Arc<Indexed<AuthMethod>>, Failure> {
-    let unknown = || Failure::new(StatusCode::FORBIDDEN, format!("ACL not found: auth method {name:?} not found"));
-    let row = stored(call, |acl| acl.auth_method(name).cloned()).await.map_err(Failure::from);
+pub(super) async fn usable_method(call: &ServerCall, name: &str) -> Result<Arc<Indexed<AuthMethod>>, HttpError> {
+    let unknown = || HttpError::new(StatusCode::FORBIDDEN, format!("ACL not found: auth method {name:?} not found"));
+    let row = stored(call, |acl| acl.auth_method(name).cloned()).await.map_err(HttpError::from);
     let row = row.and_then(|row| row.ok_or_else(unknown)).map_err(|failure| logged(call, name, failure))?;
     check_locality(call, &row.value).and_then(|()| check_copy(call)).map_err(|failure| logged(call, name, failure))?;
     Ok(row)
@@ -153,19 +154,19 @@ pub(super) async fn issue_token(
     row: &Indexed<AuthMethod>,
     verified: Verified,
     meta: &BTreeMap<String, String>,
-) -> Result<Option<Response>, Failure> {
+) -> Result<Option<Response>, HttpError> {
     let (method, subject) = (&row.value.name, verified.identity.name.clone());
     match try_issue_token(call, row, verified, meta).await.map_err(|failure| logged(call, method, failure))? {
-        Issued::Token(response) => Ok(Some(response)),
-        Issued::MethodChanged => Ok(None),
-        Issued::Unbound(reason) => {
+        LoginOutcome::Token(response) => Ok(Some(response)),
+        LoginOutcome::MethodChanged => Ok(None),
+        LoginOutcome::Unbound(reason) => {
             attempt(call).log_failure(method, &format!("the login of {subject:?} gets no permissions: {reason}"));
-            Err(Failure::new(StatusCode::FORBIDDEN, "Permission denied"))
+            Err(HttpError::new(StatusCode::FORBIDDEN, "Permission denied"))
         }
     }
 }
 
-enum Issued {
+enum LoginOutcome {
     Token(Response),
     MethodChanged,
     /// Why the binding rules give nothing. Only the operator learns it.
@@ -177,7 +178,7 @@ async fn try_issue_token(
     row: &Indexed<AuthMethod>,
     Verified { claims, identity, .. }: Verified,
     meta: &BTreeMap<String, String>,
-) -> Result<Issued, Failure> {
+) -> Result<LoginOutcome, HttpError> {
     let world = &call.context.world;
     let method = &row.value;
     let datacenter = &call.context.identity.datacenter;
@@ -186,7 +187,7 @@ async fn try_issue_token(
         acl.auth_method(&method.name).is_some_and(|now| (now.create_index, &now.value) == (row.create_index, method))
     };
     let Some(acl) = stored(call, |acl| is_current(acl).then(|| Box::new(acl.clone()))).await? else {
-        return Ok(Issued::MethodChanged);
+        return Ok(LoginOutcome::MethodChanged);
     };
     let bind = {
         let (method, datacenter) = (method.clone(), datacenter.clone());
@@ -197,9 +198,9 @@ async fn try_issue_token(
         }
     };
     let bound = call.offload().run_if_costly(bind).await?;
-    let (bound, unbound) = bound.map_err(|reason| Failure::internal(format!("A binding rule fails: {reason}")))?;
+    let (bound, unbound) = bound.map_err(|reason| HttpError::internal(format!("A binding rule fails: {reason}")))?;
     if let Some(reason) = unbound {
-        return Ok(Issued::Unbound(reason));
+        return Ok(LoginOutcome::Unbound(reason));
     }
     let (id, created) = (world.entropy.uuid(), call.context.access.time());
     let life = crate::login::token_life(method);
@@ -215,30 +216,31 @@ async fn try_issue_token(
     let extension = Extension { auth_method: Some(method.name.clone()), templates: bound.templates };
     let change = IdentityChange::CreateToken { accessor: id, token, life, extension, identity };
     write_unchecked(call, Change::Identity(change)).await?;
-    respond(call, &made(call, |acl| acl.token(id).map(|row| token_of(acl, id, row, true))).await?).map(Issued::Token)
+    respond(call, &made(call, |acl| acl.token(id).map(|row| token_of(acl, id, row, true))).await?)
+        .map(LoginOutcome::Token)
 }
 
-async fn logout(call: ServerCall) -> Outcome {
+async fn logout(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let find = |acl: &Acl| acl.by_secret(call.caller.token()).map(|(id, _)| (id, acl.auth_method_of(id).is_some()));
     match stored(&call, find).await?.ok_or_else(no_token)? {
         (id, true) => write_unchecked(&call, Change::DropToken(id)).await,
-        (_, false) => Err(Failure::new(StatusCode::FORBIDDEN, "Permission denied: token wasn't created via login")),
+        (_, false) => Err(HttpError::new(StatusCode::FORBIDDEN, "Permission denied: token wasn't created via login")),
     }
 }
 
 /// The credential or the token itself is the permission. A repeated login must not return another client's token, so
 /// there is no request id.
-async fn write_unchecked(call: &ServerCall, change: Change) -> Outcome {
+async fn write_unchecked(call: &ServerCall, change: Change) -> HandlerResult {
     let response = call.store.unchecked().submit(None, Command::Acl(Box::new(change))).await?;
-    match response.reply.map_err(|refusal| Failure::refused(&refusal, Failure::internal))? {
+    match response.reply.map_err(|refusal| HttpError::refused(&refusal, HttpError::internal))? {
         Reply::Done(false) => Err(no_token()),
         reply => kv::done(reply),
     }
 }
 
 /// Refuses a method whose tokens this datacenter could not store.
-fn check_locality(call: &ServerCall, method: &AuthMethod) -> Result<(), Failure> {
+fn check_locality(call: &ServerCall, method: &AuthMethod) -> Result<(), HttpError> {
     let is_hashed = |state: &State| state.replicas().acl().is_some_and(|row| row.source.hashed);
     let reason = match (&*method.token_locality, &call.context.access.primary) {
         ("global", Some(primary)) => format!("only the primary datacenter {primary} has methods with global tokens"),
@@ -252,10 +254,10 @@ fn check_locality(call: &ServerCall, method: &AuthMethod) -> Result<(), Failure>
 }
 
 /// Refuses a login in a secondary datacenter that waits for its first copy. With a token of its own, it would take none.
-fn check_copy(call: &ServerCall) -> Result<(), Failure> {
+fn check_copy(call: &ServerCall) -> Result<(), HttpError> {
     let awaits_copy = |state: &State| state.replicas().acl().is_none() && !state.has_own(&Dataset::Acl);
     match &call.context.access.primary {
-        Some(primary) if call.store.unchecked().read_local(awaits_copy) => Err(Failure::internal(format!(
+        Some(primary) if call.store.unchecked().read_local(awaits_copy) => Err(HttpError::internal(format!(
             "Local tokens are disabled until this datacenter has a copy of the tokens of {primary}: set \
              acl.enable_token_replication and acl.tokens.replication on its servers"
         ))),
@@ -263,25 +265,25 @@ fn check_copy(call: &ServerCall) -> Result<(), Failure> {
     }
 }
 
-fn invalid_method(reason: String) -> Failure {
-    Failure::internal(format!("Invalid Auth Method: {reason}"))
+fn invalid_method(reason: String) -> HttpError {
+    HttpError::internal(format!("Invalid Auth Method: {reason}"))
 }
 
-async fn methods(call: ServerCall) -> Outcome {
+async fn methods(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let all = |state: &State, _: &Authorizer| {
-        Document::rows(state.acl().all_auth_methods(), |row| api::AuthMethod { config: None, ..auth_method(row) })
+        LazyJson::rows(state.acl().all_auth_methods(), |row| api::AuthMethod { config: None, ..auth_method(row) })
     };
-    call.respond_with_subject(everything(), Reuse::Watchers, all).await
+    call.respond_with_subject(everything(), BodyReuse::Watchers, all).await
 }
 
-async fn method(call: ServerCall) -> Outcome {
+async fn method(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let name = named(&call, METHOD, "auth method name")?;
     one(&call, |acl| acl.auth_method(&name).map(|row| (auth_method(row), None))).await
 }
 
-async fn set_method(call: ServerCall, body: Body) -> Outcome {
+async fn set_method(call: ServerCall, body: Body) -> HandlerResult {
     is_on(&call)?;
     let asked: api::AuthMethod = read(&call, body).await?;
     if asked.max_token_ttl.is_some_and(|ttl| {
@@ -293,10 +295,10 @@ async fn set_method(call: ServerCall, body: Body) -> Outcome {
     match extract::rest(&call.head.uri, METHOD)? {
         path if path.is_empty() => {}
         path if resolve(&call, |acl| acl.auth_method(&path).is_none()).await? => {
-            return Err(Failure::internal(format!("cannot find auth method {path:?}")));
+            return Err(HttpError::internal(format!("cannot find auth method {path:?}")));
         }
         path if method.name.is_empty() || method.name == path => method.name = path,
-        _ => return Err(Failure::bad_request("The name in the path differs from that in the body")),
+        _ => return Err(HttpError::bad_request("The name in the path differs from that in the body")),
     }
     fine_name("auth method", &method.name, "-_")?;
     if method.kind.is_empty() {
@@ -320,7 +322,7 @@ async fn set_method(call: ServerCall, body: Body) -> Outcome {
 }
 
 /// Refuses a method that takes the JWTs of other services, unless it did so before.
-async fn check_audience(call: &ServerCall, method: &AuthMethod) -> Result<(), Failure> {
+async fn check_audience(call: &ServerCall, method: &AuthMethod) -> Result<(), HttpError> {
     let did_before = |acl: &Acl| acl.auth_method(&method.name).is_some_and(|old| accepts_any_audience(&old.value));
     if accepts_any_audience(method) && !resolve(call, did_before).await? {
         let reason = "set BoundAudiences, because otherwise a JWT that is meant for any other service would log in";
@@ -329,7 +331,7 @@ async fn check_audience(call: &ServerCall, method: &AuthMethod) -> Result<(), Fa
     Ok(())
 }
 
-async fn delete_method(call: ServerCall) -> Outcome {
+async fn delete_method(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let name = named(&call, METHOD, "auth method name")?;
     let (stranded, exists) =
@@ -363,24 +365,24 @@ fn stranded_tokens(call: &ServerCall, acl: &Acl, name: &str) -> Vec<Uuid> {
     tokens.map(|(id, _)| id).collect()
 }
 
-async fn rules(call: ServerCall) -> Outcome {
+async fn rules(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let method = call.query.texts("authmethod").next().filter(|name| !name.is_empty());
     let all = move |state: &State, _: &Authorizer| {
-        Document::list(super::owned(state.acl().binding_rules_of(method.as_deref())), |(id, row)| {
+        LazyJson::list(super::owned(state.acl().binding_rules_of(method.as_deref())), |(id, row)| {
             binding_rule(*id, row)
         })
     };
-    call.respond_with_subject(everything(), Reuse::Watchers, all).await
+    call.respond_with_subject(everything(), BodyReuse::Watchers, all).await
 }
 
-async fn rule(call: ServerCall) -> Outcome {
+async fn rule(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let id = Uuid::try_parse(&named(&call, RULE, "binding rule ID")?).unwrap_or_default();
     one(&call, |acl| acl.binding_rule(id).map(|row| (binding_rule(id, row), None))).await
 }
 
-async fn set_rule(call: ServerCall, body: Body) -> Outcome {
+async fn set_rule(call: ServerCall, body: Body) -> HandlerResult {
     is_on(&call)?;
     let asked: api::BindingRule = read(&call, body).await?;
     let ((id, new), mut rule) = (id_to_set(&call, RULE, &asked.id).await?, BindingRule::from(asked));
@@ -388,17 +390,17 @@ async fn set_rule(call: ServerCall, body: Body) -> Outcome {
         let old = acl.binding_rule(id).map(|row| &row.value.auth_method).filter(|_| rule.auth_method.is_empty());
         acl.auth_method(old.unwrap_or(&rule.auth_method)).cloned()
     };
-    let unknown = || Failure::internal(format!("cannot find auth method with name {:?}", rule.auth_method));
+    let unknown = || HttpError::internal(format!("cannot find auth method with name {:?}", rule.auth_method));
     let method = resolve(&call, find).await?.ok_or_else(unknown)?;
     rule.auth_method = method.value.name.clone();
     let checked = rule.clone();
     let checked = call.offload().run_if_costly(move || binding::check(&checked, &method.value)).await?;
-    checked.map_err(|reason| Failure::internal(format!("Invalid Binding Rule: {reason}")))?;
+    checked.map_err(|reason| HttpError::internal(format!("Invalid Binding Rule: {reason}")))?;
     change_or_refuse(&call, Change::SetBindingRule { id, new, rule }).await?;
     respond(&call, &made(&call, |acl| acl.binding_rule(id).map(|row| binding_rule(id, row))).await?)
 }
 
-async fn delete_rule(call: ServerCall) -> Outcome {
+async fn delete_rule(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let id = accessor(&named(&call, RULE, "binding rule ID")?)?;
     delete(&call, Change::DropBindingRule(id), "binding rule").await

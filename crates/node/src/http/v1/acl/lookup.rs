@@ -3,15 +3,15 @@
 use crate::acl::{AccessLevel, AclResource, Authorizer};
 use crate::error::Error;
 use crate::http::ServerCall;
-use crate::http::server::reply::Failure;
+use crate::http::server::reply::HttpError;
 use crate::state::{Acl, State};
 use crate::store::ReadOptions;
 
 /// Prepares a write of an administrator. A refusal can reveal what was found, so the same state must authorize the caller (A1).
-pub(super) async fn resolve<T>(call: &ServerCall, look: impl Fn(&Acl) -> T) -> Result<T, Failure> {
+pub(super) async fn resolve<T>(call: &ServerCall, look: impl Fn(&Acl) -> T) -> Result<T, HttpError> {
     let authorized = |state: &State, authorizer: &Authorizer| {
         authorizer.demand(AclResource::Acl, "", AccessLevel::Write)?;
-        Ok::<_, Failure>(look(state.acl()))
+        Ok::<_, HttpError>(look(state.acl()))
     };
     let response = call.store.read_once(&call.caller, &ReadOptions::default(), authorized).await?;
     Ok(response.value.ok_or_else(empty_read)?)
@@ -24,13 +24,14 @@ pub(super) async fn stored<T>(call: &ServerCall, look: impl Fn(&Acl) -> T) -> Re
 }
 
 /// Shows what a change has stored. The change is done, so an error must not say that nothing was done (R3).
-pub(super) async fn made<T>(call: &ServerCall, look: impl Fn(&Acl) -> Option<T>) -> Result<T, Failure> {
+pub(super) async fn made<T>(call: &ServerCall, look: impl Fn(&Acl) -> Option<T>) -> Result<T, HttpError> {
     let response = match stored(call, look).await {
         Ok(response) => response,
         Err(reason) => return Err(Error::Unknown(format!("It was changed, but cannot be shown: {reason}")).into()),
     };
-    response
-        .ok_or_else(|| Failure::internal("It was written, but cannot be read back: somebody may have deleted it since"))
+    response.ok_or_else(|| {
+        HttpError::internal("It was written, but cannot be read back: somebody may have deleted it since")
+    })
 }
 
 fn empty_read() -> Error {

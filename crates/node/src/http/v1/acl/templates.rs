@@ -11,58 +11,68 @@ use crate::acl::AccessLevel;
 use crate::acl::templates::{PolicyTemplate, TEMPLATES};
 use crate::api::decode::Unknown;
 use crate::api::{acl, login as api};
-use crate::http::routes::{By, Content, Handler, NodeHandler, Permission, Route, boxed};
+use crate::http::routes::{Handler, HttpRoute, NodeHandler, Permission, RequestBodyKind, ServedBy, boxed};
 use crate::http::server::body;
-use crate::http::server::reply::Failure;
-use crate::http::{Call, Outcome, extract};
+use crate::http::server::reply::HttpError;
+use crate::http::{HandlerResult, HttpCall, extract};
 
-const fn route(method: Method, path: &'static str, docs: &'static str, body: Content, handler: NodeHandler) -> Route {
+const fn route(
+    method: Method,
+    path: &'static str,
+    docs: &'static str,
+    body: RequestBodyKind,
+    handler: NodeHandler,
+) -> HttpRoute {
     let (needs, handler) = (&[Permission::Acl(AccessLevel::Read)], Handler::Node(handler));
-    Route { method, path, docs, parameters: &[], body, needs, by: By::Node, handler }
+    HttpRoute { method, path, docs, parameters: &[], body, needs, by: ServedBy::Node, handler }
 }
 
-pub static ROUTES: &[Route] = &[
-    route(Method::GET, "/v1/acl/templated-policies", "Lists the templated policies.", Content::Nothing, |call, _| {
-        boxed(all(call))
-    }),
+pub static ROUTES: &[HttpRoute] = &[
+    route(
+        Method::GET,
+        "/v1/acl/templated-policies",
+        "Lists the templated policies.",
+        RequestBodyKind::Nothing,
+        |call, _| boxed(all(call)),
+    ),
     route(
         Method::GET,
         "/v1/acl/templated-policy/name/{*name}",
         "Shows a templated policy.",
-        Content::Nothing,
+        RequestBodyKind::Nothing,
         |call, _| boxed(one(call)),
     ),
     route(
         Method::POST,
         "/v1/acl/templated-policy/preview/{*name}",
         "Renders a templated policy with the given variables.",
-        Content::Json("The template's variables. Can be empty."),
+        RequestBodyKind::Json("The template's variables. Can be empty."),
         |call, body| boxed(preview(call, body)),
     ),
 ];
 
-async fn all(call: Call) -> Outcome {
+async fn all(call: HttpCall) -> HandlerResult {
     is_on(&call)?;
     respond(&call, &BTreeMap::from_iter(TEMPLATES.iter().map(|template| (template.name, to_api(template)))))
 }
 
-async fn one(call: Call) -> Outcome {
+async fn one(call: HttpCall) -> HandlerResult {
     respond(&call, &to_api(named(&call, "/v1/acl/templated-policy/name/")?))
 }
 
-async fn preview(call: Call, body: Body) -> Outcome {
+async fn preview(call: HttpCall, body: Body) -> HandlerResult {
     let bytes = read_bytes(&call, body).await?;
     let asked: Option<api::Variables> =
         if bytes.is_empty() { None } else { body::json(&call, &bytes, Unknown::Refused)? };
     let template = named(&call, "/v1/acl/templated-policy/preview/")?;
-    let rules = template.render(&asked.unwrap_or_default().name).map_err(Failure::bad_request)?;
+    let rules = template.render(&asked.unwrap_or_default().name).map_err(HttpError::bad_request)?;
     let (name, description) = (template.name.into(), template.description.into());
     respond(&call, &acl::Policy { name, description, rules, ..acl::Policy::default() })
 }
 
-fn named(call: &Call, route: &str) -> Result<&'static PolicyTemplate, Failure> {
+fn named(call: &HttpCall, route: &str) -> Result<&'static PolicyTemplate, HttpError> {
     is_on(call)?;
-    PolicyTemplate::find(&extract::rest(&call.head.uri, route)?).map_err(Failure::bad_request)
+    PolicyTemplate::find(&extract::rest(&call.head.uri, route)?).map_err(HttpError::bad_request)
 }
 
 fn to_api(template: &PolicyTemplate) -> api::Template {

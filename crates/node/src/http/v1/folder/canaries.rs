@@ -15,14 +15,14 @@ use crate::sync::{Mutex, MutexExt};
 const ENTRY_BYTES: usize = 256;
 
 /// `None` if the text is no valid filter, which only a restored backup can have.
-type Compiled = Option<Arc<Filter<Host>>>;
+type CompiledCanaryFilter = Option<Arc<Filter<Host>>>;
 
 /// By their texts, so a change of a draft needs no invalidation.
-pub(crate) struct Canaries(Mutex<Lru<String, Compiled>>);
+pub(crate) struct CanaryFilterCache(Mutex<Lru<String, CompiledCanaryFilter>>);
 
-impl Canaries {
-    pub(crate) fn new(capacity: usize) -> Canaries {
-        Canaries(Mutex::new(Lru::new(usize::MAX, capacity)))
+impl CanaryFilterCache {
+    pub(crate) fn new(capacity: usize) -> CanaryFilterCache {
+        CanaryFilterCache(Mutex::new(Lru::new(usize::MAX, capacity)))
     }
 
     pub(crate) fn clear(&self) {
@@ -46,7 +46,7 @@ impl Canaries {
         move |name| filter.as_ref().is_some_and(|filter| filter.wants(&Host { host: name.into(), ..Host::default() }))
     }
 
-    fn compiled(&self, text: String) -> Compiled {
+    fn compiled(&self, text: String) -> CompiledCanaryFilter {
         if let Some(cached) = self.0.locked().get(&text) {
             return cached.clone();
         }
@@ -68,14 +68,14 @@ mod tests {
     #[test]
     fn a_filter_whose_compiling_was_cut_off_is_not_remembered_as_invalid() {
         let (canaries, host) =
-            (Canaries::new(limits::CANARY_CACHE_BYTES), Host { host: "web".into(), ..Host::default() });
+            (CanaryFilterCache::new(limits::CANARY_CACHE_BYTES), Host { host: "web".into(), ..Host::default() });
         assert_eq!(steps::within(1, || canaries.selects("Host matches web", &host)), None);
         assert!(canaries.selects("Host matches web", &host));
     }
 
     #[test]
     fn a_filter_is_compiled_once_until_others_need_its_memory() {
-        let canaries = Canaries::new(limits::CANARY_CACHE_BYTES);
+        let canaries = CanaryFilterCache::new(limits::CANARY_CACHE_BYTES);
         let compiled = |number: usize| canaries.compiled(format!("Host matches `{number}(.{{100}}){{200}}`")).unwrap();
         let first = compiled(0);
         assert!(Arc::ptr_eq(&first, &compiled(0)));

@@ -7,26 +7,26 @@ use axum::body::Body;
 use http::{HeaderMap, StatusCode};
 use sha2::{Digest as _, Sha256};
 
-use super::merge::{Conflict, Merger};
+use super::merge::{MergeConflict, ThreeWayMerger};
 use super::write::{read_change, required, submit, written};
 use super::{no_draft, prefix};
 use crate::acl::{AccessLevel, AclResource, Authorizer};
 use crate::api::folder as api;
-use crate::http::server::document::Document;
-use crate::http::server::reply::Failure;
-use crate::http::server_call::Seen;
-use crate::http::{Outcome, ServerCall};
+use crate::http::server::document::LazyJson;
+use crate::http::server::reply::HttpError;
+use crate::http::server_call::AuthorizedState;
+use crate::http::{HandlerResult, ServerCall};
 use crate::state::folder::{Commit, Draft, Edit, FolderChange, NewDraft, Stamp, Value};
 use crate::state::{Key, State};
 use crate::store::ReadOptions;
 use crate::{codec, limits};
 
 /// The results for the keys of a draft that have diverged.
-type Merges = BTreeMap<Key, Result<Value, Conflict>>;
+type MergeResults = BTreeMap<Key, Result<Value, MergeConflict>>;
 
-async fn snapshot(call: &ServerCall, options: &ReadOptions) -> Result<Seen, Failure> {
+async fn snapshot(call: &ServerCall, options: &ReadOptions) -> Result<AuthorizedState, HttpError> {
     let clone = |state: &State, authorizer: &Authorizer| Ok(Arc::new((state.clone(), authorizer.clone())));
-    call.read_once(options, clone).await?.value.ok_or_else(|| Failure::internal("bug: a state is always there"))
+    call.read_once(options, clone).await?.value.ok_or_else(|| HttpError::internal("bug: a state is always there"))
 }
 
 /// The other edits need no merge: whoever cannot read a key of a draft may neither publish nor replace that draft.
@@ -37,21 +37,21 @@ fn readable<'a>(state: &'a State, authorizer: &Authorizer, draft: &Draft) -> imp
 /// Merges on another thread, in the client's turn. An edit that the state `skips` needs no merge.
 async fn merge(
     call: &ServerCall,
-    seen: Seen,
+    seen: AuthorizedState,
     draft: Draft,
     skips: fn(&State, &Edit) -> bool,
-) -> Result<Merges, Failure> {
-    let mut merger = Merger::new(call.context.config.max_value);
+) -> Result<MergeResults, HttpError> {
+    let mut merger = ThreeWayMerger::new(call.context.config.max_value);
     let merge_all = move || {
         let (state, authorizer) = &*seen;
         let diverged = readable(state, authorizer, &draft).filter(|edit| state.has_diverged(&draft, edit));
         let diverged = diverged.filter(|edit| !skips(state, edit));
         let mut size = 0;
-        Merges::from_iter(diverged.map(|Edit { key, value }| {
+        MergeResults::from_iter(diverged.map(|Edit { key, value }| {
             let published = state.published(key);
             size += published.as_ref().map_or(0, |published| published.bytes.len());
             let merged = match size > limits::MAX_PUSH {
-                true => Err(Conflict::TooLarge),
+                true => Err(MergeConflict::TooLarge),
                 false => merger.merge(state.base_of(&draft, key), published.as_ref(), value.as_ref()),
             };
             (key.clone(), merged)
@@ -61,7 +61,7 @@ async fn merge(
 }
 
 /// Together with the revision of the draft, it determines every value that publishing writes.
-fn digest(merges: &Merges) -> String {
+fn digest(merges: &MergeResults) -> String {
     let mut hash = None::<Sha256>;
     for (key, value) in merges.iter().filter_map(|(key, merged)| Some((key, merged.as_ref().ok()?))) {
         let hash = hash.get_or_insert_default();
@@ -73,13 +73,13 @@ fn digest(merges: &Merges) -> String {
     hash.map_or(String::new(), |hash| codec::hex(&hash.finalize()[..16]))
 }
 
-fn refuse(reason: &str, cure: &str) -> Failure {
-    Failure::new(StatusCode::CONFLICT, format!("{reason}. Nothing was written: {cure}"))
+fn refuse(reason: &str, cure: &str) -> HttpError {
+    HttpError::new(StatusCode::CONFLICT, format!("{reason}. Nothing was written: {cure}"))
 }
 
 /// The merged values, if none is a conflict.
-fn resolved(merges: Merges, name: &str) -> Result<Vec<Edit>, Failure> {
-    let edit = |(key, merged): (Key, Result<Value, Conflict>)| match merged {
+fn resolved(merges: MergeResults, name: &str) -> Result<Vec<Edit>, HttpError> {
+    let edit = |(key, merged): (Key, Result<Value, MergeConflict>)| match merged {
         Ok(value) => Ok(Edit { key, value: Some(value) }),
         Err(reason) => Err(refuse(
             &format!("Draft {name:?} conflicts with a later change of \"{key}\": {reason}"),
@@ -90,7 +90,7 @@ fn resolved(merges: Merges, name: &str) -> Result<Vec<Edit>, Failure> {
 }
 
 /// `GET /v1/folder/draft/:prefix`
-pub async fn preview(call: ServerCall) -> Outcome {
+pub async fn preview(call: ServerCall) -> HandlerResult {
     let prefix = prefix(&call)?;
     let name = required(&call, "name")?;
     let seen = snapshot(&call, &ReadOptions::default()).await?;
@@ -121,13 +121,13 @@ pub async fn preview(call: ServerCall) -> Outcome {
                     "Draft {name:?} replaces more than {} MiB: split it",
                     limits::MAX_FOLDER_ANSWER / limits::MIB
                 );
-                return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+                return Err(HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
             }
         }
         let merged = merges.values().flatten().map(|value| value.bytes.len()).sum();
         let (seen, draft, merges) = (seen.clone(), draft.clone(), merges.clone());
-        let keys = Document::list(edits, move |edit| preview_key(&seen.0, &draft, edit, merges.get(&edit.key)));
-        Ok(Document::envelope(&preview, [("Keys", keys.holding(merged))]))
+        let keys = LazyJson::list(edits, move |edit| preview_key(&seen.0, &draft, edit, merges.get(&edit.key)));
+        Ok(LazyJson::envelope(&preview, [("Keys", keys.holding(merged))]))
     };
     call.respond(HeaderMap::new(), true, None, preview).await
 }
@@ -136,7 +136,7 @@ fn preview_key(
     state: &State,
     draft: &Draft,
     edit @ Edit { key, value }: &Edit,
-    merged: Option<&Result<Value, Conflict>>,
+    merged: Option<&Result<Value, MergeConflict>>,
 ) -> api::PreviewKey {
     let secret = state.rules().is_secret(key.as_bytes());
     let entry = |value: &[u8], flags, modify_index| api::Entry {
@@ -155,7 +155,7 @@ fn preview_key(
     body.skipped = state.skips(edit) && state.would_change(edit);
     if let Some(Err(conflict)) = merged {
         body.conflict = conflict.to_string();
-        if let Conflict::Lines(marked) = conflict {
+        if let MergeConflict::Lines(marked) = conflict {
             body.marked = marked.clone();
         }
     }
@@ -163,7 +163,7 @@ fn preview_key(
 }
 
 /// `PUT /v1/folder/draft/:prefix?merge=`
-pub(super) async fn publish(call: &ServerCall, prefix: Key, name: &str, revision: u64) -> Outcome {
+pub(super) async fn publish(call: &ServerCall, prefix: Key, name: &str, revision: u64) -> HandlerResult {
     let seen = snapshot(call, &ReadOptions::default()).await?;
     let (state, authorizer) = &*seen;
     let unmerged = FolderChange::Publish { prefix: prefix.clone(), name: name.into(), revision }.into();
@@ -186,10 +186,10 @@ pub(super) async fn publish(call: &ServerCall, prefix: Key, name: &str, revision
 }
 
 /// `PUT /v1/folder/amend/:prefix`
-pub async fn amend(call: ServerCall, body: Body) -> Outcome {
+pub async fn amend(call: ServerCall, body: Body) -> HandlerResult {
     let (mut commit, mut message, is_dry) = read_change(&call, body).await?;
     let (Some(NewDraft { name, canary, cas: Some(cas) }), Some(base)) = (&commit.draft, commit.base) else {
-        return Err(Failure::bad_request(
+        return Err(HttpError::bad_request(
             "Missing Draft, Base or ?cas=: name the draft, and the revisions that you have read",
         ));
     };
@@ -240,12 +240,12 @@ fn combined_message((old, old_keys): (&Stamp, usize), (new, new_keys): (&Stamp, 
 /// The edits of a draft together with more changes of the published keys. The draft then begins at today's values, so
 /// its merges become its own text, and nobody would be asked about them again.
 fn amended(
-    seen: &Seen,
+    seen: &AuthorizedState,
     draft: &Draft,
-    (mut merges, is_approved): (Merges, bool),
+    (mut merges, is_approved): (MergeResults, bool),
     added: Vec<Edit>,
     overwrites: bool,
-) -> Result<Vec<Edit>, Failure> {
+) -> Result<Vec<Edit>, HttpError> {
     let (state, authorizer) = &**seen;
     let name = &draft.name;
     if overwrites {
@@ -277,7 +277,7 @@ fn amended(
     );
     if edits.iter().map(Edit::size).sum::<usize>() > limits::MAX_PUSH {
         let text = format!("Draft {name:?} would have more than {} MiB: begin another", limits::MAX_PUSH / limits::MIB);
-        return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+        return Err(HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
     }
     Ok(edits)
 }

@@ -12,25 +12,26 @@ use crate::acl::{self, Authorizer};
 use crate::api::fence::FENCED_OFF;
 use crate::api::{folder as api, json};
 use crate::http::middleware::fence;
-use crate::http::server::body::Limit;
-use crate::http::server::reply::{self, Failure};
+use crate::http::server::body::BodyLimit;
+use crate::http::server::reply::{self, HttpError};
 use crate::http::v1::kv;
-use crate::http::{Outcome, ServerCall};
+use crate::http::{HandlerResult, ServerCall};
 use crate::limits;
 use crate::state::folder::{Edit, Erasure, FolderChange};
 use crate::state::{Command, Key, Reply, State};
 use crate::store::ReadOptions;
 
 /// `PUT /v1/folder/erase/:key`
-pub async fn put(call: ServerCall, body: Body) -> Outcome {
+pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
     let (prefix, recurse) = (prefix(&call)?, call.query.has("recurse"));
     if prefix.as_bytes().is_empty() && !recurse {
-        return Err(Failure::bad_request("Missing key name"));
+        return Err(HttpError::bad_request("Missing key name"));
     }
-    let leaked =
-        call.read_body(body, &Limit::new("Value", call.context.config.max_value, "limits.kv_max_value_size")).await?;
+    let leaked = call
+        .read_body(body, &BodyLimit::new("Value", call.context.config.max_value, "limits.kv_max_value_size"))
+        .await?;
     if leaked.is_empty() != call.query.has("all") {
-        return Err(Failure::bad_request(
+        return Err(HttpError::bad_request(
             "Nothing was erased: send either the leaked bytes, or ?all for all old values",
         ));
     }
@@ -43,7 +44,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     };
     let state = call.read_once(&ReadOptions::default(), permitted).await?.value.unwrap_or_default();
     let key = prefix.clone();
-    let (found, Copies { keys, bases }, erased) =
+    let (found, CopiesToErase { keys, bases }, erased) =
         call.offload().run(move || search(&state, &key, recurse, &leaked)).await??;
     let Erasure { versions, drafts, history } = found;
     let versions =
@@ -65,7 +66,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
             Reply::Done(true) => {}
             Reply::FencedOff { .. } if done > 0 => {
                 let text = format!("{FENCED_OFF}: the lock was lost after a part was erased. Repeat the request");
-                return Err(Failure::new(StatusCode::CONFLICT, text));
+                return Err(HttpError::new(StatusCode::CONFLICT, text));
             }
             refused => return kv::done(refused),
         }
@@ -74,7 +75,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
 }
 
 /// What [`FolderChange::EraseCopies`] gets.
-struct Copies {
+struct CopiesToErase {
     keys: Vec<Key>,
     bases: Vec<(Key, u64)>,
 }
@@ -92,7 +93,7 @@ fn search(
     prefix: &Key,
     recurse: bool,
     leaked: &[u8],
-) -> Result<(Erasure, Copies, api::Erased), Failure> {
+) -> Result<(Erasure, CopiesToErase, api::Erased), HttpError> {
     let (prefix, forms) = (prefix.as_bytes(), forms(leaked));
     let finders = Vec::from_iter(forms.iter().map(Finder::new));
     let is_named = |key: &Key| key.as_bytes() == prefix || (recurse && key.as_bytes().starts_with(prefix));
@@ -100,7 +101,7 @@ fn search(
     let mut current = state.kv().prefix(prefix).take_while(|(key, _)| is_named(key));
     if let Some((key, _)) = current.find(|(_, row)| !leaked.is_empty() && has(&row.value)) {
         let text = format!("The current value of \"{key}\" has these bytes. Nothing was erased: replace it first");
-        return Err(Failure::new(StatusCode::CONFLICT, text));
+        return Err(HttpError::new(StatusCode::CONFLICT, text));
     }
     let (mut erasure, mut discarded, mut old_values) = (Erasure::default(), Vec::new(), BTreeSet::new());
     let mut versions = state.versions().under(prefix).take_while(|(key, _)| is_named(key)).peekable();
@@ -144,5 +145,5 @@ fn search(
     // A copy can keep a value for longer than its source, so a key that is named counts also without a find.
     let named = (!recurse).then(|| Key::from(prefix));
     let keys = Vec::from_iter(BTreeSet::from_iter(old_values.into_iter().map(|(key, _)| key).chain(named)));
-    Ok((erasure, Copies { keys, bases }, api::Erased { erased: erased as u64, discarded }))
+    Ok((erasure, CopiesToErase { keys, bases }, api::Erased { erased: erased as u64, discarded }))
 }

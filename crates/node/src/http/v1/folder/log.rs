@@ -2,19 +2,19 @@
 
 use std::sync::Arc;
 
-use super::read::{Also, accessor, may_read_rule, respond};
+use super::read::{ExtraWatchScope, accessor, may_read_rule, respond};
 use super::{date, prefix};
 use crate::acl::Authorizer;
 use crate::api::folder as api;
-use crate::http::server::document::Document;
-use crate::http::server_call::Reuse;
+use crate::http::server::document::LazyJson;
+use crate::http::server_call::BodyReuse;
 use crate::http::v1::kv;
-use crate::http::{Outcome, ServerCall};
+use crate::http::{HandlerResult, ServerCall};
 use crate::limits;
 use crate::state::folder::{Content, RuleChange, Stamp};
 use crate::state::{Key, State};
 
-struct Page {
+struct FolderLogPage {
     folder: Key,
     before: u64,
     limit: usize,
@@ -22,21 +22,21 @@ struct Page {
 }
 
 /// `GET /v1/folder/log/:prefix`
-pub async fn get(call: ServerCall) -> Outcome {
+pub async fn get(call: ServerCall) -> HandlerResult {
     let prefix = prefix(&call)?;
-    let page = Page {
+    let page = FolderLogPage {
         folder: prefix.clone(),
         limit: kv::page_limit(&call.query)?.unwrap_or(limits::SUMMARY_ROWS),
         before: call.query.index("before")?.unwrap_or(u64::MAX),
         has_rules: call.query.has("rules"),
     };
     let select = move |state: &State, authorizer: &Authorizer| Ok(page.entries(state, authorizer));
-    respond(&call, (&prefix, Also::RulesAndDrafts), Reuse::Watchers, select).await
+    respond(&call, (&prefix, ExtraWatchScope::RulesAndDrafts), BodyReuse::Watchers, select).await
 }
 
-impl Page {
+impl FolderLogPage {
     /// Newest first.
-    fn entries(&self, state: &State, authorizer: &Authorizer) -> Document {
+    fn entries(&self, state: &State, authorizer: &Authorizer) -> LazyJson {
         let versions = state.versions();
         let keys = versions.newest_under(self.folder.as_bytes(), self.before);
         let mut keys = keys.filter(|(_, key)| authorizer.key(key.as_bytes())).peekable();
@@ -64,13 +64,13 @@ impl Page {
             let mut body = api::ExtendedLogEntry::default();
             body.entry = head(revision, stamp.cloned().unwrap_or_default());
             body.rule = rule.as_ref().map(change_to_api);
-            let keys = Document::list(keys.iter().rev().cloned(), move |key| {
+            let keys = LazyJson::list(keys.iter().rev().cloned(), move |key| {
                 let is = |content| versions.get(key.as_bytes(), revision).is_some_and(|it| it.content == content);
                 api::LogKey { key: key.to_string(), deleted: is(Content::Deleted), erased: is(Content::Erased) }
             });
-            Some(Document::envelope(&body, [("Keys", keys)]))
+            Some(LazyJson::envelope(&body, [("Keys", keys)]))
         };
-        Document::nested(log, entry).holding(memory)
+        LazyJson::nested(log, entry).holding(memory)
     }
 
     /// Oldest first.

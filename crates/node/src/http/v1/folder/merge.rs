@@ -11,7 +11,7 @@ use crate::state::folder::Value;
 
 /// Why two changes of a key cannot be merged.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Conflict {
+pub(super) enum MergeConflict {
     /// With the text that has conflict markers.
     #[error("both sides have changed the same lines")]
     Lines(Vec<u8>),
@@ -28,7 +28,7 @@ pub(super) enum Conflict {
 }
 
 /// Merges the values of one request, within one budget.
-pub(super) struct Merger {
+pub(super) struct ThreeWayMerger {
     lines: usize,
     max_value: usize,
 }
@@ -38,9 +38,9 @@ fn changed_side<T: PartialEq>(base: T, ours: T, theirs: T) -> Option<T> {
     if base == ours { Some(theirs) } else { (base == theirs || ours == theirs).then_some(ours) }
 }
 
-impl Merger {
-    pub fn new(max_value: usize) -> Merger {
-        Merger { lines: limits::MERGE_REQUEST_LINES, max_value }
+impl ThreeWayMerger {
+    pub fn new(max_value: usize) -> ThreeWayMerger {
+        ThreeWayMerger { lines: limits::MERGE_REQUEST_LINES, max_value }
     }
 
     /// Merges two sides that differ from their base and from each other.
@@ -49,10 +49,10 @@ impl Merger {
         base: Option<&Value>,
         ours: Option<&Value>,
         theirs: Option<&Value>,
-    ) -> Result<Value, Conflict> {
-        let (ours, theirs) = ours.zip(theirs).ok_or(Conflict::Deleted)?;
-        let base = base.ok_or(Conflict::NoBase)?;
-        let flags = changed_side(base.flags, ours.flags, theirs.flags).ok_or(Conflict::Flags)?;
+    ) -> Result<Value, MergeConflict> {
+        let (ours, theirs) = ours.zip(theirs).ok_or(MergeConflict::Deleted)?;
+        let base = base.ok_or(MergeConflict::NoBase)?;
+        let flags = changed_side(base.flags, ours.flags, theirs.flags).ok_or(MergeConflict::Flags)?;
         let bytes = match changed_side(&base.bytes, &ours.bytes, &theirs.bytes) {
             Some(bytes) => bytes.clone(),
             None => self.merge_texts([&base.bytes, &ours.bytes, &theirs.bytes])?,
@@ -60,9 +60,9 @@ impl Merger {
         Ok(Value { bytes, flags })
     }
 
-    fn merge_texts(&mut self, texts: [&[u8]; 3]) -> Result<Bytes, Conflict> {
+    fn merge_texts(&mut self, texts: [&[u8]; 3]) -> Result<Bytes, MergeConflict> {
         if !have_one_encoding(texts) {
-            return Err(Conflict::NotText);
+            return Err(MergeConflict::NotText);
         }
         texts.into_iter().try_for_each(|text| self.charge(text))?;
         let [base, ours, theirs] = texts;
@@ -70,19 +70,19 @@ impl Merger {
         let mut text = Vec::new();
         merge.labels("base", "published", "draft").to_writer(&mut text).expect("a Vec takes all bytes");
         if merge.is_conflicted() {
-            Err(Conflict::Lines(text))
+            Err(MergeConflict::Lines(text))
         } else if text.len() > self.max_value {
-            Err(Conflict::TooLarge)
+            Err(MergeConflict::TooLarge)
         } else {
             Ok(text.into_boxed_slice().into())
         }
     }
 
     /// Takes the lines of a text from the budget. A carriage return alone ends a line too.
-    fn charge(&mut self, text: &[u8]) -> Result<(), Conflict> {
+    fn charge(&mut self, text: &[u8]) -> Result<(), MergeConflict> {
         let lines = memchr::memchr2_iter(b'\n', b'\r', text).count() - memchr::memmem::find_iter(text, b"\r\n").count();
         self.lines =
-            self.lines.checked_sub(lines).filter(|_| lines <= limits::MERGE_LINES).ok_or(Conflict::TooLarge)?;
+            self.lines.checked_sub(lines).filter(|_| lines <= limits::MERGE_LINES).ok_or(MergeConflict::TooLarge)?;
         Ok(())
     }
 }
@@ -98,8 +98,8 @@ fn have_one_encoding(texts: [&[u8]; 3]) -> bool {
 mod tests {
     use super::*;
 
-    fn merged(texts: [&[u8]; 3]) -> Result<Bytes, Conflict> {
-        Merger::new(20).merge_texts(texts)
+    fn merged(texts: [&[u8]; 3]) -> Result<Bytes, MergeConflict> {
+        ThreeWayMerger::new(20).merge_texts(texts)
     }
 
     #[test]
@@ -113,21 +113,24 @@ mod tests {
     #[test]
     fn a_conflict_has_both_sides_between_markers() {
         let marked = b"a\n<<<<<<< published\nB\n=======\nbb\n>>>>>>> draft\n";
-        assert_eq!(merged([b"a\nb\n", b"a\nB\n", b"a\nbb\n"]), Err(Conflict::Lines(marked.into())));
+        assert_eq!(merged([b"a\nb\n", b"a\nB\n", b"a\nbb\n"]), Err(MergeConflict::Lines(marked.into())));
     }
 
     #[test]
     fn binary_values_and_mixed_encodings_do_not_merge() {
-        assert_eq!(merged([b"a\0\nb\nc", b"A\0\nb\nc", b"a\0\nb\nC"]), Err(Conflict::NotText));
-        assert_eq!(merged([b"a\nb\nc", b"\xf6\nb\nc", "a\nb\nö".as_bytes()]), Err(Conflict::NotText));
+        assert_eq!(merged([b"a\0\nb\nc", b"A\0\nb\nc", b"a\0\nb\nC"]), Err(MergeConflict::NotText));
+        assert_eq!(merged([b"a\nb\nc", b"\xf6\nb\nc", "a\nb\nö".as_bytes()]), Err(MergeConflict::NotText));
     }
 
     #[test]
     fn the_lines_and_the_result_are_bounded() {
-        assert_eq!(merged([b"a\nb\nc", b"aaaaaaaaaa\nb\nc", b"a\nb\ncccccccccc"]), Err(Conflict::TooLarge));
+        assert_eq!(merged([b"a\nb\nc", b"aaaaaaaaaa\nb\nc", b"a\nb\ncccccccccc"]), Err(MergeConflict::TooLarge));
         for end in ["\n", "\r", "\r\n"] {
-            let charged = |lines| Merger::new(0).charge(end.repeat(lines).as_bytes());
-            assert_eq!([limits::MERGE_LINES, limits::MERGE_LINES + 1].map(charged), [Ok(()), Err(Conflict::TooLarge)]);
+            let charged = |lines| ThreeWayMerger::new(0).charge(end.repeat(lines).as_bytes());
+            assert_eq!(
+                [limits::MERGE_LINES, limits::MERGE_LINES + 1].map(charged),
+                [Ok(()), Err(MergeConflict::TooLarge)]
+            );
         }
     }
 }

@@ -15,28 +15,31 @@ mod write;
 use http::{Method, StatusCode};
 
 use crate::api::time;
-use crate::http::parameters::{ETAG, FRESH, Parameter, UNDER, WAIT, flag, number, text, texts};
-use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, ServerHandler, boxed};
-use crate::http::server::reply::Failure;
+use crate::http::parameters::{ETAG, FRESH, QueryParameterSpec, UNDER, WAIT, flag, number, text, texts};
+use crate::http::routes::{
+    AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, ServerHandler, boxed,
+};
+use crate::http::server::reply::HttpError;
 use crate::http::{ServerCall, extract};
 use crate::state::Key;
 use crate::state::folder::Unreachable;
 
-pub(crate) use canaries::Canaries;
+pub(crate) use canaries::CanaryFilterCache;
 
 const READ: &[Permission] = &[Permission::Key(AccessLevel::Read)];
 const WRITE: &[Permission] = &[Permission::Key(AccessLevel::Write)];
 const OPERATE: &[Permission] = &[Permission::Key(AccessLevel::Write), Permission::Operator(AccessLevel::Write)];
-const PARTIAL: Parameter = flag("partial", "Skips a file whose lock is in use, instead of refusing the whole change.");
-const DRAFT: Parameter = text("name", "The name of the draft.");
+const PARTIAL: QueryParameterSpec =
+    flag("partial", "Skips a file whose lock is in use, instead of refusing the whole change.");
+const DRAFT: QueryParameterSpec = text("name", "The name of the draft.");
 
-const INSTANCE: &[Parameter] = &[
+const INSTANCE: &[QueryParameterSpec] = &[
     number("instance", "A random number above 0 that identifies the reporting process among hosts with one name."),
     number("previous", "The `instance` of this host's last accepted report."),
 ];
 
-pub static ROUTES: &[Route] = &[
-    Route::summary(
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute::summary(
         "/v1/folder/rules",
         "Lists the rules of folders (blocking).",
         &[
@@ -50,7 +53,7 @@ pub static ROUTES: &[Route] = &[
         READ,
         |call, _| boxed(read::rules(call)),
     ),
-    Route::summary(
+    HttpRoute::summary(
         "/v1/folder/secrecy",
         "Shows which replicated prefixes are secret in their source datacenters (blocking).",
         &[FRESH, WAIT],
@@ -61,17 +64,17 @@ pub static ROUTES: &[Route] = &[
         Method::PUT,
         ("/v1/folder/rule/{*prefix}", OPERATE),
         "Sets the rule of a folder: versions, a format, a schema, secrecy, review.",
-        (&[UNDER, ETAG], Content::Json("A rule.")),
+        (&[UNDER, ETAG], RequestBodyKind::Json("A rule.")),
         |call, body| boxed(write::set_rule(call, body)),
     ),
     change(
         Method::DELETE,
         ("/v1/folder/rule/{*prefix}", OPERATE),
         "Removes the rule of a folder, and the versions that no other rule keeps.",
-        (&[UNDER, ETAG], Content::Nothing),
+        (&[UNDER, ETAG], RequestBodyKind::Nothing),
         |call, _| boxed(write::delete_rule(call)),
     ),
-    Route::summary(
+    HttpRoute::summary(
         "/v1/folder/content/{*prefix}",
         "Reads a folder's keys and revision, optionally at a past revision or with a draft applied (blocking).",
         &[
@@ -95,11 +98,11 @@ pub static ROUTES: &[Route] = &[
         "Writes and deletes keys of a folder in one revision, or stores that change as a draft.",
         (
             &[UNDER, &[number("cas", "The revision of the draft to replace, or 0 for a new draft."), PARTIAL]],
-            Content::Json("The change."),
+            RequestBodyKind::Json("The change."),
         ),
         |call, body| boxed(write::push(call, body)),
     ),
-    Route::summary(
+    HttpRoute::summary(
         "/v1/folder/log/{*prefix}",
         "Lists the revisions of a folder with their authors and messages, newest first (blocking).",
         &[
@@ -114,7 +117,7 @@ pub static ROUTES: &[Route] = &[
         READ,
         |call, _| boxed(log::get(call)),
     ),
-    Route::summary(
+    HttpRoute::summary(
         "/v1/folder/drafts/{*prefix}",
         "Lists the drafts of the folders under a prefix (blocking).",
         &[FRESH, WAIT],
@@ -134,11 +137,11 @@ pub static ROUTES: &[Route] = &[
                     text("merge", "The digest of the merged values that the draft's preview has shown."),
                 ],
             ],
-            Content::Json("The change."),
+            RequestBodyKind::Json("The change."),
         ),
         |call, body| boxed(draft::amend(call, body)),
     ),
-    Route::summary(
+    HttpRoute::summary(
         "/v1/folder/draft/{*prefix}",
         "Shows a draft merged with its folder, or their conflicts.",
         &[&[DRAFT]],
@@ -166,7 +169,7 @@ pub static ROUTES: &[Route] = &[
                     ),
                 ],
             ],
-            Content::Nothing,
+            RequestBodyKind::Nothing,
         ),
         |call, _| boxed(write::publish(call)),
     ),
@@ -174,7 +177,7 @@ pub static ROUTES: &[Route] = &[
         Method::DELETE,
         ("/v1/folder/draft/{*prefix}", WRITE),
         "Discards a draft, whose ETag is its `Revision`.",
-        (&[UNDER, ETAG, &[DRAFT]], Content::Nothing),
+        (&[UNDER, ETAG, &[DRAFT]], RequestBodyKind::Nothing),
         |call, _| boxed(write::discard(call)),
     ),
     change(
@@ -186,7 +189,7 @@ pub static ROUTES: &[Route] = &[
                 UNDER,
                 &[flag("recurse", "Applies to all keys with this prefix."), flag("all", "Erases all old values.")],
             ],
-            Content::Bytes("The leaked bytes, or nothing with `all`."),
+            RequestBodyKind::Bytes("The leaked bytes, or nothing with `all`."),
         ),
         |call, body| boxed(erase::put(call, body)),
     ),
@@ -194,7 +197,7 @@ pub static ROUTES: &[Route] = &[
         Method::PUT,
         ("/v1/folder/report/{*prefix}", READ),
         "Reports which revision of a folder a host has applied, or why it has not.",
-        (&[INSTANCE], Content::Json("The report.")),
+        (&[INSTANCE], RequestBodyKind::Json("The report.")),
         |call, body| boxed(write::report(call, body)),
     ),
     change(
@@ -209,18 +212,18 @@ pub static ROUTES: &[Route] = &[
                 ],
                 INSTANCE,
             ],
-            Content::Nothing,
+            RequestBodyKind::Nothing,
         ),
         |call, _| boxed(write::delete_report(call)),
     ),
-    Route::summary(
+    HttpRoute::summary(
         "/v1/folder/status/{*prefix}",
         "Lists the reports of the hosts that follow a folder (blocking).",
         &[FRESH, WAIT],
         READ,
         |call, _| boxed(read::status(call)),
     ),
-    Route::summary(
+    HttpRoute::summary(
         "/v1/folder/rollout/{*prefix}",
         "Lists the hosts that must apply a revision or a draft, each with its state (blocking).",
         &[
@@ -240,14 +243,14 @@ const fn change(
     method: Method,
     (path, needs): (&'static str, &'static [Permission]),
     docs: &'static str,
-    (parameters, body): (&'static [&'static [Parameter]], Content),
+    (parameters, body): (&'static [&'static [QueryParameterSpec]], RequestBodyKind),
     handler: ServerHandler,
-) -> Route {
-    Route { method, path, docs, parameters, body, needs, by: By::Server, handler: Handler::Server(handler) }
+) -> HttpRoute {
+    HttpRoute { method, path, docs, parameters, body, needs, by: ServedBy::Server, handler: Handler::Server(handler) }
 }
 
 /// The rest of the path. Can be empty.
-fn prefix(call: &ServerCall) -> Result<Key, Failure> {
+fn prefix(call: &ServerCall) -> Result<Key, HttpError> {
     extract::key_after(&call.head.uri, call.route.path.split('{').next().unwrap_or_default())
 }
 
@@ -256,12 +259,15 @@ pub(super) fn date(millis: u64) -> String {
     if millis == 0 { String::new() } else { time::date(millis / 1000) }
 }
 
-fn no_draft(prefix: &Key, name: &str) -> Failure {
-    Failure::new(StatusCode::NOT_FOUND, format!("\"{prefix}\" has no draft {name:?}: it may be published or discarded"))
+fn no_draft(prefix: &Key, name: &str) -> HttpError {
+    HttpError::new(
+        StatusCode::NOT_FOUND,
+        format!("\"{prefix}\" has no draft {name:?}: it may be published or discarded"),
+    )
 }
 
 /// 410. It names a key only if the client may see it.
-fn gone(reason: &Unreachable, revision: u64, may_see: impl Fn(&Key) -> bool) -> Failure {
+fn gone(reason: &Unreachable, revision: u64, may_see: impl Fn(&Key) -> bool) -> HttpError {
     let name = |key: &Key| if may_see(key) { format!("\"{key}\"") } else { "a key".into() };
     let reason = match reason {
         Unreachable::Unversioned => {
@@ -270,5 +276,5 @@ fn gone(reason: &Unreachable, revision: u64, may_see: impl Fn(&Key) -> bool) -> 
         Unreachable::Dropped(key) => format!("{} has changed more often since than its rule keeps versions", name(key)),
         Unreachable::Erased(key) => format!("the value of {} was erased", name(key)),
     };
-    Failure::new(StatusCode::GONE, format!("Gone: revision {revision} is not stored any more, because {reason}"))
+    HttpError::new(StatusCode::GONE, format!("Gone: revision {revision} is not stored any more, because {reason}"))
 }

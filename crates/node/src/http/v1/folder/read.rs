@@ -6,14 +6,14 @@ use std::sync::Arc;
 use http::{HeaderMap, StatusCode};
 use quorate_api::steps;
 
-use super::search::Search;
-use super::{Canaries, date, gone, no_draft, prefix};
+use super::search::FolderTextSearch;
+use super::{CanaryFilterCache, date, gone, no_draft, prefix};
 use crate::acl::{AccessLevel, AclResource, Authorizer, TokenBearer};
 use crate::api::folder as api;
-use crate::http::server::document::Document;
-use crate::http::server::reply::{self, Failure};
-use crate::http::server_call::{Reuse, Seen, no_state, seen};
-use crate::http::{Outcome, ServerCall, extract};
+use crate::http::server::document::LazyJson;
+use crate::http::server::reply::{self, HttpError};
+use crate::http::server_call::{AuthorizedState, BodyReuse, no_state, seen};
+use crate::http::{HandlerResult, ServerCall, extract};
 use crate::limits;
 use crate::state::etag::Editable;
 use crate::state::folder::{Draft, Rule, RuleExtension, Rules, Stamp};
@@ -22,7 +22,7 @@ use crate::store::{ReadConsistency, ReadOptions, ReadResponse, ReadResult, Watch
 
 /// What a read of a folder waits for, beside its keys.
 #[derive(Clone, Copy)]
-pub(super) enum Also {
+pub(super) enum ExtraWatchScope {
     RulesAndDrafts,
     Reports,
     /// The reports and the drafts of all overlapping folders.
@@ -32,19 +32,22 @@ pub(super) enum Also {
 /// Waits as the request says, and selects the response on another thread.
 pub(super) async fn respond(
     call: &ServerCall,
-    awaited: (&Key, Also),
-    reuse: Reuse,
-    select: impl Fn(&State, &Authorizer) -> Result<Document, Failure> + Send + Sync + 'static,
-) -> Outcome {
+    awaited: (&Key, ExtraWatchScope),
+    reuse: BodyReuse,
+    select: impl Fn(&State, &Authorizer) -> Result<LazyJson, HttpError> + Send + Sync + 'static,
+) -> HandlerResult {
     call.show(wait(call, awaited).await?, true, reuse, select).await
 }
 
-async fn wait(call: &ServerCall, (prefix, also): (&Key, Also)) -> Result<(ReadResponse<Seen>, HeaderMap), Failure> {
+async fn wait(
+    call: &ServerCall,
+    (prefix, also): (&Key, ExtraWatchScope),
+) -> Result<(ReadResponse<AuthorizedState>, HeaderMap), HttpError> {
     let options = call.query.read_options()?;
     let other = match also {
-        Also::RulesAndDrafts => WatchScope::Prefix(Subject::Folder, prefix.clone()),
-        Also::Reports => WatchScope::Key(Subject::Report, prefix.clone()),
-        Also::Rollouts => WatchScope::Prefix(Subject::Report, prefix.clone()),
+        ExtraWatchScope::RulesAndDrafts => WatchScope::Prefix(Subject::Folder, prefix.clone()),
+        ExtraWatchScope::Reports => WatchScope::Key(Subject::Report, prefix.clone()),
+        ExtraWatchScope::Rollouts => WatchScope::Prefix(Subject::Report, prefix.clone()),
     };
     let evaluate = |state: &State, authorizer: &Authorizer| {
         call.context.access.authorize_listing(authorizer, prefix.as_bytes())?;
@@ -60,11 +63,11 @@ async fn wait(call: &ServerCall, (prefix, also): (&Key, Also)) -> Result<(ReadRe
         biased;
         respond = keys => respond?,
         respond = Box::pin(call.read(&options, other.clone(), &evaluate)), if options.index > 0 => respond?,
-        respond = drafts, if options.index > 0 && matches!(also, Also::Rollouts) => respond?,
+        respond = drafts, if options.index > 0 && matches!(also, ExtraWatchScope::Rollouts) => respond?,
     }))
 }
 
-fn with_headers(response: ReadResponse<Seen>) -> (ReadResponse<Seen>, HeaderMap) {
+fn with_headers(response: ReadResponse<AuthorizedState>) -> (ReadResponse<AuthorizedState>, HeaderMap) {
     let headers = reply::indexed(&response);
     (response, headers)
 }
@@ -106,7 +109,7 @@ pub(super) fn may_read_rule(authorizer: &Authorizer, prefix: &Key) -> bool {
 }
 
 /// `GET /v1/folder/rules`
-pub async fn rules(call: ServerCall) -> Outcome {
+pub async fn rules(call: ServerCall) -> HandlerResult {
     // A client that reads a plain `Rule` refuses a field that it does not know.
     let is_extended = call.query.has("extended");
     let only = call.query.bytes("prefix").map(extract::bounded).transpose()?;
@@ -118,7 +121,7 @@ pub async fn rules(call: ServerCall) -> Outcome {
         let wanted = state.rules().under(b"").filter(|(prefix, _)| only.as_ref().is_none_or(|only| only == *prefix));
         let readable = wanted.filter(|(prefix, _)| may_read_rule(authorizer, prefix));
         let rules = state.rules().clone();
-        Ok(Document::filter_list(readable.map(|(prefix, _)| prefix.clone()), move |prefix| {
+        Ok(LazyJson::filter_list(readable.map(|(prefix, _)| prefix.clone()), move |prefix| {
             let mut body = api::ExtendedRule::from(rule_to_api(rules.of(prefix.as_bytes())?));
             if let Some(stored) = rules.at(prefix).filter(|_| is_extended) {
                 extend_rule(&mut body, stored.extension.clone());
@@ -129,10 +132,10 @@ pub async fn rules(call: ServerCall) -> Outcome {
             Some(body)
         }))
     };
-    call.show((response, headers), true, Reuse::Watchers, rules).await
+    call.show((response, headers), true, BodyReuse::Watchers, rules).await
 }
 
-async fn wait_for_rules(call: &ServerCall) -> Result<(ReadResponse<Seen>, HeaderMap), Failure> {
+async fn wait_for_rules(call: &ServerCall) -> Result<(ReadResponse<AuthorizedState>, HeaderMap), HttpError> {
     let evaluate = |state: &State, authorizer: &Authorizer| {
         Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(Subject::Folder) })
     };
@@ -142,18 +145,18 @@ async fn wait_for_rules(call: &ServerCall) -> Result<(ReadResponse<Seen>, Header
 }
 
 /// `GET /v1/folder/secrecy`
-pub async fn secrecy(call: ServerCall) -> Outcome {
+pub async fn secrecy(call: ServerCall) -> HandlerResult {
     let account = call.account.clone();
     let secrecy = move |state: &State, authorizer: &Authorizer| {
         let readable = state.rules().copied_secrecy().filter(|(prefix, _)| may_read_rule(authorizer, prefix));
         let readable = readable.map(|(prefix, is_secret)| (prefix.to_string(), is_secret));
-        Document::built_map(&account, BTreeMap::from_iter(readable))
+        LazyJson::built_map(&account, BTreeMap::from_iter(readable))
     };
-    call.show(wait_for_rules(&call).await?, true, Reuse::Watchers, secrecy).await
+    call.show(wait_for_rules(&call).await?, true, BodyReuse::Watchers, secrecy).await
 }
 
 /// What a client asks of the keys of a folder.
-struct Selection {
+struct FolderKeysQuery {
     prefix: Key,
     at: Option<u64>,
     since: Option<u64>,
@@ -161,12 +164,12 @@ struct Selection {
     index: u64,
     draft: Option<String>,
     host: Option<api::Host>,
-    contains: Option<Search>,
-    canaries: Arc<Canaries>,
+    contains: Option<FolderTextSearch>,
+    canaries: Arc<CanaryFilterCache>,
 }
 
 /// `GET /v1/folder/content/:prefix`
-pub async fn content(call: ServerCall) -> Outcome {
+pub async fn content(call: ServerCall) -> HandlerResult {
     let query = &call.query;
     query.check_exclusive(&["at", "since"])?;
     query.check_exclusive(&["at", "index"])?;
@@ -174,8 +177,8 @@ pub async fn content(call: ServerCall) -> Outcome {
     let filled = |name| query.text(name).filter(|text| !text.is_empty()).map(|text| text.into_owned());
     let pair = |pair: String| pair.split_once(':').map(|(key, value)| (key.to_owned(), value.to_owned()));
     let meta = query.texts("host-meta").map(pair).collect::<Option<_>>();
-    let meta = meta.ok_or_else(|| Failure::bad_request("Invalid host-meta: expected key:value"))?;
-    let mut selection = Selection {
+    let meta = meta.ok_or_else(|| HttpError::bad_request("Invalid host-meta: expected key:value"))?;
+    let mut selection = FolderKeysQuery {
         prefix: prefix(&call)?,
         at: query.index("at")?,
         since: query.index("since")?,
@@ -192,10 +195,10 @@ pub async fn content(call: ServerCall) -> Outcome {
             .read_once(&ReadOptions { consistency: ReadConsistency::Default, ..ReadOptions::default() }, |_| ())
             .await?;
     }
-    let (response, headers) = wait(&call, (&selection.prefix, Also::RulesAndDrafts)).await?;
+    let (response, headers) = wait(&call, (&selection.prefix, ExtraWatchScope::RulesAndDrafts)).await?;
     // Only now, so that a waiting query does not hold it.
     if let Some(text) = filled("contains") {
-        selection.contains = Some(Search::new(&call, text).await?);
+        selection.contains = Some(FolderTextSearch::new(&call, text).await?);
     }
     // A change wakes all hosts at once. The other threads have a low priority, and few permits.
     let (state, authorizer) = response.value.as_deref().ok_or_else(no_state)?;
@@ -205,11 +208,12 @@ pub async fn content(call: ServerCall) -> Outcome {
         return call.send(headers, content?).await;
     }
     // The changes since a revision depend on the age of the token, and no two hosts have one name.
-    let reuse = if selection.since.is_some() || selection.host.is_some() { Reuse::Never } else { Reuse::Watchers };
+    let reuse =
+        if selection.since.is_some() || selection.host.is_some() { BodyReuse::Never } else { BodyReuse::Watchers };
     call.show((response, headers), true, reuse, move |state, authorizer| selection.content(state, authorizer)).await
 }
 
-impl Selection {
+impl FolderKeysQuery {
     /// The client's revision, unless new permissions can show it old keys, or a new rule can make them secret.
     fn since(&self, state: &State, authorizer: &Authorizer) -> Option<u64> {
         let permissions = match authorizer.permissions().bearer() {
@@ -239,7 +243,7 @@ impl Selection {
             && matches!(self.draft(state), Ok(None))
     }
 
-    fn content(&self, state: &State, authorizer: &Authorizer) -> Result<Document, Failure> {
+    fn content(&self, state: &State, authorizer: &Authorizer) -> Result<LazyJson, HttpError> {
         let prefix = self.prefix.as_bytes();
         // A part of the folder in place of a refusal would make a host delete its other files.
         if self.host.is_some() || !authorizer.permissions().allows_some(AclResource::Key, prefix, AccessLevel::Read) {
@@ -249,7 +253,7 @@ impl Selection {
             None => state.kv().clone(),
             Some(at) if at > state.revision().max(1) => {
                 let now = state.revision();
-                return Err(Failure::bad_request(format!("revision {at} is ahead of the store, which is at {now}")));
+                return Err(HttpError::bad_request(format!("revision {at} is ahead of the store, which is at {now}")));
             }
             Some(at) => state
                 .keys_at(prefix, true, at)
@@ -294,14 +298,14 @@ impl Selection {
                 let most = limits::MAX_FOLDER_ANSWER / limits::MIB;
                 let text =
                     format!("The keys under \"{}\" have more than {most} MiB: read a longer prefix", self.prefix);
-                return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+                return Err(HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
             }
             rows.push((key, row));
         }
         rows.sort_unstable_by_key(|(key, _)| *key);
         let rules = state.rules().clone();
         let rows = rows.into_iter().map(|(key, (value, flags, index))| (key.clone(), value.clone(), flags, index));
-        let keys = Document::list(rows, move |(key, value, flags, modify_index)| {
+        let keys = LazyJson::list(rows, move |(key, value, flags, modify_index)| {
             let secret = rules.is_secret(key.as_bytes());
             api::Entry {
                 key: key.to_string(),
@@ -322,11 +326,11 @@ impl Selection {
             deleted: Vec::new(),
         };
         let deleted = deleted.into_iter().flatten().filter(|key| may_read(key));
-        Ok(envelope(content, keys, Document::list(deleted, Key::to_string), locks))
+        Ok(envelope(content, keys, LazyJson::list(deleted, Key::to_string), locks))
     }
 
     /// The draft that the client names, or the newest with keys of this folder whose canary selects the host.
-    fn draft<'a>(&self, state: &'a State) -> Result<Option<&'a Draft>, Failure> {
+    fn draft<'a>(&self, state: &'a State) -> Result<Option<&'a Draft>, HttpError> {
         if let Some(name) = &self.draft {
             return state.draft(&self.prefix, name).map(Some).ok_or_else(|| no_draft(&self.prefix, name));
         }
@@ -338,12 +342,12 @@ impl Selection {
 }
 
 /// The response with its lists. `locks` has names and flags.
-fn envelope(content: api::Content, keys: Document, deleted: Document, mut locks: Vec<(Key, u64)>) -> Document {
+fn envelope(content: api::Content, keys: LazyJson, deleted: LazyJson, mut locks: Vec<(Key, u64)>) -> LazyJson {
     if locks.is_empty() {
-        return Document::envelope(&content, [("Keys", keys), ("Deleted", deleted)]);
+        return LazyJson::envelope(&content, [("Keys", keys), ("Deleted", deleted)]);
     }
     locks.sort_unstable();
-    let locks = Document::list(locks, |(key, flags)| {
+    let locks = LazyJson::list(locks, |(key, flags)| {
         let mut lock = api::LockKey::default();
         lock.key = key.to_string();
         lock.flags = *flags;
@@ -353,7 +357,7 @@ fn envelope(content: api::Content, keys: Document, deleted: Document, mut locks:
     extended.content = content;
     // An empty list would have no field to replace.
     extended.locks.push(api::LockKey::default());
-    Document::envelope(&extended, [("Keys", keys), ("Deleted", deleted), ("Locks", locks)])
+    LazyJson::envelope(&extended, [("Keys", keys), ("Deleted", deleted), ("Locks", locks)])
 }
 
 pub(super) fn accessor(stamp: &Stamp) -> String {
@@ -361,7 +365,7 @@ pub(super) fn accessor(stamp: &Stamp) -> String {
 }
 
 /// `GET /v1/folder/drafts/:prefix`
-pub async fn drafts(call: ServerCall) -> Outcome {
+pub async fn drafts(call: ServerCall) -> HandlerResult {
     let prefix = prefix(&call)?;
     let (folder, account) = (prefix.clone(), call.account.clone());
     let drafts = move |state: &State, authorizer: &Authorizer| {
@@ -380,13 +384,13 @@ pub async fn drafts(call: ServerCall) -> Outcome {
                 keys,
             })
         };
-        Document::built(&account, state.drafts(folder.as_bytes()).filter_map(to_api))
+        LazyJson::built(&account, state.drafts(folder.as_bytes()).filter_map(to_api))
     };
-    respond(&call, (&prefix, Also::RulesAndDrafts), Reuse::Watchers, drafts).await
+    respond(&call, (&prefix, ExtraWatchScope::RulesAndDrafts), BodyReuse::Watchers, drafts).await
 }
 
 /// `GET /v1/folder/status/:prefix`
-pub async fn status(call: ServerCall) -> Outcome {
+pub async fn status(call: ServerCall) -> HandlerResult {
     let prefix = prefix(&call)?;
     let (folder, account) = (prefix.clone(), call.account.clone());
     let status = move |state: &State, authorizer: &Authorizer| {
@@ -403,8 +407,8 @@ pub async fn status(call: ServerCall) -> Outcome {
             let revision = if is_current { revision.max(report.revision) } else { report.revision };
             api::HostStatus { host, revision, draft: report.draft, error: report.error, time }
         });
-        let hosts = Document::built(&account, hosts)?;
-        Ok(Document::envelope(&api::Status { revision, hosts: Vec::new() }, [("Hosts", hosts)]))
+        let hosts = LazyJson::built(&account, hosts)?;
+        Ok(LazyJson::envelope(&api::Status { revision, hosts: Vec::new() }, [("Hosts", hosts)]))
     };
-    respond(&call, (&prefix, Also::Reports), Reuse::Watchers, status).await
+    respond(&call, (&prefix, ExtraWatchScope::Reports), BodyReuse::Watchers, status).await
 }

@@ -2,20 +2,20 @@
 
 use http::StatusCode;
 
-use super::read::{Also, respond};
+use super::read::{ExtraWatchScope, respond};
 use super::{date, no_draft, prefix};
 use crate::acl::{self, AccessLevel, AclResource, Authorizer};
 use crate::api::rollout::{HostState, Rollout, RolloutHost};
-use crate::http::server::document::Document;
-use crate::http::server::reply::Failure;
-use crate::http::server_call::Reuse;
-use crate::http::{Outcome, ServerCall};
+use crate::http::server::document::LazyJson;
+use crate::http::server::reply::HttpError;
+use crate::http::server_call::BodyReuse;
+use crate::http::{HandlerResult, ServerCall};
 use crate::state::folder::{ExpectedHost, FolderChange};
 use crate::state::{Key, State};
 use crate::store::ReadOptions;
 
 /// `GET /v1/folder/rollout/:prefix`
-pub async fn get(call: ServerCall) -> Outcome {
+pub async fn get(call: ServerCall) -> HandlerResult {
     call.query.check_exclusive(&["revision", "draft"])?;
     let prefix = prefix(&call)?;
     let folder = prefix.clone();
@@ -26,7 +26,7 @@ pub async fn get(call: ServerCall) -> Outcome {
         authorizer.demand(AclResource::Key, folder.as_bytes(), AccessLevel::Read)?;
         let newest = state.revision().max(1);
         if let Some(revision) = revision.filter(|revision| *revision > newest) {
-            return Err(Failure::bad_request(format!(
+            return Err(HttpError::bad_request(format!(
                 "revision {revision} is ahead of the store, which is at {newest}"
             )));
         }
@@ -43,9 +43,9 @@ pub async fn get(call: ServerCall) -> Outcome {
         // The name of a folder above is a part of the one that the client has named.
         let is_visible = |host: &ExpectedHost<'_>| host.prefix <= folder || may_read(authorizer, &host.prefix);
         let hosts = hosts.into_iter().filter(is_visible).map(|host| encode(host, authorizer));
-        Ok(Document::envelope(&rollout, [("Hosts", Document::built(&account, hosts)?)]))
+        Ok(LazyJson::envelope(&rollout, [("Hosts", LazyJson::built(&account, hosts)?)]))
     };
-    respond(&call, (&prefix, Also::Rollouts), Reuse::Watchers, rollout).await
+    respond(&call, (&prefix, ExtraWatchScope::Rollouts), BodyReuse::Watchers, rollout).await
 }
 
 fn may_read(authorizer: &Authorizer, prefix: &Key) -> bool {
@@ -68,12 +68,13 @@ fn encode(expected: ExpectedHost<'_>, authorizer: &Authorizer) -> RolloutHost {
 }
 
 /// Refuses a draft that has failed on a canary, unless the request has `force`.
-pub async fn check_canaries(call: &ServerCall, prefix: &Key, name: &str) -> Result<(), Failure> {
+pub async fn check_canaries(call: &ServerCall, prefix: &Key, name: &str) -> Result<(), HttpError> {
     if call.query.switch("force")? {
         return Ok(());
     }
     let has_canary = |state: &State| state.draft(prefix, name).is_some_and(|draft| !draft.canary.is_empty());
-    let look = |state: &State, authorizer: &Authorizer| Ok::<_, Failure>(has_canary(state).then(|| authorizer.clone()));
+    let look =
+        |state: &State, authorizer: &Authorizer| Ok::<_, HttpError>(has_canary(state).then(|| authorizer.clone()));
     let looked = Box::pin(call.store.read_once(&call.caller, &ReadOptions::default(), look)).await?;
     let Some(authorizer) = looked.value.flatten() else { return Ok(()) };
     let (store, prefix, name) = (call.store.clone(), prefix.clone(), name.to_owned());
@@ -87,7 +88,7 @@ pub async fn check_canaries(call: &ServerCall, prefix: &Key, name: &str) -> Resu
         acl::permit(&state, authorizer.permissions(), &publish.into())?;
         let RolloutHost { host, error, .. } = encode(failed, &authorizer);
         let cure = "Correct the draft, or publish it with -force (?force)";
-        Err(Failure::new(
+        Err(HttpError::new(
             StatusCode::CONFLICT,
             format!("The draft {name:?} has failed on {host:?}. {cure}. The error: {error:?}"),
         ))

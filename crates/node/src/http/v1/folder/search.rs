@@ -4,14 +4,14 @@ use quorate_api::steps;
 use regex::bytes::{Regex, RegexBuilder};
 
 use crate::budget::{BudgetPermit, BudgetResource};
-use crate::http::Call;
-use crate::http::server::reply::Failure;
+use crate::http::HttpCall;
+use crate::http::server::reply::HttpError;
 use crate::limits;
 
 /// A search that looks at each byte once gets through so many in one step.
 const STEP_BYTES: usize = 8;
 
-pub(super) struct Search {
+pub(super) struct FolderTextSearch {
     /// Up to [`limits::LINEAR_SEARCH`].
     beginning: Regex,
     /// A longer text, with its length. The search can take a step for each pair of bytes.
@@ -19,25 +19,25 @@ pub(super) struct Search {
     _permit: BudgetPermit,
 }
 
-impl Search {
+impl FolderTextSearch {
     /// Compiles the search, and charges it to the client.
-    pub(super) async fn new(call: &Call, text: String) -> Result<Search, Failure> {
+    pub(super) async fn new(call: &HttpCall, text: String) -> Result<FolderTextSearch, HttpError> {
         let is_long = text.len() > limits::LINEAR_SEARCH;
         // The library has an automaton for each direction, their caches, and its trees while it builds them.
         let memory = 6 * (size(text.len()) + if is_long { size(limits::LINEAR_SEARCH) } else { 0 });
         let permit = call.account.acquire(BudgetResource::Decoded, memory).await?;
-        let search = call.offload().run_if(is_long, move || Search::compile(&text, permit)).await?;
-        search.map_err(|_| Failure::bad_request("Invalid contains: the text is too long"))
+        let search = call.offload().run_if(is_long, move || FolderTextSearch::compile(&text, permit)).await?;
+        search.map_err(|_| HttpError::bad_request("Invalid contains: the text is too long"))
     }
 
-    fn compile(text: &str, permit: BudgetPermit) -> Result<Search, regex::Error> {
+    fn compile(text: &str, permit: BudgetPermit) -> Result<FolderTextSearch, regex::Error> {
         let compile = |text: &str| {
             let (mut builder, size) = (RegexBuilder::new(&regex::escape(text)), size(text.len()));
             builder.case_insensitive(true).size_limit(size).dfa_size_limit(size).build()
         };
         let beginning = &text[..text.floor_char_boundary(limits::LINEAR_SEARCH)];
         let whole = if beginning == text { None } else { Some((compile(text)?, text.len())) };
-        Ok(Search { beginning: compile(beginning)?, whole, _permit: permit })
+        Ok(FolderTextSearch { beginning: compile(beginning)?, whole, _permit: permit })
     }
 
     pub(super) fn is_match(&self, bytes: &[u8]) -> bool {
@@ -61,7 +61,7 @@ mod tests {
     #[test]
     fn a_long_text_is_costly_only_where_its_beginning_occurs() {
         let text = "a".repeat(2 * limits::LINEAR_SEARCH) + "b";
-        let search = Search::compile(&text, BudgetPermit::default()).unwrap();
+        let search = FolderTextSearch::compile(&text, BudgetPermit::default()).unwrap();
         let finds = |value: String| steps::within(100_000, || search.is_match(value.as_bytes()));
         assert_eq!([text.to_uppercase(), text.replace('b', "c")].map(finds), [Some(true), Some(false)]);
         assert_eq!(["c", "a"].map(|letter| finds(letter.repeat(10_000))), [Some(false), None]);

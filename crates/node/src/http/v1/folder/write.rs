@@ -11,33 +11,33 @@ use crate::acl::{AccessLevel, AclResource, Authorizer};
 use crate::api::decode::Unknown;
 use crate::api::{folder as api, json};
 use crate::filter::Filter;
-use crate::http::server::body::{self, Limit};
-use crate::http::server::reply::{self, Failure};
+use crate::http::server::body::{self, BodyLimit};
+use crate::http::server::reply::{self, HttpError};
 use crate::http::v1::kv;
-use crate::http::{Outcome, ServerCall, extract};
+use crate::http::{HandlerResult, ServerCall, extract};
 use crate::limits;
 use crate::state::folder::{self, Commit, Edit, FolderChange, Format, NewDraft, Report, Rule, Skipped, Value};
 use crate::state::{Key, Reply, State};
 use crate::store::{ReadOptions, WriteOptions};
 
-async fn change(call: &ServerCall, change: FolderChange) -> Outcome {
+async fn change(call: &ServerCall, change: FolderChange) -> HandlerResult {
     kv::done(call.write(change.into()).await?)
 }
 
 /// `PUT /v1/folder/rule/:prefix`
-pub async fn set_rule(call: ServerCall, body: Body) -> Outcome {
+pub async fn set_rule(call: ServerCall, body: Body) -> HandlerResult {
     let prefix = prefix(&call)?;
     // JSON escapes the quotes of the schema.
-    let body = call.read_body(body, &Limit::new("Rule", 2 * limits::MAX_SCHEMA, "the size of a schema")).await?;
+    let body = call.read_body(body, &BodyLimit::new("Rule", 2 * limits::MAX_SCHEMA, "the size of a schema")).await?;
     let api::ExtendedRule {
         prefix: named, versions, format, schema, secret, review, inherit, publisher, files, ..
     } = body::json(&call, &body, Unknown::Refused)?;
     if !named.is_empty() && named != prefix.to_string() {
-        return Err(Failure::bad_request(format!("The path names the prefix \"{prefix}\", and the body {named:?}")));
+        return Err(HttpError::bad_request(format!("The path names the prefix \"{prefix}\", and the body {named:?}")));
     }
     let known = Format::ALL.into_iter().find(|known| known.name() == format);
     if known.is_none() && !format.is_empty() {
-        return Err(Failure::bad_request(format!(
+        return Err(HttpError::bad_request(format!(
             "Invalid Format {format:?}: expected one of {}",
             api::FORMATS.join(", ")
         )));
@@ -59,7 +59,7 @@ pub async fn set_rule(call: ServerCall, body: Body) -> Outcome {
 }
 
 /// Refuses a rule that would end a protection by leaving out its field.
-async fn check_named(call: &ServerCall, prefix: &Key, body: &[u8], has_review: bool) -> Result<(), Failure> {
+async fn check_named(call: &ServerCall, prefix: &Key, body: &[u8], has_review: bool) -> Result<(), HttpError> {
     let protections = |state: &State, authorizer: &Authorizer| {
         let old = state.rules().at(prefix).filter(|_| may_read_rule(authorizer, prefix));
         Ok(old.map(|old| [old.rule.secret, old.rule.review, has_review && !old.extension.publisher.is_empty()]))
@@ -68,19 +68,19 @@ async fn check_named(call: &ServerCall, prefix: &Key, body: &[u8], has_review: b
     let mut fields = ["Secret", "Review", "Publisher"].into_iter().zip(are_set);
     match fields.find(|(name, is_set)| *is_set && !body::has_field(body, name)) {
         None => Ok(()),
-        Some((name, _)) => Err(Failure::bad_request(format!(
+        Some((name, _)) => Err(HttpError::bad_request(format!(
             "Missing {name}: the rule of \"{prefix}\" has it now. Nothing was written: send it to keep it, or to end it"
         ))),
     }
 }
 
 /// `DELETE /v1/folder/rule/:prefix`
-pub async fn delete_rule(call: ServerCall) -> Outcome {
+pub async fn delete_rule(call: ServerCall) -> HandlerResult {
     change(&call, FolderChange::SetRule { prefix: prefix(&call)?, rule: None }).await
 }
 
 /// `PUT /v1/folder/content/:prefix`
-pub async fn push(call: ServerCall, body: Body) -> Outcome {
+pub async fn push(call: ServerCall, body: Body) -> HandlerResult {
     let change = read_change(&call, body).await?;
     if change.0.draft.is_none() {
         call.store.unchecked().read_local(|state| check_whole(&call, state, change.0.edits.iter()))?;
@@ -89,7 +89,11 @@ pub async fn push(call: ServerCall, body: Body) -> Outcome {
 }
 
 /// Refuses a change of which a locked file would let only a part apply. A lock that comes later still makes it skip the file.
-fn check_whole<'a>(call: &ServerCall, state: &State, mut edits: impl Iterator<Item = &'a Edit>) -> Result<(), Failure> {
+fn check_whole<'a>(
+    call: &ServerCall,
+    state: &State,
+    mut edits: impl Iterator<Item = &'a Edit>,
+) -> Result<(), HttpError> {
     // Anybody else gets the refusal of the write, and learns nothing about the key.
     let may_write = |edit: &Edit| {
         let authorizer = call.store.local_authorizer(&call.caller);
@@ -97,7 +101,7 @@ fn check_whole<'a>(call: &ServerCall, state: &State, mut edits: impl Iterator<It
     };
     match edits.find(|edit| !call.query.has("partial") && state.meets_locked_file(edit) && may_write(edit)) {
         None => Ok(()),
-        Some(Edit { key, .. }) => Err(Failure::new(
+        Some(Edit { key, .. }) => Err(HttpError::new(
             StatusCode::CONFLICT,
             format!(
                 "A lock uses the file \"{key}\". Nothing was written: wait until it is free, or skip it with -partial"
@@ -107,15 +111,15 @@ fn check_whole<'a>(call: &ServerCall, state: &State, mut edits: impl Iterator<It
 }
 
 /// [`read_push`] for the body of a request.
-pub(super) async fn read_change(call: &ServerCall, body: Body) -> Result<(Commit, String, bool), Failure> {
+pub(super) async fn read_change(call: &ServerCall, body: Body) -> Result<(Commit, String, bool), HttpError> {
     let (prefix, cas, max_value) = (prefix(call)?, call.query.precondition("cas")?, call.context.config.max_value);
-    let body = call.read_body(body, &Limit::new("Push", limits::MAX_PUSH, "push it in parts")).await?;
+    let body = call.read_body(body, &BodyLimit::new("Push", limits::MAX_PUSH, "push it in parts")).await?;
     let is_small = body.len() <= limits::SMALL_REQUEST;
     let read = move || read_push(prefix.clone(), cas, &body, max_value);
     if is_small { call.offload().run_if_costly(read).await? } else { call.offload().run(read).await? }
 }
 
-pub(super) async fn submit(call: &ServerCall, (commit, message, is_dry): (Commit, String, bool)) -> Outcome {
+pub(super) async fn submit(call: &ServerCall, (commit, message, is_dry): (Commit, String, bool)) -> HandlerResult {
     let mut options = call.write_options()?;
     if !message.is_empty() {
         options = WriteOptions { message, ..options };
@@ -128,20 +132,25 @@ pub(super) async fn submit(call: &ServerCall, (commit, message, is_dry): (Commit
 }
 
 /// The change, its message, and whether it is only checked.
-fn read_push(prefix: Key, cas: Option<u64>, body: &[u8], max_value: usize) -> Result<(Commit, String, bool), Failure> {
+fn read_push(
+    prefix: Key,
+    cas: Option<u64>,
+    body: &[u8],
+    max_value: usize,
+) -> Result<(Commit, String, bool), HttpError> {
     let push = serde_json::from_slice(body);
     let api::Push { base, message, set, delete, draft, canary, dry_run } =
-        push.map_err(|error| Failure::bad_request(format!("Request decode failed: {}", without_values(&error))))?;
+        push.map_err(|error| HttpError::bad_request(format!("Request decode failed: {}", without_values(&error))))?;
     if draft.is_empty() && !canary.is_empty() {
-        return Err(Failure::bad_request("Missing Draft: only a draft can go to canaries, so give it a name"));
+        return Err(HttpError::bad_request("Missing Draft: only a draft can go to canaries, so give it a name"));
     }
     if draft.is_empty() && cas.is_some() {
-        return Err(Failure::bad_request("Missing Draft: cas is the revision of a draft. For the folder, use Base"));
+        return Err(HttpError::bad_request("Missing Draft: cas is the revision of a draft. For the folder, use Base"));
     }
     if message.len() > limits::MAX_MESSAGE {
-        return Err(Failure::bad_request(format!("A message has at most {} bytes: shorten it", limits::MAX_MESSAGE)));
+        return Err(HttpError::bad_request(format!("A message has at most {} bytes: shorten it", limits::MAX_MESSAGE)));
     }
-    Filter::<api::Host>::parse(&canary).map_err(|error| Failure::bad_request(error.to_string()))?;
+    Filter::<api::Host>::parse(&canary).map_err(|error| HttpError::bad_request(error.to_string()))?;
     let set =
         set.into_iter().map(|it| (it.key, Some(Value { bytes: it.value.into_boxed_slice().into(), flags: it.flags })));
     let (mut edits, mut names) = (Vec::new(), BTreeSet::new());
@@ -151,10 +160,10 @@ fn read_push(prefix: Key, cas: Option<u64>, body: &[u8], max_value: usize) -> Re
             let text = format!(
                 "Value of \"{key}\" too large: {size} bytes, the limit is {max_value} bytes (limits.kv_max_value_size)"
             );
-            return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+            return Err(HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
         }
         if !names.insert(key.clone()) {
-            return Err(Failure::bad_request(format!("\"{key}\" is in the push twice: name each key once")));
+            return Err(HttpError::bad_request(format!("\"{key}\" is in the push twice: name each key once")));
         }
         edits.push(Edit { key, value });
     }
@@ -171,12 +180,12 @@ fn without_values(error: &serde_json::Error) -> String {
     }
 }
 
-pub(super) fn written(call: &ServerCall, reply: Reply, draft: &str) -> Outcome {
+pub(super) fn written(call: &ServerCall, reply: Reply, draft: &str) -> HandlerResult {
     match reply {
         Reply::Folder(folder::Outcome::Written(revision)) => Ok(succeeded(call, revision, &Skipped::default())),
         Reply::Folder(folder::Outcome::WrittenInPart(revision, skipped)) => Ok(succeeded(call, revision, &skipped)),
         Reply::Folder(folder::Outcome::NoDraft) => Err(no_draft(&prefix(call)?, draft)),
-        Reply::Folder(folder::Outcome::OwnDraft) => Err(Failure::new(
+        Reply::Folder(folder::Outcome::OwnDraft) => Err(HttpError::new(
             StatusCode::FORBIDDEN,
             format!(
                 "{}: you have written draft {draft:?}, so another token must publish it, or without access control \
@@ -196,13 +205,13 @@ fn succeeded(call: &ServerCall, revision: u64, skipped: &Skipped) -> reply::Resp
     reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&written, call.style()))
 }
 
-pub(super) fn required(call: &ServerCall, name: &str) -> Result<String, Failure> {
+pub(super) fn required(call: &ServerCall, name: &str) -> Result<String, HttpError> {
     let value = call.query.text(name).filter(|value| !value.is_empty());
-    value.map(Into::into).ok_or_else(|| Failure::bad_request(format!("Missing parameter: ?{name}=")))
+    value.map(Into::into).ok_or_else(|| HttpError::bad_request(format!("Missing parameter: ?{name}=")))
 }
 
 /// `PUT /v1/folder/draft/:prefix`
-pub async fn publish(call: ServerCall) -> Outcome {
+pub async fn publish(call: ServerCall) -> HandlerResult {
     let (prefix, name) = (prefix(&call)?, required(&call, "name")?);
     let named = call.query.precondition("revision")?;
     let newest = |state: &State, authorizer: &Authorizer| {
@@ -215,7 +224,7 @@ pub async fn publish(call: ServerCall) -> Outcome {
         if named.is_none() && state.edits_of(draft).any(needs_review) {
             let reason =
                 "Missing parameter: ?revision= names the draft that you have reviewed, which its author can replace";
-            return Ok(Err(Failure::bad_request(reason)));
+            return Ok(Err(HttpError::bad_request(reason)));
         }
         Ok(check_whole(&call, state, state.edits_of(draft)).map(|()| draft.revision))
     };
@@ -230,13 +239,13 @@ pub async fn publish(call: ServerCall) -> Outcome {
 }
 
 /// `DELETE /v1/folder/draft/:prefix`
-pub async fn discard(call: ServerCall) -> Outcome {
+pub async fn discard(call: ServerCall) -> HandlerResult {
     change(&call, FolderChange::Discard { prefix: prefix(&call)?, name: required(&call, "name")? }).await
 }
 
 /// `PUT /v1/folder/report/:prefix`
-pub async fn report(call: ServerCall, body: Body) -> Outcome {
-    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
+pub async fn report(call: ServerCall, body: Body) -> HandlerResult {
+    let limit = BodyLimit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
     let api::Report { host, revision, draft, mut error } = body::json(&call, &body, Unknown::Refused)?;
     // A refusal would hide that the host has failed.
@@ -245,17 +254,17 @@ pub async fn report(call: ServerCall, body: Body) -> Outcome {
 }
 
 /// Stores or removes a report.
-fn report_of(call: &ServerCall, host: String, report: Option<Report>) -> Result<FolderChange, Failure> {
+fn report_of(call: &ServerCall, host: String, report: Option<Report>) -> Result<FolderChange, HttpError> {
     let prefix = prefix(call)?;
     match (call.query.precondition("instance")?, call.query.precondition("previous")?) {
-        (Some(0), _) | (None, Some(_)) => Err(Failure::bad_request("Invalid instance: send a random number above 0")),
+        (Some(0), _) | (None, Some(_)) => Err(HttpError::bad_request("Invalid instance: send a random number above 0")),
         (Some(instance), previous) => Ok(FolderChange::InstanceReport { prefix, host, instance, previous, report }),
         (None, None) => Ok(FolderChange::Report { prefix, host, report }),
     }
 }
 
 /// `DELETE /v1/folder/report/:prefix`
-pub async fn delete_report(call: ServerCall) -> Outcome {
+pub async fn delete_report(call: ServerCall) -> HandlerResult {
     let prefix = prefix(&call)?;
     let host = required(&call, "host")?;
     call.query.check_exclusive(&["retire", "instance"])?;

@@ -18,26 +18,26 @@ use crate::backup::{AsyncBackupDecoder, AsyncBackupEncoder};
 use crate::budget::admission::RunningRestore;
 use crate::error::Error;
 use crate::http::parameters::{FRESH, flag};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
+use crate::http::routes::{Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
 use crate::http::server::{body, reply};
-use crate::http::{Outcome, ServerCall};
+use crate::http::{HandlerResult, ServerCall};
 use crate::import::{DecodedBackup, ImportNote};
 use crate::limits;
-use crate::serve::backups::{self, Permits};
+use crate::serve::backups::{self, TransferPermits};
 use crate::store::restore::{RestoreCaller, restore_as};
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::GET,
         path: "/v1/snapshot",
         docs: "Returns a backup of the whole cluster, as one file.",
         parameters: &[FRESH],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Everything],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(save(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/snapshot",
         docs: "Replaces the cluster's data with a backup and ends all sessions; indexes never decrease.",
@@ -47,27 +47,27 @@ pub static ROUTES: &[Route] = &[
             flag("keep-token", "Keeps the token of this request, also where the backup's tokens replace all others."),
             flag("report", "Responds with the revived tokens and the delay of locks. Without it, the body is empty."),
         ]],
-        body: Content::Bytes("A backup, or a snapshot of Consul."),
+        body: RequestBodyKind::Bytes("A backup, or a snapshot of Consul."),
         needs: &[Permission::Everything],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, body| boxed(restore(call, body))),
     },
 ];
 
 /// Bounds the backups and the restores that run at a time.
 pub(crate) struct SnapshotPermits {
-    save: Permits,
-    restore: Permits,
+    save: TransferPermits,
+    restore: TransferPermits,
 }
 
 impl Default for SnapshotPermits {
     fn default() -> SnapshotPermits {
-        SnapshotPermits { save: Permits::new(limits::SNAPSHOT_DOWNLOADS), restore: Permits::new(1) }
+        SnapshotPermits { save: TransferPermits::new(limits::SNAPSHOT_DOWNLOADS), restore: TransferPermits::new(1) }
     }
 }
 
 /// `GET /v1/snapshot`
-pub async fn save(call: ServerCall) -> Outcome {
+pub async fn save(call: ServerCall) -> HandlerResult {
     let options = call.query.freshness()?;
     let (store, permits) = (call.store.unchecked(), &call.context.backups.save);
     // The state is read after the wait, so it is not older than needed.
@@ -88,7 +88,7 @@ pub async fn save(call: ServerCall) -> Outcome {
 }
 
 /// `PUT /v1/snapshot`. The gate has checked the token.
-pub async fn restore(call: ServerCall, mut body: Body) -> Outcome {
+pub async fn restore(call: ServerCall, mut body: Body) -> HandlerResult {
     let store = call.store.unchecked();
     let world = store.world();
     let (keep_token, has_report) = (call.query.switch("keep-token")?, call.query.switch("report")?);

@@ -8,9 +8,9 @@ use http_body_util::BodyExt;
 use crate::backup::AsyncBackupDecoder;
 use crate::budget::admission::RunningRestore;
 use crate::error::{Error, Result};
-use crate::http::server::reply::Failure;
+use crate::http::server::reply::HttpError;
 use crate::limits;
-use crate::serve::backups::Credit;
+use crate::serve::backups::TransferTimeCredit;
 use crate::world::World;
 
 /// Feeds a body to a decoder.
@@ -19,8 +19,8 @@ pub async fn receive(
     body: &mut Body,
     decoder: &mut AsyncBackupDecoder,
     restore: &RunningRestore,
-) -> Result<(), Failure> {
-    let mut credit = Credit::new();
+) -> Result<(), HttpError> {
+    let mut credit = TransferTimeCredit::new();
     while let Some(piece) = next(world, body, &mut credit).await? {
         restore.admit_piece().map_err(Error::from)?;
         decoder.feed(piece).await?;
@@ -28,7 +28,7 @@ pub async fn receive(
     Ok(())
 }
 
-async fn next(world: &World, body: &mut Body, credit: &mut Credit) -> Result<Option<Bytes>, Failure> {
+async fn next(world: &World, body: &mut Body, credit: &mut TransferTimeCredit) -> Result<Option<Bytes>, HttpError> {
     let began = world.clock.now();
     let Some(frame) = world.timeout(credit.timeout(), body.frame()).await else {
         let (pause, rate) = (limits::BODY_TIMEOUT.as_secs(), limits::UPLOAD_RATE);
@@ -36,9 +36,9 @@ async fn next(world: &World, body: &mut Body, credit: &mut Credit) -> Result<Opt
             "Backup not received in time: it needs {rate} bytes a second, and no pause of {pause} s. Copy the file to a \
              host near the servers"
         );
-        return Err(Failure::new(StatusCode::REQUEST_TIMEOUT, text));
+        return Err(HttpError::new(StatusCode::REQUEST_TIMEOUT, text));
     };
-    let frame = frame.transpose().map_err(|_| Failure::bad_request("Backup ended early or is malformed"))?;
+    let frame = frame.transpose().map_err(|_| HttpError::bad_request("Backup ended early or is malformed"))?;
     // Trailers are ignored.
     let piece = frame.map(|frame| frame.into_data().unwrap_or_default());
     credit.record(world.clock.now().since(began), piece.as_ref().map_or(0, Bytes::len));

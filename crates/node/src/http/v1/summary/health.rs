@@ -6,51 +6,51 @@ use std::sync::Arc;
 use crate::acl::Authorizer;
 use crate::api::summary::{self as api, Health};
 use crate::convert::to_api;
-use crate::http::v1::visible::Visible;
+use crate::http::v1::visible::RowAuthorizer;
 use crate::limits;
 use crate::state::Catalog;
 use crate::state::catalog::{Check, CheckRow, ServiceRow, Status};
 
 /// A status that tells a planned maintenance from a failure. It is the worst one, because it explains any other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Condition {
+pub(super) enum HealthCondition {
     Checked(Status),
     Maintenance,
 }
 
-impl Condition {
-    const PASSING: Condition = Condition::Checked(Status::Passing);
+impl HealthCondition {
+    const PASSING: HealthCondition = HealthCondition::Checked(Status::Passing);
 
-    pub fn of(check: &Check) -> Condition {
+    pub fn of(check: &Check) -> HealthCondition {
         let is_planned = check.is_maintenance() && check.status == Status::Critical;
-        if is_planned { Condition::Maintenance } else { Condition::Checked(check.status) }
+        if is_planned { HealthCondition::Maintenance } else { HealthCondition::Checked(check.status) }
     }
 
     pub fn status(self) -> Status {
         match self {
-            Condition::Checked(status) => status,
-            Condition::Maintenance => Status::Critical,
+            HealthCondition::Checked(status) => status,
+            HealthCondition::Maintenance => Status::Critical,
         }
     }
 }
 
 /// The instances of a service taken together.
 #[derive(Default)]
-pub(super) struct Offer<'a> {
+pub(super) struct ServiceRollup<'a> {
     pub instances: Health,
     pub tags: BTreeSet<&'a str>,
 }
 
-impl Offer<'_> {
+impl ServiceRollup<'_> {
     /// A service is critical only if all its instances are.
-    pub fn condition(&self) -> Condition {
+    pub fn condition(&self) -> HealthCondition {
         match self.instances {
-            Health { warning: 0, critical: 0, .. } => Condition::PASSING,
+            Health { warning: 0, critical: 0, .. } => HealthCondition::PASSING,
             Health { passing: 0, warning: 0, critical, maintenance } if maintenance == critical => {
-                Condition::Maintenance
+                HealthCondition::Maintenance
             }
-            Health { passing: 0, warning: 0, .. } => Condition::Checked(Status::Critical),
-            _ => Condition::Checked(Status::Warning),
+            Health { passing: 0, warning: 0, .. } => HealthCondition::Checked(Status::Critical),
+            _ => HealthCondition::Checked(Status::Warning),
         }
     }
 }
@@ -60,11 +60,11 @@ pub(super) fn offers<'a>(
     catalog: &'a Catalog,
     authorizer: &Authorizer,
     wanted: impl FnMut(&&Arc<ServiceRow>) -> bool,
-) -> BTreeMap<&'a str, Offer<'a>> {
-    let mut visible = Visible::new(authorizer);
-    let mut offered: BTreeMap<&str, Offer<'_>> = BTreeMap::new();
+) -> BTreeMap<&'a str, ServiceRollup<'a>> {
+    let mut visible = RowAuthorizer::new(authorizer);
+    let mut offered: BTreeMap<&str, ServiceRollup<'_>> = BTreeMap::new();
     // The instances of a node follow each other, so its checks are visited once.
-    let (mut node, mut of_node) = ("", Condition::PASSING);
+    let (mut node, mut of_node) = ("", HealthCondition::PASSING);
     for row in catalog.all_services().filter(|row| visible.instance(row)).filter(wanted) {
         if node != row.node_name {
             (node, of_node) = (&row.node_name, condition_of(catalog, &row.node_name, ""));
@@ -77,18 +77,22 @@ pub(super) fn offers<'a>(
 }
 
 /// The worst status of an instance's own checks, or of a node's if the id is empty.
-pub(super) fn condition_of(catalog: &Catalog, node: &str, service_id: &str) -> Condition {
-    catalog.own_checks(node, service_id).map(|row| Condition::of(&row.check)).max().unwrap_or(Condition::PASSING)
+pub(super) fn condition_of(catalog: &Catalog, node: &str, service_id: &str) -> HealthCondition {
+    catalog
+        .own_checks(node, service_id)
+        .map(|row| HealthCondition::of(&row.check))
+        .max()
+        .unwrap_or(HealthCondition::PASSING)
 }
 
-pub(super) fn health(all: impl Iterator<Item = Condition>) -> Health {
+pub(super) fn health(all: impl Iterator<Item = HealthCondition>) -> Health {
     let mut health = Health::default();
     all.for_each(|condition| count(&mut health, condition));
     health
 }
 
-fn count(health: &mut Health, condition: Condition) {
-    health.maintenance += usize::from(condition == Condition::Maintenance);
+fn count(health: &mut Health, condition: HealthCondition) {
+    health.maintenance += usize::from(condition == HealthCondition::Maintenance);
     *match condition.status() {
         Status::Passing => &mut health.passing,
         Status::Warning => &mut health.warning,

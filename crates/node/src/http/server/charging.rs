@@ -1,8 +1,8 @@
 //! Charges responses to their clients until they are sent, because slow clients must not use up the memory that the
 //! state needs.
 //!
-//! A response that is whole is made with [`make`]. Every other one passes [`metered`]. A [`Reservation`] pays for a
-//! body while it is being built.
+//! A response that is whole is made with [`make`]. Every other one passes [`metered`]. A [`MemoryReservation`] pays for
+//! a body while it is being built.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -14,7 +14,7 @@ use futures_util::future::BoxFuture;
 use http_body_util::BodyExt;
 use hyper::body::{Body as _, Frame, SizeHint};
 
-use super::reply::{Failure, Response};
+use super::reply::{HttpError, Response};
 use crate::budget::BudgetResource::{self, Responses};
 use crate::budget::{BudgetAccount, BudgetPermit};
 use crate::limits;
@@ -22,14 +22,14 @@ use crate::serve::body::{with_permit, with_whole_permit};
 
 /// Marks a response that has its permit.
 #[derive(Clone)]
-pub struct Charged;
+pub struct ChargedMarker;
 
 /// Makes a response that can be made again, as reads can. If the client's share has no capacity for it, it is dropped,
 /// and made again when there is. So waiting responses use no memory.
 ///
 /// # Errors
 /// 503 if there is no capacity for [`limits::BUDGET_WAIT`].
-pub async fn make(account: &BudgetAccount, make: impl Fn() -> Response) -> Result<Response, Failure> {
+pub async fn make(account: &BudgetAccount, make: impl Fn() -> Response) -> Result<Response, HttpError> {
     make_with(account, || std::future::ready(Ok(make()))).await
 }
 
@@ -37,13 +37,13 @@ pub async fn make(account: &BudgetAccount, make: impl Fn() -> Response) -> Resul
 ///
 /// # Errors
 /// The same, and those of `make`.
-pub async fn make_with<F>(account: &BudgetAccount, make: impl Fn() -> F) -> Result<Response, Failure>
+pub async fn make_with<F>(account: &BudgetAccount, make: impl Fn() -> F) -> Result<Response, HttpError>
 where
-    F: Future<Output = Result<Response, Failure>>,
+    F: Future<Output = Result<Response, HttpError>>,
 {
     let size = {
         let response = make().await?;
-        if response.extensions().get::<Charged>().is_some() {
+        if response.extensions().get::<ChargedMarker>().is_some() {
             return Ok(response);
         }
         let size = size(&response);
@@ -60,28 +60,28 @@ fn size(response: &Response) -> usize {
     usize::try_from(response.body().size_hint().lower()).unwrap_or(usize::MAX)
 }
 
-fn charged(response: Response, permit: BudgetPermit) -> Result<Response, Failure> {
-    if size(&response) <= limits::UNCOUNTED_BYTES || response.extensions().get::<Charged>().is_some() {
+fn charged(response: Response, permit: BudgetPermit) -> Result<Response, HttpError> {
+    if size(&response) <= limits::UNCOUNTED_BYTES || response.extensions().get::<ChargedMarker>().is_some() {
         return Ok(response);
     }
     let (mut head, body) = response.into_parts();
     let whole = body.collect().now_or_never().and_then(Result::ok);
-    let whole = whole.ok_or_else(|| Failure::internal("bug: an answer is not in memory"))?;
-    head.extensions.insert(Charged);
+    let whole = whole.ok_or_else(|| HttpError::internal("bug: an answer is not in memory"))?;
+    head.extensions.insert(ChargedMarker);
     Ok(Response::from_parts(head, Body::from(with_permit(whole.to_bytes(), permit))))
 }
 
 /// Charges memory that grows, one step after the other. Its first chunk is free.
-pub struct Reservation {
+pub struct MemoryReservation {
     account: BudgetAccount,
     resource: BudgetResource,
     bytes: usize,
     permits: Vec<BudgetPermit>,
 }
 
-impl Reservation {
-    pub fn new(account: &BudgetAccount, resource: BudgetResource) -> Reservation {
-        Reservation { account: account.clone(), resource, bytes: 0, permits: Vec::new() }
+impl MemoryReservation {
+    pub fn new(account: &BudgetAccount, resource: BudgetResource) -> MemoryReservation {
+        MemoryReservation { account: account.clone(), resource, bytes: 0, permits: Vec::new() }
     }
 
     /// What it has charged.
@@ -120,29 +120,29 @@ impl Reservation {
 pub fn metered(response: Response, account: BudgetAccount, wait: BudgetPermit, is_read: bool) -> Response {
     let exact = response.body().size_hint().exact();
     if exact.is_some_and(|size| size <= limits::UNCOUNTED_BYTES as u64)
-        || response.extensions().get::<Charged>().is_some()
+        || response.extensions().get::<ChargedMarker>().is_some()
     {
         return response;
     }
     if is_read && size(&response) > limits::CONNECTION_ALLOWANCE_BYTES && !account.has_capacity(Responses) {
-        return Failure::from(account.refuse(Responses)).into_response();
+        return HttpError::from(account.refuse(Responses)).into_response();
     }
-    response.map(|body| Body::new(Metered { body, account, capacity_wait: None, _wait: wait }))
+    response.map(|body| Body::new(MeteredBody { body, account, capacity_wait: None, _wait: wait }))
 }
 
-struct Metered {
+struct MeteredBody {
     body: Body,
     account: BudgetAccount,
     capacity_wait: Option<BoxFuture<'static, ()>>,
     _wait: BudgetPermit,
 }
 
-impl hyper::body::Body for Metered {
+impl hyper::body::Body for MeteredBody {
     type Data = Bytes;
     type Error = axum::Error;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
-        let Metered { body, account, capacity_wait, .. } = &mut *self;
+        let MeteredBody { body, account, capacity_wait, .. } = &mut *self;
         if let Some(waiting) = capacity_wait {
             ready!(waiting.poll_unpin(cx));
             *capacity_wait = None;
