@@ -47,7 +47,7 @@ unsafe extern "C" {
 
 static HEAP: OnceLock<Heap> = OnceLock::new();
 
-pub struct Allocator;
+pub struct MimallocAllocator;
 
 /// The first allocation comes before `main`, while the process has one thread.
 #[inline]
@@ -92,7 +92,7 @@ unsafe extern "C" fn set_committed(
 }
 
 // SAFETY: each method passes its arguments on to `MiMalloc`, which has the same contract.
-unsafe impl GlobalAlloc for Allocator {
+unsafe impl GlobalAlloc for MimallocAllocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         prepare();

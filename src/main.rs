@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 #[cfg(feature = "mimalloc")]
 #[global_allocator]
-static ALLOCATOR: allocator::Allocator = allocator::Allocator;
+static ALLOCATOR: allocator::MimallocAllocator = allocator::MimallocAllocator;
 
 fn main() -> ExitCode {
     quorate::cli::main()

@@ -21,18 +21,18 @@ pub fn truth(text: &str) -> Result<bool, &'static str> {
 }
 
 /// A command line for clap, and what the user has typed for it.
-pub struct Line {
+pub struct CommandLine {
     pub translated: Vec<OsString>,
     /// The words that name the command, such as `kv put`.
     pub path: String,
     pub command: Command,
     /// The flags that have values.
-    pub flags: Vec<Flag>,
+    pub flags: Vec<TypedFlag>,
     /// The words after the flags, with any `--`.
     pub arguments: Vec<OsString>,
 }
 
-pub struct Flag {
+pub struct TypedFlag {
     /// Without dashes, and never an alias.
     pub name: String,
     pub value: OsString,
@@ -41,10 +41,11 @@ pub struct Flag {
 }
 
 /// Translates a command line. Its first element is the name of the program.
-pub fn normalize(root: &Command, args: Vec<OsString>) -> Line {
+pub fn normalize(root: &Command, args: Vec<OsString>) -> CommandLine {
     let mut args = args.into_iter();
     let translated = args.next().into_iter().collect();
-    let mut line = Line { translated, path: String::new(), command: built(root), flags: vec![], arguments: vec![] };
+    let mut line =
+        CommandLine { translated, path: String::new(), command: built(root), flags: vec![], arguments: vec![] };
     let mut command = root;
     while let Some(arg) = args.next() {
         let text = arg.to_str().unwrap_or_default();
@@ -100,7 +101,7 @@ fn without_days(text: &str) -> Option<String> {
     Some(GoDuration(hours.checked_mul(24)?.checked_add(rest)?).to_string())
 }
 
-impl Line {
+impl CommandLine {
     /// Whether a flag is given, and is no switch that is turned off.
     pub fn has_flag(&self, name: &str) -> bool {
         let mut flags = self.translated.iter().take_while(|word| *word != "--").map(|word| word.to_string_lossy());
@@ -133,7 +134,7 @@ impl Line {
                     Some(duration) if is_duration => self.translated.push(format!("--{name}={duration}").into()),
                     _ => self.translated.push(whole),
                 }
-                self.flags.extend(value.map(|value| Flag { name: name.to_owned(), value, is_separate }));
+                self.flags.extend(value.map(|value| TypedFlag { name: name.to_owned(), value, is_separate }));
             }
         }
     }

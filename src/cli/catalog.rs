@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 use super::table::columns;
 use crate::client::catalog::{CatalogService, Filter, Node, Service};
@@ -18,19 +18,19 @@ use crate::client::catalog::{CatalogService, Filter, Node, Service};
     quorate catalog nodes -service=web -detailed\n  \
     quorate catalog services -tags\n  \
     quorate catalog datacenters")]
-pub enum Catalog {
+pub enum CatalogSubcommand {
     /// Lists the datacenters
-    Datacenters(Datacenters),
+    Datacenters(CatalogDatacentersArgs),
     /// Lists nodes
-    Nodes(Nodes),
+    Nodes(CatalogNodesArgs),
     /// Lists the names of services
-    Services(Services),
+    Services(CatalogServicesArgs),
 }
 
 /// Lists the datacenters
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate catalog datacenters")]
-pub struct Datacenters {
+pub struct CatalogDatacentersArgs {
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -41,7 +41,7 @@ pub struct Datacenters {
     quorate catalog nodes\n  \
     quorate catalog nodes -service=web           nodes with an instance of this service\n  \
     quorate catalog nodes -node-meta=rack=7 -detailed")]
-pub struct Nodes {
+pub struct CatalogNodesArgs {
     /// Show full ids, tagged addresses and metadata
     #[arg(long)]
     detailed: bool,
@@ -67,7 +67,7 @@ pub struct Nodes {
     quorate catalog services\n  \
     quorate catalog services -tags\n  \
     quorate catalog services -node=web-1")]
-pub struct Services {
+pub struct CatalogServicesArgs {
     /// Only services on the node with this name or id
     #[arg(long)]
     node: Option<String>,
@@ -88,19 +88,19 @@ fn label(text: &str) -> Result<(String, String), &'static str> {
     }
 }
 
-pub async fn run(cx: &mut Context, catalog: Catalog) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, catalog: CatalogSubcommand) -> anyhow::Result<ExitCode> {
     match catalog {
-        Catalog::Datacenters(list) => {
+        CatalogSubcommand::Datacenters(list) => {
             let names = list.http.client(cx).await?.catalog_datacenters(&list.http.read_options()).await?;
             cx.print(&names, |out| names.iter().try_for_each(|name| writeln!(out, "{name}")))?;
         }
-        Catalog::Nodes(list) => nodes(cx, list).await?,
-        Catalog::Services(list) => services(cx, list).await?,
+        CatalogSubcommand::Nodes(list) => nodes(cx, list).await?,
+        CatalogSubcommand::Services(list) => services(cx, list).await?,
     }
     Ok(ExitCode::SUCCESS)
 }
 
-async fn nodes(cx: &mut Context, list: Nodes) -> anyhow::Result<()> {
+async fn nodes(cx: &mut CliContext, list: CatalogNodesArgs) -> anyhow::Result<()> {
     let (client, options) = (list.http.client(cx).await?, list.http.read_options());
     let filter = list.filter.iter().fold(on_nodes(&list.node_meta), |filter, text| filter.expression(text));
     let filter = list.near.iter().fold(filter, |filter, node| filter.near(node));
@@ -157,7 +157,7 @@ fn cells(node: &Node, detailed: bool) -> Vec<String> {
     cells
 }
 
-async fn services(cx: &mut Context, list: Services) -> anyhow::Result<()> {
+async fn services(cx: &mut CliContext, list: CatalogServicesArgs) -> anyhow::Result<()> {
     let (client, options) = (list.http.client(cx).await?, list.http.read_options());
     let mut services: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     let filter = on_nodes(&list.node_meta);

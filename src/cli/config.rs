@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use quorate_api::hcl;
 use serde_json::{Value, json};
 
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 use super::output::API_INDENT;
 use crate::api::config_entry::ConfigEntry;
@@ -18,19 +18,19 @@ use crate::api::config_entry::ConfigEntry;
     quorate config write web.hcl\n  \
     quorate config list -kind=service-intentions\n  \
     quorate config read -kind=service-defaults -name=web")]
-pub enum Config {
+pub enum ConfigSubcommand {
     /// Creates or replaces a config entry
-    Write(Write),
+    Write(ConfigWriteArgs),
     /// Prints a config entry as JSON
-    Read(Read),
+    Read(ConfigReadArgs),
     /// Lists the names of the config entries of one kind
-    List(List),
+    List(ConfigListArgs),
     /// Deletes a config entry
-    Delete(Delete),
+    Delete(ConfigDeleteArgs),
 }
 
 #[derive(Args)]
-struct Cas {
+struct CasFlags {
     /// Check-and-set: proceed only if the entry has not changed since -modify-index
     #[arg(long)]
     cas: bool,
@@ -39,7 +39,7 @@ struct Cas {
     modify_index: Option<u64>,
 }
 
-impl Cas {
+impl CasFlags {
     fn index(&self) -> Option<u64> {
         self.cas.then(|| self.modify_index.unwrap_or(0))
     }
@@ -50,9 +50,9 @@ impl Cas {
 #[command(after_help = "Examples:\n  \
     quorate config write web.hcl\n  \
     echo '{\"Kind\": \"service-defaults\", \"Name\": \"web\", \"Protocol\": \"http\"}' | quorate config write -")]
-pub struct Write {
+pub struct ConfigWriteArgs {
     #[command(flatten)]
-    cas: Cas,
+    cas: CasFlags,
     /// A file in HCL or JSON, or - for standard input
     file: String,
     #[command(flatten)]
@@ -62,7 +62,7 @@ pub struct Write {
 /// Prints a config entry as JSON
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate config read -kind=proxy-defaults -name=global")]
-pub struct Read {
+pub struct ConfigReadArgs {
     /// The kind of the entry, such as service-defaults
     #[arg(long)]
     kind: String,
@@ -76,7 +76,7 @@ pub struct Read {
 /// Lists the names of the config entries of one kind
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate config list -kind=service-defaults")]
-pub struct List {
+pub struct ConfigListArgs {
     /// The kind of the entries, such as service-defaults
     #[arg(long)]
     kind: String,
@@ -92,7 +92,7 @@ pub struct List {
 #[command(after_help = "Examples:\n  \
     quorate config delete -kind=service-defaults -name=web\n  \
     quorate config delete -filename=web.hcl")]
-pub struct Delete {
+pub struct ConfigDeleteArgs {
     /// The kind of the entry, such as service-defaults
     #[arg(long, requires = "name", required_unless_present = "filename")]
     kind: Option<String>,
@@ -103,24 +103,24 @@ pub struct Delete {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["kind", "name"])]
     filename: Option<String>,
     #[command(flatten)]
-    cas: Cas,
+    cas: CasFlags,
     #[command(flatten)]
     http: HttpFlags,
 }
 
 /// The document in a file, or in standard input for `-`.
-pub(super) async fn document(cx: &mut Context, file: &str) -> anyhow::Result<Value> {
+pub(super) async fn document(cx: &mut CliContext, file: &str) -> anyhow::Result<Value> {
     let text = cx.hcl_text(&if file == "-" { file.into() } else { format!("@{file}") }).await?;
     hcl::parse(&text).map_err(|reason| anyhow!("{file}: {reason}"))
 }
 
-async fn entry_in(cx: &mut Context, file: &str) -> anyhow::Result<ConfigEntry> {
+async fn entry_in(cx: &mut CliContext, file: &str) -> anyhow::Result<ConfigEntry> {
     ConfigEntry::read(document(cx, file).await?).with_context(|| file.to_owned())
 }
 
-pub async fn run(cx: &mut Context, config: Config) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, config: ConfigSubcommand) -> anyhow::Result<ExitCode> {
     match config {
-        Config::Write(write) => {
+        ConfigSubcommand::Write(write) => {
             let (entry, client) = (entry_in(cx, &write.file).await?, write.http.client(cx).await?);
             if !client.set_config_entry(&entry.shown((0, 0)), write.cas.index()).await? {
                 bail!("Config entry not updated: {}/{} has another ModifyIndex", entry.kind, entry.name);
@@ -128,11 +128,11 @@ pub async fn run(cx: &mut Context, config: Config) -> anyhow::Result<ExitCode> {
             let written = json!({ "Kind": entry.kind, "Name": entry.name });
             cx.print(&written, |out| writeln!(out, "Config entry written: {}/{}", entry.kind, entry.name))?;
         }
-        Config::Read(read) => {
+        ConfigSubcommand::Read(read) => {
             let entry = read.http.client(cx).await?.config_entry(&read.kind, &read.name).await?;
             cx.write_json(API_INDENT, &entry)?;
         }
-        Config::List(list) => {
+        ConfigSubcommand::List(list) => {
             let client = list.http.client(cx).await?;
             let entries = match &list.filter {
                 Some(filter) => client.config_entries_matching(&list.kind, filter).await?,
@@ -144,7 +144,7 @@ pub async fn run(cx: &mut Context, config: Config) -> anyhow::Result<ExitCode> {
                 writeln!(cx.text_out(), "{}", entry["Name"].as_str().unwrap_or(&list.kind))?;
             }
         }
-        Config::Delete(delete) => {
+        ConfigSubcommand::Delete(delete) => {
             let (kind, name) = match &delete.filename {
                 Some(file) => entry_in(cx, file).await.map(|entry| (entry.kind, entry.name))?,
                 None => (delete.kind.unwrap_or_default(), delete.name.unwrap_or_default()),

@@ -15,14 +15,14 @@ use quorate_world::world::real::systemd::is_journal;
 
 use super::agent::JOIN_TOKEN;
 use super::fence::FENCE;
-use super::journal::Prioritized;
+use super::journal::JournalPriorityWriter;
 use super::output::JsonOutput;
-use super::target::Target;
+use super::target::CommandTarget;
 use crate::limits;
 use crate::world::World;
 use crate::world::real::Signals;
 
-pub struct Context {
+pub struct CliContext {
     pub world: World,
     /// Standard output, for text. With `-format=json` it is standard error, so print results with `print`.
     pub out: Box<dyn Write + Send>,
@@ -38,16 +38,16 @@ pub struct Context {
     /// Whether a person reads standard output and can answer on standard input.
     pub(super) is_interactive: bool,
     /// The environment variables.
-    pub var: Variables,
+    pub var: EnvLookup,
     /// Takes these bytes of the command line out of the list of processes.
     pub(super) hide_arguments: fn(&[Range<usize>]),
     /// Waits until this process has to end.
-    pub ended: Ended,
+    pub ended: StdinEndWaiter,
     /// Shared with all clients of the command. `None` once the user has been warned.
     pub(super) hidden: Option<Arc<HiddenResults>>,
     /// `None` without `-format=json`.
     pub(super) json: Option<JsonOutput>,
-    pub(super) target: Target,
+    pub(super) target: CommandTarget,
 }
 
 /// A stream for several owners.
@@ -75,21 +75,21 @@ impl Write for SharedWriter {
     }
 }
 
-type Ended = Box<dyn Fn() -> BoxFuture<'static, ()> + Send>;
+type StdinEndWaiter = Box<dyn Fn() -> BoxFuture<'static, ()> + Send>;
 
-type Variables = Box<dyn Fn(&str) -> Option<String> + Send>;
+type EnvLookup = Box<dyn Fn(&str) -> Option<String> + Send>;
 
-impl Context {
+impl CliContext {
     /// The surroundings of this process.
-    pub fn real(world: World) -> Context {
+    pub fn real(world: World) -> CliContext {
         let is_terminal = io::stdout().is_terminal();
         let is_plain = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty())
             || std::env::var("TERM").is_ok_and(|name| name == "dumb");
-        Context {
+        CliContext {
             world,
             out: Box::new(io::BufWriter::new(io::stdout())),
             err: match is_journal(io::stderr()) {
-                true => SharedWriter::new(Prioritized::new(io::stderr())),
+                true => SharedWriter::new(JournalPriorityWriter::new(io::stderr())),
                 false => SharedWriter::new(io::stderr()),
             },
             input: Box::new(io::stdin()),
@@ -103,7 +103,7 @@ impl Context {
             hide_arguments: |_| {},
             hidden: Some(Arc::default()),
             json: None,
-            target: Target::default(),
+            target: CommandTarget::default(),
             ended: Box::new(|| {
                 Box::pin(async {
                     // Without our own handlers, signals end the process.
@@ -169,26 +169,26 @@ impl Context {
         }
     }
 
-    /// Reads data as [`Context::data`] does. It must be text.
+    /// Reads data as [`CliContext::data`] does. It must be text.
     ///
     /// # Errors
-    /// As [`Context::data`].
+    /// As [`CliContext::data`].
     pub async fn text(&mut self, arg: &str) -> anyhow::Result<String> {
         quorate_base::text::decode(&self.data(arg).await?).map_err(|reason| anyhow!("{arg} {reason}"))
     }
 
-    /// Reads [`Context::text`] that is JSON, without its comments and trailing commas.
+    /// Reads [`CliContext::text`] that is JSON, without its comments and trailing commas.
     ///
     /// # Errors
-    /// As [`Context::data`].
+    /// As [`CliContext::data`].
     pub async fn json_text(&mut self, arg: &str) -> anyhow::Result<String> {
         Ok(text::strip_json_comments(&self.text(arg).await?))
     }
 
-    /// Reads [`Context::text`] that is HCL or JSON. If it is JSON, it loses its comments and trailing commas.
+    /// Reads [`CliContext::text`] that is HCL or JSON. If it is JSON, it loses its comments and trailing commas.
     ///
     /// # Errors
-    /// As [`Context::data`].
+    /// As [`CliContext::data`].
     pub async fn hcl_text(&mut self, arg: &str) -> anyhow::Result<String> {
         Ok(text::strip_comments_if_json(&self.text(arg).await?))
     }
@@ -196,7 +196,7 @@ impl Context {
     /// Reads a whole file.
     ///
     /// # Errors
-    /// As [`Context::data`].
+    /// As [`CliContext::data`].
     pub async fn file(&self, path: &Path) -> anyhow::Result<Vec<u8>> {
         self.world
             .disk

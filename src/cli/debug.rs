@@ -15,7 +15,7 @@ use quorate_agent::telemetry::log::timestamp;
 use quorate_cluster::storage::small;
 use serde_json::json;
 
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 use crate::api::duration::GoDuration;
 use crate::client::http::{Http, Request};
@@ -29,7 +29,7 @@ use crate::limits;
 #[command(after_help = "Examples:\n  \
     quorate debug\n  \
     quorate debug -duration=30s -interval=5s -capture=metrics -output=slow")]
-pub struct Debug {
+pub struct DebugArgs {
     /// How long to record
     #[arg(long, default_value = "5m")]
     duration: GoDuration,
@@ -38,7 +38,7 @@ pub struct Debug {
     interval: GoDuration,
     /// What to record; can be repeated [default: all]
     #[arg(long, value_enum)]
-    capture: Vec<Target>,
+    capture: Vec<CaptureTarget>,
     /// The name of the archive, without .tar.gz [default: quorate-debug-TIME]
     #[arg(long, value_name = "PATH")]
     output: Option<PathBuf>,
@@ -47,7 +47,7 @@ pub struct Debug {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Target {
+enum CaptureTarget {
     Agent,
     Host,
     #[value(alias = "cluster")]
@@ -56,7 +56,7 @@ enum Target {
     Logs,
 }
 
-pub async fn run(cx: &mut Context, debug: Debug) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, debug: DebugArgs) -> anyhow::Result<ExitCode> {
     let (Some(duration), Some(interval)) =
         (debug.duration.to_std(), debug.interval.to_std().filter(|time| *time >= SHORTEST))
     else {
@@ -72,13 +72,13 @@ pub async fn run(cx: &mut Context, debug: Debug) -> anyhow::Result<ExitCode> {
     // Fails at once if there is no agent, or if the token may not read it.
     let agent = get(&client, "/v1/agent/self").await?;
     let (mut files, mut missing) =
-        (Vec::from_iter(wants(Target::Agent).then(|| ("agent.json".to_owned(), agent))), Vec::new());
+        (Vec::from_iter(wants(CaptureTarget::Agent).then(|| ("agent.json".to_owned(), agent))), Vec::new());
     let mut record = async |name: String, route: &str| match get(&client, route).await {
         Ok(body) => files.push((name, body)),
         Err(error) => missing.push(format!("{name}: {error}")),
     };
     for (target, name, route) in
-        [(Target::Host, "host", "/v1/agent/host"), (Target::Members, "members", "/v1/agent/members")]
+        [(CaptureTarget::Host, "host", "/v1/agent/host"), (CaptureTarget::Members, "members", "/v1/agent/members")]
     {
         if wants(target) {
             record(format!("{name}.json"), route).await;
@@ -89,7 +89,7 @@ pub async fn run(cx: &mut Context, debug: Debug) -> anyhow::Result<ExitCode> {
         for moment in (0..).map(|count| began + interval * count).take_while(|moment| *moment <= began + duration) {
             world.clock.sleep_until(moment).await;
             bar.set_position(moment.since(began).as_secs());
-            if wants(Target::Metrics) {
+            if wants(CaptureTarget::Metrics) {
                 record(
                     format!("{}/metrics.json", timestamp(world.clock.wall()).replace(':', "-")),
                     "/v1/agent/metrics",
@@ -101,7 +101,7 @@ pub async fn run(cx: &mut Context, debug: Debug) -> anyhow::Result<ExitCode> {
     };
     let (mut log, mut log_error) = (Vec::new(), None);
     let logs = async {
-        if wants(Target::Logs) {
+        if wants(CaptureTarget::Logs) {
             log_error = follow(&client, &mut log).await.err();
         }
         std::future::pending().await
@@ -109,7 +109,7 @@ pub async fn run(cx: &mut Context, debug: Debug) -> anyhow::Result<ExitCode> {
     tokio::select! { () = metrics => {}, () = logs => {}, () = (cx.ended)() => {} }
     bar.finish_and_clear();
     missing.extend(log_error.map(|error| format!("quorate.log: {error}")));
-    files.extend(wants(Target::Logs).then(|| ("quorate.log".into(), log.into())));
+    files.extend(wants(CaptureTarget::Logs).then(|| ("quorate.log".into(), log.into())));
     let archive = packed(&name, &files, world.clock.wall().0 / 1000)?;
     small::replace(&world, &path, |_| archive).await.with_context(|| format!("cannot write {}", path.display()))?;
     missing.iter().try_for_each(|reason| writeln!(cx.err, "Warning: the archive lacks {reason}"))?;

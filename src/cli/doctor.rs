@@ -9,7 +9,7 @@ use clap::Args;
 use clap::builder::PossibleValuesParser;
 use hyper::{Method, StatusCode};
 
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 use crate::client::http::{Http, Request};
 use crate::limits;
@@ -29,7 +29,7 @@ const UNHEALTHY: u8 = 2;
     quorate doctor -local -token-file=recovery.token\n  \
     quorate doctor -format=json -ignore=unknown_token\n\n\
     Exits with 0 if there are no problems, with 2 if there are problems, and with 1 if the checks could not run.")]
-pub struct Doctor {
+pub struct DoctorArgs {
     /// Examine only this agent; needs agent:read instead of operator:read
     #[arg(long)]
     local: bool,
@@ -41,7 +41,7 @@ pub struct Doctor {
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, doctor: Doctor) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, doctor: DoctorArgs) -> anyhow::Result<ExitCode> {
     let mut diagnosis = fetch(&doctor.http.agent_client(cx).await?, doctor.local).await?;
     diagnosis.problems.retain(|problem| !doctor.ignore.contains(&problem.kind));
     diagnosis.problems.sort_by_cached_key(|problem| {

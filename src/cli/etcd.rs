@@ -8,18 +8,18 @@ use clap::{Args, Subcommand};
 use quorate_state::state::migration::Protocol;
 use quorate_world::tls::Files;
 
-use super::context::Context;
-use super::migration::{self, Endpoint, EtcdSource, Flags, Login};
+use super::context::CliContext;
+use super::migration::{self, EtcdSource, ImportFlags, SourceEndpoint, SourceLogin};
 use crate::client::address::Address;
 
 #[derive(Subcommand)]
-pub enum Etcd {
+pub enum EtcdSubcommand {
     /// Copies the keys of a running etcd into this cluster
     ///
     /// The keys keep their revisions, versions and leases. With -follow, etcd's clients can keep running until
     /// -cutover. Without -follow, first stop all clients that write. After the import, each lease restarts with its
     /// full TTL, and this cluster continues at a higher revision than etcd's, so clients list their keys again.
-    Import(Import),
+    Import(EtcdImportArgs),
 }
 
 #[derive(Args)]
@@ -29,7 +29,7 @@ pub enum Etcd {
     quorate etcd import -cutover -prefix=/registry/ http://10.0.0.1:2379\n  \
     quorate etcd import -etcd-ca-file=ca.crt -etcd-cert=c.crt -etcd-key=c.key https://10.0.0.1:2379\n  \
     ETCDCTL_PASSWORD=… quorate etcd import -etcd-user=root http://10.0.0.1:2379")]
-pub struct Import {
+pub struct EtcdImportArgs {
     /// A file with the CA certificates that verify etcd [default: the system's CAs]
     #[arg(long, value_name = "FILE")]
     etcd_ca_file: Option<PathBuf>,
@@ -48,10 +48,10 @@ pub struct Import {
     /// The client URLs of the source etcd cluster, separated by commas
     url: String,
     #[command(flatten)]
-    flags: Flags,
+    flags: ImportFlags,
 }
 
-pub async fn run(cx: &mut Context, Etcd::Import(import): Etcd) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, EtcdSubcommand::Import(import): EtcdSubcommand) -> anyhow::Result<ExitCode> {
     let files =
         Files { ca_file: import.etcd_ca_file, ca_path: None, cert_file: import.etcd_cert, key_file: import.etcd_key };
     let mut addresses = Vec::new();
@@ -70,9 +70,9 @@ pub async fn run(cx: &mut Context, Etcd::Import(import): Etcd) -> anyhow::Result
     let mut logins = Vec::new();
     if let Some(user) = import.etcd_user {
         let password = (cx.var)("ETCDCTL_PASSWORD").context("-etcd-user needs a password in ETCDCTL_PASSWORD")?;
-        logins.push(Login::Password { user, password });
+        logins.push(SourceLogin::Password { user, password });
     }
     let scope = import.flags.scope(Protocol::Etcd, &import.prefix.unwrap_or_default())?;
-    let endpoint = Endpoint { addresses, has_certificate: files.cert_file.is_some(), logins, scope };
+    let endpoint = SourceEndpoint { addresses, has_certificate: files.cert_file.is_some(), logins, scope };
     migration::run::<EtcdSource>(cx, &import.flags, &endpoint).await
 }

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::Args;
 use serde_json::json;
 
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 
 /// Broadcasts a short message to all agents or to selected agents
@@ -17,7 +17,7 @@ use super::http_flags::HttpFlags;
     quorate event -name=deploy 1.4.2\n  \
     quorate event -name=restart -service=web -tag=canary\n  \
     quorate watch -type=event -name=deploy ./deploy.sh")]
-pub struct Event {
+pub struct EventArgs {
     /// The name of the event
     #[arg(long, required = true)]
     name: String,
@@ -37,7 +37,7 @@ pub struct Event {
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, event: Event) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, event: EventArgs) -> anyhow::Result<ExitCode> {
     let client = event.http.client(cx).await?;
     let filters = [("node", &*event.node), ("service", &*event.service), ("tag", &*event.tag)];
     let id = client.fire(&event.name, filters, event.payload.into()).await?;

@@ -10,7 +10,7 @@ use clap::Args;
 use serde_json::json;
 
 use super::argv::go_bool;
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 use crate::api::duration::GoDuration;
 use crate::api::exec::{Call, EVENT, Job, PREFIX, Word};
@@ -30,7 +30,7 @@ use crate::limits;
     quorate exec -service=web -tag=canary 'systemctl restart web'\n  \
     quorate exec -node='^db-' - <backup.sh           a script; its first line can name the interpreter\n\n\
     Exits with 0 if the command succeeded on all hosts that responded, and with 2 otherwise.")]
-pub struct Exec {
+pub struct ExecArgs {
     /// Only nodes whose name matches this regular expression
     #[arg(long, default_value = "", hide_default_value = true, value_name = "PATTERN")]
     node: String,
@@ -64,8 +64,8 @@ pub struct Exec {
     http: HttpFlags,
 }
 
-impl Exec {
-    fn job(&self, cx: &mut Context) -> anyhow::Result<Job> {
+impl ExecArgs {
+    fn job(&self, cx: &mut CliContext) -> anyhow::Result<Job> {
         let line = self.command.join(" ");
         let job = match (&*line, self.shell) {
             ("", _) => bail!("COMMAND is missing: what is to be run?"),
@@ -88,7 +88,7 @@ impl Exec {
     }
 }
 
-pub async fn run(cx: &mut Context, exec: Exec) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, exec: ExecArgs) -> anyhow::Result<ExitCode> {
     if !exec.tag.is_empty() && exec.service.is_empty() {
         bail!("-tag says which instances of a service are meant: name the service with -service");
     }
@@ -112,7 +112,7 @@ pub async fn run(cx: &mut Context, exec: Exec) -> anyhow::Result<ExitCode> {
             writeln!(cx.err, "Session {}, event {event}", call.session)?;
         }
         let (hosts, heard) = Default::default();
-        Watch { http: &http, call: &call, wait, verbose: exec.verbose, hosts, heard }.follow(cx).await
+        ExecOutputReader { http: &http, call: &call, wait, verbose: exec.verbose, hosts, heard }.follow(cx).await
     };
     let outcome = tokio::select! {
         outcome = told => outcome,
@@ -127,26 +127,26 @@ pub async fn run(cx: &mut Context, exec: Exec) -> anyhow::Result<ExitCode> {
 
 /// A host that runs the command, or has run it.
 #[derive(Default)]
-struct Host {
+struct ExecHostState {
     /// The output after the last line break. `None` before the first output.
     line: Option<Vec<u8>>,
     code: Option<i64>,
 }
 
 /// Reads the output of all hosts.
-struct Watch<'a> {
+struct ExecOutputReader<'a> {
     http: &'a Http,
     call: &'a Call,
     wait: Duration,
     verbose: bool,
-    hosts: BTreeMap<String, Host>,
+    hosts: BTreeMap<String, ExecHostState>,
     /// The keys that were already read.
     heard: BTreeSet<String>,
 }
 
-impl Watch<'_> {
+impl ExecOutputReader<'_> {
     /// Prints the output until nothing more comes.
-    async fn follow(mut self, cx: &mut Context) -> anyhow::Result<ExitCode> {
+    async fn follow(mut self, cx: &mut CliContext) -> anyhow::Result<ExitCode> {
         let clock = cx.world.clock.clone();
         let (mut last, mut index) = (clock.now(), 0);
         loop {
@@ -181,7 +181,7 @@ impl Watch<'_> {
         }
     }
 
-    async fn hear(&mut self, cx: &mut Context, word: Word, node: String, key: &str) -> anyhow::Result<()> {
+    async fn hear(&mut self, cx: &mut CliContext, word: Word, node: String, key: &str) -> anyhow::Result<()> {
         let said = match word {
             Word::Begins => Default::default(),
             Word::Prints | Word::Ended => match self.http.kv_get(key, &ReadOptions::default()).await?.data {
@@ -216,7 +216,7 @@ impl Watch<'_> {
 }
 
 /// Prints a line of output with the name of its host.
-fn print(cx: &mut Context, node: &str, line: &[u8]) -> std::io::Result<()> {
+fn print(cx: &mut CliContext, node: &str, line: &[u8]) -> std::io::Result<()> {
     cx.print_line(&json!({ "Node": node, "Output": String::from_utf8_lossy(line) }), |out| {
         write!(out, "    {node}: ")?;
         out.write_all(line)?;

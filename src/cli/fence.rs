@@ -6,8 +6,8 @@
 use anyhow::{Context as _, bail};
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 
-use super::argv::Line;
-use super::context::Context;
+use super::argv::CommandLine;
+use super::context::CliContext;
 use crate::client::kv::{Under, typed};
 
 /// The variable with the fence of a job. If it is empty beside a key, the fence was lost on the way.
@@ -69,9 +69,9 @@ fn add_flags_below(parent: &str, command: Command) -> Command {
     ])
 }
 
-impl Context {
-    /// Applies the flags of a whole command line, after [`Context::choose_target`].
-    pub(super) fn choose_fence(&mut self, line: &Line, mut matches: &ArgMatches) {
+impl CliContext {
+    /// Applies the flags of a whole command line, after [`CliContext::choose_target`].
+    pub(super) fn choose_fence(&mut self, line: &CommandLine, mut matches: &ArgMatches) {
         if !FENCED.contains(&&*line.path) {
             return;
         }

@@ -12,9 +12,9 @@ use clap::Args;
 use quorate_world::tls;
 use quorate_world::tls::{Certificates, Files, Trust, pem};
 
-use super::context::Context;
-use super::contexts::file::{self, Chosen, Saved};
-use super::target::{Effect, Scope};
+use super::context::CliContext;
+use super::contexts::file::{self, SavedContext, SelectedContext};
+use super::target::{CommandEffect, CommandScope};
 use crate::client::address::Address;
 use crate::client::http::Http;
 use crate::client::kv::{Consistency, ReadOptions};
@@ -88,7 +88,7 @@ pub struct HttpFlags {
     pub stale: bool,
     /// A command keeps its context, even if the file changes while it runs.
     #[arg(skip)]
-    chosen: OnceLock<Option<Box<Chosen>>>,
+    chosen: OnceLock<Option<Box<SelectedContext>>>,
 }
 
 impl HttpFlags {
@@ -96,7 +96,7 @@ impl HttpFlags {
     ///
     /// # Errors
     /// If the context is unknown, or its file is damaged.
-    pub(super) async fn chosen(&self, cx: &Context) -> anyhow::Result<Option<&Chosen>> {
+    pub(super) async fn chosen(&self, cx: &CliContext) -> anyhow::Result<Option<&SelectedContext>> {
         if self.chosen.get().is_none() {
             let chosen = Box::pin(self.choose(cx)).await?;
             self.chosen.get_or_init(|| chosen);
@@ -104,14 +104,14 @@ impl HttpFlags {
         Ok(self.chosen.get().and_then(|chosen| chosen.as_deref()))
     }
 
-    async fn choose(&self, cx: &Context) -> anyhow::Result<Option<Box<Chosen>>> {
+    async fn choose(&self, cx: &CliContext) -> anyhow::Result<Option<Box<SelectedContext>>> {
         let (named, explicit) =
             (self.context.clone().or_else(|| (cx.var)(CONTEXT_VARIABLE)), self.explicit_address(cx)?);
         // A script with an address of its own does not depend on the file.
         if named.is_none() && explicit.is_some() {
             return Ok(None);
         }
-        if named.is_none() && cx.target.scope == Scope::Host {
+        if named.is_none() && cx.target.scope == CommandScope::Host {
             // Nor does a command about this host.
             if let Some(name) = file::read(cx).await.unwrap_or_default().current {
                 cx.warn(&format!(
@@ -128,7 +128,7 @@ impl HttpFlags {
                 (with_scheme(cx, address)?.variable(), with_scheme(cx, chosen.address.clone())?.variable());
             if address != own {
                 // A flag wins over a variable. Between two flags or two variables, nothing says which one is meant.
-                let is_unclear = self.http_addr.is_none() && cx.target.effect == Effect::Destroys;
+                let is_unclear = self.http_addr.is_none() && cx.target.effect == CommandEffect::Destroys;
                 ensure!(
                     self.context.is_none() && !is_unclear,
                     "the context {name} has the address {own}, but {source} names {address}: give either -context or \
@@ -155,7 +155,7 @@ impl HttpFlags {
     }
 
     /// The address and the other settings that the flags and the environment give, for `quorate context add`.
-    pub(super) async fn to_save(&self, cx: &Context) -> anyhow::Result<(Option<String>, Saved)> {
+    pub(super) async fn to_save(&self, cx: &CliContext) -> anyhow::Result<(Option<String>, SavedContext)> {
         ensure!(self.context.is_none(), "give the name of the context as the last argument, without -context");
         ensure!(
             self.datacenter.as_deref().is_none_or(str::is_empty) && !self.stale,
@@ -174,7 +174,7 @@ impl HttpFlags {
             ensure!(!names.is_empty(), "{} has no CAs: put their files there", dir.display());
             authorities.extend(names.iter().map(|name| dir.join(name)));
         }
-        let mut saved = Saved { tls_server_name: self.server_name(cx), ..Saved::default() };
+        let mut saved = SavedContext { tls_server_name: self.server_name(cx), ..SavedContext::default() };
         for path in authorities {
             let text = pem::encode_certificates(&tls::certificates(&cx.world, &path).await?);
             saved.ca.get_or_insert_default().push_str(&text);
@@ -209,7 +209,7 @@ impl HttpFlags {
     ///
     /// # Errors
     /// If their file cannot be written.
-    pub(super) async fn replace_saved_token(&self, cx: &Context, new: Option<&str>) -> anyhow::Result<Vec<String>> {
+    pub(super) async fn replace_saved_token(&self, cx: &CliContext, new: Option<&str>) -> anyhow::Result<Vec<String>> {
         let (Some(old), Some(chosen)) = (self.saved_token(cx).await?, self.chosen(cx).await?) else {
             return Ok(Vec::new());
         };
@@ -231,7 +231,7 @@ impl HttpFlags {
     ///
     /// # Errors
     /// If the address is invalid or not supported, or if its certificates cannot be used.
-    pub async fn address(&self, cx: &Context) -> anyhow::Result<Address> {
+    pub async fn address(&self, cx: &CliContext) -> anyhow::Result<Address> {
         let chosen = self.chosen(cx).await?;
         let (source, address) = match (self.explicit_address(cx)?, chosen) {
             (_, Some(chosen)) => (format!("context {}", chosen.name), chosen.address.clone()),
@@ -249,7 +249,7 @@ impl HttpFlags {
         Ok(address)
     }
 
-    fn files(&self, cx: &Context) -> Files {
+    fn files(&self, cx: &CliContext) -> Files {
         let file = |flag: &Option<PathBuf>, name| flag.clone().or_else(|| (cx.var)(name).map(PathBuf::from));
         Files {
             ca_file: file(&self.ca_file, "CONSUL_CACERT"),
@@ -259,15 +259,15 @@ impl HttpFlags {
         }
     }
 
-    fn server_name(&self, cx: &Context) -> Option<String> {
+    fn server_name(&self, cx: &CliContext) -> Option<String> {
         self.tls_server_name.clone().or_else(|| (cx.var)("CONSUL_TLS_SERVER_NAME"))
     }
 
     /// The TLS settings from the flags, the environment and the context.
-    async fn tls(&self, cx: &Context, chosen: Option<&Chosen>) -> anyhow::Result<tls::Client> {
+    async fn tls(&self, cx: &CliContext, chosen: Option<&SelectedContext>) -> anyhow::Result<tls::Client> {
         let Certificates { authorities, credential } = self.files(cx).read(&cx.world).await?;
         let saved = match chosen {
-            Some(Chosen { name, saved, .. }) => saved
+            Some(SelectedContext { name, saved, .. }) => saved
                 .certificates()
                 .with_context(|| format!("the context {name:?} is damaged: remove it, and add it again"))?,
             None => Certificates::default(),
@@ -282,7 +282,7 @@ impl HttpFlags {
     }
 
     /// The address of the flag or of a variable, after the name of its source.
-    fn explicit_address(&self, cx: &Context) -> anyhow::Result<Option<(&'static str, Address)>> {
+    fn explicit_address(&self, cx: &CliContext) -> anyhow::Result<Option<(&'static str, Address)>> {
         for name in ["CONSUL_NAMESPACE", "CONSUL_PARTITION"] {
             if let Some(tenant) = (cx.var)(name).filter(|tenant| !matches!(&**tenant, "" | "default")) {
                 bail!("{name} selects {tenant:?}, but namespaces and partitions belong to Consul Enterprise: unset it");
@@ -300,7 +300,7 @@ impl HttpFlags {
     ///
     /// # Errors
     /// As [`HttpFlags::address`].
-    pub fn variables(&self, cx: &Context) -> anyhow::Result<BTreeMap<&'static str, Option<String>>> {
+    pub fn variables(&self, cx: &CliContext) -> anyhow::Result<BTreeMap<&'static str, Option<String>>> {
         let files = [
             ("CONSUL_CACERT", &self.ca_file),
             ("CONSUL_CAPATH", &self.ca_path),
@@ -339,13 +339,13 @@ impl HttpFlags {
     ///
     /// # Errors
     /// If a file cannot be read.
-    pub async fn token(&self, cx: &Context) -> anyhow::Result<Option<String>> {
+    pub async fn token(&self, cx: &CliContext) -> anyhow::Result<Option<String>> {
         let explicit = self.explicit_token(cx).await?;
         Ok(explicit.or(self.saved_token(cx).await?))
     }
 
     /// The token of the context, unless a flag or a variable names another, even an empty one.
-    async fn saved_token(&self, cx: &Context) -> anyhow::Result<Option<String>> {
+    async fn saved_token(&self, cx: &CliContext) -> anyhow::Result<Option<String>> {
         if self.token_text(cx).is_some() || self.token_file(cx).is_some() {
             return Ok(None);
         }
@@ -353,7 +353,7 @@ impl HttpFlags {
     }
 
     /// The token from the flags or the environment. Flags come first, and the environment's file last.
-    pub(super) async fn explicit_token(&self, cx: &Context) -> anyhow::Result<Option<String>> {
+    pub(super) async fn explicit_token(&self, cx: &CliContext) -> anyhow::Result<Option<String>> {
         if self.token.is_some() && self.token_file.is_some() {
             bail!("use -token or -token-file, not both");
         }
@@ -363,11 +363,11 @@ impl HttpFlags {
         Ok(Some(text.trim().to_owned()).filter(|token| !token.is_empty()))
     }
 
-    fn token_text(&self, cx: &Context) -> Option<String> {
+    fn token_text(&self, cx: &CliContext) -> Option<String> {
         self.token.clone().or_else(|| (cx.var)("CONSUL_HTTP_TOKEN")).map(|token| token.trim().into())
     }
 
-    pub(super) fn token_file(&self, cx: &Context) -> Option<PathBuf> {
+    pub(super) fn token_file(&self, cx: &CliContext) -> Option<PathBuf> {
         let variable =
             || (cx.var)("CONSUL_HTTP_TOKEN_FILE").filter(|file| !file.is_empty() && self.token_text(cx).is_none());
         self.token_file.clone().or_else(|| variable().map(PathBuf::from))
@@ -377,13 +377,13 @@ impl HttpFlags {
     ///
     /// # Errors
     /// As [`HttpFlags::address`] and [`HttpFlags::token`].
-    pub async fn client(&self, cx: &Context) -> anyhow::Result<Http> {
+    pub async fn client(&self, cx: &CliContext) -> anyhow::Result<Http> {
         let token = self.token(cx).await?;
         Ok(self.client_with(cx, token.as_deref()).await?.with_token_file(self.token_file(cx)))
     }
 
     /// The same with this token.
-    pub(super) async fn client_with(&self, cx: &Context, token: Option<&str>) -> anyhow::Result<Http> {
+    pub(super) async fn client_with(&self, cx: &CliContext, token: Option<&str>) -> anyhow::Result<Http> {
         let http = Http::new(cx.world.clone(), self.address(cx).await?, token)?.in_datacenter(self.datacenter.clone());
         let http = http.noting_hidden(cx.hidden.clone().unwrap_or_default()).with_fence(cx.fence()?);
         let http = http.with_basic_auth((cx.var)(BASIC_AUTH_VARIABLE).as_deref());
@@ -400,7 +400,7 @@ impl HttpFlags {
     ///
     /// # Errors
     /// As [`HttpFlags::client`]. Also if `-datacenter` is not that of the agent.
-    pub async fn agent_client(&self, cx: &Context) -> anyhow::Result<Http> {
+    pub async fn agent_client(&self, cx: &CliContext) -> anyhow::Result<Http> {
         let http = self.client(cx).await?;
         let Some(named) = self.datacenter.as_ref().filter(|named| !named.is_empty()) else { return Ok(http) };
         let own = agent_datacenter(&http).await.context("-datacenter: cannot find out the agent's datacenter")?;
@@ -418,7 +418,7 @@ impl HttpFlags {
 }
 
 /// CONSUL_HTTP_SSL turns on HTTPS, even if the address has no scheme.
-fn with_scheme(cx: &Context, mut address: Address) -> anyhow::Result<Address> {
+fn with_scheme(cx: &CliContext, mut address: Address) -> anyhow::Result<Address> {
     if address.tls.is_none() && switch(cx, "CONSUL_HTTP_SSL", false)? {
         address.tls = Some(Arc::default());
     }
@@ -436,7 +436,7 @@ pub(super) async fn agent_datacenter(http: &Http) -> anyhow::Result<String> {
 }
 
 /// Reads a Boolean variable.
-fn switch(cx: &Context, name: &str, default: bool) -> anyhow::Result<bool> {
+fn switch(cx: &CliContext, name: &str, default: bool) -> anyhow::Result<bool> {
     let Some(text) = (cx.var)(name) else { return Ok(default) };
     super::argv::go_bool(&text).with_context(|| format!("{name} is {text:?}: use true or false"))
 }

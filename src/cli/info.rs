@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 
 /// Prints an agent's metrics
@@ -12,12 +12,12 @@ use super::http_flags::HttpFlags;
 #[command(after_help = "Examples:\n  \
     quorate info\n  \
     quorate info -http-addr=10.0.0.2:8500 | grep -A9 raft")]
-pub struct Info {
+pub struct InfoArgs {
     #[command(flatten)]
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, command: Info) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, command: InfoArgs) -> anyhow::Result<ExitCode> {
     let stats = command.http.agent_client(cx).await?.stats().await?;
     cx.print_json(&stats)?;
     for (section, figures) in stats {

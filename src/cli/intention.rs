@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
 use super::config::document;
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 use super::services::pair;
 use super::table::columns;
@@ -21,21 +21,21 @@ use crate::client::http::Http;
     quorate intention create -deny '*' '*'\n  \
     quorate intention create web db\n  \
     quorate intention check web db")]
-pub enum Intentions {
+pub enum IntentionCommand {
     /// Allows or denies connections from one service to another
-    Create(Create),
+    Create(IntentionCreateArgs),
     /// Checks whether one service may connect to another
-    Check(Check),
+    Check(IntentionCheckArgs),
     /// Shows an intention
     #[command(after_help = "Examples:\n  quorate intention get web db")]
-    Get(One),
+    Get(IntentionIdArgs),
     /// Deletes an intention
     #[command(after_help = "Examples:\n  quorate intention delete web db")]
-    Delete(One),
+    Delete(IntentionIdArgs),
     /// Lists the intentions that apply to a service, by precedence
-    Match(Match),
+    Match(IntentionMatchArgs),
     /// Lists all intentions, by precedence
-    List(List),
+    List(IntentionListArgs),
 }
 
 /// Allows or denies connections from one service to another
@@ -45,7 +45,7 @@ pub enum Intentions {
 #[command(after_help = "Examples:\n  \
     quorate intention create web db\n  \
     quorate intention create -deny -replace web db")]
-pub struct Create {
+pub struct IntentionCreateArgs {
     /// Allow the connections; this is the default
     #[arg(long, conflicts_with = "deny")]
     allow: bool,
@@ -73,7 +73,7 @@ pub struct Create {
 /// Exits with 0 if the connection is allowed, with 1 if it is denied, and with 2 after an error.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate intention check web db")]
-pub struct Check {
+pub struct IntentionCheckArgs {
     /// The service that opens the connection
     source: String,
     /// The service that receives the connection
@@ -83,7 +83,7 @@ pub struct Check {
 }
 
 #[derive(Args)]
-pub struct One {
+pub struct IntentionIdArgs {
     /// The service that opens the connection, or the id of the intention
     source: String,
     /// The service that receives the connection
@@ -95,7 +95,7 @@ pub struct One {
 /// Lists the intentions that apply to a service, by precedence
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate intention match db\n  quorate intention match -source web")]
-pub struct Match {
+pub struct IntentionMatchArgs {
     /// List the intentions for connections from the service
     #[arg(long, conflicts_with = "destination")]
     source: bool,
@@ -111,14 +111,14 @@ pub struct Match {
 /// Lists all intentions, by precedence
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate intention list")]
-pub struct List {
+pub struct IntentionListArgs {
     #[command(flatten)]
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, intentions: Intentions) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, intentions: IntentionCommand) -> anyhow::Result<ExitCode> {
     match intentions {
-        Intentions::Create(create) => {
+        IntentionCommand::Create(create) => {
             let client = create.http.client(cx).await?;
             let intentions = create.intentions(cx).await?;
             for new in &intentions {
@@ -132,7 +132,7 @@ pub async fn run(cx: &mut Context, intentions: Intentions) -> anyhow::Result<Exi
             }
             cx.print_json(&Vec::from_iter(intentions.iter().map(sent)))?;
         }
-        Intentions::Check(check) => {
+        IntentionCommand::Check(check) => {
             let asked =
                 async { anyhow::Ok(check.http.client(cx).await?.is_allowed(&check.source, &check.destination).await?) };
             return match asked.await {
@@ -144,7 +144,7 @@ pub async fn run(cx: &mut Context, intentions: Intentions) -> anyhow::Result<Exi
                 Err(error) => Ok(writeln!(cx.err, "Error! {error:#}").map(|()| ExitCode::from(2))?),
             };
         }
-        Intentions::Get(one) => {
+        IntentionCommand::Get(one) => {
             let own = one.find(&one.http.client(cx).await?).await?;
             cx.print_json(&own)?;
             let known = [("Source", own.source_name), ("Destination", own.destination_name), ("Action", own.action)];
@@ -154,7 +154,7 @@ pub async fn run(cx: &mut Context, intentions: Intentions) -> anyhow::Result<Exi
             let rows = fields.map(|(name, value)| vec![format!("{name}:"), value]).chain(meta);
             write!(cx.text_out(), "{}", columns(&Vec::from_iter(rows)))?;
         }
-        Intentions::Delete(one) => {
+        IntentionCommand::Delete(one) => {
             let client = one.http.client(cx).await?;
             let (source, destination) = match &one.destination {
                 Some(destination) => (one.source.clone(), destination.clone()),
@@ -164,12 +164,12 @@ pub async fn run(cx: &mut Context, intentions: Intentions) -> anyhow::Result<Exi
             let deleted = json!({ "SourceName": source, "DestinationName": destination });
             cx.print(&deleted, |out| writeln!(out, "Intention deleted."))?;
         }
-        Intentions::Match(matching) => {
+        IntentionCommand::Match(matching) => {
             let by = if matching.source { "source" } else { "destination" };
             let intentions = matching.http.client(cx).await?.matching_intentions(by, &matching.service).await?;
             cx.print(&intentions, |out| intentions.iter().try_for_each(|own| writeln!(out, "{own}")))?;
         }
-        Intentions::List(list) => {
+        IntentionCommand::List(list) => {
             let row = |own: Intention| {
                 vec![own.id, own.source_name, own.action, own.destination_name, own.precedence.to_string()]
             };
@@ -189,8 +189,8 @@ fn sent(intention: &Intention) -> Value {
     json!({ "SourceName": source_name, "DestinationName": destination_name, "Action": action })
 }
 
-impl Create {
-    async fn intentions(&self, cx: &mut Context) -> anyhow::Result<Vec<Intention>> {
+impl IntentionCreateArgs {
+    async fn intentions(&self, cx: &mut CliContext) -> anyhow::Result<Vec<Intention>> {
         let mut all = Vec::new();
         match &self.names[..] {
             files if self.file => {
@@ -213,7 +213,7 @@ impl Create {
     }
 }
 
-impl One {
+impl IntentionIdArgs {
     async fn find(&self, client: &Http) -> anyhow::Result<Intention> {
         Ok(match &self.destination {
             Some(destination) => client.intention(&self.source, destination).await?,

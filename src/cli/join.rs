@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::Args;
 use serde_json::json;
 
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 
 /// Makes an agent join a cluster
@@ -17,7 +17,7 @@ use super::http_flags::HttpFlags;
     quorate join 10.0.0.1 10.0.0.2:8301\n  \
     quorate join -wan 198.51.100.7       a server of another datacenter\n\n\
     An agent with retry_join (-retry-join) in its configuration joins automatically, even after a restart.")]
-pub struct Join {
+pub struct JoinArgs {
     /// The gossip address of another agent, HOST[:PORT]
     #[arg(required = true, value_name = "ADDRESS")]
     addresses: Vec<String>,
@@ -28,7 +28,7 @@ pub struct Join {
     http: HttpFlags,
 }
 
-pub async fn join(cx: &mut Context, join: Join) -> anyhow::Result<ExitCode> {
+pub async fn join(cx: &mut CliContext, join: JoinArgs) -> anyhow::Result<ExitCode> {
     let client = join.http.agent_client(cx).await?;
     let mut joined = Vec::new();
     for address in &join.addresses {
@@ -52,12 +52,12 @@ pub async fn join(cx: &mut Context, join: Join) -> anyhow::Result<ExitCode> {
 #[command(after_help = "Examples:\n  \
     quorate leave\n  \
     quorate leave -http-addr=10.0.0.2:8500")]
-pub struct Leave {
+pub struct LeaveArgs {
     #[command(flatten)]
     http: HttpFlags,
 }
 
-pub async fn leave(cx: &mut Context, leave: Leave) -> anyhow::Result<ExitCode> {
+pub async fn leave(cx: &mut CliContext, leave: LeaveArgs) -> anyhow::Result<ExitCode> {
     leave.http.agent_client(cx).await?.leave().await?;
     cx.print(&json!({ "Left": true }), |out| writeln!(out, "Graceful leave complete"))?;
     Ok(ExitCode::SUCCESS)
@@ -71,7 +71,7 @@ pub async fn leave(cx: &mut Context, leave: Leave) -> anyhow::Result<ExitCode> {
 #[command(after_help = "Examples:\n  \
     quorate force-leave web7\n  \
     quorate force-leave -prune web7      also removes web7 from the member list")]
-pub struct ForceLeave {
+pub struct ForceLeaveArgs {
     /// The name of the node
     node: String,
     /// Also remove the node from the member list
@@ -84,7 +84,7 @@ pub struct ForceLeave {
     http: HttpFlags,
 }
 
-pub async fn force_leave(cx: &mut Context, command: ForceLeave) -> anyhow::Result<ExitCode> {
+pub async fn force_leave(cx: &mut CliContext, command: ForceLeaveArgs) -> anyhow::Result<ExitCode> {
     let client = command.http.agent_client(cx).await?;
     match command.wan {
         true => client.force_leave_wan(&command.node, command.prune).await?,

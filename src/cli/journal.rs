@@ -16,19 +16,19 @@ pub fn prefix(level: Level) -> &'static str {
 
 /// Standard error of a command that runs as a service. A line gets the priority that its first word names, and an
 /// indented line keeps that of the line before it.
-pub struct Prioritized<W> {
+pub struct JournalPriorityWriter<W> {
     stream: W,
     level: Option<Level>,
     is_within_line: bool,
 }
 
-impl<W> Prioritized<W> {
+impl<W> JournalPriorityWriter<W> {
     pub fn new(stream: W) -> Self {
-        Prioritized { stream, level: None, is_within_line: false }
+        JournalPriorityWriter { stream, level: None, is_within_line: false }
     }
 }
 
-impl<W: Write> Write for Prioritized<W> {
+impl<W: Write> Write for JournalPriorityWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let Some(piece) = bytes.split_inclusive(|byte| *byte == b'\n').next() else { return Ok(0) };
         if !self.is_within_line {
@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn only_the_beginning_of_a_line_decides() {
-        let mut err = Prioritized::new(Vec::new());
+        let mut err = JournalPriorityWriter::new(Vec::new());
         for piece in ["Warning: ", "Error! a\nplain\n  b\n", "Error! c:\n  d\n"] {
             err.write_all(piece.as_bytes()).unwrap();
         }

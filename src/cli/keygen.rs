@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use serde_json::json;
 
-use super::context::Context;
+use super::context::CliContext;
 
 /// Generates a key for encrypting the traffic between agents
 ///
@@ -17,13 +17,13 @@ use super::context::Context;
 #[command(after_help = "Examples:\n  \
     quorate keygen\n  \
     quorate agent -encrypt=$(cat cluster.key) -server -data-dir=/var/lib/quorate")]
-pub struct Keygen {
+pub struct KeygenArgs {
     /// Other arguments are ignored, as in Consul
     #[arg(hide = true)]
     rest: Vec<String>,
 }
 
-pub fn run(cx: &mut Context, _: &Keygen) -> anyhow::Result<ExitCode> {
+pub fn run(cx: &mut CliContext, _: &KeygenArgs) -> anyhow::Result<ExitCode> {
     let mut key = [0; 32];
     cx.world.entropy.fill(&mut key);
     let key = STANDARD.encode(key);

@@ -7,7 +7,7 @@ use clap::Args;
 use hyper::Method;
 use serde_json::json;
 
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 
 /// Lists and rotates the keys that encrypt the traffic between agents
@@ -21,7 +21,7 @@ use super::http_flags::HttpFlags;
     quorate keyring -use=$(cat new.key)\n  \
     quorate keyring -remove=$(cat old.key)\n\n\
     After a rotation, put the new key into the `encrypt` setting, because new agents start with that key.")]
-pub struct Keyring {
+pub struct KeyringArgs {
     /// Install a key, which agents then accept for decryption
     #[arg(long, value_name = "KEY")]
     install: Option<String>,
@@ -47,7 +47,7 @@ pub struct Keyring {
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, keyring: Keyring) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, keyring: KeyringArgs) -> anyhow::Result<ExitCode> {
     let lists = [keyring.list, keyring.list_primary];
     let changes = [
         (&keyring.install, "install", Method::POST, "Installing new gossip encryption key..."),

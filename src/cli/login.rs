@@ -11,8 +11,8 @@ use clap::Args;
 use quorate_cluster::storage::small;
 use serde_json::json;
 
-use super::context::Context;
-use super::contexts::file::{self, Chosen, ContextFile};
+use super::context::CliContext;
+use super::contexts::file::{self, ContextFile, SelectedContext};
 use super::http_flags::HttpFlags;
 use crate::api::acl::Token;
 use crate::api::login as api;
@@ -27,7 +27,7 @@ use crate::error::Error;
     quorate login -method=staff -token-sink-file=my.token\n  \
     quorate login -method=ci -bearer-token-file=job.jwt -token-sink-file=job.token\n  \
     quorate kv get -token-file=job.token web/port")]
-pub struct Login {
+pub struct LoginArgs {
     /// The name of the auth method
     #[arg(long, value_name = "NAME")]
     method: String,
@@ -57,7 +57,7 @@ pub struct Login {
 #[command(after_help = "Examples:\n  \
     quorate logout -context=prod\n  \
     quorate logout -token-file=job.token")]
-pub struct Logout {
+pub struct LogoutArgs {
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -66,7 +66,7 @@ fn pair(text: &str) -> Result<(String, String), &'static str> {
     text.split_once('=').map(|(key, value)| (key.into(), value.into())).ok_or("use KEY=VALUE")
 }
 
-pub async fn login(cx: &mut Context, login: Login) -> anyhow::Result<ExitCode> {
+pub async fn login(cx: &mut CliContext, login: LoginArgs) -> anyhow::Result<ExitCode> {
     let (http, sink) = (&login.http, login.token_sink_file.as_ref());
     // A script that names a file does not replace the token of the user's current context.
     let wants_context = http.names_context() || sink.is_none();
@@ -100,7 +100,12 @@ pub async fn login(cx: &mut Context, login: Login) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-async fn store(cx: &Context, secret: &str, sink: Option<&PathBuf>, context: Option<&Chosen>) -> anyhow::Result<()> {
+async fn store(
+    cx: &CliContext,
+    secret: &str,
+    sink: Option<&PathBuf>,
+    context: Option<&SelectedContext>,
+) -> anyhow::Result<()> {
     if let Some(path) = sink {
         let written = small::replace(&cx.world, path, |_| secret.as_bytes().to_vec()).await;
         written.with_context(|| format!("cannot write {}", path.display()))?;
@@ -115,7 +120,7 @@ async fn store(cx: &Context, secret: &str, sink: Option<&PathBuf>, context: Opti
     file::update(cx, save).await
 }
 
-pub async fn logout(cx: &mut Context, logout: Logout) -> anyhow::Result<ExitCode> {
+pub async fn logout(cx: &mut CliContext, logout: LogoutArgs) -> anyhow::Result<ExitCode> {
     let http = &logout.http;
     let outcome = Client::new(http.client(cx).await?, http.datacenter.clone(), false).logout().await;
     // A token that has expired would make every later command of its context fail.

@@ -6,7 +6,7 @@ use anyhow::bail;
 use clap::Args;
 use serde_json::json;
 
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 
 /// Starts or ends maintenance mode for a node or a service
@@ -19,7 +19,7 @@ use super::http_flags::HttpFlags;
     quorate maint -enable -reason=\"new kernel\"           the agent's whole node\n  \
     quorate maint -enable -service=web-1                 one service, by its id\n  \
     quorate maint -disable -service=web-1")]
-pub struct Maint {
+pub struct MaintArgs {
     /// Start maintenance
     #[arg(long)]
     enable: bool,
@@ -38,7 +38,7 @@ pub struct Maint {
     rest: Vec<String>,
 }
 
-pub async fn run(cx: &mut Context, maint: Maint) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, maint: MaintArgs) -> anyhow::Result<ExitCode> {
     if maint.enable && maint.disable {
         bail!("give -enable or -disable, not both");
     }

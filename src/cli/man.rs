@@ -8,18 +8,18 @@ use anyhow::Context as _;
 use clap::{Args, Command, CommandFactory};
 use clap_mangen::roff::{Roff, roman};
 
-use super::context::Context;
+use super::context::CliContext;
 use crate::world::World;
 
 /// Writes the manual pages of all commands to a directory
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate man ~/.local/share/man/man1")]
-pub struct Man {
+pub struct ManArgs {
     /// The directory; it is created if it is missing
     dir: PathBuf,
 }
 
-pub async fn run(cx: &mut Context, man: &Man) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, man: &ManArgs) -> anyhow::Result<ExitCode> {
     let made = cx.world.disk.create_shared_dir_all(&man.dir).await;
     made.with_context(|| format!("cannot make {}", man.dir.display()))?;
     let pages = pages()?;

@@ -6,7 +6,7 @@ use anyhow::bail;
 use clap::Args;
 use regex::Regex;
 
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 use super::table::columns;
 use crate::api::agent::{Member, STATUS};
@@ -19,7 +19,7 @@ use crate::api::agent::{Member, STATUS};
     quorate members -status='left|failed'\n  \
     quorate members -filter='Tags.role == consul'\n  \
     quorate members -detailed")]
-pub struct Members {
+pub struct MembersArgs {
     /// Show all tags
     #[arg(long)]
     detailed: bool,
@@ -42,7 +42,7 @@ pub struct Members {
 /// Consul's exit code if no member matches.
 const NONE_FOUND: u8 = 2;
 
-pub async fn run(cx: &mut Context, command: Members) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, command: MembersArgs) -> anyhow::Result<ExitCode> {
     if !matches!(command.segment.as_deref(), None | Some("" | "_all")) {
         bail!("-segment: there are no network segments; leave it out to list all members");
     }

@@ -75,7 +75,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::world::{World, real};
-use context::Context;
+use context::CliContext;
 
 /// A strongly consistent key-value store for configuration, service discovery, locks and leader election.
 #[derive(Parser)]
@@ -84,113 +84,113 @@ use context::Context;
     Try it:  quorate agent -dev    then    quorate kv put greeting hello")]
 struct Cli {
     #[command(subcommand)]
-    command: Command,
+    command: CliCommand,
 }
 
 #[derive(Subcommand)]
-enum Command {
+enum CliCommand {
     /// Manages access control (ACLs): policies, roles and tokens
     #[command(subcommand)]
-    Acl(Box<acl::Acl>),
+    Acl(Box<acl::AclSubcommand>),
     /// Runs a server or a client agent
-    Agent(Box<agent::Agent>),
+    Agent(Box<agent::AgentArgs>),
     /// Benchmarks an agent, or checks that no acknowledged write is lost
-    Bench(bench::Bench),
+    Bench(bench::BenchArgs),
     /// Lists the registered datacenters, nodes and services
     #[command(subcommand)]
-    Catalog(catalog::Catalog),
+    Catalog(catalog::CatalogSubcommand),
     /// Prints a completion script for a shell
-    Completion(completion::Completion),
+    Completion(completion::CompletionArgs),
     /// Manages config entries, the cluster-wide settings of the service mesh
     #[command(subcommand)]
-    Config(Box<config::Config>),
+    Config(Box<config::ConfigSubcommand>),
     /// Runs a service mesh proxy, and manages the mesh's certificate authority (CA)
     #[command(subcommand)]
-    Connect(Box<connect::Connect>),
+    Connect(Box<connect::ConnectCommand>),
     /// Saves the address, CA and token of a cluster under a name
     #[command(subcommand)]
-    Context(Box<contexts::Contexts>),
+    Context(Box<contexts::ContextCommand>),
     /// Records an agent's settings, metrics and log in an archive for a bug report
-    Debug(Box<debug::Debug>),
+    Debug(Box<debug::DebugArgs>),
     /// Lists the problems and unsafe settings of all agents, and how to fix them
-    Doctor(doctor::Doctor),
+    Doctor(doctor::DoctorArgs),
     /// Migrates keys from etcd
     #[command(subcommand)]
-    Etcd(Box<etcd::Etcd>),
+    Etcd(Box<etcd::EtcdSubcommand>),
     /// Broadcasts a short message to all agents or to selected agents
-    Event(event::Event),
+    Event(event::EventArgs),
     /// Runs a command on many hosts
-    Exec(Box<exec::Exec>),
+    Exec(Box<exec::ExecArgs>),
     /// Marks a failed node as having left the cluster
-    ForceLeave(join::ForceLeave),
+    ForceLeave(join::ForceLeaveArgs),
     /// Prints an agent's metrics
-    Info(info::Info),
+    Info(info::InfoArgs),
     /// Manages intentions, the rules that allow or deny connections between services
     #[command(subcommand)]
-    Intention(Box<intention::Intentions>),
+    Intention(Box<intention::IntentionCommand>),
     /// Makes an agent join a cluster
-    Join(join::Join),
+    Join(join::JoinArgs),
     /// Creates and revokes the tokens that add hosts to a cluster
     #[command(subcommand)]
-    JoinToken(Box<enrollment::join_token::JoinToken>),
+    JoinToken(Box<enrollment::join_token::JoinTokenCommand>),
     /// Generates a key for encrypting the traffic between agents
-    Keygen(keygen::Keygen),
+    Keygen(keygen::KeygenArgs),
     /// Lists and rotates the keys that encrypt the traffic between agents
-    Keyring(keyring::Keyring),
+    Keyring(keyring::KeyringArgs),
     /// Reads and writes the key-value store
     #[command(subcommand)]
-    Kv(Box<kv::Kv>),
+    Kv(Box<kv::KvSubcommand>),
     /// Makes an agent leave the datacenter and stop
-    Leave(join::Leave),
+    Leave(join::LeaveArgs),
     /// Runs a program while holding a distributed lock
-    Lock(Box<lock::Lock>),
+    Lock(Box<lock::LockArgs>),
     /// Logs in with a JWT or in a browser, and writes the new ACL token to a file
-    Login(Box<login::Login>),
+    Login(Box<login::LoginArgs>),
     /// Deletes an ACL token that was created by a login
-    Logout(login::Logout),
+    Logout(login::LogoutArgs),
     /// Starts or ends maintenance mode for a node or a service
-    Maint(maint::Maint),
+    Maint(maint::MaintArgs),
     /// Writes the manual pages of all commands to a directory
-    Man(man::Man),
+    Man(man::ManArgs),
     /// Lists the servers and client agents of the cluster
-    Members(members::Members),
+    Members(members::MembersArgs),
     /// Streams the log of a running agent
-    Monitor(monitor::Monitor),
+    Monitor(monitor::MonitorArgs),
     /// Manages the servers of the cluster
     #[command(subcommand)]
-    Operator(operator::Operator),
+    Operator(operator::OperatorCommand),
     /// Reloads an agent's configuration
-    Reload(reload::Reload),
+    Reload(reload::ReloadArgs),
     /// Replaces the administrator's token, the gossip key or the CA while the cluster runs
     #[command(subcommand)]
-    Rotate(Box<enrollment::rotate::Rotate>),
+    Rotate(Box<enrollment::rotate::RotateCommand>),
     /// Estimates the round-trip time between two nodes
-    Rtt(rtt::Rtt),
+    Rtt(rtt::RttArgs),
     /// Registers, removes and lists the services of an agent
     #[command(subcommand)]
-    Services(services::Services),
+    Services(services::ServicesCommand),
     /// Creates, renews and ends sessions, which hold locks
     #[command(subcommand)]
-    Session(session::Sessions),
+    Session(session::SessionSubcommand),
     /// Saves, inspects and restores backups
     #[command(subcommand)]
-    Snapshot(snapshot::Snapshot),
+    Snapshot(snapshot::SnapshotCommand),
     /// Shows on one screen whether the cluster is well
-    Status(status::Status),
+    Status(status::StatusArgs),
     /// Creates a certificate authority (CA) and TLS certificates
     #[command(subcommand)]
-    Tls(tls::Tls),
+    Tls(tls::TlsCommand),
     /// Executes several operations as one atomic transaction
-    Txn(txn::Txn),
+    Txn(txn::TxnArgs),
     /// Checks configuration files
-    Validate(validate::Validate),
+    Validate(validate::ValidateArgs),
     /// Prints the version
-    Version(version::Version),
+    Version(version::VersionArgs),
     /// Prints keys, services or other data, or runs a command whenever the data changes
-    Watch(watch::Watch),
+    Watch(watch::WatchArgs),
     /// Migrates znodes from ZooKeeper
     #[command(subcommand)]
-    Zookeeper(Box<zookeeper::ZooKeeper>),
+    Zookeeper(Box<zookeeper::ZooKeeperSubcommand>),
 }
 
 /// Runs the command of this process.
@@ -208,7 +208,7 @@ fn run_arguments() -> ExitCode {
     // Where this fails, the secrets stay visible, as the manual says of other platforms.
     let hide_arguments = |secrets: &[_]| drop(real::process::hide_arguments(secrets));
     match real::block_on(|world: World| async move {
-        run(&mut Context { hide_arguments, ..Context::real(world) }, args).await
+        run(&mut CliContext { hide_arguments, ..CliContext::real(world) }, args).await
     }) {
         Ok(code) => code,
         Err(error) => {
@@ -222,7 +222,7 @@ fn run_arguments() -> ExitCode {
 const NO_SUCH_COMMAND: u8 = 127;
 
 /// Runs a command line. Its first element is the name of the program.
-async fn run(cx: &mut Context, args: Vec<OsString>) -> ExitCode {
+async fn run(cx: &mut CliContext, args: Vec<OsString>) -> ExitCode {
     let name = args.get(1).cloned().unwrap_or_default();
     let outcome = match parse(cx, args) {
         Ok(Ok(cli)) => dispatch(cx, cli.command).await,
@@ -255,7 +255,7 @@ async fn run(cx: &mut Context, args: Vec<OsString>) -> ExitCode {
 }
 
 /// Prints the error that ends a command.
-fn report(cx: &Context, error: &anyhow::Error) {
+fn report(cx: &CliContext, error: &anyhow::Error) {
     // If standard error is closed, only the exit code is left.
     let _ = writeln!(cx.err, "Error! {error:#}{}", cure(error));
     real::process::report_failure(&format!("{error:#}"));
@@ -283,7 +283,7 @@ fn flag_like(arg: &str) -> bool {
 }
 
 /// The outer error is a slip. The inner one is clap's, which can also be the help.
-fn parse(cx: &mut Context, mut args: Vec<OsString>) -> anyhow::Result<Result<Cli, clap::Error>> {
+fn parse(cx: &mut CliContext, mut args: Vec<OsString>) -> anyhow::Result<Result<Cli, clap::Error>> {
     let typed = args.clone();
     if let Some(first) = args.get_mut(1).filter(|first| *first == "-v") {
         *first = "version".into();
@@ -305,52 +305,52 @@ fn parse(cx: &mut Context, mut args: Vec<OsString>) -> anyhow::Result<Result<Cli
     Ok(parsed)
 }
 
-async fn dispatch(cx: &mut Context, command: Command) -> anyhow::Result<ExitCode> {
+async fn dispatch(cx: &mut CliContext, command: CliCommand) -> anyhow::Result<ExitCode> {
     match command {
-        Command::Acl(acl) => acl::run(cx, *acl).await,
+        CliCommand::Acl(acl) => acl::run(cx, *acl).await,
         // Boxed, because it contains a whole node.
-        Command::Agent(agent) => Box::pin(agent::run(cx, *agent)).await,
-        Command::Bench(bench) => bench::run(cx, bench).await,
-        Command::Debug(debug) => debug::run(cx, *debug).await,
-        Command::Doctor(doctor) => doctor::run(cx, doctor).await,
-        Command::Login(login) => login::login(cx, *login).await,
-        Command::Logout(logout) => login::logout(cx, logout).await,
-        Command::Catalog(catalog) => catalog::run(cx, catalog).await,
-        Command::Completion(completion) => completion::run(cx, &completion),
-        Command::Config(config) => config::run(cx, *config).await,
-        Command::Connect(connect) => Box::pin(connect::run(cx, *connect)).await,
-        Command::Context(command) => Box::pin(contexts::run(cx, *command)).await,
-        Command::Intention(intention) => intention::run(cx, *intention).await,
-        Command::Zookeeper(zookeeper) => Box::pin(zookeeper::run(cx, *zookeeper)).await,
-        Command::Etcd(etcd) => Box::pin(etcd::run(cx, *etcd)).await,
-        Command::Event(event) => event::run(cx, event).await,
-        Command::Exec(exec) => Box::pin(exec::run(cx, *exec)).await,
-        Command::ForceLeave(command) => join::force_leave(cx, command).await,
-        Command::Info(info) => info::run(cx, info).await,
-        Command::Join(join) => join::join(cx, join).await,
-        Command::JoinToken(command) => Box::pin(enrollment::join_token::run(cx, *command)).await,
-        Command::Keygen(keygen) => keygen::run(cx, &keygen),
-        Command::Keyring(keyring) => keyring::run(cx, keyring).await,
-        Command::Kv(kv) => Box::pin(kv::run(cx, *kv)).await,
-        Command::Leave(leave) => join::leave(cx, leave).await,
-        Command::Lock(lock) => Box::pin(lock::run(cx, *lock)).await,
-        Command::Maint(maint) => maint::run(cx, maint).await,
-        Command::Man(man) => man::run(cx, &man).await,
-        Command::Members(members) => members::run(cx, members).await,
-        Command::Monitor(monitor) => monitor::run(cx, monitor).await,
-        Command::Operator(operator) => operator::run(cx, operator).await,
-        Command::Reload(reload) => reload::run(cx, reload).await,
-        Command::Rotate(command) => Box::pin(enrollment::rotate::run(cx, *command)).await,
-        Command::Rtt(rtt) => rtt::run(cx, rtt).await,
-        Command::Services(services) => services::run(cx, services).await,
-        Command::Session(session) => session::run(cx, session).await,
-        Command::Snapshot(snapshot) => snapshot::run(cx, snapshot).await,
-        Command::Status(status) => Box::pin(status::run(cx, status)).await,
-        Command::Tls(tls) => tls::run(cx, tls).await,
-        Command::Txn(txn) => txn::run(cx, txn).await,
-        Command::Validate(validate) => validate::run(cx, validate).await,
-        Command::Version(version) => version::run(cx, &version),
-        Command::Watch(watch) => watch::run(cx, watch).await,
+        CliCommand::Agent(agent) => Box::pin(agent::run(cx, *agent)).await,
+        CliCommand::Bench(bench) => bench::run(cx, bench).await,
+        CliCommand::Debug(debug) => debug::run(cx, *debug).await,
+        CliCommand::Doctor(doctor) => doctor::run(cx, doctor).await,
+        CliCommand::Login(login) => login::login(cx, *login).await,
+        CliCommand::Logout(logout) => login::logout(cx, logout).await,
+        CliCommand::Catalog(catalog) => catalog::run(cx, catalog).await,
+        CliCommand::Completion(completion) => completion::run(cx, &completion),
+        CliCommand::Config(config) => config::run(cx, *config).await,
+        CliCommand::Connect(connect) => Box::pin(connect::run(cx, *connect)).await,
+        CliCommand::Context(command) => Box::pin(contexts::run(cx, *command)).await,
+        CliCommand::Intention(intention) => intention::run(cx, *intention).await,
+        CliCommand::Zookeeper(zookeeper) => Box::pin(zookeeper::run(cx, *zookeeper)).await,
+        CliCommand::Etcd(etcd) => Box::pin(etcd::run(cx, *etcd)).await,
+        CliCommand::Event(event) => event::run(cx, event).await,
+        CliCommand::Exec(exec) => Box::pin(exec::run(cx, *exec)).await,
+        CliCommand::ForceLeave(command) => join::force_leave(cx, command).await,
+        CliCommand::Info(info) => info::run(cx, info).await,
+        CliCommand::Join(join) => join::join(cx, join).await,
+        CliCommand::JoinToken(command) => Box::pin(enrollment::join_token::run(cx, *command)).await,
+        CliCommand::Keygen(keygen) => keygen::run(cx, &keygen),
+        CliCommand::Keyring(keyring) => keyring::run(cx, keyring).await,
+        CliCommand::Kv(kv) => Box::pin(kv::run(cx, *kv)).await,
+        CliCommand::Leave(leave) => join::leave(cx, leave).await,
+        CliCommand::Lock(lock) => Box::pin(lock::run(cx, *lock)).await,
+        CliCommand::Maint(maint) => maint::run(cx, maint).await,
+        CliCommand::Man(man) => man::run(cx, &man).await,
+        CliCommand::Members(members) => members::run(cx, members).await,
+        CliCommand::Monitor(monitor) => monitor::run(cx, monitor).await,
+        CliCommand::Operator(operator) => operator::run(cx, operator).await,
+        CliCommand::Reload(reload) => reload::run(cx, reload).await,
+        CliCommand::Rotate(command) => Box::pin(enrollment::rotate::run(cx, *command)).await,
+        CliCommand::Rtt(rtt) => rtt::run(cx, rtt).await,
+        CliCommand::Services(services) => services::run(cx, services).await,
+        CliCommand::Session(session) => session::run(cx, session).await,
+        CliCommand::Snapshot(snapshot) => snapshot::run(cx, snapshot).await,
+        CliCommand::Status(status) => Box::pin(status::run(cx, status)).await,
+        CliCommand::Tls(tls) => tls::run(cx, tls).await,
+        CliCommand::Txn(txn) => txn::run(cx, txn).await,
+        CliCommand::Validate(validate) => validate::run(cx, validate).await,
+        CliCommand::Version(version) => version::run(cx, &version),
+        CliCommand::Watch(watch) => watch::run(cx, watch).await,
     }
 }
 

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 
 /// Streams the log of a running agent
@@ -17,7 +17,7 @@ use super::http_flags::HttpFlags;
     quorate monitor -log-level=debug\n  \
     quorate monitor -log-json | jq .\n\n\
     Runs until you interrupt it. Exits with 1 when the agent stops.")]
-pub struct Monitor {
+pub struct MonitorArgs {
     /// The lowest level to show: trace, debug, info, warn or error
     #[arg(long, value_name = "LEVEL", default_value = "info")]
     log_level: String,
@@ -28,7 +28,7 @@ pub struct Monitor {
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, monitor: Monitor) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, monitor: MonitorArgs) -> anyhow::Result<ExitCode> {
     let is_json = monitor.log_json || cx.is_json();
     let mut log = monitor.http.agent_client(cx).await?.log(&monitor.log_level, is_json).await?;
     while let Some(lines) = log.next().await? {

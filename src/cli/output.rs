@@ -1,7 +1,7 @@
 //! `-format=pretty|json`: adds the flag to every command, and prints a command's result in the chosen format.
 //!
 //! With `-format=json`, only JSON reaches standard output: one document, or for a stream one in each line. Whatever a
-//! command writes to [`Context::out`] then goes to standard error. Start with [`Context::print`].
+//! command writes to [`CliContext::out`] then goes to standard error. Start with [`CliContext::print`].
 
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde_json::Value;
 use serde_json::ser::{PrettyFormatter, Serializer};
 
-use super::context::Context;
+use super::context::CliContext;
 
 /// The commands that do not get the flag, each with the reason.
 const EXCEPTIONS: &[(&str, &str)] = &[
@@ -69,7 +69,7 @@ pub(super) struct JsonOutput {
     has_begun: bool,
 }
 
-impl Context {
+impl CliContext {
     /// Applies the flag of a whole command line.
     pub(super) fn choose_format(&mut self, mut matches: &ArgMatches) {
         while let Some((_, inner)) = matches.subcommand() {
@@ -95,7 +95,7 @@ impl Context {
     }
 
     /// For a command that prints its text in steps. With `-format=json` the text is dropped, and
-    /// [`Context::print_json`] takes its place.
+    /// [`CliContext::print_json`] takes its place.
     pub(super) fn text_out(&mut self) -> &mut dyn Write {
         match &mut self.json {
             Some(json) => &mut json.sink,
@@ -184,13 +184,13 @@ mod tests {
     }
 
     /// With its standard output and its standard error.
-    fn context(words: &[&str]) -> (Context, Page, Page) {
+    fn context(words: &[&str]) -> (CliContext, Page, Page) {
         let (out, err) = (Page::default(), Page::default());
-        let mut cx = Context {
+        let mut cx = CliContext {
             out: Box::new(out.clone()),
             err: SharedWriter::new(err.clone()),
             is_terminal: true,
-            ..Context::real(Fake::default().world())
+            ..CliContext::real(Fake::default().world())
         };
         cx.guard_terminals(words[1]);
         cx.choose_format(&Cli::command().try_get_matches_from(words).unwrap());

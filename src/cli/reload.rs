@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::Args;
 use serde_json::json;
 
-use super::context::Context;
+use super::context::CliContext;
 use super::doctor;
 use super::http_flags::HttpFlags;
 use crate::world::ProblemKind;
@@ -19,12 +19,12 @@ use crate::world::ProblemKind;
     quorate reload\n  \
     quorate reload -http-addr=10.0.0.1:8500\n\n\
     Exits with 1 and a message if the configuration is invalid. The agent then keeps its old configuration.")]
-pub struct Reload {
+pub struct ReloadArgs {
     #[command(flatten)]
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, reload: Reload) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, reload: ReloadArgs) -> anyhow::Result<ExitCode> {
     let client = reload.http.agent_client(cx).await?;
     client.reload().await?;
     // Consul has no such list, and the reload may have replaced the token.

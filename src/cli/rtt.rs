@@ -7,7 +7,7 @@ use clap::Args;
 use quorate_base::coordinate::Coordinate;
 use serde_json::json;
 
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 use crate::api::coordinate::{Datacenter, Place};
 use crate::client::path::Path;
@@ -21,7 +21,7 @@ use crate::client::path::Path;
     quorate rtt web-1 db-1\n  \
     quorate rtt db-1                        from the node of the agent\n  \
     quorate rtt -wan s1.dc1 s1.dc2          between servers of datacenters")]
-pub struct Rtt {
+pub struct RttArgs {
     /// Estimate between servers of different datacenters, each named as NODE.DATACENTER
     #[arg(long)]
     wan: bool,
@@ -32,7 +32,7 @@ pub struct Rtt {
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, rtt: Rtt) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, rtt: RttArgs) -> anyhow::Result<ExitCode> {
     let http = rtt.http.client(cx).await?;
     let (one, other) = match &rtt.nodes[..] {
         [one] => {

@@ -10,7 +10,7 @@ use anyhow::bail;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 use super::table::columns;
 use crate::api::agent::AgentCheck;
@@ -27,15 +27,15 @@ use quorate_agent::config::services_in;
     quorate services register web.json\n  \
     quorate services register -name=web -port=80 -tag=v1\n  \
     quorate services deregister -id=web")]
-pub enum Services {
+pub enum ServicesCommand {
     /// Lists the instances on all hosts, the failing ones first
-    Health(health::Health),
+    Health(health::ServicesHealthArgs),
     /// Lists the agent's services with their health
-    List(List),
+    List(ServicesListArgs),
     /// Registers services
-    Register(Box<Register>),
+    Register(Box<ServicesRegisterArgs>),
     /// Removes services and their checks
-    Deregister(Deregister),
+    Deregister(ServicesDeregisterArgs),
 }
 
 /// Lists the agent's services with their health
@@ -43,7 +43,7 @@ pub enum Services {
 /// The CHANGES column shows how often the service's least stable health check changed status in the last hour.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate services list")]
-pub struct List {
+pub struct ServicesListArgs {
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -57,7 +57,7 @@ pub struct List {
     quorate services register web.json\n  \
     quorate services register -name=web -port=80 -tag=v1 -tag=eu -meta=team=red\n  \
     quorate services register -name=web -address=10.0.0.1 -tagged-address=wan=198.51.100.7:80")]
-pub struct Register {
+pub struct ServicesRegisterArgs {
     /// The name of the service
     #[arg(long)]
     name: Option<String>,
@@ -97,7 +97,7 @@ pub struct Register {
 #[command(after_help = "Examples:\n  \
     quorate services deregister -id=web-1\n  \
     quorate services deregister web.json")]
-pub struct Deregister {
+pub struct ServicesDeregisterArgs {
     /// The id of the service
     #[arg(long)]
     id: Option<String>,
@@ -115,10 +115,10 @@ pub(super) fn pair(text: &str) -> Result<(String, String), &'static str> {
     }
 }
 
-pub async fn run(cx: &mut Context, services: Services) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, services: ServicesCommand) -> anyhow::Result<ExitCode> {
     match services {
-        Services::Health(command) => Box::pin(health::run(cx, command)).await?,
-        Services::List(list) => {
+        ServicesCommand::Health(command) => Box::pin(health::run(cx, command)).await?,
+        ServicesCommand::List(list) => {
             let client = list.http.agent_client(cx).await?;
             let (services, checks) = (client.own_services().await?, client.own_checks().await?);
             let checks: Vec<AgentCheck> = checks.into_values().collect();
@@ -127,7 +127,7 @@ pub async fn run(cx: &mut Context, services: Services) -> anyhow::Result<ExitCod
             let data = Vec::from_iter(services.values().map(|service| described(service, &checks)));
             cx.print(&data, |out| write!(out, "{}", columns(&std::iter::once(head).chain(rows).collect::<Vec<_>>())))?;
         }
-        Services::Register(register) => {
+        ServicesCommand::Register(register) => {
             let client = register.http.agent_client(cx).await?;
             let definitions = match (&register.name, register.files.as_slice()) {
                 (Some(name), []) => vec![register.definition(name)?],
@@ -146,7 +146,7 @@ pub async fn run(cx: &mut Context, services: Services) -> anyhow::Result<ExitCod
             }
             cx.print(&json!({ "Registered": registered }), |_| Ok(()))?;
         }
-        Services::Deregister(deregister) => {
+        ServicesCommand::Deregister(deregister) => {
             let client = deregister.http.agent_client(cx).await?;
             let ids = match (deregister.id, deregister.files.as_slice()) {
                 (Some(id), []) => vec![id],
@@ -170,7 +170,7 @@ pub async fn run(cx: &mut Context, services: Services) -> anyhow::Result<ExitCod
 }
 
 /// Prints a step at once, because a later one can fail.
-fn progress(cx: &mut Context, line: &str) -> std::io::Result<()> {
+fn progress(cx: &mut CliContext, line: &str) -> std::io::Result<()> {
     if cx.is_json() { Ok(()) } else { writeln!(cx.out, "{line}") }
 }
 
@@ -212,7 +212,7 @@ fn row(service: &Service, checks: &[AgentCheck]) -> Vec<String> {
     vec![service.service.clone(), service.id.clone(), format!("{}{port}", service.address), health.into(), changes]
 }
 
-impl Register {
+impl ServicesRegisterArgs {
     fn definition(&self, name: &str) -> anyhow::Result<ServiceDefinition> {
         let mut tagged_addresses = BTreeMap::new();
         for (key, at) in &self.tagged_address {

@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 use uuid::Uuid;
 
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 use super::table::columns;
 use crate::api::session::{Behavior, Session};
@@ -20,27 +20,27 @@ use crate::client::session::SessionOptions;
     quorate kv put -acquire -session=$ID web/leader me\n  \
     quorate session renew $ID\n  \
     quorate session destroy $ID")]
-pub enum Sessions {
+pub enum SessionSubcommand {
     /// Creates a session and prints its id
-    Create(Create),
+    Create(SessionCreateArgs),
     /// Ends a session, which loses its locks
     #[command(after_help = "The locks of an exact session, such as that of `quorate lock`, pass on when its lease \
         ends or its program releases them, because the program may still run. To force a lock to pass on at once, \
         use `quorate session release`.")]
-    Destroy(One),
+    Destroy(SessionIdArgs),
     /// Shows one session
-    Info(One),
+    Info(SessionIdArgs),
     /// Lists all sessions, or the sessions of one node
-    List(List),
+    List(SessionListArgs),
     /// Forces a lock to pass on, by releasing it in the name of its holder
-    Release(Release),
+    Release(SessionReleaseArgs),
     /// Renews a session that has a time to live (TTL)
-    Renew(One),
+    Renew(SessionIdArgs),
 }
 
 /// Creates a session and prints its id
 #[derive(Args)]
-pub struct Create {
+pub struct SessionCreateArgs {
     /// A human-readable name
     #[arg(long)]
     name: Option<String>,
@@ -71,7 +71,7 @@ pub struct Create {
 }
 
 #[derive(Args)]
-pub struct One {
+pub struct SessionIdArgs {
     /// The id of the session
     id: String,
     #[command(flatten)]
@@ -85,7 +85,7 @@ pub struct One {
     quorate session release $ID pool/$ID     a slot of `quorate lock -n=3 pool`\n\n\
     The next holder starts at once, even if the program of this session still runs. So stop that program first.\n\
     The key keeps its value and its flags.")]
-pub struct Release {
+pub struct SessionReleaseArgs {
     /// The id of the session that holds the lock, or whose hold is revoked
     id: Uuid,
     /// The key of the lock
@@ -96,7 +96,7 @@ pub struct Release {
 
 /// Lists all sessions, or the sessions of one node
 #[derive(Args)]
-pub struct List {
+pub struct SessionListArgs {
     /// Only sessions of this node
     #[arg(long)]
     node: Option<String>,
@@ -104,35 +104,35 @@ pub struct List {
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, command: Sessions) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, command: SessionSubcommand) -> anyhow::Result<ExitCode> {
     match command {
-        Sessions::Create(create) => {
+        SessionSubcommand::Create(create) => {
             let client = create.http.client(cx).await?;
             let (id, _) = client.session_create(&create.options()).await?;
             cx.print(&json!({ "ID": id }), |out| writeln!(out, "{id}"))?;
         }
-        Sessions::Destroy(one) => {
+        SessionSubcommand::Destroy(one) => {
             one.http.client(cx).await?.session_destroy(&one.id).await?;
             cx.print(&json!({ "ID": one.id }), |out| writeln!(out, "Success! Destroyed session: {}", one.id))?;
         }
-        Sessions::Info(one) => match one.http.client(cx).await?.session_info(&one.id).await? {
+        SessionSubcommand::Info(one) => match one.http.client(cx).await?.session_info(&one.id).await? {
             Some(session) => cx.print(&session, |out| write!(out, "{}", details(&session)))?,
             None => bail!("No session exists with the id {}", one.id),
         },
-        Sessions::List(list) => {
+        SessionSubcommand::List(list) => {
             let sessions = list.http.client(cx).await?.sessions(list.node.as_deref()).await?;
             cx.print_json(&sessions)?;
             if !sessions.is_empty() {
                 write!(cx.text_out(), "{}", table(&sessions))?;
             }
         }
-        Sessions::Release(Release { id, key, http }) => {
+        SessionSubcommand::Release(SessionReleaseArgs { id, key, http }) => {
             if !http.client(cx).await?.lock_force(&key, id).await? {
                 bail!("Session {id} does not hold the lock {key}: the web UI lists all locks with their sessions");
             }
             cx.print(&json!({ "ID": id, "Key": key }), |out| writeln!(out, "Success! Released lock: {key}"))?;
         }
-        Sessions::Renew(one) => match one.http.client(cx).await?.session_renew(&one.id).await? {
+        SessionSubcommand::Renew(one) => match one.http.client(cx).await?.session_renew(&one.id).await? {
             Some((session, _)) => cx.print(&session, |out| writeln!(out, "Success! Renewed session: {}", one.id))?,
             None => bail!("No session exists with the id {}", one.id),
         },
@@ -140,7 +140,7 @@ pub async fn run(cx: &mut Context, command: Sessions) -> anyhow::Result<ExitCode
     Ok(ExitCode::SUCCESS)
 }
 
-impl Create {
+impl SessionCreateArgs {
     fn options(&self) -> SessionOptions {
         let named = (!self.node_check.is_empty()).then(|| self.node_check.clone());
         SessionOptions {

@@ -9,7 +9,7 @@ use std::ops::Range;
 use anyhow::{Result, bail, ensure};
 use clap::Command;
 
-use super::argv::{Line, find_flag};
+use super::argv::{CommandLine, find_flag};
 
 /// The flags whose values are secret.
 const SECRET: &[&str] =
@@ -69,7 +69,7 @@ const PROGRAMS: &[&str] = &["command", "child"];
 ///
 /// # Errors
 /// If a flag is empty that must not be, or if a flag would become a value.
-pub fn check(line: &Line) -> Result<Vec<String>> {
+pub fn check(line: &CommandLine) -> Result<Vec<String>> {
     let mut warnings = Vec::new();
     for flag in &line.flags {
         let name = &flag.name;
@@ -98,7 +98,7 @@ pub fn check(line: &Line) -> Result<Vec<String>> {
 }
 
 /// Where the values of secret flags are in the command line of the process, in which a zero byte ends each word.
-pub fn secrets(line: &Line, args: &[OsString]) -> Vec<Range<usize>> {
+pub fn secrets(line: &CommandLine, args: &[OsString]) -> Vec<Range<usize>> {
     let secrets =
         Vec::from_iter(line.flags.iter().filter(|flag| SECRET.contains(&&*flag.name)).map(|flag| &flag.value));
     let (mut found, mut end) = (Vec::new(), 0);

@@ -5,15 +5,15 @@
 
 use std::cell::Cell;
 
-use super::argv::Line;
-use super::context::Context;
+use super::argv::CommandLine;
+use super::context::CliContext;
 use super::fence::FenceFlags;
 use super::http_flags::{ADDRESS_VARIABLES, CONTEXT_VARIABLE, LOCK_TARGET_VARIABLE, TOKEN_VARIABLES, is_replaced};
-use Effect::{Destroys, Keeps};
-use Scope::{Cluster, Host, Local};
+use CommandEffect::{Destroys, Keeps};
+use CommandScope::{Cluster, Host, Local};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Scope {
+pub(super) enum CommandScope {
     /// The files and processes of this machine. The command contacts no agent.
     Local,
     /// One agent: that of this host, unless a flag or a variable names another. The current context does not apply.
@@ -23,7 +23,7 @@ pub(super) enum Scope {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Effect {
+pub(super) enum CommandEffect {
     /// The command reads, adds, or overwrites what its arguments name.
     Keeps,
     /// The command can delete data, end somebody's access, or stop an agent.
@@ -31,7 +31,7 @@ pub(super) enum Effect {
 }
 
 /// In alphabetical order. A row with a flag wins over its command's row if the flag is given.
-const COMMANDS: &[(&str, Scope, Effect)] = &[
+const COMMANDS: &[(&str, CommandScope, CommandEffect)] = &[
     ("acl auth-method create", Cluster, Keeps),
     ("acl auth-method delete", Cluster, Destroys),
     ("acl auth-method list", Cluster, Keeps),
@@ -186,19 +186,19 @@ const COMMANDS: &[(&str, Scope, Effect)] = &[
 ];
 
 /// What applies to the running command.
-pub(super) struct Target {
-    pub scope: Scope,
-    pub effect: Effect,
+pub(super) struct CommandTarget {
+    pub scope: CommandScope,
+    pub effect: CommandEffect,
     /// Whether the environment has a token, which `-context` has replaced.
     pub ignores_token: bool,
     pub fence: FenceFlags,
     is_named: Cell<bool>,
 }
 
-impl Default for Target {
+impl Default for CommandTarget {
     /// The most careful choice, for a command without a row.
-    fn default() -> Target {
-        Target {
+    fn default() -> CommandTarget {
+        CommandTarget {
             scope: Host,
             effect: Destroys,
             ignores_token: false,
@@ -208,23 +208,27 @@ impl Default for Target {
     }
 }
 
-impl Target {
-    fn of(line: &Line) -> Target {
+impl CommandTarget {
+    fn of(line: &CommandLine) -> CommandTarget {
         let applies = |row: &str| match row.split_once(" -") {
             Some((command, flag)) => command == line.path && line.has_flag(flag),
             None => row == line.path,
         };
         let Some(&(_, scope, effect)) = COMMANDS.iter().rfind(|(row, ..)| applies(row)) else {
-            return Target::default();
+            return CommandTarget::default();
         };
-        Target { scope, effect: if line.has_flag("dry-run") { Keeps } else { effect }, ..Target::default() }
+        CommandTarget {
+            scope,
+            effect: if line.has_flag("dry-run") { Keeps } else { effect },
+            ..CommandTarget::default()
+        }
     }
 }
 
-impl Context {
+impl CliContext {
     /// Applies a command's row, and hides the variables that must not choose its target.
-    pub(super) fn choose_target(&mut self, line: &Line) {
-        self.target = Target::of(line);
+    pub(super) fn choose_target(&mut self, line: &CommandLine) {
+        self.target = CommandTarget::of(line);
         if line.has_flag("context") {
             self.target.ignores_token = TOKEN_VARIABLES.iter().any(|name| (self.var)(name).is_some());
             self.hide_variables(|name, _| is_replaced(name));

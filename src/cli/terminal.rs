@@ -7,35 +7,35 @@ use std::io::{self, Write};
 
 use quorate_agent::telemetry::escape::push_escaped;
 
-use super::context::{Context, SharedWriter};
+use super::context::{CliContext, SharedWriter};
 
 /// The commands whose colours pass the filter. They clean each text before they paint it.
 const COLOURED: &[&str] = &["services health", "status"];
 
-impl Context {
+impl CliContext {
     /// Puts the filter before each stream that is a terminal.
     pub(super) fn guard_terminals(&mut self, command: &str) {
         self.colours &= COLOURED.contains(&command);
         if self.is_terminal {
             let stdout = std::mem::replace(&mut self.out, Box::new(io::sink()));
-            self.out = Box::new(Escaping { terminal: stdout, has_colours: self.colours, pending: Vec::new() });
+            self.out = Box::new(EscapingWriter { terminal: stdout, has_colours: self.colours, pending: Vec::new() });
         }
         if self.watched {
             let stderr = Box::new(self.err.clone());
-            self.err = SharedWriter::new(Escaping { terminal: stderr, has_colours: false, pending: Vec::new() });
+            self.err = SharedWriter::new(EscapingWriter { terminal: stderr, has_colours: false, pending: Vec::new() });
         }
     }
 }
 
 /// Escapes all control characters but tabs and line breaks, and the bytes that are not UTF-8. JSON stays valid.
-struct Escaping {
+struct EscapingWriter {
     terminal: Box<dyn Write + Send>,
     has_colours: bool,
     /// The end of the last write, if the next one may complete it: a part of a character, or a carriage return.
     pending: Vec<u8>,
 }
 
-impl Escaping {
+impl EscapingWriter {
     fn show(&mut self, bytes: &[u8]) -> io::Result<()> {
         let mut rendered = String::with_capacity(bytes.len());
         for chunk in bytes.utf8_chunks() {
@@ -61,7 +61,7 @@ fn is_colour(text: &str) -> bool {
     text.strip_prefix("\x1b[").is_some_and(|rest| rest.trim_start_matches(is_parameter).starts_with('m'))
 }
 
-impl Write for Escaping {
+impl Write for EscapingWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let mut all = std::mem::take(&mut self.pending);
         all.extend_from_slice(bytes);
@@ -78,7 +78,7 @@ impl Write for Escaping {
     }
 }
 
-impl Drop for Escaping {
+impl Drop for EscapingWriter {
     fn drop(&mut self) {
         let pending = std::mem::take(&mut self.pending);
         // Nobody is left to hear of an error.
@@ -93,7 +93,7 @@ mod tests {
 
     fn rendered<'a>(has_colours: bool, writes: impl IntoIterator<Item = &'a [u8]>) -> String {
         let page = Page::default();
-        let mut filter = Escaping { terminal: Box::new(page.clone()), has_colours, pending: Vec::new() };
+        let mut filter = EscapingWriter { terminal: Box::new(page.clone()), has_colours, pending: Vec::new() };
         writes.into_iter().for_each(|bytes| filter.write_all(bytes).unwrap());
         drop(filter);
         page.text()

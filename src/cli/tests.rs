@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
 
-use super::context::{Context, SharedWriter};
+use super::context::{CliContext, SharedWriter};
 use super::run;
 use crate::cli::fake::{Fake, Fault, block_on};
 use crate::world::{OpenMode, World};
@@ -66,7 +66,7 @@ impl Terminal {
     pub(super) fn run(&mut self, args: &[&str]) -> (String, String, ExitCode) {
         let (out, err) = (Page::default(), Page::default());
         let vars = self.vars.clone();
-        let mut cx = Context {
+        let mut cx = CliContext {
             world: self.world.clone(),
             out: Box::new(out.clone()),
             err: SharedWriter::new(err.clone()),
@@ -328,10 +328,10 @@ fn a_closed_pipe_is_no_news() {
         }
     }
     let err = Page::default();
-    let mut cx = Context {
+    let mut cx = CliContext {
         out: Box::new(Closed),
         err: SharedWriter::new(err.clone()),
-        ..Context::real(Fake::default().world())
+        ..CliContext::real(Fake::default().world())
     };
     let _ = block_on(run(&mut cx, vec!["quorate".into(), "version".into()]));
     assert_eq!(err.text(), "");

@@ -13,32 +13,32 @@ use quorate_world::tls::issue::{Issued, Wanted};
 use quorate_world::tls::{certificates, issue, key};
 use serde_json::json;
 
-use super::context::Context;
+use super::context::CliContext;
 use crate::world::OpenMode;
 
 /// Creates a certificate authority (CA) and TLS certificates
 #[derive(Subcommand)]
-pub enum Tls {
+pub enum TlsCommand {
     /// Creates a certificate authority (CA)
     #[command(subcommand)]
-    Ca(Ca),
+    Ca(TlsCaCommand),
     /// Creates certificates signed by the CA
     #[command(subcommand)]
-    Cert(Cert),
+    Cert(TlsCertCommand),
 }
 
 /// Creates a certificate authority (CA)
 #[derive(Subcommand)]
-pub enum Ca {
+pub enum TlsCaCommand {
     /// Creates a certificate and its private key in the current directory
-    Create(CreateCa),
+    Create(CaCreateArgs),
 }
 
 /// Creates certificates signed by the CA
 #[derive(Subcommand)]
-pub enum Cert {
+pub enum TlsCertCommand {
     /// Creates a certificate and its private key in the current directory
-    Create(CreateCert),
+    Create(CertCreateArgs),
 }
 
 /// Creates a certificate authority (CA) in the current directory
@@ -48,7 +48,7 @@ pub enum Cert {
 #[command(after_help = "Examples:\n  \
     quorate tls ca create                    consul-agent-ca.pem and consul-agent-ca-key.pem\n  \
     quorate tls ca create -days=3650 -name-constraint")]
-pub struct CreateCa {
+pub struct CaCreateArgs {
     /// The DNS domain, as in the configuration of the agents
     #[arg(long, default_value = "consul")]
     domain: String,
@@ -79,7 +79,7 @@ pub struct CreateCa {
     quorate tls cert create -server -additional-dnsname=consul.example.com -additional-ipaddress=10.0.0.1\n  \
     quorate tls cert create -client          for a client agent\n  \
     quorate tls cert create -cli             for the command line and for browsers")]
-pub struct CreateCert {
+pub struct CertCreateArgs {
     /// Create a certificate for a server
     #[arg(long)]
     server: bool,
@@ -115,10 +115,10 @@ pub struct CreateCert {
     key: Option<PathBuf>,
 }
 
-pub async fn run(cx: &mut Context, tls: Tls) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, tls: TlsCommand) -> anyhow::Result<ExitCode> {
     match tls {
-        Tls::Ca(Ca::Create(create)) => create_ca(cx, create).await,
-        Tls::Cert(Cert::Create(create)) => create_cert(cx, create).await,
+        TlsCommand::Ca(TlsCaCommand::Create(create)) => create_ca(cx, create).await,
+        TlsCommand::Cert(TlsCertCommand::Create(create)) => create_cert(cx, create).await,
     }
 }
 
@@ -126,9 +126,10 @@ fn days(days: u64) -> Duration {
     Duration::from_secs(days.saturating_mul(86400))
 }
 
-async fn create_ca(cx: &mut Context, create: CreateCa) -> anyhow::Result<ExitCode> {
-    let CreateCa { domain, common_name, name_constraint, additional_name_constraint: mut names, cluster_id, .. } =
-        create;
+async fn create_ca(cx: &mut CliContext, create: CaCreateArgs) -> anyhow::Result<ExitCode> {
+    let CaCreateArgs {
+        domain, common_name, name_constraint, additional_name_constraint: mut names, cluster_id, ..
+    } = create;
     // An additional domain implies -name-constraint.
     if name_constraint || !names.is_empty() {
         names.extend([domain.clone(), "localhost".into()]);
@@ -146,8 +147,8 @@ async fn create_ca(cx: &mut Context, create: CreateCa) -> anyhow::Result<ExitCod
     Ok(ExitCode::SUCCESS)
 }
 
-async fn create_cert(cx: &mut Context, create: CreateCert) -> anyhow::Result<ExitCode> {
-    let CreateCert { dc, domain, node, .. } = &create;
+async fn create_cert(cx: &mut CliContext, create: CertCreateArgs) -> anyhow::Result<ExitCode> {
+    let CertCreateArgs { dc, domain, node, .. } = &create;
     let kind = match (create.server, create.client, create.cli) {
         (true, false, false) => "server",
         (false, true, false) => "client",
@@ -192,7 +193,7 @@ async fn create_cert(cx: &mut Context, create: CreateCert) -> anyhow::Result<Exi
 }
 
 /// Writes both files, readable only for their owner, and prints their names. Writes nothing if one of them exists.
-async fn save(cx: &mut Context, made: &Issued, certificate: &Path, key: &Path) -> anyhow::Result<bool> {
+async fn save(cx: &mut CliContext, made: &Issued, certificate: &Path, key: &Path) -> anyhow::Result<bool> {
     if !write(cx, certificate, &made.certificate).await? {
         return Ok(false);
     }
@@ -207,7 +208,7 @@ async fn save(cx: &mut Context, made: &Issued, certificate: &Path, key: &Path) -
     Ok(true)
 }
 
-async fn write(cx: &Context, path: &Path, text: &str) -> anyhow::Result<bool> {
+async fn write(cx: &CliContext, path: &Path, text: &str) -> anyhow::Result<bool> {
     let file = match cx.world.disk.open(path, OpenMode::Create).await {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return Ok(false),
         opened => opened.with_context(|| format!("cannot write {}", path.display()))?,

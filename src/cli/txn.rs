@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use anyhow::bail;
 use clap::Args;
 
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 use super::output::API_INDENT;
 
@@ -21,14 +21,14 @@ use super::output::API_INDENT;
     quorate txn '[{\"KV\": {\"Verb\": \"delete\", \"Key\": \"old\"}},\n               \
     {\"KV\": {\"Verb\": \"set\", \"Key\": \"new\", \"Value\": \"aGVsbG8=\"}}]'\n  \
     make-operations | quorate txn -")]
-pub struct Txn {
+pub struct TxnArgs {
     /// JSON, @FILE, or - for standard input
     operations: String,
     #[command(flatten)]
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, txn: Txn) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, txn: TxnArgs) -> anyhow::Result<ExitCode> {
     let operations = bytes::Bytes::from(cx.json_text(&txn.operations).await?);
     if operations.trim_ascii().is_empty() {
         bail!("OPERATIONS is empty: give a JSON list, as in quorate txn -help");

@@ -8,7 +8,7 @@ use clap::Args;
 use serde_json::json;
 
 use super::agent::flags::format;
-use super::context::Context;
+use super::context::CliContext;
 use quorate_agent::config::raw::Format;
 use quorate_agent::config::{Config, FlagValue, Flags};
 use quorate_node::node;
@@ -23,7 +23,7 @@ use quorate_node::node;
     quorate validate -config-format=hcl agent.conf\n\n\
     Exits with 1 and a message if the configuration is invalid. Warns about settings without effect, and about \
     problems that would prevent startup only on this host, such as a missing certificate.")]
-pub struct Validate {
+pub struct ValidateArgs {
     /// The format of the files [default: by file extension]
     #[arg(long, value_name = "json|hcl", value_parser = format)]
     config_format: Option<Format>,
@@ -38,7 +38,7 @@ pub struct Validate {
     paths: Vec<PathBuf>,
 }
 
-pub async fn run(cx: &mut Context, validate: Validate) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, validate: ValidateArgs) -> anyhow::Result<ExitCode> {
     if validate.paths.is_empty() {
         bail!("Must specify at least one config file or directory");
     }

@@ -5,19 +5,19 @@ use std::process::ExitCode;
 use clap::Args;
 use serde_json::json;
 
-use super::context::Context;
+use super::context::CliContext;
 
 /// Prints the version
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate version\n  quorate version -format=json")]
-pub struct Version {}
+pub struct VersionArgs {}
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The oldest and the newest protocol between nodes that this program supports.
 const PROTOCOL: (u32, u32) = (1, 1);
 
-pub fn run(cx: &mut Context, _: &Version) -> anyhow::Result<ExitCode> {
+pub fn run(cx: &mut CliContext, _: &VersionArgs) -> anyhow::Result<ExitCode> {
     // Only release builds set these variables.
     let revision = option_env!("QUORATE_REVISION").unwrap_or("");
     let date = option_env!("QUORATE_BUILD_DATE");

@@ -9,18 +9,18 @@ use quorate_state::state::migration::Protocol;
 use quorate_state::state::zookeeper::path;
 use quorate_world::tls::Files;
 
-use super::context::Context;
-use super::migration::{self, Endpoint, Flags, Login, ZooKeeperSource};
+use super::context::CliContext;
+use super::migration::{self, ImportFlags, SourceEndpoint, SourceLogin, ZooKeeperSource};
 use crate::client::address::Address;
 
 #[derive(Subcommand)]
-pub enum ZooKeeper {
+pub enum ZooKeeperSubcommand {
     /// Copies the znodes of a running ZooKeeper into this cluster
     ///
     /// The znodes keep their Stats, ACLs and sequence numbers, and this cluster continues at a higher zxid than
     /// ZooKeeper's. Ephemeral znodes are skipped. Container and TTL znodes become persistent. With -follow, ZooKeeper's
     /// clients can keep running until -cutover. Without -follow, stop the clients first.
-    Import(Import),
+    Import(ZooKeeperImportArgs),
 }
 
 #[derive(Args)]
@@ -31,7 +31,7 @@ pub enum ZooKeeper {
     ZOOKEEPER_DIGEST=super:… quorate zookeeper import 10.0.0.1:2181\n  \
     quorate zookeeper import -zookeeper-ca-file=ca.crt -zookeeper-cert=client.crt -zookeeper-key=client.key zk1:2281\n\n\
     Set ZOOKEEPER_DIGEST or ZOOKEEPER_SASL to the USER:PASSWORD of a user who may read all znodes and their ACLs.")]
-pub struct Import {
+pub struct ZooKeeperImportArgs {
     /// A file with the CA certificates that verify ZooKeeper; enables TLS
     #[arg(long, value_name = "FILE")]
     zookeeper_ca_file: Option<PathBuf>,
@@ -44,10 +44,13 @@ pub struct Import {
     /// ZooKeeper's connect string, as HOST[:PORT],…[/PATH]. With a path, only that subtree is copied
     host: String,
     #[command(flatten)]
-    flags: Flags,
+    flags: ImportFlags,
 }
 
-pub async fn run(cx: &mut Context, ZooKeeper::Import(import): ZooKeeper) -> anyhow::Result<ExitCode> {
+pub async fn run(
+    cx: &mut CliContext,
+    ZooKeeperSubcommand::Import(import): ZooKeeperSubcommand,
+) -> anyhow::Result<ExitCode> {
     let files = Files {
         ca_file: import.zookeeper_ca_file,
         ca_path: None,
@@ -67,9 +70,9 @@ pub async fn run(cx: &mut Context, ZooKeeper::Import(import): ZooKeeper) -> anyh
     let mut logins = Vec::new();
     if let Some(login) = (cx.var)("ZOOKEEPER_SASL") {
         let (user, password) = login.split_once(':').context("ZOOKEEPER_SASL must be USER:PASSWORD")?;
-        logins.push(Login::Password { user: user.into(), password: password.into() });
+        logins.push(SourceLogin::Password { user: user.into(), password: password.into() });
     }
-    logins.extend((cx.var)("ZOOKEEPER_DIGEST").map(Login::Digest));
-    let endpoint = Endpoint { addresses, has_certificate: files.cert_file.is_some(), logins, scope };
+    logins.extend((cx.var)("ZOOKEEPER_DIGEST").map(SourceLogin::Digest));
+    let endpoint = SourceEndpoint { addresses, has_certificate: files.cert_file.is_some(), logins, scope };
     migration::run::<ZooKeeperSource>(cx, &import.flags, &endpoint).await
 }

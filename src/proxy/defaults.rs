@@ -4,25 +4,25 @@ use http::{Method, StatusCode};
 use serde_json::{Map, Value};
 use tokio::sync::watch::Sender;
 
-use super::watch::{self, Followed, changed, newest};
+use super::watch::{self, WatchedValue, changed, newest};
 use crate::api::config_entry::{GLOBAL, PROXY_DEFAULTS, SERVICE_DEFAULTS};
 use crate::api::decode::same_name;
 use crate::client::http::{Http, Reply, Request};
 use crate::client::path::Path;
 use crate::error::{Error, Result};
 
-pub(super) type Fields = Map<String, Value>;
+pub(super) type JsonObject = Map<String, Value>;
 
 /// Both entries. One that does not exist is null.
 #[derive(Default)]
-pub(super) struct Defaults {
+pub(super) struct DefaultsEntries {
     proxy: Value,
     service: Value,
 }
 
-impl Defaults {
+impl DefaultsEntries {
     /// The `Config` of the proxy: its own over that of its service, over that of all proxies.
-    pub fn of_proxy(&self, own: &Fields) -> Fields {
+    pub fn of_proxy(&self, own: &JsonObject) -> JsonObject {
         let mut config = self.proxy["Config"].as_object().cloned().unwrap_or_default();
         fill(&mut config, "max_inbound_connections", &self.service["MaxInboundConnections"]);
         fill(&mut config, "local_connect_timeout_ms", &self.service["LocalConnectTimeoutMs"]);
@@ -32,8 +32,8 @@ impl Defaults {
 
     /// The `Config` of an upstream: its own over the override for its service, over that of all upstreams. A prepared
     /// query has no `service`.
-    pub fn of_upstream(&self, service: Option<&str>, own: &Fields) -> Fields {
-        let (all, mut config) = (&self.service["UpstreamConfig"], Fields::new());
+    pub fn of_upstream(&self, service: Option<&str>, own: &JsonObject) -> JsonObject {
+        let (all, mut config) = (&self.service["UpstreamConfig"], JsonObject::new());
         let overrides =
             all["Overrides"].as_array().into_iter().flatten().filter(|layer| layer["Name"].as_str() == service);
         for layer in std::iter::once(&all["Defaults"]).chain(overrides) {
@@ -50,12 +50,12 @@ impl Defaults {
 }
 
 /// A field in any spelling that Consul takes.
-fn field<'a>(fields: &'a Fields, name: &str) -> Option<&'a Value> {
+fn field<'a>(fields: &'a JsonObject, name: &str) -> Option<&'a Value> {
     fields.iter().find(|(own, _)| same_name(own, name)).map(|(_, value)| value)
 }
 
 /// Sets a field, unless the value is missing.
-fn fill(config: &mut Fields, key: &str, value: &Value) {
+fn fill(config: &mut JsonObject, key: &str, value: &Value) {
     if !value.is_null() {
         config.insert(key.into(), value.clone());
     }
@@ -63,8 +63,8 @@ fn fill(config: &mut Fields, key: &str, value: &Value) {
 
 /// The entries of one service, as they change.
 pub(super) struct FollowedDefaults {
-    proxy: Followed<Value>,
-    service: Followed<Value>,
+    proxy: WatchedValue<Value>,
+    service: WatchedValue<Value>,
 }
 
 impl FollowedDefaults {
@@ -85,8 +85,8 @@ impl FollowedDefaults {
         Ok(FollowedDefaults { proxy, service: watch::follow(client, path(SERVICE_DEFAULTS, service), entry) })
     }
 
-    pub async fn newest(&mut self) -> Defaults {
-        Defaults { proxy: newest(&mut self.proxy).await, service: newest(&mut self.service).await }
+    pub async fn newest(&mut self) -> DefaultsEntries {
+        DefaultsEntries { proxy: newest(&mut self.proxy).await, service: newest(&mut self.service).await }
     }
 
     pub async fn changed(&mut self) {
@@ -111,7 +111,7 @@ mod tests {
     fn the_more_specific_setting_wins() {
         let upstreams = json!({"Defaults": {"ConnectTimeoutMs": 7, "Limits": {"MaxConnections": 1}},
             "Overrides": [{"Name": "db", "Limits": {"MaxConnections": 2}}]});
-        let defaults = Defaults {
+        let defaults = DefaultsEntries {
             proxy: json!({"Config": {"max_inbound_connections": 1, "local_connect_timeout_ms": 7}}),
             service: json!({"MaxInboundConnections": 2, "UpstreamConfig": upstreams}),
         };
@@ -125,7 +125,7 @@ mod tests {
         assert_eq!([most("db", json!({"limits": own})), most("db", json!({"Limits": [own]}))], [3, 3]);
         assert_eq!(most("db", json!({"limits": {"max_connections": 0}})), 0);
         assert_eq!(
-            Value::from(defaults.of_upstream(None, &Fields::new())),
+            Value::from(defaults.of_upstream(None, &JsonObject::new())),
             json!({"connect_timeout_ms": 7, "max_connections": 1})
         );
     }

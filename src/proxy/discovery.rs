@@ -9,9 +9,9 @@ use std::time::Duration;
 use quorate_base::sync::{Mutex, MutexExt, MutexGuard};
 use serde::Deserialize;
 
-use super::limit::Destination;
-use super::settings::Outbound;
-use super::watch::{self, Followed, newest};
+use super::limit::ProxyDestination;
+use super::settings::UpstreamListener;
+use super::watch::{self, WatchedValue, newest};
 use crate::api::catalog::ServiceEntry;
 use crate::api::sidecar::PROXY;
 use crate::client::http::{Http, Reply};
@@ -19,18 +19,18 @@ use crate::client::path::Path;
 use crate::error::Error;
 
 #[derive(PartialEq)]
-pub(super) struct Endpoint {
+pub(super) struct UpstreamEndpoint {
     pub host: String,
     pub port: u16,
     /// The name that its certificate must have.
     pub service: String,
 }
 
-type Endpoints = Arc<[Endpoint]>;
+type UpstreamEndpoints = Arc<[UpstreamEndpoint]>;
 
-pub(super) enum Discovery {
+pub(super) enum UpstreamDiscovery {
     Service {
-        endpoints: Followed<Endpoints>,
+        endpoints: WatchedValue<UpstreamEndpoints>,
         /// Counts the connections.
         next_index: AtomicUsize,
     },
@@ -39,18 +39,18 @@ pub(super) enum Discovery {
         client: Box<Http>,
         path: Path,
         /// The last response, for a time without one.
-        last: Mutex<Option<Endpoints>>,
+        last: Mutex<Option<UpstreamEndpoints>>,
     },
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Executed {
+struct PreparedQueryResult {
     nodes: Option<Vec<ServiceEntry>>,
 }
 
-fn endpoints(entries: impl IntoIterator<Item = ServiceEntry>) -> impl Iterator<Item = Endpoint> {
-    entries.into_iter().map(|ServiceEntry { node, service, .. }| Endpoint {
+fn endpoints(entries: impl IntoIterator<Item = ServiceEntry>) -> impl Iterator<Item = UpstreamEndpoint> {
+    entries.into_iter().map(|ServiceEntry { node, service, .. }| UpstreamEndpoint {
         host: if service.address.is_empty() { node.address } else { service.address },
         port: service.port,
         service: if service.kind == PROXY { service.proxy.destination_service_name } else { service.service },
@@ -61,13 +61,13 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.locked()
 }
 
-impl Discovery {
-    fn start(client: &Http, port: &Outbound) -> Discovery {
+impl UpstreamDiscovery {
+    fn start(client: &Http, port: &UpstreamListener) -> UpstreamDiscovery {
         let name = &port.upstream.destination_name;
-        if matches!(port.destination(), Destination::Query(_)) {
+        if matches!(port.destination(), ProxyDestination::Query(_)) {
             let path = format!("{}/execute", String::from(Path::named("/v1/query/", name)));
             let path = Path::new(path).with("connect", Some("true")).with("cached", None);
-            return Discovery::Query { client: client.another().into(), path, last: Mutex::new(None) };
+            return UpstreamDiscovery::Query { client: client.another().into(), path, last: Mutex::new(None) };
         }
         let wanted = name.clone();
         let read = move |client: &Http, reply: &Reply| {
@@ -76,18 +76,22 @@ impl Discovery {
         };
         let endpoints = watch::follow(client, Path::named("/v1/health/connect/", name).with("passing", None), read);
         // Proxies begin at different instances.
-        Discovery::Service { endpoints, next_index: AtomicUsize::new(client.world().entropy.below(1 << 16) as usize) }
+        UpstreamDiscovery::Service {
+            endpoints,
+            next_index: AtomicUsize::new(client.world().entropy.below(1 << 16) as usize),
+        }
     }
 
     /// The instances, and the position of the one to try first.
-    pub async fn find(&self, proxy: &super::Proxy, timeout: Duration) -> io::Result<(Endpoints, usize)> {
+    pub async fn find(&self, proxy: &super::MeshProxy, timeout: Duration) -> io::Result<(UpstreamEndpoints, usize)> {
         match self {
-            Discovery::Service { endpoints, next_index } => {
+            UpstreamDiscovery::Service { endpoints, next_index } => {
                 let all = proxy.within(timeout, async { Ok(newest(&mut endpoints.clone()).await) }).await?;
                 Ok((all, next_index.fetch_add(1, Ordering::Relaxed)))
             }
-            Discovery::Query { client, path, last } => {
-                let response = proxy.world.timeout(timeout, watch::get::<Executed>(client, path.clone())).await;
+            UpstreamDiscovery::Query { client, path, last } => {
+                let response =
+                    proxy.world.timeout(timeout, watch::get::<PreparedQueryResult>(client, path.clone())).await;
                 let response = response.unwrap_or_else(|| Err(Error::Retry("the query has timed out".into())));
                 let response = response.map(|executed| endpoints(executed.nodes.into_iter().flatten()).collect());
                 let mut last = lock(last);
@@ -104,15 +108,15 @@ impl Discovery {
 
 /// One discovery for each destination.
 #[derive(Default)]
-pub(super) struct Discoveries(Mutex<BTreeMap<Destination, Arc<Discovery>>>);
+pub(super) struct DiscoveryRegistry(Mutex<BTreeMap<ProxyDestination, Arc<UpstreamDiscovery>>>);
 
-impl Discoveries {
-    pub fn of(&self, client: &Http, port: &Outbound) -> Arc<Discovery> {
-        lock(&self.0).entry(port.destination()).or_insert_with(|| Discovery::start(client, port).into()).clone()
+impl DiscoveryRegistry {
+    pub fn of(&self, client: &Http, port: &UpstreamListener) -> Arc<UpstreamDiscovery> {
+        lock(&self.0).entry(port.destination()).or_insert_with(|| UpstreamDiscovery::start(client, port).into()).clone()
     }
 
     /// Ends the discoveries that none of these ports needs.
-    pub fn retain(&self, ports: &[Outbound]) {
+    pub fn retain(&self, ports: &[UpstreamListener]) {
         lock(&self.0).retain(|destination, _| ports.iter().any(|port| port.destination() == *destination));
     }
 }

@@ -14,26 +14,26 @@ use crate::error::{Error, Result};
 use crate::world::World;
 
 #[derive(Clone)]
-pub(super) struct Identity {
+pub(super) struct MeshIdentity {
     pub tls: MeshTls,
     pub datacenter: String,
     /// The ids of the trusted roots.
     roots: Vec<String>,
 }
 
-impl Identity {
-    fn new(world: &World, roots: &Roots, leaf: &Leaf) -> Result<Identity> {
+impl MeshIdentity {
+    fn new(world: &World, roots: &Roots, leaf: &Leaf) -> Result<MeshIdentity> {
         let id = ServiceId::parse(&leaf.service_uri);
         let id = id.ok_or_else(|| Error::Operator(format!("{:?} is not the name of a service", leaf.service_uri)))?;
         let trusted = Vec::from_iter(roots.roots.iter().map(|root| &*root.root_cert));
         let tls = MeshTls::new(world, &roots.trust_domain, &trusted, (&leaf.cert_pem, &leaf.private_key_pem.0))?;
         let roots = roots.roots.iter().map(|root| root.id.clone()).collect();
-        Ok(Identity { tls, datacenter: id.datacenter, roots })
+        Ok(MeshIdentity { tls, datacenter: id.datacenter, roots })
     }
 }
 
 /// Ends when all roots that are trusted now have gone at once. An ordinary rotation keeps the old root for a while.
-pub(super) fn revocation(identity: &Receiver<Identity>) -> impl Future<Output = io::Result<()>> + use<> {
+pub(super) fn revocation(identity: &Receiver<MeshIdentity>) -> impl Future<Output = io::Result<()>> + use<> {
     let mut identity = identity.clone();
     let mut trusted = identity.borrow_and_update().roots.clone();
     async move {
@@ -52,7 +52,7 @@ pub(super) fn revocation(identity: &Receiver<Identity>) -> impl Future<Output = 
 ///
 /// # Errors
 /// The agent refuses the request, so that waiting is of no use.
-pub(super) async fn follow(client: &Http, service: &str) -> Result<Receiver<Identity>> {
+pub(super) async fn follow(client: &Http, service: &str) -> Result<Receiver<MeshIdentity>> {
     let (world, path) = (client.world().clone(), Path::named("/v1/agent/connect/ca/leaf/", service));
     if let Err(error @ Error::Request(_)) = watch::get::<Leaf>(client, path.clone()).await {
         return Err(error);
@@ -61,7 +61,7 @@ pub(super) async fn follow(client: &Http, service: &str) -> Result<Receiver<Iden
     let first_leaf = newest(&mut leaf).await;
     // After the certificate, so that the roots have the one that has signed it.
     let mut roots = watch::follow(client, Path::new("/v1/agent/connect/ca/roots".into()), watch::json::<Roots>);
-    let sender = Sender::new(Identity::new(&world, &newest(&mut roots).await, &first_leaf)?);
+    let sender = Sender::new(MeshIdentity::new(&world, &newest(&mut roots).await, &first_leaf)?);
     let receiver = sender.subscribe();
     world.clone().spawn(async move {
         loop {
@@ -71,7 +71,7 @@ pub(super) async fn follow(client: &Http, service: &str) -> Result<Receiver<Iden
                 () = changed(&mut leaf) => {}
             }
             let (roots, leaf) = (newest(&mut roots).await, newest(&mut leaf).await);
-            match Identity::new(&world, &roots, &leaf) {
+            match MeshIdentity::new(&world, &roots, &leaf) {
                 Ok(identity) => {
                     tracing::info!(
                         serial = leaf.serial_number,

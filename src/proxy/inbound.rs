@@ -9,11 +9,11 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use http::StatusCode;
 
-use super::Proxy;
-use super::limit::Destination;
+use super::MeshProxy;
+use super::limit::ProxyDestination;
 use super::relay::{buffered, relay};
-use super::settings::{Application, Public};
-use super::watch::{self, Followed, changed, newest};
+use super::settings::{LocalAppAddress, PublicListener};
+use super::watch::{self, WatchedValue, changed, newest};
 use crate::api::intention::{ALLOW, DEFAULT_HEADER, Decision, Intention, decide};
 use crate::client::http::{Http, Reply};
 use crate::client::path::Path;
@@ -22,25 +22,25 @@ use crate::world::{Connection, Listener};
 
 /// Who may connect. The default denies everybody.
 #[derive(Default, PartialEq)]
-pub(super) struct Policy {
+pub(super) struct InboundPolicy {
     intentions: Vec<Intention>,
     allows_by_default: bool,
     /// Whether the agent refuses the proxy's token.
     is_refused: bool,
 }
 
-impl Policy {
-    fn read(client: &Http, reply: &Reply) -> Result<Arc<Policy>> {
+impl InboundPolicy {
+    fn read(client: &Http, reply: &Reply) -> Result<Arc<InboundPolicy>> {
         // The token was revoked, so the proxy would never hear of a new denial.
         if reply.status == StatusCode::FORBIDDEN {
-            return Ok(Arc::new(Policy { is_refused: true, ..Policy::default() }));
+            return Ok(Arc::new(InboundPolicy { is_refused: true, ..InboundPolicy::default() }));
         }
         let by_name: BTreeMap<String, Option<Vec<Intention>>> = watch::json(client, reply)?;
         // Consul has only the second header.
         let default = reply.headers.get(DEFAULT_HEADER).or_else(|| reply.headers.get("x-consul-default-acl-policy"));
         let intentions = by_name.into_values().flatten().flatten().collect();
         let allows_by_default = default.is_some_and(|default| default == ALLOW);
-        Ok(Arc::new(Policy { intentions, allows_by_default, is_refused: false }))
+        Ok(Arc::new(InboundPolicy { intentions, allows_by_default, is_refused: false }))
     }
 
     fn decide(&self, client: &str) -> Decision {
@@ -52,17 +52,17 @@ impl Policy {
     }
 }
 
-pub(super) fn follow(client: &Http, service: &str) -> Followed<Arc<Policy>> {
+pub(super) fn follow(client: &Http, service: &str) -> WatchedValue<Arc<InboundPolicy>> {
     let path = Path::new("/v1/connect/intentions/match".into()).with("by", Some("destination"));
-    watch::follow(client, path.with("name", Some(service)), Policy::read)
+    watch::follow(client, path.with("name", Some(service)), InboundPolicy::read)
 }
 
 /// Serves the port for other services.
 pub(super) fn accept<'a>(
-    proxy: &'a Arc<Proxy>,
+    proxy: &'a Arc<MeshProxy>,
     listener: Arc<dyn Listener>,
-    public: &Public,
-    policy: Followed<Arc<Policy>>,
+    public: &PublicListener,
+    policy: WatchedValue<Arc<InboundPolicy>>,
 ) -> BoxFuture<'a, Infallible> {
     tracing::info!(host = public.host, port = public.port, "listening for the mesh");
     let public = Arc::new(public.clone());
@@ -70,9 +70,9 @@ pub(super) fn accept<'a>(
 }
 
 async fn serve(
-    proxy: Arc<Proxy>,
-    public: Arc<Public>,
-    mut policy: Followed<Arc<Policy>>,
+    proxy: Arc<MeshProxy>,
+    public: Arc<PublicListener>,
+    mut policy: WatchedValue<Arc<InboundPolicy>>,
     Connection { stream, control }: Connection,
 ) -> io::Result<()> {
     let Ok(handshake) = proxy.handshakes.try_acquire() else {
@@ -105,12 +105,12 @@ async fn serve(
         }
     };
     let relayed = async {
-        let admitted = proxy.open.admit(Destination::Service, public.max_connections);
+        let admitted = proxy.open.admit(ProxyDestination::Service, public.max_connections);
         let _admitted = admitted.inspect_err(|error| tracing::warn!(%error, "a client is refused"))?;
         let connect = async {
             match &public.application {
-                Application::Port(host, port) => proxy.dial(host, *port).await,
-                Application::Socket(path) => proxy.world.net.connect_path(path).await.map(Connection::from),
+                LocalAppAddress::Port(host, port) => proxy.dial(host, *port).await,
+                LocalAppAddress::Socket(path) => proxy.world.net.connect_path(path).await.map(Connection::from),
             }
         };
         let application = Box::pin(proxy.within(public.connect_timeout, connect)).await;

@@ -7,7 +7,7 @@ use quorate_base::sync::{Mutex, MutexExt, MutexGuard};
 
 /// Where a connection leads.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Destination {
+pub(super) enum ProxyDestination {
     Service,
     Upstream(String),
     Query(String),
@@ -15,30 +15,30 @@ pub(super) enum Destination {
 
 /// It outlives the ports, so a new limit counts the connections that are open.
 #[derive(Default)]
-pub(super) struct OpenConnections(Mutex<BTreeMap<Destination, u64>>);
+pub(super) struct OpenConnections(Mutex<BTreeMap<ProxyDestination, u64>>);
 
 /// A connection counts until this is dropped.
-pub(super) struct Admitted<'a>(&'a OpenConnections, Destination);
+pub(super) struct CountedConnection<'a>(&'a OpenConnections, ProxyDestination);
 
 impl OpenConnections {
     /// # Errors
     /// The limit is reached.
-    pub fn admit(&self, destination: Destination, limit: Option<u64>) -> io::Result<Admitted<'_>> {
+    pub fn admit(&self, destination: ProxyDestination, limit: Option<u64>) -> io::Result<CountedConnection<'_>> {
         let mut all = self.lock();
         let open = all.entry(destination.clone()).or_default();
         if let Some(limit) = limit.filter(|limit| *open >= *limit) {
             return Err(io::Error::other(format!("the limit of {limit} open connections is reached")));
         }
         *open += 1;
-        Ok(Admitted(self, destination))
+        Ok(CountedConnection(self, destination))
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Destination, u64>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<ProxyDestination, u64>> {
         self.0.locked()
     }
 }
 
-impl Drop for Admitted<'_> {
+impl Drop for CountedConnection<'_> {
     fn drop(&mut self) {
         self.0.lock().get_mut(&self.1).into_iter().for_each(|open| *open -= 1);
     }

@@ -27,30 +27,30 @@ use futures_util::{FutureExt, TryFutureExt};
 use quorate_base::connection_limiter::affordable;
 use tokio::sync::{Semaphore, oneshot};
 
-use self::discovery::Discoveries;
-use self::identity::Identity;
+use self::discovery::DiscoveryRegistry;
+use self::identity::MeshIdentity;
 use self::limit::OpenConnections;
-use self::port::{OpenPort, Port};
-use self::settings::Settings;
+use self::port::{OpenPort, ProxyPort};
+use self::settings::ProxySettings;
 use crate::client::http::Http;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::{Connection, Listener, World};
 
-pub(crate) use self::settings::{Source, find_sidecar};
+pub(crate) use self::settings::{ProxySettingsSource, find_sidecar};
 
 /// What all connections share.
-struct Proxy {
+struct MeshProxy {
     world: World,
     client: Http,
     service: String,
-    identity: tokio::sync::watch::Receiver<Identity>,
+    identity: tokio::sync::watch::Receiver<MeshIdentity>,
     /// One permit for each connection.
     connections: Arc<Semaphore>,
     /// Clients that have not proved who they are get only half of the connections.
     handshakes: Semaphore,
     open: OpenConnections,
-    discoveries: Discoveries,
+    discoveries: DiscoveryRegistry,
 }
 
 /// Runs a proxy, and tells `ready` when its ports are open. If its registration changes, new connections get the new
@@ -58,7 +58,7 @@ struct Proxy {
 ///
 /// # Errors
 /// The first settings cannot be read or used.
-pub(crate) async fn run(client: Http, source: Source, ready: oneshot::Sender<()>) -> Result<Infallible> {
+pub(crate) async fn run(client: Http, source: ProxySettingsSource, ready: oneshot::Sender<()>) -> Result<Infallible> {
     // Its own requests go over connections that end with them.
     let (world, mut settings) = (client.world().clone(), source.follow(&client.another()).await?);
     let service = settings.borrow().service.clone();
@@ -66,7 +66,7 @@ pub(crate) async fn run(client: Http, source: Source, ready: oneshot::Sender<()>
     let policy = inbound::follow(&client, &service);
     // Each connection has two sockets.
     let most = affordable(world.disk.open_files(), limits::PROXY_CONNECTIONS, 4);
-    let proxy = Arc::new(Proxy {
+    let proxy = Arc::new(MeshProxy {
         world,
         client,
         service,
@@ -74,17 +74,18 @@ pub(crate) async fn run(client: Http, source: Source, ready: oneshot::Sender<()>
         connections: Arc::new(Semaphore::new(most)),
         handshakes: Semaphore::new(most.div_ceil(2)),
         open: OpenConnections::default(),
-        discoveries: Discoveries::default(),
+        discoveries: DiscoveryRegistry::default(),
     });
     let (mut open, mut ready): (Vec<OpenPort<'_>>, _) = (Vec::new(), Some(ready));
     loop {
-        let Settings { service, public, upstreams } = settings.borrow_and_update().clone();
+        let ProxySettings { service, public, upstreams } = settings.borrow_and_update().clone();
         if service != proxy.service {
             return Err(Error::Operator(format!("this is now the proxy of {service:?}: start it again")));
         }
         proxy.discoveries.retain(&upstreams);
-        let wanted =
-            Vec::from_iter(public.map(Port::Public).into_iter().chain(upstreams.into_iter().map(Port::Upstream)));
+        let wanted = Vec::from_iter(
+            public.map(ProxyPort::Public).into_iter().chain(upstreams.into_iter().map(ProxyPort::Upstream)),
+        );
         open.retain(|own| wanted.iter().any(|port| port.address() == own.port.address()));
         let mut changed = Vec::from_iter(open.extract_if(.., |own| !wanted.contains(&own.port)));
         for port in &wanted {
@@ -114,7 +115,7 @@ pub(crate) async fn run(client: Http, source: Source, ready: oneshot::Sender<()>
     }
 }
 
-impl Proxy {
+impl MeshProxy {
     async fn resolve(&self, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
         let ips = match host.trim_matches(['[', ']']).parse() {
             Ok(ip) => vec![ip],

@@ -7,17 +7,17 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use super::Proxy;
-use super::discovery::{Discovery, Endpoint};
+use super::MeshProxy;
+use super::discovery::{UpstreamDiscovery, UpstreamEndpoint};
 use super::relay::{buffered, relay};
-use super::settings::Outbound;
+use super::settings::UpstreamListener;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::{Connection, Listener};
 
 /// # Errors
 /// The proxy cannot reach this upstream.
-pub(super) fn check(proxy: &Proxy, Outbound { upstream, .. }: &Outbound) -> Result<()> {
+pub(super) fn check(proxy: &MeshProxy, UpstreamListener { upstream, .. }: &UpstreamListener) -> Result<()> {
     if upstream.datacenter.is_empty() || upstream.datacenter.eq_ignore_ascii_case(&proxy.identity.borrow().datacenter) {
         return Ok(());
     }
@@ -27,9 +27,9 @@ pub(super) fn check(proxy: &Proxy, Outbound { upstream, .. }: &Outbound) -> Resu
 
 /// Serves the local port of an upstream.
 pub(super) fn accept<'a>(
-    proxy: &'a Arc<Proxy>,
+    proxy: &'a Arc<MeshProxy>,
     listener: Arc<dyn Listener>,
-    port: &Outbound,
+    port: &UpstreamListener,
 ) -> BoxFuture<'a, Infallible> {
     let (upstream, address) = (&port.upstream.destination_name, port.upstream.local_address());
     tracing::info!(upstream, address, "listening for an upstream");
@@ -38,9 +38,9 @@ pub(super) fn accept<'a>(
 }
 
 async fn serve(
-    proxy: Arc<Proxy>,
-    port: Arc<Outbound>,
-    discovery: Arc<Discovery>,
+    proxy: Arc<MeshProxy>,
+    port: Arc<UpstreamListener>,
+    discovery: Arc<UpstreamDiscovery>,
     client: Connection,
 ) -> io::Result<()> {
     // A client that only sends would take a clean end for a delivery.
@@ -57,12 +57,16 @@ async fn serve(
     }
 }
 
-async fn connect(proxy: &Proxy, port: &Outbound, discovery: Arc<Discovery>) -> io::Result<Connection> {
+async fn connect(
+    proxy: &MeshProxy,
+    port: &UpstreamListener,
+    discovery: Arc<UpstreamDiscovery>,
+) -> io::Result<Connection> {
     let timeout = port.connect_timeout;
     let (all, first) = discovery.find(proxy, timeout).await?;
     let (tls, mut outcome) = (proxy.identity.borrow().tls.clone(), Err(io::Error::other("it has no healthy instance")));
     for attempt in 0..all.len().min(limits::PROXY_ATTEMPTS) {
-        let Endpoint { host, port, service } = &all[first.wrapping_add(attempt) % all.len()];
+        let UpstreamEndpoint { host, port, service } = &all[first.wrapping_add(attempt) % all.len()];
         let connected = async {
             let Connection { stream, control } = proxy.dial(host, *port).await?;
             Ok(Connection { stream: tls.connect(buffered(stream), service).await?, control })

@@ -6,23 +6,23 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 
-use super::Proxy;
-use super::inbound::{self, Policy};
+use super::MeshProxy;
+use super::inbound::{self, InboundPolicy};
 use super::outbound;
-use super::settings::{Outbound, Public};
-use super::watch::{Followed, newest};
+use super::settings::{PublicListener, UpstreamListener};
+use super::watch::{WatchedValue, newest};
 use crate::error::{Error, Result};
 use crate::world::{BoxListener, Listener, SocketOwner};
 
 #[derive(Clone, PartialEq)]
-pub(super) enum Port {
-    Public(Public),
-    Upstream(Outbound),
+pub(super) enum ProxyPort {
+    Public(PublicListener),
+    Upstream(UpstreamListener),
 }
 
 /// What a listener depends on.
 #[derive(PartialEq)]
-pub(super) enum Address<'a> {
+pub(super) enum ListenAddress<'a> {
     /// An empty host stands for all addresses.
     Tcp(&'a str, u16),
     Socket {
@@ -32,18 +32,18 @@ pub(super) enum Address<'a> {
 }
 
 pub(super) struct OpenPort<'a> {
-    pub port: Port,
+    pub port: ProxyPort,
     pub listener: Arc<dyn Listener>,
     pub serving: BoxFuture<'a, Infallible>,
 }
 
-impl Port {
-    pub fn address(&self) -> Address<'_> {
+impl ProxyPort {
+    pub fn address(&self) -> ListenAddress<'_> {
         match self {
-            Port::Public(public) => Address::Tcp(&public.host, public.port),
-            Port::Upstream(Outbound { upstream, .. }) => match upstream.local_bind_socket_path.as_str() {
-                "" => Address::Tcp(upstream.local_host(), upstream.local_bind_port),
-                path => Address::Socket { path, mode: &upstream.local_bind_socket_mode },
+            ProxyPort::Public(public) => ListenAddress::Tcp(&public.host, public.port),
+            ProxyPort::Upstream(UpstreamListener { upstream, .. }) => match upstream.local_bind_socket_path.as_str() {
+                "" => ListenAddress::Tcp(upstream.local_host(), upstream.local_bind_port),
+                path => ListenAddress::Socket { path, mode: &upstream.local_bind_socket_mode },
             },
         }
     }
@@ -51,36 +51,36 @@ impl Port {
     /// Takes over `listener`, or opens one. The public port opens only when the intentions are known.
     pub async fn open<'a>(
         self,
-        proxy: &'a Arc<Proxy>,
-        policy: &Followed<Arc<Policy>>,
+        proxy: &'a Arc<MeshProxy>,
+        policy: &WatchedValue<Arc<InboundPolicy>>,
         listener: Option<Arc<dyn Listener>>,
     ) -> Result<OpenPort<'a>> {
         match &self {
-            Port::Public(_) => drop(newest(&mut policy.clone()).await),
-            Port::Upstream(upstream) => outbound::check(proxy, upstream)?,
+            ProxyPort::Public(_) => drop(newest(&mut policy.clone()).await),
+            ProxyPort::Upstream(upstream) => outbound::check(proxy, upstream)?,
         }
         let listener = match listener {
             Some(listener) => listener,
             None => self.address().listen(proxy).await?.into(),
         };
         let serving = match &self {
-            Port::Public(public) => inbound::accept(proxy, listener.clone(), public, policy.clone()),
-            Port::Upstream(upstream) => outbound::accept(proxy, listener.clone(), upstream),
+            ProxyPort::Public(public) => inbound::accept(proxy, listener.clone(), public, policy.clone()),
+            ProxyPort::Upstream(upstream) => outbound::accept(proxy, listener.clone(), upstream),
         };
         Ok(OpenPort { port: self, listener, serving })
     }
 }
 
-impl Address<'_> {
-    async fn listen(&self, proxy: &Proxy) -> Result<BoxListener> {
+impl ListenAddress<'_> {
+    async fn listen(&self, proxy: &MeshProxy) -> Result<BoxListener> {
         match *self {
-            Address::Tcp("", port) => {
+            ListenAddress::Tcp("", port) => {
                 // If the first listener serves both families, the second cannot be opened.
                 let both = listen(proxy, "::", port).await;
                 listen(proxy, "0.0.0.0", port).await.or_else(|error| both.map_err(|_| error))
             }
-            Address::Tcp(host, port) => listen(proxy, host, port).await,
-            Address::Socket { path, mode } => {
+            ListenAddress::Tcp(host, port) => listen(proxy, host, port).await,
+            ListenAddress::Socket { path, mode } => {
                 let mode = Some(mode).filter(|mode| !mode.is_empty()).map(|mode| u32::from_str_radix(mode, 8));
                 let wrong = |_| Error::Operator(format!("LocalBindSocketMode of {path} must be octal"));
                 let owner = SocketOwner { mode: mode.transpose().map_err(wrong)?, ..SocketOwner::default() };
@@ -91,7 +91,7 @@ impl Address<'_> {
     }
 }
 
-async fn listen(proxy: &Proxy, host: &str, port: u16) -> Result<BoxListener> {
+async fn listen(proxy: &MeshProxy, host: &str, port: u16) -> Result<BoxListener> {
     let listen = async {
         let address = proxy.resolve(host, port).await?.into_iter().next().ok_or(io::ErrorKind::NotFound)?;
         proxy.world.net.listen(address).await

@@ -25,15 +25,15 @@ fn poll_chunk(from: &mut (impl AsyncRead + Unpin), cx: &mut Context<'_>) -> Poll
 
 /// TLS alone would read 4 KiB with each system call.
 pub(super) fn buffered(stream: BoxStream) -> BoxStream {
-    Box::new(Buffered { stream, unread: Bytes::new() })
+    Box::new(BufferedStream { stream, unread: Bytes::new() })
 }
 
-struct Buffered {
+struct BufferedStream {
     stream: BoxStream,
     unread: Bytes,
 }
 
-impl AsyncRead for Buffered {
+impl AsyncRead for BufferedStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if self.unread.is_empty() {
             self.unread = ready!(poll_chunk(&mut self.stream, cx))?;
@@ -45,7 +45,7 @@ impl AsyncRead for Buffered {
     }
 }
 
-impl AsyncWrite for Buffered {
+impl AsyncWrite for BufferedStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream).poll_write(cx, bytes)
     }
@@ -72,7 +72,7 @@ impl AsyncWrite for Buffered {
 }
 
 /// What both directions know of one connection.
-struct Side<'a> {
+struct RelaySide<'a> {
     world: &'a World,
     /// The time that the other side has after a failure of this one.
     linger: Duration,
@@ -81,11 +81,11 @@ struct Side<'a> {
     is_reset: AtomicBool,
 }
 
-impl<'a> Side<'a> {
+impl<'a> RelaySide<'a> {
     /// Until a clean end is passed on, any other end is a reset: also a denial, or the death of this process.
-    fn new(world: &'a World, linger: Duration, control: Box<dyn Control>) -> Side<'a> {
+    fn new(world: &'a World, linger: Duration, control: Box<dyn Control>) -> RelaySide<'a> {
         control.set_reset_on_close(true);
-        Side { world, linger, control, is_reset: false.into() }
+        RelaySide { world, linger, control, is_reset: false.into() }
     }
 
     async fn sent(&self) {
@@ -119,7 +119,7 @@ impl<'a> Side<'a> {
 }
 
 /// Why one direction has stopped.
-enum Failure<R> {
+enum RelayFailure<R> {
     /// All that came before it is written.
     Read(io::Error),
     /// With the source, which may still be sending.
@@ -135,7 +135,7 @@ pub(super) fn relay(world: &World, one: Connection, other: Connection) -> impl F
 
 async fn relay_with(world: &World, linger: Duration, one: Connection, other: Connection) -> io::Result<()> {
     let ((from_one, to_one), (from_other, to_other)) = (tokio::io::split(one.stream), tokio::io::split(other.stream));
-    let (one, other) = (Side::new(world, linger, one.control), Side::new(world, linger, other.control));
+    let (one, other) = (RelaySide::new(world, linger, one.control), RelaySide::new(world, linger, other.control));
     let (there, back) = (pin!(copy(from_one, to_other, &one, &other)), pin!(copy(from_other, to_one, &other, &one)));
     let (ended, opposite, source, sink) = match select(there, back).await {
         Either::Left((ended, back)) => (ended, back, &one, &other),
@@ -144,16 +144,16 @@ async fn relay_with(world: &World, linger: Duration, one: Connection, other: Con
     let error = match ended {
         Ok(()) => match source.unless_failed(opposite).await {
             Some(Ok(())) => return Ok(()),
-            Some(Err(Failure::Read(error))) => {
+            Some(Err(RelayFailure::Read(error))) => {
                 Box::pin(sink.linger(source.sent(), async {})).await;
                 error
             }
-            Some(Err(Failure::Write(error, _))) => error,
-            Some(Err(Failure::Expired)) | None => io::ErrorKind::TimedOut.into(),
+            Some(Err(RelayFailure::Write(error, _))) => error,
+            Some(Err(RelayFailure::Expired)) | None => io::ErrorKind::TimedOut.into(),
         },
-        Err(Failure::Read(error)) => {
+        Err(RelayFailure::Read(error)) => {
             let drain = async {
-                if let Err(Failure::Write(_, from)) = opposite.await {
+                if let Err(RelayFailure::Write(_, from)) = opposite.await {
                     discard(from).await;
                 }
             };
@@ -161,7 +161,7 @@ async fn relay_with(world: &World, linger: Duration, one: Connection, other: Con
             error
         }
         // The sink may have responded before it closed.
-        Err(Failure::Write(error, from)) => {
+        Err(RelayFailure::Write(error, from)) => {
             let deliver = async {
                 if opposite.await.is_err() {
                     source.sent().await;
@@ -170,7 +170,7 @@ async fn relay_with(world: &World, linger: Duration, one: Connection, other: Con
             Box::pin(sink.linger(deliver, discard(from))).await;
             error
         }
-        Err(Failure::Expired) => io::ErrorKind::TimedOut.into(),
+        Err(RelayFailure::Expired) => io::ErrorKind::TimedOut.into(),
     };
     Err(error)
 }
@@ -182,34 +182,34 @@ async fn discard(mut from: impl AsyncRead + Unpin) {
 async fn copy<R: AsyncRead + Unpin>(
     mut from: R,
     mut to: impl AsyncWrite + Unpin,
-    source: &Side<'_>,
-    sink: &Side<'_>,
-) -> Result<(), Failure<R>> {
+    source: &RelaySide<'_>,
+    sink: &RelaySide<'_>,
+) -> Result<(), RelayFailure<R>> {
     let error = loop {
         let chunk = match poll_fn(|cx| poll_chunk(&mut from, cx)).await {
             // Many programs end TLS without its last message.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Bytes::new(),
-            read => read.map_err(Failure::Read)?,
+            read => read.map_err(RelayFailure::Read)?,
         };
         if chunk.is_empty() {
             if source.is_reset.load(Ordering::Relaxed) {
-                return Err(Failure::Read(io::ErrorKind::ConnectionReset.into()));
+                return Err(RelayFailure::Read(io::ErrorKind::ConnectionReset.into()));
             }
             // Closing resets a connection with unread bytes, and the system would drop the unsent ones.
-            source.unless_failed(sink.sent()).await.ok_or(Failure::Expired)?;
+            source.unless_failed(sink.sent()).await.ok_or(RelayFailure::Expired)?;
             sink.control.set_reset_on_close(false);
             match to.shutdown().await {
                 Ok(()) => return Ok(()),
                 Err(error) => break error,
             }
         }
-        if let Err(error) = source.unless_failed(write(&mut to, &chunk)).await.ok_or(Failure::Expired)? {
+        if let Err(error) = source.unless_failed(write(&mut to, &chunk)).await.ok_or(RelayFailure::Expired)? {
             break error;
         }
     };
     // After a clean end, the error is a broken pipe.
     sink.is_reset.store(error.kind() == io::ErrorKind::ConnectionReset, Ordering::Relaxed);
-    Err(Failure::Write(error, from))
+    Err(RelayFailure::Write(error, from))
 }
 
 async fn write(to: &mut (impl AsyncWrite + Unpin), chunk: &[u8]) -> io::Result<()> {

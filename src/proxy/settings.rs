@@ -7,8 +7,8 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio::sync::watch::{Receiver, Sender};
 
-use super::defaults::{Defaults, Fields, FollowedDefaults};
-use super::limit::Destination;
+use super::defaults::{DefaultsEntries, FollowedDefaults, JsonObject};
+use super::limit::ProxyDestination;
 use super::watch::{self, changed, newest};
 use crate::api::catalog::Service;
 use crate::api::sidecar::{LOOPBACK, PROXY, Upstream, whole};
@@ -17,7 +17,7 @@ use crate::client::path::Path;
 use crate::error::{Error, Result};
 use crate::limits;
 
-pub(crate) enum Source {
+pub(crate) enum ProxySettingsSource {
     /// The id of a registration. The proxy follows its changes.
     Registered(String),
     /// As a registration would say it. Without a port, the proxy has only upstreams.
@@ -25,15 +25,15 @@ pub(crate) enum Source {
 }
 
 #[derive(Clone, PartialEq)]
-pub(crate) struct Settings {
+pub(crate) struct ProxySettings {
     pub service: String,
-    pub public: Option<Public>,
-    pub upstreams: Vec<Outbound>,
+    pub public: Option<PublicListener>,
+    pub upstreams: Vec<UpstreamListener>,
 }
 
 /// The port of an upstream.
 #[derive(Clone, PartialEq)]
-pub(crate) struct Outbound {
+pub(crate) struct UpstreamListener {
     pub upstream: Upstream,
     pub connect_timeout: Duration,
     pub max_connections: Option<u64>,
@@ -41,11 +41,11 @@ pub(crate) struct Outbound {
 
 /// The port for other services.
 #[derive(Clone, PartialEq)]
-pub(crate) struct Public {
+pub(crate) struct PublicListener {
     /// Empty for all addresses.
     pub host: String,
     pub port: u16,
-    pub application: Application,
+    pub application: LocalAppAddress,
     pub connect_timeout: Duration,
     pub handshake_timeout: Duration,
     pub max_connections: Option<u64>,
@@ -53,69 +53,73 @@ pub(crate) struct Public {
 
 /// Where the service listens.
 #[derive(Clone, PartialEq)]
-pub(crate) enum Application {
+pub(crate) enum LocalAppAddress {
     Port(String, u16),
     Socket(PathBuf),
 }
 
-fn number(config: &Fields, key: &str) -> Result<Option<u64>> {
+fn number(config: &JsonObject, key: &str) -> Result<Option<u64>> {
     let parse = |value: &Value| value.as_str().map_or_else(|| whole(value), |text| text.parse().ok());
     let wrong = || Error::Operator(format!("{key} in the Config of the proxy must be a whole number, 0 or more"));
     config.get(key).filter(|value| !value.is_null()).map(|value| parse(value).ok_or_else(wrong)).transpose()
 }
 
 /// 0 is no limit.
-fn limit(config: &Fields, key: &str) -> Result<Option<u64>> {
+fn limit(config: &JsonObject, key: &str) -> Result<Option<u64>> {
     Ok(number(config, key)?.filter(|limit| *limit > 0))
 }
 
 /// A time in milliseconds.
-fn timeout(config: &Fields, key: &str, default: Duration) -> Result<Duration> {
+fn timeout(config: &JsonObject, key: &str, default: Duration) -> Result<Duration> {
     Ok(limit(config, key)?.map_or(default, Duration::from_millis))
 }
 
-impl Outbound {
-    fn of(upstream: Upstream, defaults: &Defaults) -> Result<Outbound> {
+impl UpstreamListener {
+    fn of(upstream: Upstream, defaults: &DefaultsEntries) -> Result<UpstreamListener> {
         let service = (upstream.destination_type != "prepared_query").then_some(&*upstream.destination_name);
         let config = defaults.of_upstream(service, &upstream.config);
         let named = |error| Error::Operator(format!("the upstream {}: {error}", upstream.destination_name));
         let connect_timeout = timeout(&config, "connect_timeout_ms", limits::PROXY_HANDSHAKE).map_err(named)?;
         let max_connections = limit(&config, "max_connections").map_err(named)?;
-        Ok(Outbound { upstream, connect_timeout, max_connections })
+        Ok(UpstreamListener { upstream, connect_timeout, max_connections })
     }
 
-    pub(super) fn destination(&self) -> Destination {
+    pub(super) fn destination(&self) -> ProxyDestination {
         let name = self.upstream.destination_name.clone();
         if self.upstream.destination_type == "prepared_query" {
-            Destination::Query(name)
+            ProxyDestination::Query(name)
         } else {
-            Destination::Upstream(name)
+            ProxyDestination::Upstream(name)
         }
     }
 }
 
-impl Settings {
-    fn of(Service { kind, id, address, port, proxy, .. }: &Service, defaults: &Defaults) -> Result<Settings> {
+impl ProxySettings {
+    fn of(
+        Service { kind, id, address, port, proxy, .. }: &Service,
+        defaults: &DefaultsEntries,
+    ) -> Result<ProxySettings> {
         if kind != PROXY {
             return Err(Error::Operator(format!("the service {id:?} is no proxy: use -sidecar-for for its sidecar")));
         }
         let config = defaults.of_proxy(&proxy.config);
         let or_loopback = |host: &str| if host.is_empty() { LOOPBACK } else { host }.to_owned();
         let port = number(&config, "bind_port")?.map_or(Ok(*port), u16::try_from);
-        let public = Public {
+        let public = PublicListener {
             host: config.get("bind_address").and_then(Value::as_str).unwrap_or(address).into(),
             port: port.map_err(|_| Error::Operator("bind_port must be at most 65535".into()))?,
             application: match proxy.local_service_socket_path.as_str() {
-                "" => Application::Port(or_loopback(&proxy.local_service_address), proxy.local_service_port),
-                path => Application::Socket(path.into()),
+                "" => LocalAppAddress::Port(or_loopback(&proxy.local_service_address), proxy.local_service_port),
+                path => LocalAppAddress::Socket(path.into()),
             },
             connect_timeout: timeout(&config, "local_connect_timeout_ms", limits::PROXY_LOCAL_CONNECT)?,
             handshake_timeout: timeout(&config, "handshake_timeout_ms", limits::PROXY_HANDSHAKE)?,
             max_connections: limit(&config, "max_inbound_connections")?,
         };
         let upstreams = proxy.checked_upstreams().map_err(Error::Operator)?.into_iter();
-        let upstreams = upstreams.map(|(_, upstream)| Outbound::of(upstream, defaults)).collect::<Result<_>>()?;
-        Ok(Settings {
+        let upstreams =
+            upstreams.map(|(_, upstream)| UpstreamListener::of(upstream, defaults)).collect::<Result<_>>()?;
+        Ok(ProxySettings {
             service: proxy.destination_service_name.clone(),
             public: Some(public).filter(|own| own.port > 0),
             upstreams,
@@ -123,21 +127,21 @@ impl Settings {
     }
 }
 
-impl Source {
-    pub(super) async fn follow(self, client: &Http) -> Result<Receiver<Settings>> {
-        let is_registered = matches!(self, Source::Registered(_));
+impl ProxySettingsSource {
+    pub(super) async fn follow(self, client: &Http) -> Result<Receiver<ProxySettings>> {
+        let is_registered = matches!(self, ProxySettingsSource::Registered(_));
         let (first, mut service) = match self {
-            Source::FromFlags(service) => ((*service).clone(), Sender::new(Some(*service)).subscribe()),
-            Source::Registered(id) => {
+            ProxySettingsSource::FromFlags(service) => ((*service).clone(), Sender::new(Some(*service)).subscribe()),
+            ProxySettingsSource::Registered(id) => {
                 let path = Path::named("/v1/agent/service/", &id);
                 (watch::get(client, path.clone()).await?, watch::follow(client, path, watch::json::<Service>))
             }
         };
         // A service that is no proxy has no destination.
-        Settings::of(&first, &Defaults::default())?;
+        ProxySettings::of(&first, &DefaultsEntries::default())?;
         let mut defaults =
             FollowedDefaults::start(client, &first.proxy.destination_service_name, is_registered).await?;
-        let sender = Sender::new(Settings::of(&first, &defaults.newest().await)?);
+        let sender = Sender::new(ProxySettings::of(&first, &defaults.newest().await)?);
         let receiver = sender.subscribe();
         client.world().spawn(async move {
             loop {
@@ -147,7 +151,7 @@ impl Source {
                     () = defaults.changed() => {}
                 }
                 let (service, defaults) = (newest(&mut service).await, defaults.newest().await);
-                match Settings::of(&service, &defaults) {
+                match ProxySettings::of(&service, &defaults) {
                     Ok(new) if *sender.borrow() == new => {}
                     Ok(new) => drop(sender.send_replace(new)),
                     Err(error) => tracing::error!(%error, "the proxy keeps its old settings"),

@@ -9,7 +9,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 
 /// `None` until the first response.
-pub(super) type Followed<T> = Receiver<Option<T>>;
+pub(super) type WatchedValue<T> = Receiver<Option<T>>;
 
 /// Reads a response with the status 200.
 pub(super) fn json<T: serde::de::DeserializeOwned>(client: &Http, reply: &Reply) -> Result<T> {
@@ -29,7 +29,7 @@ pub(super) fn follow<T>(
     client: &Http,
     path: Path,
     read: impl Fn(&Http, &Reply) -> Result<T> + Send + Sync + 'static,
-) -> Followed<T>
+) -> WatchedValue<T>
 where
     T: PartialEq + Send + Sync + 'static,
 {
@@ -90,7 +90,7 @@ fn version(reply: &Reply) -> Option<(&'static str, String)> {
 }
 
 /// The newest value, as soon as there is one.
-pub(super) async fn newest<T: Clone>(followed: &mut Followed<T>) -> T {
+pub(super) async fn newest<T: Clone>(followed: &mut WatchedValue<T>) -> T {
     loop {
         if let Some(value) = followed.borrow_and_update().clone() {
             return value;

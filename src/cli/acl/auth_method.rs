@@ -4,10 +4,10 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
-use super::page::{Output, Page};
+use super::page::{AclOutputFlags, AclTextLayout};
 use crate::api::duration::GoDuration;
 use crate::api::login::AuthMethod;
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::acl::Client;
 
@@ -17,7 +17,7 @@ use crate::client::acl::Client;
     quorate acl auth-method create -name=ci -type=jwt -config=@ci.json\n  \
     quorate acl auth-method list\n  \
     quorate acl auth-method delete -name=ci")]
-pub enum AuthMethods {
+pub enum AuthMethodCommand {
     /// Creates an auth method
     #[command(after_help = "Examples:\n  \
         quorate acl auth-method create -name=ci -type=jwt -max-token-ttl=1h -config=@ci.json\n  \
@@ -28,7 +28,7 @@ pub enum AuthMethods {
         #[arg(long = "type", value_name = "TYPE")]
         kind: String,
         #[command(flatten)]
-        content: Content,
+        content: AuthMethodFlags,
     },
     /// Deletes an auth method, with its binding rules and its tokens
     #[command(after_help = "Examples:\n  quorate acl auth-method delete -name=ci")]
@@ -43,7 +43,7 @@ pub enum AuthMethods {
     #[command(after_help = "Examples:\n  quorate acl auth-method list -format=json")]
     List {
         #[command(flatten)]
-        output: Output,
+        output: AclOutputFlags,
         #[command(flatten)]
         http: HttpFlags,
     },
@@ -54,7 +54,7 @@ pub enum AuthMethods {
         #[arg(long)]
         name: String,
         #[command(flatten)]
-        output: Output,
+        output: AclOutputFlags,
         #[command(flatten)]
         http: HttpFlags,
     },
@@ -65,12 +65,12 @@ pub enum AuthMethods {
         #[arg(long)]
         no_merge: bool,
         #[command(flatten)]
-        content: Content,
+        content: AuthMethodFlags,
     },
 }
 
 #[derive(Args)]
-pub struct Content {
+pub struct AuthMethodFlags {
     /// The name
     #[arg(long)]
     name: String,
@@ -99,29 +99,29 @@ pub struct Content {
     #[arg(long, value_name = "JWT")]
     kubernetes_service_account_jwt: Option<String>,
     #[command(flatten)]
-    output: Output,
+    output: AclOutputFlags,
     #[command(flatten)]
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, command: AuthMethods) -> anyhow::Result<()> {
+pub async fn run(cx: &mut CliContext, command: AuthMethodCommand) -> anyhow::Result<()> {
     match command {
-        AuthMethods::Create { kind, content } => {
+        AuthMethodCommand::Create { kind, content } => {
             content.store(cx, AuthMethod { name: content.name.clone(), kind, ..AuthMethod::default() }).await
         }
-        AuthMethods::Delete { name, http } => {
+        AuthMethodCommand::Delete { name, http } => {
             http.acl(cx).await?.delete::<AuthMethod>(&name).await?;
             cx.print(&json!({ "Name": name }), |out| writeln!(out, "Auth method {name:?} deleted successfully"))
         }
-        AuthMethods::List { output, http } => {
+        AuthMethodCommand::List { output, http } => {
             let methods = http.acl(cx).await?.list::<AuthMethod>().await?;
             output.print(cx, &methods, |meta| methods.iter().map(|method| page(method, meta)).collect())
         }
-        AuthMethods::Read { name, output, http } => {
+        AuthMethodCommand::Read { name, output, http } => {
             let method = find(&http.acl(cx).await?, &name).await?;
             output.print(cx, &method, |meta| page(&method, meta))
         }
-        AuthMethods::Update { no_merge, content } => {
+        AuthMethodCommand::Update { no_merge, content } => {
             let old = find(&content.http.acl(cx).await?, &content.name).await?;
             let method =
                 if no_merge { AuthMethod { name: old.name, kind: old.kind, ..AuthMethod::default() } } else { old };
@@ -136,8 +136,8 @@ async fn find(acl: &Client, name: &str) -> anyhow::Result<AuthMethod> {
         .with_context(|| format!("There is no auth method {name:?}: quorate acl auth-method list shows all"))
 }
 
-impl Content {
-    async fn store(&self, cx: &mut Context, mut method: AuthMethod) -> anyhow::Result<()> {
+impl AuthMethodFlags {
+    async fn store(&self, cx: &mut CliContext, mut method: AuthMethod) -> anyhow::Result<()> {
         let texts = [
             (&mut method.display_name, &self.display_name),
             (&mut method.description, &self.description),
@@ -169,8 +169,8 @@ impl Content {
 /// A method from a list has no configuration, and its name as the title.
 fn page(method: &AuthMethod, meta: bool) -> String {
     let mut page = match method.config {
-        Some(_) => Page::new("TokenLocality: ".len()),
-        None => Page::titled(&method.name),
+        Some(_) => AclTextLayout::new("TokenLocality: ".len()),
+        None => AclTextLayout::titled(&method.name),
     };
     page.optional("Name", method.config.as_ref().map_or("", |_| &method.name));
     page.line("Type", &method.kind);

@@ -5,9 +5,9 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 
 use super::links;
-use super::page::{Output, Page};
+use super::page::{AclOutputFlags, AclTextLayout};
 use crate::api::login::{BindingRule, Variables};
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::acl::Client;
 
@@ -16,7 +16,7 @@ use crate::client::acl::Client;
 #[command(after_help = "Examples:\n  \
     quorate acl binding-rule create -method=ci -bind-name='${value.name}'\n  \
     quorate acl binding-rule list -method=ci")]
-pub enum BindingRules {
+pub enum BindingRuleCommand {
     /// Creates a binding rule
     #[command(after_help = "Examples:\n  \
         quorate acl binding-rule create -method=ci -bind-type=role -bind-name=deploy -selector='ops in list.groups'")]
@@ -25,7 +25,7 @@ pub enum BindingRules {
         #[arg(long, value_name = "NAME")]
         method: String,
         #[command(flatten)]
-        content: Content,
+        content: BindingRuleFlags,
     },
     /// Deletes a binding rule. Existing tokens keep their permissions
     #[command(after_help = "Examples:\n  quorate acl binding-rule delete -id=5b1c")]
@@ -43,7 +43,7 @@ pub enum BindingRules {
         #[arg(long, value_name = "NAME")]
         method: Option<String>,
         #[command(flatten)]
-        output: Output,
+        output: AclOutputFlags,
         #[command(flatten)]
         http: HttpFlags,
     },
@@ -54,7 +54,7 @@ pub enum BindingRules {
         #[arg(long)]
         id: String,
         #[command(flatten)]
-        output: Output,
+        output: AclOutputFlags,
         #[command(flatten)]
         http: HttpFlags,
     },
@@ -68,12 +68,12 @@ pub enum BindingRules {
         #[arg(long)]
         no_merge: bool,
         #[command(flatten)]
-        content: Content,
+        content: BindingRuleFlags,
     },
 }
 
 #[derive(Args)]
-pub struct Content {
+pub struct BindingRuleFlags {
     /// A human-readable description
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
@@ -90,32 +90,32 @@ pub struct Content {
     #[arg(long, value_name = "name=VALUE", value_parser = links::variables)]
     bind_vars: Option<Variables>,
     #[command(flatten)]
-    output: Output,
+    output: AclOutputFlags,
     #[command(flatten)]
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, command: BindingRules) -> anyhow::Result<()> {
+pub async fn run(cx: &mut CliContext, command: BindingRuleCommand) -> anyhow::Result<()> {
     let empty =
         |id, auth_method| BindingRule { id, auth_method, bind_type: "service".into(), ..BindingRule::default() };
     match command {
-        BindingRules::Create { method, content } => content.store(cx, empty(String::new(), method)).await,
-        BindingRules::Delete { id, http } => {
+        BindingRuleCommand::Create { method, content } => content.store(cx, empty(String::new(), method)).await,
+        BindingRuleCommand::Delete { id, http } => {
             let acl = http.acl(cx).await?;
             let id = acl.whole_id::<BindingRule>(&id).await?;
             acl.delete::<BindingRule>(&id).await?;
             cx.print(&json!({ "ID": id }), |out| writeln!(out, "Binding rule {id:?} deleted successfully"))
         }
-        BindingRules::List { method, output, http } => {
+        BindingRuleCommand::List { method, output, http } => {
             let mut rules = http.acl(cx).await?.list::<BindingRule>().await?;
             rules.retain(|rule| method.as_ref().is_none_or(|method| rule.auth_method.eq_ignore_ascii_case(method)));
             output.print(cx, &rules, |meta| rules.iter().map(|rule| page(rule, true, meta)).collect())
         }
-        BindingRules::Read { id, output, http } => {
+        BindingRuleCommand::Read { id, output, http } => {
             let rule = find(&http.acl(cx).await?, &id).await?;
             output.print(cx, &rule, |meta| page(&rule, false, meta))
         }
-        BindingRules::Update { id, no_merge, content } => {
+        BindingRuleCommand::Update { id, no_merge, content } => {
             let old = find(&content.http.acl(cx).await?, &id).await?;
             content.store(cx, if no_merge { empty(old.id, old.auth_method) } else { old }).await
         }
@@ -127,8 +127,8 @@ async fn find(acl: &Client, id: &str) -> anyhow::Result<BindingRule> {
     rule.with_context(|| format!("There is no binding rule {id:?}: quorate acl binding-rule list shows all"))
 }
 
-impl Content {
-    async fn store(self, cx: &mut Context, old: BindingRule) -> anyhow::Result<()> {
+impl BindingRuleFlags {
+    async fn store(self, cx: &mut CliContext, old: BindingRule) -> anyhow::Result<()> {
         let rule = BindingRule {
             description: self.description.unwrap_or(old.description),
             selector: self.selector.unwrap_or(old.selector),
@@ -144,7 +144,7 @@ impl Content {
 }
 
 fn page(rule: &BindingRule, listed: bool, meta: bool) -> String {
-    let mut page = if listed { Page::titled(&rule.id) } else { Page::new("Description:  ".len()) };
+    let mut page = if listed { AclTextLayout::titled(&rule.id) } else { AclTextLayout::new("Description:  ".len()) };
     page.optional("ID", if listed { "" } else { &rule.id });
     page.line("AuthMethod", &rule.auth_method);
     page.line("Description", &rule.description);

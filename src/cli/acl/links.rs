@@ -3,7 +3,7 @@
 
 use clap::Args;
 
-use super::page::Page;
+use super::page::AclTextLayout;
 use crate::api::acl::{Link, NodeIdentity, Policy, ServiceIdentity};
 use crate::api::login::{Extension, TemplatedPolicy, Variables};
 use crate::client::acl::{Client, Kind};
@@ -11,7 +11,7 @@ use crate::error::{Error, Result};
 
 /// The flags that roles and tokens share.
 #[derive(Args)]
-pub struct Linked {
+pub struct AclLinkFlags {
     /// Attach the policy with this id or id prefix; can be repeated
     #[arg(long, value_name = "ID")]
     pub policy_id: Vec<String>,
@@ -60,7 +60,7 @@ pub fn node(text: &str) -> Result<NodeIdentity, &'static str> {
     }
 }
 
-impl Linked {
+impl AclLinkFlags {
     /// Adds the links to those of a role or a token.
     ///
     /// # Errors
@@ -101,35 +101,35 @@ pub async fn find<K: Kind>(acl: &Client, ids: &[String], names: &[String]) -> Re
 }
 
 /// A link that a role or a token has at most once.
-pub trait Once {
+pub trait UniqueAclLink {
     fn replaces(&self, other: &Self) -> bool;
 }
 
-impl Once for Link {
+impl UniqueAclLink for Link {
     fn replaces(&self, other: &Link) -> bool {
         if self.id.is_empty() { self.name == other.name } else { self.id == other.id }
     }
 }
 
-impl Once for ServiceIdentity {
+impl UniqueAclLink for ServiceIdentity {
     fn replaces(&self, other: &ServiceIdentity) -> bool {
         self.service_name == other.service_name
     }
 }
 
-impl Once for NodeIdentity {
+impl UniqueAclLink for NodeIdentity {
     fn replaces(&self, other: &NodeIdentity) -> bool {
         self == other
     }
 }
 
-impl Once for TemplatedPolicy {
+impl UniqueAclLink for TemplatedPolicy {
     fn replaces(&self, other: &TemplatedPolicy) -> bool {
         self == other
     }
 }
 
-pub fn show_templates(page: &mut Page, extension: &Extension) {
+pub fn show_templates(page: &mut AclTextLayout, extension: &Extension) {
     let line = |own: &TemplatedPolicy| {
         let name = own.template_variables.as_ref().map(|own| format!("Name: {}, ", own.name)).unwrap_or_default();
         let datacenters = if own.datacenters.is_empty() { "all".into() } else { own.datacenters.join(", ") };
@@ -139,7 +139,7 @@ pub fn show_templates(page: &mut Page, extension: &Extension) {
 }
 
 /// Adds links, and replaces those that are there already.
-pub fn add<T: Once>(links: &mut Vec<T>, more: Vec<T>) {
+pub fn add<T: UniqueAclLink>(links: &mut Vec<T>, more: Vec<T>) {
     for new in more {
         match links.iter_mut().find(|old| new.replaces(old)) {
             Some(old) => *old = new,
@@ -148,7 +148,13 @@ pub fn add<T: Once>(links: &mut Vec<T>, more: Vec<T>) {
     }
 }
 
-pub fn show(page: &mut Page, policies: &[Link], roles: &[Link], services: &[ServiceIdentity], nodes: &[NodeIdentity]) {
+pub fn show(
+    page: &mut AclTextLayout,
+    policies: &[Link],
+    roles: &[Link],
+    services: &[ServiceIdentity],
+    nodes: &[NodeIdentity],
+) {
     let link = |link: &Link| format!("{} - {}", link.id, link.name);
     let service = |own: &ServiceIdentity| {
         let everywhere = own.datacenters.is_empty();

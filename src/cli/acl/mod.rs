@@ -20,10 +20,10 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::json;
 
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 use crate::client::acl::{Client, Kind};
-use page::Output;
+use page::AclOutputFlags;
 
 /// Manages access control (ACLs): policies, roles and tokens
 #[derive(Subcommand)]
@@ -32,29 +32,29 @@ use page::Output;
     export CONSUL_HTTP_TOKEN=...                           the SecretID of that token\n  \
     quorate acl policy create -name=web -rules=@web.hcl\n  \
     quorate acl token create -policy-name=web")]
-pub enum Acl {
+pub enum AclSubcommand {
     /// Manages auth methods, which exchange credentials of other systems for ACL tokens
     #[command(subcommand)]
-    AuthMethod(auth_method::AuthMethods),
+    AuthMethod(auth_method::AuthMethodCommand),
     /// Manages binding rules, which decide the permissions that a login receives
     #[command(subcommand)]
-    BindingRule(binding_rule::BindingRules),
+    BindingRule(binding_rule::BindingRuleCommand),
     /// Creates the first ACL token, which has all permissions
-    Bootstrap(Bootstrap),
+    Bootstrap(AclBootstrapArgs),
     /// Manages policies, which are named sets of access rules
     #[command(subcommand)]
-    Policy(policy::Policies),
+    Policy(policy::PolicyCommand),
     /// Manages roles, which are sets of policies
     #[command(subcommand)]
-    Role(role::Roles),
+    Role(role::RoleCommand),
     /// Sets an ACL token that the agent itself uses
-    SetAgentToken(SetAgentToken),
+    SetAgentToken(SetAgentTokenArgs),
     /// Shows the templated policies, which are built-in access rules for common tasks
     #[command(subcommand)]
-    TemplatedPolicy(template::Templates),
+    TemplatedPolicy(template::TemplatedPolicyCommand),
     /// Manages ACL tokens, which grant permissions to programs and people
     #[command(subcommand)]
-    Token(token::Tokens),
+    Token(token::TokenCommand),
 }
 
 /// Creates the first ACL token, which has all permissions
@@ -65,11 +65,11 @@ pub enum Acl {
 #[command(after_help = "Examples:\n  \
     quorate acl bootstrap\n  \
     uuidgen | tee secret | quorate acl bootstrap -         uses a secret of your own")]
-pub struct Bootstrap {
+pub struct AclBootstrapArgs {
     /// A file with the SecretID for the token, or - for standard input [default: a random UUID]
     file: Option<String>,
     #[command(flatten)]
-    output: Output,
+    output: AclOutputFlags,
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -82,10 +82,10 @@ pub struct Bootstrap {
     quorate acl set-agent-token agent 5b1c8e8a-...\n  \
     quorate acl set-agent-token default @secret\n  \
     quorate acl set-agent-token default ''                 removes the token")]
-pub struct SetAgentToken {
+pub struct SetAgentTokenArgs {
     /// What the agent uses the token for
     #[arg(value_enum, value_name = "TYPE")]
-    purpose: Purpose,
+    purpose: AgentTokenKind,
     /// The SecretID of the token, @FILE, or - for standard input
     #[arg(value_name = "TOKEN")]
     secret: String,
@@ -96,7 +96,7 @@ pub struct SetAgentToken {
 /// The names are those of Consul's command.
 #[derive(Clone, Copy, ValueEnum)]
 #[value(rename_all = "snake_case")]
-enum Purpose {
+enum AgentTokenKind {
     /// For requests without a token
     Default,
     /// For the agent's own requests
@@ -112,21 +112,21 @@ enum Purpose {
     Replication,
 }
 
-impl Purpose {
+impl AgentTokenKind {
     /// The name on the command line, and the name in the API.
     fn names(self) -> (String, String) {
         let name = self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default();
-        let path = if matches!(self, Purpose::Recovery) { "agent_recovery".into() } else { name.clone() };
+        let path = if matches!(self, AgentTokenKind::Recovery) { "agent_recovery".into() } else { name.clone() };
         (name, path)
     }
 }
 
-pub async fn run(cx: &mut Context, acl: Acl) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, acl: AclSubcommand) -> anyhow::Result<ExitCode> {
     match acl {
-        Acl::AuthMethod(command) => auth_method::run(cx, command).await?,
-        Acl::BindingRule(command) => binding_rule::run(cx, command).await?,
-        Acl::TemplatedPolicy(command) => template::run(cx, command).await?,
-        Acl::Bootstrap(bootstrap) => {
+        AclSubcommand::AuthMethod(command) => auth_method::run(cx, command).await?,
+        AclSubcommand::BindingRule(command) => binding_rule::run(cx, command).await?,
+        AclSubcommand::TemplatedPolicy(command) => template::run(cx, command).await?,
+        AclSubcommand::Bootstrap(bootstrap) => {
             let secret = match bootstrap.file.as_deref() {
                 None => None,
                 Some("-") => Some(cx.text("-").await?),
@@ -135,21 +135,21 @@ pub async fn run(cx: &mut Context, acl: Acl) -> anyhow::Result<ExitCode> {
             let token = bootstrap.http.acl(cx).await?.bootstrap(secret.as_deref().map(str::trim)).await?;
             bootstrap.output.print(cx, &token, |meta| token::page(&token, &Default::default(), meta))?;
         }
-        Acl::Policy(command) => policy::run(cx, command).await?,
-        Acl::Role(command) => role::run(cx, command).await?,
-        Acl::SetAgentToken(set) => {
+        AclSubcommand::Policy(command) => policy::run(cx, command).await?,
+        AclSubcommand::Role(command) => role::run(cx, command).await?,
+        AclSubcommand::SetAgentToken(set) => {
             let (secret, (name, path)) = (cx.text(&set.secret).await?, set.purpose.names());
             set.http.agent_client(cx).await?;
             set.http.acl(cx).await?.set_agent_token(&path, secret.trim()).await?;
             cx.print(&json!({ "Type": name }), |out| writeln!(out, "ACL token {name:?} set successfully"))?;
         }
-        Acl::Token(command) => token::run(cx, command).await?,
+        AclSubcommand::Token(command) => token::run(cx, command).await?,
     }
     Ok(ExitCode::SUCCESS)
 }
 
 impl HttpFlags {
-    async fn acl(&self, cx: &Context) -> anyhow::Result<Client> {
+    async fn acl(&self, cx: &CliContext) -> anyhow::Result<Client> {
         Ok(Client::new(self.client(cx).await?, self.datacenter.clone(), self.stale))
     }
 }
@@ -157,7 +157,7 @@ impl HttpFlags {
 /// Selects a policy or a role.
 #[derive(Args)]
 #[group(required = true, multiple = false)]
-struct Which {
+struct IdOrNameFlags {
     /// The id, or a unique prefix of the id
     #[arg(long)]
     id: Option<String>,
@@ -169,7 +169,7 @@ struct Which {
 /// Selects a policy or a role, and can rename it.
 #[derive(Args)]
 #[group(required = true, multiple = true)]
-struct Renamed {
+struct RenameFlags {
     /// The id, or a unique prefix of the id
     #[arg(long)]
     id: Option<String>,
@@ -178,7 +178,7 @@ struct Renamed {
     name: Option<String>,
 }
 
-impl Which {
+impl IdOrNameFlags {
     async fn find<K: Kind>(&self, acl: &Client) -> anyhow::Result<K> {
         let name = self.name.as_deref().unwrap_or_default();
         let found = match &self.id {
@@ -190,12 +190,12 @@ impl Which {
     }
 }
 
-impl Renamed {
+impl RenameFlags {
     /// The selection, and the new name.
-    fn split(self) -> (Which, Option<String>) {
+    fn split(self) -> (IdOrNameFlags, Option<String>) {
         match self {
-            Renamed { id: None, name } => (Which { id: None, name }, None),
-            Renamed { id, name } => (Which { id, name: None }, name),
+            RenameFlags { id: None, name } => (IdOrNameFlags { id: None, name }, None),
+            RenameFlags { id, name } => (IdOrNameFlags { id, name: None }, name),
         }
     }
 }

@@ -3,21 +3,21 @@
 use clap::Args;
 use serde::Serialize;
 
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::output::API_INDENT;
 
 #[derive(Args)]
-pub struct Output {
+pub struct AclOutputFlags {
     /// Also show the content hash, and the indexes of the creation and the last change
     #[arg(long)]
     meta: bool,
 }
 
-impl Output {
+impl AclOutputFlags {
     /// Prints `json`, or the text from `page`. The argument of `page` says whether to show the hash and the indexes.
     pub fn print(
         &self,
-        cx: &mut Context,
+        cx: &mut CliContext,
         json: &impl Serialize,
         page: impl FnOnce(bool) -> String,
     ) -> anyhow::Result<()> {
@@ -31,21 +31,21 @@ impl Output {
 const INDENT: &str = "   ";
 
 /// Text with one name and its value on each line.
-pub struct Page {
+pub struct AclTextLayout {
     text: String,
     margin: &'static str,
     /// The column where values begin.
     column: usize,
 }
 
-impl Page {
-    pub fn new(column: usize) -> Page {
-        Page { text: String::new(), margin: "", column }
+impl AclTextLayout {
+    pub fn new(column: usize) -> AclTextLayout {
+        AclTextLayout { text: String::new(), margin: "", column }
     }
 
     /// Begins an element of a list.
-    pub fn titled(title: &str) -> Page {
-        Page { text: format!("{title}:\n"), margin: INDENT, column: "Description:  ".len() }
+    pub fn titled(title: &str) -> AclTextLayout {
+        AclTextLayout { text: format!("{title}:\n"), margin: INDENT, column: "Description:  ".len() }
     }
 
     /// Adds a line unless its value is empty.
@@ -56,8 +56,8 @@ impl Page {
     }
 
     /// Begins the text of a policy or a role. In a list, the name is the title.
-    pub fn named(id: &str, name: &str, description: &str, listed: bool) -> Page {
-        let mut page = if listed { Page::titled(name) } else { Page::new("Description:  ".len()) };
+    pub fn named(id: &str, name: &str, description: &str, listed: bool) -> AclTextLayout {
+        let mut page = if listed { AclTextLayout::titled(name) } else { AclTextLayout::new("Description:  ".len()) };
         page.line("ID", id);
         if !listed {
             page.line("Name", name);

@@ -3,10 +3,10 @@
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
-use super::page::{Output, Page};
-use super::{Renamed, Which};
+use super::page::{AclOutputFlags, AclTextLayout};
+use super::{IdOrNameFlags, RenameFlags};
 use crate::api::acl::{Policy, PolicyHead};
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 
 /// Manages policies, which are named sets of access rules
@@ -17,17 +17,17 @@ use crate::cli::http_flags::HttpFlags;
     quorate acl policy read -name=web\n  \
     quorate acl policy update -name=web -rules=@web.hcl\n  \
     quorate acl policy delete -name=web")]
-pub enum Policies {
+pub enum PolicyCommand {
     /// Creates a policy
-    Create(Create),
+    Create(PolicyCreateArgs),
     /// Deletes a policy
-    Delete(Delete),
+    Delete(PolicyDeleteArgs),
     /// Lists all policies
-    List(List),
+    List(PolicyListArgs),
     /// Shows a policy and its rules
-    Read(Read),
+    Read(PolicyReadArgs),
     /// Updates a policy
-    Update(Update),
+    Update(PolicyUpdateArgs),
 }
 
 /// Creates a policy
@@ -35,20 +35,20 @@ pub enum Policies {
 #[command(after_help = "Examples:\n  \
     quorate acl policy create -name=web -rules=@web.hcl\n  \
     quorate acl policy create -name=ops -description='on call' -rules='operator = \"write\"' -valid-datacenter=dc1")]
-pub struct Create {
+pub struct PolicyCreateArgs {
     /// The name of the policy
     #[arg(long)]
     name: String,
     #[command(flatten)]
-    content: Content,
+    content: PolicyFlags,
     #[command(flatten)]
-    output: Output,
+    output: AclOutputFlags,
     #[command(flatten)]
     http: HttpFlags,
 }
 
 #[derive(Args)]
-struct Content {
+struct PolicyFlags {
     /// A human-readable description
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
@@ -63,9 +63,9 @@ struct Content {
 /// Deletes a policy
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate acl policy delete -name=web\n  quorate acl policy delete -id=5b1c")]
-pub struct Delete {
+pub struct PolicyDeleteArgs {
     #[command(flatten)]
-    which: Which,
+    which: IdOrNameFlags,
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -73,9 +73,9 @@ pub struct Delete {
 /// Lists all policies
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate acl policy list\n  quorate acl policy list -format=json")]
-pub struct List {
+pub struct PolicyListArgs {
     #[command(flatten)]
-    output: Output,
+    output: AclOutputFlags,
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -83,11 +83,11 @@ pub struct List {
 /// Shows a policy and its rules
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate acl policy read -name=web\n  quorate acl policy read -id=5b1c -meta")]
-pub struct Read {
+pub struct PolicyReadArgs {
     #[command(flatten)]
-    which: Which,
+    which: IdOrNameFlags,
     #[command(flatten)]
-    output: Output,
+    output: AclOutputFlags,
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -99,43 +99,43 @@ pub struct Read {
 #[command(after_help = "Examples:\n  \
     quorate acl policy update -name=web -rules=@web.hcl\n  \
     quorate acl policy update -id=5b1c -name=website       renames the policy")]
-pub struct Update {
+pub struct PolicyUpdateArgs {
     #[command(flatten)]
-    renamed: Renamed,
+    renamed: RenameFlags,
     #[command(flatten)]
-    content: Content,
+    content: PolicyFlags,
     /// Clear the fields that you omit, except the name
     #[arg(long)]
     no_merge: bool,
     #[command(flatten)]
-    output: Output,
+    output: AclOutputFlags,
     #[command(flatten)]
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, command: Policies) -> anyhow::Result<()> {
+pub async fn run(cx: &mut CliContext, command: PolicyCommand) -> anyhow::Result<()> {
     match command {
-        Policies::Create(Create { name, content, output, http }) => {
+        PolicyCommand::Create(PolicyCreateArgs { name, content, output, http }) => {
             let policy = content.apply_to(cx, Policy { name, ..Policy::default() }).await?;
             let policy = http.acl(cx).await?.create(&policy).await?;
             output.print(cx, &document(&policy), |meta| page(&policy, meta))
         }
-        Policies::Delete(Delete { which, http }) => {
+        PolicyCommand::Delete(PolicyDeleteArgs { which, http }) => {
             let acl = http.acl(cx).await?;
             let Policy { id, .. } = which.find(&acl).await?;
             acl.delete::<Policy>(&id).await?;
             cx.print(&json!({ "ID": id }), |out| writeln!(out, "Policy {id:?} deleted successfully"))
         }
-        Policies::List(List { output, http }) => {
+        PolicyCommand::List(PolicyListArgs { output, http }) => {
             let policies = http.acl(cx).await?.list::<Policy>().await?;
             output
                 .print(cx, &policies, |meta| policies.iter().map(|policy| begin(policy, true, meta).finish()).collect())
         }
-        Policies::Read(Read { which, output, http }) => {
+        PolicyCommand::Read(PolicyReadArgs { which, output, http }) => {
             let policy = which.find(&http.acl(cx).await?).await?;
             output.print(cx, &document(&policy), |meta| page(&policy, meta))
         }
-        Policies::Update(Update { renamed, content, no_merge, output, http }) => {
+        PolicyCommand::Update(PolicyUpdateArgs { renamed, content, no_merge, output, http }) => {
             let acl = http.acl(cx).await?;
             let (which, name) = renamed.split();
             let mut policy: Policy = which.find(&acl).await?;
@@ -150,8 +150,8 @@ pub async fn run(cx: &mut Context, command: Policies) -> anyhow::Result<()> {
     }
 }
 
-impl Content {
-    async fn apply_to(self, cx: &mut Context, mut policy: Policy) -> anyhow::Result<Policy> {
+impl PolicyFlags {
+    async fn apply_to(self, cx: &mut CliContext, mut policy: Policy) -> anyhow::Result<Policy> {
         if let Some(rules) = self.rules {
             policy.rules = cx.hcl_text(&rules).await?;
         }
@@ -170,8 +170,8 @@ pub fn document(policy: &Policy) -> Value {
     document
 }
 
-fn begin(policy: &PolicyHead, listed: bool, meta: bool) -> Page {
-    let mut page = Page::named(&policy.id, &policy.name, &policy.description, listed);
+fn begin(policy: &PolicyHead, listed: bool, meta: bool) -> AclTextLayout {
+    let mut page = AclTextLayout::named(&policy.id, &policy.name, &policy.description, listed);
     page.line("Datacenters", &policy.datacenters.iter().flatten().cloned().collect::<Vec<_>>().join(", "));
     if meta {
         page.meta(&policy.hash, policy.create_index, policy.modify_index);

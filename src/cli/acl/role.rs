@@ -4,16 +4,16 @@ use anyhow::bail;
 use clap::{Args, Subcommand};
 use serde_json::json;
 
-use super::links::{self, Linked};
-use super::page::{Output, Page};
-use super::{Renamed, Which};
+use super::links::{self, AclLinkFlags};
+use super::page::{AclOutputFlags, AclTextLayout};
+use super::{IdOrNameFlags, RenameFlags};
 use crate::api::acl;
 use crate::api::login::Extended;
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::acl::Client;
 
-type Role = Extended<acl::Role>;
+type ExtendedRole = Extended<acl::Role>;
 
 /// Manages roles, which are sets of policies
 #[derive(Subcommand)]
@@ -23,17 +23,17 @@ type Role = Extended<acl::Role>;
     quorate acl role read -name=team\n  \
     quorate acl role update -name=team -service-identity=web\n  \
     quorate acl role delete -name=team")]
-pub enum Roles {
+pub enum RoleCommand {
     /// Creates a role
-    Create(Create),
+    Create(RoleCreateArgs),
     /// Deletes a role
-    Delete(Delete),
+    Delete(RoleDeleteArgs),
     /// Lists all roles
-    List(List),
+    List(RoleListArgs),
     /// Shows a role
-    Read(Read),
+    Read(RoleReadArgs),
     /// Updates a role
-    Update(Update),
+    Update(RoleUpdateArgs),
 }
 
 /// Creates a role
@@ -41,33 +41,33 @@ pub enum Roles {
 #[command(after_help = "Examples:\n  \
     quorate acl role create -name=team -policy-name=web\n  \
     quorate acl role create -name=web -service-identity=web -node-identity=web-1:dc1")]
-pub struct Create {
+pub struct RoleCreateArgs {
     /// The name of the role
     #[arg(long)]
     name: String,
     #[command(flatten)]
-    content: Content,
+    content: RoleFlags,
     #[command(flatten)]
-    output: Output,
+    output: AclOutputFlags,
     #[command(flatten)]
     http: HttpFlags,
 }
 
 #[derive(Args)]
-struct Content {
+struct RoleFlags {
     /// A human-readable description
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
     #[command(flatten)]
-    linked: Linked,
+    linked: AclLinkFlags,
 }
 
 /// Deletes a role
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate acl role delete -name=team\n  quorate acl role delete -id=5b1c")]
-pub struct Delete {
+pub struct RoleDeleteArgs {
     #[command(flatten)]
-    which: Which,
+    which: IdOrNameFlags,
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -75,9 +75,9 @@ pub struct Delete {
 /// Lists all roles
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate acl role list\n  quorate acl role list -format=json")]
-pub struct List {
+pub struct RoleListArgs {
     #[command(flatten)]
-    output: Output,
+    output: AclOutputFlags,
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -85,11 +85,11 @@ pub struct List {
 /// Shows a role
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate acl role read -name=team\n  quorate acl role read -id=5b1c -meta")]
-pub struct Read {
+pub struct RoleReadArgs {
     #[command(flatten)]
-    which: Which,
+    which: IdOrNameFlags,
     #[command(flatten)]
-    output: Output,
+    output: AclOutputFlags,
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -103,23 +103,23 @@ pub struct Read {
     quorate acl role update -name=team -policy-name=db             adds a policy\n  \
     quorate acl role update -name=team -policy-name=db -no-merge   replaces all policies\n  \
     quorate acl role update -id=5b1c -name=people                  renames the role")]
-pub struct Update {
+pub struct RoleUpdateArgs {
     #[command(flatten)]
-    renamed: Renamed,
+    renamed: RenameFlags,
     #[command(flatten)]
-    content: Content,
+    content: RoleFlags,
     /// Clear the fields that you omit, except the name
     #[arg(long)]
     no_merge: bool,
     #[command(flatten)]
-    output: Output,
+    output: AclOutputFlags,
     #[command(flatten)]
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, command: Roles) -> anyhow::Result<()> {
+pub async fn run(cx: &mut CliContext, command: RoleCommand) -> anyhow::Result<()> {
     match command {
-        Roles::Create(Create { name, content, output, http }) => {
+        RoleCommand::Create(RoleCreateArgs { name, content, output, http }) => {
             let acl = http.acl(cx).await?;
             let role = content.apply_to(&acl, empty(String::new(), name)).await?;
             if role.extension.is_empty()
@@ -134,24 +134,24 @@ pub async fn run(cx: &mut Context, command: Roles) -> anyhow::Result<()> {
             let role = acl.create(&role).await?;
             output.print(cx, &role, |meta| page(&role, false, meta))
         }
-        Roles::Delete(Delete { which, http }) => {
+        RoleCommand::Delete(RoleDeleteArgs { which, http }) => {
             let acl = http.acl(cx).await?;
-            let id = which.find::<Role>(&acl).await?.base.id;
-            acl.delete::<Role>(&id).await?;
+            let id = which.find::<ExtendedRole>(&acl).await?.base.id;
+            acl.delete::<ExtendedRole>(&id).await?;
             cx.print(&json!({ "ID": id }), |out| writeln!(out, "Role {id:?} deleted successfully"))
         }
-        Roles::List(List { output, http }) => {
-            let roles = http.acl(cx).await?.list::<Role>().await?;
+        RoleCommand::List(RoleListArgs { output, http }) => {
+            let roles = http.acl(cx).await?.list::<ExtendedRole>().await?;
             output.print(cx, &roles, |meta| roles.iter().map(|role| page(role, true, meta)).collect())
         }
-        Roles::Read(Read { which, output, http }) => {
+        RoleCommand::Read(RoleReadArgs { which, output, http }) => {
             let role = which.find(&http.acl(cx).await?).await?;
             output.print(cx, &role, |meta| page(&role, false, meta))
         }
-        Roles::Update(Update { renamed, content, no_merge, output, http }) => {
+        RoleCommand::Update(RoleUpdateArgs { renamed, content, no_merge, output, http }) => {
             let acl = http.acl(cx).await?;
             let (which, name) = renamed.split();
-            let mut role: Role = which.find(&acl).await?;
+            let mut role: ExtendedRole = which.find(&acl).await?;
             if no_merge {
                 role = empty(role.base.id, role.base.name);
             }
@@ -163,12 +163,12 @@ pub async fn run(cx: &mut Context, command: Roles) -> anyhow::Result<()> {
     }
 }
 
-fn empty(id: String, name: String) -> Role {
-    Role { base: acl::Role { id, name, ..acl::Role::default() }, ..Role::default() }
+fn empty(id: String, name: String) -> ExtendedRole {
+    ExtendedRole { base: acl::Role { id, name, ..acl::Role::default() }, ..ExtendedRole::default() }
 }
 
-impl Content {
-    async fn apply_to(self, acl: &Client, mut role: Role) -> anyhow::Result<Role> {
+impl RoleFlags {
+    async fn apply_to(self, acl: &Client, mut role: ExtendedRole) -> anyhow::Result<ExtendedRole> {
         role.base.description = self.description.unwrap_or(role.base.description);
         let acl::Role { policies, service_identities, node_identities, .. } = &mut role.base;
         self.linked
@@ -178,8 +178,8 @@ impl Content {
     }
 }
 
-fn page(role: &Role, listed: bool, meta: bool) -> String {
-    let mut page = Page::named(&role.id, &role.name, &role.description, listed);
+fn page(role: &ExtendedRole, listed: bool, meta: bool) -> String {
+    let mut page = AclTextLayout::named(&role.id, &role.name, &role.description, listed);
     if meta {
         page.meta(&role.hash, role.create_index, role.modify_index);
     }

@@ -4,9 +4,9 @@ use anyhow::Context as _;
 use clap::Subcommand;
 
 use super::links;
-use super::page::{Output, Page};
+use super::page::{AclOutputFlags, AclTextLayout};
 use crate::api::login::Variables;
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 
 /// Shows the templated policies, which are built-in access rules for common tasks
@@ -14,12 +14,12 @@ use crate::cli::http_flags::HttpFlags;
 #[command(after_help = "Examples:\n  \
     quorate acl templated-policy list\n  \
     quorate acl token create -templated-policy=builtin/service -var=name:web")]
-pub enum Templates {
+pub enum TemplatedPolicyCommand {
     /// Lists all templated policies
     #[command(after_help = "Examples:\n  quorate acl templated-policy list")]
     List {
         #[command(flatten)]
-        output: Output,
+        output: AclOutputFlags,
         #[command(flatten)]
         http: HttpFlags,
     },
@@ -33,7 +33,7 @@ pub enum Templates {
         #[arg(long, value_name = "name:VALUE", value_parser = links::variables)]
         var: Option<Variables>,
         #[command(flatten)]
-        output: Output,
+        output: AclOutputFlags,
         #[command(flatten)]
         http: HttpFlags,
     },
@@ -44,24 +44,24 @@ pub enum Templates {
         #[arg(long)]
         name: String,
         #[command(flatten)]
-        output: Output,
+        output: AclOutputFlags,
         #[command(flatten)]
         http: HttpFlags,
     },
 }
 
-pub async fn run(cx: &mut Context, command: Templates) -> anyhow::Result<()> {
+pub async fn run(cx: &mut CliContext, command: TemplatedPolicyCommand) -> anyhow::Result<()> {
     match command {
-        Templates::List { output, http } => {
+        TemplatedPolicyCommand::List { output, http } => {
             let all = all(cx, &http).await?;
             output.print(cx, &all, |_| all.keys().map(|name| format!("{name}\n")).collect())
         }
-        Templates::Preview { name, var, output, http } => {
+        TemplatedPolicyCommand::Preview { name, var, output, http } => {
             http.agent_client(cx).await?;
             let policy = http.acl(cx).await?.preview(&name, &var.unwrap_or_default()).await?;
             output.print(cx, &policy, |_| page(&policy.name, &policy.description, &policy.rules))
         }
-        Templates::Read { name, output, http } => {
+        TemplatedPolicyCommand::Read { name, output, http } => {
             let template = all(cx, &http).await?.remove(&name);
             let template = template
                 .with_context(|| format!("There is no {name:?}: quorate acl templated-policy list shows all"))?;
@@ -71,7 +71,7 @@ pub async fn run(cx: &mut Context, command: Templates) -> anyhow::Result<()> {
 }
 
 fn page(name: &str, description: &str, rules: &str) -> String {
-    let mut page = Page::new("Description:  ".len());
+    let mut page = AclTextLayout::new("Description:  ".len());
     page.line("Name", name);
     page.line("Description", description);
     page.block("Rules", rules);
@@ -80,7 +80,7 @@ fn page(name: &str, description: &str, rules: &str) -> String {
 
 /// The agent itself responds, because the templates are a part of the program.
 async fn all(
-    cx: &Context,
+    cx: &CliContext,
     http: &HttpFlags,
 ) -> anyhow::Result<std::collections::BTreeMap<String, crate::api::login::Template>> {
     http.agent_client(cx).await?;

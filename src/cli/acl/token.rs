@@ -4,13 +4,13 @@ use anyhow::bail;
 use clap::{Args, Subcommand};
 use serde_json::json;
 
-use super::links::{self, Linked, node, service};
-use super::page::{Output, Page};
+use super::links::{self, AclLinkFlags, node, service};
+use super::page::{AclOutputFlags, AclTextLayout};
 use super::policy;
 use crate::api::acl::{Expanded, NodeIdentity, Role, ServiceIdentity, Token};
 use crate::api::duration::GoDuration;
 use crate::api::login::{Extended, Extension};
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::acl::{Client, OWN};
 use crate::error::Result;
@@ -25,32 +25,32 @@ use crate::error::Result;
     quorate acl token read -self\n  \
     quorate acl token update -accessor-id=anonymous -policy-name=web\n  \
     quorate acl token delete -accessor-id=5b1c")]
-pub enum Tokens {
+pub enum TokenCommand {
     /// Creates a copy of a token, with a new SecretID
-    Clone(Another),
+    Clone(TokenCloneArgs),
     /// Creates a token
-    Create(Create),
+    Create(TokenCreateArgs),
     /// Deletes a token
-    Delete(Delete),
+    Delete(TokenDeleteArgs),
     /// Lists all tokens
-    List(List),
+    List(TokenListArgs),
     /// Shows a token
-    Read(Read),
+    Read(TokenReadArgs),
     /// Updates a token
-    Update(Update),
+    Update(TokenUpdateArgs),
 }
 
 #[derive(Args)]
-struct Which {
+struct AccessorIdFlag {
     /// The token's AccessorID, or a prefix of the id; "anonymous" is the token used for unauthenticated requests
     #[arg(long, alias = "id", value_name = "ID")]
     accessor_id: String,
 }
 
 #[derive(Args)]
-struct Links {
+struct TokenLinkFlags {
     #[command(flatten)]
-    linked: Linked,
+    linked: AclLinkFlags,
     /// Attach the role with this id or id prefix; can be repeated
     #[arg(long, value_name = "ID")]
     role_id: Vec<String>,
@@ -62,14 +62,14 @@ struct Links {
 /// Creates a copy of a token, with a new SecretID
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate acl token clone -accessor-id=5b1c -description='for the second host'")]
-pub struct Another {
+pub struct TokenCloneArgs {
     #[command(flatten)]
-    which: Which,
+    which: AccessorIdFlag,
     /// A human-readable description [default: the original token's description]
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     description: String,
     #[command(flatten)]
-    output: Output,
+    output: AclOutputFlags,
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -80,7 +80,7 @@ pub struct Another {
     quorate acl token create -description='the web team' -policy-name=web\n  \
     quorate acl token create -node-identity=web-1:dc1      for the agent of a node\n  \
     quorate acl token create -role-name=team -expires-ttl=8h")]
-pub struct Create {
+pub struct TokenCreateArgs {
     /// The AccessorID, which identifies the token publicly [default: a random UUID]
     #[arg(long, value_name = "UUID")]
     accessor: Option<String>,
@@ -91,7 +91,7 @@ pub struct Create {
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     description: String,
     #[command(flatten)]
-    links: Links,
+    links: TokenLinkFlags,
     /// Delete the token after this time, at least 1m [default: never]
     #[arg(long, value_name = "DURATION")]
     expires_ttl: Option<GoDuration>,
@@ -99,7 +99,7 @@ pub struct Create {
     #[arg(long)]
     local: bool,
     #[command(flatten)]
-    output: Output,
+    output: AclOutputFlags,
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -107,9 +107,9 @@ pub struct Create {
 /// Deletes a token
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate acl token delete -accessor-id=5b1c")]
-pub struct Delete {
+pub struct TokenDeleteArgs {
     #[command(flatten)]
-    which: Which,
+    which: AccessorIdFlag,
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -117,9 +117,9 @@ pub struct Delete {
 /// Lists all tokens
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate acl token list\n  quorate acl token list -format=json")]
-pub struct List {
+pub struct TokenListArgs {
     #[command(flatten)]
-    output: Output,
+    output: AclOutputFlags,
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -130,7 +130,7 @@ pub struct List {
     quorate acl token read -accessor-id=5b1c\n  \
     quorate acl token read -accessor-id=5b1c -expanded     also shows all rules\n  \
     quorate acl token read -self")]
-pub struct Read {
+pub struct TokenReadArgs {
     /// The token's AccessorID, or a prefix of the id; "anonymous" is the token used for unauthenticated requests
     #[arg(long, alias = "id", value_name = "ID", required_unless_present = "own")]
     accessor_id: Option<String>,
@@ -141,7 +141,7 @@ pub struct Read {
     #[arg(long)]
     expanded: bool,
     #[command(flatten)]
-    output: Output,
+    output: AclOutputFlags,
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -154,26 +154,26 @@ pub struct Read {
 #[command(after_help = "Examples:\n  \
     quorate acl token update -accessor-id=5b1c -append-policy-name=db\n  \
     quorate acl token update -accessor-id=anonymous -policy-name=web")]
-pub struct Update {
+pub struct TokenUpdateArgs {
     #[command(flatten)]
-    which: Which,
+    which: AccessorIdFlag,
     /// A human-readable description
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
     #[command(flatten)]
-    links: Links,
+    links: TokenLinkFlags,
     #[command(flatten)]
-    appended: Appended,
+    appended: TokenAppendFlags,
     #[command(flatten)]
-    merge: Merge,
+    merge: TokenMergeFlags,
     #[command(flatten)]
-    output: Output,
+    output: AclOutputFlags,
     #[command(flatten)]
     http: HttpFlags,
 }
 
 #[derive(Args)]
-struct Appended {
+struct TokenAppendFlags {
     /// Add the policy with this id; can be repeated
     #[arg(long, value_name = "ID")]
     append_policy_id: Vec<String>,
@@ -199,7 +199,7 @@ struct Appended {
 
 /// Consul's older flags for adding instead of replacing.
 #[derive(Args)]
-struct Merge {
+struct TokenMergeFlags {
     #[arg(long, hide = true)]
     merge_policies: bool,
     #[arg(long, hide = true)]
@@ -210,33 +210,33 @@ struct Merge {
     merge_node_identities: bool,
 }
 
-pub async fn run(cx: &mut Context, command: Tokens) -> anyhow::Result<()> {
+pub async fn run(cx: &mut CliContext, command: TokenCommand) -> anyhow::Result<()> {
     match command {
-        Tokens::Clone(Another { which, description, output, http }) => {
+        TokenCommand::Clone(TokenCloneArgs { which, description, output, http }) => {
             let acl = http.acl(cx).await?;
             let token = acl.clone_token(&which.accessor(&acl).await?, &description).await?;
             let token = acl.extended_token(&token.accessor_id).await?;
             output.print(cx, &token, |meta| page(&token, &token.extension, meta))
         }
-        Tokens::Create(create) => self::create(cx, create).await,
-        Tokens::Delete(Delete { which, http }) => {
+        TokenCommand::Create(create) => self::create(cx, create).await,
+        TokenCommand::Delete(TokenDeleteArgs { which, http }) => {
             let acl = http.acl(cx).await?;
             let accessor = which.accessor(&acl).await?;
             acl.delete::<Token>(&accessor).await?;
             cx.print(&json!({ "AccessorID": accessor }), |out| writeln!(out, "Token {accessor:?} deleted successfully"))
         }
-        Tokens::List(List { output, http }) => {
+        TokenCommand::List(TokenListArgs { output, http }) => {
             let tokens = http.acl(cx).await?.list::<Extended<Token>>().await?;
             let pages =
                 |meta| tokens.iter().map(|token| page(token, &token.extension, meta)).collect::<Vec<_>>().join("\n");
             output.print(cx, &tokens, pages)
         }
-        Tokens::Read(read) => self::read(cx, read).await,
-        Tokens::Update(update) => self::update(cx, update).await,
+        TokenCommand::Read(read) => self::read(cx, read).await,
+        TokenCommand::Update(update) => self::update(cx, update).await,
     }
 }
 
-async fn create(cx: &mut Context, create: Create) -> anyhow::Result<()> {
+async fn create(cx: &mut CliContext, create: TokenCreateArgs) -> anyhow::Result<()> {
     let acl = create.http.acl(cx).await?;
     let base = Token {
         accessor_id: create.accessor.unwrap_or_default(),
@@ -264,7 +264,7 @@ async fn create(cx: &mut Context, create: Create) -> anyhow::Result<()> {
     create.output.print(cx, &token, |meta| page(&token, &token.extension, meta))
 }
 
-async fn read(cx: &mut Context, read: Read) -> anyhow::Result<()> {
+async fn read(cx: &mut CliContext, read: TokenReadArgs) -> anyhow::Result<()> {
     let acl = read.http.acl(cx).await?;
     let accessor = match &read.accessor_id {
         Some(accessor) => acl.whole_id::<Token>(accessor).await?,
@@ -286,11 +286,11 @@ async fn read(cx: &mut Context, read: Read) -> anyhow::Result<()> {
     read.output.print(cx, &document, |meta| whole_page(&expanded, &roles, meta))
 }
 
-async fn update(cx: &mut Context, mut update: Update) -> anyhow::Result<()> {
+async fn update(cx: &mut CliContext, mut update: TokenUpdateArgs) -> anyhow::Result<()> {
     let acl = update.http.acl(cx).await?;
     let mut token = acl.extended_token(&update.which.accessor(&acl).await?).await?;
     token.base.description = update.description.unwrap_or(token.base.description);
-    let (Links { linked, role_id, role_name }, merge) = (&update.links, &update.merge);
+    let (TokenLinkFlags { linked, role_id, role_name }, merge) = (&update.links, &update.merge);
     let set = |ids: &[String], names: &[String]| !ids.is_empty() || !names.is_empty();
     if set(&linked.policy_id, &linked.policy_name) && !merge.merge_policies {
         token.policies.clear();
@@ -310,7 +310,7 @@ async fn update(cx: &mut Context, mut update: Update) -> anyhow::Result<()> {
     let variables = update.links.linked.var.take_if(|_| {
         update.links.linked.templated_policy.is_none() && update.appended.append_templated_policy.is_some()
     });
-    let mut appended = Links::from(update.appended);
+    let mut appended = TokenLinkFlags::from(update.appended);
     appended.linked.var = variables;
     update.links.add_to(&acl, &mut token).await?;
     appended.add_to(&acl, &mut token).await?;
@@ -318,13 +318,13 @@ async fn update(cx: &mut Context, mut update: Update) -> anyhow::Result<()> {
     update.output.print(cx, &token, |meta| page(&token, &token.extension, meta))
 }
 
-impl Which {
+impl AccessorIdFlag {
     async fn accessor(&self, acl: &Client) -> Result<String> {
         acl.whole_id::<Token>(&self.accessor_id).await
     }
 }
 
-impl Links {
+impl TokenLinkFlags {
     async fn add_to(self, acl: &Client, token: &mut Extended<Token>) -> Result<()> {
         links::add(&mut token.roles, links::find::<Role>(acl, &self.role_id, &self.role_name).await?);
         let Token { policies, service_identities, node_identities, .. } = &mut token.base;
@@ -334,10 +334,10 @@ impl Links {
     }
 }
 
-impl From<Appended> for Links {
-    fn from(appended: Appended) -> Links {
-        Links {
-            linked: Linked {
+impl From<TokenAppendFlags> for TokenLinkFlags {
+    fn from(appended: TokenAppendFlags) -> TokenLinkFlags {
+        TokenLinkFlags {
+            linked: AclLinkFlags {
                 policy_id: appended.append_policy_id,
                 policy_name: appended.append_policy_name,
                 service_identity: appended.append_service_identity,
@@ -352,7 +352,7 @@ impl From<Appended> for Links {
 }
 
 pub fn page(token: &Token, extension: &Extension, meta: bool) -> String {
-    let mut page = Page::new("Expiration Time:  ".len());
+    let mut page = AclTextLayout::new("Expiration Time:  ".len());
     page.line("AccessorID", &token.accessor_id);
     page.line("SecretID", &token.secret_id);
     page.line("Description", &token.description);
@@ -377,12 +377,12 @@ fn whole_page(expanded: &Extended<Expanded>, roles: &[Extended<Role>], meta: boo
         let role = |role: &&Extended<Role>| role.policies.iter().any(|link| link.id == policy.id);
         let roles: Vec<&str> = roles.iter().filter(role).map(|role| &*role.name).collect();
         let by = if roles.is_empty() { String::new() } else { format!(", by the role {}", roles.join(", ")) };
-        let mut rules = Page::new(0);
+        let mut rules = AclTextLayout::new(0);
         rules.block(&format!("Rules of {}{by}", policy.name), &policy.rules);
         text += &format!("\n{}", rules.finish());
     }
     for role in roles {
-        let mut permissions = Page::new(0);
+        let mut permissions = AclTextLayout::new(0);
         links::show(&mut permissions, &[], &[], &role.service_identities, &role.node_identities);
         links::show_templates(&mut permissions, &role.extension);
         let permissions = permissions.finish();

@@ -14,7 +14,7 @@ use quorate_agent::config::{FlagValue, Flags};
 #[derive(Debug, Clone)]
 pub struct AgentFlags(pub Flags);
 
-struct Flag {
+struct AgentFlagSpec {
     /// With one dash.
     name: &'static str,
     /// The configuration key.
@@ -23,16 +23,16 @@ struct Flag {
     help: Option<&'static str>,
 }
 
-const fn flag(name: &'static str, key: &'static str, help: &'static str) -> Flag {
-    Flag { name, key, help: Some(help) }
+const fn flag(name: &'static str, key: &'static str, help: &'static str) -> AgentFlagSpec {
+    AgentFlagSpec { name, key, help: Some(help) }
 }
 
-const fn hidden(name: &'static str, key: &'static str) -> Flag {
-    Flag { name, key, help: None }
+const fn hidden(name: &'static str, key: &'static str) -> AgentFlagSpec {
+    AgentFlagSpec { name, key, help: None }
 }
 
 #[rustfmt::skip]
-static TABLE: &[Flag] = &[
+static TABLE: &[AgentFlagSpec] = &[
     flag("-advertise", "advertise_addr", "The address at which other nodes reach this agent"),
     flag("-advertise-wan", "advertise_addr_wan", "The address that other datacenters use [default: -advertise]"),
     flag("-allow-write-http-from", "http_config.allow_write_http_from", "A network whose clients may write by HTTP; can be repeated [default: all]"),
@@ -106,7 +106,7 @@ static TABLE: &[Flag] = &[
     flag("-syslog", "enable_syslog", "Also send the log to syslog"),
 ];
 
-impl Flag {
+impl AgentFlagSpec {
     fn kind(&self) -> Kind {
         keys::find(self.key).expect("a test looks up every flag's key").kind
     }
@@ -198,7 +198,7 @@ impl clap::Args for AgentFlags {
                 .action(ArgAction::Append)
                 .help("Configuration in HCL that overrides everything else; can be repeated"),
         ];
-        let mut all: Vec<Arg> = own.into_iter().chain(TABLE.iter().map(Flag::arg)).collect();
+        let mut all: Vec<Arg> = own.into_iter().chain(TABLE.iter().map(AgentFlagSpec::arg)).collect();
         all.sort_by(|a, b| a.get_id().cmp(b.get_id()));
         command.args(all)
     }

@@ -24,8 +24,8 @@ use quorate_world::world::real::systemd;
 use quorate_world::world::scoped::cap_memory;
 use tracing::{error, info, warn};
 
-use self::service::{Misconfigured, StatusLine};
-use super::context::Context;
+use self::service::{FatalConfigError, SystemdStatusLine};
+use super::context::CliContext;
 use crate::error::Error;
 use crate::limits;
 use crate::world::real::process::{
@@ -52,12 +52,12 @@ pub(super) const JOIN_TOKEN: &str = "QUORATE_JOIN_TOKEN";
     QUORATE_JOIN_TOKEN=TOKEN quorate agent -data-dir /var/lib/quorate        any other host\n  \
     quorate agent -config-dir /etc/quorate.d\n\n\
     Signals: HUP reloads the configuration. INT and TERM stop the agent gracefully, or immediately if sent twice.")]
-pub struct Agent {
+pub struct AgentArgs {
     #[command(flatten)]
     flags: flags::AgentFlags,
 }
 
-pub async fn run(cx: &mut Context, agent: Agent) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, agent: AgentArgs) -> anyhow::Result<ExitCode> {
     match Box::pin(configure_and_live(cx, agent)).await {
         Err(error) if systemd::is_service() => {
             super::report(cx, &error);
@@ -72,7 +72,7 @@ pub(super) fn usage_failure() -> ExitCode {
     if systemd::is_service() { service::wrong_flags() } else { ExitCode::FAILURE }
 }
 
-async fn configure_and_live(cx: &mut Context, agent: Agent) -> anyhow::Result<ExitCode> {
+async fn configure_and_live(cx: &mut CliContext, agent: AgentArgs) -> anyhow::Result<ExitCode> {
     let world = cx.world.clone();
     let mut flags = agent.flags.0;
     // In the lowest layer, so that files and flags override it.
@@ -85,14 +85,14 @@ async fn configure_and_live(cx: &mut Context, agent: Agent) -> anyhow::Result<Ex
         loaded = load_config(&world, &flags) => match loaded {
             Ok(config) => config,
             Err(error) if error.may_pass() => return Err(error.into()),
-            Err(error) => return Err(Misconfigured(error).into()),
+            Err(error) => return Err(FatalConfigError(error).into()),
         },
         _ = signals.next_stop() => return Ok(ExitCode::FAILURE),
     };
     // Before the first file is created, which can be that of the log.
     let owner_warning = owner::check(cx, &config).await?;
     let stdout = LogOutput::start(std::io::stdout()).context("cannot start the thread of the log")?;
-    let (outputs, warnings) = output::Outputs::open(&world, stdout, &config.log_targets).await;
+    let (outputs, warnings) = output::LogOutputs::open(&world, stdout, &config.log_targets).await;
     let (subscriber, logs) =
         log::logger(log::level(config.log_level), config.log_json, world.clock.clone(), outputs.clone());
     tracing::subscriber::set_global_default(subscriber).context("a logger is running already")?;
@@ -106,7 +106,7 @@ async fn configure_and_live(cx: &mut Context, agent: Agent) -> anyhow::Result<Ex
 
 /// Starts the node, serves, and stops it.
 async fn live(
-    cx: &mut Context,
+    cx: &mut CliContext,
     flags: Flags,
     config: Config,
     logs: Logs,
@@ -128,7 +128,7 @@ async fn live(
     let mut node = tokio::select! {
         started = start => match started {
             Ok(node) => node,
-            Err(error) if is_mistake(&world, &config, &error).await => return Err(Misconfigured(error).into()),
+            Err(error) if is_mistake(&world, &config, &error).await => return Err(FatalConfigError(error).into()),
             Err(error) => return Err(owner::explain(&config, error)),
         },
         never = service::follow_start(&world, &problems) => match never {},
@@ -147,17 +147,17 @@ async fn live(
     cx.out.flush()?;
 
     let ended = match serve(&world, &flags, config.clone(), &logs, &mut signals, &mut node).await {
-        End::Failed(error) => {
+        ExitReason::Failed(error) => {
             error!(target: "quorate::agent", %error, "the node has failed");
             Err(anyhow::Error::new(error).context("the node has failed"))
         }
-        End::Left => {
+        ExitReason::Left => {
             node.shutdown().await;
             info!(target: "quorate::agent", "has left and stopped");
-            StatusLine::default().set("Has left the cluster".into());
+            SystemdStatusLine::default().set("Has left the cluster".into());
             Ok(ExitCode::SUCCESS)
         }
-        End::Signal(signal) => Ok(stop(&world, &config, signal, &mut signals, node).await),
+        ExitReason::Signal(signal) => Ok(stop(&world, &config, signal, &mut signals, node).await),
     };
     if let Some(path) = &config.pid_file
         && let Err(error) = world.disk.remove(path).await
@@ -168,7 +168,7 @@ async fn live(
 }
 
 /// Why a node has stopped.
-enum End {
+enum ExitReason {
     Failed(Error),
     /// It has left its cluster at the request of a client.
     Left,
@@ -182,9 +182,9 @@ async fn serve(
     logs: &Logs,
     signals: &mut Signals,
     node: &mut Node,
-) -> End {
+) -> ExitReason {
     let (mut ready, started) = (false, world.clock.now());
-    let mut status = StatusLine::default();
+    let mut status = SystemdStatusLine::default();
     loop {
         let is_enrolling = || node.is_enrolling() && world.clock.now().since(started) < limits::ENROLLMENT_READY;
         if !ready && !node.is_joining() && !is_enrolling() {
@@ -200,7 +200,7 @@ async fn serve(
             () = world.sleep(limits::FORWARD_RETRY), if !ready => {}
             () = world.sleep(limits::SERVICE_STATUS), if systemd::is_service() => {}
             event = node.next() => match event {
-                Event::Failed(error) => return End::Failed(error),
+                Event::Failed(error) => return ExitReason::Failed(error),
                 Event::Asked(Ask::Reload(responder)) => {
                     drop(responder.send(reload(world, flags, &mut config, logs, node).await));
                 }
@@ -209,14 +209,14 @@ async fn serve(
                     let done = left.is_ok();
                     let _ = responder.send(left);
                     if done {
-                        return End::Left;
+                        return ExitReason::Left;
                     }
                 }
                 Event::Asked(Ask::Logs(responder)) => drop(responder.send(logs.clone())),
             },
             signal = signals.next() => match signal {
                 Signal::Hangup => drop(reload(world, flags, &mut config, logs, node).await),
-                Signal::Interrupt | Signal::Terminate => return End::Signal(signal),
+                Signal::Interrupt | Signal::Terminate => return ExitReason::Signal(signal),
             },
         }
     }
@@ -262,7 +262,7 @@ async fn stop(world: &World, config: &Config, signal: Signal, signals: &mut Sign
     };
     let name = if signal == Signal::Interrupt { "interrupt" } else { "terminate" };
     info!(target: "quorate::agent", signal = name, leaves, "caught a signal, stopping");
-    let mut status = StatusLine::default();
+    let mut status = SystemdStatusLine::default();
     status.set(if leaves { "Leaves the cluster" } else { "Stops, and stays a member" }.into());
     let left = tokio::select! {
         done = world.timeout(limits::LEAVE_WAIT, end(node, leaves)) => {

@@ -15,7 +15,7 @@ use crate::world::World;
 use crate::world::real::process::{LogOutput, Syslog};
 
 #[derive(Clone)]
-pub struct Outputs {
+pub struct LogOutputs {
     stdout: LogOutput,
     /// Whether standard output leads to the journal of systemd.
     is_journal: bool,
@@ -23,10 +23,10 @@ pub struct Outputs {
     syslog: Option<Arc<Syslog>>,
 }
 
-impl Outputs {
+impl LogOutputs {
     /// Also returns warnings about the targets that cannot be used. They do not keep an agent from starting.
-    pub async fn open(world: &World, stdout: LogOutput, targets: &LogTargets) -> (Outputs, Vec<String>) {
-        let mut outputs = Outputs { stdout, is_journal: is_journal(io::stdout()), file: None, syslog: None };
+    pub async fn open(world: &World, stdout: LogOutput, targets: &LogTargets) -> (LogOutputs, Vec<String>) {
+        let mut outputs = LogOutputs { stdout, is_journal: is_journal(io::stdout()), file: None, syslog: None };
         let mut warnings = Vec::new();
         match targets.syslog.map(Syslog::open).transpose() {
             Ok(syslog) => outputs.syslog = syslog.map(Arc::new),
@@ -51,23 +51,23 @@ impl Outputs {
 }
 
 /// Gets a whole line in one write.
-pub struct Line<'a>(&'a Outputs, Level);
+pub struct LogLineWriter<'a>(&'a LogOutputs, Level);
 
-impl<'a> MakeWriter<'a> for Outputs {
-    type Writer = Line<'a>;
+impl<'a> MakeWriter<'a> for LogOutputs {
+    type Writer = LogLineWriter<'a>;
 
-    fn make_writer(&'a self) -> Line<'a> {
-        Line(self, Level::INFO)
+    fn make_writer(&'a self) -> LogLineWriter<'a> {
+        LogLineWriter(self, Level::INFO)
     }
 
-    fn make_writer_for(&'a self, meta: &Metadata<'_>) -> Line<'a> {
-        Line(self, *meta.level())
+    fn make_writer_for(&'a self, meta: &Metadata<'_>) -> LogLineWriter<'a> {
+        LogLineWriter(self, *meta.level())
     }
 }
 
-impl Write for Line<'_> {
+impl Write for LogLineWriter<'_> {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let Line(Outputs { stdout, is_journal, file, syslog }, level) = self;
+        let LogLineWriter(LogOutputs { stdout, is_journal, file, syslog }, level) = self;
         file.iter().for_each(|file| _ = file.append(line.into()));
         syslog.iter().for_each(|syslog| syslog.send(*level, line));
         match is_journal {

@@ -6,13 +6,13 @@ use anyhow::bail;
 use quorate_agent::config::Config;
 use quorate_cluster::raft::membership::cluster::NODE_ID_FILE;
 
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::error::Error;
 use crate::world::real::owner::other_owner;
 
 /// Refuses the data of another user if a person starts the agent. Otherwise it only returns a warning, because a service
 /// or a container that runs as root on such a directory has always worked, and must come back after an upgrade.
-pub async fn check(cx: &mut Context, config: &Config) -> anyhow::Result<Option<String>> {
+pub async fn check(cx: &mut CliContext, config: &Config) -> anyhow::Result<Option<String>> {
     let Some(dir) = &config.data_dir else { return Ok(None) };
     // The user who has made the id runs this agent. Before the first start, only the directory shows who will.
     let has_id = cx.world.disk.list(dir).await.is_ok_and(|names| names.iter().any(|name| name == NODE_ID_FILE));

@@ -19,32 +19,32 @@ const EX_CONFIG: u8 = 78;
 
 /// An error that every further start with this configuration would have too.
 #[derive(Debug)]
-pub struct Misconfigured(pub Error);
+pub struct FatalConfigError(pub Error);
 
-impl fmt::Display for Misconfigured {
+impl fmt::Display for FatalConfigError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(out)
     }
 }
 
-impl std::error::Error for Misconfigured {}
+impl std::error::Error for FatalConfigError {}
 
 /// Shows why a service ends, and returns its exit code. That cannot be 1, with which a server also stops normally.
 pub fn failure(error: &anyhow::Error) -> ExitCode {
-    StatusLine::default().set(format!("Failed: {error:#}"));
-    ExitCode::from(if error.is::<Misconfigured>() { EX_CONFIG } else { EX_UNAVAILABLE })
+    SystemdStatusLine::default().set(format!("Failed: {error:#}"));
+    ExitCode::from(if error.is::<FatalConfigError>() { EX_CONFIG } else { EX_UNAVAILABLE })
 }
 
 pub fn wrong_flags() -> ExitCode {
-    StatusLine::default().set("Failed: the command line is wrong".into());
+    SystemdStatusLine::default().set("Failed: the command line is wrong".into());
     ExitCode::from(EX_CONFIG)
 }
 
 /// The last line that systemd has got.
 #[derive(Default)]
-pub struct StatusLine(String);
+pub struct SystemdStatusLine(String);
 
-impl StatusLine {
+impl SystemdStatusLine {
     /// If systemd is busy, the next call tries again.
     pub fn set(&mut self, status: String) {
         if status != self.0 && systemd::notify_status(&status).is_ok() {
@@ -55,7 +55,7 @@ impl StatusLine {
 
 /// Shows what holds up a slow start.
 pub async fn follow_start(world: &World, problems: &Problems) -> Infallible {
-    let mut status = StatusLine::default();
+    let mut status = SystemdStatusLine::default();
     loop {
         world.sleep(limits::SERVICE_STATUS).await;
         status.set(problems.startup_wait().map_or("Loads its data".into(), |wait| format!("Waits for {wait}")));

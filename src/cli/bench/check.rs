@@ -13,15 +13,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use anyhow::bail;
 use indicatif::ProgressBar;
 
-use super::load::{Link, refusal};
-use super::{Plan, Until, show};
+use super::load::{ReconnectingConnection, refusal};
+use super::{BenchPlan, StopCondition, show};
 use crate::limits;
 use crate::world::Instant;
 
 /// Twenty digits and a space.
 pub const LEAST_VALUE: usize = 21;
 
-pub struct Verdict {
+pub struct DurabilityVerdict {
     /// The number of acknowledged writes.
     pub acknowledged: u64,
     /// The number of writes with an unknown outcome.
@@ -33,42 +33,46 @@ pub struct Verdict {
 }
 
 /// The numbers that a key may contain. 0 means that the key does not exist.
-struct Expected {
+struct ExpectedValue {
     path: String,
     acknowledged: u64,
     unknown: Option<u64>,
 }
 
-struct Shared {
-    plan: Plan,
+struct DurabilityCheckState {
+    plan: BenchPlan,
     acknowledged: AtomicU64,
     begun: AtomicU64,
     deadline: Option<Instant>,
 }
 
-pub async fn run(plan: &Plan, bar: &ProgressBar) -> anyhow::Result<Verdict> {
+pub async fn run(plan: &BenchPlan, bar: &ProgressBar) -> anyhow::Result<DurabilityVerdict> {
     // If nobody listens at the address, it is probably wrong.
-    Link::new(plan).connect().await?;
+    ReconnectingConnection::new(plan).connect().await?;
     let deadline = match plan.until {
-        Until::Time(time) => Some(plan.world.clock.now() + time),
-        Until::Count(_) => None,
+        StopCondition::Time(time) => Some(plan.world.clock.now() + time),
+        StopCondition::Count(_) => None,
     };
-    let shared =
-        Arc::new(Shared { plan: plan.clone(), acknowledged: AtomicU64::new(0), begun: AtomicU64::new(0), deadline });
+    let shared = Arc::new(DurabilityCheckState {
+        plan: plan.clone(),
+        acknowledged: AtomicU64::new(0),
+        begun: AtomicU64::new(0),
+        deadline,
+    });
     let tasks: Vec<_> = (0..plan.clients).map(|n| plan.world.spawn(writer(shared.clone(), n))).collect();
     let written = tokio::select! {
         written = futures_util::future::try_join_all(tasks) => written?,
         never = show(plan, bar, || shared.acknowledged.load(Ordering::Relaxed)) => match never {},
     };
     bar.set_message("reading back");
-    let expected: Vec<Expected> = written.into_iter().flatten().collect();
-    let mut verdict = Verdict {
+    let expected: Vec<ExpectedValue> = written.into_iter().flatten().collect();
+    let mut verdict = DurabilityVerdict {
         acknowledged: shared.acknowledged.load(Ordering::Relaxed),
         unknown: expected.iter().filter(|e| e.unknown.is_some()).count() as u64,
         keys: expected.len() as u64,
         lost: Vec::new(),
     };
-    let mut link = Link::new(plan);
+    let mut link = ReconnectingConnection::new(plan);
     for key in &expected {
         let actual = read_back(plan, &mut link, key).await?;
         verdict.lost.extend(judge(key, actual.as_deref(), plan.value_size));
@@ -76,22 +80,22 @@ pub async fn run(plan: &Plan, bar: &ProgressBar) -> anyhow::Result<Verdict> {
     Ok(verdict)
 }
 
-impl Shared {
+impl DurabilityCheckState {
     fn goes_on(&self) -> bool {
         match (self.deadline, self.plan.until) {
             (Some(deadline), _) => self.plan.world.clock.now() < deadline,
-            (None, Until::Count(count)) => self.begun.fetch_add(1, Ordering::Relaxed) < count,
-            (None, Until::Time(_)) => false,
+            (None, StopCondition::Count(count)) => self.begun.fetch_add(1, Ordering::Relaxed) < count,
+            (None, StopCondition::Time(_)) => false,
         }
     }
 }
 
 /// A client writes the next number to each of its keys, again and again.
-async fn writer(shared: Arc<Shared>, number: usize) -> Vec<Expected> {
+async fn writer(shared: Arc<DurabilityCheckState>, number: usize) -> Vec<ExpectedValue> {
     let plan = &shared.plan;
     let slots = (plan.keys / plan.clients as u64).max(1);
-    let mut link = Link::new(plan);
-    let mut current: BTreeMap<u64, Expected> = BTreeMap::new();
+    let mut link = ReconnectingConnection::new(plan);
+    let mut current: BTreeMap<u64, ExpectedValue> = BTreeMap::new();
     let mut retired = Vec::new();
     let mut value = Vec::new();
     for sequence in 1.. {
@@ -107,7 +111,7 @@ async fn writer(shared: Arc<Shared>, number: usize) -> Vec<Expected> {
         let key = current.entry(slot).or_insert_with(|| {
             // With the number in its name, a new key differs from all older ones.
             let path = format!("{}{number}/{slot}.{sequence}", plan.path);
-            Expected { path, acknowledged: 0, unknown: None }
+            ExpectedValue { path, acknowledged: 0, unknown: None }
         });
         set_value(&mut value, sequence, plan.value_size);
         match link.exchange("PUT", &key.path, &value).await {
@@ -134,7 +138,11 @@ fn set_value(value: &mut Vec<u8>, sequence: u64, size: usize) {
 }
 
 /// Reads a key linearizably. Tries again while there is no leader.
-async fn read_back(plan: &Plan, link: &mut Link, key: &Expected) -> anyhow::Result<Option<Vec<u8>>> {
+async fn read_back(
+    plan: &BenchPlan,
+    link: &mut ReconnectingConnection,
+    key: &ExpectedValue,
+) -> anyhow::Result<Option<Vec<u8>>> {
     let path = format!("{}?raw&consistent", key.path);
     let deadline = plan.world.clock.now() + limits::BENCH_VERIFY;
     loop {
@@ -152,7 +160,7 @@ async fn read_back(plan: &Plan, link: &mut Link, key: &Expected) -> anyhow::Resu
 }
 
 /// The message for a key with a wrong value.
-fn judge(key: &Expected, actual: Option<&[u8]>, size: usize) -> Option<String> {
+fn judge(key: &ExpectedValue, actual: Option<&[u8]>, size: usize) -> Option<String> {
     let mut allowed = vec![key.acknowledged];
     allowed.extend(key.unknown);
     let fine = allowed.iter().any(|&sequence| match (sequence, actual) {
@@ -187,8 +195,8 @@ mod tests {
 
     #[test]
     fn only_the_acknowledged_and_the_unknown_number_are_right() {
-        let key = |acknowledged, unknown| Expected { path: "k".into(), acknowledged, unknown };
-        let fine = |key: &Expected, actual: Option<Vec<u8>>| judge(key, actual.as_deref(), 32).is_none();
+        let key = |acknowledged, unknown| ExpectedValue { path: "k".into(), acknowledged, unknown };
+        let fine = |key: &ExpectedValue, actual: Option<Vec<u8>>| judge(key, actual.as_deref(), 32).is_none();
         assert!(fine(&key(5, None), Some(value(5))));
         assert!(!fine(&key(5, None), Some(value(4))));
         assert!(!fine(&key(5, None), Some(value(6))));
@@ -203,7 +211,7 @@ mod tests {
 
     #[test]
     fn a_loss_is_told_with_its_key() {
-        let key = Expected { path: "/v1/kv/a".into(), acknowledged: 5, unknown: Some(6) };
+        let key = ExpectedValue { path: "/v1/kv/a".into(), acknowledged: 5, unknown: Some(6) };
         let sentence = judge(&key, Some(&value(4)), 32).unwrap();
         assert_eq!(sentence, "/v1/kv/a: acknowledged 5 or 6, whose outcome is unknown, but found 4");
     }

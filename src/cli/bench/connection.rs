@@ -19,7 +19,7 @@ const READ: usize = 8 * limits::KIB;
 /// The largest value in base64, and the headers.
 const MAX_REPLY: usize = 2 * limits::MAX_VALUE_CEILING + limits::MAX_HEAD;
 
-pub struct Connection {
+pub struct BenchConnection {
     stream: BoxStream,
     output: Vec<u8>,
     input: Vec<u8>,
@@ -30,25 +30,25 @@ pub struct Connection {
 
 /// The headers that all requests share: `Host` and the token.
 #[derive(Clone)]
-pub struct Common(String);
+pub struct CommonHeaders(String);
 
-impl Common {
-    pub fn new(address: &Address, token: Option<&str>) -> Common {
+impl CommonHeaders {
+    pub fn new(address: &Address, token: Option<&str>) -> CommonHeaders {
         let token = token.map(|token| format!("X-Consul-Token: {token}\r\n")).unwrap_or_default();
-        Common(format!("Host: {address}\r\n{token}"))
+        CommonHeaders(format!("Host: {address}\r\n{token}"))
     }
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub struct Reply<'a> {
+pub struct BenchResponse<'a> {
     pub status: u16,
     pub body: &'a [u8],
 }
 
-impl Connection {
-    pub async fn open(world: &World, address: &Address) -> Result<Connection> {
+impl BenchConnection {
+    pub async fn open(world: &World, address: &Address) -> Result<BenchConnection> {
         let stream = http::connect(world, address).await?;
-        Ok(Connection { stream, output: Vec::new(), input: Vec::new(), body: Vec::new(), closing: false })
+        Ok(BenchConnection { stream, output: Vec::new(), input: Vec::new(), body: Vec::new(), closing: false })
     }
 
     pub fn body(&self) -> &[u8] {
@@ -57,9 +57,15 @@ impl Connection {
 
     /// Sends a request and waits for the response. After an error, or if the future was dropped, the connection cannot
     /// be used again.
-    pub async fn exchange(&mut self, method: &str, path: &str, common: &Common, body: &[u8]) -> io::Result<Reply<'_>> {
+    pub async fn exchange(
+        &mut self,
+        method: &str,
+        path: &str,
+        common: &CommonHeaders,
+        body: &[u8],
+    ) -> io::Result<BenchResponse<'_>> {
         self.output.clear();
-        let Common(common) = common;
+        let CommonHeaders(common) = common;
         write!(self.output, "{method} {path} HTTP/1.1\r\n{common}Content-Length: {}\r\n\r\n", body.len())?;
         self.output.extend_from_slice(body);
         self.stream.write_all(&self.output).await?;
@@ -72,11 +78,11 @@ impl Connection {
             if self.input.len() > MAX_REPLY {
                 return Err(malformed("larger than any value"));
             }
-            if let Some(head) = Head::parse(&self.input)?
+            if let Some(head) = BenchResponseHead::parse(&self.input)?
                 && head.body(&self.input, &mut self.body)?
             {
                 self.closing = head.close;
-                return Ok(Reply { status: head.status, body: &self.body });
+                return Ok(BenchResponse { status: head.status, body: &self.body });
             }
         }
     }
@@ -88,23 +94,23 @@ fn malformed(reason: &str) -> io::Error {
 
 /// The headers of a response.
 #[derive(Debug, PartialEq, Eq)]
-struct Head {
+struct BenchResponseHead {
     status: u16,
-    length: Length,
+    length: BodyLength,
     close: bool,
     /// The position of the body.
     end: usize,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Length {
+enum BodyLength {
     Known(usize),
     Chunked,
 }
 
-impl Head {
+impl BenchResponseHead {
     /// `None` if the headers are not complete yet.
-    fn parse(input: &[u8]) -> io::Result<Option<Head>> {
+    fn parse(input: &[u8]) -> io::Result<Option<BenchResponseHead>> {
         let Some(end) = find(input, b"\r\n\r\n") else {
             return if input.len() > limits::MAX_HEAD { Err(malformed("no HTTP")) } else { Ok(None) };
         };
@@ -118,19 +124,19 @@ impl Head {
         for (name, value) in lines.filter_map(|line| line.split_once(':')) {
             let value = value.trim();
             if name.eq_ignore_ascii_case("content-length") {
-                length = Some(Length::Known(value.parse().map_err(|_| malformed("of no known length"))?));
+                length = Some(BodyLength::Known(value.parse().map_err(|_| malformed("of no known length"))?));
             } else if name.eq_ignore_ascii_case("transfer-encoding") && value.eq_ignore_ascii_case("chunked") {
-                length = Some(Length::Chunked);
+                length = Some(BodyLength::Chunked);
             } else if name.eq_ignore_ascii_case("connection") {
                 close = value.eq_ignore_ascii_case("close");
             }
         }
         let length = match (length, status) {
-            (_, 204 | 304) => Length::Known(0),
+            (_, 204 | 304) => BodyLength::Known(0),
             (Some(length), _) => length,
             (None, _) => return Err(malformed("of no known length")),
         };
-        Ok(Some(Head { status, length, close, end: end + 4 }))
+        Ok(Some(BenchResponseHead { status, length, close, end: end + 4 }))
     }
 
     /// Copies the body to `out`. Returns `false` if the body is not complete yet.
@@ -138,11 +144,11 @@ impl Head {
         out.clear();
         let rest = &input[self.end..];
         match self.length {
-            Length::Known(length) => {
+            BodyLength::Known(length) => {
                 out.extend_from_slice(&rest[..length.min(rest.len())]);
                 Ok(rest.len() >= length)
             }
-            Length::Chunked => dechunk(rest, out),
+            BodyLength::Chunked => dechunk(rest, out),
         }
     }
 }
@@ -175,7 +181,7 @@ mod tests {
     use super::*;
 
     fn read(input: &[u8]) -> io::Result<Option<(u16, Vec<u8>, bool)>> {
-        let Some(head) = Head::parse(input)? else { return Ok(None) };
+        let Some(head) = BenchResponseHead::parse(input)? else { return Ok(None) };
         let mut body = Vec::new();
         Ok(head.body(input, &mut body)?.then_some((head.status, body, head.close)))
     }

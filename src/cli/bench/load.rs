@@ -10,14 +10,14 @@ use hdrhistogram::Histogram;
 use indicatif::ProgressBar;
 use quorate_base::sync::MutexExt;
 
-use super::connection::{Common, Connection, Reply};
-use super::{Meter, Plan, Spent, Until, show};
+use super::connection::{BenchConnection, BenchResponse, CommonHeaders};
+use super::{BenchPlan, CpuMeter, StopCondition, TimeSpent, show};
 use crate::error::Error;
 use crate::limits;
 use crate::world::{Instant, Sleep, World};
 
 /// The results of all operations.
-pub struct Tally {
+pub struct LoadResults {
     /// In nanoseconds.
     pub writes: Histogram<u64>,
     /// In nanoseconds.
@@ -26,7 +26,7 @@ pub struct Tally {
     pub errors: BTreeMap<String, u64>,
 }
 
-impl Tally {
+impl LoadResults {
     /// The number of successful operations.
     pub fn operations(&self) -> u64 {
         self.writes.len() + self.reads.len()
@@ -38,16 +38,16 @@ const ERROR_KINDS: usize = 32;
 
 /// The data that all clients share. There is only one thread, so nobody waits for the lock. A histogram for each client
 /// would need a quarter of a megabyte each.
-struct Shared {
-    plan: Plan,
-    tally: Mutex<Tally>,
+struct SharedLoadState {
+    plan: BenchPlan,
+    tally: Mutex<LoadResults>,
     /// The number of started operations, for runs with `-count`.
     begun: AtomicU64,
     deadline: Option<Instant>,
 }
 
-impl Shared {
-    fn tally<T>(&self, with: impl FnOnce(&mut Tally) -> T) -> T {
+impl SharedLoadState {
+    fn tally<T>(&self, with: impl FnOnce(&mut LoadResults) -> T) -> T {
         with(&mut self.tally.locked())
     }
 
@@ -62,30 +62,31 @@ impl Shared {
     fn goes_on(&self, now: Instant) -> bool {
         match (self.deadline, self.plan.until) {
             (Some(deadline), _) => now < deadline,
-            (None, Until::Count(count)) => self.begun.fetch_add(1, Ordering::Relaxed) < count,
-            (None, Until::Time(_)) => false,
+            (None, StopCondition::Count(count)) => self.begun.fetch_add(1, Ordering::Relaxed) < count,
+            (None, StopCondition::Time(_)) => false,
         }
     }
 }
 
 /// Connects all clients and measures. If there are reads, it writes every key first.
-pub async fn run(plan: &Plan, pids: &[u32], bar: &ProgressBar) -> anyhow::Result<(Tally, Spent)> {
+pub async fn run(plan: &BenchPlan, pids: &[u32], bar: &ProgressBar) -> anyhow::Result<(LoadResults, TimeSpent)> {
     let mut clients = Vec::with_capacity(plan.clients);
     for number in 0..plan.clients {
-        clients.push(Client::open(plan, number).await?);
+        clients.push(LoadClient::open(plan, number).await?);
     }
     if plan.reads > 0 {
         bar.set_message("writing the keys to read");
         fill(plan, &mut clients).await?;
     }
     let latencies = || Histogram::new_with_bounds(LEAST, MOST, 3);
-    let tally = Tally { writes: latencies()?, reads: latencies()?, errors: BTreeMap::new() };
-    let meter = Meter::start(plan, pids)?;
+    let tally = LoadResults { writes: latencies()?, reads: latencies()?, errors: BTreeMap::new() };
+    let meter = CpuMeter::start(plan, pids)?;
     let deadline = match plan.until {
-        Until::Time(time) => Some(plan.world.clock.now() + time),
-        Until::Count(_) => None,
+        StopCondition::Time(time) => Some(plan.world.clock.now() + time),
+        StopCondition::Count(_) => None,
     };
-    let shared = Arc::new(Shared { plan: plan.clone(), tally: Mutex::new(tally), begun: AtomicU64::new(0), deadline });
+    let shared =
+        Arc::new(SharedLoadState { plan: plan.clone(), tally: Mutex::new(tally), begun: AtomicU64::new(0), deadline });
     let tasks: Vec<_> = clients.into_iter().map(|c| plan.world.spawn(c.work(shared.clone()))).collect();
     tokio::select! {
         // A task is lost only by a panic, which has printed its own message.
@@ -103,7 +104,7 @@ const LEAST: u64 = 1_000;
 const MOST: u64 = 600_000_000_000;
 
 /// Writes all keys once, without measuring.
-async fn fill(plan: &Plan, clients: &mut [Client]) -> anyhow::Result<()> {
+async fn fill(plan: &BenchPlan, clients: &mut [LoadClient]) -> anyhow::Result<()> {
     let count = clients.len() as u64;
     let parts = clients.iter_mut().zip(0..).map(|(client, number): (_, u64)| async move {
         for key in (number..plan.keys).step_by(count as usize) {
@@ -115,30 +116,30 @@ async fn fill(plan: &Plan, clients: &mut [Client]) -> anyhow::Result<()> {
     Ok(())
 }
 
-struct Client {
+struct LoadClient {
     world: World,
-    plan: Plan,
-    link: Link,
-    random: Random,
+    plan: BenchPlan,
+    link: ReconnectingConnection,
+    random: SplitMix64,
     path: String,
     value: Vec<u8>,
 }
 
-impl Client {
-    async fn open(plan: &Plan, number: usize) -> Result<Client, Error> {
-        let mut link = Link::new(plan);
+impl LoadClient {
+    async fn open(plan: &BenchPlan, number: usize) -> Result<LoadClient, Error> {
+        let mut link = ReconnectingConnection::new(plan);
         link.connect().await?;
-        Ok(Client {
+        Ok(LoadClient {
             world: plan.world.clone(),
             plan: plan.clone(),
             link,
-            random: Random(plan.seed ^ (number as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15)),
+            random: SplitMix64(plan.seed ^ (number as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15)),
             path: String::new(),
             value: vec![b'x'; plan.value_size],
         })
     }
 
-    async fn work(mut self, shared: Arc<Shared>) {
+    async fn work(mut self, shared: Arc<SharedLoadState>) {
         let mut now = self.world.clock.now();
         while shared.goes_on(now) {
             let key = self.random.below(self.plan.keys);
@@ -167,7 +168,7 @@ impl Client {
             *byte = b'a' + (number >> (4 * i) & 15) as u8;
         }
         match self.link.exchange("PUT", &self.path, &self.value).await? {
-            Reply { status: 200, body } if body.trim_ascii() == b"true" => Ok(()),
+            BenchResponse { status: 200, body } if body.trim_ascii() == b"true" => Ok(()),
             reply => Err(refusal(&reply)),
         }
     }
@@ -175,7 +176,7 @@ impl Client {
     async fn read(&mut self, key: u64) -> Result<(), String> {
         self.set_path(key, self.plan.read_query);
         match self.link.exchange("GET", &self.path, b"").await? {
-            Reply { status: 200, .. } => Ok(()),
+            BenchResponse { status: 200, .. } => Ok(()),
             reply => Err(refusal(&reply)),
         }
     }
@@ -189,25 +190,25 @@ impl Client {
 }
 
 /// The kind of an unsuccessful response.
-pub fn refusal(reply: &Reply<'_>) -> String {
+pub fn refusal(reply: &BenchResponse<'_>) -> String {
     let text = String::from_utf8_lossy(reply.body);
     let line: String = text.trim().lines().next().unwrap_or_default().chars().take(80).collect();
     format!("answered {} {line}", reply.status).trim_end().to_owned()
 }
 
 /// A connection that reconnects after an error, with a limit for every wait.
-pub struct Link {
+pub struct ReconnectingConnection {
     world: World,
     address: crate::client::address::Address,
-    common: Common,
-    connection: Option<Connection>,
+    common: CommonHeaders,
+    connection: Option<BenchConnection>,
     /// Shared by many requests, because a new sleep for each would cost more than the rest of the client.
     alarm: Sleep,
 }
 
-impl Link {
-    pub fn new(plan: &Plan) -> Link {
-        Link {
+impl ReconnectingConnection {
+    pub fn new(plan: &BenchPlan) -> ReconnectingConnection {
+        ReconnectingConnection {
             world: plan.world.clone(),
             address: plan.address.clone(),
             common: plan.common.clone(),
@@ -217,11 +218,11 @@ impl Link {
     }
 
     /// Connects if there is no connection. If this fails, no request was sent.
-    pub async fn connect(&mut self) -> Result<&mut Connection, Error> {
+    pub async fn connect(&mut self) -> Result<&mut BenchConnection, Error> {
         let usable = self.connection.take().filter(|connection| !connection.closing);
         let connection = match usable {
             Some(connection) => connection,
-            None => Connection::open(&self.world, &self.address).await?,
+            None => BenchConnection::open(&self.world, &self.address).await?,
         };
         Ok(self.connection.insert(connection))
     }
@@ -230,15 +231,17 @@ impl Link {
     ///
     /// # Errors
     /// The kind of error. The connection is closed, because a part of the response may still arrive.
-    pub async fn exchange(&mut self, method: &str, path: &str, body: &[u8]) -> Result<Reply<'_>, String> {
+    pub async fn exchange(&mut self, method: &str, path: &str, body: &[u8]) -> Result<BenchResponse<'_>, String> {
         self.connect().await.map_err(|_| "cannot connect".to_owned())?;
-        let Link { world, connection, alarm, common, .. } = self;
+        let ReconnectingConnection { world, connection, alarm, common, .. } = self;
         let outcome = {
             let taken = connection.as_mut().expect("connected just now");
             bounded(world, alarm, taken.exchange(method, path, common, body)).await.map(|reply| reply.status)
         };
         match outcome {
-            Ok(status) => Ok(Reply { status, body: connection.as_ref().map(Connection::body).unwrap_or_default() }),
+            Ok(status) => {
+                Ok(BenchResponse { status, body: connection.as_ref().map(BenchConnection::body).unwrap_or_default() })
+            }
             Err(error) => {
                 *connection = None;
                 Err(match error.kind() {
@@ -271,9 +274,9 @@ async fn bounded<T>(world: &World, alarm: &mut Sleep, future: impl Future<Output
 }
 
 /// SplitMix64 (Steele, Lea, Flood 2014), which is fast and good enough to choose keys.
-struct Random(u64);
+struct SplitMix64(u64);
 
-impl Random {
+impl SplitMix64 {
     fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut z = self.0;

@@ -18,7 +18,7 @@ use anyhow::{Context as _, bail};
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 use crate::api::duration::GoDuration;
 use crate::client::address::Address;
@@ -26,7 +26,7 @@ use crate::client::kv::{self, key_path};
 use crate::limits;
 use crate::world::World;
 use crate::world::real::process::{cpu_of, own_cpu};
-use connection::Common;
+use connection::CommonHeaders;
 
 /// Benchmarks an agent, or checks that no acknowledged write is lost
 ///
@@ -38,7 +38,7 @@ use connection::Common;
     quorate bench -reads=90 -clients=256           mostly reads\n  \
     quorate bench -pid=$(pidof quorate) -format=json    with the server's CPU time, as JSON\n  \
     quorate bench -check -duration=60s             exits with 1 if a write is lost")]
-pub struct Bench {
+pub struct BenchArgs {
     /// Check that no acknowledged write is lost
     #[arg(long, conflicts_with = "reads")]
     check: bool,
@@ -78,12 +78,12 @@ pub struct Bench {
 
 /// The checked options.
 #[derive(Clone)]
-struct Plan {
+struct BenchPlan {
     world: World,
     address: Address,
-    common: Common,
+    common: CommonHeaders,
     clients: usize,
-    until: Until,
+    until: StopCondition,
     keys: u64,
     /// The encoded path of the keys, without their last part.
     path: String,
@@ -95,20 +95,20 @@ struct Plan {
 }
 
 #[derive(Clone, Copy)]
-enum Until {
+enum StopCondition {
     Time(Duration),
     Count(u64),
 }
 
 /// The CPU time and the time of a run.
-struct Spent {
+struct TimeSpent {
     wall: Duration,
     own_cpu: Duration,
     /// For each given server.
     server_cpu: Vec<Duration>,
 }
 
-pub async fn run(cx: &mut Context, bench: Bench) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, bench: BenchArgs) -> anyhow::Result<ExitCode> {
     let seed = bench.seed.unwrap_or_else(|| cx.world.entropy.u64());
     let folder = format!("{}{seed:016x}/", bench.prefix);
     let plan = plan(cx, &bench, seed, &folder).await?;
@@ -140,12 +140,12 @@ pub async fn run(cx: &mut Context, bench: Bench) -> anyhow::Result<ExitCode> {
     Ok(if fine { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-async fn remove(cx: &Context, bench: &Bench, folder: &str) -> anyhow::Result<()> {
+async fn remove(cx: &CliContext, bench: &BenchArgs, folder: &str) -> anyhow::Result<()> {
     let removed = bench.http.client(cx).await?.kv_delete(folder, &kv::Delete::Prefix, None, None).await;
     removed.with_context(|| format!("cannot remove the keys below {folder}")).map(drop)
 }
 
-async fn plan(cx: &Context, bench: &Bench, seed: u64, folder: &str) -> anyhow::Result<Plan> {
+async fn plan(cx: &CliContext, bench: &BenchArgs, seed: u64, folder: &str) -> anyhow::Result<BenchPlan> {
     let within = |flag: &str, value: u64, most: u64| match (1..=most).contains(&value) {
         true => Ok(()),
         false => bail!("{flag}: {value} is not between 1 and {most}"),
@@ -161,19 +161,19 @@ async fn plan(cx: &Context, bench: &Bench, seed: u64, folder: &str) -> anyhow::R
     }
     let until = match (bench.count, bench.duration) {
         (Some(0), _) => bail!("-count: 0 operations measure nothing"),
-        (Some(count), _) => Until::Count(count),
+        (Some(count), _) => StopCondition::Count(count),
         (None, duration) => {
             let duration = duration.map_or(Some(Duration::from_secs(10)), GoDuration::to_std);
-            Until::Time(duration.filter(|d| !d.is_zero()).context("-duration must be longer than 0s")?)
+            StopCondition::Time(duration.filter(|d| !d.is_zero()).context("-duration must be longer than 0s")?)
         }
     };
     let (address, token) = (bench.http.address(cx).await?, bench.http.token(cx).await?);
     if token.as_ref().is_some_and(|token| token.contains(|c: char| c.is_ascii_control())) {
         bail!("the token contains invalid characters");
     }
-    Ok(Plan {
+    Ok(BenchPlan {
         world: cx.world.clone(),
-        common: Common::new(&address, token.as_deref()),
+        common: CommonHeaders::new(&address, token.as_deref()),
         address,
         clients: bench.clients,
         until,
@@ -187,13 +187,13 @@ async fn plan(cx: &Context, bench: &Bench, seed: u64, folder: &str) -> anyhow::R
 }
 
 /// Hidden if standard error is not a terminal.
-fn bar(watched: bool, until: Until) -> ProgressBar {
+fn bar(watched: bool, until: StopCondition) -> ProgressBar {
     if !watched {
         return ProgressBar::hidden();
     }
     let (length, unit) = match until {
-        Until::Time(time) => (time.as_millis(), "{percent}%"),
-        Until::Count(count) => (u128::from(count), "{pos}/{len}"),
+        StopCondition::Time(time) => (time.as_millis(), "{percent}%"),
+        StopCondition::Count(count) => (u128::from(count), "{pos}/{len}"),
     };
     let style =
         ProgressStyle::with_template(&format!("{{bar:40}} {unit} {{msg}}")).expect("the template is well-formed");
@@ -203,37 +203,37 @@ fn bar(watched: bool, until: Until) -> ProgressBar {
 const PROGRESS: Duration = Duration::from_millis(200);
 
 /// Updates the progress bar until the future is dropped.
-async fn show(plan: &Plan, bar: &ProgressBar, operations: impl Fn() -> u64) -> std::convert::Infallible {
+async fn show(plan: &BenchPlan, bar: &ProgressBar, operations: impl Fn() -> u64) -> std::convert::Infallible {
     let start = plan.world.clock.now();
     loop {
         plan.world.sleep(PROGRESS).await;
         let elapsed = plan.world.clock.now().since(start);
         let done = operations();
         bar.set_position(match plan.until {
-            Until::Time(_) => u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX),
-            Until::Count(_) => done,
+            StopCondition::Time(_) => u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX),
+            StopCondition::Count(_) => done,
         });
         bar.set_message(format!("{:.0}/s", done as f64 / elapsed.as_secs_f64()));
     }
 }
 
 /// Measures CPU time.
-struct Meter<'a> {
-    plan: &'a Plan,
+struct CpuMeter<'a> {
+    plan: &'a BenchPlan,
     pids: &'a [u32],
     start: crate::world::Instant,
     own: Duration,
     servers: Vec<Duration>,
 }
 
-impl Meter<'_> {
-    fn start<'a>(plan: &'a Plan, pids: &'a [u32]) -> anyhow::Result<Meter<'a>> {
-        Ok(Meter { plan, pids, start: plan.world.clock.now(), own: own_cpu(), servers: server_cpu(pids)? })
+impl CpuMeter<'_> {
+    fn start<'a>(plan: &'a BenchPlan, pids: &'a [u32]) -> anyhow::Result<CpuMeter<'a>> {
+        Ok(CpuMeter { plan, pids, start: plan.world.clock.now(), own: own_cpu(), servers: server_cpu(pids)? })
     }
 
-    fn stop(self) -> anyhow::Result<Spent> {
+    fn stop(self) -> anyhow::Result<TimeSpent> {
         let servers = server_cpu(self.pids)?;
-        Ok(Spent {
+        Ok(TimeSpent {
             wall: self.plan.world.clock.now().since(self.start),
             own_cpu: own_cpu().saturating_sub(self.own),
             server_cpu: servers

@@ -5,10 +5,10 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use serde_json::{Map, Value, json};
 
-use super::check::Verdict;
-use super::load::{Tally, short};
-use super::{Plan, Spent};
-use crate::cli::context::Context;
+use super::check::DurabilityVerdict;
+use super::load::{LoadResults, short};
+use super::{BenchPlan, TimeSpent};
+use crate::cli::context::CliContext;
 
 /// More lost keys would not help.
 const MAX_LISTED: usize = 10;
@@ -17,7 +17,7 @@ const MAX_LISTED: usize = 10;
 const QUANTILES: [(f64, &str, &str); 4] =
     [(0.5, "p50", "p50_us"), (0.99, "p99", "p99_us"), (0.999, "p99.9", "p999_us"), (1.0, "max", "max_us")];
 
-pub fn measured(cx: &mut Context, plan: &Plan, tally: &Tally, spent: &Spent) -> anyhow::Result<()> {
+pub fn measured(cx: &mut CliContext, plan: &BenchPlan, tally: &LoadResults, spent: &TimeSpent) -> anyhow::Result<()> {
     let seconds = spent.wall.as_secs_f64();
     let kinds = [("write", &tally.writes), ("read", &tally.reads)];
     let used = kinds.into_iter().filter(|(_, histogram)| !histogram.is_empty());
@@ -74,8 +74,8 @@ fn figures(histogram: &Histogram<u64>, seconds: f64) -> Value {
     figures.into()
 }
 
-pub fn verdict(cx: &mut Context, plan: &Plan, verdict: &Verdict) -> anyhow::Result<()> {
-    let Verdict { acknowledged, unknown, keys, lost } = verdict;
+pub fn verdict(cx: &mut CliContext, plan: &BenchPlan, verdict: &DurabilityVerdict) -> anyhow::Result<()> {
+    let DurabilityVerdict { acknowledged, unknown, keys, lost } = verdict;
     if cx.is_json() {
         let document = json!({
             "address": plan.address.to_string(),

@@ -9,7 +9,7 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 
 use super::config::document;
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 use super::output::API_INDENT;
 use crate::api::ca::Configuration;
@@ -18,12 +18,12 @@ use crate::api::decode::{self, Unknown};
 /// Runs a service mesh proxy, and manages the mesh's certificate authority (CA)
 #[derive(Subcommand)]
 #[command(after_help = "Examples:\n  quorate connect proxy -sidecar-for=web\n  quorate connect ca rotate")]
-pub enum Connect {
+pub enum ConnectCommand {
     /// Runs a TCP proxy with mutual TLS
-    Proxy(Box<proxy::Proxy>),
+    Proxy(Box<proxy::ConnectProxyArgs>),
     /// Manages the certificate authority (CA) of the service mesh
     #[command(subcommand)]
-    Ca(Box<Authority>),
+    Ca(Box<ConnectCaCommand>),
     /// Consul's commands for Envoy
     #[command(hide = true, aliases = ["expose", "redirect-traffic"])]
     Envoy {
@@ -36,7 +36,7 @@ pub enum Connect {
 /// Manages the certificate authority (CA) of the service mesh
 #[derive(Subcommand)]
 #[command(after_help = "Examples:\n  quorate connect ca get-config\n  quorate connect ca rotate")]
-pub enum Authority {
+pub enum ConnectCaCommand {
     /// Prints the CA's configuration
     #[command(after_help = "Examples:\n  quorate connect ca get-config")]
     GetConfig {
@@ -44,9 +44,9 @@ pub enum Authority {
         http: HttpFlags,
     },
     /// Sets the CA's configuration
-    SetConfig(SetConfig),
+    SetConfig(CaSetConfigArgs),
     /// Replaces the CA's root certificate and private key
-    Rotate(Rotate),
+    Rotate(CaRotateArgs),
 }
 
 /// Sets the configuration of the certificate authority
@@ -56,7 +56,7 @@ pub enum Authority {
 #[command(after_help = "Examples:\n  \
     echo '{\"Provider\": \"consul\", \"Config\": {\"LeafCertTTL\": \"24h\"}}' > ca.json\n  \
     quorate connect ca set-config -config-file=ca.json")]
-pub struct SetConfig {
+pub struct CaSetConfigArgs {
     /// A JSON file with the fields Provider and Config
     #[arg(long, value_name = "FILE")]
     config_file: String,
@@ -72,7 +72,7 @@ pub struct SetConfig {
 /// Proxies get new certificates immediately. The old certificates stay valid until they expire, so no connection fails.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate connect ca rotate\n  quorate connect ca rotate -revoke")]
-pub struct Rotate {
+pub struct CaRotateArgs {
     /// Stop trusting certificates of earlier roots, for example after a key was stolen; connections can fail briefly
     #[arg(long)]
     revoke: bool,
@@ -80,20 +80,20 @@ pub struct Rotate {
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, connect: Connect) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, connect: ConnectCommand) -> anyhow::Result<ExitCode> {
     let authority = match connect {
-        Connect::Proxy(proxy) => return proxy::run(cx, *proxy).await,
-        Connect::Envoy { .. } => {
+        ConnectCommand::Proxy(proxy) => return proxy::run(cx, *proxy).await,
+        ConnectCommand::Envoy { .. } => {
             bail!("Not implemented: quorate lacks Envoy, xDS and gateways. Use quorate connect proxy")
         }
-        Connect::Ca(authority) => *authority,
+        ConnectCommand::Ca(authority) => *authority,
     };
     match authority {
-        Authority::GetConfig { http } => {
+        ConnectCaCommand::GetConfig { http } => {
             let configuration = http.client(cx).await?.ca_configuration().await?;
             cx.write_json(API_INDENT, &configuration)?;
         }
-        Authority::SetConfig(set) => {
+        ConnectCaCommand::SetConfig(set) => {
             let read = decode::from_value(document(cx, &set.config_file).await?, Unknown::Refused);
             let mut configuration: Configuration = read.with_context(|| set.config_file.clone())?;
             configuration.force_without_cross_signing |= set.force_without_cross_signing;
@@ -101,7 +101,7 @@ pub async fn run(cx: &mut Context, connect: Connect) -> anyhow::Result<ExitCode>
             // The rest can have a private key.
             cx.print(&json!({ "Provider": configuration.provider }), |out| writeln!(out, "Configuration updated!"))?;
         }
-        Authority::Rotate(rotate) => {
+        ConnectCaCommand::Rotate(rotate) => {
             let id = rotate.http.client(cx).await?.rotate_root(rotate.revoke).await?;
             cx.print(&json!({ "ActiveRootID": id }), |out| writeln!(out, "The active root is now {id}"))?;
         }

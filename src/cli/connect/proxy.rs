@@ -10,12 +10,12 @@ use serde_json::{Map, Value};
 use crate::api::catalog::Service;
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::api::sidecar::{LOOPBACK, PROXY, host_and_port};
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::http::{Http, Request};
 use crate::client::path::Path;
 use crate::limits;
-use crate::proxy::{self, Source};
+use crate::proxy::{self, ProxySettingsSource};
 use crate::world::Pool;
 use crate::world::real::process::raise_open_files;
 use quorate_agent::telemetry::log;
@@ -30,7 +30,7 @@ use quorate_agent::telemetry::log;
     quorate connect proxy -sidecar-for=web\n  \
     quorate connect proxy -service=operator -upstream=db:5432\n  \
     quorate connect proxy -service=db -service-addr=127.0.0.1:5432 -listen=:8443 -register")]
-pub struct Proxy {
+pub struct ConnectProxyArgs {
     /// Run as the sidecar of the service instance with this id [env: CONNECT_SIDECAR_FOR]
     #[arg(long, value_name = "ID", conflicts_with_all = ["proxy_id", "service"])]
     sidecar_for: Option<String>,
@@ -65,7 +65,7 @@ pub struct Proxy {
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, flags: Proxy) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, flags: ConnectProxyArgs) -> anyhow::Result<ExitCode> {
     let level = log::level_named(&flags.log_level).map_err(|reason| anyhow!("-log-level: {reason}"))?;
     let (subscriber, _logs) = log::logger(level, flags.log_json, cx.world.clock.clone(), std::io::stdout);
     tracing::subscriber::set_global_default(subscriber).context("a logger is running already")?;
@@ -85,9 +85,11 @@ pub async fn run(cx: &mut Context, flags: Proxy) -> anyhow::Result<ExitCode> {
         variable(&flags.proxy_id, "CONNECT_PROXY_ID"),
         variable(&flags.sidecar_for, "CONNECT_SIDECAR_FOR"),
     ) {
-        (Some(from_flags), ..) => Source::FromFlags(from_flags.clone().into()),
-        (_, Some(id), _) => Source::Registered(id),
-        (_, _, Some(service)) => Source::Registered(proxy::find_sidecar(&client.another(), &service).await?),
+        (Some(from_flags), ..) => ProxySettingsSource::FromFlags(from_flags.clone().into()),
+        (_, Some(id), _) => ProxySettingsSource::Registered(id),
+        (_, _, Some(service)) => {
+            ProxySettingsSource::Registered(proxy::find_sidecar(&client.another(), &service).await?)
+        }
         _ => bail!("say which proxy this is: -sidecar-for, -proxy-id or -service"),
     };
     let registration = from_flags.filter(|_| flags.register).map(registration);
@@ -130,7 +132,7 @@ async fn stay_registered(client: &Http, registration: &ServiceDefinition) {
     }
 }
 
-impl Proxy {
+impl ConnectProxyArgs {
     /// The registration that the flags stand for.
     fn service_from_flags(&self, service: &str) -> anyhow::Result<Service> {
         let suffix = self.register_id.as_ref().map(|id| format!("-{id}")).unwrap_or_default();

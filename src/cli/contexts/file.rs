@@ -12,7 +12,7 @@ use quorate_world::tls;
 use quorate_world::tls::{Certificates, Credential};
 use serde::{Deserialize, Serialize};
 
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::client::address::Address;
 use crate::limits;
 use crate::world::{FileType, Lock};
@@ -27,13 +27,13 @@ pub struct ContextFile {
     /// The context of `quorate context use`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub current: Option<String>,
-    pub contexts: BTreeMap<String, Saved>,
+    pub contexts: BTreeMap<String, SavedContext>,
 }
 
 /// The settings of one context. Certificates and the key are in PEM.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", deny_unknown_fields)]
-pub struct Saved {
+pub struct SavedContext {
     /// As `Address::variable` writes it.
     pub address: String,
     #[serde(rename = "CA", skip_serializing_if = "Option::is_none")]
@@ -48,7 +48,7 @@ pub struct Saved {
     pub token: Option<String>,
 }
 
-impl Saved {
+impl SavedContext {
     pub fn certificates(&self) -> anyhow::Result<Certificates> {
         let authorities = self.ca.as_deref().map(tls::authorities_in).transpose();
         let authorities = authorities.map_err(|reason| anyhow!("the CA cannot be used: {reason}"))?.map(Arc::new);
@@ -66,20 +66,20 @@ impl Saved {
 
 /// The context of a command.
 #[derive(Clone)]
-pub struct Chosen {
+pub struct SelectedContext {
     pub name: String,
     pub address: Address,
-    pub saved: Saved,
+    pub saved: SavedContext,
 }
 
-impl fmt::Debug for Chosen {
+impl fmt::Debug for SelectedContext {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.name)
     }
 }
 
 impl ContextFile {
-    pub fn get_mut(&mut self, name: &str) -> anyhow::Result<&mut Saved> {
+    pub fn get_mut(&mut self, name: &str) -> anyhow::Result<&mut SavedContext> {
         self.contexts.get_mut(name).with_context(|| {
             format!(
                 "there is no context {name:?}: see the names with quorate context list, or save it with quorate \
@@ -90,17 +90,17 @@ impl ContextFile {
 }
 
 /// The context with this name, or else the current one.
-pub async fn choose(cx: &Context, name: Option<String>) -> anyhow::Result<Option<Chosen>> {
+pub async fn choose(cx: &CliContext, name: Option<String>) -> anyhow::Result<Option<SelectedContext>> {
     let mut file = read(cx).await?;
     let Some(name) = name.or(file.current.take()) else { return Ok(None) };
     let saved = file.get_mut(&name)?.clone();
     let address = saved.address.parse::<Address>();
     let address = address.with_context(|| format!("the context {name:?} is damaged: remove it, and add it again"))?;
-    Ok(Some(Chosen { name, address, saved }))
+    Ok(Some(SelectedContext { name, address, saved }))
 }
 
 /// `None` without a home directory, as in a unit of systemd.
-fn path(cx: &Context) -> Option<PathBuf> {
+fn path(cx: &CliContext) -> Option<PathBuf> {
     if let Some(path) = (cx.var)(PATH_VARIABLE) {
         return Some(path.into());
     }
@@ -113,7 +113,7 @@ fn path(cx: &Context) -> Option<PathBuf> {
 }
 
 /// A missing or empty file has no contexts.
-pub async fn read(cx: &Context) -> anyhow::Result<ContextFile> {
+pub async fn read(cx: &CliContext) -> anyhow::Result<ContextFile> {
     let Some(path) = path(cx) else { return Ok(ContextFile::default()) };
     let (disk, name) = (&cx.world.disk, path.display());
     let bytes = match disk.read_all(&path, limits::CONTEXTS_FILE).await {
@@ -144,7 +144,10 @@ pub async fn read(cx: &Context) -> anyhow::Result<ContextFile> {
 }
 
 /// Changes the file atomically. After an error, it is as before.
-pub async fn update<T>(cx: &Context, change: impl FnOnce(&mut ContextFile) -> anyhow::Result<T>) -> anyhow::Result<T> {
+pub async fn update<T>(
+    cx: &CliContext,
+    change: impl FnOnce(&mut ContextFile) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
     let (path, _lock) = Box::pin(lock(cx)).await?;
     let mut file = read(cx).await?;
     let outcome = change(&mut file)?;
@@ -156,7 +159,7 @@ pub async fn update<T>(cx: &Context, change: impl FnOnce(&mut ContextFile) -> an
 }
 
 /// Follows symbolic links, also to a file that does not exist yet.
-async fn behind_links(cx: &Context, path: &Path) -> PathBuf {
+async fn behind_links(cx: &CliContext, path: &Path) -> PathBuf {
     let mut path = path.to_owned();
     for _ in 0..limits::CONTEXTS_LINKS {
         let Ok(target) = cx.world.disk.read_link(&path).await else { break };
@@ -166,12 +169,12 @@ async fn behind_links(cx: &Context, path: &Path) -> PathBuf {
     path
 }
 
-fn required_path(cx: &Context) -> anyhow::Result<PathBuf> {
+fn required_path(cx: &CliContext) -> anyhow::Result<PathBuf> {
     path(cx).with_context(|| format!("there is no home directory: set {PATH_VARIABLE} to a file"))
 }
 
 /// The directory of the file, which is created if it is missing.
-pub async fn directory(cx: &Context) -> anyhow::Result<PathBuf> {
+pub async fn directory(cx: &CliContext) -> anyhow::Result<PathBuf> {
     let (disk, path) = (&cx.world.disk, required_path(cx)?);
     let dir = path.parent().unwrap_or(Path::new(""));
     disk.create_dir_all(dir).await.with_context(|| format!("cannot create {}", dir.display()))?;
@@ -183,7 +186,7 @@ pub async fn directory(cx: &Context) -> anyhow::Result<PathBuf> {
 }
 
 /// Keeps other commands from changing the file. Returns its real path, so that a link to it survives.
-async fn lock(cx: &Context) -> anyhow::Result<(PathBuf, Box<dyn Lock>)> {
+async fn lock(cx: &CliContext) -> anyhow::Result<(PathBuf, Box<dyn Lock>)> {
     let (disk, path) = (&cx.world.disk, required_path(cx)?);
     directory(cx).await?;
     let path = behind_links(cx, &path).await;

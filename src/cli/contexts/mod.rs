@@ -12,14 +12,14 @@ use clap::{Args, Subcommand};
 use serde::Serialize;
 use serde_json::json;
 
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::{
     ADDRESS_VARIABLES, CONTEXT_VARIABLE, DEFAULT_ADDRESS, HttpFlags, SETTING_VARIABLES, is_replaced,
 };
 use super::status::text::clean;
 use super::table::columns;
 use crate::limits;
-use file::{ContextFile, Saved};
+use file::{ContextFile, SavedContext};
 
 /// Saves the address, CA and token of a cluster under a name
 ///
@@ -33,16 +33,16 @@ use file::{ContextFile, Saved};
     quorate context add -http-addr=https://10.0.0.1:8501 -ca-file=ca.pem -token-file=my.token prod\n  \
     quorate context use prod\n  \
     quorate status -context=staging")]
-pub enum Contexts {
+pub enum ContextCommand {
     /// Saves a context, or changes its CA or its token
-    Add(Box<Add>),
+    Add(Box<ContextAddArgs>),
     /// Lists the contexts, without their tokens
     #[command(after_help = "Examples:\n  quorate context list")]
     List,
     /// Deletes a context from the file; its token stays valid
-    Remove(Remove),
+    Remove(ContextRemoveArgs),
     /// Chooses the context for all commands that name none
-    Use(Use),
+    Use(ContextUseArgs),
 }
 
 /// Saves a context, or changes its CA or its token
@@ -54,7 +54,7 @@ pub enum Contexts {
     quorate context add -http-addr=https://10.0.0.1:8501 -ca-file=ca.pem -token-file=my.token prod\n  \
     quorate context add -http-addr=https://10.0.0.1:8501 prod    with the CA and the token of admin.env\n  \
     quorate context add -ca-file=new-ca.pem prod                 after quorate rotate ca")]
-pub struct Add {
+pub struct ContextAddArgs {
     /// The name of the context
     name: String,
     #[command(flatten)]
@@ -64,7 +64,7 @@ pub struct Add {
 /// Deletes a context from the file; its token stays valid
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate context remove staging")]
-pub struct Remove {
+pub struct ContextRemoveArgs {
     /// The name of the context
     name: String,
 }
@@ -74,7 +74,7 @@ pub struct Remove {
 #[command(after_help = "Examples:\n  \
     quorate context use prod\n  \
     quorate context use -none")]
-pub struct Use {
+pub struct ContextUseArgs {
     /// Use no context, so that commands go to 127.0.0.1:8500 again
     #[arg(long, conflicts_with = "name")]
     none: bool,
@@ -103,7 +103,7 @@ impl ContextSummary {
         )
     }
 
-    fn of(name: &str, saved: &Saved, current: Option<&str>) -> ContextSummary {
+    fn of(name: &str, saved: &SavedContext, current: Option<&str>) -> ContextSummary {
         ContextSummary {
             name: name.into(),
             address: saved.address.clone(),
@@ -122,10 +122,10 @@ impl ContextSummary {
     }
 }
 
-pub async fn run(cx: &mut Context, contexts: Contexts) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, contexts: ContextCommand) -> anyhow::Result<ExitCode> {
     match contexts {
-        Contexts::Add(command) => Box::pin(add(cx, &command)).await?,
-        Contexts::List => {
+        ContextCommand::Add(command) => Box::pin(add(cx, &command)).await?,
+        ContextCommand::List => {
             let summaries = ContextSummary::all(&file::read(cx).await?);
             let head = ["Current", "Name", "Address", "Has"].map(String::from).to_vec();
             let rows = Vec::from_iter(std::iter::once(head).chain(summaries.iter().map(ContextSummary::row)));
@@ -134,7 +134,7 @@ pub async fn run(cx: &mut Context, contexts: Contexts) -> anyhow::Result<ExitCod
                 warn_of_variables(cx)?;
             }
         }
-        Contexts::Remove(Remove { name }) => {
+        ContextCommand::Remove(ContextRemoveArgs { name }) => {
             let remove = |file: &mut ContextFile| -> anyhow::Result<bool> {
                 file.get_mut(&name)?;
                 file.contexts.remove(&name);
@@ -145,7 +145,7 @@ pub async fn run(cx: &mut Context, contexts: Contexts) -> anyhow::Result<ExitCod
             let data = json!({ "Name": name, "WasCurrent": was_current });
             cx.print(&data, |out| writeln!(out, "Removed the context {}{effect}", clean(&name)))?;
         }
-        Contexts::Use(Use { name, none }) => {
+        ContextCommand::Use(ContextUseArgs { name, none }) => {
             let choose = |file: &mut ContextFile| -> anyhow::Result<String> {
                 file.current.clone_from(&name);
                 match &name {
@@ -165,7 +165,7 @@ pub async fn run(cx: &mut Context, contexts: Contexts) -> anyhow::Result<ExitCod
     Ok(ExitCode::SUCCESS)
 }
 
-async fn add(cx: &mut Context, Add { name, http }: &Add) -> anyhow::Result<()> {
+async fn add(cx: &mut CliContext, ContextAddArgs { name, http }: &ContextAddArgs) -> anyhow::Result<()> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     ensure!(
         name.starts_with(char::is_alphanumeric) && name.chars().all(is_allowed) && name.len() <= limits::CONTEXT_NAME,
@@ -186,9 +186,9 @@ async fn add(cx: &mut Context, Add { name, http }: &Add) -> anyhow::Result<()> {
     let (address, given) = Box::pin(http.to_save(cx)).await?;
     given.certificates().context("nothing was saved")?;
     let save = |file: &mut ContextFile| -> anyhow::Result<ContextSummary> {
-        let old = file.contexts.remove(name).unwrap_or_else(|| Saved {
+        let old = file.contexts.remove(name).unwrap_or_else(|| SavedContext {
             address: address.clone().unwrap_or_else(|| DEFAULT_ADDRESS.into()),
-            ..Saved::default()
+            ..SavedContext::default()
         });
         // The token would otherwise go to another cluster.
         if let Some(address) = &address {
@@ -199,7 +199,7 @@ async fn add(cx: &mut Context, Add { name, http }: &Add) -> anyhow::Result<()> {
                 clean(&old.address)
             );
         }
-        let saved = Saved {
+        let saved = SavedContext {
             address: old.address,
             ca: given.ca.or(old.ca),
             tls_server_name: given.tls_server_name.or(old.tls_server_name),
@@ -222,7 +222,7 @@ async fn add(cx: &mut Context, Add { name, http }: &Add) -> anyhow::Result<()> {
     })
 }
 
-fn warn_of_variables(cx: &mut Context) -> std::io::Result<()> {
+fn warn_of_variables(cx: &mut CliContext) -> std::io::Result<()> {
     let all = ADDRESS_VARIABLES.into_iter().chain([CONTEXT_VARIABLE]).chain(SETTING_VARIABLES);
     let set = Vec::from_iter(all.filter(|name| (cx.var)(name).is_some())).join(" ");
     if set.is_empty() {

@@ -9,26 +9,26 @@ use quorate_cluster::validation::{diff_lines, display_text};
 use serde::Serialize;
 use similar::ChangeTag;
 
-use super::locks::Skipped;
-use super::{Base64, printable};
+use super::locks::SkippedLockKeys;
+use super::{Base64Value, printable};
 use crate::api::folder::{Content, Entry, ExtendedRule, Push, Set, applying, protecting};
 use crate::api::rollout::EXECUTABLE_FLAGS;
 use crate::client::http::Http;
 use crate::client::kv::ReadOptions;
 
 #[derive(Clone)]
-pub struct Value {
+pub struct FolderValue {
     pub bytes: Vec<u8>,
     pub flags: u64,
     pub secret: bool,
 }
 
 /// By their keys without the prefix of the folder.
-pub type Values = BTreeMap<String, Value>;
+pub type FolderValues = BTreeMap<String, FolderValue>;
 
-pub fn values(prefix: &str, content: &Content) -> Values {
+pub fn values(prefix: &str, content: &Content) -> FolderValues {
     let named = content.keys.iter().filter_map(|entry| Some((entry.key.strip_prefix(prefix)?.to_owned(), entry)));
-    let value = |entry: &Entry| Value { bytes: entry.value.clone(), flags: entry.flags, secret: entry.secret };
+    let value = |entry: &Entry| FolderValue { bytes: entry.value.clone(), flags: entry.flags, secret: entry.secret };
     named.map(|(name, entry)| (name, value(entry))).collect()
 }
 
@@ -39,7 +39,7 @@ pub fn is_marker(name: &str, value: &[u8]) -> bool {
 
 /// How much of a difference is printed.
 #[derive(Args)]
-pub struct Detail {
+pub struct DiffDetailFlags {
     /// Print only the names of the keys that differ
     #[arg(long)]
     brief: bool,
@@ -48,14 +48,14 @@ pub struct Detail {
     show_secrets: bool,
 }
 
-struct Difference<'a> {
+struct KeyDiff<'a> {
     key: String,
-    old: Option<&'a Value>,
-    new: Option<&'a Value>,
+    old: Option<&'a FolderValue>,
+    new: Option<&'a FolderValue>,
 }
 
-impl Difference<'_> {
-    fn is_secret(&self, secrets: &Secrets) -> bool {
+impl KeyDiff<'_> {
+    fn is_secret(&self, secrets: &SecretKeyRules) -> bool {
         self.old.iter().chain(&self.new).any(|value| value.secret) || secrets.covers(&self.key)
     }
 }
@@ -63,39 +63,39 @@ impl Difference<'_> {
 /// A difference as JSON.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Change<'a> {
+pub struct KeyDiffJson<'a> {
     key: &'a str,
     secret: bool,
     /// `None` for an added key.
-    before: Option<Side<'a>>,
+    before: Option<DiffSideJson<'a>>,
     /// `None` for a deleted key.
-    after: Option<Side<'a>>,
+    after: Option<DiffSideJson<'a>>,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Side<'a> {
+struct DiffSideJson<'a> {
     flags: u64,
     /// Left out where the text leaves it out.
     #[serde(skip_serializing_if = "Option::is_none")]
-    value: Option<Base64<'a>>,
+    value: Option<Base64Value<'a>>,
 }
 
-impl<'a> Side<'a> {
-    fn new(value: &'a Value, is_shown: bool) -> Side<'a> {
-        Side { flags: value.flags, value: is_shown.then_some(Base64(&value.bytes)) }
+impl<'a> DiffSideJson<'a> {
+    fn new(value: &'a FolderValue, is_shown: bool) -> DiffSideJson<'a> {
+        DiffSideJson { flags: value.flags, value: is_shown.then_some(Base64Value(&value.bytes)) }
     }
 }
 
-pub struct Changes<'a>(Vec<Difference<'a>>);
+pub struct FolderDiff<'a>(Vec<KeyDiff<'a>>);
 
-impl<'a> Changes<'a> {
-    pub fn between(prefix: &str, old: &'a Values, new: &'a Values) -> Changes<'a> {
+impl<'a> FolderDiff<'a> {
+    pub fn between(prefix: &str, old: &'a FolderValues, new: &'a FolderValues) -> FolderDiff<'a> {
         let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
-        let stored = |value: Option<&'a Value>| value.map(|value| (&value.bytes, value.flags));
+        let stored = |value: Option<&'a FolderValue>| value.map(|value| (&value.bytes, value.flags));
         let all = names.into_iter().map(|name| (name, old.get(name), new.get(name)));
         let differing = all.filter(|(_, old, new)| stored(*old) != stored(*new));
-        Changes(differing.map(|(name, old, new)| Difference { key: format!("{prefix}{name}"), old, new }).collect())
+        FolderDiff(differing.map(|(name, old, new)| KeyDiff { key: format!("{prefix}{name}"), old, new }).collect())
     }
 
     pub fn is_empty(&self) -> bool {
@@ -109,14 +109,14 @@ impl<'a> Changes<'a> {
         before - self.0.len()
     }
 
-    pub fn drop_skipped(&mut self, skipped: &Skipped) {
+    pub fn drop_skipped(&mut self, skipped: &SkippedLockKeys) {
         self.0.retain(|difference| !skipped.contains(&difference.key));
     }
 
     /// The request that turns the old state into the new one.
     pub fn request(&self) -> Push {
         let mut change = Push::default();
-        for Difference { key, new, .. } in &self.0 {
+        for KeyDiff { key, new, .. } in &self.0 {
             match new {
                 Some(new) => change.set.push(Set { key: key.clone(), value: new.bytes.clone(), flags: new.flags }),
                 None => change.delete.push(key.clone()),
@@ -125,23 +125,23 @@ impl<'a> Changes<'a> {
         change
     }
 
-    /// What [`Changes::print`] shows, for `-format=json`.
-    pub fn listed(&self, detail: &Detail, secrets: &Secrets) -> Vec<Change<'_>> {
+    /// What [`FolderDiff::print`] shows, for `-format=json`.
+    pub fn listed(&self, detail: &DiffDetailFlags, secrets: &SecretKeyRules) -> Vec<KeyDiffJson<'_>> {
         Vec::from_iter(self.0.iter().map(|difference| {
             let secret = difference.is_secret(secrets);
             let is_shown = !detail.brief && (detail.show_secrets || !secret);
-            let before = difference.old.map(|value| Side::new(value, is_shown));
-            let after = difference.new.map(|value| Side::new(value, is_shown));
-            Change { key: &difference.key, secret, before, after }
+            let before = difference.old.map(|value| DiffSideJson::new(value, is_shown));
+            let after = difference.new.map(|value| DiffSideJson::new(value, is_shown));
+            KeyDiffJson { key: &difference.key, secret, before, after }
         }))
     }
 
     /// Prints a unified diff, and a line with the totals.
-    pub fn print(&self, out: &mut dyn Write, detail: &Detail, secrets: &Secrets) -> io::Result<()> {
+    pub fn print(&self, out: &mut dyn Write, detail: &DiffDetailFlags, secrets: &SecretKeyRules) -> io::Result<()> {
         let mut out = io::BufWriter::new(out);
         let (mut added, mut changed, mut deleted) = (0, 0, 0);
         for difference in &self.0 {
-            let Difference { key, old, new } = difference;
+            let KeyDiff { key, old, new } = difference;
             let (verb, count) = match (old, new) {
                 (None, _) => ("added", &mut added),
                 (_, None) => ("deleted", &mut deleted),
@@ -152,7 +152,7 @@ impl<'a> Changes<'a> {
             if detail.brief {
                 continue;
             }
-            let flags = |value: &Option<&Value>| value.map_or(0, |value| value.flags);
+            let flags = |value: &Option<&FolderValue>| value.map_or(0, |value| value.flags);
             if new.is_some() && flags(old) != flags(new) {
                 let named =
                     |flags: u64| if flags == EXECUTABLE_FLAGS { "executable".into() } else { flags.to_string() };
@@ -214,16 +214,16 @@ fn lines(out: &mut dyn Write, old: &[u8], new: &[u8], encoding: &str) -> io::Res
 }
 
 /// Knows which keys are secret and how they are encoded, also those that do not exist yet.
-pub struct Secrets(Vec<ExtendedRule>);
+pub struct SecretKeyRules(Vec<ExtendedRule>);
 
-impl Secrets {
-    pub async fn read(http: &Http, content: &Content, options: &ReadOptions) -> anyhow::Result<Secrets> {
+impl SecretKeyRules {
+    pub async fn read(http: &Http, content: &Content, options: &ReadOptions) -> anyhow::Result<SecretKeyRules> {
         // The rules of other folders are no results of the command, so it must not warn that they are hidden.
         let http = http.another().noting_hidden(Arc::default());
         let mut rules = http.folder_extended_rules(options).await?.data;
         // The list can lack the rule of a folder above, which the token may not read.
         rules.extend(content.rule.clone().map(ExtendedRule::from));
-        Ok(Secrets(rules))
+        Ok(SecretKeyRules(rules))
     }
 
     /// The encoding that a rule names for a key, or nothing.

@@ -11,11 +11,11 @@ use crate::limits;
 use crate::world::{FileType, Given, World};
 
 /// The paths that git does not ignore, with their directories. So a file that git has not seen counts as ignored.
-pub struct Checkout(BTreeSet<PathBuf>);
+pub struct GitCheckout(BTreeSet<PathBuf>);
 
-impl Checkout {
+impl GitCheckout {
     /// `None` outside a checkout. `root` has no links.
-    pub async fn read(world: &World, root: &Path) -> anyhow::Result<Option<Checkout>> {
+    pub async fn read(world: &World, root: &Path) -> anyhow::Result<Option<GitCheckout>> {
         if work_tree(world, root).await.is_none() {
             return Ok(None);
         }
@@ -32,12 +32,12 @@ impl Checkout {
                 paths.extend(path.ancestors().take_while(|part| *part != root).map(Path::to_owned));
             }
         }
-        Ok(Some(Checkout(paths)))
+        Ok(Some(GitCheckout(paths)))
     }
 
     /// Stands for a checkout that git cannot read.
-    pub fn unknown() -> Checkout {
-        Checkout(BTreeSet::new())
+    pub fn unknown() -> GitCheckout {
+        GitCheckout(BTreeSet::new())
     }
 
     pub fn ignores(&self, path: &Path) -> bool {

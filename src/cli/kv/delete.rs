@@ -6,8 +6,8 @@ use anyhow::bail;
 use clap::Args;
 use serde_json::json;
 
-use super::extent::AllKeys;
-use crate::cli::context::Context;
+use super::all_keys::AllKeysFlag;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::kv;
 
@@ -19,7 +19,7 @@ use crate::client::kv;
     quorate kv delete -recurse web/                     every key that begins with web/\n  \
     quorate kv delete -lock=web/leader -fence=97 web/port    only while the lock has this fencing token\n\n\
     Inside `quorate lock`, a key is deleted only while the lock is held, unless -no-fence is set.")]
-pub struct Delete {
+pub struct KvDeleteArgs {
     /// Check-and-set: delete only if the key has not changed since -modify-index
     #[arg(long, conflicts_with = "recurse", requires = "modify_index")]
     cas: bool,
@@ -30,7 +30,7 @@ pub struct Delete {
     #[arg(long)]
     recurse: bool,
     #[command(flatten)]
-    all_keys: AllKeys,
+    all_keys: AllKeysFlag,
     /// The key, or the prefix for -recurse
     #[arg(default_value = "", hide_default_value = true)]
     key: String,
@@ -38,7 +38,7 @@ pub struct Delete {
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, delete: Delete) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, delete: KvDeleteArgs) -> anyhow::Result<ExitCode> {
     let key = super::key(&delete.key);
     if key.is_empty() && !delete.recurse {
         bail!("Missing KEY argument");

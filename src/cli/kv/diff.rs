@@ -7,11 +7,11 @@ use anyhow::bail;
 use clap::{ArgGroup, Args};
 use serde_json::json;
 
-use super::changes::{Changes, Detail, Secrets, is_marker, values};
-use super::locks::Folder;
-use super::review::Review;
+use super::changes::{DiffDetailFlags, FolderDiff, SecretKeyRules, is_marker, values};
+use super::locks::FolderWithLocks;
+use super::review::DraftReview;
 use super::{directory, folder};
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::folder::Selection;
 use crate::client::kv::ReadOptions;
@@ -29,7 +29,7 @@ use crate::client::kv::ReadOptions;
     quorate kv diff -to-prefix=staging/app/ app/\n  \
     quorate kv diff -to-datacenter=dc2 app/\n  \
     quorate kv diff -dir=./config app/             what `push -prune` would change")]
-pub struct Diff {
+pub struct KvDiffArgs {
     /// Read PREFIX as it was at this revision
     #[arg(long, value_name = "REVISION", group = "sides")]
     from: Option<u64>,
@@ -58,7 +58,7 @@ pub struct Diff {
     #[arg(long, requires = "exit_code")]
     partial: bool,
     #[command(flatten)]
-    detail: Detail,
+    detail: DiffDetailFlags,
     /// The folder: a key prefix, such as app/
     prefix: String,
     #[command(flatten)]
@@ -67,12 +67,12 @@ pub struct Diff {
 
 const DIFFERENT: u8 = 2;
 
-pub async fn run(cx: &mut Context, diff: Diff) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, diff: KvDiffArgs) -> anyhow::Result<ExitCode> {
     let (client, options) = (diff.http.client(cx).await?, diff.http.read_options());
     let prefix = folder(&diff.prefix);
     let has_other_side = diff.from.is_some() || diff.to_prefix.is_some() || diff.to_datacenter.is_some();
     if let Some(draft) = diff.draft.as_ref().filter(|_| !has_other_side) {
-        let review = Review::read(&client, &prefix, draft, &options).await?;
+        let review = DraftReview::read(&client, &prefix, draft, &options).await?;
         writeln!(cx.text_out(), "Draft {draft:?} has revision {}.", review.preview.draft_revision)?;
         review.print(cx.text_out(), &diff.detail)?;
         if !review.preview.merge.is_empty() {
@@ -89,7 +89,8 @@ pub async fn run(cx: &mut Context, diff: Diff) -> anyhow::Result<ExitCode> {
         cx.print_json(&data)?;
         return Ok(exit_code(diff.exit_code, &review.changes()));
     }
-    let base = Folder::read(&client, &prefix, &Selection { at: diff.from, ..Selection::default() }, &options).await?;
+    let base =
+        FolderWithLocks::read(&client, &prefix, &Selection { at: diff.from, ..Selection::default() }, &options).await?;
     let mut old = values(&prefix, &base.files);
     let mut data = json!({ "Prefix": prefix });
     let new = match &diff.dir {
@@ -104,7 +105,7 @@ pub async fn run(cx: &mut Context, diff: Diff) -> anyhow::Result<ExitCode> {
             let selection = Selection { at: diff.to, draft: diff.draft.clone(), ..Selection::default() };
             let datacenter = diff.to_datacenter.or(options.datacenter.clone());
             let options = ReadOptions { datacenter, ..options.clone() };
-            let content = Folder::read(&client, &other, &selection, &options).await?.files;
+            let content = FolderWithLocks::read(&client, &other, &selection, &options).await?.files;
             if let Some(draft) = &diff.draft {
                 writeln!(cx.text_out(), "Draft {draft:?} has revision {}.", content.draft_revision)?;
                 data["DraftRevision"] = content.draft_revision.into();
@@ -113,20 +114,20 @@ pub async fn run(cx: &mut Context, diff: Diff) -> anyhow::Result<ExitCode> {
         }
     };
     if diff.exit_code {
-        super::extent::check_whole(cx, diff.partial)?;
+        super::all_keys::check_whole(cx, diff.partial)?;
     }
     if old.is_empty() && new.is_empty() {
         bail!(
             "neither side has a key under {prefix:?}: name a folder, or see the changes of one key with kv log -patch"
         );
     }
-    let changes = Changes::between(&prefix, &old, &new);
-    let secrets = Secrets::read(&client, &base.files, &options).await?;
+    let changes = FolderDiff::between(&prefix, &old, &new);
+    let secrets = SecretKeyRules::read(&client, &base.files, &options).await?;
     data["Changes"] = json!(changes.listed(&diff.detail, &secrets));
     cx.print(&data, |out| changes.print(out, &diff.detail, &secrets))?;
     Ok(exit_code(diff.exit_code, &changes))
 }
 
-fn exit_code(is_wanted: bool, changes: &Changes<'_>) -> ExitCode {
+fn exit_code(is_wanted: bool, changes: &FolderDiff<'_>) -> ExitCode {
     if is_wanted && !changes.is_empty() { DIFFERENT.into() } else { ExitCode::SUCCESS }
 }

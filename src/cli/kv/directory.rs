@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail, ensure};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
-use super::changes::{Secrets, Value, Values};
-use super::checkout::Checkout;
+use super::changes::{FolderValue, FolderValues, SecretKeyRules};
+use super::checkout::GitCheckout;
 use super::printable;
 use super::rollout::some;
 use super::sync::{RESERVED, parents};
 use crate::api::rollout::EXECUTABLE_FLAGS;
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::limits;
 use crate::world::{FileType, World};
 
@@ -22,9 +22,9 @@ const LEFT_OUT: [&str; 3] = [".git", ".hg", ".svn"];
 
 /// The files of a directory.
 #[derive(Default)]
-pub struct Source {
+pub struct SourceFiles {
     /// Those that git ignores and the private ones are marked as secret, so that no diff prints them.
-    pub values: Values,
+    pub values: FolderValues,
     /// The files that only their owner can read.
     private: Vec<String>,
     /// The files and directories that git ignores.
@@ -36,10 +36,10 @@ pub struct Source {
 struct ScannedFile {
     name: String,
     is_ignored: bool,
-    content: Content,
+    content: DirEntryContent,
 }
 
-enum Content {
+enum DirEntryContent {
     LeftOut,
     /// With its path without links.
     Dir(PathBuf),
@@ -49,28 +49,34 @@ enum Content {
     },
 }
 
-struct Reader<'a> {
+struct DirectoryReader<'a> {
     world: &'a World,
     root: &'a Path,
     /// `root` without links.
     inside: PathBuf,
-    checkout: Option<Checkout>,
+    checkout: Option<GitCheckout>,
     gitignore: bool,
 }
 
 /// All files below `root`, or with `gitignore` those that git does not ignore. `folder` has the present keys.
 ///
 /// Links are followed only inside `root`. Otherwise a link in a repository could publish any file of this machine.
-pub async fn read(cx: &mut Context, root: &Path, folder: &mut Values, gitignore: bool) -> anyhow::Result<Source> {
+pub async fn read(
+    cx: &mut CliContext,
+    root: &Path,
+    folder: &mut FolderValues,
+    gitignore: bool,
+) -> anyhow::Result<SourceFiles> {
     let world = &cx.world;
     let inside = world.disk.canonicalize(root).await.with_context(|| unreadable(root))?;
-    let checkout = Checkout::read(world, &inside).await;
+    let checkout = GitCheckout::read(world, &inside).await;
     let (checkout, failure) = match checkout {
         Ok(None) if gitignore => bail!("-gitignore: {} is not in a checkout of git", root.display()),
-        Err(error) if !gitignore => (Some(Checkout::unknown()), Some(format!("{error:#}"))),
+        Err(error) if !gitignore => (Some(GitCheckout::unknown()), Some(format!("{error:#}"))),
         checkout => (checkout.context("-gitignore: cannot tell which files git ignores")?, None),
     };
-    let source = Box::pin(Reader { world, root, inside, checkout, gitignore }.walk(folder, &mut cx.err)).await?;
+    let source =
+        Box::pin(DirectoryReader { world, root, inside, checkout, gitignore }.walk(folder, &mut cx.err)).await?;
     // An earlier push may have published such a file, and its deletion would print it.
     for (name, value) in folder {
         value.secret |= parents(name).chain([&**name]).any(|name| source.ignored.contains(name));
@@ -82,12 +88,12 @@ pub async fn read(cx: &mut Context, root: &Path, folder: &mut Values, gitignore:
         let names = printable(&Vec::from_iter(source.ignored.iter().cloned()).join(", "));
         writeln!(cx.err, "Left out, because git ignores them: {names}")?;
     }
-    Ok(Source { is_unknown: failure.is_some(), ..source })
+    Ok(SourceFiles { is_unknown: failure.is_some(), ..source })
 }
 
-impl Source {
+impl SourceFiles {
     /// Refuses the files that may be private. Everybody who reads the folder, and every user of its hosts, would get them.
-    pub fn check_public(&self, prefix: &str, secrets: &Secrets) -> anyhow::Result<()> {
+    pub fn check_public(&self, prefix: &str, secrets: &SecretKeyRules) -> anyhow::Result<()> {
         ensure!(
             !self.is_unknown,
             "nothing was written, because any file may be ignored: repair git, or pass -include-private"
@@ -118,9 +124,9 @@ fn flags(present: u64, is_executable: Option<bool>) -> u64 {
     }
 }
 
-impl Reader<'_> {
-    async fn walk(&self, folder: &Values, warnings: &mut (dyn Write + Send)) -> anyhow::Result<Source> {
-        let mut source = Source::default();
+impl DirectoryReader<'_> {
+    async fn walk(&self, folder: &FolderValues, warnings: &mut (dyn Write + Send)) -> anyhow::Result<SourceFiles> {
+        let mut source = SourceFiles::default();
         let mut dirs = vec![(String::new(), self.inside.clone())];
         let mut entries = 0;
         let mut size = 0;
@@ -132,9 +138,9 @@ impl Reader<'_> {
             let mut reads = stream::iter(reads).buffered(limits::DIRECTORY_READS);
             while let Some(ScannedFile { name, is_ignored, content }) = reads.try_next().await? {
                 match content {
-                    Content::LeftOut => drop(source.ignored.insert(name)),
-                    Content::Dir(real) => dirs.push((format!("{name}/"), real)),
-                    Content::File { bytes, mode } => {
+                    DirEntryContent::LeftOut => drop(source.ignored.insert(name)),
+                    DirEntryContent::Dir(real) => dirs.push((format!("{name}/"), real)),
+                    DirEntryContent::File { bytes, mode } => {
                         size += bytes.len();
                         let is_executable = mode.map(|mode| mode & 0o100 != 0);
                         let flags = flags(folder.get(&name).map_or(0, |value| value.flags), is_executable);
@@ -147,7 +153,7 @@ impl Reader<'_> {
                         let is_private = mode.is_some_and(|mode| mode & 0o044 == 0);
                         source.private.extend(is_private.then(|| name.clone()));
                         source.ignored.extend(is_ignored.then(|| name.clone()));
-                        source.values.insert(name, Value { bytes, flags, secret: is_ignored || is_private });
+                        source.values.insert(name, FolderValue { bytes, flags, secret: is_ignored || is_private });
                     }
                 }
                 entries += 1;
@@ -165,12 +171,12 @@ impl Reader<'_> {
 
     /// `real` is the path of the entry without links in its directories.
     async fn entry(&self, name: String, real: PathBuf) -> anyhow::Result<ScannedFile> {
-        let Reader { root, inside, .. } = self;
+        let DirectoryReader { root, inside, .. } = self;
         let disk = &self.world.disk;
         let path = root.join(&name);
         let ignores = |path: &Path| self.checkout.as_ref().is_some_and(|checkout| checkout.ignores(path));
         if self.gitignore && ignores(&real) {
-            return Ok(ScannedFile { name, is_ignored: true, content: Content::LeftOut });
+            return Ok(ScannedFile { name, is_ignored: true, content: DirEntryContent::LeftOut });
         }
         let target = match disk.canonicalize(&path).await {
             Err(error) if error.kind() == ErrorKind::NotFound && name.contains(char::REPLACEMENT_CHARACTER) => {
@@ -187,13 +193,13 @@ impl Reader<'_> {
         }
         let is_ignored = ignores(&real) || ignores(&target);
         let content = match disk.file_type(&target).await.with_context(|| unreadable(&path))? {
-            _ if self.gitignore && is_ignored => Content::LeftOut,
-            FileType::Dir => Content::Dir(target),
+            _ if self.gitignore && is_ignored => DirEntryContent::LeftOut,
+            FileType::Dir => DirEntryContent::Dir(target),
             FileType::File => {
                 // Still more than any value may have.
                 let bytes = disk.read_all(&path, limits::MAX_INPUT / limits::DIRECTORY_READS).await;
                 let mode = disk.mode(&path).await.with_context(|| unreadable(&path))?;
-                Content::File { bytes: bytes.with_context(|| unreadable(&path))?, mode }
+                DirEntryContent::File { bytes: bytes.with_context(|| unreadable(&path))?, mode }
             }
             _ => bail!("{} is neither a file nor a directory: remove it", path.display()),
         };

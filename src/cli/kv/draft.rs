@@ -6,12 +6,12 @@ use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
 
-use super::changes::Detail;
-use super::locks::Skipped;
-use super::review::Review;
-use super::rollout::{Target, Wait, Waited};
+use super::changes::DiffDetailFlags;
+use super::locks::SkippedLockKeys;
+use super::review::DraftReview;
+use super::rollout::{RolloutFlags, RolloutTarget, RolloutWaitResult};
 use super::{folder, printable};
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::cli::table;
 
@@ -21,21 +21,21 @@ use crate::cli::table;
     quorate kv draft list\n  \
     quorate kv diff -draft=pool-size app/\n  \
     quorate kv draft publish app/ pool-size")]
-pub enum Drafts {
+pub enum DraftCommand {
     /// Deletes a draft; the canary hosts that ran the draft return to the published revision
-    Discard(Discard),
+    Discard(DraftDiscardArgs),
     /// Lists drafts
-    List(List),
+    List(DraftListArgs),
     /// Publishes a draft as one revision, merged with any later changes to the folder
     ///
     /// If a rule demands a review, or if a file had to be merged, you must approve the result. Either name it with
     /// -revision and -merge, or let the command show it on a terminal, and answer its question.
-    Publish(Publish),
+    Publish(DraftPublishArgs),
 }
 
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate kv draft discard app/ pool-size")]
-pub struct Discard {
+pub struct DraftDiscardArgs {
     /// The folder: a key prefix, such as app/
     prefix: String,
     /// The name of the draft
@@ -46,7 +46,7 @@ pub struct Discard {
 
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate kv draft list\n  quorate kv draft list app/")]
-pub struct List {
+pub struct DraftListArgs {
     /// The folder [default: all]
     #[arg(default_value = "", hide_default_value = true)]
     prefix: String,
@@ -58,7 +58,7 @@ pub struct List {
 #[command(after_help = "Examples:\n  \
     quorate kv draft publish -wait app/ pool-size\n  \
     quorate kv draft publish -revision=815 app/ pool-size    only if the draft is unchanged since the review")]
-pub struct Publish {
+pub struct DraftPublishArgs {
     /// Publish only if the draft is still at this revision, as printed by `kv diff -draft`
     #[arg(long)]
     revision: Option<u64>,
@@ -72,9 +72,9 @@ pub struct Publish {
     #[arg(long)]
     partial: bool,
     #[command(flatten)]
-    wait: Wait,
+    wait: RolloutFlags,
     #[command(flatten)]
-    detail: Detail,
+    detail: DiffDetailFlags,
     /// The folder: a key prefix, such as app/
     prefix: String,
     /// The name of the draft
@@ -83,15 +83,15 @@ pub struct Publish {
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, drafts: Drafts) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, drafts: DraftCommand) -> anyhow::Result<ExitCode> {
     match drafts {
-        Drafts::Discard(command) => discard(cx, command).await,
-        Drafts::List(command) => list(cx, command).await,
-        Drafts::Publish(command) => publish(cx, command).await,
+        DraftCommand::Discard(command) => discard(cx, command).await,
+        DraftCommand::List(command) => list(cx, command).await,
+        DraftCommand::Publish(command) => publish(cx, command).await,
     }
 }
 
-async fn discard(cx: &mut Context, discard: Discard) -> anyhow::Result<ExitCode> {
+async fn discard(cx: &mut CliContext, discard: DraftDiscardArgs) -> anyhow::Result<ExitCode> {
     let (client, prefix, name) = (discard.http.client(cx).await?, folder(&discard.prefix), discard.name);
     // A mistyped name must not look as if the canaries were back.
     let drafts = client.folder_drafts(&prefix, &discard.http.read_options()).await?.data;
@@ -103,7 +103,7 @@ async fn discard(cx: &mut Context, discard: Discard) -> anyhow::Result<ExitCode>
     Ok(ExitCode::SUCCESS)
 }
 
-async fn list(cx: &mut Context, list: List) -> anyhow::Result<ExitCode> {
+async fn list(cx: &mut CliContext, list: DraftListArgs) -> anyhow::Result<ExitCode> {
     let client = list.http.client(cx).await?;
     let head = ["Prefix", "Name", "Revision", "Base", "Keys", "Time", "Author", "Canary", "Message"];
     let mut rows = vec![head.map(String::from).to_vec()];
@@ -119,10 +119,10 @@ async fn list(cx: &mut Context, list: List) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-async fn publish(cx: &mut Context, publish: Publish) -> anyhow::Result<ExitCode> {
+async fn publish(cx: &mut CliContext, publish: DraftPublishArgs) -> anyhow::Result<ExitCode> {
     let (client, options) = (publish.http.client(cx).await?, publish.http.read_options());
     let (prefix, name) = (folder(&publish.prefix), publish.name);
-    let review = Review::read(&client, &prefix, &name, &options).await?;
+    let review = DraftReview::read(&client, &prefix, &name, &options).await?;
     let reviewed = review.preview.draft_revision;
     if let Some(other) = publish.revision.filter(|other| *other != reviewed) {
         bail!("the draft has revision {reviewed}, and not {other}: review it again with kv diff -draft");
@@ -140,7 +140,7 @@ async fn publish(cx: &mut Context, publish: Publish) -> anyhow::Result<ExitCode>
     let request = client.folder_extended_publish(&prefix, &name, &review.preview, publish.force, publish.partial);
     let written = super::busy(cx, "publishing", request).await?;
     let revision = written.revision;
-    let mut skipped = Skipped::default();
+    let mut skipped = SkippedLockKeys::default();
     skipped.add_written(cx, &written)?;
     changes.drop_skipped(&skipped);
     if changes.is_empty() && !written.skipped.is_empty() {
@@ -148,8 +148,8 @@ async fn publish(cx: &mut Context, publish: Publish) -> anyhow::Result<ExitCode>
     } else {
         writeln!(cx.text_out(), "Success! Published revision {revision} of {prefix}")?;
     }
-    let target = Target { revision, change: changes.request() };
-    let waited = publish.wait.run(cx, &client, &prefix, &target).await.unwrap_or_else(Waited::aborted);
+    let target = RolloutTarget { revision, change: changes.request() };
+    let waited = publish.wait.run(cx, &client, &prefix, &target).await.unwrap_or_else(RolloutWaitResult::aborted);
     let mut data = skipped.added_to(review.json(&publish.detail, &changes));
     data["Revision"] = revision.into();
     waited.finish(cx, data)

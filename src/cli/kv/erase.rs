@@ -6,8 +6,8 @@ use anyhow::bail;
 use bytes::Bytes;
 use clap::Args;
 
-use super::extent::AllKeys;
-use crate::cli::context::Context;
+use super::all_keys::AllKeysFlag;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 
 /// Erases a leaked value from all versions, drafts and the history
@@ -19,7 +19,7 @@ use crate::cli::http_flags::HttpFlags;
     quorate kv erase app/db.yaml -             reads the text from standard input\n  \
     quorate kv erase -recurse app/ @leaked     from all keys below app/\n  \
     quorate kv erase -all app/password         all old values of this key")]
-pub struct Erase {
+pub struct KvEraseArgs {
     /// Erase all old values, whatever they contain
     #[arg(long, conflicts_with = "text")]
     all: bool,
@@ -27,7 +27,7 @@ pub struct Erase {
     #[arg(long)]
     recurse: bool,
     #[command(flatten)]
-    all_keys: AllKeys,
+    all_keys: AllKeysFlag,
     /// The key, or the prefix for -recurse
     key: String,
     /// The leaked string, @FILE, or - for standard input; a trailing newline is ignored
@@ -37,7 +37,7 @@ pub struct Erase {
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, erase: Erase) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, erase: KvEraseArgs) -> anyhow::Result<ExitCode> {
     let key = super::key(&erase.key);
     if key.is_empty() && !erase.recurse {
         bail!("Missing KEY argument");

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use serde::{Deserialize, Serialize};
 
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 
 /// Prints all keys with a prefix as JSON, for `import`
@@ -17,7 +17,7 @@ use crate::cli::http_flags::HttpFlags;
 #[command(after_help = "Examples:\n  \
     quorate kv export > all.json\n  \
     quorate kv export web/ > web.json")]
-pub struct Export {
+pub struct KvExportArgs {
     /// Leave out the keys that the token may not read
     #[arg(long)]
     partial: bool,
@@ -30,7 +30,7 @@ pub struct Export {
 
 /// A key in the exported JSON. `import` also accepts the names of the HTTP API.
 #[derive(Serialize, Deserialize)]
-pub struct Entry {
+pub struct ExportedKey {
     #[serde(alias = "Key")]
     pub key: String,
     #[serde(default, alias = "Flags")]
@@ -40,13 +40,13 @@ pub struct Entry {
     pub value: Option<String>,
 }
 
-pub async fn run(cx: &mut Context, export: Export) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, export: KvExportArgs) -> anyhow::Result<ExitCode> {
     let client = export.http.client(cx).await?;
     let pairs = client.kv_list(super::key(&export.prefix), &export.http.read_options()).await?.data;
-    super::extent::check_whole(cx, export.partial)?;
+    super::all_keys::check_whole(cx, export.partial)?;
     let entries =
-        pairs.into_iter().map(|p| Entry { key: p.key, flags: p.flags, value: Some(STANDARD.encode(&p.value)) });
-    let entries: Vec<Entry> = entries.collect();
+        pairs.into_iter().map(|p| ExportedKey { key: p.key, flags: p.flags, value: Some(STANDARD.encode(&p.value)) });
+    let entries: Vec<ExportedKey> = entries.collect();
     cx.write_json("\t", &entries)?;
     Ok(ExitCode::SUCCESS)
 }

@@ -9,8 +9,8 @@ use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use serde::Serialize;
 
-use super::Base64;
-use crate::cli::context::Context;
+use super::Base64Value;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::kv::Pair;
 
@@ -22,7 +22,7 @@ use crate::client::kv::Pair;
     quorate kv get -recurse web/         prints key:value for each key below web/\n  \
     quorate kv get -keys web/            prints the names directly below web/\n\n\
     Exits with 1 if the key does not exist.")]
-pub struct Get {
+pub struct KvGetArgs {
     /// Print values in base64
     #[arg(long)]
     base64: bool,
@@ -48,11 +48,11 @@ pub struct Get {
 /// A key as the HTTP API has it.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Entry<'a> {
+struct KvEntryJson<'a> {
     lock_index: u64,
     key: &'a str,
     flags: u64,
-    value: Base64<'a>,
+    value: Base64Value<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
     session: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -61,12 +61,12 @@ struct Entry<'a> {
     modify_index: u64,
 }
 
-fn entry(pair: &Pair) -> Entry<'_> {
-    Entry {
+fn entry(pair: &Pair) -> KvEntryJson<'_> {
+    KvEntryJson {
         lock_index: pair.lock_index,
         key: &pair.key,
         flags: pair.flags,
-        value: Base64(&pair.value),
+        value: Base64Value(&pair.value),
         session: pair.session.as_deref(),
         fence: pair.fence,
         create_index: pair.create_index,
@@ -74,7 +74,7 @@ fn entry(pair: &Pair) -> Entry<'_> {
     }
 }
 
-pub async fn run(cx: &mut Context, get: Get) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, get: KvGetArgs) -> anyhow::Result<ExitCode> {
     let key = super::key(&get.key);
     if key.is_empty() && !get.recurse && !get.keys {
         bail!("Missing KEY argument");
@@ -96,7 +96,7 @@ pub async fn run(cx: &mut Context, get: Get) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn list(out: &mut dyn Write, pairs: &[Pair], get: &Get) -> io::Result<()> {
+fn list(out: &mut dyn Write, pairs: &[Pair], get: &KvGetArgs) -> io::Result<()> {
     for (i, pair) in pairs.iter().enumerate() {
         if get.detailed {
             out.write_all(if i == 0 { b"" } else { b"\n" })?;

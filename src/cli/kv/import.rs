@@ -8,10 +8,10 @@ use clap::Args;
 use indicatif::ProgressBar;
 use serde_json::json;
 
-use super::export::Entry;
-use super::locks::Skipped;
+use super::export::ExportedKey;
+use super::locks::SkippedLockKeys;
 use crate::api::folder::{Push, Set};
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::fence;
 use crate::client::http::Http;
@@ -30,7 +30,7 @@ use crate::limits;
     quorate kv import -atomic -prefix=copy/ @web.json\n  \
     quorate kv export web/ | quorate kv import -http-addr=10.0.0.2:8500 -\n  \
     curl 'http://10.0.0.1:8500/v1/kv/web/?recurse' | quorate kv import -")]
-pub struct Import {
+pub struct KvImportArgs {
     /// Prepend this prefix to every key
     #[arg(long, default_value = "", hide_default_value = true)]
     prefix: String,
@@ -49,12 +49,12 @@ pub struct Import {
 /// With fewer keys, the progress bar would be gone before anybody reads it.
 const WORTH_A_BAR: usize = 1_000;
 
-pub async fn run(cx: &mut Context, import: Import) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, import: KvImportArgs) -> anyhow::Result<ExitCode> {
     let data = cx.json_text(&import.data).await?;
     if data.trim_ascii().is_empty() {
         bail!("DATA is empty: give the JSON that kv export printed");
     }
-    let entries: Vec<Entry> = serde_json::from_str(&data).context("Cannot unmarshal data")?;
+    let entries: Vec<ExportedKey> = serde_json::from_str(&data).context("Cannot unmarshal data")?;
     // Decodes everything first, so that a damaged file writes no key at all.
     let (mut rows, mut sources) = (Vec::with_capacity(entries.len()), BTreeMap::new());
     for entry in entries {
@@ -76,7 +76,7 @@ pub async fn run(cx: &mut Context, import: Import) -> anyhow::Result<ExitCode> {
         if import.atomic && !is_atomic {
             bail!("the import {cause}, so nothing was written: leave out -atomic to write the keys one by one");
         }
-        let mut skipped = Skipped::default();
+        let mut skipped = SkippedLockKeys::default();
         if is_atomic && let Some(set) = parts.pop() {
             let push = Push { set, ..Push::default() };
             match super::busy(cx, "importing", client.folder_extended_push("", &push, None, import.partial)).await {

@@ -8,10 +8,10 @@ use std::io;
 
 use serde_json::{Value, json};
 
-use super::changes::Values;
+use super::changes::FolderValues;
 use super::printable;
 use crate::api::folder::{Content, ExtendedContent, ExtendedWritten, Push};
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::client::folder::Selection;
 use crate::client::http::Http;
 use crate::client::kv::ReadOptions;
@@ -23,24 +23,24 @@ pub fn is_lock(flags: u64) -> bool {
 }
 
 /// A folder, divided into its files and the keys of its locks.
-pub struct Folder {
+pub struct FolderWithLocks {
     pub files: Content,
     /// The flags of each key, by its full name.
     locks: BTreeMap<String, u64>,
 }
 
-impl Folder {
+impl FolderWithLocks {
     pub async fn read(
         http: &Http,
         prefix: &str,
         selection: &Selection,
         options: &ReadOptions,
-    ) -> anyhow::Result<Folder> {
+    ) -> anyhow::Result<FolderWithLocks> {
         let ExtendedContent { mut content, locks, .. } =
             http.folder_extended_content(prefix, selection, options).await?.data;
         let flagged = content.keys.extract_if(.., |entry| is_lock(entry.flags)).map(|entry| (entry.key, entry.flags));
         let locks = locks.into_iter().map(|lock| (lock.key, lock.flags)).chain(flagged).collect();
-        Ok(Folder { files: content, locks })
+        Ok(FolderWithLocks { files: content, locks })
     }
 
     /// The names of the locks' keys, without a prefix.
@@ -50,7 +50,7 @@ impl Folder {
 
     /// Removes the files that would replace a key with the flags of a lock, and returns their names. Any other key of a
     /// lock may become a file once the lock is free, which only the servers know.
-    pub fn spare_locks(&self, prefix: &str, new: &mut Values) -> Vec<String> {
+    pub fn spare_locks(&self, prefix: &str, new: &mut FolderValues) -> Vec<String> {
         let is_flagged =
             |name: &String| self.locks.get(&format!("{prefix}{name}")).is_some_and(|flags| is_lock(*flags));
         new.extract_if(.., |name, _| is_flagged(name)).map(|(name, _)| name).collect()
@@ -59,11 +59,11 @@ impl Folder {
 
 /// The keys that a change has left alone, by their full names.
 #[derive(Default)]
-pub struct Skipped(Vec<String>);
+pub struct SkippedLockKeys(Vec<String>);
 
-impl Skipped {
+impl SkippedLockKeys {
     /// Says that these keys are skipped, unless that was said before.
-    pub fn add(&mut self, cx: &mut Context, keys: impl IntoIterator<Item = String>) -> io::Result<()> {
+    pub fn add(&mut self, cx: &mut CliContext, keys: impl IntoIterator<Item = String>) -> io::Result<()> {
         let mut keys = Vec::from_iter(keys.into_iter().filter(|key| !self.contains(key)));
         keys.sort_unstable();
         keys.dedup();
@@ -76,7 +76,7 @@ impl Skipped {
     }
 
     /// The same for the keys that the servers have skipped.
-    pub fn add_written(&mut self, cx: &mut Context, written: &ExtendedWritten) -> io::Result<()> {
+    pub fn add_written(&mut self, cx: &mut CliContext, written: &ExtendedWritten) -> io::Result<()> {
         self.add(cx, written.skipped.iter().cloned())?;
         written.more_skipped.iter().try_for_each(|more| writeln!(cx.err, "Skipped {more} more keys that locks use."))
     }

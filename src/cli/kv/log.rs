@@ -5,10 +5,10 @@ use std::process::ExitCode;
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::changes::{Changes, Detail, Secrets, values};
+use super::changes::{DiffDetailFlags, FolderDiff, SecretKeyRules, values};
 use super::printable;
 use crate::api::folder::{ExtendedLogEntry, LogEntry, RuleChange};
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::folder::Selection;
 use crate::client::http::Http;
@@ -22,7 +22,7 @@ use crate::client::http::Http;
     quorate kv log app/\n  \
     quorate kv log -patch -limit=3 app/db.yaml    with the lines that have changed\n  \
     quorate kv log -before=812 app/               older changes")]
-pub struct Log {
+pub struct KvLogArgs {
     /// The maximum number of revisions to show
     #[arg(long, default_value_t = 20, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..))]
     limit: u64,
@@ -33,7 +33,7 @@ pub struct Log {
     #[arg(long)]
     patch: bool,
     #[command(flatten)]
-    detail: Detail,
+    detail: DiffDetailFlags,
     /// A folder, a key, or any other prefix
     #[arg(default_value = "", hide_default_value = true)]
     prefix: String,
@@ -43,7 +43,7 @@ pub struct Log {
 
 const GONE: u16 = 410;
 
-pub async fn run(cx: &mut Context, log: Log) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, log: KvLogArgs) -> anyhow::Result<ExitCode> {
     let (client, options) = (log.http.client(cx).await?, log.http.read_options());
     let prefix = super::key(&log.prefix);
     let (mut left, mut before) = (log.limit, log.before);
@@ -73,7 +73,7 @@ pub async fn run(cx: &mut Context, log: Log) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn head(cx: &mut Context, entry: &LogEntry) -> std::io::Result<()> {
+fn head(cx: &mut CliContext, entry: &LogEntry) -> std::io::Result<()> {
     let author = super::author(&entry.author, &entry.accessor);
     writeln!(
         cx.text_out(),
@@ -83,7 +83,7 @@ fn head(cx: &mut Context, entry: &LogEntry) -> std::io::Result<()> {
     entry.message.lines().try_for_each(|line| writeln!(cx.text_out(), "    {}", printable(line)))
 }
 
-fn rule_change(cx: &mut Context, RuleChange { prefix, before, after, .. }: &RuleChange) -> std::io::Result<()> {
+fn rule_change(cx: &mut CliContext, RuleChange { prefix, before, after, .. }: &RuleChange) -> std::io::Result<()> {
     let line = match (before.join(" "), after.join(" ")) {
         (before, after) if before.is_empty() => format!("created the rule of {prefix:?}: {after}"),
         (before, after) if after.is_empty() => format!("deleted the rule of {prefix:?}: {before}"),
@@ -92,7 +92,7 @@ fn rule_change(cx: &mut Context, RuleChange { prefix, before, after, .. }: &Rule
     writeln!(cx.text_out(), "{}", printable(&line))
 }
 
-fn keys(cx: &mut Context, entry: &LogEntry) -> std::io::Result<()> {
+fn keys(cx: &mut CliContext, entry: &LogEntry) -> std::io::Result<()> {
     for key in &entry.keys {
         let verb = if key.deleted { "deleted" } else { "wrote" };
         writeln!(cx.text_out(), "{verb} {}{}", printable(&key.key), if key.erased { " (erased)" } else { "" })?;
@@ -101,7 +101,13 @@ fn keys(cx: &mut Context, entry: &LogEntry) -> std::io::Result<()> {
 }
 
 /// Returns whether there was a difference to print. It also adds the difference to `data`.
-async fn patch(cx: &mut Context, client: &Http, log: &Log, revision: u64, data: &mut Value) -> anyhow::Result<bool> {
+async fn patch(
+    cx: &mut CliContext,
+    client: &Http,
+    log: &KvLogArgs,
+    revision: u64,
+    data: &mut Value,
+) -> anyhow::Result<bool> {
     let (prefix, options) = (super::key(&log.prefix), log.http.read_options());
     let mut sides = Vec::new();
     for at in [revision.saturating_sub(1), revision] {
@@ -114,9 +120,9 @@ async fn patch(cx: &mut Context, client: &Http, log: &Log, revision: u64, data: 
         }
     }
     let (old, new) = (values(prefix, &sides[0]), values(prefix, &sides[1]));
-    let changes = Changes::between(prefix, &old, &new);
+    let changes = FolderDiff::between(prefix, &old, &new);
     if !changes.is_empty() {
-        let secrets = Secrets::read(client, &sides[1], &options).await?;
+        let secrets = SecretKeyRules::read(client, &sides[1], &options).await?;
         changes.print(cx.text_out(), &log.detail, &secrets)?;
         data["Changes"] = json!(changes.listed(&log.detail, &secrets));
     }

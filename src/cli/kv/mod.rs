@@ -1,5 +1,6 @@
 //! `quorate kv …`: keys and values, with Consul's output and exit codes; and folders of configuration.
 
+mod all_keys;
 mod changes;
 mod checkout;
 mod delete;
@@ -8,7 +9,6 @@ mod directory;
 mod draft;
 mod erase;
 mod export;
-mod extent;
 mod get;
 mod import;
 mod locks;
@@ -30,7 +30,7 @@ use clap::Subcommand;
 use indicatif::ProgressBar;
 use serde::{Serialize, Serializer};
 
-use super::context::Context;
+use super::context::CliContext;
 pub use crate::client::kv::typed as key;
 
 /// Reads and writes the key-value store
@@ -43,62 +43,62 @@ pub use crate::client::kv::typed as key;
     quorate kv export web/ > web.json && quorate kv import @web.json\n  \
     quorate kv push -message='a new port' ./config web/\n  \
     quorate kv sync web/ /etc/web systemctl reload web")]
-pub enum Kv {
+pub enum KvSubcommand {
     /// Deletes a key, or every key with a prefix
-    Delete(delete::Delete),
+    Delete(delete::KvDeleteArgs),
     /// Compares a folder with an earlier revision, a draft, another folder or a local directory
-    Diff(diff::Diff),
+    Diff(diff::KvDiffArgs),
     /// Manages drafts, which are unpublished changes to a folder
     #[command(subcommand)]
-    Draft(draft::Drafts),
+    Draft(draft::DraftCommand),
     /// Erases a leaked value from all versions, drafts and the history
-    Erase(erase::Erase),
+    Erase(erase::KvEraseArgs),
     /// Prints all keys with a prefix as JSON, for `import`
-    Export(export::Export),
+    Export(export::KvExportArgs),
     /// Prints the value of a key, or lists the keys with a prefix
-    Get(get::Get),
+    Get(get::KvGetArgs),
     /// Writes keys from the output of `export`
-    Import(import::Import),
+    Import(import::KvImportArgs),
     /// Shows who changed the keys under a prefix, when and why
-    Log(log::Log),
+    Log(log::KvLogArgs),
     /// Creates a draft that copies the changes in one folder to another folder
-    Promote(promote::Promote),
+    Promote(promote::KvPromoteArgs),
     /// Uploads the files of a local directory to a folder of keys, as one revision
-    Push(push::Push),
+    Push(push::KvPushArgs),
     /// Writes a key, or acquires or releases a lock
-    Put(put::Put),
+    Put(put::KvPutArgs),
     /// Rolls a folder back to an earlier revision
-    Rollback(push::Rollback),
+    Rollback(push::KvRollbackArgs),
     /// Manages folder rules, which keep versions, validate values, mask secrets or require reviews
     #[command(subcommand)]
-    Rule(rule::Rules),
+    Rule(rule::RuleCommand),
     /// Simulates many hosts that sync a folder, for benchmarks
     #[command(hide = true)]
-    SimulateHosts(sync::simulate::Simulate),
+    SimulateHosts(sync::simulate::SimulateHostsArgs),
     /// Shows which hosts have applied which revision of a folder
-    Status(rollout::Status),
+    Status(rollout::KvStatusArgs),
     /// Mirrors a folder of keys to a local directory, and runs a command after each change
-    Sync(sync::Sync),
+    Sync(sync::KvSyncArgs),
 }
 
-pub async fn run(cx: &mut Context, kv: Kv) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, kv: KvSubcommand) -> anyhow::Result<ExitCode> {
     match kv {
-        Kv::Delete(delete) => delete::run(cx, delete).await,
-        Kv::Diff(diff) => diff::run(cx, diff).await,
-        Kv::Draft(drafts) => draft::run(cx, drafts).await,
-        Kv::Erase(erase) => erase::run(cx, erase).await,
-        Kv::Export(export) => export::run(cx, export).await,
-        Kv::Get(get) => get::run(cx, get).await,
-        Kv::Import(import) => import::run(cx, import).await,
-        Kv::Log(log) => log::run(cx, log).await,
-        Kv::Promote(promote) => promote::run(cx, promote).await,
-        Kv::Push(push) => push::push(cx, push).await,
-        Kv::Put(put) => put::run(cx, put).await,
-        Kv::Rollback(rollback) => push::rollback(cx, rollback).await,
-        Kv::Rule(rules) => rule::run(cx, rules).await,
-        Kv::SimulateHosts(simulate) => sync::simulate::run(cx, simulate).await,
-        Kv::Status(status) => rollout::status(cx, status).await,
-        Kv::Sync(sync) => Box::pin(sync::run(cx, sync)).await,
+        KvSubcommand::Delete(delete) => delete::run(cx, delete).await,
+        KvSubcommand::Diff(diff) => diff::run(cx, diff).await,
+        KvSubcommand::Draft(drafts) => draft::run(cx, drafts).await,
+        KvSubcommand::Erase(erase) => erase::run(cx, erase).await,
+        KvSubcommand::Export(export) => export::run(cx, export).await,
+        KvSubcommand::Get(get) => get::run(cx, get).await,
+        KvSubcommand::Import(import) => import::run(cx, import).await,
+        KvSubcommand::Log(log) => log::run(cx, log).await,
+        KvSubcommand::Promote(promote) => promote::run(cx, promote).await,
+        KvSubcommand::Push(push) => push::push(cx, push).await,
+        KvSubcommand::Put(put) => put::run(cx, put).await,
+        KvSubcommand::Rollback(rollback) => push::rollback(cx, rollback).await,
+        KvSubcommand::Rule(rules) => rule::run(cx, rules).await,
+        KvSubcommand::SimulateHosts(simulate) => sync::simulate::run(cx, simulate).await,
+        KvSubcommand::Status(status) => rollout::status(cx, status).await,
+        KvSubcommand::Sync(sync) => Box::pin(sync::run(cx, sync)).await,
     }
 }
 
@@ -124,9 +124,9 @@ fn printable(text: &str) -> String {
 }
 
 /// A value as the HTTP API has it in JSON: in base64, or null if it is empty.
-struct Base64<'a>(&'a [u8]);
+struct Base64Value<'a>(&'a [u8]);
 
-impl Serialize for Base64<'_> {
+impl Serialize for Base64Value<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         (!self.0.is_empty()).then(|| STANDARD.encode(self.0)).serialize(serializer)
     }
@@ -138,7 +138,7 @@ fn author(name: &str, accessor: &str) -> String {
 }
 
 /// Shows on a terminal that one long request is running.
-async fn busy<T>(cx: &mut Context, doing: &'static str, request: impl Future<Output = T>) -> T {
+async fn busy<T>(cx: &mut CliContext, doing: &'static str, request: impl Future<Output = T>) -> T {
     let spinner = if cx.watched { ProgressBar::new_spinner() } else { ProgressBar::hidden() }.with_message(doing);
     let mut request = Box::pin(request);
     loop {

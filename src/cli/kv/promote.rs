@@ -5,12 +5,12 @@ use std::process::ExitCode;
 use anyhow::{bail, ensure};
 use clap::Args;
 
-use super::changes::{Changes, Secrets, Value, is_marker, values};
+use super::changes::{FolderDiff, FolderValue, SecretKeyRules, is_marker, values};
 use super::folder;
-use super::locks::{Folder, Skipped};
-use super::push::{Submit, check_collisions, unwritten};
+use super::locks::{FolderWithLocks, SkippedLockKeys};
+use super::push::{SubmitFlags, check_collisions, unwritten};
 use crate::api::glob;
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::folder::Selection;
 
@@ -24,7 +24,7 @@ use crate::client::folder::Selection;
     quorate kv promote -dry-run staging/ prod/\n  \
     quorate kv promote -draft=release -exclude=db.yaml -exclude='*.pem' staging/ prod/\n  \
     quorate kv promote -only=routes/ -prune staging/ prod/")]
-pub struct Promote {
+pub struct KvPromoteArgs {
     /// Leave files that match this pattern unchanged in TARGET; can be repeated
     #[arg(long, value_name = "PATTERN")]
     exclude: Vec<String>,
@@ -38,7 +38,7 @@ pub struct Promote {
     #[arg(long, value_name = "REVISION")]
     from: Option<u64>,
     #[command(flatten)]
-    submit: Submit,
+    submit: SubmitFlags,
     /// The folder that has the changes
     source: String,
     /// The folder that gets the draft
@@ -47,8 +47,8 @@ pub struct Promote {
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, promote: Promote) -> anyhow::Result<ExitCode> {
-    let Promote { exclude, only, prune, from, mut submit, source, target, http } = promote;
+pub async fn run(cx: &mut CliContext, promote: KvPromoteArgs) -> anyhow::Result<ExitCode> {
+    let KvPromoteArgs { exclude, only, prune, from, mut submit, source, target, http } = promote;
     let source = folder(&source);
     let target = folder(&target);
     ensure!(
@@ -57,13 +57,14 @@ pub async fn run(cx: &mut Context, promote: Promote) -> anyhow::Result<ExitCode>
     );
     let client = http.client(cx).await?;
     let options = http.read_options();
-    let origin = Folder::read(&client, &source, &Selection { at: from, ..Selection::default() }, &options).await?;
+    let origin =
+        FolderWithLocks::read(&client, &source, &Selection { at: from, ..Selection::default() }, &options).await?;
     let promoted = &origin.files;
     ensure!(!promoted.keys.is_empty(), "there is no key under {source:?}: name the folder that has the changes");
     submit.draft.get_or_insert_with(|| format!("promote-{}", promoted.revision));
     submit.message.get_or_insert_with(|| format!("Promote revision {} of {source}", promoted.revision));
     let now = submit.base(&client, &target, &http).await?;
-    super::extent::check_whole(cx, submit.partial)?;
+    super::all_keys::check_whole(cx, submit.partial)?;
 
     let mut old = values(&target, &now.files);
     old.retain(|name, value| !is_marker(name, &value.bytes));
@@ -80,7 +81,7 @@ pub async fn run(cx: &mut Context, promote: Promote) -> anyhow::Result<ExitCode>
         let matches = |patterns: &[String]| patterns.iter().any(|pattern| glob::matches(pattern, name.as_bytes()));
         !matches(&exclude) && (only.is_empty() || matches(&only))
     };
-    let is_chosen = |name: &str, value: &Value| !is_marker(name, &value.bytes) && is_named(name);
+    let is_chosen = |name: &str, value: &FolderValue| !is_marker(name, &value.bytes) && is_named(name);
     new.retain(|name, value| is_chosen(name, value));
     let staying = old.keys().map(String::as_str).filter(|name| !(prune && is_named(name)));
     check_collisions(&target, staying.chain(now.locks(&target)), &old, &new, "use -prune")?;
@@ -88,11 +89,11 @@ pub async fn run(cx: &mut Context, promote: Promote) -> anyhow::Result<ExitCode>
     if prune {
         spared.extend(now.locks(&target).filter(|name| !new.contains_key(*name)).map(String::from));
     }
-    let mut skipped = Skipped::default();
+    let mut skipped = SkippedLockKeys::default();
     skipped.add(cx, origin.locks(&source).filter(|name| is_named(name)).map(|name| format!("{source}{name}")))?;
     skipped.add(cx, spared.iter().filter(|name| is_named(name)).map(|name| format!("{target}{name}")))?;
 
-    let secrets = Secrets::read(&client, &now.files, &options).await?;
+    let secrets = SecretKeyRules::read(&client, &now.files, &options).await?;
     if let Some((name, _)) =
         new.iter().find(|(name, value)| value.secret && !secrets.covers(&format!("{target}{name}")))
     {
@@ -100,7 +101,7 @@ pub async fn run(cx: &mut Context, promote: Promote) -> anyhow::Result<ExitCode>
             "{name:?} is secret in {source:?}, and would not be in {target:?}: -exclude it, or set a rule with -secret"
         );
     }
-    let mut changes = Changes::between(&target, &old, &new);
+    let mut changes = FolderDiff::between(&target, &old, &new);
     let kept = if prune { 0 } else { changes.drop_deletions() };
     if kept > 0 {
         writeln!(cx.err, "Keys that {source} lacks stay: {kept}. -prune deletes them.")?;

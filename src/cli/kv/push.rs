@@ -9,14 +9,14 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use serde_json::{Value, json};
 
-use super::changes::{Changes, Detail, Secrets, Values, is_marker, values};
-use super::extent::{AllKeys, check_whole};
-use super::locks::{Folder, Skipped};
-use super::rollout::{Target, Wait, Waited};
+use super::all_keys::{AllKeysFlag, check_whole};
+use super::changes::{DiffDetailFlags, FolderDiff, FolderValues, SecretKeyRules, is_marker, values};
+use super::locks::{FolderWithLocks, SkippedLockKeys};
+use super::rollout::{RolloutFlags, RolloutTarget, RolloutWaitResult};
 use super::sync::collides;
 use super::{directory, folder, printable};
 use crate::api::folder::{self as api, Content};
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::folder::Selection;
 use crate::client::http::Http;
@@ -33,7 +33,7 @@ use crate::client::http::Http;
     quorate kv push -gitignore -prune -message='a larger pool' -wait ./config app/\n  \
     quorate kv push -draft=pool-size ./config app/    for a review\n  \
     quorate kv push -draft=pool-size -canary='Host == \"web-1\"' -wait ./config app/")]
-pub struct Push {
+pub struct KvPushArgs {
     /// Delete the keys that have no matching file in DIR
     #[arg(long)]
     prune: bool,
@@ -44,9 +44,9 @@ pub struct Push {
     #[arg(long)]
     include_private: bool,
     #[command(flatten)]
-    all_keys: AllKeys,
+    all_keys: AllKeysFlag,
     #[command(flatten)]
-    submit: Submit,
+    submit: SubmitFlags,
     /// The local directory
     dir: PathBuf,
     /// The folder: a key prefix, such as app/
@@ -65,7 +65,7 @@ pub struct Push {
     quorate kv rollback -to=812 -dry-run app/\n  \
     quorate kv rollback -to=812 -message='the pool was too large' -wait app/\n  \
     quorate kv rollback -to=812 -only=db.yaml app/    only app/db.yaml")]
-pub struct Rollback {
+pub struct KvRollbackArgs {
     /// The revision to roll back to, as shown by `kv log`
     #[arg(long, value_name = "REVISION")]
     to: u64,
@@ -73,9 +73,9 @@ pub struct Rollback {
     #[arg(long, value_name = "NAME")]
     only: Vec<String>,
     #[command(flatten)]
-    all_keys: AllKeys,
+    all_keys: AllKeysFlag,
     #[command(flatten)]
-    submit: Submit,
+    submit: SubmitFlags,
     /// The folder: a key prefix, such as app/
     prefix: String,
     #[command(flatten)]
@@ -83,7 +83,7 @@ pub struct Rollback {
 }
 
 #[derive(Args)]
-pub struct Submit {
+pub struct SubmitFlags {
     /// The reason for the change, shown by `kv log`
     #[arg(long, value_name = "TEXT")]
     pub message: Option<String>,
@@ -106,12 +106,12 @@ pub struct Submit {
     #[arg(long, value_name = "FILTER", requires = "draft", value_parser = NonEmptyStringValueParser::new())]
     canary: Option<String>,
     #[command(flatten)]
-    wait: Wait,
+    wait: RolloutFlags,
     #[command(flatten)]
-    detail: Detail,
+    detail: DiffDetailFlags,
 }
 
-pub async fn push(cx: &mut Context, push: Push) -> anyhow::Result<ExitCode> {
+pub async fn push(cx: &mut CliContext, push: KvPushArgs) -> anyhow::Result<ExitCode> {
     let (client, prefix) = (push.http.client(cx).await?, folder(&push.prefix));
     let now = push.submit.base(&client, &prefix, &push.http).await?;
     if push.prune {
@@ -122,7 +122,7 @@ pub async fn push(cx: &mut Context, push: Push) -> anyhow::Result<ExitCode> {
     old.retain(|name, value| !is_marker(name, &value.bytes));
     let source = directory::read(cx, &push.dir, &mut old, push.gitignore).await?;
     if !push.include_private {
-        source.check_public(&prefix, &Secrets::read(&client, &now.files, &push.http.read_options()).await?)?;
+        source.check_public(&prefix, &SecretKeyRules::read(&client, &now.files, &push.http.read_options()).await?)?;
     }
     let mut new = source.values;
     let mut spared = now.spare_locks(&prefix, &mut new);
@@ -136,17 +136,17 @@ pub async fn push(cx: &mut Context, push: Push) -> anyhow::Result<ExitCode> {
         staying.extend(old.keys().map(String::as_str));
     }
     check_collisions(&prefix, staying.into_iter(), &old, &new, "use -prune")?;
-    let mut changes = Changes::between(&prefix, &old, &new);
+    let mut changes = FolderDiff::between(&prefix, &old, &new);
     let kept = if push.prune { 0 } else { changes.drop_deletions() };
     if kept > 0 {
         writeln!(cx.err, "Keys without a file stay: {kept}. -prune deletes them.")?;
     }
-    let mut skipped = Skipped::default();
+    let mut skipped = SkippedLockKeys::default();
     skipped.add(cx, spared.iter().map(|name| format!("{prefix}{name}")))?;
     push.submit.run(cx, &client, &push.http, &prefix, &now.files, (&new, changes, skipped)).await
 }
 
-pub async fn rollback(cx: &mut Context, mut rollback: Rollback) -> anyhow::Result<ExitCode> {
+pub async fn rollback(cx: &mut CliContext, mut rollback: KvRollbackArgs) -> anyhow::Result<ExitCode> {
     let (client, prefix, to) = (rollback.http.client(cx).await?, folder(&rollback.prefix), rollback.to);
     if rollback.only.is_empty() {
         rollback.all_keys.check(&prefix)?;
@@ -154,11 +154,12 @@ pub async fn rollback(cx: &mut Context, mut rollback: Rollback) -> anyhow::Resul
     let now = rollback.submit.base(&client, &prefix, &rollback.http).await?;
     let past = Selection { at: Some(to), ..Selection::default() };
     let mut old = values(&prefix, &now.files);
-    let mut new = Values::new();
+    let mut new = FolderValues::new();
     let mut locks = BTreeSet::from_iter(now.locks(&prefix).map(String::from));
     // With -only it reads just these prefixes, because other keys may lack a version of that revision.
     for name in rollback.only.iter().map(String::as_str).chain(rollback.only.is_empty().then_some("")) {
-        let then = Folder::read(&client, &format!("{prefix}{name}"), &past, &rollback.http.read_options()).await?;
+        let then =
+            FolderWithLocks::read(&client, &format!("{prefix}{name}"), &past, &rollback.http.read_options()).await?;
         new.extend(values(&prefix, &then.files));
         locks.extend(then.locks(&prefix).filter(|name| !old.contains_key(*name)).map(String::from));
     }
@@ -190,10 +191,10 @@ pub async fn rollback(cx: &mut Context, mut rollback: Rollback) -> anyhow::Resul
             }
         }
     }
-    let mut skipped = Skipped::default();
+    let mut skipped = SkippedLockKeys::default();
     skipped.add(cx, locks.iter().filter(|name| !new.contains_key(*name)).map(|name| format!("{prefix}{name}")))?;
     rollback.submit.message.get_or_insert_with(|| format!("Roll back to revision {to}"));
-    let changes = Changes::between(&prefix, &old, &new);
+    let changes = FolderDiff::between(&prefix, &old, &new);
     rollback.submit.run(cx, &client, &rollback.http, &prefix, &now.files, (&new, changes, skipped)).await
 }
 
@@ -230,8 +231,8 @@ async fn expired_since(
 pub fn check_collisions<'a>(
     prefix: &str,
     kept: impl Iterator<Item = &'a str>,
-    old: &Values,
-    new: &Values,
+    old: &FolderValues,
+    new: &FolderValues,
     cure: &str,
 ) -> anyhow::Result<()> {
     let added: BTreeMap<_, _> =
@@ -245,20 +246,20 @@ pub fn check_collisions<'a>(
     bail!("the key {key:?} and a new one cannot both be files: delete it, or {cure}")
 }
 
-impl Submit {
+impl SubmitFlags {
     /// The folder as it is now.
-    pub async fn base(&self, client: &Http, prefix: &str, http: &HttpFlags) -> anyhow::Result<Folder> {
+    pub async fn base(&self, client: &Http, prefix: &str, http: &HttpFlags) -> anyhow::Result<FolderWithLocks> {
         if self.wait.watch.wait && self.draft.is_some() && self.canary.is_none() {
             bail!("no host applies a draft without -canary, so -wait would never end");
         }
-        let now = Folder::read(client, prefix, &Selection::default(), &http.read_options()).await?;
+        let now = FolderWithLocks::read(client, prefix, &Selection::default(), &http.read_options()).await?;
         let revision = now.files.revision;
         let Some(base) = self.base.filter(|base| *base != revision) else { return Ok(now) };
         // The revision of a folder without versions also rises with its locks.
         let past = Selection { at: Some(base), ..Selection::default() };
         let has_same_files = base < revision
-            && Folder::read(client, prefix, &past, &http.read_options()).await.is_ok_and(|then| {
-                Changes::between(prefix, &values(prefix, &then.files), &values(prefix, &now.files)).is_empty()
+            && FolderWithLocks::read(client, prefix, &past, &http.read_options()).await.is_ok_and(|then| {
+                FolderDiff::between(prefix, &values(prefix, &then.files), &values(prefix, &now.files)).is_empty()
             });
         ensure!(has_same_files, "the folder has revision {revision}, and not {base}: see what has changed with kv log");
         Ok(now)
@@ -266,22 +267,23 @@ impl Submit {
 
     pub async fn run(
         self,
-        cx: &mut Context,
+        cx: &mut CliContext,
         client: &Http,
         http: &HttpFlags,
         prefix: &str,
         now: &Content,
-        (new, mut changes, mut skipped): (&Values, Changes<'_>, Skipped),
+        (new, mut changes, mut skipped): (&FolderValues, FolderDiff<'_>, SkippedLockKeys),
     ) -> anyhow::Result<ExitCode> {
-        let secrets = Secrets::read(client, now, &http.read_options()).await?;
+        let secrets = SecretKeyRules::read(client, now, &http.read_options()).await?;
         changes.print(cx.text_out(), &self.detail, &secrets)?;
         if changes.is_empty() {
             if let Some(draft) = self.draft.filter(|_| !self.dry_run) {
                 bail!("the draft {draft:?} would change nothing, so it was not stored");
             }
             // A job that is repeated still learns whether the hosts have the folder.
-            let change = Changes::between(prefix, &Values::new(), new).request();
-            let waited = self.wait.watch.run(cx, client, prefix, &Target { revision: now.revision, change }).await?;
+            let change = FolderDiff::between(prefix, &FolderValues::new(), new).request();
+            let waited =
+                self.wait.watch.run(cx, client, prefix, &RolloutTarget { revision: now.revision, change }).await?;
             return waited.finish(cx, skipped.added_to(unwritten(prefix, now.revision)));
         }
         let mut change = api::Push {
@@ -310,8 +312,8 @@ impl Submit {
             (_, draft) if draft.is_empty() => writeln!(out, "Success! Published revision {revision} of {prefix}")?,
             (_, draft) => writeln!(out, "Success! Stored the draft {draft:?} of {prefix} as revision {revision}")?,
         }
-        let target = Target { revision, change };
-        let waited = self.wait.run(cx, client, prefix, &target).await.unwrap_or_else(Waited::aborted);
+        let target = RolloutTarget { revision, change };
+        let waited = self.wait.run(cx, client, prefix, &target).await.unwrap_or_else(RolloutWaitResult::aborted);
         let mut data = skipped.added_to(unwritten(prefix, now.revision));
         data["Changes"] = json!(changes.listed(&self.detail, &secrets));
         if is_written {

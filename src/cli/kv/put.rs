@@ -7,7 +7,7 @@ use clap::Args;
 use serde_json::json;
 
 use crate::api::duration::GoDuration;
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::kv::{Annotations, PutOptions, When};
 
@@ -24,7 +24,7 @@ use crate::client::kv::{Annotations, PutOptions, When};
     quorate kv put -lock=web/leader -fence=97 web/config @config.json    only with a current fencing token\n\n\
     Inside `quorate lock`, a key is written only while the lock is held, unless -no-fence is set.\n\
     Exits with 1 if the condition of the write, such as -cas, is not met.")]
-pub struct Put {
+pub struct KvPutArgs {
     /// Acquire the key as a lock for the session in -session
     #[arg(long, conflicts_with_all = ["release", "cas", "lock"])]
     acquire: bool,
@@ -61,7 +61,7 @@ pub struct Put {
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, put: Put) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, put: KvPutArgs) -> anyhow::Result<ExitCode> {
     let key = super::key(&put.key);
     if key.is_empty() {
         bail!("Missing KEY argument");
@@ -95,7 +95,7 @@ pub async fn run(cx: &mut Context, put: Put) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn condition(put: &Put, fence: Option<u64>) -> anyhow::Result<When> {
+fn condition(put: &KvPutArgs, fence: Option<u64>) -> anyhow::Result<When> {
     if (put.acquire || put.release) == put.session.is_empty() {
         match (put.acquire, put.release) {
             (true, _) => bail!("Missing -session (required with -acquire)"),

@@ -6,36 +6,41 @@ use std::io::{self, Write};
 use anyhow::{bail, ensure};
 use serde_json::{Value, json};
 
-use super::changes::{Changes, Detail, Secrets, Values, values};
+use super::changes::{DiffDetailFlags, FolderDiff, FolderValues, SecretKeyRules, values};
 use super::printable;
 use crate::api::folder::{Content, Entry, Preview, PreviewKey, Push};
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::client::http::Http;
 use crate::client::kv::ReadOptions;
 
 const NOT_FOUND: u16 = 404;
 
-pub struct Review<'a> {
+pub struct DraftReview<'a> {
     prefix: &'a str,
     pub preview: Preview,
-    old: Values,
-    new: Values,
-    secrets: Secrets,
+    old: FolderValues,
+    new: FolderValues,
+    secrets: SecretKeyRules,
 }
 
-impl<'a> Review<'a> {
-    pub async fn read(client: &Http, prefix: &'a str, name: &str, options: &ReadOptions) -> anyhow::Result<Review<'a>> {
+impl<'a> DraftReview<'a> {
+    pub async fn read(
+        client: &Http,
+        prefix: &'a str,
+        name: &str,
+        options: &ReadOptions,
+    ) -> anyhow::Result<DraftReview<'a>> {
         let preview = client.folder_preview(prefix, name).await?;
         let (old, new) = (side(&preview, |key| key.before.clone()), side(&preview, with_markers));
-        let secrets = Secrets::read(client, &old, options).await?;
-        Ok(Review { prefix, preview, old: values(prefix, &old), new: values(prefix, &new), secrets })
+        let secrets = SecretKeyRules::read(client, &old, options).await?;
+        Ok(DraftReview { prefix, preview, old: values(prefix, &old), new: values(prefix, &new), secrets })
     }
 
-    pub fn changes(&self) -> Changes<'_> {
-        Changes::between(self.prefix, &self.old, &self.new)
+    pub fn changes(&self) -> FolderDiff<'_> {
+        FolderDiff::between(self.prefix, &self.old, &self.new)
     }
 
-    pub fn print(&self, out: &mut dyn Write, detail: &Detail) -> io::Result<()> {
+    pub fn print(&self, out: &mut dyn Write, detail: &DiffDetailFlags) -> io::Result<()> {
         self.changes().print(out, detail, &self.secrets)?;
         for PreviewKey { key, merged, conflict, skipped, .. } in &self.preview.keys {
             if *skipped {
@@ -73,8 +78,8 @@ impl<'a> Review<'a> {
         self.preview.keys.iter().filter(|key| key.skipped).map(|key| &key.key).collect()
     }
 
-    /// What [`Review::print`] shows, for `-format=json`. The preview itself has the values of secrets.
-    pub fn json(&self, detail: &Detail, changes: &Changes<'_>) -> Value {
+    /// What [`DraftReview::print`] shows, for `-format=json`. The preview itself has the values of secrets.
+    pub fn json(&self, detail: &DiffDetailFlags, changes: &FolderDiff<'_>) -> Value {
         let Preview { draft_revision, merge, keys, .. } = &self.preview;
         let merged = Vec::from_iter(keys.iter().filter(|key| key.merged).map(|key| &key.key));
         let conflicts = keys.iter().filter(|key| !key.conflict.is_empty());
@@ -101,7 +106,7 @@ fn with_markers(key: &PreviewKey) -> Option<Entry> {
 
 /// The revision of the draft that a push may replace without being told to: the client's own one, or 0 for none.
 pub async fn replaceable(
-    cx: &mut Context,
+    cx: &mut CliContext,
     client: &Http,
     prefix: &str,
     now: &Content,

@@ -11,7 +11,7 @@ use super::printable;
 use crate::api::folder::{ExtendedRule, FORMATS, FileRule, applying, protecting};
 use crate::api::glob;
 use crate::cli::argv::truth;
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::cli::output::INDENT;
 use crate::cli::table;
@@ -24,21 +24,21 @@ const DEFAULT_VERSIONS: u32 = 50;
     quorate kv rule set -versions=50 -format=auto app/\n  \
     quorate kv rule list\n  \
     quorate kv rule delete -drop-versions app/")]
-pub enum Rules {
+pub enum RuleCommand {
     /// Deletes the rule of a prefix
-    Delete(Delete),
+    Delete(RuleDeleteArgs),
     /// Lists the rules
-    List(List),
+    List(RuleListArgs),
     /// Creates or changes the rule of a prefix
     ///
     /// The command changes only the settings that it names. A new rule begins with the versions, the format and the
     /// schema that its keys have had so far. Secrecy, review and publisher also hold in subfolders with their own rules.
-    Set(Set),
+    Set(RuleSetArgs),
 }
 
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate kv rule delete -drop-versions app/")]
-pub struct Delete {
+pub struct RuleDeleteArgs {
     /// Also delete the old versions that only this rule keeps, instead of failing
     #[arg(long)]
     drop_versions: bool,
@@ -50,7 +50,7 @@ pub struct Delete {
 
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate kv rule list\n  quorate kv rule list -format=json    with the schemas")]
-pub struct List {
+pub struct RuleListArgs {
     /// The same as -format=json
     #[arg(long)]
     json: bool,
@@ -66,7 +66,7 @@ pub struct List {
     quorate kv rule set -review -publisher=release prod/\n  \
     quorate kv rule set -secret app/passwords/\n  \
     quorate kv rule set -unset=schema app/limits/")]
-pub struct Set {
+pub struct RuleSetArgs {
     #[arg(long, value_name = "NUMBER", help = format!(
         "How many versions of each key to keep [default: as in the current rule, or else {DEFAULT_VERSIONS}]"
     ))]
@@ -95,7 +95,7 @@ pub struct Set {
     file: Vec<String>,
     /// Remove these settings from the rule; separate them by commas
     #[arg(long, value_name = "SETTINGS", value_delimiter = ',')]
-    unset: Vec<Setting>,
+    unset: Vec<RuleSetting>,
     /// The prefix of the keys
     prefix: String,
     #[command(flatten)]
@@ -103,7 +103,7 @@ pub struct Set {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Setting {
+enum RuleSetting {
     Format,
     Schema,
     File,
@@ -113,16 +113,16 @@ enum Setting {
     Inherit,
 }
 
-pub async fn run(cx: &mut Context, rules: Rules) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, rules: RuleCommand) -> anyhow::Result<ExitCode> {
     match rules {
-        Rules::Delete(command) => delete(cx, command).await?,
-        Rules::List(command) => list(cx, command).await?,
-        Rules::Set(command) => set(cx, command).await?,
+        RuleCommand::Delete(command) => delete(cx, command).await?,
+        RuleCommand::List(command) => list(cx, command).await?,
+        RuleCommand::Set(command) => set(cx, command).await?,
     }
     Ok(ExitCode::SUCCESS)
 }
 
-async fn delete(cx: &mut Context, delete: Delete) -> anyhow::Result<()> {
+async fn delete(cx: &mut CliContext, delete: RuleDeleteArgs) -> anyhow::Result<()> {
     let (client, prefix) = (delete.http.client(cx).await?, super::key(&delete.prefix));
     let mut rules = client.folder_extended_rules(&delete.http.read_options()).await?.data;
     let kept = |rules: &[ExtendedRule]| applying(rules, prefix).iter().map(|rule| rule.versions).max().unwrap_or(0);
@@ -141,7 +141,7 @@ async fn delete(cx: &mut Context, delete: Delete) -> anyhow::Result<()> {
     cx.print(&json!({ "Prefix": prefix }), |out| writeln!(out, "Success! Deleted the rule of: {prefix}"))
 }
 
-async fn list(cx: &mut Context, list: List) -> anyhow::Result<()> {
+async fn list(cx: &mut CliContext, list: RuleListArgs) -> anyhow::Result<()> {
     let rules = list.http.client(cx).await?.folder_extended_rules(&list.http.read_options()).await?.data;
     if list.json || cx.is_json() {
         return cx.write_json(INDENT, &rules);
@@ -165,7 +165,7 @@ async fn list(cx: &mut Context, list: List) -> anyhow::Result<()> {
     Ok(write!(cx.out, "{}", table::columns(&rows))?)
 }
 
-async fn set(cx: &mut Context, set: Set) -> anyhow::Result<()> {
+async fn set(cx: &mut CliContext, set: RuleSetArgs) -> anyhow::Result<()> {
     let (client, prefix) = (set.http.client(cx).await?, super::key(&set.prefix));
     // An outdated rule could lack a protection.
     let options = ReadOptions { consistency: Consistency::Consistent, ..set.http.read_options() };
@@ -174,8 +174,8 @@ async fn set(cx: &mut Context, set: Set) -> anyhow::Result<()> {
     set.change(cx, &mut rule).await?;
     // The servers accept a rule without a protection of an outer one, but that protection would stay.
     for outer in rules.iter().filter(|outer| outer.prefix != prefix && prefix.starts_with(&outer.prefix)) {
-        let is_ended = (outer.secret && set.ends(Setting::Secret, set.secret))
-            || (outer.review && set.ends(Setting::Review, set.review));
+        let is_ended = (outer.secret && set.ends(RuleSetting::Secret, set.secret))
+            || (outer.review && set.ends(RuleSetting::Review, set.review));
         ensure!(
             !is_ended,
             "the secrecy and the review of {:?} hold in all its subfolders: change that rule",
@@ -196,7 +196,7 @@ async fn set(cx: &mut Context, set: Set) -> anyhow::Result<()> {
 }
 
 /// The rule of a prefix, or else a new one that validates its keys as they are validated now.
-fn starting_point(rules: &[ExtendedRule], prefix: &str, set: &Set) -> anyhow::Result<ExtendedRule> {
+fn starting_point(rules: &[ExtendedRule], prefix: &str, set: &RuleSetArgs) -> anyhow::Result<ExtendedRule> {
     let mut rule = ExtendedRule::default();
     (rule.prefix, rule.versions) = (prefix.into(), DEFAULT_VERSIONS);
     let Some(&old) = applying(rules, prefix).first() else { return Ok(rule) };
@@ -208,7 +208,7 @@ fn starting_point(rules: &[ExtendedRule], prefix: &str, set: &Set) -> anyhow::Re
         (rule.format, rule.schema) = (old.format.clone(), old.schema.clone());
         // Patterns are relative to their folder, so they cannot be copied.
         ensure!(
-            old.files.is_empty() || !set.file.is_empty() || set.unset.contains(&Setting::File),
+            old.files.is_empty() || !set.file.is_empty() || set.unset.contains(&RuleSetting::File),
             "this rule would end the file patterns of {:?} for its keys: repeat them with -file, end them with \
              -unset=file, or give that rule -inherit",
             old.prefix
@@ -217,23 +217,23 @@ fn starting_point(rules: &[ExtendedRule], prefix: &str, set: &Set) -> anyhow::Re
     Ok(rule)
 }
 
-impl Set {
+impl RuleSetArgs {
     /// Whether the command turns a switch off, in either way.
-    fn ends(&self, setting: Setting, switch: Option<bool>) -> bool {
+    fn ends(&self, setting: RuleSetting, switch: Option<bool>) -> bool {
         switch == Some(false) || (switch.is_none() && self.unset.contains(&setting))
     }
 
     /// Applies `-unset`, and then the other flags.
-    async fn change(&self, cx: &mut Context, rule: &mut ExtendedRule) -> anyhow::Result<()> {
+    async fn change(&self, cx: &mut CliContext, rule: &mut ExtendedRule) -> anyhow::Result<()> {
         for setting in &self.unset {
             match setting {
-                Setting::Format => rule.format.clear(),
-                Setting::Schema => rule.schema.clear(),
-                Setting::File => rule.files.clear(),
-                Setting::Secret => rule.secret = false,
-                Setting::Review => rule.review = false,
-                Setting::Publisher => rule.publisher.clear(),
-                Setting::Inherit => rule.inherit = false,
+                RuleSetting::Format => rule.format.clear(),
+                RuleSetting::Schema => rule.schema.clear(),
+                RuleSetting::File => rule.files.clear(),
+                RuleSetting::Secret => rule.secret = false,
+                RuleSetting::Review => rule.review = false,
+                RuleSetting::Publisher => rule.publisher.clear(),
+                RuleSetting::Inherit => rule.inherit = false,
             }
         }
         rule.versions = self.versions.unwrap_or(rule.versions);
@@ -266,7 +266,7 @@ impl Set {
 }
 
 /// Reads the value of `-file`. The schema comes last, because its text can have commas.
-async fn file_rule(cx: &mut Context, text: &str) -> anyhow::Result<FileRule> {
+async fn file_rule(cx: &mut CliContext, text: &str) -> anyhow::Result<FileRule> {
     let mut file = FileRule::default();
     let mut settings = text;
     if let Some((before, schema)) = text.split_once(",schema=") {

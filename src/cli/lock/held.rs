@@ -9,22 +9,22 @@ use crate::client::semaphore::{Place, Semaphore};
 use crate::error::Result;
 use crate::world::Instant;
 
-pub enum Wanted {
+pub enum LockOrSemaphore {
     One(Box<Lock>),
     Several(Semaphore),
 }
 
-pub enum Held {
+pub enum HeldLockOrSlot {
     One(Box<Guard>),
     Several(Place),
 }
 
-impl Wanted {
+impl LockOrSemaphore {
     /// A lock and a semaphore use the same key. So a command with another limit gets an error.
-    pub fn new(http: &Http, prefix: &str, n: usize, name: &str, ttl: Duration) -> Wanted {
+    pub fn new(http: &Http, prefix: &str, n: usize, name: &str, ttl: Duration) -> LockOrSemaphore {
         match n {
-            1 => Wanted::One(Lock::new(http, &format!("{prefix}/.lock")).session(name, ttl).into()),
-            n => Wanted::Several(Semaphore::new(http, prefix, n).session(name, ttl)),
+            1 => LockOrSemaphore::One(Lock::new(http, &format!("{prefix}/.lock")).session(name, ttl).into()),
+            n => LockOrSemaphore::Several(Semaphore::new(http, prefix, n).session(name, ttl)),
         }
     }
 
@@ -32,40 +32,44 @@ impl Wanted {
         &self,
         timeout: Option<Duration>,
         called_off: impl Future<Output = ()>,
-    ) -> Result<Option<Held>> {
+    ) -> Result<Option<HeldLockOrSlot>> {
         Ok(match self {
-            Wanted::One(lock) => lock.acquire_unless(timeout, called_off).await?.map(Box::new).map(Held::One),
-            Wanted::Several(semaphore) => semaphore.acquire_unless(timeout, called_off).await?.map(Held::Several),
+            LockOrSemaphore::One(lock) => {
+                lock.acquire_unless(timeout, called_off).await?.map(Box::new).map(HeldLockOrSlot::One)
+            }
+            LockOrSemaphore::Several(semaphore) => {
+                semaphore.acquire_unless(timeout, called_off).await?.map(HeldLockOrSlot::Several)
+            }
         })
     }
 
     pub async fn remove(&self) -> Result<bool> {
         match self {
-            Wanted::One(lock) => lock.remove().await,
-            Wanted::Several(semaphore) => semaphore.remove().await,
+            LockOrSemaphore::One(lock) => lock.remove().await,
+            LockOrSemaphore::Several(semaphore) => semaphore.remove().await,
         }
     }
 }
 
-impl Held {
+impl HeldLockOrSlot {
     pub fn key(&self) -> String {
         match self {
-            Held::One(guard) => guard.key().to_string(),
-            Held::Several(slot) => slot.key(),
+            HeldLockOrSlot::One(guard) => guard.key().to_string(),
+            HeldLockOrSlot::Several(slot) => slot.key(),
         }
     }
 
     pub fn fence(&self) -> Option<u64> {
         match self {
-            Held::One(guard) => guard.fence(),
-            Held::Several(slot) => slot.fence(),
+            HeldLockOrSlot::One(guard) => guard.fence(),
+            HeldLockOrSlot::Several(slot) => slot.fence(),
         }
     }
 
     pub fn keeper(&self) -> &Keeper {
         match self {
-            Held::One(guard) => guard.keeper(),
-            Held::Several(slot) => slot.keeper(),
+            HeldLockOrSlot::One(guard) => guard.keeper(),
+            HeldLockOrSlot::Several(slot) => slot.keeper(),
         }
     }
 
@@ -75,22 +79,22 @@ impl Held {
 
     pub async fn lost(&self) -> Loss {
         match self {
-            Held::One(guard) => guard.lost().await,
-            Held::Several(slot) => slot.lost().await,
+            HeldLockOrSlot::One(guard) => guard.lost().await,
+            HeldLockOrSlot::Several(slot) => slot.lost().await,
         }
     }
 
     pub async fn is_held(&self) -> Result<bool> {
         match self {
-            Held::One(guard) => guard.is_held().await,
-            Held::Several(slot) => slot.is_held().await,
+            HeldLockOrSlot::One(guard) => guard.is_held().await,
+            HeldLockOrSlot::Several(slot) => slot.is_held().await,
         }
     }
 
     pub async fn release(self) -> Result<bool> {
         match self {
-            Held::One(guard) => guard.release().await,
-            Held::Several(slot) => slot.release().await,
+            HeldLockOrSlot::One(guard) => guard.release().await,
+            HeldLockOrSlot::Several(slot) => slot.release().await,
         }
     }
 }

@@ -6,7 +6,7 @@
 //!
 //! Start with [`run`]. [`held`] is the lock or semaphore, and [`attend`] watches the running program.
 
-mod attend;
+mod child_monitor;
 mod held;
 
 use std::ffi::OsString;
@@ -17,14 +17,14 @@ use anyhow::{Context as _, bail};
 use clap::Args;
 
 use super::argv::go_bool;
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 use crate::api::duration::GoDuration;
 use crate::client::keeper::Loss;
 use crate::world::real::Signals;
 use crate::world::real::supervise::{self, Exit, Job, Margins};
-use attend::{Attendance, Reason};
-use held::{Held, Wanted};
+use child_monitor::{ChildMonitor, ChildStopReason};
+use held::{HeldLockOrSlot, LockOrSemaphore};
 
 /// Runs a program while holding a distributed lock
 #[derive(Args)]
@@ -42,7 +42,7 @@ use held::{Held, Wanted};
     `quorate kv put`, `delete` and `import` are refused as soon as another session holds the lock.\n\n\
     Exits with 0 if CHILD has ended, with 2 if CHILD failed and -child-exit-code is set, and with 1 if the lock was not \
     acquired or was lost.")]
-pub struct Lock {
+pub struct LockArgs {
     /// Exit with 2 if CHILD fails
     #[arg(long)]
     child_exit_code: bool,
@@ -84,7 +84,7 @@ pub struct Lock {
 }
 
 /// Takes the lock, runs the child, and releases the lock.
-pub async fn run(cx: &mut Context, lock: Lock) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, lock: LockArgs) -> anyhow::Result<ExitCode> {
     let prefix = lock.prefix.trim_matches('/');
     if prefix.is_empty() || lock.child.is_empty() {
         bail!("PREFIX and CHILD are missing: name the lock, and the program to run");
@@ -97,7 +97,7 @@ pub async fn run(cx: &mut Context, lock: Lock) -> anyhow::Result<ExitCode> {
     let max_wait = max_wait.transpose()?.filter(|max_wait| !max_wait.is_zero());
     let client = lock.http.client(cx).await?;
     let name = lock.name.clone().unwrap_or_else(|| format!("quorate lock {prefix}"));
-    let wanted = Wanted::new(&client, prefix, lock.n, &name, ttl);
+    let wanted = LockOrSemaphore::new(&client, prefix, lock.n, &name, ttl);
     let mut signals = Signals::new().context("cannot listen for signals")?;
 
     say(cx, &lock, format_args!("Waiting for the lock at {prefix}"))?;
@@ -125,24 +125,24 @@ pub async fn run(cx: &mut Context, lock: Lock) -> anyhow::Result<ExitCode> {
         let (err, verbose) = (&cx.err, lock.verbose);
         // If standard error is closed, the message is lost.
         let mut tell = |what: String| drop(verbose.then(|| writeln!(err, "{what}")));
-        match Attendance::begin(cx.world.clone(), &held, job, &mut tell) {
+        match ChildMonitor::begin(cx.world.clone(), &held, job, &mut tell) {
             Ok(attendance) => attendance.attend(&mut signals).await,
             Err(reason) => (None, Some(reason)),
         }
     };
     let was_held = match give_up(cx, &lock, &wanted, held, reason.as_ref()).await {
-        Err(_) if matches!(reason, Some(Reason::Lost(_))) => false,
+        Err(_) if matches!(reason, Some(ChildStopReason::Lost(_))) => false,
         outcome => outcome?,
     };
     match (reason, exit) {
-        (Some(Reason::Lost(loss)), _) => bail!("Lost the lock at {prefix}: {loss}. CHILD was stopped"),
-        (Some(Reason::Late(cause)), _) => {
+        (Some(ChildStopReason::Lost(loss)), _) => bail!("Lost the lock at {prefix}: {loss}. CHILD was stopped"),
+        (Some(ChildStopReason::Late(cause)), _) => {
             bail!(
                 "Lost the lock at {prefix}: its lease was about to end, and was not renewed: {cause}. CHILD was stopped"
             )
         }
-        (Some(Reason::Unsupervised), _) => bail!("The supervisor of CHILD was killed, so CHILD was too"),
-        (Some(Reason::Unstarted(cause)), _) => bail!("Cannot run CHILD: {cause}"),
+        (Some(ChildStopReason::Unsupervised), _) => bail!("The supervisor of CHILD was killed, so CHILD was too"),
+        (Some(ChildStopReason::Unstarted(cause)), _) => bail!("Cannot run CHILD: {cause}"),
         (_, Some(Exit::Code(supervise::CANNOT_RUN))) if !lock.shell => bail!("CHILD was not run"),
         _ if !was_held => bail!("Lost the lock at {prefix} before CHILD ended: somebody has deleted or released it"),
         (_, Some(Exit::Code(0))) => Ok(ExitCode::SUCCESS),
@@ -151,15 +151,15 @@ pub async fn run(cx: &mut Context, lock: Lock) -> anyhow::Result<ExitCode> {
     }
 }
 
-fn fence(held: &Held) -> String {
+fn fence(held: &HeldLockOrSlot) -> String {
     held.fence().map_or_else(String::new, |fence| format!(" under fence {fence}"))
 }
 
-fn say(cx: &mut Context, lock: &Lock, what: std::fmt::Arguments<'_>) -> std::io::Result<()> {
+fn say(cx: &mut CliContext, lock: &LockArgs, what: std::fmt::Arguments<'_>) -> std::io::Result<()> {
     if lock.verbose { writeln!(cx.err, "{what}") } else { Ok(()) }
 }
 
-fn job(cx: &Context, lock: &Lock, held: &Held, ttl: Duration) -> anyhow::Result<Job> {
+fn job(cx: &CliContext, lock: &LockArgs, held: &HeldLockOrSlot, ttl: Duration) -> anyhow::Result<Job> {
     let mut vars = vec![
         ("CONSUL_LOCK_HELD", Some("true".to_string())),
         ("QUORATE_LOCK_KEY", Some(held.key())),
@@ -173,17 +173,17 @@ fn job(cx: &Context, lock: &Lock, held: &Held, ttl: Duration) -> anyhow::Result<
 
 /// Frees the lock after the child has ended, and removes its key if nobody else uses it. Returns whether it was held.
 async fn give_up(
-    cx: &mut Context,
-    lock: &Lock,
-    wanted: &Wanted,
-    held: Held,
-    reason: Option<&Reason>,
+    cx: &mut CliContext,
+    lock: &LockArgs,
+    wanted: &LockOrSemaphore,
+    held: HeldLockOrSlot,
+    reason: Option<&ChildStopReason>,
 ) -> anyhow::Result<bool> {
     match reason {
         // The lease is over, and perhaps the agent does not respond.
-        Some(Reason::Late(_) | Reason::Lost(Loss::RanOut(_))) => return Ok(false),
+        Some(ChildStopReason::Late(_) | ChildStopReason::Lost(Loss::RanOut(_))) => return Ok(false),
         // If the hold was revoked, the successor waits for this release, or else for the end of the lease.
-        Some(Reason::Lost(Loss::Ended)) => return Ok(held.release().await.unwrap_or(false)),
+        Some(ChildStopReason::Lost(Loss::Ended)) => return Ok(held.release().await.unwrap_or(false)),
         _ => {}
     }
     // A release says `false` also if it was repeated, so it cannot tell.

@@ -17,18 +17,18 @@ use hyper_util::rt::TokioIo;
 
 use crate::api::acl::Token;
 use crate::api::login::{OidcAuthUrlRequest, OidcCallbackRequest};
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::client::acl::Client;
 use crate::limits;
 use crate::world::{BoxStream, Given, Listener, World};
 
 const CALLBACK_PATH: &str = "/oidc/callback";
 
-type Parameters = BTreeMap<String, String>;
+type RedirectParameters = BTreeMap<String, String>;
 
 /// Returns the new token. `listen` is the host and the port of the redirect.
 pub async fn login(
-    cx: &mut Context,
+    cx: &mut CliContext,
     acl: &Client,
     auth_method: &str,
     meta: BTreeMap<String, String>,
@@ -80,7 +80,7 @@ async fn open(world: &World, browser: Option<String>, url: String) {
 }
 
 /// Browsers open connections that they never use, so this serves several at once.
-async fn wait_for_redirect(listener: &dyn Listener, state: &str) -> anyhow::Result<Parameters> {
+async fn wait_for_redirect(listener: &dyn Listener, state: &str) -> anyhow::Result<RedirectParameters> {
     let mut connections = FuturesUnordered::new();
     loop {
         tokio::select! {
@@ -97,7 +97,7 @@ async fn wait_for_redirect(listener: &dyn Listener, state: &str) -> anyhow::Resu
 }
 
 /// Handles one request. Returns its parameters if it is the redirect of this login.
-async fn serve(stream: BoxStream, state: &str) -> Option<Parameters> {
+async fn serve(stream: BoxStream, state: &str) -> Option<RedirectParameters> {
     let redirect = OnceLock::new();
     let respond = |request: Request<Incoming>| {
         let parameters = parameters(&request.uri().to_string());
@@ -116,7 +116,7 @@ async fn serve(stream: BoxStream, state: &str) -> Option<Parameters> {
     redirect.into_inner()
 }
 
-fn parameters(url: &str) -> Parameters {
+fn parameters(url: &str) -> RedirectParameters {
     let query = url.split_once('?').map_or("", |(_, query)| query);
     url::form_urlencoded::parse(query.as_bytes()).into_owned().collect()
 }

@@ -9,18 +9,18 @@ use quorate_state::state::migration::{Action, Protocol, Record, Scope};
 use quorate_state::state::zookeeper::{Acl, Credentials, Kind, Permission};
 use serde_json::json;
 
-use super::source::{Records, Snapshot, Source};
-use super::{Job, fatal};
+use super::source::{ImportSource, RecordsByName, SourceSnapshot};
+use super::{ImportJob, fatal};
 use crate::limits;
 
 /// Both sides, checked.
-pub struct Plan {
+pub struct ImportPlan {
     pub scope: Scope,
-    pub snapshot: Snapshot,
-    pub copy: Records,
+    pub snapshot: SourceSnapshot,
+    pub copy: RecordsByName,
 }
 
-impl Plan {
+impl ImportPlan {
     /// The step that begins its import.
     pub fn begin(&self, source: String) -> Action {
         let leases = BTreeSet::from_iter(self.snapshot.records.values().filter_map(Record::lease));
@@ -33,7 +33,7 @@ impl Plan {
     }
 }
 
-impl<S: Source> Job<'_, S> {
+impl<S: ImportSource> ImportJob<'_, S> {
     pub(super) async fn check_only(&mut self) -> anyhow::Result<()> {
         let scope = self.migration().await?.map(|migration| migration.scope);
         let is_new = scope.is_none();
@@ -53,7 +53,7 @@ impl<S: Source> Job<'_, S> {
     }
 
     /// Reads and checks both sides. `begun` is the scope of the migration, if there is one.
-    pub(super) async fn plan(&mut self, begun: Option<Scope>) -> anyhow::Result<Plan> {
+    pub(super) async fn plan(&mut self, begun: Option<Scope>) -> anyhow::Result<ImportPlan> {
         let is_new = begun.is_none();
         let mut scope = begun.unwrap_or_else(|| self.endpoint.scope.clone());
         let snapshot = self.read_source().await?;
@@ -94,11 +94,11 @@ impl<S: Source> Job<'_, S> {
         if !problems.is_empty() {
             return Err(fatal(format!("nothing was copied:\n  {}", problems.join("\n  "))));
         }
-        Ok(Plan { scope, snapshot, copy })
+        Ok(ImportPlan { scope, snapshot, copy })
     }
 
     /// Tries a sample of the protected names without a token.
-    async fn would_be_open(&self, datacenter: String, source: &Records) -> anyhow::Result<bool> {
+    async fn would_be_open(&self, datacenter: String, source: &RecordsByName) -> anyhow::Result<bool> {
         if self.flags.allow_open {
             return Ok(false);
         }
@@ -132,12 +132,12 @@ fn sample<'a>(names: impl Iterator<Item = &'a Key>) -> Vec<&'a Key> {
     ranked.into_iter().take(limits::IMPORT_ACCESS_PROBES).map(|(_, name)| name).collect()
 }
 
-fn footprint(records: &Records) -> u64 {
+fn footprint(records: &RecordsByName) -> u64 {
     records.iter().map(|(name, record)| record.footprint(name)).sum()
 }
 
 /// Takes the cluster's own data out of a scope, and returns the names for which that is impossible.
-fn separate_local(scope: &mut Scope, source: &Records, own: &Records) -> Vec<Key> {
+fn separate_local(scope: &mut Scope, source: &RecordsByName, own: &RecordsByName) -> Vec<Key> {
     let mut conflicts = Vec::new();
     for (name, record) in own {
         let is_parent = scope.shares(name.as_bytes()) && source.get(name).is_some_and(|new| can_replace(record, new));
@@ -152,7 +152,7 @@ fn separate_local(scope: &mut Scope, source: &Records, own: &Records) -> Vec<Key
 }
 
 /// The widest directory around a name in which the source has nothing.
-fn local_root(scope: &Scope, source: &Records, name: &Key) -> Option<String> {
+fn local_root(scope: &Scope, source: &RecordsByName, name: &Key) -> Option<String> {
     let name = name.as_bytes().utf8_chunks().next()?.valid();
     if scope.protocol == Protocol::ZooKeeper {
         return (!source.contains_key(name.as_bytes())).then(|| name.into());

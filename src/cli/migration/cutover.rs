@@ -6,22 +6,22 @@ use anyhow::{Context as _, bail, ensure};
 use quorate_state::state::migration::{Action, Migration, Protocol, Record};
 use serde_json::{Value, json};
 
-use super::Job;
-use super::source::{Records, Source};
-use super::verify::Comparison;
+use super::ImportJob;
+use super::source::{ImportSource, RecordsByName};
+use super::verify::ImportComparison;
 use crate::limits;
 use crate::world::Instant;
 
-impl<S: Source> Job<'_, S> {
+impl<S: ImportSource> ImportJob<'_, S> {
     /// `-cutover`. The follower's record says whether the scope has changed.
     pub(super) async fn cut_over(&mut self) -> anyhow::Result<()> {
         let before = self.wait_for_follower().await?;
         let quiet_since = self.cx.world.clock.now();
-        let copy = if S::REPORTS_ALL_CHANGES { Records::new() } else { self.read_copy(&before.scope).await? };
+        let copy = if S::REPORTS_ALL_CHANGES { RecordsByName::new() } else { self.read_copy(&before.scope).await? };
         self.wait_for_quiet_period(quiet_since).await?;
         if self.flags.verify {
             // A write meanwhile refuses the cutover below, and the end of a lease does no harm.
-            let Comparison { lasting, json, .. } = self.compare(&before.scope).await?;
+            let ImportComparison { lasting, json, .. } = self.compare(&before.scope).await?;
             if lasting > 0 {
                 self.cx.print_json(&json)?;
             }

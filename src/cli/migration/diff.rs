@@ -6,9 +6,9 @@ use quorate_state::state::Key;
 use quorate_state::state::migration::{Record, Scope, Transaction};
 use serde_json::{Value, json};
 
-use super::source::Records;
+use super::source::RecordsByName;
 
-pub struct Difference<'a> {
+pub struct RecordDiff<'a> {
     pub name: &'a Key,
     pub source: Option<&'a Record>,
     pub copy: Option<&'a Record>,
@@ -16,7 +16,7 @@ pub struct Difference<'a> {
     fields: Vec<&'static str>,
 }
 
-impl Difference<'_> {
+impl RecordDiff<'_> {
     pub fn json(&self) -> Value {
         json!({
             "Name": self.name.to_string(),
@@ -27,7 +27,7 @@ impl Difference<'_> {
     }
 }
 
-impl fmt::Display for Difference<'_> {
+impl fmt::Display for RecordDiff<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.source, self.copy) {
             (_, None) => write!(f, "{:?}: only in the source", self.name),
@@ -38,14 +38,14 @@ impl fmt::Display for Difference<'_> {
 }
 
 /// In the order of the names.
-pub fn compare<'a>(scope: &Scope, source: &'a Records, copy: &'a Records) -> Vec<Difference<'a>> {
+pub fn compare<'a>(scope: &Scope, source: &'a RecordsByName, copy: &'a RecordsByName) -> Vec<RecordDiff<'a>> {
     let names = source.keys().chain(copy.keys().filter(|name| !source.contains_key(*name)));
     let difference = |name: &'a Key| {
         let source = source.get(name);
         let copy = copy.get(name);
         let fields = source.zip(copy).map(|(source, copy)| fields(source, copy, scope.shares(name.as_bytes())));
         let differs = fields.as_ref().is_none_or(|fields| !fields.is_empty());
-        differs.then(|| Difference { name, source, copy, fields: fields.unwrap_or_default() })
+        differs.then(|| RecordDiff { name, source, copy, fields: fields.unwrap_or_default() })
     };
     let mut all = Vec::from_iter(names.filter(|name| !scope.is_below(name.as_bytes())).filter_map(difference));
     all.sort_by_key(|difference| difference.name);
@@ -81,7 +81,7 @@ fn fields(source: &Record, copy: &Record, is_shared: bool) -> Vec<&'static str> 
 }
 
 /// What makes the copy equal to the source.
-pub fn repair(scope: &Scope, source: &Records, copy: &Records) -> Transaction {
+pub fn repair(scope: &Scope, source: &RecordsByName, copy: &RecordsByName) -> Transaction {
     let differences = compare(scope, source, copy);
     let ancestors = source.iter().take_while(|(name, _)| scope.is_below(name.as_bytes()));
     let mut puts = Vec::from_iter(ancestors.chain(differences.iter().filter_map(|it| Some((it.name, it.source?)))));

@@ -4,12 +4,12 @@ use anyhow::ensure;
 use serde_json::json;
 use uuid::Uuid;
 
-use super::source::Source;
-use super::{Job, fatal, is_fatal};
+use super::source::ImportSource;
+use super::{ImportJob, fatal, is_fatal};
 use crate::limits;
 
 /// Each attempt is another importer, so that a delayed batch of the one before cannot count.
-struct Attempts {
+struct ImportAttempts {
     /// The first half of their ids.
     process: u64,
     count: u64,
@@ -17,15 +17,15 @@ struct Attempts {
     has_owned: bool,
 }
 
-impl Attempts {
+impl ImportAttempts {
     fn owns(&self, importer: Uuid) -> bool {
         importer.as_u64_pair().0 == self.process
     }
 }
 
-impl<S: Source> Job<'_, S> {
+impl<S: ImportSource> ImportJob<'_, S> {
     pub(super) async fn follow(&mut self) -> anyhow::Result<()> {
-        let mut attempts = Attempts { process: self.cx.world.entropy.u64(), count: 0, has_owned: false };
+        let mut attempts = ImportAttempts { process: self.cx.world.entropy.u64(), count: 0, has_owned: false };
         loop {
             let failure = Box::pin(self.attempt(&mut attempts)).await.err();
             if attempts.has_owned
@@ -51,7 +51,7 @@ impl<S: Source> Job<'_, S> {
     }
 
     /// Follows until something fails, or the migration is no longer that of this attempt.
-    async fn attempt(&mut self, attempts: &mut Attempts) -> anyhow::Result<()> {
+    async fn attempt(&mut self, attempts: &mut ImportAttempts) -> anyhow::Result<()> {
         attempts.count += 1;
         if attempts.count > 1 {
             let source = self.endpoint.connect(&self.cx.world, true).await?;

@@ -7,19 +7,19 @@ use quorate_state::state::migration::{Action, Migration, Progress, Record, Trans
 use serde_json::json;
 use uuid::Uuid;
 
-use super::check::Plan;
-use super::source::{Changes, Records, Source};
-use super::target::Target;
-use super::{Job, diff};
-use crate::cli::context::Context;
+use super::check::ImportPlan;
+use super::source::{ImportSource, RecordsByName, SourceChanges};
+use super::target::ImportTarget;
+use super::{ImportJob, diff};
+use crate::cli::context::CliContext;
 
-impl<S: Source> Job<'_, S> {
-    /// Takes over the current migration, or begins one with a plan. [`Job::complete`] follows.
+impl<S: ImportSource> ImportJob<'_, S> {
+    /// Takes over the current migration, or begins one with a plan. [`ImportJob::complete`] follows.
     pub(super) async fn acquire(
         &mut self,
         current: Option<Migration>,
         importer: Uuid,
-    ) -> anyhow::Result<(Migration, Option<Plan>)> {
+    ) -> anyhow::Result<(Migration, Option<ImportPlan>)> {
         if let Some(current) = current {
             return Ok((self.target.take_over(&current, importer).await?, None));
         }
@@ -31,7 +31,7 @@ impl<S: Source> Job<'_, S> {
     }
 
     /// Makes the copy complete.
-    pub(super) async fn complete(&mut self, migration: &mut Migration, plan: Option<Plan>) -> anyhow::Result<()> {
+    pub(super) async fn complete(&mut self, migration: &mut Migration, plan: Option<ImportPlan>) -> anyhow::Result<()> {
         if let Some(plan) = plan {
             return self.load(migration, plan).await.map(drop);
         }
@@ -61,13 +61,13 @@ impl<S: Source> Job<'_, S> {
         Ok(written)
     }
 
-    /// Copies the next changes, and returns as [`Job::catch_up`] does.
+    /// Copies the next changes, and returns as [`ImportJob::catch_up`] does.
     pub(super) async fn advance(&mut self, migration: &mut Migration) -> anyhow::Result<Option<Key>> {
         let changes = match migration.progress.position {
             Some(position) => Box::pin(self.source.poll(position)).await?,
             None => None,
         };
-        let Some(Changes { position, transactions, written }) = changes else {
+        let Some(SourceChanges { position, transactions, written }) = changes else {
             let plan = Box::pin(self.plan(Some(migration.scope.clone()))).await?;
             return self.load(migration, plan).await;
         };
@@ -87,7 +87,7 @@ impl<S: Source> Job<'_, S> {
         Ok(())
     }
 
-    async fn load(&mut self, migration: &mut Migration, plan: Plan) -> anyhow::Result<Option<Key>> {
+    async fn load(&mut self, migration: &mut Migration, plan: ImportPlan) -> anyhow::Result<Option<Key>> {
         let repair = diff::repair(&plan.scope, &plan.snapshot.records, &plan.copy);
         let written = repair.updates.last().map(|(name, _)| name.clone());
         migration.progress = Progress { position: None, writes: migration.progress.writes + 1, ephemerals: 0 };
@@ -119,19 +119,19 @@ impl<S: Source> Job<'_, S> {
 }
 
 /// `-cancel`. It works without the source.
-pub async fn cancel(cx: &mut Context, target: &Target) -> anyhow::Result<()> {
+pub async fn cancel(cx: &mut CliContext, target: &ImportTarget) -> anyhow::Result<()> {
     let current = target.migration().await?.context("no import of this prefix or path is under way")?;
     let mut migration = target.take_over(&current, cx.world.entropy.uuid()).await?;
     let copy = target.records(&migration.scope, async || Ok(())).await?;
     migration.progress.position = None;
-    for batch in batches(vec![diff::repair(&migration.scope, &Records::new(), &copy)]) {
+    for batch in batches(vec![diff::repair(&migration.scope, &RecordsByName::new(), &copy)]) {
         apply(target, &mut migration, batch).await?;
     }
     target.change(migration.importer, Action::Cancel).await?;
     cx.print(&json!({ "Cancelled": true }), |out| writeln!(out, "The import is cancelled, and its copy is deleted"))
 }
 
-async fn apply(target: &Target, migration: &mut Migration, transactions: Vec<Transaction>) -> anyhow::Result<()> {
+async fn apply(target: &ImportTarget, migration: &mut Migration, transactions: Vec<Transaction>) -> anyhow::Result<()> {
     let action = Action::Apply { batch: migration.batches, transactions, progress: migration.progress };
     target.change(migration.importer, action).await?;
     migration.batches += 1;

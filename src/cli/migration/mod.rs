@@ -23,19 +23,19 @@ use indicatif::ProgressBar;
 use quorate_state::state::migration::{Migration, Protocol, Scope};
 use quorate_state::state::zookeeper::path;
 
-use self::source::{Records, Snapshot, Source};
-use self::target::Target;
-use super::context::Context;
+use self::source::{ImportSource, RecordsByName, SourceSnapshot};
+use self::target::ImportTarget;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 use crate::api::duration::GoDuration;
 use crate::error::Error;
 
 pub use self::etcd::EtcdSource;
-pub use self::source::{Endpoint, Login, tls};
+pub use self::source::{SourceEndpoint, SourceLogin, tls};
 pub use self::zookeeper::ZooKeeperSource;
 
 #[derive(Args)]
-pub struct Flags {
+pub struct ImportFlags {
     /// Only check sizes, the quota, conflicts and permissions; copy nothing
     #[arg(long, group = "mode")]
     check: bool,
@@ -70,7 +70,7 @@ pub struct Flags {
     http: HttpFlags,
 }
 
-impl Flags {
+impl ImportFlags {
     pub fn scope(&self, protocol: Protocol, root: &str) -> anyhow::Result<Scope> {
         for name in self.exclude.iter().map(String::as_str).chain([root]) {
             ensure!(
@@ -88,21 +88,25 @@ impl Flags {
     }
 }
 
-pub async fn run<S: Source>(cx: &mut Context, flags: &Flags, endpoint: &Endpoint) -> anyhow::Result<ExitCode> {
-    let target = &Target::new(flags.http.client(cx).await?, &endpoint.scope);
+pub async fn run<S: ImportSource>(
+    cx: &mut CliContext,
+    flags: &ImportFlags,
+    endpoint: &SourceEndpoint,
+) -> anyhow::Result<ExitCode> {
+    let target = &ImportTarget::new(flags.http.client(cx).await?, &endpoint.scope);
     // A wrong address or token shows before the source is read.
     target.status().await?;
     if flags.cancel {
         return Box::pin(importer::cancel(cx, target)).await.map(|()| ExitCode::SUCCESS);
     }
     let source: S = endpoint.connect(&cx.world, flags.follow || flags.check).await?;
-    let mut job = Job { cx, flags, endpoint, source, target };
+    let mut job = ImportJob { cx, flags, endpoint, source, target };
     let outcome = match flags {
-        Flags { check: true, .. } => Box::pin(job.check_only()).await,
-        Flags { follow: true, .. } => Box::pin(job.follow()).await,
-        Flags { cutover: true, .. } => Box::pin(job.cut_over()).await,
-        Flags { verify: true, .. } => Box::pin(job.verify()).await,
-        Flags { copy_back: true, .. } => Box::pin(job.copy_back()).await,
+        ImportFlags { check: true, .. } => Box::pin(job.check_only()).await,
+        ImportFlags { follow: true, .. } => Box::pin(job.follow()).await,
+        ImportFlags { cutover: true, .. } => Box::pin(job.cut_over()).await,
+        ImportFlags { verify: true, .. } => Box::pin(job.verify()).await,
+        ImportFlags { copy_back: true, .. } => Box::pin(job.copy_back()).await,
         _ => Box::pin(job.import_once()).await,
     };
     job.source.close().await;
@@ -110,15 +114,15 @@ pub async fn run<S: Source>(cx: &mut Context, flags: &Flags, endpoint: &Endpoint
 }
 
 /// One run of a command, with its connections to both sides.
-struct Job<'a, S> {
-    cx: &'a mut Context,
-    flags: &'a Flags,
-    endpoint: &'a Endpoint,
+struct ImportJob<'a, S> {
+    cx: &'a mut CliContext,
+    flags: &'a ImportFlags,
+    endpoint: &'a SourceEndpoint,
     source: S,
-    target: &'a Target,
+    target: &'a ImportTarget,
 }
 
-impl<S: Source> Job<'_, S> {
+impl<S: ImportSource> ImportJob<'_, S> {
     /// The migration of this root, if there is one. It must be what the command line says.
     async fn migration(&self) -> anyhow::Result<Option<Migration>> {
         let Some(migration) = self.target.migration().await? else { return Ok(None) };
@@ -132,13 +136,13 @@ impl<S: Source> Job<'_, S> {
         Ok(Some(migration))
     }
 
-    async fn read_source(&mut self) -> anyhow::Result<Snapshot> {
+    async fn read_source(&mut self) -> anyhow::Result<SourceSnapshot> {
         let bar = self.progress_bar();
         self.source.snapshot(&bar).await
     }
 
     /// What the cluster has in a scope.
-    async fn read_copy(&mut self, scope: &Scope) -> anyhow::Result<Records> {
+    async fn read_copy(&mut self, scope: &Scope) -> anyhow::Result<RecordsByName> {
         self.target.records(scope, async || self.source.head().await.map(drop)).await
     }
 

@@ -10,23 +10,23 @@ use quorate_state::state::migration::{Record, Scope, Transaction};
 use quorate_world::tls;
 use quorate_world::tls::{Certificates, Files, Trust};
 
-use super::diff::Difference;
-use crate::cli::context::Context;
+use super::diff::RecordDiff;
+use crate::cli::context::CliContext;
 use crate::client::address::Address;
 use crate::limits;
 use crate::world::World;
 
 /// By name. So a node follows its parent.
-pub type Records = BTreeMap<Key, Record>;
+pub type RecordsByName = BTreeMap<Key, Record>;
 
-pub struct Endpoint {
+pub struct SourceEndpoint {
     pub addresses: Vec<Address>,
-    pub logins: Vec<Login>,
+    pub logins: Vec<SourceLogin>,
     pub has_certificate: bool,
     pub scope: Scope,
 }
 
-pub enum Login {
+pub enum SourceLogin {
     /// A user of etcd, or of ZooKeeper's SASL.
     Password {
         user: String,
@@ -36,16 +36,16 @@ pub enum Login {
 }
 
 /// All records of a scope. They can include changes after the position, which the next poll then repeats.
-pub struct Snapshot {
+pub struct SourceSnapshot {
     pub position: u64,
-    pub records: Records,
+    pub records: RecordsByName,
     /// What the copy will lack.
     pub warnings: Vec<String>,
 }
 
 /// What has changed up to a position.
 #[derive(Default)]
-pub struct Changes {
+pub struct SourceChanges {
     pub position: u64,
     pub transactions: Vec<Transaction>,
     /// One of the names that clients have written.
@@ -53,7 +53,7 @@ pub struct Changes {
 }
 
 /// One connection. After an error it is of no further use.
-pub trait Source: Sized {
+pub trait ImportSource: Sized {
     /// What its records are called.
     const RECORDS: &str;
     /// What its position is called.
@@ -64,7 +64,12 @@ pub trait Source: Sized {
     fn show(position: u64) -> String;
 
     /// `follows` says that it must be fit to be polled for long.
-    async fn connect(world: &World, address: &Address, endpoint: &Endpoint, follows: bool) -> anyhow::Result<Self>;
+    async fn connect(
+        world: &World,
+        address: &Address,
+        endpoint: &SourceEndpoint,
+        follows: bool,
+    ) -> anyhow::Result<Self>;
 
     /// The same for all servers of its cluster.
     fn identity(&self) -> String;
@@ -77,18 +82,18 @@ pub trait Source: Sized {
     /// A position that includes all acknowledged writes. The call also takes the events that have arrived.
     async fn head(&mut self) -> anyhow::Result<u64>;
 
-    async fn snapshot(&mut self, bar: &ProgressBar) -> anyhow::Result<Snapshot>;
+    async fn snapshot(&mut self, bar: &ProgressBar) -> anyhow::Result<SourceSnapshot>;
 
     /// The records as they were at a position, if the source can still tell. Polls then go on from there.
-    async fn records_at(&mut self, _position: u64, _bar: &ProgressBar) -> Option<Records> {
+    async fn records_at(&mut self, _position: u64, _bar: &ProgressBar) -> Option<RecordsByName> {
         None
     }
 
     /// The next changes after the position of the last snapshot or poll. `None` if it takes a snapshot to learn them.
-    async fn poll(&mut self, after: u64) -> anyhow::Result<Option<Changes>>;
+    async fn poll(&mut self, after: u64) -> anyhow::Result<Option<SourceChanges>>;
 
     /// A name that is outdated in the copy, by a change that may have had no event.
-    async fn find_outdated(&mut self, _copy: &Records) -> anyhow::Result<Option<Key>> {
+    async fn find_outdated(&mut self, _copy: &RecordsByName) -> anyhow::Result<Option<Key>> {
         Ok(None)
     }
 
@@ -98,19 +103,20 @@ pub trait Source: Sized {
     }
 
     /// Gives a name the content that it has in the copy.
-    async fn write_back(&mut self, difference: &Difference<'_>) -> anyhow::Result<()>;
+    async fn write_back(&mut self, difference: &RecordDiff<'_>) -> anyhow::Result<()>;
 
-    /// Follows the last [`Source::write_back`], for what depends on all of them. It gets both sides as they were before.
-    async fn complete_write_back(&mut self, _source: &Records, _copy: &Records) -> anyhow::Result<()> {
+    /// Follows the last [`ImportSource::write_back`], for what depends on all of them. It gets both sides as they were
+    /// before.
+    async fn complete_write_back(&mut self, _source: &RecordsByName, _copy: &RecordsByName) -> anyhow::Result<()> {
         Ok(())
     }
 
     async fn close(self) {}
 }
 
-impl Endpoint {
+impl SourceEndpoint {
     /// Connects to the first server that responds.
-    pub(super) async fn connect<S: Source>(&self, world: &World, follows: bool) -> anyhow::Result<S> {
+    pub(super) async fn connect<S: ImportSource>(&self, world: &World, follows: bool) -> anyhow::Result<S> {
         let mut failures = Vec::new();
         for address in &self.addresses {
             match world.timeout(limits::IMPORT_CONNECT, Box::pin(S::connect(world, address, self, follows))).await {
@@ -124,7 +130,7 @@ impl Endpoint {
 }
 
 /// The TLS settings for a source. Without authorities in the files, those of the machine count.
-pub async fn tls(cx: &Context, files: &Files) -> anyhow::Result<Arc<tls::Client>> {
+pub async fn tls(cx: &CliContext, files: &Files) -> anyhow::Result<Arc<tls::Client>> {
     let Certificates { authorities, credential } = files.read(&cx.world).await?;
     let trust = authorities.map_or(Trust::Authorities, Trust::These);
     Ok(Arc::new(tls::Client { trust, name: None, shows: credential }))

@@ -9,19 +9,19 @@ use quorate_state::state::migration::{Action, Change, Migration, Page, Protocol,
 use uuid::Uuid;
 
 use super::fatal;
-use super::source::Records;
+use super::source::RecordsByName;
 use crate::client::http::{Http, Request};
 use crate::client::path::Path;
 
-pub struct Target {
+pub struct ImportTarget {
     http: Http,
     protocol: Protocol,
     root: String,
 }
 
-impl Target {
-    pub fn new(http: Http, scope: &Scope) -> Target {
-        Target { http, protocol: scope.protocol, root: scope.root.clone() }
+impl ImportTarget {
+    pub fn new(http: Http, scope: &Scope) -> ImportTarget {
+        ImportTarget { http, protocol: scope.protocol, root: scope.root.clone() }
     }
 
     pub async fn status(&self) -> anyhow::Result<Status> {
@@ -56,10 +56,10 @@ impl Target {
         &self,
         scope: &Scope,
         mut after_page: impl AsyncFnMut() -> anyhow::Result<()>,
-    ) -> anyhow::Result<Records> {
+    ) -> anyhow::Result<RecordsByName> {
         let first = Path::new(format!("{}/records", self.route())).with("root", Some(&self.root));
         let mut next = first.clone();
-        let mut records = Records::new();
+        let mut records = RecordsByName::new();
         loop {
             let Page(page) = codec::decode(&self.send(Request::new(Method::GET, next.into())).await?)?;
             let Some((last, _)) = page.last() else { return Ok(records) };

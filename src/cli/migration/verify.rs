@@ -8,10 +8,10 @@ use quorate_state::state::migration::{Record, Scope};
 use quorate_state::state::zookeeper::Kind;
 use serde_json::{Value, json};
 
-use super::source::{Records, Source};
-use super::{Job, diff};
+use super::source::{ImportSource, RecordsByName};
+use super::{ImportJob, diff};
 
-pub struct Comparison {
+pub struct ImportComparison {
     /// The number of differences.
     all: usize,
     /// The same without the names that the source has changed during the comparison.
@@ -20,17 +20,17 @@ pub struct Comparison {
     pub json: Value,
 }
 
-impl<S: Source> Job<'_, S> {
+impl<S: ImportSource> ImportJob<'_, S> {
     pub(super) async fn verify(&mut self) -> anyhow::Result<()> {
         let scope = self.migration().await?.map_or_else(|| self.endpoint.scope.clone(), |migration| migration.scope);
-        let Comparison { all, lasting, json } = self.compare(&scope).await?;
+        let ImportComparison { all, lasting, json } = self.compare(&scope).await?;
         self.cx.print_json(&json)?;
         ensure!(all == 0, "{all} differences, of which {} come from changes during the comparison", all - lasting);
         Ok(())
     }
 
     /// Prints each difference as text.
-    pub(super) async fn compare(&mut self, scope: &Scope) -> anyhow::Result<Comparison> {
+    pub(super) async fn compare(&mut self, scope: &Scope) -> anyhow::Result<ImportComparison> {
         let snapshot = self.read_source().await?;
         for warning in &snapshot.warnings {
             writeln!(self.cx.err, "Warning: {warning}")?;
@@ -50,7 +50,11 @@ impl<S: Source> Job<'_, S> {
         let differences = diff::compare(scope, &snapshot.records, &copy);
         if differences.is_empty() {
             writeln!(self.cx.text_out(), "No difference in {} {}", copy.len(), S::RECORDS)?;
-            return Ok(Comparison { all: 0, lasting: 0, json: json!({ "Records": copy.len(), "Differences": [] }) });
+            return Ok(ImportComparison {
+                all: 0,
+                lasting: 0,
+                json: json!({ "Records": copy.len(), "Differences": [] }),
+            });
         }
         let changed = self.changed_since(snapshot.position).await?;
         let mut listed = Vec::new();
@@ -66,7 +70,7 @@ impl<S: Source> Job<'_, S> {
         }
         self.cx.text_out().flush()?;
         let lasting = differences.iter().filter(|difference| !changed.contains(difference.name)).count();
-        Ok(Comparison {
+        Ok(ImportComparison {
             all: differences.len(),
             lasting,
             json: json!({ "Records": copy.len(), "Differences": listed }),
@@ -90,7 +94,7 @@ impl<S: Source> Job<'_, S> {
         differences.iter().try_for_each(|difference| writeln!(self.cx.text_out(), "{difference}"))?;
         self.cx.text_out().flush()?;
         let document = |written: bool| {
-            let listed = Vec::from_iter(differences.iter().map(diff::Difference::json));
+            let listed = Vec::from_iter(differences.iter().map(diff::RecordDiff::json));
             json!({ "Differences": listed, "Written": written })
         };
         if self.cx.is_json() && !self.flags.overwrite_source {
@@ -120,7 +124,7 @@ impl<S: Source> Job<'_, S> {
     }
 
     /// The copy without its ephemeral nodes.
-    async fn read_lasting(&mut self, scope: &Scope) -> anyhow::Result<Records> {
+    async fn read_lasting(&mut self, scope: &Scope) -> anyhow::Result<RecordsByName> {
         let mut copy = self.read_copy(scope).await?;
         copy.retain(|_, record| !matches!(record, Record::Node(node) if matches!(node.kind, Kind::Ephemeral(_))));
         Ok(copy)

@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 use crate::api::autopilot::{Configuration, ServerState, State};
 use crate::api::duration::GoDuration;
 use crate::cli::argv::go_bool;
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 
 /// Manages autopilot, which gives healthy servers a Raft vote and removes dead servers
@@ -17,19 +17,19 @@ use crate::cli::http_flags::HttpFlags;
     quorate operator autopilot state\n  \
     quorate operator autopilot get-config\n  \
     quorate operator autopilot set-config -min-quorum=3 -server-stabilization-time=30s")]
-pub enum Autopilot {
+pub enum AutopilotCommand {
     /// Shows the autopilot settings
-    GetConfig(GetConfig),
+    GetConfig(AutopilotGetConfigArgs),
     /// Changes settings
-    SetConfig(SetConfig),
+    SetConfig(AutopilotSetConfigArgs),
     /// Shows the health of the servers
-    State(Show),
+    State(AutopilotStateArgs),
 }
 
 /// Shows the autopilot settings
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate operator autopilot get-config")]
-pub struct GetConfig {
+pub struct AutopilotGetConfigArgs {
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -39,7 +39,7 @@ pub struct GetConfig {
 #[command(after_help = "Examples:\n  \
     quorate operator autopilot set-config -cleanup-dead-servers=false\n  \
     quorate operator autopilot set-config -min-quorum=3 -server-stabilization-time=30s")]
-pub struct SetConfig {
+pub struct AutopilotSetConfigArgs {
     /// Remove dead servers automatically
     #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           value_parser = truth)]
@@ -65,7 +65,7 @@ pub struct SetConfig {
 #[command(after_help = "Examples:\n  \
     quorate operator autopilot state\n  \
     quorate operator autopilot state -format=json")]
-pub struct Show {
+pub struct AutopilotStateArgs {
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -74,13 +74,13 @@ pub(super) fn truth(text: &str) -> Result<bool, &'static str> {
     go_bool(text).ok_or("use true or false")
 }
 
-pub async fn run(cx: &mut Context, autopilot: Autopilot) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, autopilot: AutopilotCommand) -> anyhow::Result<ExitCode> {
     match autopilot {
-        Autopilot::GetConfig(get) => {
+        AutopilotCommand::GetConfig(get) => {
             let config = get.http.client(cx).await?.autopilot().await?;
             cx.print(&config, |out| write!(out, "{}", settings(&config)))?;
         }
-        Autopilot::SetConfig(set) => {
+        AutopilotCommand::SetConfig(set) => {
             let client = set.http.client(cx).await?;
             let wanted = |now: Configuration| Configuration {
                 cleanup_dead_servers: set.cleanup_dead_servers.unwrap_or(now.cleanup_dead_servers),
@@ -103,7 +103,7 @@ pub async fn run(cx: &mut Context, autopilot: Autopilot) -> anyhow::Result<ExitC
                 cx.print_json(&config)?;
             }
         }
-        Autopilot::State(show) => {
+        AutopilotCommand::State(show) => {
             let state = show.http.client(cx).await?.autopilot_state().await?;
             cx.print(&state, |out| write!(out, "{}", pretty(&state)))?;
         }

@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use super::autopilot::truth;
 use crate::api::cluster::{ClusterUpdate, WithAgreement};
 use crate::api::duration::GoDuration;
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::cli::table::columns;
 
@@ -16,17 +16,17 @@ use crate::cli::table::columns;
 #[command(after_help = "Examples:\n  \
     quorate operator cluster status\n  \
     quorate operator cluster set -enforce-agent-tokens=true")]
-pub enum Cluster {
+pub enum ClusterSubcommand {
     /// Shows the cluster version and the settings
-    Status(Status),
+    Status(ClusterStatusArgs),
     /// Changes settings
-    Set(Set),
+    Set(ClusterSetArgs),
 }
 
 /// Shows the cluster version (the feature level in use), the versions that the servers support, and the settings
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate operator cluster status")]
-pub struct Status {
+pub struct ClusterStatusArgs {
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -40,7 +40,7 @@ pub struct Status {
     quorate operator cluster set -lock-delay=0s                after a recovery or a rebuild, if no old holder runs\n  \
     quorate operator cluster set -await-restore=false          to begin empty, without a backup\n  \
     quorate operator cluster set -acl=off                      after removing acl.enabled on all servers")]
-pub struct Set {
+pub struct ClusterSetArgs {
     /// Require ACL tokens from agents that register their node, services and checks
     #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           value_parser = truth)]
@@ -62,9 +62,9 @@ pub struct Set {
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, cluster: Cluster) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, cluster: ClusterSubcommand) -> anyhow::Result<ExitCode> {
     match cluster {
-        Cluster::Status(Status { http }) => {
+        ClusterSubcommand::Status(ClusterStatusArgs { http }) => {
             let agreement = http.client(cx).await?.cluster_agreement(http.stale).await?;
             cx.print_json(&agreement)?;
             let WithAgreement { base: status, acl, setting_conflicts, await_restore, .. } = agreement;
@@ -87,7 +87,14 @@ pub async fn run(cx: &mut Context, cluster: Cluster) -> anyhow::Result<ExitCode>
                 writeln!(out, "\nThe servers differ in {conflict}")?;
             }
         }
-        Cluster::Set(Set { enforce_agent_tokens, lock_delay, quota_bytes, acl, await_restore, http }) => {
+        ClusterSubcommand::Set(ClusterSetArgs {
+            enforce_agent_tokens,
+            lock_delay,
+            quota_bytes,
+            acl,
+            await_restore,
+            http,
+        }) => {
             let mut update = ClusterUpdate::default();
             (update.enforce_agent_tokens, update.lock_delay) = (enforce_agent_tokens, lock_delay);
             (update.quota_bytes, update.acl) = (quota_bytes, acl);

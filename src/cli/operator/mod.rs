@@ -12,28 +12,28 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 
 use crate::api::operator::{RaftConfiguration, RaftServer};
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::cli::table::columns;
 use crate::client::operator::Peer;
 
 /// Manages the servers of the cluster
 #[derive(Subcommand)]
-pub enum Operator {
+pub enum OperatorCommand {
     /// Lists and changes the servers that take part in Raft consensus
     #[command(subcommand)]
-    Raft(Raft),
+    Raft(RaftSubcommand),
     /// Manages autopilot, which gives healthy servers a Raft vote and removes dead servers
     #[command(subcommand)]
-    Autopilot(autopilot::Autopilot),
+    Autopilot(autopilot::AutopilotCommand),
     /// Shows the cluster version (the feature level in use), and changes cluster-wide settings
     #[command(subcommand)]
-    Cluster(cluster::Cluster),
-    DeclareSuccessor(successor::DeclareSuccessor),
-    Unfollow(successor::Unfollow),
+    Cluster(cluster::ClusterSubcommand),
+    DeclareSuccessor(successor::DeclareSuccessorArgs),
+    Unfollow(successor::UnfollowArgs),
     /// Counts services and nodes
     #[command(subcommand)]
-    Usage(usage::Usage),
+    Usage(usage::UsageCommand),
 }
 
 /// Lists and changes the servers that take part in Raft consensus
@@ -42,20 +42,20 @@ pub enum Operator {
     quorate operator raft list-peers\n  \
     quorate operator raft remove-peer -id=9d1b2f0c-...    removes a server that is gone for good\n  \
     quorate operator raft transfer-leader                 before you stop the leader's machine")]
-pub enum Raft {
+pub enum RaftSubcommand {
     /// Lists the servers
-    ListPeers(ListPeers),
+    ListPeers(ListPeersArgs),
     /// Removes a server
-    RemovePeer(RemovePeer),
+    RemovePeer(RemovePeerArgs),
     /// Makes another server the leader
-    TransferLeader(TransferLeader),
+    TransferLeader(TransferLeaderArgs),
     /// Recovers a cluster that has permanently lost its quorum (a majority of the servers)
-    Recover(recover::Recover),
+    Recover(recover::RaftRecoverArgs),
 }
 
 /// Lists the servers
 #[derive(Args)]
-pub struct ListPeers {
+pub struct ListPeersArgs {
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -63,7 +63,7 @@ pub struct ListPeers {
 /// Removes a server
 #[derive(Args)]
 #[group(id = "peer", required = true, multiple = false, args = ["id", "address"])]
-pub struct RemovePeer {
+pub struct RemovePeerArgs {
     /// The id of the server
     #[arg(long)]
     id: Option<String>,
@@ -76,7 +76,7 @@ pub struct RemovePeer {
 
 /// Makes another server the leader
 #[derive(Args)]
-pub struct TransferLeader {
+pub struct TransferLeaderArgs {
     /// The id of the new leader [default: the server with the most complete log]
     #[arg(long)]
     id: Option<String>,
@@ -84,24 +84,26 @@ pub struct TransferLeader {
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, operator: Operator) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, operator: OperatorCommand) -> anyhow::Result<ExitCode> {
     let raft = match operator {
-        Operator::Raft(raft) => raft,
-        Operator::Autopilot(autopilot) => return autopilot::run(cx, autopilot).await,
-        Operator::Cluster(cluster) => return cluster::run(cx, cluster).await,
-        Operator::DeclareSuccessor(declare) => {
+        OperatorCommand::Raft(raft) => raft,
+        OperatorCommand::Autopilot(autopilot) => return autopilot::run(cx, autopilot).await,
+        OperatorCommand::Cluster(cluster) => return cluster::run(cx, cluster).await,
+        OperatorCommand::DeclareSuccessor(declare) => {
             return successor::declare(cx, declare).await.map(|()| ExitCode::SUCCESS);
         }
-        Operator::Unfollow(unfollow) => return successor::unfollow(cx, unfollow).await.map(|()| ExitCode::SUCCESS),
-        Operator::Usage(usage) => return usage::run(cx, usage).await,
+        OperatorCommand::Unfollow(unfollow) => {
+            return successor::unfollow(cx, unfollow).await.map(|()| ExitCode::SUCCESS);
+        }
+        OperatorCommand::Usage(usage) => return usage::run(cx, usage).await,
     };
     match raft {
-        Raft::ListPeers(list) => {
+        RaftSubcommand::ListPeers(list) => {
             let client = list.http.client(cx).await?;
             let configuration = client.raft_configuration(list.http.stale).await?;
             cx.print(&configuration, |out| write!(out, "{}", table(&configuration)))?;
         }
-        Raft::RemovePeer(remove) => {
+        RaftSubcommand::RemovePeer(remove) => {
             let client = remove.http.client(cx).await?;
             let (peer, data, said) = match (remove.id, remove.address) {
                 (Some(id), _) => (Peer::Id(id.clone()), json!({ "ID": id }), format!("id {id:?}")),
@@ -113,8 +115,8 @@ pub async fn run(cx: &mut Context, operator: Operator) -> anyhow::Result<ExitCod
             client.raft_remove_peer(&peer).await?;
             cx.print(&data, |out| writeln!(out, "Removed peer with {said}"))?;
         }
-        Raft::Recover(recover) => recover::run(cx, recover).await?,
-        Raft::TransferLeader(transfer) => {
+        RaftSubcommand::Recover(recover) => recover::run(cx, recover).await?,
+        RaftSubcommand::TransferLeader(transfer) => {
             let client = transfer.http.client(cx).await?;
             client.raft_transfer_leader(transfer.id.as_deref()).await?;
             cx.print(&json!({ "Success": true }), |out| writeln!(out, "Success"))?;

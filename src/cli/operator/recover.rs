@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::api::duration::GoDuration;
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::table::columns;
 use crate::world::real::owner::other_owner;
 use crate::world::real::process::create_private_files;
@@ -26,7 +26,7 @@ use quorate_node::node::OfflineDataDirectory;
     quorate operator raft recover -data-dir=/var/lib/quorate -keep=s1          s1 is the only survivor\n  \
     quorate operator raft recover -data-dir=/var/lib/quorate -keep=s1,s2,s3    the newest of three copies wins"
 )]
-pub struct Recover {
+pub struct RaftRecoverArgs {
     /// The data directory of the stopped server
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
@@ -48,7 +48,7 @@ pub(super) fn require_owner(data_dir: &Path, part: &Path) -> anyhow::Result<()> 
     Ok(())
 }
 
-pub async fn run(cx: &mut Context, Recover { data_dir, keep }: Recover) -> anyhow::Result<()> {
+pub async fn run(cx: &mut CliContext, RaftRecoverArgs { data_dir, keep }: RaftRecoverArgs) -> anyhow::Result<()> {
     require_owner(&data_dir, &data_dir.join("raft"))?;
     writeln!(cx.err, "Reading {} ...", data_dir.display())?;
     let offline = OfflineDataDirectory::open(&cx.world, &data_dir).await?;

@@ -12,7 +12,7 @@ use serde_json::json;
 use uuid::Uuid;
 
 use super::recover::require_owner;
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::cli::status::text::{clean, counted};
 use crate::client::http::Request;
@@ -35,7 +35,7 @@ const PATH: &str = "/v1/operator/successor";
 #[command(after_help = "Examples:\n  \
     quorate operator declare-successor -dry-run\n  \
     quorate operator declare-successor")]
-pub struct DeclareSuccessor {
+pub struct DeclareSuccessorArgs {
     /// Change nothing: show who would follow, and what would be lost
     #[arg(long)]
     dry_run: bool,
@@ -55,7 +55,7 @@ pub struct DeclareSuccessor {
 #[command(after_help = "Examples:\n  \
     quorate operator unfollow dc1                           in dc2, which has followed a drill of dc1\n  \
     quorate operator unfollow -data-dir=/var/lib/quorate    on a client agent, while it is stopped")]
-pub struct Unfollow {
+pub struct UnfollowArgs {
     /// The other datacenter, whose fork this one has followed
     #[arg(value_name = "DATACENTER")]
     name: Option<String>,
@@ -69,8 +69,8 @@ pub struct Unfollow {
     http: HttpFlags,
 }
 
-pub async fn declare(cx: &mut Context, command: DeclareSuccessor) -> anyhow::Result<()> {
-    let DeclareSuccessor { dry_run, rolled_back, http } = command;
+pub async fn declare(cx: &mut CliContext, command: DeclareSuccessorArgs) -> anyhow::Result<()> {
+    let DeclareSuccessorArgs { dry_run, rolled_back, http } = command;
     let (method, path) = match (dry_run, rolled_back) {
         (true, _) => (Method::GET, PATH.into()),
         (false, true) => (Method::PUT, format!("{PATH}?rolled-back")),
@@ -135,7 +135,10 @@ that TTL with quorate operator cluster set -lock-delay."
     )
 }
 
-pub async fn unfollow(cx: &mut Context, Unfollow { name, data_dir, from_clone, http }: Unfollow) -> anyhow::Result<()> {
+pub async fn unfollow(
+    cx: &mut CliContext,
+    UnfollowArgs { name, data_dir, from_clone, http }: UnfollowArgs,
+) -> anyhow::Result<()> {
     if let Some(dir) = data_dir {
         require_owner(&dir, &dir.join("node-id"))?;
         let cluster = if from_clone {
@@ -154,7 +157,12 @@ pub async fn unfollow(cx: &mut Context, Unfollow { name, data_dir, from_clone, h
     })
 }
 
-async fn send<T: DeserializeOwned>(cx: &Context, flags: &HttpFlags, method: Method, path: String) -> anyhow::Result<T> {
+async fn send<T: DeserializeOwned>(
+    cx: &CliContext,
+    flags: &HttpFlags,
+    method: Method,
+    path: String,
+) -> anyhow::Result<T> {
     let client = flags.client(cx).await?;
     let reply = client.send(Request::new(method, path)).await?;
     if !reply.status.is_success() {

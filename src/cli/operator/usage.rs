@@ -7,15 +7,15 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand};
 
 use crate::api::operator::{Counts, Usage as UsageReport};
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 
 /// Counts services and nodes
 #[derive(Subcommand)]
 #[command(after_help = "Examples:\n  quorate operator usage instances")]
-pub enum Usage {
+pub enum UsageCommand {
     /// Counts services, their instances, and nodes
-    Instances(Instances),
+    Instances(UsageInstancesArgs),
 }
 
 /// Counts services, their instances, and nodes
@@ -23,7 +23,7 @@ pub enum Usage {
 #[command(after_help = "Examples:\n  \
     quorate operator usage instances\n  \
     quorate operator usage instances -billable")]
-pub struct Instances {
+pub struct UsageInstancesArgs {
     /// Only instances outside a service mesh
     #[arg(long, conflicts_with = "connect")]
     billable: bool,
@@ -37,8 +37,8 @@ pub struct Instances {
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, usage: Usage) -> anyhow::Result<ExitCode> {
-    let Usage::Instances(asked) = usage;
+pub async fn run(cx: &mut CliContext, usage: UsageCommand) -> anyhow::Result<ExitCode> {
+    let UsageCommand::Instances(asked) = usage;
     let http = asked.http.client(cx).await?;
     let mut report = http.usage().await?;
     if asked.all_datacenters {

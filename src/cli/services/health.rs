@@ -10,9 +10,9 @@ use serde_json::json;
 
 use super::health_of;
 use crate::api::catalog::{Check, ServiceEntry};
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
-use crate::cli::status::text::{Level, aligned, clean, clip, counted};
+use crate::cli::status::text::{HealthLevel, aligned, clean, clip, counted};
 use crate::client::address::Address;
 use crate::client::catalog::Filter;
 use crate::client::http::Http;
@@ -20,8 +20,12 @@ use crate::client::kv::ReadOptions;
 use crate::limits;
 
 /// The statuses in the order of the list.
-const STATUSES: [(&str, Level); 4] =
-    [("critical", Level::Error), ("warning", Level::Warning), ("maintenance", Level::Warning), ("passing", Level::Ok)];
+const STATUSES: [(&str, HealthLevel); 4] = [
+    ("critical", HealthLevel::Error),
+    ("warning", HealthLevel::Warning),
+    ("maintenance", HealthLevel::Warning),
+    ("passing", HealthLevel::Ok),
+];
 
 /// Lists the instances on all hosts, the failing ones first
 ///
@@ -32,7 +36,7 @@ const STATUSES: [(&str, Level); 4] =
     quorate services health\n  \
     quorate services health web\n  \
     quorate services health -stale web    works without a leader")]
-pub struct Health {
+pub struct ServicesHealthArgs {
     /// The name of a service [default: all services]
     name: Option<String>,
     #[command(flatten)]
@@ -41,7 +45,7 @@ pub struct Health {
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Instance {
+struct InstanceHealthRow {
     status: &'static str,
     service: String,
     #[serde(rename = "ID")]
@@ -64,9 +68,9 @@ fn without_definitions<S: Serializer>(checks: &[Check], serializer: S) -> Result
     }))
 }
 
-impl Instance {
-    fn of(ServiceEntry { node, service, checks }: ServiceEntry) -> Instance {
-        Instance {
+impl InstanceHealthRow {
+    fn of(ServiceEntry { node, service, checks }: ServiceEntry) -> InstanceHealthRow {
+        InstanceHealthRow {
             status: health_of(&Vec::from_iter(&checks)),
             service: service.service,
             id: service.id,
@@ -92,7 +96,7 @@ impl Instance {
     }
 }
 
-pub async fn run(cx: &mut Context, health: Health) -> anyhow::Result<()> {
+pub async fn run(cx: &mut CliContext, health: ServicesHealthArgs) -> anyhow::Result<()> {
     // Only a client without a token warns that results may be hidden.
     let token = health.http.token(cx).await?.filter(|token| !token.is_empty());
     let (client, options) = (health.http.client_with(cx, token.as_deref()).await?, health.http.read_options());
@@ -117,19 +121,23 @@ pub async fn run(cx: &mut Context, health: Health) -> anyhow::Result<()> {
 }
 
 /// Reads these services one after the other, on one connection. Also returns whether the server always knew a leader.
-async fn read(client: Http, names: &[String], options: &ReadOptions) -> crate::error::Result<(Vec<Instance>, bool)> {
+async fn read(
+    client: Http,
+    names: &[String],
+    options: &ReadOptions,
+) -> crate::error::Result<(Vec<InstanceHealthRow>, bool)> {
     let (mut instances, mut has_leader) = (Vec::new(), true);
     for name in names {
         let response = client.health_instances(name, &Filter::default(), options).await?;
         has_leader &= response.known_leader;
-        instances.extend(response.data.into_iter().map(Instance::of));
+        instances.extend(response.data.into_iter().map(InstanceHealthRow::of));
     }
     Ok((instances, has_leader))
 }
 
-fn print(out: &mut dyn Write, instances: &[Instance], has_colours: bool) -> io::Result<()> {
+fn print(out: &mut dyn Write, instances: &[InstanceHealthRow], has_colours: bool) -> io::Result<()> {
     let head = ["Health", "Service", "ID", "Node", "Address"].map(String::from);
-    let lines = aligned(&Vec::from_iter(std::iter::once(head).chain(instances.iter().map(Instance::row))));
+    let lines = aligned(&Vec::from_iter(std::iter::once(head).chain(instances.iter().map(InstanceHealthRow::row))));
     writeln!(out, "{}", lines[0])?;
     for (instance, line) in instances.iter().zip(&lines[1..]) {
         let (status, rest) = line.split_at(instance.status.len());

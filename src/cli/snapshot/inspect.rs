@@ -8,8 +8,8 @@ use quorate_state::import::{DecodedBackup, ImportReport};
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::Source;
-use crate::cli::context::Context;
+use super::BackupFileArgs;
+use crate::cli::context::CliContext;
 use crate::cli::table::columns;
 
 /// Shows the content of a backup
@@ -20,7 +20,7 @@ use crate::cli::table::columns;
     quorate snapshot inspect backup.snap\n  \
     quorate snapshot inspect -kvdetails -kvdepth=3 -kvfilter=web/ backup.snap\n  \
     quorate snapshot inspect -format=json backup.snap")]
-pub struct Inspect {
+pub struct SnapshotInspectArgs {
     /// Show the size of the keys
     #[arg(long)]
     kvdetails: bool,
@@ -31,19 +31,19 @@ pub struct Inspect {
     #[arg(long, value_name = "PREFIX", default_value = "", hide_default_value = true, requires = "kvdetails")]
     kvfilter: String,
     #[command(flatten)]
-    source: Source,
+    source: BackupFileArgs,
 }
 
 /// The output, with Consul's names where they exist.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Inspection {
-    meta: Description,
-    stats: Vec<Kind>,
+    meta: SnapshotMetaJson,
+    stats: Vec<SizeByKind>,
     total_size: u64,
     /// `null` without -kvdetails, as in Consul.
     #[serde(rename = "StatsKV")]
-    keys: Option<Vec<Kind>>,
+    keys: Option<Vec<SizeByKind>>,
     #[serde(rename = "TotalSizeKV")]
     keys_size: u64,
     /// Only for a snapshot of Consul.
@@ -53,7 +53,7 @@ struct Inspection {
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Description {
+struct SnapshotMetaJson {
     #[serde(rename = "ID")]
     id: String,
     size: u64,
@@ -67,13 +67,13 @@ struct Description {
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Kind {
+struct SizeByKind {
     name: String,
     sum: u64,
     count: u64,
 }
 
-pub async fn run(cx: &mut Context, inspect: Inspect) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, inspect: SnapshotInspectArgs) -> anyhow::Result<ExitCode> {
     let summary = inspect.kvdetails.then(|| BackupSummary::with_keys(&inspect.kvfilter, inspect.kvdepth));
     let mut input = inspect.source.open(cx).await?;
     let inspection =
@@ -91,7 +91,7 @@ fn to_inspection(DecodedBackup { archive, summary, report, .. }: DecodedBackup) 
     let (kinds, keys) = summary.into_shares();
     let size = |shares: &[DataKindSize]| shares.iter().map(|share| share.size).sum();
     Inspection {
-        meta: Description {
+        meta: SnapshotMetaJson {
             id: meta.id.clone(),
             size: meta.size,
             index: meta.index,
@@ -103,20 +103,20 @@ fn to_inspection(DecodedBackup { archive, summary, report, .. }: DecodedBackup) 
         },
         import: report,
         total_size: size(&kinds),
-        stats: kinds.into_iter().map(Kind::from).collect(),
+        stats: kinds.into_iter().map(SizeByKind::from).collect(),
         keys_size: keys.as_deref().map_or(0, size),
-        keys: keys.map(|keys| keys.into_iter().map(Kind::from).collect()),
+        keys: keys.map(|keys| keys.into_iter().map(SizeByKind::from).collect()),
     }
 }
 
-impl From<DataKindSize> for Kind {
-    fn from(DataKindSize { name, count, size }: DataKindSize) -> Kind {
-        Kind { name, sum: size, count }
+impl From<DataKindSize> for SizeByKind {
+    fn from(DataKindSize { name, count, size }: DataKindSize) -> SizeByKind {
+        SizeByKind { name, sum: size, count }
     }
 }
 
 fn pretty(inspection: &Inspection) -> String {
-    let Description { id, size, index, term, version, cluster, revision, epoch } = &inspection.meta;
+    let SnapshotMetaJson { id, size, index, term, version, cluster, revision, epoch } = &inspection.meta;
     let line = |name: &str, value: &dyn ToString| vec![name.to_string(), value.to_string()];
     let mut text = columns(&[
         line("ID", id),
@@ -136,9 +136,9 @@ fn pretty(inspection: &Inspection) -> String {
     text
 }
 
-fn table(title: &str, kinds: &[Kind], total: u64) -> String {
+fn table(title: &str, kinds: &[SizeByKind], total: u64) -> String {
     let rule = || vec!["----".to_string(); 3];
-    let row = |kind: &Kind| vec![kind.name.clone(), kind.count.to_string(), human(kind.sum)];
+    let row = |kind: &SizeByKind| vec![kind.name.clone(), kind.count.to_string(), human(kind.sum)];
     let mut rows = vec![vec![title.to_string(), "Count".into(), "Size".into()], rule()];
     rows.extend(kinds.iter().map(row));
     let count: u64 = kinds.iter().map(|kind| kind.count).sum();
@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn tables_are_aligned_and_add_up() {
-        let kind = |name: &str, count, sum| Kind { name: name.into(), count, sum };
+        let kind = |name: &str, count, sum| SizeByKind { name: name.into(), count, sum };
         let text = table("Type", &[kind("KVS", 120, 5_000_000), kind("Tombstone", 1, 900)], 5_000_900);
         assert_eq!(
             text,

@@ -21,7 +21,7 @@ use quorate_agent::backup::reading::{AgeIdentityFile, BackupReader};
 use quorate_state::archive::BackupReadPurpose;
 use quorate_state::import::DecodedBackup;
 
-use super::context::Context;
+use super::context::CliContext;
 use crate::limits;
 
 /// Between two pictures of the spinner.
@@ -36,29 +36,29 @@ const TICK: Duration = Duration::from_millis(100);
     quorate snapshot save backup.snap\n  \
     quorate snapshot inspect backup.snap\n  \
     quorate snapshot restore backup.snap")]
-pub enum Snapshot {
+pub enum SnapshotCommand {
     /// Shows the content of a backup
-    Inspect(inspect::Inspect),
+    Inspect(inspect::SnapshotInspectArgs),
     /// Replaces the content of the cluster with a backup
-    Restore(restore::Restore),
+    Restore(restore::SnapshotRestoreArgs),
     /// Saves a backup to a file
-    Save(save::Save),
+    Save(save::SnapshotSaveArgs),
     /// Compares the cluster with a backup
-    Verify(verify::Verify),
+    Verify(verify::SnapshotVerifyArgs),
 }
 
-pub async fn run(cx: &mut Context, snapshot: Snapshot) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, snapshot: SnapshotCommand) -> anyhow::Result<ExitCode> {
     match snapshot {
-        Snapshot::Inspect(inspect) => inspect::run(cx, inspect).await,
-        Snapshot::Restore(restore) => restore::run(cx, restore).await,
-        Snapshot::Save(save) => save::run(cx, save).await,
-        Snapshot::Verify(verify) => Box::pin(verify::run(cx, verify)).await,
+        SnapshotCommand::Inspect(inspect) => inspect::run(cx, inspect).await,
+        SnapshotCommand::Restore(restore) => restore::run(cx, restore).await,
+        SnapshotCommand::Save(save) => save::run(cx, save).await,
+        SnapshotCommand::Verify(verify) => Box::pin(verify::run(cx, verify)).await,
     }
 }
 
 /// The arguments of every command that reads a backup.
 #[derive(Args)]
-struct Source {
+struct BackupFileArgs {
     /// The file with the secret key for an encrypted backup, from age-keygen
     #[arg(long, value_name = "FILE")]
     identity: Option<PathBuf>,
@@ -66,23 +66,23 @@ struct Source {
     file: PathBuf,
 }
 
-impl Source {
-    async fn open(&self, cx: &Context) -> anyhow::Result<Input<'_>> {
-        Input::open(cx, &self.file, self.identity.as_deref()).await
+impl BackupFileArgs {
+    async fn open(&self, cx: &CliContext) -> anyhow::Result<BackupInput<'_>> {
+        BackupInput::open(cx, &self.file, self.identity.as_deref()).await
     }
 }
 
 /// A file that a user has named.
-struct Input<'a> {
+struct BackupInput<'a> {
     path: &'a Path,
     reader: BackupReader,
 }
 
-impl<'a> Input<'a> {
-    async fn open(cx: &Context, path: &'a Path, identity: Option<&Path>) -> anyhow::Result<Input<'a>> {
+impl<'a> BackupInput<'a> {
+    async fn open(cx: &CliContext, path: &'a Path, identity: Option<&Path>) -> anyhow::Result<BackupInput<'a>> {
         let opening =
             Box::pin(BackupReader::open(&cx.world, path, AgeIdentityFile { file: identity, option: "-identity" }));
-        Ok(Input { path, reader: opening.await.with_context(|| format!("cannot read {}", path.display()))? })
+        Ok(BackupInput { path, reader: opening.await.with_context(|| format!("cannot read {}", path.display()))? })
     }
 
     async fn rewind(&mut self) -> anyhow::Result<()> {
@@ -96,7 +96,7 @@ impl<'a> Input<'a> {
     /// Reads and checks a backup or a snapshot of Consul. `visit` gets each piece of the file.
     async fn check(
         &mut self,
-        cx: &Context,
+        cx: &CliContext,
         purpose: BackupReadPurpose,
         mut visit: impl FnMut(Bytes) -> crate::error::Result<()>,
     ) -> anyhow::Result<DecodedBackup> {
@@ -111,20 +111,25 @@ impl<'a> Input<'a> {
 }
 
 /// A bar for the bytes of a file, whose size may be unknown.
-fn progress(cx: &Context, verb: &str, size: Option<u64>) -> anyhow::Result<ProgressBar> {
+fn progress(cx: &CliContext, verb: &str, size: Option<u64>) -> anyhow::Result<ProgressBar> {
     let rest = if size.is_some() { "{wide_bar} {bytes}/{total_bytes}" } else { "{bytes}" };
     bar(cx, size, &format!("{verb} {rest}"))
 }
 
 /// Shows the work on a file of this size, unless it is small. It disappears when it is dropped.
-fn bar(cx: &Context, size: Option<u64>, template: &str) -> anyhow::Result<ProgressBar> {
+fn bar(cx: &CliContext, size: Option<u64>, template: &str) -> anyhow::Result<ProgressBar> {
     let is_shown = cx.watched && size.is_none_or(|size| size >= limits::MIB as u64);
     let bar = if is_shown { ProgressBar::new(size.unwrap_or_default()) } else { ProgressBar::hidden() };
     Ok(bar.with_style(ProgressStyle::with_template(template)?).with_finish(ProgressFinish::AndClear))
 }
 
 /// Shows a spinner while the servers work.
-async fn waiting<T>(cx: &Context, text: &str, size: Option<u64>, work: impl Future<Output = T>) -> anyhow::Result<T> {
+async fn waiting<T>(
+    cx: &CliContext,
+    text: &str,
+    size: Option<u64>,
+    work: impl Future<Output = T>,
+) -> anyhow::Result<T> {
     let (bar, mut work) = (bar(cx, size, &format!("{{spinner}} {text} ({{elapsed}})"))?, pin!(work));
     loop {
         match cx.world.timeout(TICK, &mut work).await {

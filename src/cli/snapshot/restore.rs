@@ -10,8 +10,8 @@ use quorate_client::snapshot::reported::ReportedUpload;
 use quorate_state::archive::{BackupReadPurpose, RestoreCapacity};
 use serde_json::json;
 
-use super::Source;
-use crate::cli::context::Context;
+use super::BackupFileArgs;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 
 /// Replaces the content of the cluster with a backup
@@ -34,7 +34,7 @@ use crate::cli::http_flags::HttpFlags;
     quorate snapshot restore backup.snap\n  \
     quorate snapshot restore -identity=key.txt backup.snap.age\n  \
     quorate snapshot restore -http-addr=10.0.0.2:8500 backup.snap")]
-pub struct Restore {
+pub struct SnapshotRestoreArgs {
     /// Change nothing: check the file, and show the cluster and what a restore would replace and end
     #[arg(long)]
     dry_run: bool,
@@ -48,12 +48,12 @@ pub struct Restore {
     #[arg(long)]
     keep_token: bool,
     #[command(flatten)]
-    source: Source,
+    source: BackupFileArgs,
     #[command(flatten)]
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, restore: Restore) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, restore: SnapshotRestoreArgs) -> anyhow::Result<ExitCode> {
     if restore.dry_run {
         return Box::pin(dry_run::run(cx, &restore)).await.map(|()| ExitCode::SUCCESS);
     }
@@ -103,7 +103,7 @@ pub async fn run(cx: &mut Context, restore: Restore) -> anyhow::Result<ExitCode>
     Ok(ExitCode::SUCCESS)
 }
 
-fn warn_of_tokens(cx: &mut Context, report: &RestoreReport) -> std::io::Result<()> {
+fn warn_of_tokens(cx: &mut CliContext, report: &RestoreReport) -> std::io::Result<()> {
     if report.access_kept {
         writeln!(
             cx.err,

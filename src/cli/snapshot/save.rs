@@ -10,8 +10,8 @@ use quorate_agent::config::recipients::Recipients;
 use quorate_state::archive::{BackupMeta, BackupReadPurpose};
 use serde_json::json;
 
-use super::Input;
-use crate::cli::context::Context;
+use super::BackupInput;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::http::Http;
 use crate::client::snapshot::Download;
@@ -28,7 +28,7 @@ use crate::world::{FileType, OpenMode};
     quorate snapshot save -append-filename=version,dc backup.snap    to backup-VERSION-DC.snap\n  \
     quorate snapshot save -recipient=age1... backup.snap.age         encrypted\n  \
     quorate snapshot save -stale backup.snap                         works even without a leader")]
-pub struct Save {
+pub struct SnapshotSaveArgs {
     /// Add these details to the file name, before the extension
     #[arg(long, value_name = "FACTS", value_delimiter = ',')]
     append_filename: Vec<NamePart>,
@@ -52,7 +52,7 @@ enum NamePart {
     Dc,
 }
 
-pub async fn run(cx: &mut Context, save: Save) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, save: SnapshotSaveArgs) -> anyhow::Result<ExitCode> {
     let recipients = (!save.recipient.is_empty()).then(|| Recipients::parse(&save.recipient));
     let recipients = recipients.transpose().context("-recipient")?;
     let check_plain = |is_expected: bool, reason: &str| {
@@ -78,7 +78,7 @@ pub async fn run(cx: &mut Context, save: Save) -> anyhow::Result<ExitCode> {
 }
 
 /// The path of the file.
-async fn destination(save: &Save, client: &Http) -> anyhow::Result<PathBuf> {
+async fn destination(save: &SnapshotSaveArgs, client: &Http) -> anyhow::Result<PathBuf> {
     if save.file.file_name().is_none() {
         bail!("{} is not a file name", save.file.display());
     }
@@ -96,7 +96,7 @@ async fn destination(save: &Save, client: &Http) -> anyhow::Result<PathBuf> {
 }
 
 /// A rename would replace a pipe or a device, and not write to it.
-async fn check_replaceable(cx: &Context, path: &Path) -> anyhow::Result<()> {
+async fn check_replaceable(cx: &CliContext, path: &Path) -> anyhow::Result<()> {
     let disk = &cx.world.disk;
     let is_other = async |path: &Path| disk.file_type(path).await.is_ok_and(|file_type| file_type == FileType::Other);
     // `/dev/stdout` is a link, too, and can lead to a file. A link to a pipe without a name has no canonical path.
@@ -127,7 +127,7 @@ fn extended(path: &Path, parts: &[String]) -> PathBuf {
 
 /// Writes a backup, checks it, and renames it.
 async fn write_backup(
-    cx: &Context,
+    cx: &CliContext,
     path: &Path,
     download: Download,
     recipients: Option<&Recipients>,
@@ -164,9 +164,9 @@ fn is_temporary(name: &str, prefix: &str) -> bool {
     name.strip_prefix(prefix).is_some_and(|rest| rest.is_empty() || rest.strip_prefix('-').is_some_and(is_number))
 }
 
-async fn read_back(cx: &Context, path: &Path, receipt: Option<EncryptionReceipt>) -> anyhow::Result<BackupMeta> {
+async fn read_back(cx: &CliContext, path: &Path, receipt: Option<EncryptionReceipt>) -> anyhow::Result<BackupMeta> {
     let Some(receipt) = receipt else {
-        return Ok(Input::open(cx, path, None)
+        return Ok(BackupInput::open(cx, path, None)
             .await?
             .check(cx, BackupReadPurpose::Verify, |_| Ok(()))
             .await?
@@ -183,7 +183,7 @@ async fn read_back(cx: &Context, path: &Path, receipt: Option<EncryptionReceipt>
 
 /// Writes a new file. Only an encrypted one has a receipt.
 async fn write(
-    cx: &Context,
+    cx: &CliContext,
     path: &Path,
     mut download: Download,
     recipients: Option<&Recipients>,

@@ -9,8 +9,8 @@ use quorate_state::import::DecodedBackup;
 use quorate_state::state::{Difference, Mismatch};
 use serde_json::json;
 
-use super::Source;
-use crate::cli::context::Context;
+use super::BackupFileArgs;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 
 /// The exit code if there are differences. An error has 1.
@@ -26,14 +26,14 @@ const DIFFERENT: u8 = 2;
 /// cluster's data in memory.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate snapshot verify consul.snap")]
-pub struct Verify {
+pub struct SnapshotVerifyArgs {
     #[command(flatten)]
-    source: Source,
+    source: BackupFileArgs,
     #[command(flatten)]
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, verify: Verify) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, verify: SnapshotVerifyArgs) -> anyhow::Result<ExitCode> {
     let client = verify.http.client(cx).await?;
     let mut input = verify.source.open(cx).await?;
     let DecodedBackup { archive, report, .. } = input.check(cx, BackupReadPurpose::Load, |_| Ok(())).await?;

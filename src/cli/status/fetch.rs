@@ -20,21 +20,21 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::Instant;
 
-pub struct Readings {
+pub struct StatusReadings {
     /// Empty if there is no leader.
-    pub leader: Result<Reading<String>>,
-    pub voters: Result<Reading<Vec<String>>>,
-    pub servers: Result<Reading<Health>>,
+    pub leader: Result<StatusReading<String>>,
+    pub voters: Result<StatusReading<Vec<String>>>,
+    pub servers: Result<StatusReading<Health>>,
     /// How many of the servers never vote.
     pub read_replicas: usize,
-    pub members: Result<Reading<Vec<Member>>>,
-    pub services: Result<Reading<FailingServices>>,
-    pub cluster: Result<Reading<WithAgreement<ClusterStatus>>>,
-    pub diagnosis: Result<Reading<Diagnosis>>,
-    pub federation: Result<Reading<Federation>>,
+    pub members: Result<StatusReading<Vec<Member>>>,
+    pub services: Result<StatusReading<FailingServices>>,
+    pub cluster: Result<StatusReading<WithAgreement<ClusterStatus>>>,
+    pub diagnosis: Result<StatusReading<Diagnosis>>,
+    pub federation: Result<StatusReading<Federation>>,
 }
 
-pub struct Reading<T> {
+pub struct StatusReading<T> {
     pub data: T,
     /// Why the data may not be the whole truth.
     pub doubt: Option<&'static str>,
@@ -47,19 +47,19 @@ pub struct FailingServices {
     /// With the passing ones.
     pub total: usize,
     pub failing: usize,
-    pub rows: Vec<Service>,
+    pub rows: Vec<FailingService>,
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Service {
+pub struct FailingService {
     pub name: String,
-    pub instances: Instances,
+    pub instances: InstanceCounts,
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Instances {
+pub struct InstanceCounts {
     pub passing: usize,
     pub warning: usize,
     pub critical: usize,
@@ -69,7 +69,7 @@ pub struct Instances {
 ///
 /// # Errors
 /// If the agent does not respond at all.
-pub async fn read_all(http: &Http) -> Result<Readings> {
+pub async fn read_all(http: &Http) -> Result<StatusReadings> {
     let deadline = http.world().clock.now() + limits::STATUS_WAIT;
     let of_leader = async {
         let leader = Box::pin(read::<String>(http, "/v1/status/leader", deadline)).await;
@@ -107,10 +107,10 @@ pub async fn read_all(http: &Http) -> Result<Readings> {
     {
         return Err(error.clone());
     }
-    Ok(Readings { leader, voters, servers, read_replicas, members, services, cluster, diagnosis, federation })
+    Ok(StatusReadings { leader, voters, servers, read_replicas, members, services, cluster, diagnosis, federation })
 }
 
-async fn read<T: DeserializeOwned>(http: &Http, path: &str, deadline: Instant) -> Result<Reading<T>> {
+async fn read<T: DeserializeOwned>(http: &Http, path: &str, deadline: Instant) -> Result<StatusReading<T>> {
     let hidden = Arc::<HiddenResults>::default();
     let (client, world) = (http.another().noting_hidden(hidden.clone()), http.world());
     let mut request = Request::new(Method::GET, path.into());
@@ -133,7 +133,7 @@ async fn read<T: DeserializeOwned>(http: &Http, path: &str, deadline: Instant) -
         (hidden.are_possible(), "without a token, others may be hidden"),
         (is_leaderless, "without a leader, this may be out of date"),
     ];
-    Ok(Reading { data, doubt: doubts.into_iter().find_map(|(holds, doubt)| holds.then_some(doubt)) })
+    Ok(StatusReading { data, doubt: doubts.into_iter().find_map(|(holds, doubt)| holds.then_some(doubt)) })
 }
 
 /// Why a read has failed, in few words.

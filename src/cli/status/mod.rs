@@ -14,11 +14,11 @@ use std::process::ExitCode;
 use clap::Args;
 use serde_json::json;
 
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 use crate::limits;
-use parts::Part;
-use text::{Level, clean, clip};
+use parts::StatusSection;
+use text::{HealthLevel, clean, clip};
 
 /// The exit code if something is wrong, as in `quorate doctor`.
 const UNHEALTHY: u8 = 2;
@@ -37,12 +37,12 @@ const UNHEALTHY: u8 = 2;
     quorate status -context=prod\n  \
     quorate status -format=json\n\n\
     Exits with 0 if everything is well, with 2 if something is wrong, and otherwise with 1 if a part is unknown.")]
-pub struct Status {
+pub struct StatusArgs {
     #[command(flatten)]
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, status: Status) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, status: StatusArgs) -> anyhow::Result<ExitCode> {
     let client = Box::pin(status.http.agent_client(cx)).await?;
     let readings = Box::pin(fetch::read_all(&client)).await?;
     let parts = parts::judge(&readings, cx.world.clock.wall());
@@ -61,26 +61,26 @@ pub async fn run(cx: &mut Context, status: Status) -> anyhow::Result<ExitCode> {
     let text = screen(&parts, (level, &verdict), cx.colours);
     cx.print(&data, |out| write!(out, "{text}"))?;
     Ok(match level {
-        Level::Off | Level::Ok => ExitCode::SUCCESS,
-        Level::Unknown => ExitCode::FAILURE,
-        Level::Warning | Level::Error => UNHEALTHY.into(),
+        HealthLevel::Off | HealthLevel::Ok => ExitCode::SUCCESS,
+        HealthLevel::Unknown => ExitCode::FAILURE,
+        HealthLevel::Warning | HealthLevel::Error => UNHEALTHY.into(),
     })
 }
 
-fn verdict(parts: &[(&str, Part)], subject: &str) -> (Level, String) {
-    let worst = parts.iter().map(|(_, part)| part.level).fold(Level::Ok, Level::max);
+fn verdict(parts: &[(&str, StatusSection)], subject: &str) -> (HealthLevel, String) {
+    let worst = parts.iter().map(|(_, part)| part.level).fold(HealthLevel::Ok, HealthLevel::max);
     let titles = parts.iter().filter(|(_, part)| part.level == worst).map(|(title, _)| title.to_lowercase());
     let titles = Vec::from_iter(titles).join(", ");
     let verdict = match worst {
-        Level::Off | Level::Ok => format!("Everything is well in {subject}."),
-        Level::Unknown => format!("Cannot tell whether everything is well in {subject}. Unknown: {titles}."),
-        Level::Warning => format!("Something needs attention in {subject}: {titles}."),
-        Level::Error => format!("Something is broken in {subject}: {titles}."),
+        HealthLevel::Off | HealthLevel::Ok => format!("Everything is well in {subject}."),
+        HealthLevel::Unknown => format!("Cannot tell whether everything is well in {subject}. Unknown: {titles}."),
+        HealthLevel::Warning => format!("Something needs attention in {subject}: {titles}."),
+        HealthLevel::Error => format!("Something is broken in {subject}: {titles}."),
     };
     (worst, verdict)
 }
 
-fn screen(parts: &[(&str, Part)], (level, verdict): (Level, &str), has_colours: bool) -> String {
+fn screen(parts: &[(&str, StatusSection)], (level, verdict): (HealthLevel, &str), has_colours: bool) -> String {
     let mut lines = vec![level.paint(&clean(verdict), has_colours), String::new()];
     for (title, part) in parts.iter().filter(|(_, part)| !part.is_hidden) {
         let level = part.level.paint(&format!("{:<7}", part.level.name()), has_colours);

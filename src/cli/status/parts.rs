@@ -9,8 +9,8 @@ use indicatif::HumanBytes;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::fetch::{Instances, Reading, Readings, Service, reason};
-use super::text::{Level, aligned, clip, counted, span};
+use super::fetch::{FailingService, InstanceCounts, StatusReading, StatusReadings, reason};
+use super::text::{HealthLevel, aligned, clip, counted, span};
 use crate::api::agent::{Member, STATUS};
 use crate::api::autopilot::{Health, ServerHealth};
 use crate::api::datacenter::Federation;
@@ -24,8 +24,8 @@ use crate::world::{ProblemKind, Severity, WallTime};
 /// Its texts are not yet safe for a terminal.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Part {
-    pub level: Level,
+pub struct StatusSection {
+    pub level: HealthLevel,
     pub summary: String,
     /// The few lines below the summary.
     #[serde(skip)]
@@ -38,34 +38,38 @@ pub struct Part {
     details: Value,
 }
 
-impl Part {
-    fn new(level: Level, summary: String, details: Value) -> Part {
-        Part { level, summary, lines: Vec::new(), is_hidden: false, details }
+impl StatusSection {
+    fn new(level: HealthLevel, summary: String, details: Value) -> StatusSection {
+        StatusSection { level, summary, lines: Vec::new(), is_hidden: false, details }
     }
 
-    fn hidden(summary: &str) -> Part {
-        Part { is_hidden: true, ..Part::new(Level::Off, summary.into(), json!({})) }
+    fn hidden(summary: &str) -> StatusSection {
+        StatusSection { is_hidden: true, ..StatusSection::new(HealthLevel::Off, summary.into(), json!({})) }
     }
 
-    fn unknown(error: &Error) -> Part {
-        Part::new(Level::Unknown, reason(error), json!({}))
+    fn unknown(error: &Error) -> StatusSection {
+        StatusSection::new(HealthLevel::Unknown, reason(error), json!({}))
     }
 
-    fn with_lines(self, lines: impl IntoIterator<Item = String>) -> Part {
-        Part { lines: Vec::from_iter(lines), ..self }
+    fn with_lines(self, lines: impl IntoIterator<Item = String>) -> StatusSection {
+        StatusSection { lines: Vec::from_iter(lines), ..self }
     }
 
-    fn doubted(self, doubt: Option<&str>) -> Part {
+    fn doubted(self, doubt: Option<&str>) -> StatusSection {
         let Some(doubt) = doubt else { return self };
-        Part { level: self.level.max(Level::Unknown), summary: format!("{}; {doubt}", self.summary), ..self }
+        StatusSection {
+            level: self.level.max(HealthLevel::Unknown),
+            summary: format!("{}; {doubt}", self.summary),
+            ..self
+        }
     }
 }
 
 /// All parts with their titles, in the order of the screen.
-pub fn judge(read: &Readings, now: WallTime) -> Vec<(&'static str, Part)> {
+pub fn judge(read: &StatusReadings, now: WallTime) -> Vec<(&'static str, StatusSection)> {
     let [last_backup, next_expiry, running_rotation, open_problems] = match &read.diagnosis {
-        Ok(Reading { data, .. }) => [backup(data, now), certificates(data, now), rotation(data), problems(data)],
-        Err(error) => [error; 4].map(Part::unknown),
+        Ok(StatusReading { data, .. }) => [backup(data, now), certificates(data, now), rotation(data), problems(data)],
+        Err(error) => [error; 4].map(StatusSection::unknown),
     };
     vec![
         ("Leader", leader(read)),
@@ -105,12 +109,14 @@ fn version(reported: &str) -> String {
     reported.split_once("+quorate.").map_or(reported, |(_, own)| own).trim_end_matches(':').into()
 }
 
-fn leader(read: &Readings) -> Part {
+fn leader(read: &StatusReadings) -> StatusSection {
     let address = match &read.leader {
         Ok(leader) => &leader.data,
         // A client agent says so if it reaches no server.
-        Err(error) if error.http_status() == Some(500) => return Part::new(Level::Error, reason(error), json!({})),
-        Err(error) => return Part::unknown(error),
+        Err(error) if error.http_status() == Some(500) => {
+            return StatusSection::new(HealthLevel::Error, reason(error), json!({}));
+        }
+        Err(error) => return StatusSection::unknown(error),
     };
     let failure = match &read.servers {
         Ok(health) => return quorum(address, &health.data, read.read_replicas),
@@ -121,11 +127,13 @@ fn leader(read: &Readings) -> Part {
     if !address.is_empty() {
         // An agent names its leader for some time after that server has lost its quorum.
         let (level, doubt) = match failure {
-            error if error.is_permission_denied() => (Level::Ok, ""),
-            error if error.to_string().contains(NO_LEADER) => (Level::Error, " has no quorum, or cannot be reached"),
-            _ => (Level::Unknown, " has not confirmed that it leads"),
+            error if error.is_permission_denied() => (HealthLevel::Ok, ""),
+            error if error.to_string().contains(NO_LEADER) => {
+                (HealthLevel::Error, " has no quorum, or cannot be reached")
+            }
+            _ => (HealthLevel::Unknown, " has not confirmed that it leads"),
         };
-        return Part::new(level, format!("the server at {address}{doubt}"), details);
+        return StatusSection::new(level, format!("the server at {address}{doubt}"), details);
     }
     let members = read.members.as_ref().ok().filter(|members| members.doubt.is_none());
     let cause = match (voters, members) {
@@ -138,10 +146,10 @@ fn leader(read: &Readings) -> Part {
             format!(": {alive} of {} voters alive, and a quorum needs {}", voters.len(), voters.len() / 2 + 1)
         }
     };
-    Part::new(Level::Error, format!("none{cause}"), details)
+    StatusSection::new(HealthLevel::Error, format!("none{cause}"), details)
 }
 
-fn quorum(address: &str, health: &Health, read_replicas: usize) -> Part {
+fn quorum(address: &str, health: &Health, read_replicas: usize) -> StatusSection {
     let leader = health.servers.iter().find(|server| server.leader).map_or(address, |server| server.name.as_str());
     let voters = health.servers.iter().filter(|server| server.voter).count();
     let healthy = health.servers.iter().filter(|server| server.voter && server.healthy).count();
@@ -152,14 +160,18 @@ fn quorum(address: &str, health: &Health, read_replicas: usize) -> Part {
         0 => String::new(),
         waiting => format!("; {} without a vote yet", counted(waiting, "server")),
     };
-    let level = if healthy == voters && doubt.is_empty() { Level::Ok } else { Level::Warning };
+    let level = if healthy == voters && doubt.is_empty() { HealthLevel::Ok } else { HealthLevel::Warning };
     let details = json!({
         "Node": leader, "Address": address, "Voters": voters, "HealthyVoters": healthy, "FailureTolerance": spare,
     });
-    Part::new(level, format!("{}; {healthy} of {voters} voters healthy, {margin}{doubt}", name(leader)), details)
+    StatusSection::new(
+        level,
+        format!("{}; {healthy} of {voters} voters healthy, {margin}{doubt}", name(leader)),
+        details,
+    )
 }
 
-fn servers(read: &Readings) -> Part {
+fn servers(read: &StatusReadings) -> StatusSection {
     let health = match &read.servers {
         Ok(health) => &health.data,
         Err(error) => return servers_of_gossip(read, error),
@@ -187,20 +199,21 @@ fn servers(read: &Readings) -> Part {
         }));
     }
     let healthy = health.servers.iter().filter(|server| server.healthy).count();
-    let level = if healthy == rows.len() { Level::Ok } else { Level::Warning };
+    let level = if healthy == rows.len() { HealthLevel::Ok } else { HealthLevel::Warning };
     let rest = if rows.len() > limits::STATUS_SERVERS { "; see all with quorate operator autopilot state" } else { "" };
     let summary = format!("{healthy} of {} healthy{rest}", rows.len());
     rows.truncate(limits::STATUS_SERVERS);
-    Part::new(level, summary, json!({ "Servers": details })).with_lines(aligned(&rows))
+    StatusSection::new(level, summary, json!({ "Servers": details })).with_lines(aligned(&rows))
 }
 
 /// Only the leader knows the lag. Gossip knows the rest.
-fn servers_of_gossip(read: &Readings, error: &Error) -> Part {
-    let Ok(members) = &read.members else { return Part::unknown(error) };
+fn servers_of_gossip(read: &StatusReadings, error: &Error) -> StatusSection {
+    let Ok(members) = &read.members else { return StatusSection::unknown(error) };
     let is_server = |member: &&Member| member.tags.contains_key("port") && life(member) != "left";
     let mut all = Vec::from_iter(members.data.iter().filter(is_server));
     all.sort_by_key(|member| life(member) == "alive");
-    let level = if all.iter().any(|member| life(member) == "failed") { Level::Warning } else { Level::Unknown };
+    let level =
+        if all.iter().any(|member| life(member) == "failed") { HealthLevel::Warning } else { HealthLevel::Unknown };
     let (mut rows, mut details) = (Vec::new(), Vec::new());
     for member in all {
         let version = version(member.tags.get("build").map_or("unknown", String::as_str));
@@ -210,13 +223,13 @@ fn servers_of_gossip(read: &Readings, error: &Error) -> Part {
     let rest = if rows.len() > limits::STATUS_SERVERS { "; see all with quorate members" } else { "" };
     rows.truncate(limits::STATUS_SERVERS);
     let summary = format!("lag unknown: {}{rest}", reason(error));
-    Part::new(level, summary, json!({ "Servers": details })).with_lines(aligned(&rows))
+    StatusSection::new(level, summary, json!({ "Servers": details })).with_lines(aligned(&rows))
 }
 
-fn hosts(read: &Readings) -> Part {
+fn hosts(read: &StatusReadings) -> StatusSection {
     let members = match &read.members {
         Ok(members) => members,
-        Err(error) => return Part::unknown(error),
+        Err(error) => return StatusSection::unknown(error),
     };
     let with_life = |wanted: &str| {
         Vec::from_iter(members.data.iter().filter(|member| life(member) == wanted).map(|member| member.name.as_str()))
@@ -224,45 +237,45 @@ fn hosts(read: &Readings) -> Part {
     let (alive, failed, unknown) = (with_life("alive").len(), with_life("failed"), with_life(STATUS[0]).len());
     let details = json!({ "Alive": alive, "Failed": failed, "Unknown": unknown });
     let part = if failed.is_empty() {
-        Part::new(Level::Ok, format!("{alive} alive"), details)
+        StatusSection::new(HealthLevel::Ok, format!("{alive} alive"), details)
     } else {
         let summary = format!("{alive} alive, {} failed; see quorate members -status=failed", failed.len());
-        Part::new(Level::Warning, summary, details).with_lines([format!("failed: {}", names(&failed))])
+        StatusSection::new(HealthLevel::Warning, summary, details).with_lines([format!("failed: {}", names(&failed))])
     };
     part.doubted((unknown > 0).then_some("the status of others is unknown")).doubted(members.doubt)
 }
 
-fn services(read: &Readings) -> Part {
+fn services(read: &StatusReadings) -> StatusSection {
     let (list, doubt) = match &read.services {
         Ok(services) => (&services.data, services.doubt),
-        Err(error) => return Part::unknown(error),
+        Err(error) => return StatusSection::unknown(error),
     };
-    let is_down = |service: &Service| service.instances.passing + service.instances.warning == 0;
+    let is_down = |service: &FailingService| service.instances.passing + service.instances.warning == 0;
     let mut failing = Vec::from_iter(&list.rows);
     failing.sort_by_key(|service| Reverse((is_down(service), service.instances.critical, service.instances.warning)));
     let rows = Vec::from_iter(failing.iter().take(limits::STATUS_ROWS).map(|service| {
-        let Instances { passing, warning, critical } = service.instances;
+        let InstanceCounts { passing, warning, critical } = service.instances;
         [name(&service.name), format!("instances: {critical} critical, {warning} warning, {passing} passing")]
     }));
     let details = json!({ "Total": list.total, "FailingCount": list.failing, "Failing": failing });
-    let level = if list.rows.iter().any(is_down) { Level::Error } else { Level::Warning };
+    let level = if list.rows.iter().any(is_down) { HealthLevel::Error } else { HealthLevel::Warning };
     let is_leaderless = read.leader.as_ref().is_ok_and(|leader| leader.data.is_empty());
     let command = if is_leaderless { "quorate services health -stale" } else { "quorate services health" };
     let part = match list.failing {
-        0 => Part::new(Level::Ok, format!("{} passing", list.total), details),
-        count => Part::new(level, format!("{count} of {} failing; see {command}", list.total), details),
+        0 => StatusSection::new(HealthLevel::Ok, format!("{} passing", list.total), details),
+        count => StatusSection::new(level, format!("{count} of {} failing; see {command}", list.total), details),
     };
     part.with_lines(aligned(&rows)).doubted(doubt)
 }
 
 /// This datacenter works without the others, so they cause only warnings.
-fn datacenters(read: &Readings) -> Part {
+fn datacenters(read: &StatusReadings) -> StatusSection {
     let Federation { links, replicas, .. } = match &read.federation {
         Ok(federation) => &federation.data,
-        Err(error) => return Part::unknown(error),
+        Err(error) => return StatusSection::unknown(error),
     };
     if links.is_empty() && replicas.is_empty() {
-        return Part::hidden("there are no others");
+        return StatusSection::hidden("there are no others");
     }
     let unreachable = Vec::from_iter(links.iter().filter(|link| !link.reachable).map(|link| &link.datacenter));
     let mut lines = Vec::from_iter(unreachable.iter().map(|datacenter| format!("{} is unreachable", name(datacenter))));
@@ -271,31 +284,44 @@ fn datacenters(read: &Readings) -> Part {
         let copied = if replica.prefix.is_empty() { &replica.kind } else { &replica.prefix };
         lines.push(format!("the copy of {} from {} is not current", name(copied), name(&replica.source_datacenter)));
     }
-    let (level, cure) = if lines.is_empty() { (Level::Ok, "") } else { (Level::Warning, "; see quorate members -wan") };
+    let (level, cure) =
+        if lines.is_empty() { (HealthLevel::Ok, "") } else { (HealthLevel::Warning, "; see quorate members -wan") };
     let summary = format!("{} of {} reachable{cure}", links.len() - unreachable.len(), counted(links.len(), "other"));
     lines.truncate(limits::STATUS_ROWS);
-    Part::new(level, summary, json!({ "Links": links, "Replicas": replicas })).with_lines(lines)
+    StatusSection::new(level, summary, json!({ "Links": links, "Replicas": replicas })).with_lines(lines)
 }
 
-fn quota(read: &Readings) -> Part {
+fn quota(read: &StatusReadings) -> StatusSection {
     let cluster = match &read.cluster {
         Ok(cluster) => &cluster.data,
-        Err(error) => return Part::unknown(error),
+        Err(error) => return StatusSection::unknown(error),
     };
     let (stored, quota) = (cluster.base.stored_bytes, cluster.base.quota_bytes);
     let details = json!({ "StoredBytes": stored, "QuotaBytes": quota });
     if cluster.await_restore {
-        return Part::new(Level::Error, "no data: the cluster waits for quorate snapshot restore".into(), details);
+        return StatusSection::new(
+            HealthLevel::Error,
+            "no data: the cluster waits for quorate snapshot restore".into(),
+            details,
+        );
     }
     let Some(percent) = stored.saturating_mul(100).checked_div(quota) else {
-        return Part::new(Level::Off, format!("{} stored, without a quota", HumanBytes(stored)), details);
+        return StatusSection::new(
+            HealthLevel::Off,
+            format!("{} stored, without a quota", HumanBytes(stored)),
+            details,
+        );
     };
     let (level, cure) = match percent {
-        100.. => (Level::Error, "; writes that add data are refused"),
-        _ if percent >= limits::STATUS_QUOTA_PERCENT => (Level::Warning, "; see quorate doctor"),
-        _ => (Level::Ok, ""),
+        100.. => (HealthLevel::Error, "; writes that add data are refused"),
+        _ if percent >= limits::STATUS_QUOTA_PERCENT => (HealthLevel::Warning, "; see quorate doctor"),
+        _ => (HealthLevel::Ok, ""),
     };
-    Part::new(level, format!("{percent}% used: {} of {}{cure}", HumanBytes(stored), HumanBytes(quota)), details)
+    StatusSection::new(
+        level,
+        format!("{percent}% used: {} of {}{cure}", HumanBytes(stored), HumanBytes(quota)),
+        details,
+    )
 }
 
 /// Says how many hosts have sent no details, if there are any.
@@ -308,15 +334,15 @@ fn missing_details(diagnosis: &Diagnosis) -> Option<String> {
 }
 
 /// For a part that none of the responding hosts has.
-fn unused(diagnosis: &Diagnosis, summary: &str) -> Part {
+fn unused(diagnosis: &Diagnosis, summary: &str) -> StatusSection {
     match missing_details(diagnosis) {
-        Some(missing) => Part::new(Level::Unknown, missing, json!({})),
-        None => Part::new(Level::Off, summary.into(), json!({})),
+        Some(missing) => StatusSection::new(HealthLevel::Unknown, missing, json!({})),
+        None => StatusSection::new(HealthLevel::Off, summary.into(), json!({})),
     }
 }
 
 /// Could the operator restore now? Each backup has all data, so the best one of any server counts.
-fn backup(diagnosis: &Diagnosis, now: WallTime) -> Part {
+fn backup(diagnosis: &Diagnosis, now: WallTime) -> StatusSection {
     let scheduled = Vec::from_iter(diagnosis.details.iter().filter_map(|it| Some((&it.node, it.backups.as_ref()?))));
     let Some(interval) = scheduled.iter().filter_map(|(_, backups)| backups.interval.to_std()).min() else {
         return unused(diagnosis, "no server has backup.dir");
@@ -327,7 +353,8 @@ fn backup(diagnosis: &Diagnosis, now: WallTime) -> Part {
     });
     let Some((time, node, backups, file)) = last.max_by_key(|(time, _, backups, _)| (!backups.outdated, *time)) else {
         let summary = "no server has a file in its backup.dir; to get one now, run quorate snapshot save FILE";
-        return Part::new(Level::Warning, summary.into(), json!({})).doubted(missing_details(diagnosis).as_deref());
+        return StatusSection::new(HealthLevel::Warning, summary.into(), json!({}))
+            .doubted(missing_details(diagnosis).as_deref());
     };
     let age = Duration::from_millis(now.0.saturating_sub(time));
     let plain = Vec::from_iter(scheduled.iter().filter(|(_, it)| !it.encrypted).map(|(node, _)| node.as_str()));
@@ -352,25 +379,25 @@ fn backup(diagnosis: &Diagnosis, now: WallTime) -> Part {
     if file.size == 0 {
         faults.push("the file is empty".into());
     }
-    let level = if faults.is_empty() { Level::Ok } else { Level::Warning };
+    let level = if faults.is_empty() { HealthLevel::Ok } else { HealthLevel::Warning };
     let encryption = if plain.is_empty() && is_encrypted { ", encrypted" } else { "" };
     let summary = format!("{} ago on {}, {}{encryption}", span(age), name(node), HumanBytes(file.size));
-    Part::new(level, summary, details).with_lines(faults)
+    StatusSection::new(level, summary, details).with_lines(faults)
 }
 
 /// Until a rotation is done, the old secrets can be valid.
-fn rotation(diagnosis: &Diagnosis) -> Part {
+fn rotation(diagnosis: &Diagnosis) -> StatusSection {
     let Some(running) = diagnosis.details.iter().find_map(|details| details.rotation.as_ref()) else {
-        return Part::hidden("none is under way");
+        return StatusSection::hidden("none is under way");
     };
     let summary = format!("under way; {} of {} hosts have completed this step", running.hosts_done, running.hosts);
     let waiting = Vec::from_iter(running.waiting_for.iter().map(String::as_str));
     let lines = (!waiting.is_empty()).then(|| format!("it waits for {}", names(&waiting)));
-    Part::new(Level::Warning, summary, json!(running)).with_lines(lines)
+    StatusSection::new(HealthLevel::Warning, summary, json!(running)).with_lines(lines)
 }
 
 /// The first to expire is usually one that renews itself. So a second line has the first that needs the operator.
-fn certificates(diagnosis: &Diagnosis, now: WallTime) -> Part {
+fn certificates(diagnosis: &Diagnosis, now: WallTime) -> StatusSection {
     let mut all = Vec::<(u64, &str, &CertificateExpiry)>::new();
     for details in &diagnosis.details {
         let dated = details.certificates.iter().filter_map(|it| Some((unix_millis(&it.expiration_time)?, it)));
@@ -386,21 +413,23 @@ fn certificates(diagnosis: &Diagnosis, now: WallTime) -> Part {
     };
     let is_reported = |kind: ProblemKind| diagnosis.problems.iter().any(|problem| problem.kind == kind.name());
     let level = if end < now.0 {
-        Level::Error
+        HealthLevel::Error
     } else if is_reported(ProblemKind::CertificateExpiring) {
-        Level::Warning
+        HealthLevel::Warning
     } else {
-        Level::Ok
+        HealthLevel::Ok
     };
     let manual = all.iter().find(|(_, _, certificate)| !certificate.renewed).filter(|_| next.renewed);
     let data =
         json!({ "Node": node, "Name": next.name, "ExpirationTime": next.expiration_time, "Renewed": next.renewed });
     let lines = manual.map(|&(end, node, certificate)| describe(end, node, certificate));
-    Part::new(level, describe(end, node, next), data).with_lines(lines).doubted(missing_details(diagnosis).as_deref())
+    StatusSection::new(level, describe(end, node, next), data)
+        .with_lines(lines)
+        .doubted(missing_details(diagnosis).as_deref())
 }
 
 /// Counts as `quorate doctor` does.
-fn problems(diagnosis: &Diagnosis) -> Part {
+fn problems(diagnosis: &Diagnosis) -> StatusSection {
     let mut kinds = BTreeMap::<(bool, &str), Vec<&Problem>>::new();
     for problem in diagnosis.problems.iter().filter(|problem| !problem.transient) {
         let is_mild = problem.severity != Severity::Error.name();
@@ -418,9 +447,9 @@ fn problems(diagnosis: &Diagnosis) -> Part {
     }
     lines.truncate(limits::STATUS_ROWS);
     let details = json!({ "Count": count, "Kinds": details });
-    let level = if kinds.keys().any(|(is_mild, _)| !*is_mild) { Level::Error } else { Level::Warning };
+    let level = if kinds.keys().any(|(is_mild, _)| !*is_mild) { HealthLevel::Error } else { HealthLevel::Warning };
     match count {
-        0 => Part::new(Level::Ok, "none".into(), details),
-        _ => Part::new(level, format!("{count} open; see quorate doctor"), details).with_lines(lines),
+        0 => StatusSection::new(HealthLevel::Ok, "none".into(), details),
+        _ => StatusSection::new(level, format!("{count} open; see quorate doctor"), details).with_lines(lines),
     }
 }

@@ -4,16 +4,16 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::fetch::{Reading, Readings};
-use super::text::Level;
+use super::fetch::{StatusReading, StatusReadings};
+use super::text::HealthLevel;
 use super::{parts, screen, verdict};
 use crate::error::{Error, Result};
 use crate::world::WallTime;
 
 const DAY: u64 = 24 * 60 * 60 * 1000;
 
-fn read<T: DeserializeOwned>(body: Value) -> Result<Reading<T>> {
-    Ok(Reading { data: serde_json::from_value(body).unwrap(), doubt: None })
+fn read<T: DeserializeOwned>(body: Value) -> Result<StatusReading<T>> {
+    Ok(StatusReading { data: serde_json::from_value(body).unwrap(), doubt: None })
 }
 
 fn member(number: usize, is_server: bool, is_alive: bool) -> Value {
@@ -48,9 +48,9 @@ fn details() -> Value {
     }])
 }
 
-fn healthy() -> Readings {
+fn healthy() -> StatusReadings {
     let servers = [server(1, 0), server(2, 3), server(3, 0)];
-    Readings {
+    StatusReadings {
         leader: read(json!("10.0.0.1:8300")),
         voters: read(json!(["10.0.0.1:8300", "10.0.0.2:8300", "10.0.0.3:8300"])),
         servers: read(json!({"Healthy": true, "FailureTolerance": 1, "Servers": servers})),
@@ -67,7 +67,7 @@ fn healthy() -> Readings {
 }
 
 /// At the beginning of the second day of 1970.
-fn rendered(readings: &Readings, has_colours: bool) -> (Level, String) {
+fn rendered(readings: &StatusReadings, has_colours: bool) -> (HealthLevel, String) {
     let parts = parts::judge(readings, WallTime(DAY));
     let (level, verdict) = verdict(&parts, "dc1");
     (level, screen(&parts, (level, &verdict), has_colours))
@@ -90,7 +90,7 @@ ok       Certificates  host certificate of h1 expires in 60 days, and renews its
                        CA of h1 expires in 365 days
 ok       Problems      none
 ";
-    assert_eq!(rendered(&healthy(), false), (Level::Ok, expected.to_owned()));
+    assert_eq!(rendered(&healthy(), false), (HealthLevel::Ok, expected.to_owned()));
     assert!(rendered(&healthy(), true).1.starts_with("\x1b[32mEverything is well in dc1.\x1b[0m\n"));
 }
 
@@ -106,7 +106,7 @@ fn a_large_broken_cluster_fits_on_a_screen_with_the_worst_first() {
     };
     let servers = Vec::from_iter((1..=9).map(|number| server(number, if number == 9 { 700 } else { 0 })));
     let (services, problems) = (Vec::from_iter((0..200).map(service)), Vec::from_iter((0..10).map(problem)));
-    let readings = Readings {
+    let readings = StatusReadings {
         servers: read(json!({"Healthy": false, "FailureTolerance": 3, "Servers": servers})),
         members: read((1..=2000).map(|number| member(number, number <= 9, number <= 1500)).collect()),
         services: read(json!({"Total": 900, "Failing": 200, "Rows": services})),
@@ -114,7 +114,7 @@ fn a_large_broken_cluster_fits_on_a_screen_with_the_worst_first() {
         ..healthy()
     };
     let (level, text) = rendered(&readings, false);
-    assert_eq!((level, text.lines().count()), (Level::Error, 23), "{text}");
+    assert_eq!((level, text.lines().count()), (HealthLevel::Error, 23), "{text}");
     assert!(!text.contains('\x1b') && text.lines().all(|line| line.chars().count() <= 100), "{text}");
     let below = |summary: &str| text.lines().skip_while(|line| !line.contains(summary)).nth(1).unwrap().trim();
     assert!(below("8 of 9 healthy").starts_with("h9  follower  0.3.0  lag 700, unhealthy"), "{text}");
@@ -125,7 +125,7 @@ fn a_large_broken_cluster_fits_on_a_screen_with_the_worst_first() {
 
 #[test]
 fn without_a_leader_gossip_shows_the_lost_quorum() {
-    let readings = Readings {
+    let readings = StatusReadings {
         leader: read(json!("")),
         servers: Err(Error::Retry("there is no leader".into())),
         members: read((1..=3).map(|number| member(number, true, number == 1)).collect()),
@@ -139,7 +139,7 @@ fn without_a_leader_gossip_shows_the_lost_quorum() {
 #[test]
 fn a_leader_that_does_not_respond_is_not_well() {
     let level = |error: &str| {
-        let readings = Readings { servers: Err(Error::Retry(error.into())), ..healthy() };
+        let readings = StatusReadings { servers: Err(Error::Retry(error.into())), ..healthy() };
         parts::judge(&readings, WallTime(DAY))[0].1.level
     };
     let errors = [
@@ -147,30 +147,30 @@ fn a_leader_that_does_not_respond_is_not_well() {
         "h1:8500 has not responded",
         "h1:8500 answered 403: Permission denied",
     ];
-    assert_eq!(errors.map(level), [Level::Error, Level::Unknown, Level::Ok]);
+    assert_eq!(errors.map(level), [HealthLevel::Error, HealthLevel::Unknown, HealthLevel::Ok]);
 }
 
 #[test]
 fn two_voters_or_a_server_that_waits_for_its_vote_are_not_well() {
     for (count, voters, read_replicas, expected) in [
-        (1, 1, 0, Level::Ok),
-        (2, 2, 0, Level::Warning),
-        (3, 1, 0, Level::Warning),
-        (3, 1, 2, Level::Ok),
-        (4, 3, 0, Level::Warning),
-        (4, 3, 1, Level::Ok),
+        (1, 1, 0, HealthLevel::Ok),
+        (2, 2, 0, HealthLevel::Warning),
+        (3, 1, 0, HealthLevel::Warning),
+        (3, 1, 2, HealthLevel::Ok),
+        (4, 3, 0, HealthLevel::Warning),
+        (4, 3, 1, HealthLevel::Ok),
     ] {
         let mut servers = Vec::from_iter((1..=count).map(|number| server(number, 0)));
         servers[voters..].iter_mut().for_each(|server| server["Voter"] = false.into());
         let servers = read(json!({"Healthy": true, "FailureTolerance": (voters - 1) / 2, "Servers": servers}));
-        let parts = parts::judge(&Readings { servers, read_replicas, ..healthy() }, WallTime(DAY));
+        let parts = parts::judge(&StatusReadings { servers, read_replicas, ..healthy() }, WallTime(DAY));
         assert_eq!(parts[0].1.level, expected, "{}", parts[0].1.summary);
     }
 }
 
 #[test]
 fn hosts_without_details_are_unknown() {
-    let text = rendered(&Readings { diagnosis: read(json!({"Nodes": 3})), ..healthy() }, false).1;
+    let text = rendered(&StatusReadings { diagnosis: read(json!({"Nodes": 3})), ..healthy() }, false).1;
     assert!(text.starts_with("Cannot tell whether everything is well in dc1. Unknown: backup, certificates.\n"));
     assert!(text.contains("unknown for 3 hosts with no response"), "{text}");
 }
@@ -181,8 +181,8 @@ fn an_old_backup_and_an_expired_certificate_are_not_well() {
         let parts = parts::judge(&healthy(), WallTime(days * DAY));
         parts.iter().find(|(title, _)| *title == wanted).unwrap().1.level
     };
-    assert_eq!([level(2, "Backup"), level(2, "Certificates")], [Level::Warning, Level::Ok]);
-    assert_eq!(level(62, "Certificates"), Level::Error);
+    assert_eq!([level(2, "Backup"), level(2, "Certificates")], [HealthLevel::Warning, HealthLevel::Ok]);
+    assert_eq!(level(62, "Certificates"), HealthLevel::Error);
 }
 
 #[test]
@@ -192,9 +192,9 @@ fn a_backup_is_well_if_one_is_current_and_all_servers_encrypt() {
         json!({"Node": node, "Backups": {"Interval": "1h", "Outdated": outdated, "Encrypted": encrypted, "Files": files}})
     };
     let screen =
-        |details: Value| rendered(&Readings { diagnosis: read(json!({"Details": details})), ..healthy() }, false);
+        |details: Value| rendered(&StatusReadings { diagnosis: read(json!({"Details": details})), ..healthy() }, false);
     let (level, text) = screen(json!([server("h1", 50, true, true), server("h2", 40, false, true)]));
-    assert!(level == Level::Ok && text.contains("20m ago on h2, 7 B, encrypted"), "{text}");
+    assert!(level == HealthLevel::Ok && text.contains("20m ago on h2, 7 B, encrypted"), "{text}");
     let with = |field: &str, value: Value| {
         let mut details = server("h1", 50, false, true);
         details["Backups"]["Files"][0][field] = value;
@@ -217,7 +217,7 @@ fn an_unreachable_datacenter_and_a_rotation_appear() {
     let links = json!([{"Datacenter": "dc2"}, {"Datacenter": "dc3", "Reachable": true}]);
     let replica = |source: &str| json!({"Kind": "tokens", "SourceDatacenter": source, "Error": "failed"});
     let rotation = json!({"Hosts": 3, "HostsDone": 2, "WaitingFor": ["h3"]});
-    let readings = Readings {
+    let readings = StatusReadings {
         federation: read(json!({"Links": links, "Replicas": [replica("dc2"), replica("dc3")]})),
         diagnosis: read(json!({"Details": [{"Rotation": rotation}]})),
         ..healthy()

@@ -9,7 +9,7 @@ use serde::Serialize;
 /// How well something is. The worst is the greatest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Level {
+pub enum HealthLevel {
     /// The cluster does not use it.
     Off,
     Ok,
@@ -18,25 +18,25 @@ pub enum Level {
     Error,
 }
 
-impl Level {
+impl HealthLevel {
     pub fn name(self) -> &'static str {
         match self {
-            Level::Off => "off",
-            Level::Ok => "ok",
-            Level::Unknown => "unknown",
-            Level::Warning => "warning",
-            Level::Error => "error",
+            HealthLevel::Off => "off",
+            HealthLevel::Ok => "ok",
+            HealthLevel::Unknown => "unknown",
+            HealthLevel::Warning => "warning",
+            HealthLevel::Error => "error",
         }
     }
 
     pub fn paint(self, text: &str, has_colours: bool) -> String {
         let style = match self {
             _ if !has_colours => return text.into(),
-            Level::Off => Style::new().dimmed(),
-            Level::Ok => AnsiColor::Green.on_default(),
-            Level::Unknown => AnsiColor::Magenta.on_default(),
-            Level::Warning => AnsiColor::Yellow.on_default(),
-            Level::Error => AnsiColor::Red.on_default().bold(),
+            HealthLevel::Off => Style::new().dimmed(),
+            HealthLevel::Ok => AnsiColor::Green.on_default(),
+            HealthLevel::Unknown => AnsiColor::Magenta.on_default(),
+            HealthLevel::Warning => AnsiColor::Yellow.on_default(),
+            HealthLevel::Error => AnsiColor::Red.on_default().bold(),
         };
         format!("{style}{text}{style:#}")
     }

@@ -4,18 +4,18 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 
-use super::handler::Handler;
-use crate::cli::context::Context;
+use super::handler::CliWatchHandler;
+use crate::cli::context::CliContext;
 use crate::client::http::Http;
 use crate::client::stream::follow::{Follower, Step};
 use crate::client::stream::{self, Event, WatchOptions};
 
 /// Runs until the stream ends or the handler fails. The handler gets only changes.
 pub async fn run(
-    cx: &mut Context,
+    cx: &mut CliContext,
     http: &Http,
     options: WatchOptions,
-    handler: Option<&Handler>,
+    handler: Option<&CliWatchHandler>,
 ) -> anyhow::Result<ExitCode> {
     let mut follower = Follower::new(http, options);
     loop {

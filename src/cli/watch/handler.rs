@@ -20,21 +20,21 @@ use crate::world::World;
 use crate::world::real::child;
 use crate::world::real::shell::SHELL_FLAGS;
 
-pub enum Handler {
+pub enum CliWatchHandler {
     /// The program gets the JSON on its standard input, and the index in `CONSUL_INDEX`.
-    Script(Script),
+    Script(ScriptHandler),
     /// The URL gets the JSON in the body, and the index in `X-Consul-Index`.
-    Post(Box<Post>),
+    Post(Box<HttpPostHandler>),
 }
 
-pub struct Script {
+pub struct ScriptHandler {
     program: String,
     args: Vec<String>,
     /// Those that lead to the cluster of the watch. `None` removes one.
     pub variables: Vec<(&'static str, Option<String>)>,
 }
 
-pub struct Post {
+pub struct HttpPostHandler {
     client: Http,
     path: String,
     pub method: Method,
@@ -46,28 +46,28 @@ pub struct Post {
 
 const INDEX: HeaderName = HeaderName::from_static("x-consul-index");
 
-impl Script {
+impl ScriptHandler {
     /// The first word is the program.
-    pub fn words(mut words: Vec<String>) -> Option<Script> {
+    pub fn words(mut words: Vec<String>) -> Option<ScriptHandler> {
         if words.is_empty() {
             return None;
         }
-        Some(Script { program: words.remove(0), args: words, variables: Vec::new() })
+        Some(ScriptHandler { program: words.remove(0), args: words, variables: Vec::new() })
     }
 
     /// A command line for a shell.
-    pub fn line(shell: String, line: String) -> Script {
+    pub fn line(shell: String, line: String) -> ScriptHandler {
         let args = SHELL_FLAGS.iter().map(ToString::to_string).chain([line]).collect();
-        Script { program: shell, args, variables: Vec::new() }
+        ScriptHandler { program: shell, args, variables: Vec::new() }
     }
 }
 
-impl Post {
+impl HttpPostHandler {
     /// A POST to a URL.
     ///
     /// # Errors
     /// If the URL is invalid.
-    pub fn to(world: World, url: &str) -> anyhow::Result<Post> {
+    pub fn to(world: World, url: &str) -> anyhow::Result<HttpPostHandler> {
         let uri: Uri = url.parse().with_context(|| format!("{url:?} is not a URL"))?;
         let (secure, host) = match (uri.scheme_str(), uri.host()) {
             (Some(scheme @ ("http" | "https")), Some(host)) if !host.is_empty() => (scheme == "https", host),
@@ -82,11 +82,11 @@ impl Post {
         if let Some((user, _)) = uri.authority().and_then(|authority| authority.as_str().rsplit_once('@')) {
             headers.insert(AUTHORIZATION, probe::basic(user)?);
         }
-        Ok(Post { client, path, method: Method::POST, headers, timeout: limits::HANDLER_TIMEOUT })
+        Ok(HttpPostHandler { client, path, method: Method::POST, headers, timeout: limits::HANDLER_TIMEOUT })
     }
 }
 
-impl Handler {
+impl CliWatchHandler {
     /// Passes a result to the handler, and waits until it is done.
     ///
     /// # Errors
@@ -94,7 +94,7 @@ impl Handler {
     pub async fn tell(&self, index: u64, json: Bytes) -> anyhow::Result<()> {
         let json = Bytes::from([&json[..], b"\n"].concat());
         match self {
-            Handler::Script(Script { program, args, variables }) => {
+            CliWatchHandler::Script(ScriptHandler { program, args, variables }) => {
                 let variables = [&variables[..], &[("CONSUL_INDEX", Some(index.to_string()))]].concat();
                 let run = child::run(OsStr::new(program), args, &variables, &json).await;
                 let status = run.with_context(|| format!("cannot run {program}"))?;
@@ -102,7 +102,7 @@ impl Handler {
                     bail!("the handler failed with {status}");
                 }
             }
-            Handler::Post(post) => {
+            CliWatchHandler::Post(post) => {
                 let mut headers = post.headers.clone();
                 headers.insert(INDEX, HeaderValue::from(index));
                 let (method, path, timeout) = (post.method.clone(), post.path.clone(), post.timeout);
@@ -127,7 +127,7 @@ mod tests {
     fn a_result_is_posted_with_its_index() {
         block_on(async {
             let agent = Scripted::default();
-            let handler = |url: &str| Handler::Post(Box::new(Post::to(agent.world(), url).unwrap()));
+            let handler = |url: &str| CliWatchHandler::Post(Box::new(HttpPostHandler::to(agent.world(), url).unwrap()));
             agent.then_respond(204, "", "");
             handler("http://127.0.0.1:9000/hook?x=1").tell(7, "[1]".into()).await.unwrap();
             agent.then_respond(500, "", "broken");
@@ -147,7 +147,7 @@ mod tests {
             ("http://", "not a URL"),
             ("ftp://a/", "not of the form"),
         ] {
-            let error = Post::to(Scripted::default().world(), url).err().expect(url).to_string();
+            let error = HttpPostHandler::to(Scripted::default().world(), url).err().expect(url).to_string();
             assert!(error.contains(reason), "{url}: {error}");
         }
     }

@@ -16,10 +16,10 @@ use anyhow::{Context as _, bail};
 use clap::{ArgAction, Args};
 
 use super::argv::truth;
-use super::context::Context;
+use super::context::CliContext;
 use super::http_flags::HttpFlags;
 use crate::world::real::shell::{SHELL, SHELL_VARIABLE};
-use handler::{Handler, Post, Script};
+use handler::{CliWatchHandler, HttpPostHandler, ScriptHandler};
 use quorate_agent::agent::watches::plan::{FLAG, Kind, Plan, Target};
 
 /// Prints keys, services or other data, or runs a command whenever the data changes
@@ -40,7 +40,7 @@ use quorate_agent::agent::watches::plan::{FLAG, Kind, Plan, Target};
     quorate watch -type=checks -state=critical -http-handler=http://127.0.0.1:9000/alarm\n  \
     quorate watch -type=events -prefix=web/ -prev | jq .Changes\n\n\
     The JSON is null if the key does not exist, or if no key has the prefix.")]
-pub struct Watch {
+pub struct WatchArgs {
     /// What to watch
     #[arg(long = "type", value_name = "TYPE")]
     kind: Kind,
@@ -61,13 +61,13 @@ pub struct Watch {
     http: HttpFlags,
 }
 
-pub async fn run(cx: &mut Context, watch: Watch) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, watch: WatchArgs) -> anyhow::Result<ExitCode> {
     let plan = watch.target.plan(watch.kind, watch.http.datacenter.as_deref(), FLAG)?;
     if matches!(plan, Plan::Events(_)) && watch.http.stale {
         bail!("-stale has no effect with -type=events: every server sends the whole stream");
     }
     let mut handler = watch.handler(cx)?;
-    if cx.is_json() && matches!(handler, Some(Handler::Script(_))) {
+    if cx.is_json() && matches!(handler, Some(CliWatchHandler::Script(_))) {
         bail!("-format=json: standard output belongs to COMMAND, which gets JSON anyway: leave the flag out");
     }
     if handler.is_some() || matches!(plan, Plan::Events(_)) {
@@ -79,7 +79,7 @@ pub async fn run(cx: &mut Context, watch: Watch) -> anyhow::Result<ExitCode> {
         Kind::Event => watch.http.agent_client(cx).await?,
         _ => watch.http.client(cx).await?,
     };
-    if let Some(Handler::Script(script)) = &mut handler {
+    if let Some(CliWatchHandler::Script(script)) = &mut handler {
         script.variables.extend(watch.http.variables(cx)?);
     }
     // Later, a watch waits for an agent that does not respond. At the start it fails, because the address may be wrong.
@@ -98,13 +98,13 @@ pub async fn run(cx: &mut Context, watch: Watch) -> anyhow::Result<ExitCode> {
     }
 }
 
-impl Watch {
-    fn handler(&self, cx: &Context) -> anyhow::Result<Option<Handler>> {
+impl WatchArgs {
+    fn handler(&self, cx: &CliContext) -> anyhow::Result<Option<CliWatchHandler>> {
         match &self.http_handler {
             Some(_) if !self.command.is_empty() => bail!("use -http-handler or a command, not both"),
             Some(url) => {
-                let post = Post::to(cx.world.clone(), url).context("-http-handler")?;
-                return Ok(Some(Handler::Post(Box::new(post))));
+                let post = HttpPostHandler::to(cx.world.clone(), url).context("-http-handler")?;
+                return Ok(Some(CliWatchHandler::Post(Box::new(post))));
             }
             None => {}
         }
@@ -112,10 +112,10 @@ impl Watch {
             (_, []) => None,
             (true, words) => {
                 let shell = (cx.var)(SHELL_VARIABLE).unwrap_or_else(|| SHELL.into());
-                Some(Script::line(shell, words.join(" ")))
+                Some(ScriptHandler::line(shell, words.join(" ")))
             }
-            (false, words) => Script::words(words.to_vec()),
+            (false, words) => ScriptHandler::words(words.to_vec()),
         };
-        Ok(script.map(Handler::Script))
+        Ok(script.map(CliWatchHandler::Script))
     }
 }

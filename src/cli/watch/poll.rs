@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use super::handler::Handler;
-use crate::cli::context::Context;
+use super::handler::CliWatchHandler;
+use crate::cli::context::CliContext;
 use crate::cli::output::API_INDENT;
 use crate::client::http::Http;
 use crate::client::kv::ReadOptions;
@@ -12,11 +12,11 @@ use quorate_agent::agent::watches::query::Query;
 
 /// Runs until the handler fails. Without a handler, it ends after the first result.
 pub async fn run(
-    cx: &mut Context,
+    cx: &mut CliContext,
     http: &Http,
     request: &WatchRequest,
     options: ReadOptions,
-    handler: Option<&Handler>,
+    handler: Option<&CliWatchHandler>,
 ) -> anyhow::Result<ExitCode> {
     let mut query = Query::new(http, request, options);
     loop {

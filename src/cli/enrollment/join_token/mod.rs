@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::api::duration::GoDuration;
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::cli::table::columns;
 use crate::client::http::Request;
@@ -23,9 +23,9 @@ use crate::client::http::Request;
 #[command(after_help = "Examples:\n  \
     quorate join-token create -server\n  \
     QUORATE_JOIN_TOKEN=TOKEN quorate agent -data-dir /var/lib/quorate        on the new host")]
-pub enum JoinToken {
+pub enum JoinTokenCommand {
     /// Prints a new join token, for quorate agent -join-token
-    Create(Create),
+    Create(JoinTokenCreateArgs),
     /// Gives up the move to join tokens, unless a host has already joined with one
     #[command(after_help = "Examples:\n  quorate join-token disable")]
     Disable(HttpFlags),
@@ -42,9 +42,9 @@ pub enum JoinToken {
     #[command(after_help = "Examples:\n  quorate join-token list")]
     List(HttpFlags),
     /// Writes the secrets and join tokens of a future cluster, so that all its hosts can start at once
-    Prepare(prepare::Prepare),
+    Prepare(prepare::JoinTokenPrepareArgs),
     /// Revokes a join token, or a host or a datacenter that has joined
-    Revoke(Revoke),
+    Revoke(JoinTokenRevokeArgs),
 }
 
 #[derive(Args)]
@@ -53,7 +53,7 @@ pub enum JoinToken {
     quorate join-token create -server -uses=2\n  \
     quorate join-token create -server -datacenter=dc2        for the servers of a further datacenter\n  \
     quorate join-token create -ttl=720h -address=servers.example.com")]
-pub struct Create {
+pub struct JoinTokenCreateArgs {
     /// Create a token for servers instead of client agents. Anyone with this token can read and change all data
     #[arg(long)]
     server: bool,
@@ -74,7 +74,7 @@ pub struct Create {
 #[command(after_help = "Examples:\n  \
     quorate join-token revoke 5d41402abc4b2a76      hosts that have already joined stay\n  \
     quorate join-token revoke -host web7            ends the host's connections, its vote and its services")]
-pub struct Revoke {
+pub struct JoinTokenRevokeArgs {
     /// Revoke the host with this node name
     #[arg(long, value_name = "NAME", conflicts_with = "id")]
     host: Option<String>,
@@ -89,12 +89,12 @@ pub struct Revoke {
 }
 
 /// A result as JSON, and as text.
-type Output = (Value, String);
+type JsonAndText = (Value, String);
 
-pub async fn run(cx: &mut Context, command: JoinToken) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, command: JoinTokenCommand) -> anyhow::Result<ExitCode> {
     let role = |server| if server { "server" } else { "client" }.to_owned();
     let (data, text) = match command {
-        JoinToken::Create(Create { server, ttl, uses, address, mut http }) => {
+        JoinTokenCommand::Create(JoinTokenCreateArgs { server, ttl, uses, address, mut http }) => {
             // That datacenter may not exist yet, so the request cannot go there.
             let path = match http.datacenter.take_if(|name| server && !name.is_empty()) {
                 Some(name) => format!("join-token?for-datacenter={}", utf8_percent_encode(&name, NON_ALPHANUMERIC)),
@@ -104,14 +104,14 @@ pub async fn run(cx: &mut Context, command: JoinToken) -> anyhow::Result<ExitCod
             let created: JoinTokenInfo = send(cx, &http, Method::PUT, &path, body).await?;
             (json!(created), created.token.unwrap_or_default() + "\n")
         }
-        JoinToken::Disable(http) => {
+        JoinTokenCommand::Disable(http) => {
             let status: EnrollmentStatus = send(cx, &http, Method::DELETE, "enrollment", Vec::new()).await?;
             (json!(status), "The cluster has no join tokens. Remove any from the settings of its hosts.\n".into())
         }
-        JoinToken::Enable(http) => change_enrollment(cx, &http, false).await?,
-        JoinToken::Enforce(http) => change_enrollment(cx, &http, true).await?,
-        JoinToken::Prepare(prepare) => prepare::run(cx, prepare).await?,
-        JoinToken::List(http) => {
+        JoinTokenCommand::Enable(http) => change_enrollment(cx, &http, false).await?,
+        JoinTokenCommand::Enforce(http) => change_enrollment(cx, &http, true).await?,
+        JoinTokenCommand::Prepare(prepare) => prepare::run(cx, prepare).await?,
+        JoinTokenCommand::List(http) => {
             let tokens: Vec<JoinTokenInfo> = send(cx, &http, Method::GET, "join-tokens", Vec::new()).await?;
             let uses = |left: Option<u32>| left.map_or("unlimited".into(), |left| left.to_string());
             let data = json!(tokens);
@@ -121,7 +121,7 @@ pub async fn run(cx: &mut Context, command: JoinToken) -> anyhow::Result<ExitCod
             });
             (data, table(["ID", "Role", "Expires", "Uses left"], rows))
         }
-        JoinToken::Hosts(http) => {
+        JoinTokenCommand::Hosts(http) => {
             let hosts: Vec<EnrolledHost> = send(cx, &http, Method::GET, "hosts", Vec::new()).await?;
             let data = json!(hosts);
             let rows = hosts.into_iter().map(|it| [it.node, role(it.server), it.join_time, it.accessor_id.to_string()]);
@@ -132,13 +132,15 @@ pub async fn run(cx: &mut Context, command: JoinToken) -> anyhow::Result<ExitCod
             }
             (data, table(["Node", "Role", "Joined", "AccessorID"], rows) + &advice.unwrap_or_default())
         }
-        JoinToken::Revoke(Revoke { whole_datacenter: Some(name), http, .. }) => {
+        JoinTokenCommand::Revoke(JoinTokenRevokeArgs { whole_datacenter: Some(name), http, .. }) => {
             let path = format!("datacenter/{}", utf8_percent_encode(&name, NON_ALPHANUMERIC));
             send::<bool>(cx, &http, Method::DELETE, &path, Vec::new()).await?;
             (json!({ "Datacenter": name }), format!("Revoked {name}\n"))
         }
-        JoinToken::Revoke(Revoke { host: Some(name), http, .. }) => revoke_host(cx, &http, &name).await?,
-        JoinToken::Revoke(Revoke { id, http, .. }) => {
+        JoinTokenCommand::Revoke(JoinTokenRevokeArgs { host: Some(name), http, .. }) => {
+            revoke_host(cx, &http, &name).await?
+        }
+        JoinTokenCommand::Revoke(JoinTokenRevokeArgs { id, http, .. }) => {
             let id = public_id(id.unwrap_or_default())?;
             send::<bool>(cx, &http, Method::DELETE, &format!("join-token/{id}"), Vec::new()).await?;
             (json!({ "ID": id }), format!("Revoked {id}\n"))
@@ -148,7 +150,7 @@ pub async fn run(cx: &mut Context, command: JoinToken) -> anyhow::Result<ExitCod
     Ok(ExitCode::SUCCESS)
 }
 
-async fn revoke_host(cx: &mut Context, flags: &HttpFlags, name: &str) -> anyhow::Result<Output> {
+async fn revoke_host(cx: &mut CliContext, flags: &HttpFlags, name: &str) -> anyhow::Result<JsonAndText> {
     let client = flags.client(cx).await?;
     let path = format!("/v1/operator/host/{}", utf8_percent_encode(name, NON_ALPHANUMERIC));
     let reply = client.send(Request::new(Method::DELETE, path)).await?;
@@ -163,7 +165,7 @@ async fn revoke_host(cx: &mut Context, flags: &HttpFlags, name: &str) -> anyhow:
     Ok((json!({ "Node": name, "Pending": is_pending }), format!("Revoked {name}\n")))
 }
 
-async fn change_enrollment(cx: &Context, flags: &HttpFlags, enforce: bool) -> anyhow::Result<Output> {
+async fn change_enrollment(cx: &CliContext, flags: &HttpFlags, enforce: bool) -> anyhow::Result<JsonAndText> {
     let mut request = EnrollmentRequest::default();
     request.enforce = enforce;
     let status: EnrollmentStatus = send(cx, flags, Method::PUT, "enrollment", serde_json::to_vec(&request)?).await?;
@@ -199,7 +201,7 @@ fn table(header: [&str; 4], rows: impl Iterator<Item = [String; 4]>) -> String {
 }
 
 async fn send<T: DeserializeOwned>(
-    cx: &Context,
+    cx: &CliContext,
     flags: &HttpFlags,
     method: Method,
     path: &str,

@@ -9,10 +9,10 @@ use quorate_agent::config::enrollment::init_file::InitFile;
 use quorate_cluster::storage::small;
 use serde_json::json;
 
-use super::Output;
+use super::JsonAndText;
 use crate::api::duration::GoDuration;
 use crate::api::time::date;
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::world::OpenMode;
 
 const INIT_FILE: &str = "init-file";
@@ -26,7 +26,7 @@ const DERIVED: [&str; 4] = ["server-token", "client-token", "admin-token", "ca.p
     quorate agent -join-token-file secrets/server-token -data-dir /var/lib/quorate        the other servers\n  \
     quorate agent -join-token-file secrets/client-token -data-dir /var/lib/quorate        client agents\n\n\
     The directory also gets admin-token and ca.pem, for clients. Repeating the command keeps all secrets.")]
-pub struct Prepare {
+pub struct JoinTokenPrepareArgs {
     /// Where hosts will reach a server; repeat it for each server
     #[arg(long, value_name = "HOST[:PORT]", required = true)]
     address: Vec<String>,
@@ -41,9 +41,9 @@ pub struct Prepare {
 }
 
 pub(super) async fn run(
-    cx: &mut Context,
-    Prepare { address, datacenter, ttl, dir }: Prepare,
-) -> anyhow::Result<Output> {
+    cx: &mut CliContext,
+    JoinTokenPrepareArgs { address, datacenter, ttl, dir }: JoinTokenPrepareArgs,
+) -> anyhow::Result<JsonAndText> {
     let new = InitFile::new(&cx.world, &datacenter, &address, ttl)?;
     let line = |text: Option<String>| text.map(|text| text + "\n").context("name fewer addresses");
     let (text, _) = (line(new.encode())?, line(new.for_servers.encode())?);
@@ -84,7 +84,7 @@ pub(super) async fn run(
 }
 
 /// The file of an earlier run. Hosts may have its tokens, so it is never replaced.
-async fn existing(cx: &Context, path: &Path, wanted: &InitFile) -> anyhow::Result<InitFile> {
+async fn existing(cx: &CliContext, path: &Path, wanted: &InitFile) -> anyhow::Result<InitFile> {
     let file = quorate_base::text::decode(&cx.file(path).await?).and_then(|text| text.parse::<InitFile>());
     let file = file.map_err(|reason| anyhow!("{}: {reason}", path.display()))?;
     let arguments = |file: &InitFile| {

@@ -13,7 +13,7 @@ use super::send;
 use super::token_file::{TokenFile, with_token};
 use crate::api::acl::Token;
 use crate::api::rotation::AdminToken;
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::contexts;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::http::Http;
@@ -22,7 +22,7 @@ use crate::world::real::shell::DISCARDED_OUTPUT;
 const ADMIN: &str = "/v1/operator/rotation/admin";
 
 #[derive(Args)]
-pub struct Flags {
+pub struct RotateAdminFlags {
     /// Write the new token into this file [default: admin.env on the first server; elsewhere the token is printed, and
     /// stored beside your contexts]
     #[arg(long, value_name = "FILE")]
@@ -31,8 +31,8 @@ pub struct Flags {
 
 /// Returns a client with the new token, and its accessor id.
 pub(super) async fn rotate(
-    cx: &mut Context,
-    flags: &Flags,
+    cx: &mut CliContext,
+    flags: &RotateAdminFlags,
     http: &HttpFlags,
     old: &Http,
 ) -> anyhow::Result<(Http, Uuid)> {
@@ -78,7 +78,7 @@ pub(super) async fn rotate(
 }
 
 /// The file of `-env-file`, unless it may have the only copy of another cluster's token.
-async fn named_file(cx: &Context, client: &Http, path: &Path, in_use: Option<&str>) -> anyhow::Result<TokenFile> {
+async fn named_file(cx: &CliContext, client: &Http, path: &Path, in_use: Option<&str>) -> anyhow::Result<TokenFile> {
     let file = TokenFile::open(&cx.world, path).await.context("nothing was done")?;
     let mut unknown = file.tokens();
     unknown.retain(|token| Some(*token) != in_use);
@@ -97,7 +97,7 @@ async fn named_file(cx: &Context, client: &Http, path: &Path, in_use: Option<&st
 }
 
 /// The file of `-init`, if it has the token in use. It names `tls/ca.pem` of its own directory.
-async fn own_file(cx: &Context, in_use: Option<&str>) -> Option<TokenFile> {
+async fn own_file(cx: &CliContext, in_use: Option<&str>) -> Option<TokenFile> {
     let path = Path::new(&(cx.var)("CONSUL_CACERT")?).parent()?.parent()?.join("admin.env");
     let file = TokenFile::open(&cx.world, &path).await.ok()?;
     (file.tokens() == [in_use?]).then_some(file)
@@ -105,7 +105,7 @@ async fn own_file(cx: &Context, in_use: Option<&str>) -> Option<TokenFile> {
 
 /// Stores the new token in the file, or else prints it.
 async fn publish(
-    cx: &mut Context,
+    cx: &mut CliContext,
     file: Option<&TokenFile>,
     new: &AdminToken,
     in_use: Option<&str>,
@@ -136,7 +136,7 @@ async fn publish(
 }
 
 /// Nobody knows whether a pipe or a terminal keeps what was printed, so the token also goes into a private file.
-async fn keep_printed_token(cx: &mut Context, new: &AdminToken) -> anyhow::Result<()> {
+async fn keep_printed_token(cx: &mut CliContext, new: &AdminToken) -> anyhow::Result<()> {
     if let Some((output, nowhere)) = DISCARDED_OUTPUT {
         let output = cx.world.disk.canonicalize(Path::new(output)).await;
         ensure!(!output.is_ok_and(|path| path == Path::new(nowhere)), "the output is thrown away");
@@ -148,7 +148,7 @@ async fn keep_printed_token(cx: &mut Context, new: &AdminToken) -> anyhow::Resul
 }
 
 /// A restore gives two clusters the same token, so a file that does not name this cluster may have another one's only copy.
-async fn keep_old_token(cx: &mut Context, file: &TokenFile, new: &AdminToken) -> anyhow::Result<()> {
+async fn keep_old_token(cx: &mut CliContext, file: &TokenFile, new: &AdminToken) -> anyhow::Result<()> {
     let Some(old) = file.tokens().into_iter().find(|token| *token != new.secret_id) else { return Ok(()) };
     let path = file.path.with_added_extension(format!("before-{}", new.accessor_id));
     let (name, text) = (path.display(), format!("{old}\n"));
@@ -164,7 +164,7 @@ async fn keep_old_token(cx: &mut Context, file: &TokenFile, new: &AdminToken) ->
 
 /// Gives the new token to the token file or the context from which this command has the old one. Returns whether one of
 /// them has it now.
-async fn renew_source(cx: &mut Context, http: &HttpFlags, new: &AdminToken) -> anyhow::Result<bool> {
+async fn renew_source(cx: &mut CliContext, http: &HttpFlags, new: &AdminToken) -> anyhow::Result<bool> {
     let (secret, mut is_stored) = (&*new.secret_id, false);
     if let Some(path) = http.token_file(cx) {
         let name = path.display();

@@ -27,7 +27,7 @@ use serde_json::json;
 
 use crate::api::duration::GoDuration;
 use crate::api::rotation::{RotatedSecret, RotationRequest, RotationStatus, RotationStep};
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::http::{Http, Request};
 use crate::error::{Error, Result};
@@ -39,16 +39,16 @@ const ROTATION: &str = "/v1/operator/rotation";
 #[command(after_help = "Examples:\n  \
     quorate rotate all\n  \
     quorate rotate all -compromised        after a server or a backup was stolen")]
-pub enum Rotate {
+pub enum RotateCommand {
     /// Replaces the administrator's token, and rewrites admin.env or prints the token
     #[command(after_help = "Examples:\n  \
         quorate rotate admin\n  \
         quorate rotate admin -env-file=admin.env")]
     Admin {
         #[command(flatten)]
-        admin: admin::Flags,
+        admin: admin::RotateAdminFlags,
         #[command(flatten)]
-        common: Common,
+        common: CommonRotateFlags,
     },
     /// Replaces the administrator's token, the gossip key, the CA, the hosts' tokens and the service mesh's CA
     #[command(after_help = "Examples:\n  \
@@ -56,11 +56,11 @@ pub enum Rotate {
         quorate rotate all -compromised        first revoke the stolen hosts")]
     All {
         #[command(flatten)]
-        admin: admin::Flags,
+        admin: admin::RotateAdminFlags,
         #[command(flatten)]
         ca: CaFlags,
         #[command(flatten)]
-        common: Common,
+        common: CommonRotateFlags,
     },
     /// Replaces the CA that signs the hosts' certificates
     #[command(after_help = "Examples:\n  \
@@ -70,15 +70,15 @@ pub enum Rotate {
         #[command(flatten)]
         ca: CaFlags,
         #[command(flatten)]
-        common: Common,
+        common: CommonRotateFlags,
     },
     /// Replaces the key that encrypts gossip
     #[command(after_help = "Examples:\n  quorate rotate gossip")]
-    Gossip(Common),
+    Gossip(CommonRotateFlags),
 }
 
 #[derive(Args)]
-pub struct Common {
+pub struct CommonRotateFlags {
     /// The old secrets were stolen: end the trust in them without waiting for slow hosts
     #[arg(long)]
     compromised: bool,
@@ -102,14 +102,14 @@ pub struct CaFlags {
     overlap: Option<GoDuration>,
 }
 
-pub async fn run(cx: &mut Context, command: Rotate) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, command: RotateCommand) -> anyhow::Result<ExitCode> {
     use RotatedSecret::{Ca, Gossip, Hosts, Mesh};
-    let is_admin_only = matches!(command, Rotate::Admin { .. });
-    let (mut secrets, mut admin, ca, Common { compromised, http }) = match command {
-        Rotate::Admin { admin, common } => (vec![], Some(admin), CaFlags::default(), common),
-        Rotate::All { admin, ca, common } => (vec![Gossip, Ca, Hosts, Mesh], Some(admin), ca, common),
-        Rotate::Ca { ca, common } => (vec![Ca], None, ca, common),
-        Rotate::Gossip(common) => (vec![Gossip], None, CaFlags::default(), common),
+    let is_admin_only = matches!(command, RotateCommand::Admin { .. });
+    let (mut secrets, mut admin, ca, CommonRotateFlags { compromised, http }) = match command {
+        RotateCommand::Admin { admin, common } => (vec![], Some(admin), CaFlags::default(), common),
+        RotateCommand::All { admin, ca, common } => (vec![Gossip, Ca, Hosts, Mesh], Some(admin), ca, common),
+        RotateCommand::Ca { ca, common } => (vec![Ca], None, ca, common),
+        RotateCommand::Gossip(common) => (vec![Gossip], None, CaFlags::default(), common),
     };
     let mut client = http.client(cx).await?;
     let is_gossip_only = secrets == [Gossip];
@@ -182,7 +182,7 @@ pub async fn run(cx: &mut Context, command: Rotate) -> anyhow::Result<ExitCode> 
 
 /// Begins a rotation in one datacenter, follows it, and prints its outcome.
 async fn rotate(
-    cx: &mut Context,
+    cx: &mut CliContext,
     client: &Http,
     path: &str,
     request: &RotationRequest,
@@ -207,7 +207,7 @@ async fn rotate(
 }
 
 async fn request(
-    cx: &Context,
+    cx: &CliContext,
     secrets: Vec<RotatedSecret>,
     compromised: bool,
     ca: CaFlags,
@@ -226,7 +226,7 @@ async fn request(
 
 /// Prints each change of the progress, until the rotation is done.
 async fn follow(
-    cx: &mut Context,
+    cx: &mut CliContext,
     client: &Http,
     path: &str,
     mut status: RotationStatus,
@@ -245,7 +245,7 @@ async fn follow(
 }
 
 /// The three steps of `quorate keyring`. A second run also removes the key of an interrupted one.
-async fn rotate_keyring(cx: &mut Context, client: &Http, compromised: bool) -> anyhow::Result<ExitCode> {
+async fn rotate_keyring(cx: &mut CliContext, client: &Http, compromised: bool) -> anyhow::Result<ExitCode> {
     if compromised {
         bail!(
             "in a cluster without -init, agents give the new key to anybody who has the old one. Block the thief's \

@@ -7,7 +7,7 @@ use quorate_api::api::join_token::JoinTokenInfo;
 
 use super::send;
 use crate::api::rotation::{FormerCaStatus, RotationStatus};
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::client::http::Http;
 
 const FILE: &str = "tls/ca.pem";
@@ -73,7 +73,7 @@ pub(super) async fn join_tokens(client: &Http) -> crate::error::Result<Vec<JoinT
 /// A join token has the fingerprint of its CA, and so ends with the overlap. Revokes the `older` ones if that is over, and
 /// else names those that seem to be valid for longer.
 pub(super) async fn end_join_tokens(
-    cx: &mut Context,
+    cx: &mut CliContext,
     client: &Http,
     older: Vec<JoinTokenInfo>,
     status: &RotationStatus,

@@ -10,7 +10,7 @@ use uuid::Uuid;
 use super::{overlap, send};
 use crate::api::acl::Token;
 use crate::api::rotation::{RotatedSecret, RotationStatus, RotationStep};
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::table::columns;
 use crate::client::http::Http;
 
@@ -27,7 +27,7 @@ pub(super) fn progress(status: &RotationStatus) -> String {
     format!("==> Step {step}: {} of {} hosts{waiting}", status.hosts_done, status.hosts)
 }
 
-pub(super) fn summary(cx: &mut Context, before: &RotationStatus, status: &RotationStatus) -> anyhow::Result<()> {
+pub(super) fn summary(cx: &mut CliContext, before: &RotationStatus, status: &RotationStatus) -> anyhow::Result<()> {
     let names = status.secrets.iter().map(|secret| match secret {
         RotatedSecret::Gossip => "the gossip key",
         RotatedSecret::Ca => "the CA",
@@ -60,7 +60,7 @@ pub(super) fn summary(cx: &mut Context, before: &RotationStatus, status: &Rotati
 
 /// Lists the secrets of which a stolen server or backup has a copy, and that only their owners can replace.
 pub(super) async fn remaining(
-    cx: &mut Context,
+    cx: &mut CliContext,
     client: &Http,
     status: &RotationStatus,
     new_admin: Option<Uuid>,

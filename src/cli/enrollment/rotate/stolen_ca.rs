@@ -2,13 +2,13 @@
 
 use quorate_world::tls::pem;
 
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::contexts;
 use crate::cli::http_flags::HttpFlags;
 
 /// Only the contexts with this command's address get the `new` CA, because a restored copy of the cluster keeps the `stolen` one.
 pub(super) async fn replace_in_contexts(
-    cx: &mut Context,
+    cx: &mut CliContext,
     http: &HttpFlags,
     stolen: &str,
     new: &str,

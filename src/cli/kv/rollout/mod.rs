@@ -12,12 +12,12 @@ use anyhow::bail;
 use clap::Args;
 use serde_json::json;
 
-pub use wait::{Target, Wait, Waited};
+pub use wait::{RolloutFlags, RolloutTarget, RolloutWaitResult};
 
 use super::{folder, printable};
 use crate::api::folder::Push;
 use crate::api::rollout::{HostState, OPT_IN_FILTER, Rollout, RolloutHost};
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::cli::table;
 use crate::client::http::Http;
@@ -33,7 +33,7 @@ use crate::limits;
     quorate kv status -draft=pool app/      the canaries of a draft\n  \
     quorate kv status -forget=web-3 app/    for a host that is gone\n\n\
     Exits with 2 if a host has failed, or has stopped reporting before it applied the revision.")]
-pub struct Status {
+pub struct KvStatusArgs {
     /// First remove this host from all rollouts of the folder
     #[arg(long, value_name = "HOST")]
     forget: Option<String>,
@@ -44,7 +44,7 @@ pub struct Status {
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     draft: String,
     #[command(flatten)]
-    watch: wait::Watch,
+    watch: wait::RolloutWaitFlags,
     /// The folder: a key prefix, such as app/
     prefix: String,
     #[command(flatten)]
@@ -53,7 +53,7 @@ pub struct Status {
 
 const FAILED: u8 = 2;
 
-pub async fn status(cx: &mut Context, status: Status) -> anyhow::Result<ExitCode> {
+pub async fn status(cx: &mut CliContext, status: KvStatusArgs) -> anyhow::Result<ExitCode> {
     let client = status.http.client(cx).await?;
     let options = status.http.read_options();
     let prefix = folder(&status.prefix);
@@ -67,7 +67,7 @@ pub async fn status(cx: &mut Context, status: Status) -> anyhow::Result<ExitCode
     let rollout = rollout().await?.data;
     let data = json!(rollout);
     let Rollout { revision, hosts, .. } = rollout;
-    let mut target = Target::published(revision);
+    let mut target = RolloutTarget::published(revision);
     target.change.draft = status.draft.clone();
     if status.watch.wait {
         let waited = status.watch.run(cx, &client, &prefix, &target).await?;
@@ -105,7 +105,7 @@ pub async fn status(cx: &mut Context, status: Status) -> anyhow::Result<ExitCode
 }
 
 /// Limits the canaries of a draft to the hosts that have opted in, if the token may not choose any others.
-pub async fn limit_canaries(cx: &mut Context, http: &Http, prefix: &str, change: &mut Push) -> std::io::Result<()> {
+pub async fn limit_canaries(cx: &mut CliContext, http: &Http, prefix: &str, change: &mut Push) -> std::io::Result<()> {
     let is_denied = |canary: String| {
         let trial = Push { canary, dry_run: true, ..change.clone() };
         async move { http.folder_push(prefix, &trial).await.is_err_and(|error| error.is_permission_denied()) }
@@ -146,7 +146,7 @@ fn failure(host: &RolloutHost) -> String {
 }
 
 /// Such as `12 of 14 hosts have 812; web-3 failed: …; web-4 has dropped out`.
-fn summary(hosts: &[RolloutHost], target: &Target, least: usize) -> String {
+fn summary(hosts: &[RolloutHost], target: &RolloutTarget, least: usize) -> String {
     let applied = with_state(hosts, HostState::Applied).count();
     let all = hosts.len().max(least);
     let count = match &*target.change.draft {

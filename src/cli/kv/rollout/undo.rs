@@ -4,26 +4,30 @@ use std::collections::BTreeMap;
 
 use anyhow::{bail, ensure};
 
-use super::Target;
+use super::RolloutTarget;
 use crate::api::folder::{Push, Set};
-use crate::cli::context::Context;
-use crate::cli::kv::locks::Skipped;
+use crate::cli::context::CliContext;
+use crate::cli::kv::locks::SkippedLockKeys;
 use crate::client::fence::is_fenced_off;
 use crate::client::folder::Selection;
 use crate::client::http::Http;
 use crate::client::kv::ReadOptions;
 use crate::limits;
 
-pub struct Undo<'a> {
+pub struct RolloutRollback<'a> {
     http: &'a Http,
     prefix: &'a str,
-    target: &'a Target,
+    target: &'a RolloutTarget,
     /// Empty for a draft.
     inverse: Push,
 }
 
-impl<'a> Undo<'a> {
-    pub async fn prepare(http: &'a Http, prefix: &'a str, target: &'a Target) -> anyhow::Result<Undo<'a>> {
+impl<'a> RolloutRollback<'a> {
+    pub async fn prepare(
+        http: &'a Http,
+        prefix: &'a str,
+        target: &'a RolloutTarget,
+    ) -> anyhow::Result<RolloutRollback<'a>> {
         let message = format!("Roll back the failed rollout of revision {}", target.revision);
         let mut inverse = Push { message, ..Push::default() };
         if target.change.draft.is_empty() {
@@ -37,12 +41,12 @@ impl<'a> Undo<'a> {
                 }
             }
         }
-        Ok(Undo { http, prefix, target, inverse })
+        Ok(RolloutRollback { http, prefix, target, inverse })
     }
 
     /// Returns the revision that it has published, if any.
-    pub async fn run(mut self, cx: &mut Context) -> anyhow::Result<Option<Target>> {
-        let Undo { http, prefix, target, .. } = self;
+    pub async fn run(mut self, cx: &mut CliContext) -> anyhow::Result<Option<RolloutTarget>> {
+        let RolloutRollback { http, prefix, target, .. } = self;
         let name = &target.change.draft;
         if !name.is_empty() {
             let drafts = http.folder_drafts(prefix, &ReadOptions::default()).await?.data;
@@ -58,13 +62,13 @@ impl<'a> Undo<'a> {
             match http.folder_extended_push(prefix, &self.inverse, None, true).await {
                 Ok(written) => {
                     let revision = written.revision;
-                    let mut skipped = Skipped::default();
+                    let mut skipped = SkippedLockKeys::default();
                     skipped.add_written(cx, &written)?;
                     skipped.remove_from(&mut self.inverse);
                     let has_undone = !self.inverse.set.is_empty() || !self.inverse.delete.is_empty();
                     ensure!(has_undone, "locks use all its keys: run kv rollback when they are free");
                     writeln!(cx.out, "Rolled back: revision {revision} of {prefix} undoes {}", target.revision)?;
-                    return Ok(Some(Target { revision, change: self.inverse }));
+                    return Ok(Some(RolloutTarget { revision, change: self.inverse }));
                 }
                 // Another key of the folder has changed.
                 Err(error) if error.http_status() == Some(409) && !is_fenced_off(&error) => {}

@@ -7,12 +7,12 @@ use anyhow::{Context as _, anyhow, bail};
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::undo::Undo;
+use super::undo::RolloutRollback;
 use super::{FAILED, read, some, summary, with_state};
 use crate::api::duration::GoDuration;
 use crate::api::folder::{Content, Push};
 use crate::api::rollout::{HostState, RolloutHost};
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::kv::printable;
 use crate::client::folder::Selection;
 use crate::client::http::Http;
@@ -21,16 +21,16 @@ use crate::limits;
 
 /// The flags of a command that writes.
 #[derive(Args)]
-pub struct Wait {
+pub struct RolloutFlags {
     #[command(flatten)]
-    pub watch: Watch,
+    pub watch: RolloutWaitFlags,
     /// Undo the change if a host fails, or if the wait times out
     #[arg(long, requires = "wait")]
     rollback_on_failure: bool,
 }
 
 #[derive(Args)]
-pub struct Watch {
+pub struct RolloutWaitFlags {
     /// Wait until all hosts have applied the change; exit with 2 as soon as a host fails
     #[arg(long)]
     pub wait: bool,
@@ -46,35 +46,35 @@ pub struct Watch {
 }
 
 /// What the hosts should apply.
-pub struct Target {
+pub struct RolloutTarget {
     pub revision: u64,
     /// The change that has made the revision, as a draft or published.
     pub change: Push,
 }
 
-enum Outcome {
-    Ended(Waited),
+enum RolloutWaitOutcome {
+    Ended(RolloutWaitResult),
     /// With what is missing.
     TimedOut(String),
 }
 
 /// How a wait has ended. The default is no wait.
 #[derive(Default)]
-pub struct Waited {
+pub struct RolloutWaitResult {
     hosts: Option<Vec<RolloutHost>>,
     has_failed: bool,
     is_rolled_back: bool,
     error: Option<anyhow::Error>,
 }
 
-impl Waited {
+impl RolloutWaitResult {
     /// The change is written despite this error, so the JSON must still say so.
-    pub fn aborted(error: anyhow::Error) -> Waited {
-        Waited { error: Some(error), ..Waited::default() }
+    pub fn aborted(error: anyhow::Error) -> RolloutWaitResult {
+        RolloutWaitResult { error: Some(error), ..RolloutWaitResult::default() }
     }
 
     /// Prints the JSON of a command with the outcome of its wait, and returns the exit code.
-    pub fn finish(self, cx: &mut Context, mut data: Value) -> anyhow::Result<ExitCode> {
+    pub fn finish(self, cx: &mut CliContext, mut data: Value) -> anyhow::Result<ExitCode> {
         if let Some(hosts) = &self.hosts {
             data["Hosts"] = json!(hosts);
         }
@@ -90,9 +90,15 @@ impl Waited {
     }
 }
 
-impl Wait {
+impl RolloutFlags {
     /// For a change that this command has written. Without `-wait`, it only warns of canaries.
-    pub async fn run(&self, cx: &mut Context, http: &Http, prefix: &str, target: &Target) -> anyhow::Result<Waited> {
+    pub async fn run(
+        &self,
+        cx: &mut CliContext,
+        http: &Http,
+        prefix: &str,
+        target: &RolloutTarget,
+    ) -> anyhow::Result<RolloutWaitResult> {
         if self.rollback_on_failure && target.edits().next().is_some() {
             return Box::pin(self.run_or_undo(cx, http, prefix, target)).await;
         }
@@ -108,43 +114,55 @@ impl Wait {
 
     async fn run_or_undo(
         &self,
-        cx: &mut Context,
+        cx: &mut CliContext,
         http: &Http,
         prefix: &str,
-        target: &Target,
-    ) -> anyhow::Result<Waited> {
+        target: &RolloutTarget,
+    ) -> anyhow::Result<RolloutWaitResult> {
         let stays = || format!("cannot roll back, so revision {} stays", target.revision);
         // Before the wait, which can outlast the history.
-        let undo = Undo::prepare(http, prefix, target).await.with_context(stays)?;
+        let undo = RolloutRollback::prepare(http, prefix, target).await.with_context(stays)?;
         match self.watch.follow(cx, http, prefix, target).await? {
-            Outcome::Ended(waited) if !waited.has_failed => Ok(waited),
-            Outcome::Ended(waited) => {
+            RolloutWaitOutcome::Ended(waited) if !waited.has_failed => Ok(waited),
+            RolloutWaitOutcome::Ended(waited) => {
                 if let Some(rollback) = undo.run(cx).await.with_context(stays)? {
                     self.watch.run(cx, http, prefix, &rollback).await?;
                 }
-                Ok(Waited { is_rolled_back: true, ..waited })
+                Ok(RolloutWaitResult { is_rolled_back: true, ..waited })
             }
-            Outcome::TimedOut(missing) => {
+            RolloutWaitOutcome::TimedOut(missing) => {
                 undo.run(cx).await.with_context(|| format!("{missing}; {}", stays()))?;
-                Ok(Waited { is_rolled_back: true, ..Waited::aborted(anyhow!("{missing}")) })
+                Ok(RolloutWaitResult { is_rolled_back: true, ..RolloutWaitResult::aborted(anyhow!("{missing}")) })
             }
         }
     }
 }
 
-impl Watch {
+impl RolloutWaitFlags {
     /// Never undoes anything. Returns at once without `-wait`.
-    pub async fn run(&self, cx: &mut Context, http: &Http, prefix: &str, target: &Target) -> anyhow::Result<Waited> {
+    pub async fn run(
+        &self,
+        cx: &mut CliContext,
+        http: &Http,
+        prefix: &str,
+        target: &RolloutTarget,
+    ) -> anyhow::Result<RolloutWaitResult> {
         if !self.wait {
-            return Ok(Waited::default());
+            return Ok(RolloutWaitResult::default());
         }
         match Box::pin(self.follow(cx, http, prefix, target)).await? {
-            Outcome::Ended(waited) => Ok(waited),
-            Outcome::TimedOut(missing) => bail!("revision {} stays, but {missing}", target.revision),
+            RolloutWaitOutcome::Ended(waited) => Ok(waited),
+            RolloutWaitOutcome::TimedOut(missing) => bail!("revision {} stays, but {missing}", target.revision),
         }
     }
 
-    async fn follow(&self, cx: &mut Context, http: &Http, prefix: &str, target: &Target) -> anyhow::Result<Outcome> {
+    async fn follow(
+        &self,
+        cx: &mut CliContext,
+        http: &Http,
+        prefix: &str,
+        target: &RolloutTarget,
+    ) -> anyhow::Result<RolloutWaitOutcome> {
         // Whoever reads the log of a job must see what was written, also if the job is killed.
         cx.out.flush()?;
         let timeout = self.timeout.map_or(limits::ROLLOUT_TIMEOUT, |timeout| timeout.to_std().unwrap_or_default());
@@ -181,7 +199,11 @@ impl Watch {
                     if has_failed || (missing.is_empty() && with_state(&hosts, HostState::Applied).count() >= least) {
                         warn_of_canaries(cx, &hosts)?;
                         writeln!(cx.text_out(), "{summary}")?;
-                        return Ok(Outcome::Ended(Waited { hosts: Some(hosts), has_failed, ..Waited::default() }));
+                        return Ok(RolloutWaitOutcome::Ended(RolloutWaitResult {
+                            hosts: Some(hosts),
+                            has_failed,
+                            ..RolloutWaitResult::default()
+                        }));
                     }
                     summary
                 }
@@ -191,7 +213,9 @@ impl Watch {
             if left.is_zero() {
                 let missing =
                     if missing.is_empty() { "is kv sync running?".into() } else { format!("missing: {missing}") };
-                return Ok(Outcome::TimedOut(format!("the wait has ended after {timeout:?}: {line}; {missing}")));
+                return Ok(RolloutWaitOutcome::TimedOut(format!(
+                    "the wait has ended after {timeout:?}: {line}; {missing}"
+                )));
             }
             if line != printed {
                 writeln!(cx.err, "Waiting: {line}")?;
@@ -208,7 +232,7 @@ impl Watch {
     }
 }
 
-fn warn_of_canaries(cx: &mut Context, hosts: &[RolloutHost]) -> std::io::Result<()> {
+fn warn_of_canaries(cx: &mut CliContext, hosts: &[RolloutHost]) -> std::io::Result<()> {
     with_state(hosts, HostState::Canary).try_for_each(|RolloutHost { host, draft, error, .. }| {
         let text = match &**error {
             "" => format!("{host} runs the draft {draft:?}, which can hide this change: publish or discard it"),
@@ -218,9 +242,9 @@ fn warn_of_canaries(cx: &mut Context, hosts: &[RolloutHost]) -> std::io::Result<
     })
 }
 
-impl Target {
-    pub fn published(revision: u64) -> Target {
-        Target { revision, change: Push::default() }
+impl RolloutTarget {
+    pub fn published(revision: u64) -> RolloutTarget {
+        RolloutTarget { revision, change: Push::default() }
     }
 
     /// The keys of the change, each with its value and flags unless it is deleted.

@@ -10,7 +10,7 @@ use crate::limits;
 use crate::world::real::shell::users_shell_command;
 use crate::world::{Given, World};
 
-pub struct Failure {
+pub struct SyncCommandFailure {
     pub cause: String,
     /// The end of what the command has printed.
     pub output: String,
@@ -24,7 +24,7 @@ pub async fn run(
     variables: Vec<(&'static str, Option<String>)>,
     timeout: Duration,
     out: &mut (dyn Write + Send),
-) -> Result<(), Failure> {
+) -> Result<(), SyncCommandFailure> {
     let words = match words {
         [line] => users_shell_command(world, line),
         words => words.to_vec(),
@@ -41,7 +41,7 @@ pub async fn run(
         None => format!("the {role} was killed after {timeout:?} (-command-timeout)"),
     };
     let output = String::from_utf8_lossy(&tail).split_whitespace().collect::<Vec<_>>().join(" ");
-    Err(Failure { cause, output })
+    Err(SyncCommandFailure { cause, output })
 }
 
 /// Returns the exit code. Dropping the future kills the program.

@@ -7,7 +7,7 @@
 //! DIR/..gen-812-3fa9c1d2.manifest     its manifest: which of them we wrote
 //! ```
 //!
-//! One rename of `..data` switches all files. Everything before it is invisible, and [`Directory::tidy`] repeats
+//! One rename of `..data` switches all files. Everything before it is invisible, and [`AtomicDirectory::tidy`] repeats
 //! everything after it. So the process can die at any point. A generation that was shown loses only the files that its
 //! manifest names.
 //!
@@ -34,7 +34,7 @@ const LOCK: &str = "..lock";
 /// Names the generation and the command that has succeeded with it.
 const APPLIED: &str = "..applied";
 const GENERATION: &str = "..gen-";
-/// Names the generation that [`Directory::revert`] undoes, because its command has not succeeded yet.
+/// Names the generation that [`AtomicDirectory::revert`] undoes, because its command has not succeeded yet.
 const PENDING: &str = "..pending";
 /// The fingerprint of the files that were reverted, and in the next line why.
 const REJECTED: &str = "..rejected";
@@ -46,7 +46,7 @@ const MANIFEST: &str = ".manifest";
 const OLD_MANIFEST: &str = ".json";
 
 #[derive(Hash)]
-pub struct File<'a> {
+pub struct SyncedFile<'a> {
     pub bytes: &'a [u8],
     /// Whether only the owner may read it.
     pub private: bool,
@@ -54,10 +54,10 @@ pub struct File<'a> {
 }
 
 /// By their names below the directory, with `/` between the parts.
-pub type Files<'a> = BTreeMap<String, File<'a>>;
+pub type SyncedFiles<'a> = BTreeMap<String, SyncedFile<'a>>;
 
 #[derive(Serialize, Deserialize)]
-struct Manifest {
+struct GenerationManifest {
     prefix: String,
     revision: u64,
     /// The generation before. It stays, because a program may still be reading it.
@@ -71,13 +71,13 @@ struct Manifest {
     changed: BTreeSet<String>,
 }
 
-struct Generation {
+struct DirectoryGeneration {
     name: String,
-    manifest: Manifest,
+    manifest: GenerationManifest,
 }
 
 /// A generation whose files are on the disk.
-pub struct Staged {
+pub struct StagedGeneration {
     name: String,
     pub path: PathBuf,
     /// Otherwise it is the current one.
@@ -85,7 +85,7 @@ pub struct Staged {
     changed: BTreeSet<String>,
 }
 
-pub struct Directory {
+pub struct AtomicDirectory {
     world: World,
     root: PathBuf,
     prefix: String,
@@ -95,9 +95,9 @@ pub struct Directory {
     lock: Option<(Box<dyn Lock>, Option<WallTime>)>,
 }
 
-impl Directory {
+impl AtomicDirectory {
     /// Creates and locks the directory, and finishes what a killed process has begun.
-    pub async fn open(world: &World, root: &Path, prefix: &str, only_current: bool) -> anyhow::Result<Directory> {
+    pub async fn open(world: &World, root: &Path, prefix: &str, only_current: bool) -> anyhow::Result<AtomicDirectory> {
         world.disk.create_shared_dir_all(root).await.with_context(|| failed("create", root))?;
         let root = world.disk.canonicalize(root).await.with_context(|| failed("read", root))?;
         let lock = match world.disk.lock(&root.join(LOCK)).await {
@@ -108,7 +108,8 @@ impl Directory {
         };
         let lock = Some((lock, world.disk.created(&root.join(LOCK)).await.with_context(|| failed("lock", &root))?));
         let annex = root.with_file_name(format!(".{}.kv-sync", root.file_name().unwrap_or_default().display()));
-        let directory = Directory { world: world.clone(), root, prefix: prefix.into(), annex, only_current, lock };
+        let directory =
+            AtomicDirectory { world: world.clone(), root, prefix: prefix.into(), annex, only_current, lock };
         directory.rename_old_manifests().await?;
         if only_current {
             let cure = "-only-current needs a writable directory beside DIR, in the same mount";
@@ -131,14 +132,14 @@ impl Directory {
         if !is_intact {
             // It may be the lock of the new directory.
             self.lock = None;
-            let reopened = Directory::open(&self.world, path, &self.prefix, self.only_current).await?;
+            let reopened = AtomicDirectory::open(&self.world, path, &self.prefix, self.only_current).await?;
             *self = reopened;
         }
         Ok(())
     }
 
-    /// The instance that has last reported on this directory. It is forgotten until [`Directory::set_instance`], because an
-    /// outdated one would make this host look like a second one.
+    /// The instance that has last reported on this directory. It is forgotten until [`AtomicDirectory::set_instance`],
+    /// because an outdated one would make this host look like a second one.
     pub async fn take_instance(&self) -> anyhow::Result<Option<u64>> {
         let instance = self.marker(INSTANCE).await.and_then(|text| text.parse().ok());
         self.remove(&self.root.join(INSTANCE)).await?;
@@ -165,7 +166,7 @@ impl Directory {
 
     /// It is private, because the mode of the directory may be all that protects the files.
     async fn create_annex(&self) -> anyhow::Result<()> {
-        let Directory { world, root, annex, .. } = self;
+        let AtomicDirectory { world, root, annex, .. } = self;
         world.disk.create_dir_all(annex).await.with_context(|| failed("create", annex))?;
         world.disk.make_private(annex).await.with_context(|| failed("protect", annex))?;
         self.sync_dir(annex.parent().unwrap_or(annex)).await?;
@@ -184,8 +185,8 @@ impl Directory {
         Ok(self.current().await?.is_some_and(|now| !now.manifest.files.is_empty()))
     }
 
-    /// Finds or writes the generation with these files. Call [`Directory::tidy`] afterwards, also after an error.
-    pub async fn stage(&self, revision: u64, files: &Files<'_>) -> anyhow::Result<Staged> {
+    /// Finds or writes the generation with these files. Call [`AtomicDirectory::tidy`] afterwards, also after an error.
+    pub async fn stage(&self, revision: u64, files: &SyncedFiles<'_>) -> anyhow::Result<StagedGeneration> {
         names::check(&self.prefix, files.keys())?;
         let current = self.current().await?;
         if let Some(now) = &current {
@@ -201,14 +202,19 @@ impl Directory {
         let unchanged = self.unchanged(current.as_ref(), files).await;
         match current {
             Some(now) if unchanged.len() == files.len() && now.manifest.files.len() == files.len() => {
-                Ok(Staged { path: self.root.join(&now.name), name: now.name, is_new: false, changed: BTreeSet::new() })
+                Ok(StagedGeneration {
+                    path: self.root.join(&now.name),
+                    name: now.name,
+                    is_new: false,
+                    changed: BTreeSet::new(),
+                })
             }
             _ => self.write_generation(current.as_ref(), revision, files, &unchanged).await,
         }
     }
 
     /// Removes what a check has added to a new generation. It would count as foreign, and so move to the current one.
-    pub async fn clean(&self, staged: &Staged, files: &Files<'_>) -> anyhow::Result<()> {
+    pub async fn clean(&self, staged: &StagedGeneration, files: &SyncedFiles<'_>) -> anyhow::Result<()> {
         let (entries, dirs) = self.walk(&staged.path).await?;
         for name in entries.iter().filter(|name| !files.contains_key(*name)) {
             self.remove(&staged.path.join(name)).await?;
@@ -222,7 +228,7 @@ impl Directory {
 
     /// Makes the directory show a generation, and returns its path. After an error it shows either these files or the
     /// former ones. A switch that is `tentative` can be reverted until it is confirmed.
-    pub async fn show(&self, staged: &Staged, tentative: bool) -> anyhow::Result<PathBuf> {
+    pub async fn show(&self, staged: &StagedGeneration, tentative: bool) -> anyhow::Result<PathBuf> {
         if staged.is_new {
             if tentative {
                 self.set_marker(PENDING, staged.name.clone().into()).await?;
@@ -295,7 +301,7 @@ impl Directory {
     async fn set_marker(&self, name: &str, bytes: Vec<u8>) -> anyhow::Result<()> {
         let path = self.root.join(name);
         self.remove(&path).await?;
-        self.write(&path, &File { bytes: &bytes, private: true, executable: false }).await
+        self.write(&path, &SyncedFile { bytes: &bytes, private: true, executable: false }).await
     }
 
     /// The path of a generation. An earlier process may have had other flags.
@@ -306,7 +312,7 @@ impl Directory {
         if disk.file_type(&inside).await.is_err() && disk.file_type(&outside).await.is_ok() { outside } else { inside }
     }
 
-    async fn current(&self) -> anyhow::Result<Option<Generation>> {
+    async fn current(&self) -> anyhow::Result<Option<DirectoryGeneration>> {
         let data = self.root.join(DATA);
         if self.file_type(&data).await?.is_none() {
             return Ok(None);
@@ -314,22 +320,22 @@ impl Directory {
         let target = self.world.disk.read_link(&data).await.unwrap_or_default();
         let name = target.to_string_lossy().into_owned();
         match self.manifest(&name).await? {
-            Some(manifest) => Ok(Some(Generation { name, manifest })),
+            Some(manifest) => Ok(Some(DirectoryGeneration { name, manifest })),
             None => bail!("{} was not written by kv sync: use another directory, or remove it", data.display()),
         }
     }
 
     /// `None` if it is missing or torn.
-    async fn manifest(&self, generation: &str) -> anyhow::Result<Option<Manifest>> {
+    async fn manifest(&self, generation: &str) -> anyhow::Result<Option<GenerationManifest>> {
         let path = self.root.join(format!("{generation}{MANIFEST}"));
         let bytes = if_exists(self.world.disk.read_all(&path, limits::MAX_INPUT).await);
         let bytes = bytes.with_context(|| failed("read", &path))?;
-        let manifest = bytes.and_then(|bytes| serde_json::from_slice::<Manifest>(&bytes).ok());
+        let manifest = bytes.and_then(|bytes| serde_json::from_slice::<GenerationManifest>(&bytes).ok());
         Ok(manifest.filter(|manifest| names::check("", manifest.files.keys()).is_ok()))
     }
 
     /// Undoes an edit that has replaced our link by a file, as `sed -i` does. Without its key, the file is foreign.
-    async fn relink(&self, now: &Generation, files: &Files<'_>) -> anyhow::Result<()> {
+    async fn relink(&self, now: &DirectoryGeneration, files: &SyncedFiles<'_>) -> anyhow::Result<()> {
         for name in now.manifest.files.keys().filter(|name| !name.contains('/') && files.contains_key(*name)) {
             let path = self.root.join(name);
             if self.file_type(&path).await? == Some(FileType::File) {
@@ -342,7 +348,7 @@ impl Directory {
     }
 
     /// The files that the current generation has already. Their bytes are compared, so that an edit is undone.
-    async fn unchanged(&self, current: Option<&Generation>, files: &Files<'_>) -> BTreeSet<String> {
+    async fn unchanged(&self, current: Option<&DirectoryGeneration>, files: &SyncedFiles<'_>) -> BTreeSet<String> {
         let mut unchanged = BTreeSet::new();
         let Some(now) = current else { return unchanged };
         for (name, file) in files.iter().filter(|(name, file)| now.manifest.files.get(*name) == Some(&file.private)) {
@@ -366,11 +372,11 @@ impl Directory {
 
     async fn write_generation(
         &self,
-        current: Option<&Generation>,
+        current: Option<&DirectoryGeneration>,
         revision: u64,
-        files: &Files<'_>,
+        files: &SyncedFiles<'_>,
         unchanged: &BTreeSet<String>,
-    ) -> anyhow::Result<Staged> {
+    ) -> anyhow::Result<StagedGeneration> {
         if let Some(now) = current {
             let (entries, _) = self.walk(&self.root.join(&now.name)).await?;
             let mut foreign = entries.iter().filter(|name| !now.manifest.files.contains_key(*name));
@@ -384,7 +390,7 @@ impl Directory {
         let former = current.into_iter().flat_map(|now| now.manifest.files.keys());
         let changed =
             BTreeSet::from_iter(files.keys().chain(former).filter(|name| !unchanged.contains(*name)).cloned());
-        let manifest = Manifest {
+        let manifest = GenerationManifest {
             prefix: self.prefix.clone(),
             revision,
             previous: current.map(|now| now.name.clone()),
@@ -393,7 +399,7 @@ impl Directory {
             changed: changed.clone(),
         };
         // The manifest comes first. Without it, the files of a killed process would count as foreign.
-        let manifest = File { bytes: &serde_json::to_vec(&manifest)?, private: false, executable: false };
+        let manifest = SyncedFile { bytes: &serde_json::to_vec(&manifest)?, private: false, executable: false };
         self.write(&self.root.join(format!("{name}{MANIFEST}")), &manifest).await?;
         self.sync_dir(&self.root).await?;
 
@@ -414,7 +420,7 @@ impl Directory {
         let syncs: Vec<_> = parents.iter().map(|parent| self.sync_dir(new.join(parent))).collect();
         stream::iter(syncs).buffer_unordered(limits::SYNC_WRITES).try_collect::<()>().await?;
 
-        Ok(Staged { name, path: new, is_new: true, changed })
+        Ok(StagedGeneration { name, path: new, is_new: true, changed })
     }
 
     async fn switch(&self, name: &str, changed: &BTreeSet<String>) -> anyhow::Result<()> {
@@ -432,7 +438,7 @@ impl Directory {
     }
 
     /// An unchanged file keeps its inode and its time, if the file system has hard links.
-    async fn link_or_write(&self, same: Option<PathBuf>, path: PathBuf, file: &File<'_>) -> anyhow::Result<()> {
+    async fn link_or_write(&self, same: Option<PathBuf>, path: PathBuf, file: &SyncedFile<'_>) -> anyhow::Result<()> {
         match same {
             Some(same) if self.world.disk.hard_link(&same, &path).await.is_ok() => Ok(()),
             _ => self.write(&path, file).await,
@@ -465,7 +471,7 @@ impl Directory {
     }
 
     /// Moves the foreign files of a generation to the current one. Then removes it, unless it is the previous one.
-    async fn retire(&self, name: &str, current: Option<&Generation>) -> anyhow::Result<()> {
+    async fn retire(&self, name: &str, current: Option<&DirectoryGeneration>) -> anyhow::Result<()> {
         let (disk, old) = (&self.world.disk, self.locate(name).await);
         let written = self.manifest(name).await?.map(|manifest| manifest.files).unwrap_or_default();
         let stays = current.is_some_and(|now| now.manifest.previous.as_deref() == Some(name));
@@ -565,7 +571,7 @@ impl Directory {
         Ok((entries, dirs))
     }
 
-    async fn write(&self, path: &Path, content: &File<'_>) -> anyhow::Result<()> {
+    async fn write(&self, path: &Path, content: &SyncedFile<'_>) -> anyhow::Result<()> {
         let disk = &self.world.disk;
         let written = async {
             let file = if content.private {

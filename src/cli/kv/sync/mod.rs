@@ -1,7 +1,7 @@
 //! `quorate kv sync`: keeps a directory equal to a folder, runs a command after each change, and reports the result.
 //!
 //! It never changes a file because of an error. [`generations`] makes a change atomic, and [`names`] keeps it inside
-//! the directory. Start with [`Host::follow`].
+//! the directory. Start with [`FolderSyncer::follow`].
 
 mod command;
 mod generations;
@@ -19,21 +19,21 @@ use quorate_base::backoff::Backoff;
 use quorate_client::folder::reporter::Reporter;
 use serde_json::json;
 
+use super::all_keys::AllKeysFlag;
 use super::changes::is_marker;
-use super::extent::AllKeys;
 use super::locks::is_lock;
 use super::{folder, printable};
 use crate::api::duration::GoDuration;
 use crate::api::folder::{self as api, Entry, Report};
 use crate::api::rollout::{EXECUTABLE_FLAGS, OPT_IN_META};
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::folder::Follower;
 use crate::client::http::Http;
 use crate::limits;
 use crate::world::{Instant, World};
 
-use generations::{Directory, File, Files};
+use generations::{AtomicDirectory, SyncedFile, SyncedFiles};
 
 pub use names::{RESERVED, collides, parents};
 
@@ -53,7 +53,7 @@ pub use names::{RESERVED, collides, parents};
     quorate kv sync -check='nginx -t -c $QUORATE_SYNC_DIR/nginx.conf' nginx/ /etc/nginx nginx -s reload\n  \
     quorate kv sync -once app/ ./config\n\n\
     With -once, sync exits with 2 if the cluster does not respond but DIR has the files of an earlier run.")]
-pub struct Sync {
+pub struct KvSyncArgs {
     /// Sync the folder once, and exit
     #[arg(long)]
     once: bool,
@@ -88,7 +88,7 @@ pub struct Sync {
     #[arg(long)]
     partial: bool,
     #[command(flatten)]
-    all_keys: AllKeys,
+    all_keys: AllKeysFlag,
     /// The folder: a key prefix, such as app/
     prefix: String,
     /// The local directory
@@ -107,7 +107,7 @@ fn pair(text: &str) -> Result<(String, String), &'static str> {
 /// The exit code of `-once` for files that may be old.
 const STALE: u8 = 2;
 
-pub async fn run(cx: &mut Context, sync: Sync) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, sync: KvSyncArgs) -> anyhow::Result<ExitCode> {
     let timeout = sync.command_timeout.to_std().filter(|timeout| !timeout.is_zero());
     let timeout = timeout.context("-command-timeout must be above 0")?;
     let (http, prefix) = (sync.http.client(cx).await?, folder(&sync.prefix));
@@ -116,12 +116,12 @@ pub async fn run(cx: &mut Context, sync: Sync) -> anyhow::Result<ExitCode> {
     let opt_in = sync.canary.then(|| (OPT_IN_META.0.into(), OPT_IN_META.1.into()));
     let identity = api::Host { host: name.clone(), meta: sync.meta.iter().cloned().chain(opt_in).collect() };
     let follower = Follower::new(&http, &prefix, identity, sync.http.read_options().consistency).partial(sync.partial);
-    let directory = Directory::open(&cx.world, &sync.dir, &prefix, sync.only_current).await?;
+    let directory = AtomicDirectory::open(&cx.world, &sync.dir, &prefix, sync.only_current).await?;
     if sync.revert && directory.revert().await? {
         writeln!(cx.err, "Warning: the command has not succeeded with the last change, so the former files are back")?;
     }
     let reporter = new_reporter(&cx.world, directory.take_instance().await?);
-    let mut host = Host { sync, timeout, prefix, http, follower, reporter, directory, is_first_draft: false };
+    let mut host = FolderSyncer { sync, timeout, prefix, http, follower, reporter, directory, is_first_draft: false };
     let ended = (cx.ended)();
     if host.sync.once {
         return tokio::select! {
@@ -144,20 +144,20 @@ fn new_reporter(world: &World, previous: Option<u64>) -> Reporter {
     Reporter::new(1 + world.entropy.below(limits::SYNC_INSTANCES), previous)
 }
 
-struct Host {
-    sync: Sync,
+struct FolderSyncer {
+    sync: KvSyncArgs,
     timeout: Duration,
     prefix: String,
     http: Http,
     follower: Follower,
     reporter: Reporter,
-    directory: Directory,
+    directory: AtomicDirectory,
     /// Whether all files are from a draft that this process has written into an empty directory.
     is_first_draft: bool,
 }
 
-impl Host {
-    async fn once(&mut self, cx: &mut Context) -> anyhow::Result<ExitCode> {
+impl FolderSyncer {
+    async fn once(&mut self, cx: &mut CliContext) -> anyhow::Result<ExitCode> {
         match (self.follower.next(Duration::ZERO).await, self.directory.revision().await?) {
             (Err(error), Some(revision)) if error.may_pass() => {
                 writeln!(cx.err, "Warning: {error}; the files of revision {revision} stay")?;
@@ -178,7 +178,7 @@ impl Host {
     }
 
     /// Never returns. A closed output does not end it, because the files matter more than the log.
-    async fn follow(&mut self, cx: &mut Context) {
+    async fn follow(&mut self, cx: &mut CliContext) {
         let mut backoff = Backoff::new(limits::SYNC_RETRY, limits::SYNC_RETRY_CAP);
         let (mut due, mut last) = (Instant::default(), None::<Report>);
         let mut reported = false;
@@ -223,7 +223,7 @@ impl Host {
         Ok(())
     }
 
-    async fn apply(&mut self, cx: &mut Context) -> Report {
+    async fn apply(&mut self, cx: &mut CliContext) -> Report {
         let mut report = self.follower.report();
         if let Err(error) = Box::pin(self.try_apply(cx, &report)).await {
             report.error = match self.directory.current_generation().await {
@@ -235,7 +235,7 @@ impl Host {
         report
     }
 
-    async fn try_apply(&mut self, cx: &mut Context, report: &Report) -> anyhow::Result<()> {
+    async fn try_apply(&mut self, cx: &mut CliContext, report: &Report) -> anyhow::Result<()> {
         self.directory.reopen_if_replaced(&self.sync.dir).await?;
         let files = self.files();
         let has_files = self.directory.has_files().await?;
@@ -277,7 +277,7 @@ impl Host {
     }
 
     /// Shows the files if they pass the check, and returns their generation.
-    async fn switch(&self, cx: &mut Context, files: &Files<'_>, report: &Report) -> anyhow::Result<PathBuf> {
+    async fn switch(&self, cx: &mut CliContext, files: &SyncedFiles<'_>, report: &Report) -> anyhow::Result<PathBuf> {
         let staged = self.directory.stage(self.follower.revision(), files).await?;
         if staged.is_new && self.sync.check.is_some() {
             let checked = self.execute(cx, ("check", self.sync.check.as_slice()), &staged.path, report).await;
@@ -288,14 +288,14 @@ impl Host {
 
     /// Runs the command for the files that a revert has brought back, because a failed restart leaves the program
     /// stopped. Only its success shows that the other files were the cause, so only then are they never tried again.
-    async fn reapply_former(&self, cx: &mut Context, rejected: u64, cause: &str) -> anyhow::Result<()> {
+    async fn reapply_former(&self, cx: &mut CliContext, rejected: u64, cause: &str) -> anyhow::Result<()> {
         let Some((generation, revision)) = self.directory.current_generation().await? else { return Ok(()) };
         self.run_command(cx, &generation, &Report { revision, ..Report::default() }).await?;
         self.directory.set_rejected(rejected, cause).await
     }
 
     /// Runs the command, unless it has succeeded with this generation.
-    async fn run_command(&self, cx: &mut Context, generation: &Path, report: &Report) -> anyhow::Result<()> {
+    async fn run_command(&self, cx: &mut CliContext, generation: &Path, report: &Report) -> anyhow::Result<()> {
         let words = &self.sync.command;
         if words.is_empty() || self.directory.is_applied(generation, words).await {
             return Ok(());
@@ -306,7 +306,7 @@ impl Host {
 
     async fn execute(
         &self,
-        cx: &mut Context,
+        cx: &mut CliContext,
         command: (&str, &[String]),
         generation: &Path,
         report: &Report,
@@ -328,14 +328,14 @@ impl Host {
         }
     }
 
-    fn files(&self) -> Files<'_> {
+    fn files(&self) -> SyncedFiles<'_> {
         let keys =
             self.follower.keys().iter().filter_map(|(key, entry)| Some((key.strip_prefix(&self.prefix)?, entry)));
         let keys = keys.filter(|(name, entry)| is_file(name, entry));
         keys.map(|(name, entry)| {
             (
                 name.to_owned(),
-                File {
+                SyncedFile {
                     bytes: &entry.value,
                     private: entry.secret && !self.sync.share_secrets,
                     executable: entry.flags == EXECUTABLE_FLAGS,
@@ -347,7 +347,7 @@ impl Host {
 }
 
 /// Another release may compute another number, and then tries the files once more.
-fn fingerprint(files: &Files<'_>, command: &[String]) -> u64 {
+fn fingerprint(files: &SyncedFiles<'_>, command: &[String]) -> u64 {
     let mut hasher = DefaultHasher::new();
     (files, command).hash(&mut hasher);
     hasher.finish()

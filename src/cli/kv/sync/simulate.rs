@@ -10,7 +10,7 @@ use futures_util::future::try_join_all;
 use quorate_client::folder::reporter::Reporter;
 
 use crate::api::folder::Host;
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::HttpFlags;
 use crate::cli::kv::folder;
 use crate::client::folder::Follower;
@@ -20,7 +20,7 @@ use crate::limits;
 
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate kv simulate-hosts -hosts=1000 app/")]
-pub struct Simulate {
+pub struct SimulateHostsArgs {
     /// The number of hosts
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=limits::MAX_BENCH_CLIENTS as i64))]
     hosts: u32,
@@ -35,7 +35,7 @@ pub struct Simulate {
 
 /// Prints `received REVISION` and `reported REVISION` as soon as that is true for all hosts. The folder must not change
 /// again before that. Ends at the first error.
-pub async fn run(cx: &mut Context, simulate: Simulate) -> anyhow::Result<ExitCode> {
+pub async fn run(cx: &mut CliContext, simulate: SimulateHostsArgs) -> anyhow::Result<ExitCode> {
     let (http, prefix) = (simulate.http.client(cx).await?, folder(&simulate.prefix));
     let (events, mut received) = tokio::sync::mpsc::channel(simulate.hosts as usize);
     let hosts = (1..=simulate.hosts).map(|number| {
@@ -60,9 +60,15 @@ pub async fn run(cx: &mut Context, simulate: Simulate) -> anyhow::Result<ExitCod
     Ok(ExitCode::SUCCESS)
 }
 
-type Events = tokio::sync::mpsc::Sender<(&'static str, u64)>;
+type HostEventSender = tokio::sync::mpsc::Sender<(&'static str, u64)>;
 
-async fn follow(http: Http, prefix: &str, host: Host, mut reporter: Reporter, events: &Events) -> anyhow::Result<()> {
+async fn follow(
+    http: Http,
+    prefix: &str,
+    host: Host,
+    mut reporter: Reporter,
+    events: &HostEventSender,
+) -> anyhow::Result<()> {
     let mut follower = Follower::new(&http, prefix, host, Consistency::Default);
     loop {
         let changed = follower.next(limits::SYNC_INTERVAL).await?;

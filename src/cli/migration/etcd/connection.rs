@@ -5,13 +5,13 @@ use prost::Message;
 use quorate_node::etcd::client::{EtcdClient, EtcdClientWatch};
 use quorate_node::etcd::messages::{Empty, StatusResponse, WatchCreateRequest, WatchResponse};
 
-use crate::cli::migration::{Login, fatal};
+use crate::cli::migration::{SourceLogin, fatal};
 use crate::client::address::Address;
 use crate::error::Error;
 use crate::limits;
 use crate::world::World;
 
-pub struct Connection {
+pub struct EtcdSourceConnection {
     world: World,
     client: EtcdClient,
     /// The user and the password.
@@ -21,42 +21,46 @@ pub struct Connection {
 
 /// The refusals that the importer acts on. etcd has executed nothing of such a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Refusal {
+enum EtcdAuthRefusal {
     NeedsLogin,
     LoginsOff,
     Denied,
 }
 
-impl Refusal {
+impl EtcdAuthRefusal {
     /// etcd's own client also goes by the words, because errors share their codes, and a cancelled watch has none.
-    fn from_message(message: &str) -> Option<Refusal> {
+    fn from_message(message: &str) -> Option<EtcdAuthRefusal> {
         let known = [
-            ("invalid auth token", Refusal::NeedsLogin),
-            ("user name is empty", Refusal::NeedsLogin),
+            ("invalid auth token", EtcdAuthRefusal::NeedsLogin),
+            ("user name is empty", EtcdAuthRefusal::NeedsLogin),
             // A JWT ends with any change of a user or a role. The words depend on the version.
-            ("revision of auth store is old", Refusal::NeedsLogin),
-            ("revision in header is old", Refusal::NeedsLogin),
-            ("authentication is not enabled", Refusal::LoginsOff),
-            ("permission denied", Refusal::Denied),
+            ("revision of auth store is old", EtcdAuthRefusal::NeedsLogin),
+            ("revision in header is old", EtcdAuthRefusal::NeedsLogin),
+            ("authentication is not enabled", EtcdAuthRefusal::LoginsOff),
+            ("permission denied", EtcdAuthRefusal::Denied),
         ];
         known.into_iter().find(|(words, _)| message.ends_with(words)).map(|(_, refusal)| refusal)
     }
 
-    fn of<T>(result: &Result<T, Error>) -> Option<Refusal> {
-        Refusal::from_message(&result.as_ref().err()?.to_string())
+    fn of<T>(result: &Result<T, Error>) -> Option<EtcdAuthRefusal> {
+        EtcdAuthRefusal::from_message(&result.as_ref().err()?.to_string())
     }
 }
 
-impl Connection {
-    pub async fn open(world: &World, address: &Address, logins: &[Login]) -> anyhow::Result<Connection> {
+impl EtcdSourceConnection {
+    pub async fn open(
+        world: &World,
+        address: &Address,
+        logins: &[SourceLogin],
+    ) -> anyhow::Result<EtcdSourceConnection> {
         let client = EtcdClient::connect(world, address)
             .await
             .context("cannot connect to the source: check its URL, -etcd-ca-file and -etcd-cert")?;
         let login = match logins {
-            [Login::Password { user, password }] => Some((user.clone(), password.clone())),
+            [SourceLogin::Password { user, password }] => Some((user.clone(), password.clone())),
             _ => None,
         };
-        let mut connection = Connection { world: world.clone(), client, login, has_token: false };
+        let mut connection = EtcdSourceConnection { world: world.clone(), client, login, has_token: false };
         connection.log_in().await?;
         Ok(connection)
     }
@@ -68,8 +72,8 @@ impl Connection {
 
     pub async fn call<A: Message + Default>(&mut self, name: &str, request: &impl Message) -> anyhow::Result<A> {
         let result = self.send(name, request).await;
-        match (Refusal::of(&result), result) {
-            (Some(Refusal::Denied), Err(error)) => Err(fatal(format!(
+        match (EtcdAuthRefusal::of(&result), result) {
+            (Some(EtcdAuthRefusal::Denied), Err(error)) => Err(fatal(format!(
                 "{error}. Give the user of -etcd-user or -etcd-cert a role that may read all keys of -prefix, and for \
                  -copy-back also write them"
             ))),
@@ -81,7 +85,8 @@ impl Connection {
     pub async fn orders_progress(&mut self) -> bool {
         let status = self.send::<StatusResponse>("Maintenance/Status", &Empty {}).await;
         // The versions that tell only `root` their number, such as 3.5.28 and 3.6.0, are all recent enough.
-        Refusal::of(&status) == Some(Refusal::Denied) || status.is_ok_and(|status| orders_progress(&status.version))
+        EtcdAuthRefusal::of(&status) == Some(EtcdAuthRefusal::Denied)
+            || status.is_ok_and(|status| orders_progress(&status.version))
     }
 
     /// Returns once the source has accepted the watch. `None` if the user may not read its keys.
@@ -92,7 +97,7 @@ impl Connection {
             self.log_in().await?;
             (watch, response) = self.create_watch(create).await?;
         }
-        if Refusal::from_message(&response.cancel_reason) == Some(Refusal::Denied) {
+        if EtcdAuthRefusal::from_message(&response.cancel_reason) == Some(EtcdAuthRefusal::Denied) {
             return Ok(None);
         }
         ensure!(response.created && !response.canceled, "the source refuses the watch: {}", response.cancel_reason);
@@ -110,7 +115,7 @@ impl Connection {
         loop {
             let result = self.client.call(name, request).await;
             let may_log_in = self.login.is_some() && logins < limits::ETCD_IMPORT_LOGINS;
-            if !may_log_in || Refusal::of(&result) != Some(Refusal::NeedsLogin) {
+            if !may_log_in || EtcdAuthRefusal::of(&result) != Some(EtcdAuthRefusal::NeedsLogin) {
                 return result;
             }
             logins += 1;
@@ -123,7 +128,7 @@ impl Connection {
         let Some((user, password)) = self.login.clone() else { return Ok(()) };
         let result = self.client.authenticate(user, password).await;
         self.has_token = result.is_ok();
-        if Refusal::of(&result) == Some(Refusal::LoginsOff) { Ok(()) } else { result }
+        if EtcdAuthRefusal::of(&result) == Some(EtcdAuthRefusal::LoginsOff) { Ok(()) } else { result }
     }
 }
 

@@ -21,11 +21,11 @@ use quorate_state::state::Key;
 use quorate_state::state::etcd::KeyRow;
 use quorate_state::state::migration::{Record, Scope, Transaction};
 
-use self::connection::Connection;
-use self::pages::{Pages, range};
-use super::diff::Difference;
+use self::connection::EtcdSourceConnection;
+use self::pages::{RangePaginator, range};
+use super::diff::RecordDiff;
 use super::fatal;
-use super::source::{Changes, Endpoint, Records, Snapshot, Source};
+use super::source::{ImportSource, RecordsByName, SourceChanges, SourceEndpoint, SourceSnapshot};
 use crate::client::address::Address;
 use crate::limits;
 use crate::world::World;
@@ -34,7 +34,7 @@ const DELETE: i32 = 1;
 
 pub struct EtcdSource {
     world: World,
-    connection: Connection,
+    connection: EtcdSourceConnection,
     scope: Scope,
     cluster: u64,
     follows: bool,
@@ -50,7 +50,7 @@ pub struct EtcdSource {
     ttls: BTreeMap<i64, u64>,
 }
 
-impl Source for EtcdSource {
+impl ImportSource for EtcdSource {
     const RECORDS: &str = "keys";
     const POSITION: &str = "revision";
     const REPORTS_ALL_CHANGES: bool = true;
@@ -59,8 +59,13 @@ impl Source for EtcdSource {
         position.to_string()
     }
 
-    async fn connect(world: &World, address: &Address, endpoint: &Endpoint, follows: bool) -> anyhow::Result<Self> {
-        let mut connection = Connection::open(world, address, &endpoint.logins).await?;
+    async fn connect(
+        world: &World,
+        address: &Address,
+        endpoint: &SourceEndpoint,
+        follows: bool,
+    ) -> anyhow::Result<Self> {
+        let mut connection = EtcdSourceConnection::open(world, address, &endpoint.logins).await?;
         let has_ordered_progress = connection.orders_progress().await;
         let mut source = EtcdSource {
             world: world.clone(),
@@ -96,7 +101,7 @@ impl Source for EtcdSource {
         Ok(header.revision.try_into()?)
     }
 
-    async fn snapshot(&mut self, bar: &ProgressBar) -> anyhow::Result<Snapshot> {
+    async fn snapshot(&mut self, bar: &ProgressBar) -> anyhow::Result<SourceSnapshot> {
         self.watch = None;
         let position = self.head().await?;
         let records = self.read(position, bar).await?;
@@ -104,15 +109,15 @@ impl Source for EtcdSource {
         if records.is_empty() {
             warnings.push(format!("the source has no keys under {:?}", self.scope.root));
         }
-        Ok(Snapshot { position, records, warnings })
+        Ok(SourceSnapshot { position, records, warnings })
     }
 
-    async fn records_at(&mut self, position: u64, bar: &ProgressBar) -> Option<Records> {
+    async fn records_at(&mut self, position: u64, bar: &ProgressBar) -> Option<RecordsByName> {
         // The revision is compacted or in the future. Any other error also fails the snapshot that follows.
         self.read(position, bar).await.ok()
     }
 
-    async fn poll(&mut self, after: u64) -> anyhow::Result<Option<Changes>> {
+    async fn poll(&mut self, after: u64) -> anyhow::Result<Option<SourceChanges>> {
         let head = self.head().await?;
         // The source was restored from a backup.
         if head < after {
@@ -121,7 +126,7 @@ impl Source for EtcdSource {
         if head > after && self.watch.is_none() {
             return Ok(None);
         }
-        let mut changes = Changes { position: after, ..Changes::default() };
+        let mut changes = SourceChanges { position: after, ..SourceChanges::default() };
         let mut events = Vec::new();
         let mut bytes = 0;
         let mut is_partial = false;
@@ -150,7 +155,7 @@ impl Source for EtcdSource {
         Ok(Some(changes))
     }
 
-    async fn write_back(&mut self, difference: &Difference<'_>) -> anyhow::Result<()> {
+    async fn write_back(&mut self, difference: &RecordDiff<'_>) -> anyhow::Result<()> {
         let key = Bytes::copy_from_slice(difference.name.as_bytes());
         let Some(Record::Key { row, ttl }) = difference.copy else {
             let request = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
@@ -168,12 +173,12 @@ impl Source for EtcdSource {
 
 impl EtcdSource {
     /// Reads all keys at a revision, and watches from there.
-    async fn read(&mut self, position: u64, bar: &ProgressBar) -> anyhow::Result<Records> {
+    async fn read(&mut self, position: u64, bar: &ProgressBar) -> anyhow::Result<RecordsByName> {
         self.backlog.clear();
         self.backlog_bytes = 0;
         self.ttls.clear();
         self.watch = self.open_watch(position).await?;
-        let mut pages = Pages::new(&self.scope.root, position.try_into()?);
+        let mut pages = RangePaginator::new(&self.scope.root, position.try_into()?);
         let mut rows = Vec::new();
         loop {
             let page: RangeResponse = self.connection.call("KV/Range", pages.request()).await?;
@@ -189,7 +194,7 @@ impl EtcdSource {
             }
         }
         // The leases come last, because a compaction can take the revision away.
-        let mut records = Records::new();
+        let mut records = RecordsByName::new();
         for row in rows {
             records.insert(Key::from(&row.key[..]), self.record(row).await?);
         }
@@ -246,7 +251,7 @@ impl EtcdSource {
         bail!("the watch of the source does not advance")
     }
 
-    async fn add(&mut self, event: Event, after: u64, changes: &mut Changes) -> anyhow::Result<()> {
+    async fn add(&mut self, event: Event, after: u64, changes: &mut SourceChanges) -> anyhow::Result<()> {
         let row = event.kv.context("an event of the source has no key")?;
         let revision = Some(row.mod_revision.try_into()?);
         if revision <= Some(after) || !self.scope.covers(&row.key) {

@@ -11,7 +11,7 @@ use quorate_state::state::etcd::{End, KeyRange};
 
 use crate::limits;
 
-pub struct Pages {
+pub struct RangePaginator {
     request: RangeRequest,
     /// The request ends where this prefix does. It begins with the root.
     prefix: Vec<u8>,
@@ -19,11 +19,11 @@ pub struct Pages {
     end: Bytes,
 }
 
-impl Pages {
-    pub fn new(root: &str, revision: i64) -> Pages {
+impl RangePaginator {
+    pub fn new(root: &str, revision: i64) -> RangePaginator {
         let (key, end) = range(root.as_bytes());
         let request = RangeRequest { key, range_end: end.clone(), limit: 1, revision, ..RangeRequest::default() };
-        Pages { request, prefix: root.into(), end }
+        RangePaginator { request, prefix: root.into(), end }
     }
 
     pub fn request(&self) -> &RangeRequest {
@@ -86,7 +86,7 @@ mod tests {
     /// Reads a root from a model of etcd, and checks that each of its keys comes once.
     fn copy(root: &str, mut rows: Vec<KeyValue>) -> Cost {
         rows.sort_by(|one, other| one.key.cmp(&other.key));
-        let (mut pages, mut cost, mut keys) = (Pages::new(root, 1), Cost::default(), Vec::new());
+        let (mut pages, mut cost, mut keys) = (RangePaginator::new(root, 1), Cost::default(), Vec::new());
         loop {
             let RangeRequest { key, range_end, limit, .. } = pages.request();
             let index = |bound: &Bytes| rows.partition_point(|row| row.key < *bound);

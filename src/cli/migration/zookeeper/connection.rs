@@ -17,24 +17,24 @@ use crate::world::{BoxStream, World};
 /// The xid of a ping.
 const PING: i32 = -2;
 
-pub struct Request {
+pub struct RequestFrame {
     pub xid: i32,
     pub opcode: i32,
     pub fields: Vec<u8>,
 }
 
 /// A reply, and the nodes whose Stats have changed, by the events since the previous one.
-type Received = io::Result<(ReplyFrame, BTreeSet<String>)>;
+type ReceivedReply = io::Result<(ReplyFrame, BTreeSet<String>)>;
 
 /// Dropping it ends the task.
-pub struct Connection {
-    requests: mpsc::Sender<Vec<Request>>,
-    replies: mpsc::Receiver<Received>,
+pub struct ZooKeeperSourceConnection {
+    requests: mpsc::Sender<Vec<RequestFrame>>,
+    replies: mpsc::Receiver<ReceivedReply>,
 }
 
-impl Connection {
+impl ZooKeeperSourceConnection {
     /// Begins a session.
-    pub async fn open(world: &World, stream: BoxStream) -> io::Result<Connection> {
+    pub async fn open(world: &World, stream: BoxStream) -> io::Result<ZooKeeperSourceConnection> {
         let timeout = limits::ZOOKEEPER_IMPORT_SESSION.as_millis() as i32;
         let hello =
             ConnectHandshake { timeout, password: vec![0; 16], has_read_only: true, ..ConnectHandshake::default() };
@@ -54,11 +54,11 @@ impl Connection {
                 let _ = received.send(Err(error)).await;
             }
         });
-        Ok(Connection { requests, replies })
+        Ok(ZooKeeperSourceConnection { requests, replies })
     }
 
     /// Sends requests, and waits for the oldest outstanding reply. The caller bounds the wait.
-    pub async fn exchange(&mut self, requests: Vec<Request>) -> Received {
+    pub async fn exchange(&mut self, requests: Vec<RequestFrame>) -> ReceivedReply {
         if !requests.is_empty() {
             // If the task has ended, its last message says why.
             let _ = self.requests.send(requests).await;
@@ -71,8 +71,8 @@ async fn run(
     world: &World,
     mut client: ZooKeeperFrameClient,
     interval: Duration,
-    mut requests: mpsc::Receiver<Vec<Request>>,
-    replies: &mpsc::Sender<Received>,
+    mut requests: mpsc::Receiver<Vec<RequestFrame>>,
+    replies: &mpsc::Sender<ReceivedReply>,
 ) -> io::Result<()> {
     let mut next_ping = world.sleep(interval);
     let mut changed = BTreeSet::new();
@@ -86,7 +86,7 @@ async fn run(
             }
             batch = requests.recv() => {
                 let Some(batch) = batch else { return Ok(()) };
-                for Request { xid, opcode, fields } in batch {
+                for RequestFrame { xid, opcode, fields } in batch {
                     client.queue(xid, opcode, |out| {
                         out.0.extend(fields);
                         out
@@ -136,7 +136,7 @@ mod tests {
         let mut out = JuteWriter::default();
         out.frame(|out| ConnectHandshake { timeout: 1, ..ConnectHandshake::default() }.write(out.int(0)));
         far.write_all(&std::mem::take(&mut out).0).await.unwrap();
-        let mut connection = Connection::open(&world, Box::new(near)).await.unwrap();
+        let mut connection = ZooKeeperSourceConnection::open(&world, Box::new(near)).await.unwrap();
         read_frame(&mut far).await;
 
         for _ in 0..10 {

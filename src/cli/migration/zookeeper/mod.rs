@@ -18,19 +18,19 @@ use quorate_state::state::Key;
 use quorate_state::state::migration::{Record, Scope, Transaction};
 use quorate_state::state::zookeeper::{Acl, Grant, Identity, Stat, Znode, path};
 
-use self::session::{LOG_IN, Session};
+use self::session::{LOG_IN, ZooKeeperSourceSession};
 use self::write_back::WriteBack;
-use super::diff::Difference;
+use super::diff::RecordDiff;
 use super::fatal;
-use super::source::{Changes, Endpoint, Records, Snapshot, Source};
+use super::source::{ImportSource, RecordsByName, SourceChanges, SourceEndpoint, SourceSnapshot};
 use crate::client::address::Address;
 use crate::limits::{ZOOKEEPER_IMPORT_NAME, ZOOKEEPER_IMPORT_WINDOW as WINDOW};
 use crate::world::World;
 
-type Updates = Vec<(Key, Option<Record>)>;
+type RecordUpdates = Vec<(Key, Option<Record>)>;
 
 pub struct ZooKeeperSource {
-    session: Session,
+    session: ZooKeeperSourceSession,
     /// An ensemble has no id, so its servers stand for it.
     servers: BTreeSet<String>,
     scope: Scope,
@@ -46,7 +46,7 @@ pub struct ZooKeeperSource {
     write_back: WriteBack,
 }
 
-impl Source for ZooKeeperSource {
+impl ImportSource for ZooKeeperSource {
     const RECORDS: &str = "nodes";
     const POSITION: &str = "zxid";
     const REPORTS_ALL_CHANGES: bool = false;
@@ -55,11 +55,16 @@ impl Source for ZooKeeperSource {
         format!("{position:#x}")
     }
 
-    async fn connect(world: &World, address: &Address, endpoint: &Endpoint, follows: bool) -> anyhow::Result<Self> {
-        let mut session = Session::open(world, address, &endpoint.logins).await?;
+    async fn connect(
+        world: &World,
+        address: &Address,
+        endpoint: &SourceEndpoint,
+        follows: bool,
+    ) -> anyhow::Result<Self> {
+        let mut session = ZooKeeperSourceSession::open(world, address, &endpoint.logins).await?;
         let has_watch = follows && session.watch(&endpoint.scope.root).await;
         if follows && !has_watch {
-            session = Session::open(world, address, &endpoint.logins).await?;
+            session = ZooKeeperSourceSession::open(world, address, &endpoint.logins).await?;
         }
         Ok(ZooKeeperSource {
             session,
@@ -83,16 +88,17 @@ impl Source for ZooKeeperSource {
         self.session.sync().await
     }
 
-    async fn snapshot(&mut self, bar: &ProgressBar) -> anyhow::Result<Snapshot> {
+    async fn snapshot(&mut self, bar: &ProgressBar) -> anyhow::Result<SourceSnapshot> {
         let position = self.head().await?;
         let root = self.scope.root.clone();
-        self.forget(&root, &mut Updates::new());
-        let mut updates = Updates::new();
+        self.forget(&root, &mut RecordUpdates::new());
+        let mut updates = RecordUpdates::new();
         self.refresh(BTreeSet::from([root.clone()]), &mut updates, bar).await?;
         if self.stats.is_empty() {
             return Err(fatal(format!("the source has no node {root:?}. Check the path in the connect string")));
         }
-        let mut records = Records::from_iter(updates.into_iter().filter_map(|(name, record)| Some((name, record?))));
+        let mut records =
+            RecordsByName::from_iter(updates.into_iter().filter_map(|(name, record)| Some((name, record?))));
         let warnings = warnings(&self.scope, &records);
         records.retain(|name, _| self.scope.covers(name.as_bytes()));
         let ancestors = Vec::from_iter(root.match_indices('/').skip(1).map(|(slash, _)| root[..slash].to_owned()));
@@ -100,10 +106,10 @@ impl Source for ZooKeeperSource {
             records.extend(znode.map(|(node, _)| (ancestor.as_str().into(), Record::Node(node))));
         }
         self.has_snapshot = true;
-        Ok(Snapshot { position, records, warnings })
+        Ok(SourceSnapshot { position, records, warnings })
     }
 
-    async fn poll(&mut self, after: u64) -> anyhow::Result<Option<Changes>> {
+    async fn poll(&mut self, after: u64) -> anyhow::Result<Option<SourceChanges>> {
         if !self.has_snapshot {
             return Ok(None);
         }
@@ -117,15 +123,15 @@ impl Source for ZooKeeperSource {
         while !self.has_watch && self.unswept > 0 {
             self.sweep(&mut stale).await?;
         }
-        let mut updates = Updates::new();
+        let mut updates = RecordUpdates::new();
         self.refresh(stale, &mut updates, &ProgressBar::hidden()).await?;
         updates.retain(|(name, _)| self.scope.covers(name.as_bytes()));
         let written = updates.last().map(|(name, _)| name.clone());
         let transactions = Vec::from_iter(written.is_some().then_some(Transaction { revision: None, updates }));
-        Ok(Some(Changes { position, transactions, written }))
+        Ok(Some(SourceChanges { position, transactions, written }))
     }
 
-    async fn find_outdated(&mut self, copy: &Records) -> anyhow::Result<Option<Key>> {
+    async fn find_outdated(&mut self, copy: &RecordsByName) -> anyhow::Result<Option<Key>> {
         for window in Vec::from_iter(nodes(copy)).chunks(WINDOW) {
             let sizes = Vec::from_iter(window.iter().map(|(path, node)| (path.as_str(), node.data_length())));
             for ((path, node), stat) in window.iter().zip(self.session.stats(&sizes).await?) {
@@ -143,11 +149,11 @@ impl Source for ZooKeeperSource {
         self.ephemerals.len() as u64
     }
 
-    async fn write_back(&mut self, difference: &Difference<'_>) -> anyhow::Result<()> {
+    async fn write_back(&mut self, difference: &RecordDiff<'_>) -> anyhow::Result<()> {
         self.write_back.node(&mut self.session, difference).await.map_err(|error| self.write_back.explain(error))
     }
 
-    async fn complete_write_back(&mut self, source: &Records, copy: &Records) -> anyhow::Result<()> {
+    async fn complete_write_back(&mut self, source: &RecordsByName, copy: &RecordsByName) -> anyhow::Result<()> {
         let ZooKeeperSource { session, write_back, .. } = self;
         for (path, node) in nodes(copy) {
             let before = if let Some(Record::Node(old)) = source.get(path.as_bytes()) { old.created } else { 0 };
@@ -168,7 +174,7 @@ impl ZooKeeperSource {
     async fn refresh(
         &mut self,
         mut stale: BTreeSet<String>,
-        updates: &mut Updates,
+        updates: &mut RecordUpdates,
         bar: &ProgressBar,
     ) -> anyhow::Result<()> {
         while !stale.is_empty() {
@@ -237,7 +243,7 @@ impl ZooKeeperSource {
     }
 
     /// Deletes a subtree, each node before its parent.
-    fn forget(&mut self, root: &str, updates: &mut Updates) {
+    fn forget(&mut self, root: &str, updates: &mut RecordUpdates) {
         let subtree = Vec::from_iter([root].into_iter().chain(self.descendants(root)).map(str::to_owned));
         for path in subtree.iter().rev() {
             if self.stats.remove(path).is_some() && !self.ephemerals.remove(path) {
@@ -294,7 +300,7 @@ fn decode_node(acl: Acl, before: &Stat, reply: &ReplyFrame) -> anyhow::Result<Op
     Ok((czxid == before.czxid).then_some((node, stat)))
 }
 
-fn nodes(records: &Records) -> impl Iterator<Item = (String, &Znode)> {
+fn nodes(records: &RecordsByName) -> impl Iterator<Item = (String, &Znode)> {
     records.iter().filter_map(|(name, record)| match record {
         Record::Node(node) => Some((name.to_string(), node)),
         Record::Key { .. } => None,
@@ -306,7 +312,7 @@ fn created(stat: &Stat) -> u64 {
     (stat.cversion.cast_unsigned().wrapping_add(stat.children) / 2).into()
 }
 
-fn warnings(scope: &Scope, records: &Records) -> Vec<String> {
+fn warnings(scope: &Scope, records: &RecordsByName) -> Vec<String> {
     let mut warnings = BTreeSet::new();
     for (name, record) in records {
         let Record::Node(Znode { acl, .. }) = record else { continue };

@@ -7,9 +7,9 @@ use quorate_node::zookeeper::client::{ReplyFrame, sasl_response};
 use quorate_node::zookeeper::wire::{JuteReader, JuteWriter, MalformedFrame, opcode};
 use quorate_state::state::zookeeper::{Code, Identity, Stat, path};
 
-use super::connection::{Connection, Request};
-use super::window::Window;
-use crate::cli::migration::{Login, fatal};
+use super::connection::{RequestFrame, ZooKeeperSourceConnection};
+use super::window::PipelineWindow;
+use crate::cli::migration::{SourceLogin, fatal};
 use crate::client::address::Address;
 use crate::limits;
 use crate::world::World;
@@ -17,36 +17,45 @@ use crate::world::World;
 pub const LOG_IN: &str = "Set ZOOKEEPER_DIGEST or ZOOKEEPER_SASL to the user:password of its owner or of the superuser";
 const PERSISTENT_RECURSIVE: i32 = 1;
 
-pub struct Session {
+pub struct ZooKeeperSourceSession {
     world: World,
-    connection: Connection,
-    unsent: Vec<Request>,
+    connection: ZooKeeperSourceConnection,
+    unsent: Vec<RequestFrame>,
     /// By opcode.
-    windows: BTreeMap<i32, Window>,
+    windows: BTreeMap<i32, PipelineWindow>,
     xid: i32,
     has_multi_read: bool,
     /// The nodes whose Stats have changed, by the events so far.
     pub changed: BTreeSet<String>,
 }
 
-impl Session {
-    pub async fn open(world: &World, address: &Address, logins: &[Login]) -> anyhow::Result<Session> {
-        let mut session = Session::connect(world, address, logins).await?;
+impl ZooKeeperSourceSession {
+    pub async fn open(
+        world: &World,
+        address: &Address,
+        logins: &[SourceLogin],
+    ) -> anyhow::Result<ZooKeeperSourceSession> {
+        let mut session = ZooKeeperSourceSession::connect(world, address, logins).await?;
         session.queue_multi_read([path::ROOT]);
         session.has_multi_read = session.next_reply().await.is_ok_and(|reply| reply.error == 0);
         // A server before 3.6 has closed the connection.
-        if session.has_multi_read { Ok(session) } else { Session::connect(world, address, logins).await }
+        if session.has_multi_read { Ok(session) } else { ZooKeeperSourceSession::connect(world, address, logins).await }
     }
 
-    async fn connect(world: &World, address: &Address, logins: &[Login]) -> anyhow::Result<Session> {
-        let connecting = async { Connection::open(world, quorate_node::dial(world, address, None).await?).await };
+    async fn connect(
+        world: &World,
+        address: &Address,
+        logins: &[SourceLogin],
+    ) -> anyhow::Result<ZooKeeperSourceSession> {
+        let connecting =
+            async { ZooKeeperSourceConnection::open(world, quorate_node::dial(world, address, None).await?).await };
         let connection = connecting.await.with_context(|| {
             format!(
                 "cannot connect to {address}: is it the client port of a ZooKeeper with a quorum, and TLS on at both \
                  ends or none?"
             )
         })?;
-        let mut session = Session {
+        let mut session = ZooKeeperSourceSession {
             world: world.clone(),
             connection,
             unsent: Vec::new(),
@@ -57,11 +66,11 @@ impl Session {
         };
         for login in logins {
             match login {
-                Login::Digest(digest) => {
+                SourceLogin::Digest(digest) => {
                     session.queue(opcode::AUTH, |out| out.int(0).bytes(Identity::DIGEST).bytes(digest));
                     session.receive("ZOOKEEPER_DIGEST").await?;
                 }
-                Login::Password { user, password } => {
+                SourceLogin::Password { user, password } => {
                     session.log_in(user, password).await.context("the source refuses the login of ZOOKEEPER_SASL")?;
                 }
             }
@@ -168,7 +177,7 @@ impl Session {
         self.xid = self.xid % i32::MAX + 1;
         let mut out = JuteWriter::default();
         fields(&mut out);
-        self.unsent.push(Request { xid: self.xid, opcode, fields: out.0 });
+        self.unsent.push(RequestFrame { xid: self.xid, opcode, fields: out.0 });
     }
 
     /// Sends one request, and returns its error code.
@@ -204,7 +213,7 @@ impl Session {
         if_exists(path, if reply.error == 0 { Ok(reply) } else { Err(reply.error) })
     }
 
-    /// [`Session::receive`] for a node that must exist.
+    /// [`ZooKeeperSourceSession::receive`] for a node that must exist.
     pub async fn expect(&mut self, path: &str) -> anyhow::Result<ReplyFrame> {
         let reply = self.next_reply().await?;
         check_code(path, reply.error).map(|()| reply)

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use crate::limits::IMPORT_IN_FLIGHT;
 
 /// The outstanding requests of one kind.
-pub struct Window {
+pub struct PipelineWindow {
     /// The expected sizes of their replies, and the sum.
     expected: VecDeque<usize>,
     bytes: usize,
@@ -14,14 +14,14 @@ pub struct Window {
     excess: usize,
 }
 
-impl Default for Window {
+impl Default for PipelineWindow {
     /// It begins with few requests, because it knows nothing yet.
-    fn default() -> Window {
-        Window { expected: VecDeque::new(), bytes: 0, excess: IMPORT_IN_FLIGHT / 4 }
+    fn default() -> PipelineWindow {
+        PipelineWindow { expected: VecDeque::new(), bytes: 0, excess: IMPORT_IN_FLIGHT / 4 }
     }
 }
 
-impl Window {
+impl PipelineWindow {
     /// Counts a request if its reply fits. A single one always does.
     pub fn admit(&mut self, expected: usize) -> bool {
         let reserved = self.excess.saturating_mul(self.expected.len() + 1);
@@ -48,7 +48,7 @@ mod tests {
 
     /// The most requests and bytes that are ever under way, for replies with these expected and actual sizes.
     fn peak(replies: &[(usize, usize)]) -> (usize, usize) {
-        let (mut window, mut sent, mut requests, mut bytes) = (Window::default(), 0, 0, 0);
+        let (mut window, mut sent, mut requests, mut bytes) = (PipelineWindow::default(), 0, 0, 0);
         for (index, (_, actual)) in replies.iter().enumerate() {
             while replies.get(sent).is_some_and(|(expected, _)| window.admit(*expected)) {
                 sent += 1;

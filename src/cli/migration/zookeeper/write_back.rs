@@ -11,10 +11,10 @@ use quorate_node::zookeeper::wire::{JuteWriter, opcode};
 use quorate_state::state::migration::Record;
 use quorate_state::state::zookeeper::{Acl, Code, Credentials, Grant, Identity, Permission, Znode, path};
 
-use super::session::{Session, check_code};
+use super::session::{ZooKeeperSourceSession, check_code};
 use super::{WINDOW, created};
-use crate::cli::migration::diff::Difference;
-use crate::cli::migration::{Endpoint, fatal};
+use crate::cli::migration::diff::RecordDiff;
+use crate::cli::migration::{SourceEndpoint, fatal};
 
 const ANY_VERSION: i32 = -1;
 const PERSISTENT: i32 = 0;
@@ -34,12 +34,16 @@ pub struct WriteBack {
 }
 
 impl WriteBack {
-    pub fn new(endpoint: &Endpoint) -> WriteBack {
+    pub fn new(endpoint: &SourceEndpoint) -> WriteBack {
         let has_login = !endpoint.logins.is_empty() || endpoint.has_certificate;
         WriteBack { has_login, has_random_login: false, widened: BTreeMap::new(), postponed: Vec::new() }
     }
 
-    pub async fn node(&mut self, session: &mut Session, difference: &Difference<'_>) -> anyhow::Result<()> {
+    pub async fn node(
+        &mut self,
+        session: &mut ZooKeeperSourceSession,
+        difference: &RecordDiff<'_>,
+    ) -> anyhow::Result<()> {
         let path = &difference.name.to_string();
         let parent = path::parent(path).unwrap_or(path::ROOT);
         let Some(Record::Node(new)) = difference.copy else {
@@ -64,7 +68,12 @@ impl WriteBack {
     }
 
     /// Raises the next sequence number of a node. Only the creation of a child can do that.
-    pub async fn sequence_number(&mut self, session: &mut Session, parent: &str, next: u64) -> anyhow::Result<()> {
+    pub async fn sequence_number(
+        &mut self,
+        session: &mut ZooKeeperSourceSession,
+        parent: &str,
+        next: u64,
+    ) -> anyhow::Result<()> {
         let child = &path::join(parent, OWN_NAME);
         session.queue(opcode::EXISTS, |out| out.bytes(parent).flag(false));
         let stat = session.expect(parent).await?.fields().stat()?;
@@ -84,7 +93,7 @@ impl WriteBack {
     }
 
     /// Gives all nodes their final access lists.
-    pub async fn finish(&mut self, session: &mut Session) -> anyhow::Result<()> {
+    pub async fn finish(&mut self, session: &mut ZooKeeperSourceSession) -> anyhow::Result<()> {
         while let Some((path, new, has_new_data)) = self.postponed.pop() {
             if has_new_data {
                 self.set_data(session, &path, &new, true).await?;
@@ -106,7 +115,13 @@ impl WriteBack {
             .context(format!("{count} nodes such as {first:?} keep a grant for this command's login until it succeeds"))
     }
 
-    async fn create(&mut self, session: &mut Session, parent: &str, path: &str, new: &Znode) -> anyhow::Result<()> {
+    async fn create(
+        &mut self,
+        session: &mut ZooKeeperSourceSession,
+        parent: &str,
+        path: &str,
+        new: &Znode,
+    ) -> anyhow::Result<()> {
         let needs_login = || {
             fatal(format!(
                 "the access list of {path:?} forbids creating its children. Set ZOOKEEPER_DIGEST to a user:password \
@@ -139,7 +154,7 @@ impl WriteBack {
     /// Whoever loses a grant with the new list must not read the new data.
     async fn set_data(
         &mut self,
-        session: &mut Session,
+        session: &mut ZooKeeperSourceSession,
         path: &str,
         new: &Znode,
         has_new_list: bool,
@@ -153,7 +168,12 @@ impl WriteBack {
         check_code(path, code)
     }
 
-    async fn set_final_list(&mut self, session: &mut Session, path: &str, acl: &Acl) -> anyhow::Result<()> {
+    async fn set_final_list(
+        &mut self,
+        session: &mut ZooKeeperSourceSession,
+        path: &str,
+        acl: &Acl,
+    ) -> anyhow::Result<()> {
         check_code(path, set_acl(session, path, acl).await?)?;
         self.widened.remove(path);
         Ok(())
@@ -162,7 +182,7 @@ impl WriteBack {
     /// Sends a write about which the access list of `guard` decides, and returns its error code.
     async fn write(
         &mut self,
-        session: &mut Session,
+        session: &mut ZooKeeperSourceSession,
         guard: &str,
         opcode: i32,
         fields: impl Fn(&mut JuteWriter) -> &mut JuteWriter,
@@ -177,7 +197,12 @@ impl WriteBack {
 
     /// Widens the list of an existing node. What lets this run do so lets the next one too, so a random login will do.
     /// With `next`, only the grants of that list keep the permission to read.
-    async fn unlock(&mut self, session: &mut Session, path: &str, next: Option<&Acl>) -> anyhow::Result<()> {
+    async fn unlock(
+        &mut self,
+        session: &mut ZooKeeperSourceSession,
+        path: &str,
+        next: Option<&Acl>,
+    ) -> anyhow::Result<()> {
         session.queue(opcode::GET_ACL, |out| out.bytes(path));
         let acl = session.expect(path).await?.fields().acl()?;
         if !self.has_login && !self.has_random_login {
@@ -220,7 +245,7 @@ fn may_forbid_children(node: &Znode) -> bool {
     !is_leaf && !is_open
 }
 
-async fn set_acl(session: &mut Session, path: &str, acl: &Acl) -> anyhow::Result<i32> {
+async fn set_acl(session: &mut ZooKeeperSourceSession, path: &str, acl: &Acl) -> anyhow::Result<i32> {
     session.call(opcode::SET_ACL, |out| out.bytes(path).acl(acl).int(ANY_VERSION)).await
 }
 

@@ -22,10 +22,10 @@ use quorate_state::state::{Key, Mismatch, RestoreDelay, State};
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::Restore;
+use super::SnapshotRestoreArgs;
 use crate::api::duration::GoDuration;
 use crate::api::time::unix_millis;
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 use crate::cli::http_flags::agent_datacenter;
 use crate::cli::status::text::{aligned, clean, counted, span};
 use crate::client::http::Http;
@@ -45,12 +45,12 @@ const KINDS: [(&str, &str); 9] = [
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Plan {
+struct RestoreDryRun {
     restored: bool,
-    cluster: Target,
-    backup: Backup,
-    data: Vec<Kind>,
-    ends: Ends,
+    cluster: RestoreTarget,
+    backup: DryRunBackupInfo,
+    data: Vec<RowChangeCounts>,
+    ends: EndedByRestore,
     /// `None` for a backup of this cluster.
     lock_delay: Option<RestoreLockDelay>,
     /// Whether the restore would delete the token of this command.
@@ -66,7 +66,7 @@ struct Plan {
 /// `None` is unknown.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Target {
+struct RestoreTarget {
     address: String,
     context: Option<String>,
     datacenter: Option<String>,
@@ -77,9 +77,9 @@ struct Target {
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Backup {
+struct DryRunBackupInfo {
     file: String,
-    origin: Origin,
+    origin: BackupRelation,
     index: u64,
     revision: u64,
     age_seconds: Option<u64>,
@@ -90,7 +90,7 @@ struct Backup {
 /// Where a backup comes from, as seen from the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-enum Origin {
+enum BackupRelation {
     Same,
     /// The cluster got its data from there, or from the same backup as that one.
     Related,
@@ -101,7 +101,7 @@ enum Origin {
 /// The rows of one kind.
 #[derive(Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Kind {
+struct RowChangeCounts {
     name: String,
     now: u64,
     backup: u64,
@@ -113,7 +113,7 @@ struct Kind {
 /// What would end, and for how long its successors would wait at most.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Ends {
+struct EndedByRestore {
     sessions: usize,
     locks: usize,
     lock_wait: GoDuration,
@@ -123,7 +123,7 @@ struct Ends {
     zoo_keeper_wait: GoDuration,
 }
 
-pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<()> {
+pub(super) async fn run(cx: &mut CliContext, restore: &SnapshotRestoreArgs) -> anyhow::Result<()> {
     let (http, path) = (&restore.http, &restore.source.file);
     // A token file can be a pipe, which can be read only once.
     let token = http.token(cx).await?;
@@ -157,7 +157,7 @@ pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<(
         Some(name) => Some(name),
         None => Box::pin(agent_datacenter(&client)).await.ok(),
     };
-    let target = Target {
+    let target = RestoreTarget {
         address: client.address().variable(),
         context: http.chosen(cx).await?.map(|chosen| chosen.name.clone()),
         datacenter,
@@ -169,7 +169,7 @@ pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<(
 
     let empty = Box::<State>::default();
     let now = cluster.as_ref().map_or(&*empty, |cluster| &cluster.state);
-    let origin = if report.is_some() { Origin::Consul } else { origin(cluster.as_deref(), &backup) };
+    let origin = if report.is_some() { BackupRelation::Consul } else { origin(cluster.as_deref(), &backup) };
     let position = BackupPosition { cluster: backup.meta.own.cluster, revision: backup.meta.own.revision };
     let is_own = cluster.as_ref().is_some_and(|it| is_own_backup(it.meta.own.cluster, now, position));
     let keeps_access = is_own && !restore.undo_revocations && now.cluster_version() >= KEEPS_ACCESS_SINCE;
@@ -183,11 +183,11 @@ pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<(
     if keeps_access {
         backup.state.take_access_of(now);
     }
-    let lock_delay = (origin != Origin::Same).then(|| lock_delay(waiting.as_ref(), now, &backup.state));
-    let plan = Plan {
+    let lock_delay = (origin != BackupRelation::Same).then(|| lock_delay(waiting.as_ref(), now, &backup.state));
+    let plan = RestoreDryRun {
         restored: false,
         cluster: target,
-        backup: Backup {
+        backup: DryRunBackupInfo {
             file: path.display().to_string(),
             origin,
             index: backup.meta.index,
@@ -196,7 +196,7 @@ pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<(
             age_is_exact: named.is_some(),
         },
         data: kinds(cluster.as_deref(), now, &backup, &untouched),
-        ends: ends(now, &backup.state, origin == Origin::Same, lock_delay),
+        ends: ends(now, &backup.state, origin == BackupRelation::Same, lock_delay),
         lock_delay,
         revived,
         withheld,
@@ -207,7 +207,7 @@ pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<(
 }
 
 /// The data of the cluster.
-async fn download(cx: &Context, client: &Http, datacenter: Option<&str>) -> anyhow::Result<Box<BackupArchive>> {
+async fn download(cx: &CliContext, client: &Http, datacenter: Option<&str>) -> anyhow::Result<Box<BackupArchive>> {
     let mut download = Box::pin(client.snapshot_download(false, datacenter)).await?;
     let mut decoder = AsyncBackupDecoder::new(&cx.world, BackupReadPurpose::Load);
     while let Some(piece) = download.next().await? {
@@ -234,13 +234,13 @@ fn time_in_name(path: &Path, revision: u64) -> Option<u64> {
     unix_millis(&format!("{year}-{month}-{day_and_hour}:{}:{}", time.get(11..13)?, time.get(13..)?))
 }
 
-fn origin(cluster: Option<&BackupArchive>, backup: &BackupArchive) -> Origin {
+fn origin(cluster: Option<&BackupArchive>, backup: &BackupArchive) -> BackupRelation {
     let first = |archive: &BackupArchive| archive.state.first_cluster().unwrap_or(archive.meta.own.cluster);
     match cluster {
-        Some(cluster) if cluster.meta.own.cluster == backup.meta.own.cluster => Origin::Same,
-        Some(cluster) if first(cluster) == first(backup) => Origin::Related,
-        Some(cluster) if supersedes(cluster.meta.own.cluster, backup.meta.own.cluster) => Origin::Related,
-        _ => Origin::Other,
+        Some(cluster) if cluster.meta.own.cluster == backup.meta.own.cluster => BackupRelation::Same,
+        Some(cluster) if first(cluster) == first(backup) => BackupRelation::Related,
+        Some(cluster) if supersedes(cluster.meta.own.cluster, backup.meta.own.cluster) => BackupRelation::Related,
+        _ => BackupRelation::Other,
     }
 }
 
@@ -286,8 +286,8 @@ fn kinds(
     now: &State,
     backup: &BackupArchive,
     untouched: &BTreeSet<Uuid>,
-) -> Vec<Kind> {
-    let mut all = BTreeMap::<String, Kind>::new();
+) -> Vec<RowChangeCounts> {
+    let mut all = BTreeMap::<String, RowChangeCounts>::new();
     for share in cluster.map(BackupArchive::kinds).unwrap_or_default() {
         all.entry(share.name).or_default().now = share.count;
     }
@@ -312,10 +312,10 @@ fn kinds(
     });
     let mut listed = Vec::new();
     for (kind, name) in KINDS {
-        listed.extend(all.remove(kind).map(|rows| Kind { name: name.into(), ..rows }));
+        listed.extend(all.remove(kind).map(|rows| RowChangeCounts { name: name.into(), ..rows }));
     }
     let differing = all.into_iter().filter(|(_, rows)| rows.deleted + rows.changed + rows.added > 0);
-    listed.extend(differing.map(|(name, rows)| Kind { name, ..rows }));
+    listed.extend(differing.map(|(name, rows)| RowChangeCounts { name, ..rows }));
     listed
 }
 
@@ -340,7 +340,7 @@ fn lock_delay(waiting: Option<&WithAgreement<ClusterStatus>>, now: &State, backu
 
 /// Follows `State::delay_held_locks`, `State::protect_etcd_holders` and the restore of ZooKeeper's zxid. The holders in
 /// the backup count too, because they may still run.
-fn ends(now: &State, backup: &State, is_same_cluster: bool, delay: Option<RestoreLockDelay>) -> Ends {
+fn ends(now: &State, backup: &State, is_same_cluster: bool, delay: Option<RestoreLockDelay>) -> EndedByRestore {
     let of_all = delay.and_then(|delay| delay.duration.to_std()).unwrap_or_default();
     let (mut lock_wait, mut etcd_wait, mut zookeeper_wait) = (of_all, of_all, of_all);
     // The delay of all locks replaces those of the backup.
@@ -364,7 +364,7 @@ fn ends(now: &State, backup: &State, is_same_cluster: bool, delay: Option<Restor
     if !is_same_cluster {
         etcd_wait = backup.etcd().leases().map(|lease| lease.life()).fold(etcd_wait, Duration::max);
     }
-    Ends {
+    EndedByRestore {
         sessions: now.sessions().len(),
         locks: now.kv().holds().count(),
         lock_wait: lock_wait.into(),
@@ -381,16 +381,16 @@ fn leased_keys(state: &State, lease: i64) -> Vec<(&Key, Option<u64>)> {
     Vec::from_iter(keys.keys_of(lease).map(|key| (key, keys.get(key).map(|row| row.create_revision))))
 }
 
-fn describe(plan: &Plan) -> Vec<String> {
-    let Plan { cluster, backup, ends, .. } = plan;
+fn describe(plan: &RestoreDryRun) -> Vec<String> {
+    let RestoreDryRun { cluster, backup, ends, .. } = plan;
     let context = cluster.context.as_ref().map(|name| format!(" (context {name})")).unwrap_or_default();
     let [datacenter, leader] = [&cluster.datacenter, &cluster.leader].map(|it| it.as_deref().unwrap_or("unknown"));
     let content = cluster.revision.map_or("waits for a backup".into(), |revision| format!("revision {revision}"));
     let origin = match backup.origin {
-        Origin::Same => "this cluster",
-        Origin::Related => "another cluster, with which this one shares its history",
-        Origin::Other => "ANOTHER cluster",
-        Origin::Consul => "a cluster of Consul",
+        BackupRelation::Same => "this cluster",
+        BackupRelation::Related => "another cluster, with which this one shares its history",
+        BackupRelation::Other => "ANOTHER cluster",
+        BackupRelation::Consul => "a cluster of Consul",
     };
     let age = match backup.age_seconds.map(Duration::from_secs) {
         Some(age) if backup.age_is_exact => span(age),

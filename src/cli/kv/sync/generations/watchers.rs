@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use futures_util::future::join_all;
 
-use super::{DATA, Directory, File, Generation, NEXT, failed};
+use super::{AtomicDirectory, DATA, DirectoryGeneration, NEXT, SyncedFile, failed};
 use crate::cli::kv::sync::names;
 use crate::limits;
 use crate::world::FileType;
@@ -17,7 +17,7 @@ use crate::world::FileType;
 /// The files whose watchers may not know of the last switch, in JSON.
 const CHANGED: &str = "..changed";
 
-impl Directory {
+impl AtomicDirectory {
     /// Call it before the switch, so that the next process notifies if this one is killed.
     pub(super) async fn note_changes(&self, changed: &BTreeSet<String>) -> anyhow::Result<()> {
         let mut all = self.noted_changes().await.unwrap_or_default();
@@ -30,7 +30,7 @@ impl Directory {
     }
 
     /// Causes an event for each noted file. No path changes its content.
-    pub(super) async fn notify_watchers(&self, now: &Generation) -> anyhow::Result<()> {
+    pub(super) async fn notify_watchers(&self, now: &DirectoryGeneration) -> anyhow::Result<()> {
         let Some(changed) = self.noted_changes().await else { return Ok(()) };
         let tops = BTreeSet::from_iter(changed.iter().map(|name| names::top(name)));
         for top in tops {
@@ -53,7 +53,7 @@ impl Directory {
     }
 
     /// Replaces a link by an equal one.
-    async fn renew_link(&self, now: &Generation, name: &str) -> anyhow::Result<()> {
+    async fn renew_link(&self, now: &DirectoryGeneration, name: &str) -> anyhow::Result<()> {
         if !self.is_our_link(name).await {
             return Ok(());
         }
@@ -79,7 +79,7 @@ impl Directory {
         let executable = mode.is_some_and(|mode| mode & 0o100 != 0);
         let copy = self.root.join(format!("{NEXT}-{slot}"));
         self.remove(&copy).await?;
-        self.write(&copy, &File { bytes: &bytes, private, executable }).await?;
+        self.write(&copy, &SyncedFile { bytes: &bytes, private, executable }).await?;
         self.rename(&copy, &path).await
     }
 }

@@ -3,17 +3,17 @@
 use anyhow::{bail, ensure};
 use clap::Args;
 
-use crate::cli::context::Context;
+use crate::cli::context::CliContext;
 
 /// For a command that can delete or copy every key.
 #[derive(Args)]
-pub struct AllKeys {
+pub struct AllKeysFlag {
     /// Accept an empty prefix or /, which means all keys of the cluster
     #[arg(long)]
     all_keys: bool,
 }
 
-impl AllKeys {
+impl AllKeysFlag {
     /// Refuses the root, which is also what `"$UNSET/"` gives.
     pub fn check(&self, prefix: &str) -> anyhow::Result<()> {
         ensure!(
@@ -26,7 +26,7 @@ impl AllKeys {
 }
 
 /// Fails if permissions have hidden keys from the command so far, unless a part is meant.
-pub fn check_whole(cx: &Context, is_part_meant: bool) -> anyhow::Result<()> {
+pub fn check_whole(cx: &CliContext, is_part_meant: bool) -> anyhow::Result<()> {
     match cx.hidden.as_ref().and_then(|hidden| hidden.take()) {
         Some(reason) if !is_part_meant => bail!("nothing was done, because {reason}"),
         _ => Ok(()),

@@ -6,7 +6,7 @@
 
 use std::pin::pin;
 
-use super::held::Held;
+use super::held::HeldLockOrSlot;
 use crate::client::keeper::{Loss, Standing};
 use crate::limits;
 use crate::world::real::Signals;
@@ -14,7 +14,7 @@ use crate::world::real::supervise::{self, Event, Exit, Job, Supervised};
 use crate::world::{Instant, World};
 
 /// Why the child was stopped or did not start.
-pub enum Reason {
+pub enum ChildStopReason {
     /// A signal arrived.
     Asked,
     /// The lock was lost.
@@ -28,9 +28,9 @@ pub enum Reason {
 }
 
 /// A running child.
-pub struct Attendance<'a> {
+pub struct ChildMonitor<'a> {
     world: World,
-    held: &'a Held,
+    held: &'a HeldLockOrSlot,
     child: Supervised,
     job: Job,
     /// The end of the lease.
@@ -38,27 +38,27 @@ pub struct Attendance<'a> {
     /// The error of the last renewal.
     trouble: Option<String>,
     /// Why the child is being stopped, and when it must have ended.
-    stopped: Option<(Reason, Instant)>,
+    stopped: Option<(ChildStopReason, Instant)>,
     /// Whether the supervisor was killed because it did not react.
     gave_up: bool,
     /// Prints messages for -verbose.
     say: &'a mut (dyn FnMut(String) + Send),
 }
 
-impl<'a> Attendance<'a> {
+impl<'a> ChildMonitor<'a> {
     pub fn begin(
         world: World,
-        held: &'a Held,
+        held: &'a HeldLockOrSlot,
         job: Job,
         say: &'a mut (dyn FnMut(String) + Send),
-    ) -> Result<Attendance<'a>, Reason> {
-        let until = held.until().ok_or_else(|| Reason::Late(WAS_PAUSED.into()))?;
-        let child = supervise::start(&job, until).map_err(|error| Reason::Unstarted(error.to_string()))?;
-        Ok(Attendance { world, held, child, job, until, trouble: None, stopped: None, gave_up: false, say })
+    ) -> Result<ChildMonitor<'a>, ChildStopReason> {
+        let until = held.until().ok_or_else(|| ChildStopReason::Late(WAS_PAUSED.into()))?;
+        let child = supervise::start(&job, until).map_err(|error| ChildStopReason::Unstarted(error.to_string()))?;
+        Ok(ChildMonitor { world, held, child, job, until, trouble: None, stopped: None, gave_up: false, say })
     }
 
     /// Waits until the child has ended. Returns its exit code, if it is known, and why it was stopped.
-    pub async fn attend(mut self, signals: &mut Signals) -> (Option<Exit>, Option<Reason>) {
+    pub async fn attend(mut self, signals: &mut Signals) -> (Option<Exit>, Option<ChildStopReason>) {
         let held = self.held;
         let mut standing = held.keeper().watch();
         let mut lost = pin!(held.lost());
@@ -72,11 +72,11 @@ impl<'a> Attendance<'a> {
                 },
                 loss = &mut lost, if running => {
                     (self.say)(format!("The lock is lost: {loss}"));
-                    self.stop(Reason::Lost(loss));
+                    self.stop(ChildStopReason::Lost(loss));
                 }
                 signal = signals.next(), if running => {
                     (self.say)(format!("Stopping on {signal:?}"));
-                    self.stop(Reason::Asked);
+                    self.stop(ChildStopReason::Asked);
                 }
                 Ok(()) = standing.changed() => {
                     let now = standing.borrow_and_update().clone();
@@ -100,11 +100,11 @@ impl<'a> Attendance<'a> {
                 return Some(Some(exit));
             }
             Event::Failed(reason) => {
-                self.stopped = Some((Reason::Unstarted(reason), self.until));
+                self.stopped = Some((ChildStopReason::Unstarted(reason), self.until));
                 return Some(None);
             }
             Event::Gone => {
-                self.stopped.get_or_insert((Reason::Unsupervised, self.until));
+                self.stopped.get_or_insert((ChildStopReason::Unsupervised, self.until));
                 self.bury().await;
                 return Some(None);
             }
@@ -114,10 +114,10 @@ impl<'a> Attendance<'a> {
 
     fn late(&mut self) {
         let reason = self.trouble.clone().unwrap_or_else(|| WAS_PAUSED.into());
-        self.stopped.get_or_insert((Reason::Late(reason), self.until));
+        self.stopped.get_or_insert((ChildStopReason::Late(reason), self.until));
     }
 
-    fn stop(&mut self, reason: Reason) {
+    fn stop(&mut self, reason: ChildStopReason) {
         self.child.stop();
         self.stopped = Some((reason, self.world.clock.now() + 2 * limits::LOCK_STOP));
     }
