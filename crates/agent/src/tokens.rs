@@ -16,22 +16,22 @@ use crate::sync::{Mutex, MutexExt};
 use crate::world::World;
 
 /// The tokens of this agent. Those from the API override the configuration.
-pub struct Tokens {
+pub struct AgentTokenStore {
     world: World,
     now: ArcSwap<TokensByPurpose>,
-    parts: Mutex<Parts>,
+    parts: Mutex<TokensBySource>,
     changes: watch::Sender<()>,
     /// The file for tokens from the API (`acl.enable_token_persistence`). It has one writer at a time.
     file: Option<Arc<AsyncMutex<PathBuf>>>,
 }
 
 #[derive(Default)]
-struct Parts {
+struct TokensBySource {
     /// From the enrollment of this host. The others override them.
     issued: TokensByPurpose,
     configured: TokensByPurpose,
     stored: TokensByPurpose,
-    /// See [`Tokens::prefer_own`].
+    /// See [`AgentTokenStore::prefer_own`].
     prefers_own: bool,
 }
 
@@ -41,12 +41,16 @@ struct StoredTokens(TokensByPurpose);
 
 stored!(StoredTokens, "tokens of the agent", version 1);
 
-impl Tokens {
+impl AgentTokenStore {
     /// Takes the tokens of the configuration, and loads the file.
     ///
     /// # Errors
     /// [`Error::Operator`] if the file cannot be read.
-    pub async fn open(world: &World, configured: TokensByPurpose, file: Option<PathBuf>) -> Result<Arc<Tokens>> {
+    pub async fn open(
+        world: &World,
+        configured: TokensByPurpose,
+        file: Option<PathBuf>,
+    ) -> Result<Arc<AgentTokenStore>> {
         let persisted = match &file {
             Some(path) => {
                 small::read(world, path).await.map_err(|e| Error::io(format!("cannot read {}", path.display()), &e))?
@@ -62,9 +66,10 @@ impl Tokens {
             })?,
             _ => StoredTokens::default(),
         };
-        let parts = Parts { issued: TokensByPurpose::default(), configured, stored: stored.0, prefers_own: false };
+        let parts =
+            TokensBySource { issued: TokensByPurpose::default(), configured, stored: stored.0, prefers_own: false };
         let now = ArcSwap::from_pointee(parts.together());
-        Ok(Arc::new(Tokens {
+        Ok(Arc::new(AgentTokenStore {
             world: world.clone(),
             now,
             parts: Mutex::new(parts),
@@ -140,7 +145,7 @@ impl Tokens {
     }
 
     /// Makes a change, and returns the tokens from the API.
-    fn change(&self, change: impl FnOnce(&mut Parts)) -> TokensByPurpose {
+    fn change(&self, change: impl FnOnce(&mut TokensBySource)) -> TokensByPurpose {
         let mut parts = self.parts.locked();
         change(&mut parts);
         self.now.store(Arc::new(parts.together()));
@@ -154,7 +159,7 @@ impl Tokens {
     }
 }
 
-impl Parts {
+impl TokensBySource {
     fn together(&self) -> TokensByPurpose {
         let mut own = self.configured.clone();
         own.extend(self.stored.clone());

@@ -34,16 +34,16 @@ use tokio::sync::{Mutex, mpsc, watch};
 use uuid::Uuid;
 
 use crate::acl::AccessControl;
-use crate::agent::exec::Exec;
-use crate::agent::watches::{self, Watches};
-use crate::agent::{Agent, Defined};
+use crate::agent::exec::RemoteExecTask;
+use crate::agent::watches::{self, AgentWatches};
+use crate::agent::{Agent, ConfiguredDefinitions};
 use crate::config::Config;
 use crate::config::enrollment::in_place::is_in_place;
-use crate::context::{Backend, Context, Stop};
+use crate::context::{DataBackend, ProtocolContext, ShutdownTrigger};
 use crate::enrollment::HostEnrollment;
 use crate::error::{Error, Result};
-use crate::forward::witness::Witness;
-use crate::forward::{Data, Forwarder};
+use crate::forward::witness::RollbackWitness;
+use crate::forward::{DataLocation, Forwarder};
 use crate::gossip::{self, Gossip, GossipKeyring};
 use crate::http::ui::UiAssets;
 use crate::identity::{Identity, VERSION};
@@ -52,7 +52,7 @@ use crate::raft::{ClusterIdStore, RaftNodeInfo, StateViewObserver};
 use crate::serve::ProtocolServer;
 use crate::storage::checkpoint::{CheckpointStore, FjallCheckpoint, MemoryCheckpoint};
 use crate::store::Store;
-use crate::telemetry::audit::Audit;
+use crate::telemetry::audit::AuditLogger;
 use crate::tls::Certificates;
 use crate::wan::Wan;
 use crate::world::problems::Cures;
@@ -76,8 +76,8 @@ pub type OpenCheckpoint =
 
 /// A running node.
 pub struct Node {
-    pub(crate) context: Arc<Context>,
-    stop: Stop,
+    pub(crate) context: Arc<ProtocolContext>,
+    stop: ShutdownTrigger,
     /// `None` on a client agent.
     server: Option<RunningServer>,
     /// `None` if the node does not gossip.
@@ -86,10 +86,10 @@ pub struct Node {
     wan: Option<Wan>,
     agent: Agent,
     protocols: Vec<Box<dyn ProtocolServer>>,
-    watches: Watches,
+    watches: AgentWatches,
     protection: NodeSecurity,
     /// `None` if remote commands are off.
-    exec: Option<Exec>,
+    exec: Option<RemoteExecTask>,
     /// The task of `auto_encrypt`.
     auto_encrypt: Option<TaskStopper>,
     /// The task that renews the credentials of an enrolled host.
@@ -193,7 +193,7 @@ async fn launch(
     let machine = world.clone();
     let ui = config.ui.clone().map(|ui| UiAssets::new(&ui.content_path, ui.dir, machine.disk.clone()));
     let audit = match config.audit.clone() {
-        Some(log) => Some(Audit::start(&world, log).await?),
+        Some(log) => Some(AuditLogger::start(&world, log).await?),
         None => None,
     };
     if config.data_dir.is_none() {
@@ -223,9 +223,9 @@ async fn launch(
         host.iter().try_for_each(|host| host.protect_ports(&known_as.authenticator, &keyring))?;
         let gossip = gossip(&world, &config, &identity, (&known_as, keyring)).await?;
         let gossip = gossip.ok_or_else(|| Error::Bug("the port for gossip is on".into()))?;
-        let witness = Witness::open(&world, config.data_dir.clone()).await?;
+        let witness = RollbackWitness::open(&world, config.data_dir.clone()).await?;
         let carrier = Forwarder::new(&workers, &known_as, &identity.name, &gossip, witness);
-        let (data, gossip) = (Data::Elsewhere(carrier), Some(gossip));
+        let (data, gossip) = (DataLocation::Elsewhere(carrier), Some(gossip));
         let joined =
             Joined { machine, identity, data, server: None, gossip, wan: None, ui, audit, protection, host, lock };
         return serve_on(&process, workers, config, joined).await;
@@ -270,7 +270,7 @@ async fn launch(
     if is_copy {
         recovery::listen(&world, &dir, &server.raft).await?;
     }
-    let data = Data::Local(server.store.clone());
+    let data = DataLocation::Local(server.store.clone());
     let wan = wan::start(&config, &identity, &server, (in_wan, keyring, gossip.clone())).await?;
     let (server, wan) = (Some(server), Some(wan));
     let joined = Joined { machine, identity, data, server, gossip, wan, ui, audit, protection, host, lock };
@@ -306,8 +306,8 @@ async fn serve_on(world: &World, workers: World, config: Config, joined: Joined)
     let mut node = started.map_err(|lost| Error::Bug(format!("starting: {lost}")))??;
     let budgets = node.context.budgets.clone();
     let store = match &node.context.backend {
-        Backend::Server(store) => Some(store.clone()),
-        Backend::Client(_) => None,
+        DataBackend::Server(store) => Some(store.clone()),
+        DataBackend::Client(_) => None,
     };
     node.backstop = Some(TaskStopper(world.spawn(backstop::run(world.clone(), budgets, store))));
     Ok(node)
@@ -349,8 +349,8 @@ pub fn check(config: &Config) -> Result<()> {
 }
 
 /// The services and checks of the configuration.
-fn defined(config: &Config, certificates: Certificates) -> Defined {
-    Defined {
+fn defined(config: &Config, certificates: Certificates) -> ConfiguredDefinitions {
+    ConfiguredDefinitions {
         rules: config.check_rules,
         services: config.services.clone(),
         checks: config.checks.clone(),
@@ -538,7 +538,7 @@ impl Node {
         for protocols in [first, last] {
             join_all(protocols.into_iter().map(ProtocolServer::shutdown)).await;
         }
-        if let Backend::Client(forwarder) = &self.context.backend {
+        if let DataBackend::Client(forwarder) = &self.context.backend {
             forwarder.store_point().await;
         }
         if let Some(server) = self.server {

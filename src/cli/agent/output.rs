@@ -4,7 +4,7 @@ use std::io::{self, Write};
 use std::sync::Arc;
 
 use quorate_agent::config::LogTargets;
-use quorate_agent::telemetry::file::{Kind, LogFile};
+use quorate_agent::telemetry::file::{LogFile, LogFileKind};
 use quorate_world::world::real::systemd::is_journal;
 use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
@@ -33,7 +33,7 @@ impl LogOutputs {
             Err(error) => warnings.push(format!("enable_syslog has no effect: {error}")),
         }
         if let Some(settings) = targets.file.clone() {
-            match LogFile::start(world, settings, Kind::Log).await {
+            match LogFile::start(world, settings, LogFileKind::Log).await {
                 Ok(file) => outputs.file = Some(file),
                 Err(error) => warnings.push(format!("log_file has no effect: {error}")),
             }

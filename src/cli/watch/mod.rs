@@ -20,7 +20,7 @@ use super::context::CliContext;
 use super::http_flags::HttpFlags;
 use crate::world::real::shell::{SHELL, SHELL_VARIABLE};
 use handler::{CliWatchHandler, HttpPostHandler, ScriptHandler};
-use quorate_agent::agent::watches::plan::{FLAG, Kind, Plan, Target};
+use quorate_agent::agent::watches::plan::{FLAG, WatchPlan, WatchTargetFlags, WatchType};
 
 /// Prints keys, services or other data, or runs a command whenever the data changes
 ///
@@ -43,9 +43,9 @@ use quorate_agent::agent::watches::plan::{FLAG, Kind, Plan, Target};
 pub struct WatchArgs {
     /// What to watch
     #[arg(long = "type", value_name = "TYPE")]
-    kind: Kind,
+    kind: WatchType,
     #[command(flatten)]
-    target: Target,
+    target: WatchTargetFlags,
     /// Send each result to this URL with a POST, instead of running a command
     #[arg(long, value_name = "URL", help_heading = "Handler")]
     http_handler: Option<String>,
@@ -63,20 +63,20 @@ pub struct WatchArgs {
 
 pub async fn run(cx: &mut CliContext, watch: WatchArgs) -> anyhow::Result<ExitCode> {
     let plan = watch.target.plan(watch.kind, watch.http.datacenter.as_deref(), FLAG)?;
-    if matches!(plan, Plan::Events(_)) && watch.http.stale {
+    if matches!(plan, WatchPlan::Events(_)) && watch.http.stale {
         bail!("-stale has no effect with -type=events: every server sends the whole stream");
     }
     let mut handler = watch.handler(cx)?;
     if cx.is_json() && matches!(handler, Some(CliWatchHandler::Script(_))) {
         bail!("-format=json: standard output belongs to COMMAND, which gets JSON anyway: leave the flag out");
     }
-    if handler.is_some() || matches!(plan, Plan::Events(_)) {
+    if handler.is_some() || matches!(plan, WatchPlan::Events(_)) {
         // It can end before its first line.
         cx.stream();
     }
     let http = match watch.kind {
         // An agent lists only the user events that it has received.
-        Kind::Event => watch.http.agent_client(cx).await?,
+        WatchType::Event => watch.http.agent_client(cx).await?,
         _ => watch.http.client(cx).await?,
     };
     if let Some(CliWatchHandler::Script(script)) = &mut handler {
@@ -87,8 +87,10 @@ pub async fn run(cx: &mut CliContext, watch: WatchArgs) -> anyhow::Result<ExitCo
     let ended = (cx.ended)();
     let follow = async {
         match plan {
-            Plan::Query(request) => poll::run(cx, &http, &request, watch.http.read_options(), handler.as_ref()).await,
-            Plan::Events(options) => events::run(cx, &http, options, handler.as_ref()).await,
+            WatchPlan::Query(request) => {
+                poll::run(cx, &http, &request, watch.http.read_options(), handler.as_ref()).await
+            }
+            WatchPlan::Events(options) => events::run(cx, &http, options, handler.as_ref()).await,
         }
     };
     // If the user ends the watch, this is a success.

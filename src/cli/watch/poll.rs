@@ -8,7 +8,7 @@ use crate::cli::output::API_INDENT;
 use crate::client::http::Http;
 use crate::client::kv::ReadOptions;
 use quorate_agent::agent::watches::plan::WatchRequest;
-use quorate_agent::agent::watches::query::Query;
+use quorate_agent::agent::watches::query::WatchPoller;
 
 /// Runs until the handler fails. Without a handler, it ends after the first result.
 pub async fn run(
@@ -18,7 +18,7 @@ pub async fn run(
     options: ReadOptions,
     handler: Option<&CliWatchHandler>,
 ) -> anyhow::Result<ExitCode> {
-    let mut query = Query::new(http, request, options);
+    let mut query = WatchPoller::new(http, request, options);
     loop {
         let next = query.next().await;
         cx.warn_of_hidden_results();

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::Inner;
+use super::AgentInner;
 use super::servers::{NodeView, SyncError};
 use crate::limits;
 use crate::lru::Lru;
@@ -11,10 +11,10 @@ use crate::sync::{Mutex, MutexExt};
 use crate::world::Instant;
 
 /// By node. Aliases with different tokens share a copy, because a server sends a delta only for a token that reads all rows.
-pub(super) struct AliasedNodes(Mutex<Lru<String, Entry>>);
+pub(super) struct AliasedNodes(Mutex<Lru<String, CachedNode>>);
 
 #[derive(Clone)]
-struct Entry {
+struct CachedNode {
     /// When the whole node is read again. The agent may have joined another cluster, whose indexes mean something else.
     expires: Instant,
     view: Arc<NodeView>,
@@ -27,7 +27,7 @@ impl Default for AliasedNodes {
 }
 
 /// A stale read of a node, as far as the token may read it.
-pub(super) async fn read(agent: &Inner, node: &str, token: &Secret) -> Result<Arc<NodeView>, SyncError> {
+pub(super) async fn read(agent: &AgentInner, node: &str, token: &Secret) -> Result<Arc<NodeView>, SyncError> {
     let AliasedNodes(copies) = &agent.aliased_nodes;
     let key = node.to_ascii_lowercase();
     let now = agent.world.clock.now();
@@ -39,7 +39,7 @@ pub(super) async fn read(agent: &Inner, node: &str, token: &Secret) -> Result<Ar
     let counts = view.seen.catalog.counts();
     if !view.filtered && counts.nodes > 0 {
         let entry =
-            Entry { expires: copy.map_or(now + limits::LOOK_INTERVAL, |copy| copy.expires), view: view.clone() };
+            CachedNode { expires: copy.map_or(now + limits::LOOK_INTERVAL, |copy| copy.expires), view: view.clone() };
         let _evicted = copies.locked().insert(key, entry, counts.nodes + counts.instances + counts.checks);
     }
     Ok(view)

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::servers::{NodeView, Seen, SyncError};
+use super::servers::{CatalogSnapshot, NodeView, SyncError};
 use crate::codec::{Grown, Stored};
 use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
@@ -101,7 +101,7 @@ pub(super) struct ReadNodeDeltaRequest {
 }
 
 impl ReadNodeDeltaRequest {
-    pub fn new(sender: Sender, node: &str, copy: &Seen, stale: bool) -> Self {
+    pub fn new(sender: Sender, node: &str, copy: &CatalogSnapshot, stale: bool) -> Self {
         ReadNodeDeltaRequest { sender, node: node.into(), stale, since: copy.index, epoch: copy.epoch }
     }
 }
@@ -114,9 +114,9 @@ pub(super) struct ReadNodeDeltaResponse {
 
 impl ReadNodeDeltaResponse {
     /// `None` if the agent must read the whole node.
-    pub fn apply(self, node: &str, copy: &Seen) -> Option<NodeView> {
+    pub fn apply(self, node: &str, copy: &CatalogSnapshot) -> Option<NodeView> {
         let catalog = copy.catalog.clone().with_node_delta(node, self.delta?)?;
-        Some(NodeView { seen: Seen { index: self.index, epoch: copy.epoch, catalog }, filtered: false })
+        Some(NodeView { seen: CatalogSnapshot { index: self.index, epoch: copy.epoch, catalog }, filtered: false })
     }
 }
 
@@ -131,7 +131,7 @@ pub(super) enum Cursor {
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct ReadNodeResponse {
     pub index: u64,
-    /// See [`Seen::epoch`].
+    /// See [`CatalogSnapshot::epoch`].
     pub epoch: u64,
     /// See [`NodeView::filtered`].
     pub filtered: bool,
@@ -159,7 +159,7 @@ impl ReadNodeResponse {
     pub fn into_view(self) -> NodeView {
         let ReadNodeResponse { index, epoch, filtered, node, services, checks, .. } = self;
         let catalog = node.map_or_else(Catalog::default, |node| Catalog::of_node(node, services, checks));
-        NodeView { seen: Seen { index, epoch, catalog }, filtered }
+        NodeView { seen: CatalogSnapshot { index, epoch, catalog }, filtered }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::Inner;
+use super::AgentInner;
 use super::local::Credential;
 use super::servers::SyncError;
 use crate::coordinate::Coordinate;
@@ -12,7 +12,7 @@ use crate::opaque::Opaque;
 use crate::world::{Instant, ProblemKind};
 
 /// Runs until the agent stops.
-pub(super) async fn tell(agent: Opaque<Inner>, gossip: Gossip) {
+pub(super) async fn tell(agent: Opaque<AgentInner>, gossip: Gossip) {
     let mut told: Option<(Coordinate, Instant)> = None;
     loop {
         // The more agents there are, the less often each sends, so that the load of the leader does not grow.

@@ -6,10 +6,10 @@ use super::calls::{
     ReadNode, ReadNodeDelta, ReadNodeDeltaRequest, ReadNodeRequest, ReadNodeResponse, Response, Sender, SyncCatalog,
     SyncCatalogRequest, UpdateCoordinate, UpdateCoordinateRequest,
 };
-use super::servers::{NodeView, Seen, Servers, SyncError};
+use super::servers::{CatalogClient, CatalogSnapshot, NodeView, SyncError};
 use crate::coordinate::Coordinate;
 use crate::error::Result;
-use crate::forward::{Forwarder, Retry};
+use crate::forward::{Forwarder, RetryPolicy};
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::Command;
@@ -38,7 +38,7 @@ impl Distant {
         for _ in 0..limits::MAX_NODE_RESPONSE / limits::NODE_PAGE {
             let wait = if request.index == 0 { Default::default() } else { limits::LOOK_INTERVAL };
             let timeout = wait + limits::SYNC_TIMEOUT;
-            let response = self.background.invoke::<ReadNode>(&request, timeout, Retry::UntilLeaderWait).await;
+            let response = self.background.invoke::<ReadNode>(&request, timeout, RetryPolicy::UntilLeaderWait).await;
             let page = Response::result(response)?;
             let all = match pages.take() {
                 Some(earlier) => earlier.followed_by(page),
@@ -56,7 +56,7 @@ impl Distant {
 }
 
 #[async_trait]
-impl Servers for Distant {
+impl CatalogClient for Distant {
     async fn sync(&self, command: Command, token: &Secret) -> Result<(), SyncError> {
         let request = |id| SyncCatalogRequest { sender: self.sender(token), id, command };
         let is_done = |response: &Response<()>| *response == Response::Done(());
@@ -71,10 +71,16 @@ impl Servers for Distant {
         self.read(node, None, token).await
     }
 
-    async fn refresh_node(&self, node: &str, copy: &Seen, stale: bool, token: &Secret) -> Result<NodeView, SyncError> {
+    async fn refresh_node(
+        &self,
+        node: &str,
+        copy: &CatalogSnapshot,
+        stale: bool,
+        token: &Secret,
+    ) -> Result<NodeView, SyncError> {
         let request = ReadNodeDeltaRequest::new(self.sender(token), node, copy, stale);
         let timeout = if stale { limits::SYNC_TIMEOUT } else { limits::LOOK_INTERVAL + limits::SYNC_TIMEOUT };
-        let response = self.background.invoke::<ReadNodeDelta>(&request, timeout, Retry::UntilLeaderWait).await;
+        let response = self.background.invoke::<ReadNodeDelta>(&request, timeout, RetryPolicy::UntilLeaderWait).await;
         match Response::result(response)?.apply(node, copy) {
             Some(view) => Ok(view),
             None => self.read(node, (!stale).then_some(0), token).await,
@@ -83,8 +89,10 @@ impl Servers for Distant {
 
     async fn update_coordinate(&self, node: &str, at: Coordinate, token: &Secret) -> Result<(), SyncError> {
         let request = UpdateCoordinateRequest { sender: self.sender(token), node: node.into(), coordinate: at };
-        let response =
-            self.background.invoke::<UpdateCoordinate>(&request, limits::SYNC_TIMEOUT, Retry::UntilLeaderWait).await;
+        let response = self
+            .background
+            .invoke::<UpdateCoordinate>(&request, limits::SYNC_TIMEOUT, RetryPolicy::UntilLeaderWait)
+            .await;
         Response::result(response)
     }
 }

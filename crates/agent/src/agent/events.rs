@@ -9,13 +9,13 @@ use quorate_api::steps;
 use regex::Regex;
 use tokio::sync::watch;
 
-use super::Inner;
+use super::AgentInner;
 use crate::gossip::{GossipUserEvent, RecentUserEvents};
 use crate::limits;
 use crate::opaque::Opaque;
 
 /// The events for this node, oldest first.
-pub type Events = Arc<VecDeque<Arc<GossipUserEvent>>>;
+pub type UserEvents = Arc<VecDeque<Arc<GossipUserEvent>>>;
 
 /// Compiles a pattern of an event.
 ///
@@ -26,7 +26,7 @@ pub fn pattern(text: &str) -> Result<Regex, regex::Error> {
 }
 
 /// Selects the events as they arrive. An event from before a service was registered is not for this service.
-pub(super) async fn hear(agent: Opaque<Inner>, mut recent: watch::Receiver<RecentUserEvents>) {
+pub(super) async fn hear(agent: Opaque<AgentInner>, mut recent: watch::Receiver<RecentUserEvents>) {
     let mut count = 0;
     loop {
         let new: Vec<Arc<GossipUserEvent>> = {
@@ -50,16 +50,16 @@ pub(super) async fn hear(agent: Opaque<Inner>, mut recent: watch::Receiver<Recen
 }
 
 /// The name and the tags of a service.
-type Tagged = (String, Vec<String>);
+type TaggedService = (String, Vec<String>);
 
 /// Patterns can take long, so they run on another thread, and without the lock of the services.
-async fn select(agent: &Inner, mut events: Vec<Arc<GossipUserEvent>>) -> Vec<Arc<GossipUserEvent>> {
+async fn select(agent: &AgentInner, mut events: Vec<Arc<GossipUserEvent>>) -> Vec<Arc<GossipUserEvent>> {
     let needs_services = events.iter().any(|event| !event.service.is_empty());
     if !needs_services && events.iter().all(|event| event.node.is_empty()) {
         return events;
     }
     let node = agent.node.name.clone();
-    let services: Vec<Tagged> = match needs_services {
+    let services: Vec<TaggedService> = match needs_services {
         true => agent.local().services().map(|own| (own.service.name.clone(), own.service.tags.to_vec())).collect(),
         false => Vec::new(),
     };
@@ -75,7 +75,7 @@ async fn select(agent: &Inner, mut events: Vec<Arc<GossipUserEvent>>) -> Vec<Arc
     agent.world.blocking(select).await.unwrap_or_default()
 }
 
-fn is_meant(node: &str, services: &[Tagged], event: &GossipUserEvent) -> bool {
+fn is_meant(node: &str, services: &[TaggedService], event: &GossipUserEvent) -> bool {
     // An empty pattern matches everything, and an invalid one nothing.
     let [Ok(nodes), Ok(names), Ok(tags)] = [&event.node, &event.service, &event.tag].map(|text| metered_pattern(text))
     else {

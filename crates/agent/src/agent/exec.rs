@@ -19,7 +19,7 @@ use tokio::sync::watch;
 use uuid::Uuid;
 
 use crate::acl::AgentTokenPurpose;
-use crate::agent::Events;
+use crate::agent::UserEvents;
 use crate::api::decode::{self, Unknown};
 use crate::api::exec::{Call, EVENT, Job, Word};
 use crate::client::address::Address;
@@ -27,7 +27,7 @@ use crate::client::http::Http;
 use crate::client::kv::{PutOptions, ReadOptions, When};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::tokens::Tokens;
+use crate::tokens::AgentTokenStore;
 use crate::world::real::shell::{SHELL, STDIN_PATH, users_shell_command};
 use crate::world::retry::Retry;
 use crate::world::{Given, Program, Task, World};
@@ -38,18 +38,24 @@ const FAILED: i32 = 255;
 const SIGNALLED: i32 = -1;
 
 /// Runs commands until it is dropped. Then it kills those that still run.
-pub struct Exec(Task<()>);
+pub struct RemoteExecTask(Task<()>);
 
-impl Drop for Exec {
+impl Drop for RemoteExecTask {
     fn drop(&mut self) {
         self.0.abort();
     }
 }
 
 /// Starts running commands. `agent` is the address of this agent's own HTTP API in the network of `world`.
-pub fn serve(world: &World, node: &str, agent: Address, tokens: Arc<Tokens>, events: watch::Receiver<Events>) -> Exec {
+pub fn serve(
+    world: &World,
+    node: &str,
+    agent: Address,
+    tokens: Arc<AgentTokenStore>,
+    events: watch::Receiver<UserEvents>,
+) -> RemoteExecTask {
     let own = Own { world: world.clone(), node: node.to_owned(), agent, tokens };
-    Exec(world.spawn(async move { follow_events(&own, events).await }))
+    RemoteExecTask(world.spawn(async move { follow_events(&own, events).await }))
 }
 
 /// The agent that runs commands.
@@ -58,10 +64,10 @@ struct Own {
     node: String,
     /// Its own HTTP API.
     agent: Address,
-    tokens: Arc<Tokens>,
+    tokens: Arc<AgentTokenStore>,
 }
 
-async fn follow_events(own: &Own, mut events: watch::Receiver<Events>) {
+async fn follow_events(own: &Own, mut events: watch::Receiver<UserEvents>) {
     let (mut heard, mut running) = (BTreeSet::<Uuid>::new(), FuturesUnordered::new());
     loop {
         let now = events.borrow_and_update().clone();

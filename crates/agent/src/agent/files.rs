@@ -12,7 +12,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::local::{Item, PersistedDefinition};
+use super::local::{PersistedDefinition, RegistrationId};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::catalog::Status;
@@ -21,7 +21,7 @@ use crate::storage::small::replace_in_pieces;
 use crate::world::{File, OpenMode, World};
 
 /// The status and the output of each check, by id in lower case.
-pub type States = BTreeMap<String, (Status, String)>;
+pub type CheckStates = BTreeMap<String, (Status, String)>;
 
 const LIST: &str = "registrations";
 const STATES: &str = "states.json";
@@ -29,17 +29,17 @@ const STATES: &str = "states.json";
 const ONE_EACH: [&str; 2] = ["service-", "check-"];
 
 /// The files of an agent.
-pub struct Files {
+pub struct RegistrationFiles {
     world: World,
     dir: PathBuf,
     /// `None` if the list must be written again before anything is appended.
-    list: Option<List>,
+    list: Option<RegistrationList>,
     /// Whether a change could not be stored.
     missed: bool,
 }
 
 /// The list on disk.
-struct List {
+struct RegistrationList {
     file: Arc<dyn File>,
     /// The end of its last line.
     end: u64,
@@ -47,19 +47,19 @@ struct List {
     size: u64,
 }
 
-impl Files {
+impl RegistrationFiles {
     /// Opens the files in a directory, and creates it if it is missing.
     ///
     /// # Errors
     /// [`Error::Operator`] if the disk refuses.
-    pub async fn open(world: &World, dir: PathBuf) -> Result<Files> {
+    pub async fn open(world: &World, dir: PathBuf) -> Result<RegistrationFiles> {
         let made = async {
             world.disk.create_dir_all(&dir).await?;
             // Without this sync, a power failure could remove the directory with all its files.
             world.disk.sync_dir(dir.parent().unwrap_or(Path::new(""))).await
         };
         made.await.map_err(|e| Error::io(format!("cannot make {}", dir.display()), &e))?;
-        Ok(Files { world: world.clone(), dir, list: None, missed: false })
+        Ok(RegistrationFiles { world: world.clone(), dir, list: None, missed: false })
     }
 
     /// Reads all registrations, services first, and the status of the checks. The log names what cannot be read. One
@@ -67,14 +67,14 @@ impl Files {
     ///
     /// # Errors
     /// [`Error::Operator`] if the disk refuses.
-    pub async fn load(&mut self) -> Result<(Vec<PersistedDefinition>, States)> {
+    pub async fn load(&mut self) -> Result<(Vec<PersistedDefinition>, CheckStates)> {
         let dir = self.dir.clone();
         let failed = |e: &io::Error| Error::io(format!("cannot read or write {}", dir.display()), e);
         let text = small::read(&self.world, &self.dir.join(STATES)).await.map_err(|e| failed(&e))?;
-        let states = text.map_or(Ok(States::new()), |text| serde_json::from_slice(&text));
+        let states = text.map_or(Ok(CheckStates::new()), |text| serde_json::from_slice(&text));
         let states = states.unwrap_or_else(|error| {
             tracing::error!(%error, "cannot read the stored status of the checks: they begin as critical");
-            States::new()
+            CheckStates::new()
         });
 
         let mut persisted = BTreeMap::new();
@@ -103,7 +103,10 @@ impl Files {
     }
 
     /// Reads the list. Returns `None` if it does not end with a whole line, because then it must be written again.
-    async fn read_list(&self, persisted: &mut BTreeMap<Item, PersistedDefinition>) -> io::Result<Option<List>> {
+    async fn read_list(
+        &self,
+        persisted: &mut BTreeMap<RegistrationId, PersistedDefinition>,
+    ) -> io::Result<Option<RegistrationList>> {
         let file = match self.world.disk.open(&self.dir.join(LIST), OpenMode::Write).await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             file => file?,
@@ -126,16 +129,16 @@ impl Files {
                 }
             }
         }
-        Ok(whole.then_some(List { file, end: end as u64, size }))
+        Ok(whole.then_some(RegistrationList { file, end: end as u64, size }))
     }
 
     /// Appends changes to the list. `all` returns all registrations, in case the list must be written again.
     ///
     /// # Errors
     /// The disk refuses. The next call stores everything that is missing.
-    pub async fn persist<A: IntoIterator<Item = (Item, PersistedDefinition), IntoIter: Send>>(
+    pub async fn persist<A: IntoIterator<Item = (RegistrationId, PersistedDefinition), IntoIter: Send>>(
         &mut self,
-        changes: &[(Item, Option<PersistedDefinition>)],
+        changes: &[(RegistrationId, Option<PersistedDefinition>)],
         all: impl FnOnce() -> A,
     ) -> io::Result<()> {
         if changes.is_empty() && !self.missed {
@@ -156,7 +159,10 @@ impl Files {
         Ok(())
     }
 
-    async fn rewrite(&mut self, mut all: impl Iterator<Item = (Item, PersistedDefinition)> + Send) -> io::Result<()> {
+    async fn rewrite(
+        &mut self,
+        mut all: impl Iterator<Item = (RegistrationId, PersistedDefinition)> + Send,
+    ) -> io::Result<()> {
         let (path, mut end, mut size) = (self.dir.join(LIST), 0, 0);
         let mut pieces = std::iter::from_fn(|| {
             let mut piece = Vec::new();
@@ -178,7 +184,7 @@ impl Files {
         replace_in_pieces(&self.world, &path, &mut pieces).await?;
         drop(pieces);
         let file = self.world.disk.open(&path, OpenMode::Write).await?;
-        self.list = Some(List { file, end: end as u64, size: size as u64 });
+        self.list = Some(RegistrationList { file, end: end as u64, size: size as u64 });
         Ok(())
     }
 
@@ -186,7 +192,7 @@ impl Files {
     ///
     /// # Errors
     /// The disk refuses.
-    pub async fn persist_states(&self, states: &States) -> io::Result<()> {
+    pub async fn persist_states(&self, states: &CheckStates) -> io::Result<()> {
         let text = serde_json::to_vec(states).expect("texts and words are JSON");
         small::replace(&self.world, &self.dir.join(STATES), |_| text).await
     }
@@ -196,8 +202,13 @@ impl Files {
 ///
 /// # Errors
 /// [`Error::Operator`] if the disk refuses.
-pub async fn import(world: &World, dir: PathBuf, imported: Vec<PersistedDefinition>, mut states: States) -> Result<()> {
-    let mut files = Files::open(world, dir).await?;
+pub async fn import(
+    world: &World,
+    dir: PathBuf,
+    imported: Vec<PersistedDefinition>,
+    mut states: CheckStates,
+) -> Result<()> {
+    let mut files = RegistrationFiles::open(world, dir).await?;
     let (own, own_states) = files.load().await?;
     states.extend(own_states);
     let all: BTreeMap<_, _> = imported.into_iter().chain(own).map(|persisted| (persisted.item(), persisted)).collect();
@@ -206,12 +217,12 @@ pub async fn import(world: &World, dir: PathBuf, imported: Vec<PersistedDefiniti
 }
 
 /// A change as a line: a checksum of eight digits, a space, and JSON.
-fn line(item: &Item, persisted: Option<&PersistedDefinition>) -> Vec<u8> {
+fn line(item: &RegistrationId, persisted: Option<&PersistedDefinition>) -> Vec<u8> {
     let json = serde_json::to_string(&(item, persisted)).expect("definitions are JSON");
     format!("{:08x} {json}\n", crc32c::crc32c(json.as_bytes())).into_bytes()
 }
 
-fn change_of(line: &[u8]) -> Option<(Item, Option<PersistedDefinition>)> {
+fn change_of(line: &[u8]) -> Option<(RegistrationId, Option<PersistedDefinition>)> {
     let (sum, json) = std::str::from_utf8(line).ok()?.strip_suffix('\n')?.split_once(' ')?;
     let sum = u32::from_str_radix(sum, 16).ok()?;
     if sum == crc32c::crc32c(json.as_bytes()) { serde_json::from_str(json).ok() } else { None }
@@ -239,16 +250,16 @@ mod tests {
         real::block_on(|world| test(World { disk: Arc::new(MemoryDisk::default()), ..world })).unwrap()
     }
 
-    async fn loaded(world: &World) -> (Files, Vec<PersistedDefinition>) {
-        let mut files = Files::open(world, "/agent".into()).await.unwrap();
+    async fn loaded(world: &World) -> (RegistrationFiles, Vec<PersistedDefinition>) {
+        let mut files = RegistrationFiles::open(world, "/agent".into()).await.unwrap();
         let persisted = files.load().await.unwrap().0;
         (files, persisted)
     }
 
     async fn persist(
-        files: &mut Files,
-        all: &mut BTreeMap<Item, PersistedDefinition>,
-        item: Item,
+        files: &mut RegistrationFiles,
+        all: &mut BTreeMap<RegistrationId, PersistedDefinition>,
+        item: RegistrationId,
         persisted: Option<PersistedDefinition>,
     ) {
         match &persisted {
@@ -272,8 +283,14 @@ mod tests {
             for port in 0..2000 {
                 let name = format!("s{}", port % 7);
                 rewritten += usize::from(files.list.as_ref().is_none_or(|list| list.size - list.end < 1000));
-                persist(&mut files, &mut all, Item::Service(name.clone()), Some(service(&name, port))).await;
-                persist(&mut files, &mut all, Item::Check(name.clone()), (port % 2 == 0).then(|| check(&name))).await;
+                persist(&mut files, &mut all, RegistrationId::Service(name.clone()), Some(service(&name, port))).await;
+                persist(
+                    &mut files,
+                    &mut all,
+                    RegistrationId::Check(name.clone()),
+                    (port % 2 == 0).then(|| check(&name)),
+                )
+                .await;
                 if port % 500 == 0 {
                     let (again, persisted) = loaded(&world).await;
                     assert_eq!(persisted, all.values().cloned().collect::<Vec<_>>());
@@ -291,9 +308,9 @@ mod tests {
     fn a_list_that_was_cut_anywhere_gives_all_whole_lines_and_goes_on() {
         run(async |world| {
             let (mut files, mut all) = (loaded(&world).await.0, BTreeMap::new());
-            persist(&mut files, &mut all, Item::Service("a".into()), Some(service("a", 1))).await;
+            persist(&mut files, &mut all, RegistrationId::Service("a".into()), Some(service("a", 1))).await;
             let whole = files.list.as_ref().unwrap().end as usize;
-            persist(&mut files, &mut all, Item::Service("b".into()), Some(service("b", 2))).await;
+            persist(&mut files, &mut all, RegistrationId::Service("b".into()), Some(service("b", 2))).await;
             let end = files.list.as_ref().unwrap().end as usize;
             let text = contents(&world).await.1;
             for cut in (whole..end).step_by(37).chain([end - 1]) {
@@ -303,8 +320,8 @@ mod tests {
                 let (mut files, persisted) = loaded(&world).await;
                 assert_eq!(persisted, [service("a", 1)], "cut at {cut} of {end}");
                 // A new line must not be joined to the half line.
-                let mut all = BTreeMap::from([(Item::Service("a".into()), service("a", 1))]);
-                persist(&mut files, &mut all, Item::Service("c".into()), Some(service("c", 3))).await;
+                let mut all = BTreeMap::from([(RegistrationId::Service("a".into()), service("a", 1))]);
+                persist(&mut files, &mut all, RegistrationId::Service("c".into()), Some(service("c", 3))).await;
                 assert_eq!(loaded(&world).await.1, [service("a", 1), service("c", 3)], "cut at {cut} of {end}");
             }
         });
@@ -314,7 +331,7 @@ mod tests {
     fn a_list_of_many_pieces_is_whole_and_has_room() {
         run(async |world| {
             let names = (0..10).map(|digit| digit.to_string().repeat(limits::REGISTRATIONS_PIECE / 5));
-            let all = BTreeMap::from_iter(names.map(|name| (Item::Service(name.clone()), service(&name, 1))));
+            let all = BTreeMap::from_iter(names.map(|name| (RegistrationId::Service(name.clone()), service(&name, 1))));
             loaded(&world).await.0.rewrite(all.clone().into_iter()).await.unwrap();
             let (files, persisted) = loaded(&world).await;
             assert!(persisted.into_iter().eq(all.into_values()));
@@ -327,7 +344,7 @@ mod tests {
         run(async |world| {
             let (mut files, mut all) = (loaded(&world).await.0, BTreeMap::new());
             for name in ["a", "b", "c"] {
-                persist(&mut files, &mut all, Item::Service(name.into()), Some(service(name, 1))).await;
+                persist(&mut files, &mut all, RegistrationId::Service(name.into()), Some(service(name, 1))).await;
             }
             let (file, text) = contents(&world).await;
             let at = text.windows(3).position(|part| part == b"\"b\"").unwrap();
@@ -347,7 +364,7 @@ mod tests {
                 let file = world.disk.open(&Path::new("/agent").join(name), OpenMode::Create).await.unwrap();
                 file.write_at(0, text.as_bytes().to_vec()).await.unwrap();
             }
-            let mut files = Files::open(&world, "/agent".into()).await.unwrap();
+            let mut files = RegistrationFiles::open(&world, "/agent".into()).await.unwrap();
             let (persisted, states) = files.load().await.unwrap();
             assert_eq!(persisted[0], service("Web", 80));
             assert!(
@@ -356,7 +373,7 @@ mod tests {
             );
             assert_eq!(states["beat"], (Status::Passing, "fine".into()));
             assert_eq!(world.disk.list(Path::new("/agent")).await.unwrap(), ["registrations", "states.json"]);
-            files.persist(&[(Item::Service("web".into()), None)], BTreeMap::new).await.unwrap();
+            files.persist(&[(RegistrationId::Service("web".into()), None)], BTreeMap::new).await.unwrap();
             assert_eq!(loaded(&world).await.1, persisted[1..]);
         });
     }

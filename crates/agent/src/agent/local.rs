@@ -1,7 +1,7 @@
 //! The services and checks of this node, with their definitions and results.
 //!
-//! [`Local`] is a value without a clock, a disk or a network. Its caller tells it what happens and when. It says
-//! which checks to run ([`Local::due`]) and what to send to the cluster ([`Local::unsent`]).
+//! [`LocalState`] is a value without a clock, a disk or a network. Its caller tells it what happens and when. It says
+//! which checks to run ([`LocalState::due`]) and what to send to the cluster ([`LocalState::unsent`]).
 //!
 //! As in the catalog, ids that differ only in case are the same.
 
@@ -20,9 +20,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_128;
 
+use super::check_method::{CheckMethod, output_limit};
 use super::judge::{self, Judge};
-use super::probe::{Probe, ProbeResult};
-use super::work::{Work, output_limit};
+use super::probe::{CheckProbe, ProbeResult};
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::api::phrase;
 use crate::config::CheckRules;
@@ -30,10 +30,10 @@ use crate::limits;
 use crate::state::catalog::{Check, Service, Status};
 use crate::state::index::{OrdMap, OrdSet};
 use crate::world::Instant;
-use aliases::Reach;
+use aliases::AffectedAliases;
 use quota::RegistrationQuota;
 pub(super) use tokens::Credential;
-use unsent::Unsent;
+use unsent::UnsyncedQueue;
 
 /// The id of the check that a node has during its maintenance.
 pub const NODE_MAINTENANCE: &str = "_node_maintenance";
@@ -42,7 +42,7 @@ pub const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
 
 /// Why a request was refused. Then nothing has changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Refused {
+pub enum RegistrationError {
     /// The request is wrong and can never succeed.
     Invalid(String),
     /// This agent has no such service or check.
@@ -51,11 +51,11 @@ pub enum Refused {
     Denied(String),
 }
 
-type Result<T, E = Refused> = std::result::Result<T, E>;
+type Result<T, E = RegistrationError> = std::result::Result<T, E>;
 
 /// Who defined something.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Source {
+pub enum DefinitionSource {
     /// A program, by HTTP. The agent stores the definition.
     Program,
     /// The configuration. A reload replaces the definition.
@@ -64,7 +64,7 @@ pub enum Source {
 
 /// The id of a service or a check, in lower case.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Item {
+pub enum RegistrationId {
     Node,
     Service(String),
     Check(String),
@@ -80,10 +80,10 @@ pub enum PersistedDefinition {
 
 impl PersistedDefinition {
     /// The id of the service or check.
-    pub fn item(&self) -> Item {
+    pub fn item(&self) -> RegistrationId {
         match self {
-            PersistedDefinition::Service(service) => Item::Service(service.own_id().to_ascii_lowercase()),
-            PersistedDefinition::Check(check) => Item::Check(own_id(check)),
+            PersistedDefinition::Service(service) => RegistrationId::Service(service.own_id().to_ascii_lowercase()),
+            PersistedDefinition::Check(check) => RegistrationId::Check(own_id(check)),
         }
     }
 }
@@ -95,7 +95,7 @@ pub struct OwnService {
     pub service: Service,
     /// Its definition, without its checks.
     pub definition: ServiceDefinition,
-    pub source: Source,
+    pub source: DefinitionSource,
 }
 
 /// A check of this node.
@@ -104,8 +104,8 @@ pub struct OwnCheck {
     /// The check, as it should be in the catalog.
     pub check: Check,
     pub definition: CheckDefinition,
-    pub source: Source,
-    work: Work,
+    pub source: DefinitionSource,
+    work: CheckMethod,
     judge: Judge,
     /// When the check is due next.
     next: Option<Instant>,
@@ -121,19 +121,19 @@ pub struct OwnCheck {
 
 /// A check that is due.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Due {
+pub struct DueCheck {
     /// The check's id in lower case.
     pub id: String,
     /// The number to return with the result.
     pub run: u64,
-    pub what: What,
+    pub what: CheckAction,
 }
 
 /// What the agent does for a check that is due.
 #[derive(Debug, Clone, PartialEq)]
-pub enum What {
+pub enum CheckAction {
     /// Run a probe.
-    Probe(Probe),
+    Probe(CheckProbe),
     /// Read the checks of another node, or of a service on it, from the catalog.
     Follow {
         node: String,
@@ -144,7 +144,7 @@ pub enum What {
 
 /// The services and checks of this node. A clone shares them, so a change with several parts can be undone cheaply.
 #[derive(Debug, Clone)]
-pub struct Local {
+pub struct LocalState {
     /// This node's name.
     node: String,
     rules: CheckRules,
@@ -167,11 +167,11 @@ pub struct Local {
     /// The services that have changed since the agent last woke their watchers.
     pub(super) changed_services: BTreeSet<String>,
     /// What to send to the cluster, and when.
-    unsent: Unsent,
+    unsent: UnsyncedQueue,
     /// The services and checks that were sent or retagged since the last comparison with the catalog.
-    unverified: OrdSet<Item>,
+    unverified: OrdSet<RegistrationId>,
     /// The credentials of removed items, until the catalog has taken the removal.
-    removed: OrdMap<Item, Credential>,
+    removed: OrdMap<RegistrationId, Credential>,
     /// The checks of each removed service, until the catalog has taken the removal. If the service is registered again
     /// before that, the agent must remove them one by one.
     orphans: OrdMap<String, BTreeSet<String>>,
@@ -180,7 +180,7 @@ pub struct Local {
     /// The services whose new tags the catalog has not taken yet. Its old ones must not override them.
     new_tags: OrdSet<String>,
     /// The changed definitions that are not stored yet, each with the number of its change.
-    unpersisted: OrdMap<Item, u64>,
+    unpersisted: OrdMap<RegistrationId, u64>,
     quota: RegistrationQuota,
     /// The number of changes to store so far.
     writes: u64,
@@ -188,10 +188,10 @@ pub struct Local {
     changes: u64,
 }
 
-impl Local {
+impl LocalState {
     /// Creates an empty value for the node with this name.
-    pub fn new(node: String, rules: CheckRules) -> Local {
-        Local {
+    pub fn new(node: String, rules: CheckRules) -> LocalState {
+        LocalState {
             node,
             rules,
             sidecar_ports: limits::SIDECAR_PORTS,
@@ -205,7 +205,7 @@ impl Local {
             followers: OrdSet::default(),
             stale_aliases: BTreeSet::new(),
             changed_services: BTreeSet::new(),
-            unsent: Unsent::default(),
+            unsent: UnsyncedQueue::default(),
             unverified: OrdSet::default(),
             removed: OrdMap::default(),
             orphans: OrdMap::default(),
@@ -260,16 +260,16 @@ impl Local {
     pub fn deregister(&mut self, id: &str, now: Instant) -> Result<()> {
         let key = id.to_ascii_lowercase();
         let own = self.unlist_service(&key).ok_or_else(|| unknown("service", id))?;
-        self.removed.insert(Item::Service(key.clone()), Credential::new(&own.definition.token, own.source));
-        self.mark_unpersisted(Item::Service(key.clone()));
-        self.unverified.remove(&Item::Service(key.clone()));
+        self.removed.insert(RegistrationId::Service(key.clone()), Credential::new(&own.definition.token, own.source));
+        self.mark_unpersisted(RegistrationId::Service(key.clone()));
+        self.unverified.remove(&RegistrationId::Service(key.clone()));
         // The cluster removes the checks together with their service.
         for check in self.ids_under(&key) {
             self.forget_check(&check);
-            self.unsent.remove(&Item::Check(check.clone()));
+            self.unsent.remove(&RegistrationId::Check(check.clone()));
             self.orphans.entry(key.clone()).or_default().insert(check);
         }
-        self.tell(Item::Service(key), now);
+        self.tell(RegistrationId::Service(key), now);
         self.follow(now);
         self.sidecar_of(id).map_or(Ok(()), |sidecar| self.deregister(&sidecar, now))
     }
@@ -288,8 +288,8 @@ impl Local {
     pub fn report(&mut self, id: &str, status: Status, output: &str, now: Instant) -> Result<()> {
         let key = id.to_ascii_lowercase();
         let own = self.checks.get(&key).ok_or_else(|| unknown("check", id))?;
-        let Work::Report { within } = own.work else {
-            return Err(Refused::Denied(phrase::no_ttl(id)));
+        let CheckMethod::Report { within } = own.work else {
+            return Err(RegistrationError::Denied(phrase::no_ttl(id)));
         };
         let most = match own.definition.output_max_size {
             0 => self.rules.output,
@@ -308,7 +308,8 @@ impl Local {
         self.maintain_with(service, reason, String::new(), now)
     }
 
-    /// Like [`Local::maintain`], with the token that syncs the check. It replaces an earlier one, which may be gone.
+    /// Like [`LocalState::maintain`], with the token that syncs the check. It replaces an earlier one, which may be
+    /// gone.
     pub(super) fn maintain_with(
         &mut self,
         service: Option<&str>,
@@ -338,7 +339,7 @@ impl Local {
                 let service_id = service.unwrap_or_default();
                 let definition =
                     CheckDefinition { id, name: name.into(), notes, service_id, token, ..CheckDefinition::default() };
-                self.register_check(definition, Source::Program, now)
+                self.register_check(definition, DefinitionSource::Program, now)
             }
         }
     }
@@ -352,27 +353,31 @@ impl Local {
         now: Instant,
     ) -> Result<()> {
         // All changes or none: a mistake in one definition must not leave half of the others.
-        let mut new = Local { rules, ..self.clone() };
-        new.invalidate_aliases(Reach::All);
+        let mut new = LocalState { rules, ..self.clone() };
+        new.invalidate_aliases(AffectedAliases::All);
         let defined = load::distinct("service", services.iter().map(|service| service.own_id().to_ascii_lowercase()));
-        let gone =
-            new.services.iter().filter(|(id, own)| own.source == Source::Configuration && !defined.contains(*id));
+        let gone = new
+            .services
+            .iter()
+            .filter(|(id, own)| own.source == DefinitionSource::Configuration && !defined.contains(*id));
         let gone: Vec<String> = gone.map(|(id, _)| id.clone()).collect();
         // A sidecar comes before its service.
         gone.iter().rev().try_for_each(|id| new.deregister(id, now))?;
         services.sort_by_key(sidecars::needs_port);
         let named = load::distinct("check", services.iter().flat_map(check_ids).chain(checks.iter().map(own_id)));
-        let gone = new.checks.iter().filter(|(id, own)| own.source == Source::Configuration && !named.contains(*id));
+        let gone =
+            new.checks.iter().filter(|(id, own)| own.source == DefinitionSource::Configuration && !named.contains(*id));
         let gone: Vec<String> = gone.map(|(id, _)| id.clone()).collect();
         gone.iter().for_each(|id| new.drop_check(id, now));
         for service in services {
             let id = service.own_id().to_string();
-            new.register(service, Source::Configuration, false, now)
+            new.register(service, DefinitionSource::Configuration, false, now)
                 .map_err(|refused| refused.about("service", &id))?;
         }
         for check in checks {
             let name = check.name.clone();
-            new.register_check(check, Source::Configuration, now).map_err(|refused| refused.about("check", &name))?;
+            new.register_check(check, DefinitionSource::Configuration, now)
+                .map_err(|refused| refused.about("check", &name))?;
         }
         new.restart_commands(self, now);
         *self = new;
@@ -385,7 +390,7 @@ impl Local {
     }
 
     /// Returns the checks that are due, but not more than `most`. A check whose TTL has expired becomes critical.
-    pub fn due(&mut self, now: Instant, most: usize) -> Vec<Due> {
+    pub fn due(&mut self, now: Instant, most: usize) -> Vec<DueCheck> {
         let mut due = Vec::new();
         while due.len() < most
             && let Some((at, id)) = self.schedule.get_min().cloned()
@@ -394,30 +399,31 @@ impl Local {
             let own = &self.checks[&id];
             let what = match &own.work {
                 // The configuration has changed. Without the check, its service would count as healthy.
-                Work::Probe(probe) if let Err(refused) = self.permit(&own.work, own.source) => {
+                CheckMethod::Probe(probe) if let Err(refused) = self.permit(&own.work, own.source) => {
                     self.plan(&id, Some(now + probe.interval));
                     self.stand(&id, Status::Critical, refused.text().into(), now);
                     continue;
                 }
                 // A reload can change the limit.
-                Work::Probe(probe) => {
-                    What::Probe(Probe { output: output_limit(&own.definition, &self.rules), ..probe.clone() })
+                CheckMethod::Probe(probe) => CheckAction::Probe(CheckProbe {
+                    output: output_limit(&own.definition, &self.rules),
+                    ..probe.clone()
+                }),
+                CheckMethod::Follow { node, service } => {
+                    CheckAction::Follow { node: node.clone().unwrap_or_default(), service: service.clone() }
                 }
-                Work::Follow { node, service } => {
-                    What::Follow { node: node.clone().unwrap_or_default(), service: service.clone() }
-                }
-                Work::Report { within } => {
+                CheckMethod::Report { within } => {
                     self.expire(&id, (at, *within), now);
                     continue;
                 }
-                Work::Nothing => {
+                CheckMethod::Nothing => {
                     self.plan(&id, None);
                     continue;
                 }
             };
             let run = own.run;
             self.plan(&id, None);
-            due.push(Due { id, run, what });
+            due.push(DueCheck { id, run, what });
         }
         self.follow(now);
         due
@@ -427,7 +433,7 @@ impl Local {
     pub(super) fn expire_reports(&mut self, now: Instant) {
         let due = self.schedule.iter().take_while(|(at, _)| *at <= now);
         let reports = due.filter_map(|(at, id)| match self.checks[id].work {
-            Work::Report { within } => Some((id.clone(), (*at, within))),
+            CheckMethod::Report { within } => Some((id.clone(), (*at, within))),
             _ => None,
         });
         Vec::from_iter(reports).into_iter().for_each(|(id, ttl)| self.expire(&id, ttl, now));
@@ -449,7 +455,7 @@ impl Local {
     pub fn record_result(&mut self, id: &str, run: u64, result: ProbeResult, now: Instant) {
         let Some(own) = self.checks.get_mut(id).filter(|own| own.run == run) else { return };
         let interval = match &own.work {
-            Work::Probe(probe) => probe.interval,
+            CheckMethod::Probe(probe) => probe.interval,
             _ => limits::FOLLOW_INTERVAL,
         };
         let status = own.judge.judge(result.status, own.check.status);
@@ -481,7 +487,7 @@ impl Local {
 
     /// Whether a check flaps: its status has changed at least [`limits::FLAPS`] times within [`limits::FLAPPING`].
     pub fn flaps(own: &OwnCheck, now: Instant) -> bool {
-        Local::status_changes(own, now) >= limits::FLAPS
+        LocalState::status_changes(own, now) >= limits::FLAPS
     }
 
     /// Restores the status of the checks after a restart. Programs have their whole TTL for the next report. Probes run
@@ -491,7 +497,8 @@ impl Local {
             if let Some(own) = self.checks.get_mut(&id) {
                 // A report is stored with the registration before the program gets its response, and in the states only
                 // a moment later. So a difference means that the registration is newer.
-                let reported = own.source == Source::Program && matches!(own.work, Work::Report { .. });
+                let reported =
+                    own.source == DefinitionSource::Program && matches!(own.work, CheckMethod::Report { .. });
                 let (status, output) = match own.check.status {
                     newer if reported && newer != status => (newer, String::new()),
                     _ => (status, output),
@@ -503,12 +510,12 @@ impl Local {
         for (id, own) in self.checks.clone().iter() {
             self.checks[id].status_changes.clear();
             match &own.work {
-                Work::Report { within } => self.plan(id, Some(now + *within)),
-                Work::Probe(probe) => self.plan(id, Some(soon(&self.node, id, probe.interval, now))),
-                Work::Follow { .. } | Work::Nothing => {}
+                CheckMethod::Report { within } => self.plan(id, Some(now + *within)),
+                CheckMethod::Probe(probe) => self.plan(id, Some(soon(&self.node, id, probe.interval, now))),
+                CheckMethod::Follow { .. } | CheckMethod::Nothing => {}
             }
         }
-        self.invalidate_aliases(Reach::All);
+        self.invalidate_aliases(AffectedAliases::All);
         self.plan_forbidden(now);
     }
 
@@ -521,10 +528,10 @@ impl Local {
             (own.critical, own.status_changes) = (old.critical, old.status_changes.clone());
         }
         if old.as_ref().is_none_or(|old| old.check != own.check || old.definition.token != own.definition.token) {
-            self.tell(Item::Check(id.clone()), now);
+            self.tell(RegistrationId::Check(id.clone()), now);
         }
         if old.as_ref().is_none_or(|old| (&old.definition, old.source) != (&own.definition, own.source)) {
-            self.mark_unpersisted(Item::Check(id.clone()));
+            self.mark_unpersisted(RegistrationId::Check(id.clone()));
         }
         if let Some(old) = old
             && old.work == own.work
@@ -536,12 +543,14 @@ impl Local {
             return;
         }
         own.next = match &own.work {
-            Work::Report { within } => Some(now + *within),
+            CheckMethod::Report { within } => Some(now + *within),
             // If the definition has no status, the first run comes soon.
-            Work::Probe(probe) if own.definition.status.is_empty() => Some(soon(&self.node, &id, probe.interval, now)),
-            Work::Probe(probe) => Some(point(&self.node, &id, probe.interval, now)),
-            Work::Follow { .. } if !own.work.follows_on(&self.node) => Some(now),
-            Work::Follow { .. } | Work::Nothing => None,
+            CheckMethod::Probe(probe) if own.definition.status.is_empty() => {
+                Some(soon(&self.node, &id, probe.interval, now))
+            }
+            CheckMethod::Probe(probe) => Some(point(&self.node, &id, probe.interval, now)),
+            CheckMethod::Follow { .. } if !own.work.follows_on(&self.node) => Some(now),
+            CheckMethod::Follow { .. } | CheckMethod::Nothing => None,
         };
         self.changes += 1;
         own.run = self.changes;
@@ -551,7 +560,7 @@ impl Local {
 
     /// Removes a check here and from the catalog.
     fn drop_check(&mut self, id: &str, now: Instant) {
-        let item = Item::Check(id.into());
+        let item = RegistrationId::Check(id.into());
         let credential = self.credential(&item);
         self.removed.insert(item.clone(), credential);
         self.forget_check(id);
@@ -561,9 +570,9 @@ impl Local {
     fn forget_check(&mut self, id: &str) {
         if let Some(own) = self.checks.remove(id) {
             self.unlist(id, &own);
-            self.quota.free(&Item::Check(id.into()));
-            self.unverified.remove(&Item::Check(id.into()));
-            self.mark_unpersisted(Item::Check(id.into()));
+            self.quota.free(&RegistrationId::Check(id.into()));
+            self.unverified.remove(&RegistrationId::Check(id.into()));
+            self.mark_unpersisted(RegistrationId::Check(id.into()));
         }
     }
 
@@ -575,16 +584,16 @@ impl Local {
         self.services.insert(id.into(), own);
         // What its own aliases may quote depends on its name.
         self.stale_aliases.extend(self.ids_under(id));
-        self.invalidate_aliases(Reach::Target(id.into()));
+        self.invalidate_aliases(AffectedAliases::Target(id.into()));
     }
 
     fn unlist_service(&mut self, id: &str) -> Option<OwnService> {
         let own = self.services.remove(id)?;
-        self.quota.free(&Item::Service(id.into()));
+        self.quota.free(&RegistrationId::Service(id.into()));
         self.changed_services.insert(id.into());
         self.by_name.remove(&(own.service.name.to_ascii_lowercase(), id.to_owned()));
         self.by_port.remove(&(own.service.port, id.to_owned()));
-        self.invalidate_aliases(Reach::Target(id.into()));
+        self.invalidate_aliases(AffectedAliases::Target(id.into()));
         Some(own)
     }
 
@@ -652,15 +661,15 @@ impl Local {
                 own.status_changes.pop_front();
             }
             // Only the program knows the status of this check, and it reports it only once.
-            if matches!(own.work, Work::Report { .. }) {
-                self.mark_unpersisted(Item::Check(id.into()));
+            if matches!(own.work, CheckMethod::Report { .. }) {
+                self.mark_unpersisted(RegistrationId::Check(id.into()));
             }
         }
         self.invalidate_aliases(reach);
         // The output of a check changes often, and does not matter to clients who look for a service. But the
         // first one says why a new service is down.
         let when = if turned || is_first { now } else { now + self.rules.output_interval };
-        self.tell(Item::Check(id.into()), when);
+        self.tell(RegistrationId::Check(id.into()), when);
         if let Some(own) = self.checks.get_mut(id).filter(|_| when == now) {
             own.last_change = self.changes;
         }
@@ -682,28 +691,30 @@ impl Local {
     }
 }
 
-impl Refused {
+impl RegistrationError {
     /// The reason as a sentence.
     pub fn text(&self) -> &str {
         match self {
-            Refused::Invalid(text) | Refused::Missing(text) | Refused::Denied(text) => text,
+            RegistrationError::Invalid(text) | RegistrationError::Missing(text) | RegistrationError::Denied(text) => {
+                text
+            }
         }
     }
 
     /// Adds the name of the definition.
-    fn about(self, what: &str, name: &str) -> Refused {
+    fn about(self, what: &str, name: &str) -> RegistrationError {
         let about = |text: String| format!("{what} {name:?}: {text}");
         match self {
-            Refused::Invalid(text) => Refused::Invalid(about(text)),
-            Refused::Missing(text) => Refused::Missing(about(text)),
-            Refused::Denied(text) => Refused::Denied(about(text)),
+            RegistrationError::Invalid(text) => RegistrationError::Invalid(about(text)),
+            RegistrationError::Missing(text) => RegistrationError::Missing(about(text)),
+            RegistrationError::Denied(text) => RegistrationError::Denied(about(text)),
         }
     }
 }
 
-fn unknown(what: &str, id: &str) -> Refused {
+fn unknown(what: &str, id: &str) -> RegistrationError {
     let phrase = if what == "check" { phrase::UNKNOWN_CHECK } else { phrase::UNKNOWN_SERVICE };
-    Refused::Missing(format!("{phrase} {id:?}: this agent has no such {what}; a {what}'s name is not its id"))
+    RegistrationError::Missing(format!("{phrase} {id:?}: this agent has no such {what}; a {what}'s name is not its id"))
 }
 
 /// Takes the checks out of a definition, and gives them their ids, and the id and the token of the service.

@@ -8,6 +8,7 @@
 
 mod aliased_nodes;
 mod calls;
+mod check_method;
 mod coordinate;
 mod distant;
 mod events;
@@ -24,7 +25,6 @@ mod sync_service;
 mod taken;
 mod tell;
 pub mod watches;
-mod work;
 
 #[cfg(test)]
 mod tests;
@@ -51,22 +51,22 @@ use crate::opaque::Opaque;
 use crate::state::catalog::{Node, Status};
 use crate::sync::{Mutex, MutexExt, MutexGuard, Notify};
 use crate::tls::Certificates;
-use crate::tokens::Tokens;
+use crate::tokens::AgentTokenStore;
 use crate::world::{Instant, ProblemKind, Task, World};
 
-use files::Files;
-use local::{Item, Local, PersistedDefinition, Refused, Source};
-use refusals::Refusals;
+use files::RegistrationFiles;
+use local::{DefinitionSource, LocalState, PersistedDefinition, RegistrationError, RegistrationId};
+use refusals::SyncRefusals;
 
 pub use distant::Distant;
-pub use events::{Events, pattern};
-pub use files::{States, import};
-pub use servers::{NodeView, Seen, Servers, SyncError};
+pub use events::{UserEvents, pattern};
+pub use files::{CheckStates, import};
+pub use servers::{CatalogClient, CatalogSnapshot, NodeView, SyncError};
 pub use sync_service::SyncService;
 
 /// The services and checks of the configuration.
 #[derive(Debug, Clone, Default)]
-pub struct Defined {
+pub struct ConfiguredDefinitions {
     /// What is allowed, and the default values.
     pub rules: CheckRules,
     pub services: Vec<ServiceDefinition>,
@@ -75,14 +75,14 @@ pub struct Defined {
     pub certificates: Certificates,
 }
 
-impl Defined {
+impl ConfiguredDefinitions {
     /// Checks all definitions, as if the agent of this node loaded them.
     ///
     /// # Errors
     /// A definition is wrong.
     pub fn validate(self, node: &str, sidecar_ports: RangeInclusive<u16>) -> Result<()> {
-        let Defined { rules, services, checks, .. } = self;
-        let done = Local::new(node.into(), rules).with_sidecar_ports(sidecar_ports).reload(
+        let ConfiguredDefinitions { rules, services, checks, .. } = self;
+        let done = LocalState::new(node.into(), rules).with_sidecar_ports(sidecar_ports).reload(
             rules,
             services,
             checks,
@@ -92,7 +92,7 @@ impl Defined {
     }
 
     /// Leaves out a service with a reserved id, and its checks. 0.5.0 starts with such a configuration, so it is no error.
-    fn without_reserved(mut self, server: bool) -> Defined {
+    fn without_reserved(mut self, server: bool) -> ConfiguredDefinitions {
         self.services.retain(|service| !is_left_out(server, service));
         self.checks.retain(|check| check_service_id(server, &check.service_id).is_ok());
         self
@@ -100,9 +100,9 @@ impl Defined {
 }
 
 /// Refuses the id under which the leader registers a server. Both would overwrite each other's service without end.
-fn check_service_id(server: bool, id: &str) -> Result<(), Refused> {
+fn check_service_id(server: bool, id: &str) -> Result<(), RegistrationError> {
     if server && id.eq_ignore_ascii_case(tell::CONSUL) {
-        return Err(Refused::Invalid(format!(
+        return Err(RegistrationError::Invalid(format!(
             "on a server, the service id {id:?} belongs to the server itself: give the service another ID; \
              its Name can stay"
         )));
@@ -118,7 +118,7 @@ fn is_left_out(server: bool, service: &ServiceDefinition) -> bool {
         .is_err()
 }
 
-async fn sync_after_first_results(agent: Opaque<Inner>, timeout: Duration) {
+async fn sync_after_first_results(agent: Opaque<AgentInner>, timeout: Duration) {
     let deadline = agent.world.clock.now() + timeout;
     while agent.world.clock.now() < deadline && agent.local().awaits_first_results() {
         agent.world.sleep(limits::FIRST_PROBE).await;
@@ -129,27 +129,27 @@ async fn sync_after_first_results(agent: Opaque<Inner>, timeout: Duration) {
 /// The agent of this node. Cloning it returns another handle.
 #[derive(Clone)]
 pub struct Agent {
-    inner: Opaque<Inner>,
+    inner: Opaque<AgentInner>,
     tasks: Arc<Vec<Task<()>>>,
     precondition: Option<Arc<Precondition>>,
 }
 
 /// Says whether a change is allowed.
-type Precondition = dyn Fn(&Local) -> Result<(), Refused> + Send + Sync;
+type Precondition = dyn Fn(&LocalState) -> Result<(), RegistrationError> + Send + Sync;
 
-struct Inner {
+struct AgentInner {
     world: World,
-    servers: Arc<dyn Servers>,
-    tokens: Arc<Tokens>,
+    servers: Arc<dyn CatalogClient>,
+    tokens: Arc<AgentTokenStore>,
     /// This node, as it should be in the catalog.
     node: Node,
     server: bool,
-    local: Mutex<Local>,
+    local: Mutex<LocalState>,
     aliased_nodes: aliased_nodes::AliasedNodes,
-    /// See [`Defined::certificates`].
+    /// See [`ConfiguredDefinitions::certificates`].
     certificates: ArcSwap<Certificates>,
     /// `None` if the agent stores nothing. The lock allows one writer at a time.
-    files: Option<AsyncMutex<Files>>,
+    files: Option<AsyncMutex<RegistrationFiles>>,
     /// Wakes the task that runs the checks, because one is due earlier than planned.
     planned: Notify,
     /// The number of changes so far.
@@ -157,24 +157,24 @@ struct Inner {
     /// By the id of a service in lower case. Its next change closes the channel.
     service_watches: Mutex<BTreeMap<String, watch::Sender<()>>>,
     /// The services and checks that the cluster has refused, with the reasons.
-    refused: Mutex<Refusals>,
+    refused: Mutex<SyncRefusals>,
     /// The number of changes that the cluster has received, or that the agent has failed to send.
     told: watch::Sender<u64>,
     /// The user events that are meant for this node.
-    events: watch::Sender<Events>,
+    events: watch::Sender<UserEvents>,
 }
 
 /// What an [`Agent`] is started with.
-pub struct Setup {
-    pub servers: Arc<dyn Servers>,
-    pub tokens: Arc<Tokens>,
+pub struct AgentSetup {
+    pub servers: Arc<dyn CatalogClient>,
+    pub tokens: Arc<AgentTokenStore>,
     /// This node, as it should be in the catalog.
     pub node: Node,
     pub server: bool,
     pub gossip: Option<Gossip>,
     /// Where registrations are stored.
     pub dir: Option<PathBuf>,
-    pub defined: Defined,
+    pub defined: ConfiguredDefinitions,
     pub sidecar_ports: RangeInclusive<u16>,
 }
 
@@ -183,7 +183,7 @@ impl Agent {
     ///
     /// # Errors
     /// [`Error::Operator`] if a definition of the configuration is wrong, or the files cannot be read.
-    pub async fn open(world: &World, setup: Setup) -> Result<Agent> {
+    pub async fn open(world: &World, setup: AgentSetup) -> Result<Agent> {
         Agent::launch(world, setup, Duration::ZERO).await
     }
 
@@ -192,21 +192,21 @@ impl Agent {
     ///
     /// # Errors
     /// As [`Agent::open`].
-    pub async fn take_over(world: &World, setup: Setup) -> Result<Agent> {
+    pub async fn take_over(world: &World, setup: AgentSetup) -> Result<Agent> {
         Agent::launch(world, setup, limits::FIRST_RESULTS_TIMEOUT).await
     }
 
-    async fn launch(world: &World, setup: Setup, results_timeout: Duration) -> Result<Agent> {
-        let Setup { servers, tokens, node, server, gossip, dir, defined, sidecar_ports } = setup;
+    async fn launch(world: &World, setup: AgentSetup, results_timeout: Duration) -> Result<Agent> {
+        let AgentSetup { servers, tokens, node, server, gossip, dir, defined, sidecar_ports } = setup;
         let now = world.clock.now();
-        let mut local = Local::new(node.name.clone(), defined.rules).with_sidecar_ports(sidecar_ports);
+        let mut local = LocalState::new(node.name.clone(), defined.rules).with_sidecar_ports(sidecar_ports);
         let [on_server, on_client] = limits::REGISTRATION_MEMORY_DIVISORS;
         local.limit_memory(NodeMemory::of(world).bytes() / if server { on_server } else { on_client });
-        let (mut stored, mut states) = (Vec::new(), files::States::new());
+        let (mut stored, mut states) = (Vec::new(), files::CheckStates::new());
         let files = match dir {
             None => None,
             Some(dir) => {
-                let mut files = Files::open(world, dir).await?;
+                let mut files = RegistrationFiles::open(world, dir).await?;
                 (stored, states) = files.load().await?;
                 Some(AsyncMutex::new(files))
             }
@@ -214,11 +214,11 @@ impl Agent {
         stored.retain(
             |persisted| !matches!(persisted, PersistedDefinition::Service(service) if is_left_out(server, service)),
         );
-        let Defined { services, checks, certificates, .. } = defined.without_reserved(server);
+        let ConfiguredDefinitions { services, checks, certificates, .. } = defined.without_reserved(server);
         local.load(stored, services, checks, now).map_err(|refused| Error::Operator(refused.text().into()))?;
         local.remember(states, now);
         local.defer_overridden();
-        let inner = Opaque::new(Inner {
+        let inner = Opaque::new(AgentInner {
             world: world.clone(),
             servers,
             tokens,
@@ -231,9 +231,9 @@ impl Agent {
             planned: Notify::new(),
             changes: watch::Sender::new(0),
             service_watches: Mutex::default(),
-            refused: Mutex::new(Refusals::new(world.problems())),
+            refused: Mutex::new(SyncRefusals::new(world.problems())),
             told: watch::Sender::new(0),
-            events: watch::Sender::new(Events::default()),
+            events: watch::Sender::new(UserEvents::default()),
         });
         let mut tasks = vec![
             world.spawn(sync_after_first_results(inner.clone(), results_timeout)),
@@ -252,13 +252,13 @@ impl Agent {
     /// A handle whose changes first ask `precondition`, with no other change in between.
     pub fn with_precondition(
         &self,
-        precondition: impl Fn(&Local) -> Result<(), Refused> + Send + Sync + 'static,
+        precondition: impl Fn(&LocalState) -> Result<(), RegistrationError> + Send + Sync + 'static,
     ) -> Agent {
         Agent { precondition: Some(Arc::new(precondition)), ..self.clone() }
     }
 
     /// Reads the services and checks.
-    pub fn look<T>(&self, look: impl FnOnce(&Local) -> T) -> T {
+    pub fn look<T>(&self, look: impl FnOnce(&LocalState) -> T) -> T {
         look(&self.inner.local())
     }
 
@@ -267,13 +267,13 @@ impl Agent {
     ///
     /// # Errors
     /// The definition is wrong, or the cluster refuses it.
-    pub async fn register(&self, service: ServiceDefinition, replace_checks: bool) -> Result<(), Refused> {
+    pub async fn register(&self, service: ServiceDefinition, replace_checks: bool) -> Result<(), RegistrationError> {
         self.register_all(Registration { service, sidecar: None }, replace_checks).await
     }
 
     /// The same for a service that can have a sidecar.
-    pub async fn register_all(&self, all: Registration, replace_checks: bool) -> Result<(), Refused> {
-        let item = Item::Service(all.service.own_id().to_ascii_lowercase());
+    pub async fn register_all(&self, all: Registration, replace_checks: bool) -> Result<(), RegistrationError> {
+        let item = RegistrationId::Service(all.service.own_id().to_ascii_lowercase());
         self.register_item(item, |local, now| {
             check_service_id(self.inner.server, all.service.own_id())?;
             all.sidecar.iter().try_for_each(|sidecar| check_service_id(self.inner.server, sidecar.own_id()))?;
@@ -285,9 +285,9 @@ impl Agent {
     /// Makes a registration, and reports if the cluster refuses it. An earlier refusal does not count for it.
     async fn register_item(
         &self,
-        item: Item,
-        register: impl FnOnce(&mut Local, Instant) -> Result<(), Refused>,
-    ) -> Result<(), Refused> {
+        item: RegistrationId,
+        register: impl FnOnce(&mut LocalState, Instant) -> Result<(), RegistrationError>,
+    ) -> Result<(), RegistrationError> {
         let retry = self.inner.refused().remove(&item);
         self.change(|local, now| {
             if retry {
@@ -298,7 +298,7 @@ impl Agent {
         .await?;
         match self.inner.refused().reason(&item) {
             None => Ok(()),
-            Some(reason) => Err(Refused::Denied(format!(
+            Some(reason) => Err(RegistrationError::Denied(format!(
                 "The agent has registered it, but the cluster refuses it: {reason}. The agent tries again"
             ))),
         }
@@ -308,16 +308,16 @@ impl Agent {
     ///
     /// # Errors
     /// The definition is wrong, or this agent does not have its service.
-    pub async fn register_check(&self, check: CheckDefinition) -> Result<(), Refused> {
-        let item = Item::Check(local::own_id(&check));
-        self.register_item(item, |local, now| local.register_check(check, Source::Program, now)).await
+    pub async fn register_check(&self, check: CheckDefinition) -> Result<(), RegistrationError> {
+        let item = RegistrationId::Check(local::own_id(&check));
+        self.register_item(item, |local, now| local.register_check(check, DefinitionSource::Program, now)).await
     }
 
     /// Removes a service and its checks.
     ///
     /// # Errors
     /// No service has this id.
-    pub async fn deregister(&self, id: &str) -> Result<(), Refused> {
+    pub async fn deregister(&self, id: &str) -> Result<(), RegistrationError> {
         self.change(|local, now| local.deregister(id, now)).await
     }
 
@@ -325,7 +325,7 @@ impl Agent {
     ///
     /// # Errors
     /// No check has this id.
-    pub async fn deregister_check(&self, id: &str) -> Result<(), Refused> {
+    pub async fn deregister_check(&self, id: &str) -> Result<(), RegistrationError> {
         self.change(|local, now| local.deregister_check(id, now)).await
     }
 
@@ -333,7 +333,7 @@ impl Agent {
     ///
     /// # Errors
     /// No check has this id, or programs cannot report this check.
-    pub async fn report(&self, id: &str, status: Status, output: &str) -> Result<(), Refused> {
+    pub async fn report(&self, id: &str, status: Status, output: &str) -> Result<(), RegistrationError> {
         let upto = self.apply(|local, now| {
             let before = local.changes();
             local.report(id, status, output, now)?;
@@ -347,7 +347,7 @@ impl Agent {
     ///
     /// # Errors
     /// No service has this id.
-    pub async fn maintain(&self, service: Option<&str>, reason: Option<&str>) -> Result<(), Refused> {
+    pub async fn maintain(&self, service: Option<&str>, reason: Option<&str>) -> Result<(), RegistrationError> {
         self.change(|local, now| local.maintain(service, reason, now)).await
     }
 
@@ -357,7 +357,7 @@ impl Agent {
         service: Option<&str>,
         reason: Option<&str>,
         token: String,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), RegistrationError> {
         self.change(|local, now| local.maintain_with(service, reason, token, now)).await
     }
 
@@ -365,8 +365,9 @@ impl Agent {
     ///
     /// # Errors
     /// A definition is wrong. Then nothing changes.
-    pub async fn reload(&self, defined: Defined) -> Result<(), Refused> {
-        let Defined { rules, services, checks, certificates } = defined.without_reserved(self.inner.server);
+    pub async fn reload(&self, defined: ConfiguredDefinitions) -> Result<(), RegistrationError> {
+        let ConfiguredDefinitions { rules, services, checks, certificates } =
+            defined.without_reserved(self.inner.server);
         self.change(|local, now| {
             local.reload(rules, services, checks, now)?;
             self.inner.certificates.store(Arc::new(certificates));
@@ -399,7 +400,7 @@ impl Agent {
     }
 
     /// The user events for this node.
-    pub fn events(&self) -> watch::Receiver<Events> {
+    pub fn events(&self) -> watch::Receiver<UserEvents> {
         self.inner.events.subscribe()
     }
 
@@ -410,12 +411,18 @@ impl Agent {
     }
 
     /// Makes a change, stores it, and waits until the cluster has received it.
-    async fn change<T>(&self, change: impl FnOnce(&mut Local, Instant) -> Result<T, Refused>) -> Result<T, Refused> {
+    async fn change<T>(
+        &self,
+        change: impl FnOnce(&mut LocalState, Instant) -> Result<T, RegistrationError>,
+    ) -> Result<T, RegistrationError> {
         let (done, upto) = self.apply(|local, now| Ok((change(local, now)?, local.changes())))?;
         self.commit(done, upto).await
     }
 
-    fn apply<T>(&self, change: impl FnOnce(&mut Local, Instant) -> Result<T, Refused>) -> Result<T, Refused> {
+    fn apply<T>(
+        &self,
+        change: impl FnOnce(&mut LocalState, Instant) -> Result<T, RegistrationError>,
+    ) -> Result<T, RegistrationError> {
         self.inner.change(|local, now| {
             self.precondition.iter().try_for_each(|precondition| precondition(local))?;
             change(local, now)
@@ -423,11 +430,11 @@ impl Agent {
     }
 
     /// Stores all changes, and returns `done` when the cluster has received those up to this number.
-    async fn commit<T>(&self, done: T, upto: u64) -> Result<T, Refused> {
+    async fn commit<T>(&self, done: T, upto: u64) -> Result<T, RegistrationError> {
         // Another task does it, because the client may disconnect.
         let agent = self.inner.clone();
         if let Ok(Err(error)) = self.inner.world.spawn(async move { agent.persist().await }).await {
-            return Err(Refused::Denied(format!(
+            return Err(RegistrationError::Denied(format!(
                 "The agent has done it, but cannot store it: {error}. It tries again. A restart before that undoes the change"
             )));
         }
@@ -437,18 +444,18 @@ impl Agent {
     }
 }
 
-impl Inner {
-    fn local(&self) -> MutexGuard<'_, Local> {
+impl AgentInner {
+    fn local(&self) -> MutexGuard<'_, LocalState> {
         // A change that panicked may be incomplete. The catalog is compared with it, so both stay equal.
         self.local.locked()
     }
 
-    fn refused(&self) -> MutexGuard<'_, Refusals> {
+    fn refused(&self) -> MutexGuard<'_, SyncRefusals> {
         self.refused.locked()
     }
 
     /// Makes a change, and wakes the tasks that wait for changes.
-    fn change<T>(&self, change: impl FnOnce(&mut Local, Instant) -> T) -> T {
+    fn change<T>(&self, change: impl FnOnce(&mut LocalState, Instant) -> T) -> T {
         let mut local = self.local();
         let next = local.next_due();
         let done = change(&mut local, self.world.clock.now());
@@ -476,7 +483,7 @@ impl Inner {
         };
         // If several callers wait here, the first one stores the changes of all.
         let unpersisted = self.local().unpersisted();
-        let (changes, numbers): (Vec<(Item, Option<PersistedDefinition>)>, Vec<u64>) =
+        let (changes, numbers): (Vec<(RegistrationId, Option<PersistedDefinition>)>, Vec<u64>) =
             unpersisted.into_iter().map(|(item, persisted, number)| ((item, persisted), number)).unzip();
         if let Some(mut files) = files {
             let stored = files.persist(&changes, || self.local().persisted_definitions()).await;
@@ -489,7 +496,7 @@ impl Inner {
     }
 
     /// Stores the status of the checks. Returns what it has stored, or `None` after an error, which is in the log.
-    async fn persist_states(&self) -> Option<files::States> {
+    async fn persist_states(&self) -> Option<files::CheckStates> {
         // The check's own files first, because they count if both differ.
         let own = self.persist().await;
         let Some(files) = &self.files else { return Some(self.local().states_to_persist()) };
@@ -502,9 +509,9 @@ impl Inner {
 }
 
 /// Stores the status of the checks shortly after each change.
-async fn files_follow(agent: Opaque<Inner>) {
+async fn files_follow(agent: Opaque<AgentInner>) {
     let mut changes = agent.changes.subscribe();
-    let mut persisted = files::States::new();
+    let mut persisted = files::CheckStates::new();
     while changes.changed().await.is_ok() {
         agent.world.sleep(limits::STATES_INTERVAL).await;
         changes.borrow_and_update();

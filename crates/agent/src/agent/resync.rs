@@ -3,10 +3,10 @@
 
 use tokio::sync::watch;
 
-use super::{Inner, tell};
+use super::{AgentInner, tell};
 use crate::opaque::Opaque;
 
-pub(super) async fn run(agent: Opaque<Inner>, cluster_changes: Option<watch::Receiver<()>>) {
+pub(super) async fn run(agent: Opaque<AgentInner>, cluster_changes: Option<watch::Receiver<()>>) {
     let Some(mut changes) = cluster_changes else { return tell::look(agent).await };
     loop {
         tokio::select! {

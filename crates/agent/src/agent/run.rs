@@ -5,8 +5,8 @@ use std::sync::Arc;
 use quorate_base::connection_limiter::affordable;
 use tokio::sync::Semaphore;
 
-use super::local::{Due, Item, Local, What};
-use super::{Inner, aliased_nodes, judge, probe};
+use super::local::{CheckAction, DueCheck, LocalState, RegistrationId};
+use super::{AgentInner, aliased_nodes, judge, probe};
 use crate::budget::NodeMemory;
 use crate::limits;
 use crate::opaque::Opaque;
@@ -14,7 +14,7 @@ use crate::state::catalog::Status;
 
 /// Runs each check when it is due, in its own task, so that a slow check does not delay others. The number of commands
 /// at the same time has its own limit, because each needs a process.
-pub(super) async fn run(agent: Opaque<Inner>) {
+pub(super) async fn run(agent: Opaque<AgentInner>) {
     // Each running check needs an open file. The listeners may use all files that they are allowed, and the log must
     // still be able to open its next one.
     let nodes =
@@ -31,7 +31,7 @@ pub(super) async fn run(agent: Opaque<Inner>) {
             let now = agent.world.clock.now();
             if now.since(swept) >= limits::LATE_MIN / 4 {
                 swept = now;
-                agent.change(Local::expire_reports);
+                agent.change(LocalState::expire_reports);
             }
         }
         let due = agent.change(|local, now| local.due(now, permits.available_permits()));
@@ -39,13 +39,13 @@ pub(super) async fn run(agent: Opaque<Inner>) {
             let permit = permits.clone().try_acquire_owned();
             let (runner, commands) = (agent.clone(), commands.clone());
             agent.world.spawn(async move {
-                let Due { id, run, what } = due;
+                let DueCheck { id, run, what } = due;
                 let result = match what {
-                    What::Probe(probe) => {
+                    CheckAction::Probe(probe) => {
                         let _permit = if probe.target.runs_program() { commands.acquire().await.ok() } else { None };
                         probe::look(&runner.world, &probe, &runner.certificates.load_full()).await
                     }
-                    What::Follow { node, service } => follow(&runner, &id, &node, service.as_deref()).await,
+                    CheckAction::Follow { node, service } => follow(&runner, &id, &node, service.as_deref()).await,
                 };
                 drop(permit);
                 runner.change(|local, now| local.record_result(&id, run, result, now));
@@ -58,8 +58,8 @@ pub(super) async fn run(agent: Opaque<Inner>) {
 }
 
 /// The status of the checks on another node, as far as the token of the alias check `id` may read them.
-async fn follow(agent: &Inner, id: &str, node: &str, service: Option<&str>) -> probe::ProbeResult {
-    let token = agent.local().credential(&Item::Check(id.into())).resolve(&agent.tokens);
+async fn follow(agent: &AgentInner, id: &str, node: &str, service: Option<&str>) -> probe::ProbeResult {
+    let token = agent.local().credential(&RegistrationId::Check(id.into())).resolve(&agent.tokens);
     let view = match aliased_nodes::read(agent, node, &token).await {
         Ok(view) => view,
         Err(error) => {
@@ -81,7 +81,7 @@ async fn follow(agent: &Inner, id: &str, node: &str, service: Option<&str>) -> p
 }
 
 /// Removes services that have been critical for longer than their checks allow.
-pub(super) async fn reap(agent: Opaque<Inner>) {
+pub(super) async fn reap(agent: Opaque<AgentInner>) {
     loop {
         agent.world.sleep(limits::REAP_INTERVAL).await;
         for id in agent.change(|local, now| local.reap(now)) {

@@ -22,7 +22,7 @@ pub enum SyncError {
 }
 
 /// The catalog, and when it was read.
-pub struct Seen {
+pub struct CatalogSnapshot {
     pub index: u64,
     /// The index at which a backup was last restored.
     pub epoch: u64,
@@ -32,14 +32,14 @@ pub struct Seen {
 
 /// A node in the catalog, as far as a token may read it.
 pub struct NodeView {
-    pub seen: Seen,
+    pub seen: CatalogSnapshot,
     /// Whether something was left out for lack of a permission.
     pub filtered: bool,
 }
 
 /// What the agent needs of the servers. An empty token is the anonymous one.
 #[async_trait]
-pub trait Servers: Send + Sync + 'static {
+pub trait CatalogClient: Send + Sync + 'static {
     /// Writes a command to the catalog.
     async fn sync(&self, command: Command, token: &Secret) -> Result<(), SyncError>;
 
@@ -50,9 +50,15 @@ pub trait Servers: Send + Sync + 'static {
     /// Returns the catalog at once, as a server has it.
     async fn read_node(&self, node: &str, token: &Secret) -> Result<NodeView, SyncError>;
 
-    /// [`Servers::read_node`] if `stale`, or else [`Servers::watch_node`], for a caller that has an unfiltered copy of the
-    /// node. Only the changes need to be transferred.
-    async fn refresh_node(&self, node: &str, copy: &Seen, stale: bool, token: &Secret) -> Result<NodeView, SyncError>;
+    /// [`CatalogClient::read_node`] if `stale`, or else [`CatalogClient::watch_node`], for a caller that has an
+    /// unfiltered copy of the node. Only the changes need to be transferred.
+    async fn refresh_node(
+        &self,
+        node: &str,
+        copy: &CatalogSnapshot,
+        stale: bool,
+        token: &Secret,
+    ) -> Result<NodeView, SyncError>;
 
     /// Sends the coordinate of a node.
     async fn update_coordinate(&self, node: &str, at: Coordinate, token: &Secret) -> Result<(), SyncError>;

@@ -22,11 +22,11 @@ use super::calls::{
     Response, Sender, SyncCatalog, SyncCatalogRequest, UpdateCoordinate, UpdateCoordinateRequest,
 };
 use super::distant::Distant;
-use super::servers::{NodeView, Seen, Servers, SyncError};
+use super::servers::{CatalogClient, CatalogSnapshot, NodeView, SyncError};
 use crate::acl::{AccessLevel, AclResource, Authorizer};
 use crate::codec::{self, Stored};
 use crate::config::Config;
-use crate::context::Context;
+use crate::context::ProtocolContext;
 use crate::convert::to_state;
 use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
@@ -44,7 +44,7 @@ use crate::store::{
 /// Responds to the agents on one server.
 pub struct SyncService {
     store: AuthorizedStore,
-    context: Arc<Context>,
+    context: Arc<ProtocolContext>,
     /// `limits.txn_max_req_len`.
     max_request: usize,
     /// The opposite of `disable_coordinates`.
@@ -55,51 +55,53 @@ pub struct SyncService {
 
 /// Why a request has failed, with its status in the audit log.
 #[derive(Debug)]
-struct Failure(u16, SyncError);
+struct SyncFailure(u16, SyncError);
 
-impl Failure {
-    fn refused(status: u16, reason: impl Into<String>) -> Failure {
-        Failure(status, SyncError::Refused(reason.into()))
+impl SyncFailure {
+    fn refused(status: u16, reason: impl Into<String>) -> SyncFailure {
+        SyncFailure(status, SyncError::Refused(reason.into()))
     }
 }
 
-impl From<AccessError> for Failure {
-    fn from(error: AccessError) -> Failure {
+impl From<AccessError> for SyncFailure {
+    fn from(error: AccessError) -> SyncFailure {
         match error {
-            AccessError::Denied(_) | AccessError::UnknownToken(_) => Failure(403, SyncError::Denied(error.to_string())),
+            AccessError::Denied(_) | AccessError::UnknownToken(_) => {
+                SyncFailure(403, SyncError::Denied(error.to_string()))
+            }
             AccessError::Failed(error) => error.into(),
         }
     }
 }
 
-impl From<Error> for Failure {
-    fn from(error: Error) -> Failure {
+impl From<Error> for SyncFailure {
+    fn from(error: Error) -> SyncFailure {
         match error {
-            Error::Request(reason) => Failure::refused(400, reason),
-            Error::TooLarge(reason) => Failure::refused(413, reason),
-            Error::Bug(_) => Failure::refused(500, error.to_string()),
+            Error::Request(reason) => SyncFailure::refused(400, reason),
+            Error::TooLarge(reason) => SyncFailure::refused(413, reason),
+            Error::Bug(_) => SyncFailure::refused(500, error.to_string()),
             // A full disk says nothing against this change. A refusal would end the wait of its caller (S1).
-            Error::Operator(_) | Error::Retry(_) => Failure(500, error.into()),
-            Error::Busy(_) => Failure(503, error.into()),
-            Error::Unknown(_) => Failure(504, error.into()),
+            Error::Operator(_) | Error::Retry(_) => SyncFailure(500, error.into()),
+            Error::Busy(_) => SyncFailure(503, error.into()),
+            Error::Unknown(_) => SyncFailure(504, error.into()),
         }
     }
 }
 
 /// An encoded page, which counts until it has been sent.
-struct Unsent {
+struct UnsentPage {
     body: Bytes,
     _permit: OwnedSemaphorePermit,
 }
 
-impl AsRef<[u8]> for Unsent {
+impl AsRef<[u8]> for UnsentPage {
     fn as_ref(&self) -> &[u8] {
         &self.body
     }
 }
 
 impl SyncService {
-    pub fn new(context: Arc<Context>, store: AuthorizedStore, config: &Config) -> SyncService {
+    pub fn new(context: Arc<ProtocolContext>, store: AuthorizedStore, config: &Config) -> SyncService {
         let (max_request, coordinates) = (config.limits.txn_max_req_len, config.coordinates);
         let unsent = Arc::new(Semaphore::new(limits::UNSENT_NODE_PAGES));
         SyncService { store, context, max_request, coordinates, unsent }
@@ -127,7 +129,7 @@ impl SyncService {
     fn charged(&self, body: Bytes) -> Result<Bytes> {
         let permit = self.unsent.clone().try_acquire_many_owned(body.len() as u32);
         let _permit = permit.map_err(|_| Error::Retry("this server is sending too many nodes; ask again".into()))?;
-        Ok(Bytes::from_owner(Unsent { body, _permit }))
+        Ok(Bytes::from_owner(UnsentPage { body, _permit }))
     }
 
     /// Handles `UpdateCoordinate`.
@@ -161,13 +163,13 @@ impl SyncService {
                 return Err(self.too_large(size).into());
             }
             if request.id.is_some_and(|id| id.sequence == 0 || id.acknowledged_below > id.sequence) {
-                return Err(Failure::refused(400, "Invalid request id"));
+                return Err(SyncFailure::refused(400, "Invalid request id"));
             }
             // Consul responds with 500 to an invalid registration.
             let command =
-                validated(request.command, caller.datacenter()).map_err(|reason| Failure::refused(500, reason))?;
+                validated(request.command, caller.datacenter()).map_err(|reason| SyncFailure::refused(500, reason))?;
             match self.store.writer(&caller).with_request(request.id.map(Into::into)).sync(command).await {
-                Err(WriteError::Refused(refusal)) => Err(Failure::refused(500, refusal.to_string())),
+                Err(WriteError::Refused(refusal)) => Err(SyncFailure::refused(500, refusal.to_string())),
                 Err(error) => Err(error.untyped().into()),
                 Ok(Reply::Forgotten) => Err(Error::Unknown("the request id is too old to be remembered".into()).into()),
                 Ok(_) => Ok(()),
@@ -181,12 +183,15 @@ impl SyncService {
         let caller = self.admit(sender).await?;
         let updating = async {
             if !self.coordinates {
-                return Err(Failure::refused(401, "Coordinates are turned off on this server (disable_coordinates)"));
+                return Err(SyncFailure::refused(
+                    401,
+                    "Coordinates are turned off on this server (disable_coordinates)",
+                ));
             }
             if node.is_empty() {
-                return Err(Failure::refused(400, "Node is missing"));
+                return Err(SyncFailure::refused(400, "Node is missing"));
             }
-            coordinate.check().map_err(|reason| Failure::refused(500, format!("Invalid coordinate: {reason}")))?;
+            coordinate.check().map_err(|reason| SyncFailure::refused(500, format!("Invalid coordinate: {reason}")))?;
             Ok(self.store.update_coordinate(&caller, node, coordinate).await?)
         };
         self.audited(&caller, "PUT", "/v1/coordinate/update", pin!(updating)).await
@@ -216,7 +221,7 @@ impl SyncService {
         node: &str,
         stale: bool,
         index: u64,
-    ) -> Result<(Seen, Authorizer, Caller), SyncError> {
+    ) -> Result<(CatalogSnapshot, Authorizer, Caller), SyncError> {
         if node.len() > limits::MAX_NAME {
             return Err(SyncError::Refused(format!("the name of a node has at most {} bytes", limits::MAX_NAME)));
         }
@@ -237,7 +242,7 @@ impl SyncService {
                 node_scopes(node).map(|scope| Box::pin(self.store.read(&caller, &options, scope, evaluate)));
             let response = if index == 0 { services.await? } else { select(services, checks).await.factor_first().0? };
             let (catalog, authorizer) = response.value.ok_or_else(|| Error::Bug("a catalog is always there".into()))?;
-            Ok((Seen { index: response.index, epoch: response.epoch, catalog }, authorizer))
+            Ok((CatalogSnapshot { index: response.index, epoch: response.epoch, catalog }, authorizer))
         };
         let path = format!("/v1/catalog/node-services/{}{query}", utf8_percent_encode(node, NON_ALPHANUMERIC));
         let (seen, authorizer) = self.audited(&caller, "GET", &path, pin!(reading)).await?;
@@ -258,7 +263,7 @@ impl SyncService {
         caller: &Caller,
         method: &str,
         path: &str,
-        request: impl Future<Output = Result<T, Failure>>,
+        request: impl Future<Output = Result<T, SyncFailure>>,
     ) -> Result<T, SyncError> {
         let audited = self.context.audit(caller, method, || path.into());
         let result = request.await;
@@ -287,7 +292,10 @@ impl SyncService {
     async fn watch_locally(&self, node: &str, index: u64, token: &Secret) -> Result<NodeView, SyncError> {
         let (seen, authorizer, caller) = self.read_catalog(self.own(token), node, false, index).await?;
         if reads_all(&seen.catalog, &authorizer, node) {
-            return Ok(NodeView { seen: Seen { catalog: seen.catalog.rows_on(node), ..seen }, filtered: false });
+            return Ok(NodeView {
+                seen: CatalogSnapshot { catalog: seen.catalog.rows_on(node), ..seen },
+                filtered: false,
+            });
         }
         let rows = page(&seen.catalog, &authorizer, node, None, None);
         Ok(ReadNodeResponse { index: seen.index, epoch: seen.epoch, filtered: caller.filtered().get(), ..rows }
@@ -328,7 +336,7 @@ fn node_scopes(node: &str) -> [WatchScope; 2] {
 
 /// The agent of this server. While the server lags, it syncs as a client agent of the others (R9).
 #[async_trait]
-impl Servers for SyncService {
+impl CatalogClient for SyncService {
     /// A write that has begun here also ends here. A copy at another server would have another request id, so the first
     /// one could overwrite a later change.
     async fn sync(&self, command: Command, token: &Secret) -> Result<(), SyncError> {
@@ -344,7 +352,13 @@ impl Servers for SyncService {
         self.local_or_remote(|| self.watch_locally(node, index, token), remote).await
     }
 
-    async fn refresh_node(&self, node: &str, copy: &Seen, stale: bool, token: &Secret) -> Result<NodeView, SyncError> {
+    async fn refresh_node(
+        &self,
+        node: &str,
+        copy: &CatalogSnapshot,
+        stale: bool,
+        token: &Secret,
+    ) -> Result<NodeView, SyncError> {
         // What `watch_locally` has shared takes no delta.
         if !stale {
             return self.watch_node(node, copy.index, token).await;

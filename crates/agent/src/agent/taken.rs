@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use super::work::Work;
+use super::check_method::CheckMethod;
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::api::duration::GoDuration;
 use crate::convert::{to_api, to_state};
@@ -63,7 +63,7 @@ fn complete(tagged: &mut BTreeMap<String, ServiceAddress>, address: &str, port: 
 }
 
 /// The check of a definition, for this service or for the node.
-pub fn check(definition: &CheckDefinition, work: &Work, service: Option<&Service>) -> Result<Check, String> {
+pub fn check(definition: &CheckDefinition, work: &CheckMethod, service: Option<&Service>) -> Result<Check, String> {
     let status = match definition.status.as_str() {
         "" => Status::Critical,
         other => to_api::status_named(other)

@@ -8,9 +8,9 @@ use std::time::Duration;
 use futures_util::future;
 use quorate_base::probe;
 
-use super::Inner;
-use super::local::{Credential, Item, Local, NODE_MAINTENANCE};
-use super::servers::{NodeView, Seen, SyncError};
+use super::AgentInner;
+use super::local::{Credential, LocalState, NODE_MAINTENANCE, RegistrationId};
+use super::servers::{CatalogSnapshot, NodeView, SyncError};
 use crate::backoff::Backoff;
 use crate::convert::to_api;
 use crate::error::Error;
@@ -27,7 +27,11 @@ pub(super) const CONSUL: &str = "consul";
 
 /// The commands that write these items to the catalog, each with the items that it covers. The token of the least
 /// item counts for a command: that of the service, if it has one.
-pub(super) fn commands(local: &Local, node: &Node, items: Vec<Item>) -> Vec<(Vec<Item>, Command)> {
+pub(super) fn commands(
+    local: &LocalState,
+    node: &Node,
+    items: Vec<RegistrationId>,
+) -> Vec<(Vec<RegistrationId>, Command)> {
     let deregister = |service: Option<&String>, check: Option<&String>| Command::Deregister {
         node: node.name.clone(),
         service: service.cloned(),
@@ -35,12 +39,13 @@ pub(super) fn commands(local: &Local, node: &Node, items: Vec<Item>) -> Vec<(Vec
     };
     let mut gone = Vec::new();
     // A service is registered together with its checks, so that nobody sees it without them.
-    let mut registered: BTreeMap<(String, &str), (Vec<Item>, Registration)> = BTreeMap::new();
-    let services: BTreeSet<Item> = items.iter().filter(|item| matches!(item, Item::Service(_))).cloned().collect();
+    let mut registered: BTreeMap<(String, &str), (Vec<RegistrationId>, Registration)> = BTreeMap::new();
+    let services: BTreeSet<RegistrationId> =
+        items.iter().filter(|item| matches!(item, RegistrationId::Service(_))).cloned().collect();
     for item in items {
         let (key, service, check) = match &item {
-            Item::Node => ((String::new(), ""), None, None),
-            Item::Service(id) => match local.service(id) {
+            RegistrationId::Node => ((String::new(), ""), None, None),
+            RegistrationId::Service(id) => match local.service(id) {
                 Some(own) => ((id.clone(), ""), Some(own.service.clone()), None),
                 None => {
                     let command = deregister(Some(id), None);
@@ -48,13 +53,13 @@ pub(super) fn commands(local: &Local, node: &Node, items: Vec<Item>) -> Vec<(Vec
                     continue;
                 }
             },
-            Item::Check(id) => match local.check(id) {
+            RegistrationId::Check(id) => match local.check(id) {
                 Some(own) => {
                     // Other checks share a command only if they are allowed or denied together.
                     let service = own.check.service_id.to_ascii_lowercase();
                     let group = match service.as_str() {
                         "" => own.check.id.as_str(),
-                        id if services.contains(&Item::Service(id.into())) => "",
+                        id if services.contains(&RegistrationId::Service(id.into())) => "",
                         _ => own.definition.token.as_str(),
                     };
                     // The catalog copies the tags of the service itself, and many copies would not fit into a command.
@@ -92,7 +97,7 @@ enum Extent<'a> {
 
 impl Extent<'_> {
     /// The ids of the services and of the checks to compare.
-    fn ids(self, local: &mut Local, catalog: &Catalog, node: &str) -> [BTreeSet<String>; 2] {
+    fn ids(self, local: &mut LocalState, catalog: &Catalog, node: &str) -> [BTreeSet<String>; 2] {
         let unverified = local.take_unverified();
         let Extent::ChangedSince(older) = self else {
             let services = local.services().map(|own| own.service.id.clone()).collect();
@@ -101,9 +106,9 @@ impl Extent<'_> {
         let [mut services, mut checks] = catalog.changed_ids(older, node);
         for item in unverified {
             match item {
-                Item::Node => {}
-                Item::Service(id) => services.push(id),
-                Item::Check(id) => checks.push(id),
+                RegistrationId::Node => {}
+                RegistrationId::Service(id) => services.push(id),
+                RegistrationId::Check(id) => checks.push(id),
             }
         }
         [services, checks].map(BTreeSet::from_iter)
@@ -111,18 +116,18 @@ impl Extent<'_> {
 }
 
 /// Finds differences between the catalog and the agent, and marks them to be sent.
-fn compare(local: &mut Local, node: &Node, server: bool, catalog: &Catalog, extent: Extent<'_>, now: Instant) {
+fn compare(local: &mut LocalState, node: &Node, server: bool, catalog: &Catalog, extent: Extent<'_>, now: Instant) {
     let [services, mut checks] = extent.ids(local, catalog, &node.name);
     let mut differ = Vec::new();
     if catalog.node(&node.name).is_none_or(|row| row.node != *node) {
-        differ.push((Item::Node, now));
+        differ.push((RegistrationId::Node, now));
     }
     let node = node.name.as_str();
     let mut retagged = Vec::new();
     for own in services.iter().filter_map(|id| local.service(id)) {
         let id = own.service.id.to_ascii_lowercase();
         let Some(row) = catalog.service(node, &id) else {
-            differ.push((Item::Service(id), now));
+            differ.push((RegistrationId::Service(id), now));
             continue;
         };
         if own.service.enable_tag_override && own.service.tags != row.service.tags {
@@ -133,13 +138,15 @@ fn compare(local: &mut Local, node: &Node, server: bool, catalog: &Catalog, exte
             service.tags.clone_from(&own.service.tags);
         }
         if service != own.service {
-            differ.push((Item::Service(id), now));
+            differ.push((RegistrationId::Service(id), now));
         }
     }
     // A check has a copy of its service's tags, which the catalog updates only when it gets the check again.
     for (id, tags) in retagged {
         local.retag(&id, &tags);
-        checks.extend(local.items_of(&id).filter_map(|item| if let Item::Check(id) = item { Some(id) } else { None }));
+        checks.extend(
+            local.items_of(&id).filter_map(|item| if let RegistrationId::Check(id) = item { Some(id) } else { None }),
+        );
     }
     for own in checks.iter().filter_map(|id| local.check(id)) {
         let id = own.check.id.to_ascii_lowercase();
@@ -149,16 +156,17 @@ fn compare(local: &mut Local, node: &Node, server: bool, catalog: &Catalog, exte
         }
         let output_alone =
             row.is_some_and(|row| Check { output: own.check.output.clone(), ..row.clone() } == own.check);
-        differ.push((Item::Check(id), if output_alone { now + local.rules().output_interval } else { now }));
+        differ.push((RegistrationId::Check(id), if output_alone { now + local.rules().output_interval } else { now }));
     }
     if matches!(extent, Extent::OwnAndForeign) {
         // The leader registers these. It is the first to know whether a node is alive, and which nodes are servers.
         let services = catalog.services_on(node).map(|row| &row.service.id).filter(|id| !server || *id != CONSUL);
-        let services =
-            services.filter(|id| local.service(id).is_none()).map(|id| Item::Service(id.to_ascii_lowercase()));
+        let services = services
+            .filter(|id| local.service(id).is_none())
+            .map(|id| RegistrationId::Service(id.to_ascii_lowercase()));
         let checks = catalog.checks_on(node).map(|row| &row.check);
         let checks = checks.filter(|check| check.id != SERF_HEALTH && local.check(&check.id).is_none());
-        let checks = checks.map(|check| Item::Check(check.id.to_ascii_lowercase()));
+        let checks = checks.map(|check| RegistrationId::Check(check.id.to_ascii_lowercase()));
         differ.extend(services.chain(checks).map(|item| (item, now)));
     }
     differ.into_iter().for_each(|(item, when)| local.tell(item, when));
@@ -166,32 +174,33 @@ fn compare(local: &mut Local, node: &Node, server: bool, catalog: &Catalog, exte
 }
 
 /// The services of these checks that are not among the items, with their other checks.
-fn left_out(local: &Local, items: &[Item]) -> BTreeSet<Item> {
-    let checks = items.iter().filter_map(|item| if let Item::Check(id) = item { local.check(id) } else { None });
+fn left_out(local: &LocalState, items: &[RegistrationId]) -> BTreeSet<RegistrationId> {
+    let checks =
+        items.iter().filter_map(|item| if let RegistrationId::Check(id) = item { local.check(id) } else { None });
     let services = checks.filter_map(|own| local.service(&own.check.service_id));
     let ids = BTreeSet::from_iter(services.map(|own| own.service.id.to_ascii_lowercase()));
     ids.into_iter()
-        .filter(|id| !items.contains(&Item::Service(id.clone())))
+        .filter(|id| !items.contains(&RegistrationId::Service(id.clone())))
         .flat_map(|id| local.items_of(&id))
         .collect()
 }
 
 /// A command, with what is needed to send it.
 struct Batch {
-    items: Vec<Item>,
+    items: Vec<RegistrationId>,
     /// The item whose credential counts.
-    lead: Item,
+    lead: RegistrationId,
     credential: Credential,
     command: Command,
 }
 
 impl Batch {
-    fn new(local: &Local, (items, command): (Vec<Item>, Command)) -> Batch {
-        let lead = items.iter().min().cloned().unwrap_or(Item::Node);
+    fn new(local: &LocalState, (items, command): (Vec<RegistrationId>, Command)) -> Batch {
+        let lead = items.iter().min().cloned().unwrap_or(RegistrationId::Node);
         Batch { credential: local.credential(&lead), items, lead, command }
     }
 
-    async fn send(&self, agent: &Inner) -> Result<(), SyncError> {
+    async fn send(&self, agent: &AgentInner) -> Result<(), SyncError> {
         let token = self.credential.resolve(&agent.tokens);
         agent.world.fault_point(FaultPoint::SyncWrite).await?;
         let outcome = agent.servers.sync(self.command.clone(), &token).await;
@@ -202,7 +211,9 @@ impl Batch {
         let own = Credential::AGENT.resolve(&agent.tokens);
         let retry = match (&self.command, &self.lead) {
             // The maintenance of the node must outlive the token of the operator who has begun it.
-            (Command::Register(_), Item::Check(id)) if id == NODE_MAINTENANCE => (own != token).then_some(own),
+            (Command::Register(_), RegistrationId::Check(id)) if id == NODE_MAINTENANCE => {
+                (own != token).then_some(own)
+            }
             // The token of a service cannot create the node, and the leader may not have done so yet.
             (Command::Register(_), _) => {
                 let node = Registration { node: agent.node.clone(), ..Registration::default() };
@@ -231,9 +242,9 @@ impl Batch {
 
     /// Sends a denied service with the agent's own token. The servers accept that if the service has left with this node,
     /// and has not changed since.
-    async fn bring_back(&self, agent: &Inner) -> Result<bool, SyncError> {
+    async fn bring_back(&self, agent: &AgentInner) -> Result<bool, SyncError> {
         let own = Credential::AGENT.resolve(&agent.tokens);
-        if !matches!((&self.command, &self.lead), (Command::Register(_), Item::Service(_))) {
+        if !matches!((&self.command, &self.lead), (Command::Register(_), RegistrationId::Service(_))) {
             return Ok(false);
         }
         match agent.servers.sync(self.command.clone(), &own).await {
@@ -245,12 +256,12 @@ impl Batch {
     /// Sends the checks of a denied registration with the agent's own token, which may update those that the catalog has.
     /// So an instance that fails after the end of its token still leaves DNS. Each check goes alone, because one that the
     /// catalog lacks can be denied.
-    async fn report_health(&self, agent: &Inner) -> Result<(), SyncError> {
+    async fn report_health(&self, agent: &AgentInner) -> Result<(), SyncError> {
         let Command::Register(denied) = &self.command else { return Ok(()) };
         let own = Credential::AGENT.resolve(&agent.tokens);
         // If the catalog has refused a service, it may have an older address for it, about which a success says nothing.
         let is_outdated = |check: &Check| {
-            let service = Item::Service(check.service_id.to_ascii_lowercase());
+            let service = RegistrationId::Service(check.service_id.to_ascii_lowercase());
             denied.service.is_some() || agent.refused().reason(&service).is_some()
         };
         let reported = denied.checks.iter().filter(|check| check.status == Status::Critical || !is_outdated(check));
@@ -265,7 +276,7 @@ impl Batch {
 }
 
 /// Sends all changes to the cluster at once, and repeats what fails.
-pub(super) async fn tell(agent: Opaque<Inner>) {
+pub(super) async fn tell(agent: Opaque<AgentInner>) {
     let (mut changes, mut tokens) = (agent.changes.subscribe(), agent.tokens.subscribe());
     // Items that the cluster did not get. Until it has them, callers that wait for their changes keep waiting.
     let mut owed = BTreeSet::new();
@@ -318,7 +329,7 @@ pub(super) async fn tell(agent: Opaque<Inner>) {
 }
 
 /// Notes the outcome of a batch, and plans its retry.
-fn settle(agent: &Inner, batch: Batch, outcome: Result<(), SyncError>, owed: &mut BTreeSet<Item>) {
+fn settle(agent: &AgentInner, batch: Batch, outcome: Result<(), SyncError>, owed: &mut BTreeSet<RegistrationId>) {
     let Batch { mut items, lead, credential, command } = batch;
     let now = agent.world.clock.now();
     let pause = match outcome {
@@ -398,7 +409,7 @@ impl Cleaning {
 }
 
 /// Waits until the cluster has left `epoch`, or refuses the read. `index` is the newest that the agent has seen.
-async fn next_restore(agent: &Inner, token: &Secret, mut index: u64, epoch: u64) {
+async fn next_restore(agent: &AgentInner, token: &Secret, mut index: u64, epoch: u64) {
     loop {
         agent.world.sleep(limits::LOOK_PAUSE).await;
         match agent.servers.watch_node(&agent.node.name, index, token).await {
@@ -410,8 +421,8 @@ async fn next_restore(agent: &Inner, token: &Secret, mut index: u64, epoch: u64)
 }
 
 /// Keeps a copy of this node's rows in the catalog. Compares each change of them with the agent, and all once a minute.
-pub(super) async fn look(agent: Opaque<Inner>) {
-    let mut copy: Option<Seen> = None;
+pub(super) async fn look(agent: Opaque<AgentInner>) {
+    let mut copy: Option<CatalogSnapshot> = None;
     let mut cleaning = Cleaning::default();
     let mut backoff = Backoff::new(limits::LOOK_PAUSE, limits::LOOK_INTERVAL);
     let mut tokens = agent.tokens.subscribe();
@@ -424,12 +435,12 @@ pub(super) async fn look(agent: Opaque<Inner>) {
             };
             let view = agent.world.fault_point(FaultPoint::SyncComparison).await.map_err(SyncError::from).and(view);
             if matches!(view, Err(SyncError::Denied(_) | SyncError::Refused(_) | SyncError::Failed(Error::Bug(_)))) {
-                agent.change(Local::send_deferred);
+                agent.change(LocalState::send_deferred);
             }
             let pause = match view {
                 Ok(NodeView { seen, filtered }) => {
                     backoff.reset();
-                    let Seen { index: newest, epoch, ref catalog } = seen;
+                    let CatalogSnapshot { index: newest, epoch, ref catalog } = seen;
                     probe!(
                         copy.as_ref().is_some_and(|older| older.epoch != epoch),
                         "anti-entropy finds a restored catalog"
@@ -452,7 +463,7 @@ pub(super) async fn look(agent: Opaque<Inner>) {
                 }
                 Err(SyncError::Denied(_)) => {
                     // The sync of the node has the same token, and logs the refusal.
-                    agent.change(|local, now| local.tell(Item::Node, now));
+                    agent.change(|local, now| local.tell(RegistrationId::Node, now));
                     copy = None;
                     limits::REFUSED_AGAIN
                 }
@@ -506,10 +517,10 @@ mod tests {
     #[test]
     fn the_catalog_overrides_new_tags_only_after_it_has_taken_them() {
         let (node, now) = (Node { name: "n".into(), address: "::1".into(), ..Node::default() }, Instant(0));
-        let (mut local, mut state) = (Local::new("n".into(), Default::default()), State::default());
-        let define = |local: &mut Local, tag: &str| {
+        let (mut local, mut state) = (LocalState::new("n".into(), Default::default()), State::default());
+        let define = |local: &mut LocalState, tag: &str| {
             let service = serde_json::json!({"Name": "db", "Tags": [tag], "EnableTagOverride": true});
-            let source = crate::agent::local::Source::Configuration;
+            let source = crate::agent::local::DefinitionSource::Configuration;
             local.register(serde_json::from_value(service).unwrap(), source, true, now).unwrap();
             local.unsent(now, 9)
         };
@@ -528,13 +539,13 @@ mod tests {
     #[test]
     fn the_checks_of_a_service_get_its_overridden_tags_at_once() {
         let (node, now) = (Node { name: "n".into(), address: "::1".into(), ..Node::default() }, Instant(0));
-        let (mut local, mut state) = (Local::new("n".into(), Default::default()), State::default());
+        let (mut local, mut state) = (LocalState::new("n".into(), Default::default()), State::default());
         let mut apply = |command| {
             state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
             state.catalog().clone()
         };
         let service = serde_json::json!({"Name": "db", "EnableTagOverride": true, "Check": {"TTL": "1h"}});
-        let source = crate::agent::local::Source::Program;
+        let source = crate::agent::local::DefinitionSource::Program;
         local.register(serde_json::from_value(service).unwrap(), source, true, now).unwrap();
         let items = local.unsent(now, 9);
         let older = commands(&local, &node, items.clone()).into_iter().map(|(_, it)| apply(it)).last().unwrap();
@@ -546,20 +557,20 @@ mod tests {
         let registration = Registration { node: node.clone(), service: Some(service), ..Registration::default() };
         let catalog = apply(Command::Register(registration.into()));
         compare(&mut local, &node, false, &catalog, Extent::ChangedSince(&older), now);
-        assert_eq!(local.unsent(now, 9), [Item::Check("service:db".into())]);
+        assert_eq!(local.unsent(now, 9), [RegistrationId::Check("service:db".into())]);
     }
 
     #[test]
     fn a_service_that_is_removed_before_the_agent_has_seen_its_row_is_sent_again() {
         let node = Node { name: "n".into(), ..Node::default() };
         let now = Instant(0);
-        let mut local = Local::new("n".into(), Default::default());
+        let mut local = LocalState::new("n".into(), Default::default());
         let service = serde_json::from_value(serde_json::json!({"Name": "db"})).unwrap();
-        local.register(service, crate::agent::local::Source::Program, true, now).unwrap();
+        local.register(service, crate::agent::local::DefinitionSource::Program, true, now).unwrap();
         local.unsent(now, 9).iter().for_each(|item| local.synced(item));
         let empty = Catalog::default();
         compare(&mut local, &node, false, &empty, Extent::ChangedSince(&empty), now);
-        assert_eq!(local.unsent(now, 9), [Item::Node, Item::Service("db".into())]);
+        assert_eq!(local.unsent(now, 9), [RegistrationId::Node, RegistrationId::Service("db".into())]);
     }
 
     /// Found by a recording: an agent removed the check that says whether its node is alive, and so ended its sessions.
@@ -573,9 +584,9 @@ mod tests {
         let mut state = State::default();
         state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
         for server in [true, false] {
-            let mut local = Local::new("n".into(), Default::default());
+            let mut local = LocalState::new("n".into(), Default::default());
             compare(&mut local, &node, server, state.catalog(), Extent::OwnAndForeign, Instant(0));
-            assert_eq!(local.unsent(Instant(0), 9), [Item::Check("foreign".into())]);
+            assert_eq!(local.unsent(Instant(0), 9), [RegistrationId::Check("foreign".into())]);
         }
     }
 }

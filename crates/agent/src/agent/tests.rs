@@ -1,4 +1,4 @@
-//! Runs the scripts in `testscripts/`. Each script is named after the behaviour of [`Local`] that it shows. The
+//! Runs the scripts in `testscripts/`. Each script is named after the behaviour of [`LocalState`] that it shows. The
 //! commands:
 //!
 //! ```text
@@ -27,8 +27,8 @@ use goldenscript::Command as Line;
 use quorate_testkit::script::{Arguments, split};
 use serde::Deserialize;
 
-use super::files::States;
-use super::local::{Due, Item, Local, PersistedDefinition, Refused, Source};
+use super::files::CheckStates;
+use super::local::{DefinitionSource, DueCheck, LocalState, PersistedDefinition, RegistrationError, RegistrationId};
 use super::probe::ProbeResult;
 use super::tell;
 use crate::api::decode::{self, Unknown};
@@ -41,13 +41,13 @@ use crate::world::Instant;
 type Output = Result<String, Box<dyn Error>>;
 
 struct Runner {
-    local: Local,
+    local: LocalState,
     rules: CheckRules,
     now: Instant,
     /// The running checks.
-    running: BTreeMap<String, Due>,
-    files: BTreeMap<Item, PersistedDefinition>,
-    states: States,
+    running: BTreeMap<String, DueCheck>,
+    files: BTreeMap<RegistrationId, PersistedDefinition>,
+    states: CheckStates,
     configuration: Configuration,
 }
 
@@ -101,10 +101,10 @@ impl goldenscript::Runner for Runner {
             }
             "register" => {
                 let replace = args.parse_key("replace-checks")?.unwrap_or(false);
-                local.register(json(&first)?, Source::Program, replace, now)
+                local.register(json(&first)?, DefinitionSource::Program, replace, now)
             }
             "deregister" => local.deregister(&first, now),
-            "check" => local.register_check(json(&first)?, Source::Program, now),
+            "check" => local.register_check(json(&first)?, DefinitionSource::Program, now),
             "drop-check" => local.deregister_check(&first, now),
             name @ ("pass" | "warn" | "fail") => local.report(&first, status(name), &second.unwrap_or_default(), now),
             "maintain" => {
@@ -147,7 +147,7 @@ impl goldenscript::Runner for Runner {
                 if line.name == "restart" {
                     self.states = local.states_to_persist();
                 }
-                *local = Local::new("n1".into(), self.rules);
+                *local = LocalState::new("n1".into(), self.rules);
                 let Configuration { services, checks } = self.configuration.clone();
                 let done = local.load(self.files.values().cloned().collect(), services, checks, now);
                 local.remember(self.states.clone(), now);
@@ -164,7 +164,7 @@ impl goldenscript::Runner for Runner {
                 for own in local.checks() {
                     let check = &own.check;
                     let of = if check.service_id.is_empty() { "the node" } else { &check.service_id };
-                    let status_changes = Local::status_changes(own, now);
+                    let status_changes = LocalState::status_changes(own, now);
                     writeln!(
                         lines,
                         "{} {:?} of {of}, {}: {:?} {:?}, {status_changes} changes",
@@ -179,9 +179,9 @@ impl goldenscript::Runner for Runner {
         args.reject_next()?;
         match done {
             Ok(()) => {}
-            Err(Refused::Invalid(message)) => writeln!(lines, "invalid: {message}")?,
-            Err(Refused::Missing(message)) => writeln!(lines, "missing: {message}")?,
-            Err(Refused::Denied(message)) => writeln!(lines, "denied: {message}")?,
+            Err(RegistrationError::Invalid(message)) => writeln!(lines, "invalid: {message}")?,
+            Err(RegistrationError::Missing(message)) => writeln!(lines, "missing: {message}")?,
+            Err(RegistrationError::Denied(message)) => writeln!(lines, "denied: {message}")?,
         }
         for (item, persisted, change) in self.local.unpersisted() {
             self.local.mark_persisted(&item, change);
@@ -219,7 +219,7 @@ fn heard(command: &Command) -> String {
 fn scripts() {
     for file in std::fs::read_dir(Path::new("src/agent/testscripts")).unwrap() {
         let rules = CheckRules::default();
-        let local = Local::new("n1".into(), rules);
+        let local = LocalState::new("n1".into(), rules);
         let (running, files, states) = Default::default();
         let mut runner =
             Runner { configuration: Configuration::default(), local, rules, now: Instant(0), running, files, states };
@@ -229,10 +229,10 @@ fn scripts() {
 
 #[test]
 fn thousands_of_checks_are_spread_again_after_all_were_held_up() {
-    let mut local = Local::new("n1".into(), CheckRules::default());
+    let mut local = LocalState::new("n1".into(), CheckRules::default());
     for number in 0..1000 {
         let check = format!(r#"{{"Name": "{number}", "TCP": "a:1", "Interval": "10s"}}"#);
-        local.register_check(json(&check).unwrap(), Source::Program, Instant(0)).unwrap();
+        local.register_check(json(&check).unwrap(), DefinitionSource::Program, Instant(0)).unwrap();
     }
     let second = std::time::Duration::from_secs(1);
     let mut now = Instant(0) + second * 100;
@@ -252,18 +252,21 @@ fn thousands_of_checks_are_spread_again_after_all_were_held_up() {
 
 #[test]
 fn a_service_is_told_with_its_checks_also_among_many() {
-    let mut local = Local::new("n1".into(), CheckRules::default());
+    let mut local = LocalState::new("n1".into(), CheckRules::default());
     for number in 0..100 {
         let service =
             format!(r#"{{"Name": "s{number}", "Checks": [{{"TTL": "1m"}}, {{"TCP": "a:1", "Interval": "10s"}}]}}"#);
-        local.register(json(&service).unwrap(), Source::Program, false, Instant(0)).unwrap();
+        local.register(json(&service).unwrap(), DefinitionSource::Program, false, Instant(0)).unwrap();
     }
     let mut told = 0;
     while local.next_unsent().is_some() {
         let items = local.unsent(Instant(0), 10);
         assert!(items.len() <= 12);
         for (covered, _) in tell::commands(&local, &Node::default(), items) {
-            assert!(matches!(covered[..], [Item::Service(_), Item::Check(_), Item::Check(_)]), "{covered:?}");
+            assert!(
+                matches!(covered[..], [RegistrationId::Service(_), RegistrationId::Check(_), RegistrationId::Check(_)]),
+                "{covered:?}"
+            );
             told += 1;
         }
     }
@@ -273,12 +276,12 @@ fn a_service_is_told_with_its_checks_also_among_many() {
 #[test]
 fn a_ttl_expires_behind_checks_that_wait_for_their_turn() {
     let (mut local, at) =
-        (Local::new("n".into(), CheckRules::default()), |seconds: u64| Instant(seconds * 1_000_000_000));
+        (LocalState::new("n".into(), CheckRules::default()), |seconds: u64| Instant(seconds * 1_000_000_000));
     for text in
         [r#"{"Name": "slow", "TCP": "a:1", "Interval": "1s"}"#, r#"{"Name": "ttl", "TTL": "5s", "Status": "passing"}"#]
     {
         let check: CheckDefinition = json(text).unwrap();
-        local.register_check(check, Source::Program, at(0)).unwrap();
+        local.register_check(check, DefinitionSource::Program, at(0)).unwrap();
     }
     local.expire_reports(at(5));
     assert_eq!(local.check("ttl").unwrap().check.status, Status::Critical);

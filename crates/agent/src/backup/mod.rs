@@ -37,8 +37,8 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::store::{BackupSource, ReadConsistency, ReadOptions, Store};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
-use crate::telemetry::metrics::Metric;
-use crate::telemetry::metrics::Value::{Counter, Gauge, Seconds};
+use crate::telemetry::metrics::MetricFamily;
+use crate::telemetry::metrics::MetricValue::{Counter, Gauge, Seconds};
 use crate::world::{Instant, Pool, ProblemKind, WallTime, World};
 
 use directory::{BackupDirectory, BackupListing, ProgressCallback, StoredBackup};
@@ -82,7 +82,7 @@ pub fn start(
 }
 
 impl BackupScheduler {
-    pub fn metrics(&self) -> Vec<Metric> {
+    pub fn metrics(&self) -> Vec<MetricFamily> {
         let status = self.status();
         let age = status.last.map(|(at, age)| age + self.world.clock.now().since(at));
         let all = [
@@ -99,7 +99,7 @@ impl BackupScheduler {
                 Some(Counter(status.failures)),
             ),
         ];
-        all.into_iter().filter_map(|(name, help, value)| Some(Metric::one(name, help, value?))).collect()
+        all.into_iter().filter_map(|(name, help, value)| Some(MetricFamily::one(name, help, value?))).collect()
     }
 
     async fn run(&self) {

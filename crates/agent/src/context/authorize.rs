@@ -2,14 +2,14 @@
 //!
 //! A server asks its store. A client agent asks a server for the permissions of the token, and caches them (A4).
 
-use super::{Backend, Context, remote_permissions};
+use super::{DataBackend, ProtocolContext, remote_permissions};
 use crate::acl::{AgentTokenPurpose, Authorizer, PermissionDenied, Permissions, TokenBearer};
 use crate::budget::{BudgetClient, ClientHost};
 use crate::forward::Forwarder;
 use crate::secret::Secret;
 use crate::store::{AccessError, Caller};
 
-impl Context {
+impl ProtocolContext {
     /// Checks the permissions for a request that reads no state: one about this node, or about the cluster as a whole.
     ///
     /// # Errors
@@ -24,8 +24,8 @@ impl Context {
         }
         let permissions = match &self.backend {
             _ if self.is_recovery_token(caller.token()) => Permissions::recovery(caller.agent()),
-            Backend::Server(store) => return store.authorize(caller, may).await,
-            Backend::Client(forwarder) => self.resolve_token(forwarder, caller.token()).await?,
+            DataBackend::Server(store) => return store.authorize(caller, may).await,
+            DataBackend::Client(forwarder) => self.resolve_token(forwarder, caller.token()).await?,
         };
         let authorizer = Authorizer::new(permissions, caller.filtered().clone());
         may(&authorizer)?;
@@ -34,7 +34,7 @@ impl Context {
 
     /// Whether etcd's `auth enable` applies to a caller. Only servers serve such requests.
     pub fn requires_login(&self, caller: &Caller) -> bool {
-        matches!(&self.backend, Backend::Server(store) if store.requires_login(caller))
+        matches!(&self.backend, DataBackend::Server(store) if store.requires_login(caller))
     }
 
     pub fn is_recovery_token(&self, secret: &str) -> bool {
@@ -45,9 +45,9 @@ impl Context {
     pub fn client(&self, caller: &Caller) -> BudgetClient {
         let host = || ClientHost::new(caller.address(), caller.agent());
         match &self.backend {
-            Backend::Server(store) => store.client(caller),
-            Backend::Client(_) if self.enforces_tokens() != Some(true) => BudgetClient::Host(host()),
-            Backend::Client(_) => match self.token_cache.bearer(caller.token()) {
+            DataBackend::Server(store) => store.client(caller),
+            DataBackend::Client(_) if self.enforces_tokens() != Some(true) => BudgetClient::Host(host()),
+            DataBackend::Client(_) => match self.token_cache.bearer(caller.token()) {
                 Some(TokenBearer::Token(accessor)) => BudgetClient::Token(accessor),
                 _ => BudgetClient::Anonymous(host()),
             },
@@ -56,7 +56,7 @@ impl Context {
 
     /// Lets a client agent learn whose token a caller has. One that cannot be resolved shares with the anonymous clients.
     pub async fn identify(&self, caller: &Caller) {
-        if let Backend::Client(forwarder) = &self.backend
+        if let DataBackend::Client(forwarder) = &self.backend
             && self.enforces_tokens() == Some(true)
             && self.token_cache.bearer(caller.token()).is_none()
         {

@@ -9,9 +9,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use super::{Backend, Context, Setup, remote_permissions};
+use super::{ContextSetup, DataBackend, ProtocolContext, remote_permissions};
 use crate::error::Result;
-use crate::forward::{Data, Forwarder};
+use crate::forward::{DataLocation, Forwarder};
 use crate::limits;
 use crate::storage::small;
 use crate::world::World;
@@ -19,18 +19,18 @@ use crate::world::World;
 /// The file in the data directory that exists while the cluster enforces tokens.
 const MARKER: &str = "agent/acl-enforced";
 
-pub(super) struct Enforcement {
+pub(super) struct AclEnforcement {
     /// Empty until a server has responded.
     enforced: OnceLock<AtomicBool>,
     /// `None` if the node stores nothing.
     marker: Option<PathBuf>,
 }
 
-impl Enforcement {
-    pub async fn load(setup: &Setup) -> Enforcement {
+impl AclEnforcement {
+    pub async fn load(setup: &ContextSetup) -> AclEnforcement {
         let marker = setup.data_dir.as_ref().map(|dir| dir.join(MARKER));
-        let enforcement = Enforcement { enforced: OnceLock::new(), marker };
-        let is_client = matches!(setup.data, Data::Elsewhere(_));
+        let enforcement = AclEnforcement { enforced: OnceLock::new(), marker };
+        let is_client = matches!(setup.data, DataLocation::Elsewhere(_));
         if is_client && (setup.access.is_on() || !matches!(enforcement.is_marked(&setup.world).await, Ok(false))) {
             enforcement.set(true);
         }
@@ -64,19 +64,19 @@ async fn persist(world: &World, marker: &Path, enforced: bool) -> io::Result<()>
     }
 }
 
-impl Context {
+impl ProtocolContext {
     /// Whether this node checks tokens. `None` if no server has told it yet.
     pub fn enforces_tokens(&self) -> Option<bool> {
         match self.backend {
-            Backend::Server(_) => Some(self.access.may_be_on()),
-            Backend::Client(_) => self.enforcement.get(),
+            DataBackend::Server(_) => Some(self.access.may_be_on()),
+            DataBackend::Client(_) => self.enforcement.get(),
         }
     }
 
     /// Whether this node checks tokens. An agent that has never reached a server does not, so that it can be told to
     /// join one. The servers still authorize what it syncs.
     pub async fn checks_tokens(&self) -> bool {
-        if let (None, Backend::Client(carrier)) = (self.enforcement.get(), &self.backend)
+        if let (None, DataBackend::Client(carrier)) = (self.enforcement.get(), &self.backend)
             && carrier.servers() > 0
         {
             self.world.timeout(limits::DOWN_POLICY_WAIT, Box::pin(self.enforcement.refresh(carrier))).await;
@@ -86,8 +86,8 @@ impl Context {
 }
 
 /// Asks the servers from time to time, until the agent stops.
-pub(super) async fn follow(context: Arc<Context>, token_ttl: Duration) {
-    let Backend::Client(carrier) = &context.backend else { return };
+pub(super) async fn follow(context: Arc<ProtocolContext>, token_ttl: Duration) {
+    let DataBackend::Client(carrier) = &context.backend else { return };
     let (world, enforcement) = (&context.world, &context.enforcement);
     let interval = token_ttl.clamp(limits::ENFORCEMENT_RETRY, limits::ENFORCEMENT_POLL);
     let polling = async {

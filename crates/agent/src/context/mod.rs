@@ -1,8 +1,8 @@
 //! What every protocol of a node gets: the store or the way to the servers, tokens, budgets, the audit log, metrics, and
 //! the signal to stop. It knows no protocol.
 //!
-//! Start with [`Context`]. `authorize.rs` finds the permissions of a caller on servers and on client agents, and
-//! `audit.rs` records its requests.
+//! Start with [`ProtocolContext`]. `authorize.rs` finds the permissions of a caller on servers and on client agents,
+//! and `audit.rs` records its requests.
 
 mod audit;
 mod authorize;
@@ -18,35 +18,35 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-pub use self::audit::Audited;
-use self::enforcement::Enforcement;
+pub use self::audit::AuditedRequest;
+use self::enforcement::AclEnforcement;
 use self::token_cache::TokenCache;
 use crate::acl::{AccessControl, AgentTokenPurpose, DownPolicy};
 use crate::budget::ClientBudgets;
 use crate::error::{Error, Result};
-use crate::forward::{Data, Forwarder, Relay};
+use crate::forward::{DataLocation, Forwarder, LaggingServerRelay};
 use crate::identity::Identity;
 use crate::raft::LagReason;
 use crate::secret::Secret;
 use crate::store::{AuthorizedStore, Caller, Store};
-use crate::telemetry::audit::Audit;
-use crate::telemetry::metrics::Registry;
-use crate::tokens::Tokens;
+use crate::telemetry::audit::AuditLogger;
+use crate::telemetry::metrics::MetricsRegistry;
+use crate::tokens::AgentTokenStore;
 use crate::wan::Wan;
 use crate::world::World;
 
-/// What a [`Context`] is made of.
-pub struct Setup {
+/// What a [`ProtocolContext`] is made of.
+pub struct ContextSetup {
     pub world: World,
     /// With the disk of the machine, even if the node's data is in memory.
     pub machine: World,
     pub identity: Identity,
-    pub data: Data,
+    pub data: DataLocation,
     /// `None` on a client agent.
     pub wan: Option<Wan>,
     pub access: Arc<AccessControl>,
-    pub tokens: Arc<Tokens>,
-    pub audit: Option<Audit>,
+    pub tokens: Arc<AgentTokenStore>,
+    pub audit: Option<AuditLogger>,
     /// `None` if the node stores nothing.
     pub data_dir: Option<PathBuf>,
     /// `acl.token_ttl`
@@ -56,61 +56,61 @@ pub struct Setup {
 }
 
 /// The parts of a node that its protocols share. The port for other datacenters holds it, so it must not hold a [`Wan`].
-pub struct Context {
+pub struct ProtocolContext {
     pub world: World,
-    /// See [`Setup::machine`].
+    /// See [`ContextSetup::machine`].
     pub machine: World,
     pub identity: Identity,
-    pub backend: Backend,
+    pub backend: DataBackend,
     /// The way to the other servers while this one lags. `None` on a client agent.
-    pub relay: Option<Relay>,
+    pub relay: Option<LaggingServerRelay>,
     pub access: Arc<AccessControl>,
     /// The tokens that the agent itself uses.
-    pub tokens: Arc<Tokens>,
+    pub tokens: Arc<AgentTokenStore>,
     pub budgets: Arc<ClientBudgets>,
-    pub metrics: Registry,
+    pub metrics: MetricsRegistry,
     /// The name and the datacenter of this node, which its callers share.
     pub names: (Arc<str>, Arc<str>),
-    audit: Option<Audit>,
+    audit: Option<AuditLogger>,
     token_cache: Arc<TokenCache>,
-    enforcement: Enforcement,
+    enforcement: AclEnforcement,
     stopping: watch::Receiver<bool>,
 }
 
 /// What serves the requests for the cluster's data.
-pub enum Backend {
+pub enum DataBackend {
     Server(AuthorizedStore),
     /// A client agent forwards them.
     Client(Forwarder),
 }
 
-/// Dropping it ends all waits of clients, and the tasks of the [`Context`].
-pub struct Stop(watch::Sender<bool>);
+/// Dropping it ends all waits of clients, and the tasks of the [`ProtocolContext`].
+pub struct ShutdownTrigger(watch::Sender<bool>);
 
-impl Drop for Stop {
+impl Drop for ShutdownTrigger {
     fn drop(&mut self) {
         self.0.send_replace(true);
     }
 }
 
-impl Context {
-    pub async fn start(setup: Setup) -> (Arc<Context>, Stop) {
+impl ProtocolContext {
+    pub async fn start(setup: ContextSetup) -> (Arc<ProtocolContext>, ShutdownTrigger) {
         let (stop, stopping) = watch::channel(false);
-        let enforcement = Enforcement::load(&setup).await;
+        let enforcement = AclEnforcement::load(&setup).await;
         primary_tokens::install(&setup);
-        let Setup { world, machine, identity, data, access, tokens, audit, token_ttl, down_policy, .. } = setup;
+        let ContextSetup { world, machine, identity, data, access, tokens, audit, token_ttl, down_policy, .. } = setup;
         let backend = match data {
-            Data::Local(store) => {
+            DataLocation::Local(store) => {
                 let tokens = tokens.clone();
                 let is_recovery = Box::new(move |secret: &str| secret == tokens.get(AgentTokenPurpose::Recovery));
-                Backend::Server(AuthorizedStore::start(store, access.clone(), is_recovery, stopping.clone()))
+                DataBackend::Server(AuthorizedStore::start(store, access.clone(), is_recovery, stopping.clone()))
             }
-            Data::Elsewhere(forwarder) => Backend::Client(forwarder),
+            DataLocation::Elsewhere(forwarder) => DataBackend::Client(forwarder),
         };
-        let context = Arc::new(Context {
+        let context = Arc::new(ProtocolContext {
             budgets: ClientBudgets::new(&world),
-            relay: backend.store().map(|store| Relay::new(&world, store)),
-            metrics: Registry::default(),
+            relay: backend.store().map(|store| LaggingServerRelay::new(&world, store)),
+            metrics: MetricsRegistry::default(),
             names: (identity.name.as_str().into(), identity.datacenter.as_str().into()),
             token_cache: TokenCache::new(&world, (token_ttl, down_policy), access.async_cache),
             world,
@@ -123,10 +123,10 @@ impl Context {
             enforcement,
             stopping,
         });
-        if matches!(context.backend, Backend::Client(_)) && !context.access.is_on() {
+        if matches!(context.backend, DataBackend::Client(_)) && !context.access.is_on() {
             context.world.spawn(enforcement::follow(context.clone(), token_ttl));
         }
-        (context, Stop(stop))
+        (context, ShutdownTrigger(stop))
     }
 
     /// A client that is connected to this node.
@@ -142,8 +142,8 @@ impl Context {
     pub fn serving_store(&self) -> Result<&AuthorizedStore> {
         match &self.backend {
             _ if self.is_stopping() => Err(not_serving()),
-            Backend::Server(store) => Ok(store),
-            Backend::Client(_) => Err(Error::Request("This agent is no server".into())),
+            DataBackend::Server(store) => Ok(store),
+            DataBackend::Client(_) => Err(Error::Request("This agent is no server".into())),
         }
     }
 
@@ -152,7 +152,8 @@ impl Context {
         self.relay.as_ref()?.diversion(LagReason::is_stale)
     }
 
-    /// Waits until there is a [`Context::diversion`]. A protocol that cannot forward then sends its clients away.
+    /// Waits until there is a [`ProtocolContext::diversion`]. A protocol that cannot forward then sends its clients
+    /// away.
     pub async fn diverted(&self) {
         match &self.relay {
             Some(relay) => relay.diverted(LagReason::is_stale).await,
@@ -178,12 +179,12 @@ pub fn not_serving() -> Error {
     Error::Retry("This server is starting or shutting down; ask another".into())
 }
 
-impl Backend {
+impl DataBackend {
     /// The store of a server, which checks no permissions.
     pub fn store(&self) -> Option<&Store> {
         match self {
-            Backend::Server(store) => Some(store.unchecked()),
-            Backend::Client(_) => None,
+            DataBackend::Server(store) => Some(store.unchecked()),
+            DataBackend::Client(_) => None,
         }
     }
 
@@ -191,8 +192,8 @@ impl Backend {
     /// go back.
     pub fn generation(&self) -> u64 {
         match self {
-            Backend::Server(_) => 0,
-            Backend::Client(forwarder) => forwarder.generation(),
+            DataBackend::Server(_) => 0,
+            DataBackend::Client(forwarder) => forwarder.generation(),
         }
     }
 }

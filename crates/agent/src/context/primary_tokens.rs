@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 
 use super::token_cache::TokenCache;
-use super::{Setup, remote_permissions};
+use super::{ContextSetup, remote_permissions};
 use crate::acl::{DownPolicy, TokenResolution, TokenResolver};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -29,7 +29,7 @@ struct PrimaryTokens {
 }
 
 /// Gives access control the resolver, on a server of a secondary datacenter.
-pub(super) fn install(setup: &Setup) {
+pub(super) fn install(setup: &ContextSetup) {
     let Some((wan, primary)) = setup.wan.as_ref().zip(setup.access.primary.clone()) else { return };
     let (ttl, down_policy) = (setup.token_ttl.max(limits::REPLICA_TTL_MIN), setup.down_policy);
     // `allow` does not count: a missing replication token must not open the datacenter.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::acl::{Permissions, TokenResolution};
 use crate::codec::{Grown, Stored, stored};
 use crate::error::{Error, Result};
-use crate::forward::{Forwarder, Retry};
+use crate::forward::{Forwarder, RetryPolicy};
 use crate::limits;
 use crate::rpc::call::TypedCall;
 use crate::rpc::table::CallType;
@@ -96,8 +96,9 @@ pub async fn resolve(forwarder: Forwarder, secret: Secret) -> Result<TokenResolu
         }
     }
     // The servers are slow, or still starting. Without one call that waits for them, the down policy would decide.
-    let PermissionsResponse(permissions) =
-        forwarder.invoke::<RightsCall>(&PermissionsRequest(secret), limits::LEADER_WAIT, Retry::EachServerOnce).await?;
+    let PermissionsResponse(permissions) = forwarder
+        .invoke::<RightsCall>(&PermissionsRequest(secret), limits::LEADER_WAIT, RetryPolicy::EachServerOnce)
+        .await?;
     Ok(permissions.into())
 }
 
@@ -105,7 +106,7 @@ pub async fn resolve(forwarder: Forwarder, secret: Secret) -> Result<TokenResolu
 pub(super) async fn resolve_for(datacenter: String, primary: Forwarder, secret: Secret) -> Result<TokenResolution> {
     let request = ResolveTokenRequest { secret, stale: false, life: true, datacenter: Some(datacenter) };
     let ResolveTokenResponse { permissions, life, .. } =
-        primary.invoke::<ResolveToken>(&request, limits::LEADER_WAIT, Retry::EachServerOnce).await?;
+        primary.invoke::<ResolveToken>(&request, limits::LEADER_WAIT, RetryPolicy::EachServerOnce).await?;
     Ok(TokenResolution { permissions, life })
 }
 
@@ -116,7 +117,7 @@ pub(super) async fn is_enforced(forwarder: &Forwarder) -> Result<bool> {
 }
 
 async fn call(forwarder: &Forwarder, request: ResolveTokenRequest) -> Result<ResolveTokenResponse> {
-    forwarder.invoke::<ResolveToken>(&request, limits::TOKEN_CALL_TIMEOUT, Retry::EachServerOnce).await
+    forwarder.invoke::<ResolveToken>(&request, limits::TOKEN_CALL_TIMEOUT, RetryPolicy::EachServerOnce).await
 }
 
 /// An agent or another datacenter would cache that a token is unknown, although the awaited backup may have it.

@@ -21,19 +21,19 @@ use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{FaultPoint, Instant, World};
 use crate::{busy, limits};
 
-type Resolved = Result<TokenResolution>;
+type ResolutionResult = Result<TokenResolution>;
 
 pub(super) struct TokenCache {
     world: World,
     ttl: Duration,
     down_policy: DownPolicy,
     async_cache: bool,
-    tables: Mutex<Tables>,
+    tables: Mutex<TokenCacheTables>,
 }
 
 /// Both maps are by secret.
 #[derive(Default)]
-struct Tables {
+struct TokenCacheTables {
     /// The last response, with the time of its request. That a token is unknown counts only while no server responds,
     /// because the token can be created at any moment.
     cached: BTreeMap<String, (Instant, TokenResolution)>,
@@ -42,18 +42,18 @@ struct Tables {
     eviction: BTreeSet<(bool, Instant, String)>,
     /// The memory of the rules in `cached`.
     bytes: usize,
-    pending: BTreeMap<String, Lookup>,
+    pending: BTreeMap<String, PendingTokenLookup>,
     /// That of the forwarder, and since when this cache knows it.
     generation: (u64, Instant),
 }
 
 #[derive(Clone)]
-struct Lookup {
+struct PendingTokenLookup {
     started: Instant,
-    result: watch::Receiver<Option<Resolved>>,
+    result: watch::Receiver<Option<ResolutionResult>>,
 }
 
-impl super::Context {
+impl super::ProtocolContext {
     /// `acl.down_policy`, as the configuration names it.
     pub fn down_policy(&self) -> &'static str {
         match self.token_cache.down_policy {
@@ -108,7 +108,7 @@ impl TokenCache {
             (DownPolicy::Extend, None) => limits::LEADER_WAIT,
             _ => limits::DOWN_POLICY_WAIT,
         };
-        let Lookup { started, mut result } = self.lookup(secret, resolve)?;
+        let PendingTokenLookup { started, mut result } = self.lookup(secret, resolve)?;
         let done = async { result.wait_for(Option::is_some).await.ok().and_then(|done| done.clone()) };
         let left = wait.saturating_sub(now.since(started));
         let resolved = if left.is_zero() { None } else { self.world.timeout(left, done).await.flatten() };
@@ -148,7 +148,7 @@ impl TokenCache {
     }
 
     /// Asks again in the background.
-    pub fn refresh<F: Future<Output = Resolved> + Send + 'static>(
+    pub fn refresh<F: Future<Output = ResolutionResult> + Send + 'static>(
         self: &Arc<Self>,
         secret: &str,
         resolve: impl FnOnce() -> F,
@@ -163,7 +163,7 @@ impl TokenCache {
     }
 
     /// The running lookup of a token, or a new one.
-    fn lookup<F, R>(self: &Arc<Self>, secret: &str, resolve: impl FnOnce() -> F) -> Result<Lookup>
+    fn lookup<F, R>(self: &Arc<Self>, secret: &str, resolve: impl FnOnce() -> F) -> Result<PendingTokenLookup>
     where
         F: Future<Output = Result<R>> + Send + 'static,
         R: Into<TokenResolution>,
@@ -196,7 +196,7 @@ impl TokenCache {
             }
         });
         let (done, result) = watch::channel(None);
-        let lookup = Lookup { started, result };
+        let lookup = PendingTokenLookup { started, result };
         tables.pending.insert(secret.into(), lookup.clone());
         drop(tables);
         let (cache, secret, resolving) =
@@ -212,13 +212,13 @@ impl TokenCache {
         Ok(lookup)
     }
 
-    fn tables(&self) -> MutexGuard<'_, Tables> {
+    fn tables(&self) -> MutexGuard<'_, TokenCacheTables> {
         self.tables.locked()
     }
 }
 
-impl Tables {
-    fn finish(&mut self, secret: String, started: Instant, resolved: &Resolved, max_bytes: usize) {
+impl TokenCacheTables {
+    fn finish(&mut self, secret: String, started: Instant, resolved: &ResolutionResult, max_bytes: usize) {
         self.pending.remove(&secret);
         let Some(resolution) = resolved.as_ref().ok().filter(|_| started >= self.generation.1) else { return };
         if let Some((since, old)) = self.cached.insert(secret.clone(), (started, resolution.clone())) {
@@ -262,9 +262,12 @@ mod tests {
             for async_cache in [false, true] {
                 let cache = TokenCache::new(&world, (Duration::ZERO, DownPolicy::Extend), async_cache);
                 cache.permissions("t", || ready(Ok(Some(reader())))).await.unwrap();
-                assert_eq!(cache.permissions("t", pending::<Resolved>).now_or_never().is_some(), async_cache);
-                assert_eq!(cache.permissions("t", pending::<Resolved>).await.unwrap(), reader());
-                assert_eq!(cache.permissions("t", pending::<Resolved>).now_or_never().unwrap().unwrap(), reader());
+                assert_eq!(cache.permissions("t", pending::<ResolutionResult>).now_or_never().is_some(), async_cache);
+                assert_eq!(cache.permissions("t", pending::<ResolutionResult>).await.unwrap(), reader());
+                assert_eq!(
+                    cache.permissions("t", pending::<ResolutionResult>).now_or_never().unwrap().unwrap(),
+                    reader()
+                );
             }
         })
         .unwrap();
@@ -292,7 +295,7 @@ mod tests {
 
     #[test]
     fn wrong_secrets_do_not_evict_a_valid_token() {
-        let mut tables = Tables::default();
+        let mut tables = TokenCacheTables::default();
         tables.finish("valid".into(), Instant(0), &Ok(Some(reader()).into()), 0);
         (0..=limits::CACHED_PERMISSIONS)
             .for_each(|number| tables.finish(number.to_string(), Instant(1), &Ok(None.into()), 0));
@@ -305,7 +308,7 @@ mod tests {
     fn tokens_with_large_rules_evict_the_oldest() {
         let rules = AclRules::one(crate::acl::AclResource::Key, &"k".repeat(10_000), AccessLevel::Read);
         let (mut tables, large) =
-            (Tables::default(), Permissions::new(TokenBearer::Anonymous, rules, AccessLevel::Deny));
+            (TokenCacheTables::default(), Permissions::new(TokenBearer::Anonymous, rules, AccessLevel::Deny));
         for number in 0..5 {
             tables.finish(number.to_string(), Instant(number), &Ok(Some(large.clone()).into()), 25_000);
         }

@@ -9,34 +9,34 @@ use std::task::Poll;
 
 use quorate_base::probe;
 
-use super::suspects::{Dispatch, Suspects};
-use super::{Inner, Server};
+use super::suspects::{DispatchedRequest, SuspectedServers};
+use super::{ForwarderInner, ServerEndpoint};
 
 /// One pass over the servers. Dropping it cancels the open attempts.
-pub(super) struct Attempts<'a, F> {
-    inner: &'a Inner,
+pub(super) struct ServerAttempts<'a, F> {
+    inner: &'a ForwarderInner,
     hedged: bool,
-    tried: Vec<Server>,
+    tried: Vec<ServerEndpoint>,
     /// At most one for each server.
-    open: Vec<Attempt<F>>,
+    open: Vec<ServerAttempt<F>>,
 }
 
-struct Attempt<F> {
-    copy: Dispatch,
+struct ServerAttempt<F> {
+    copy: DispatchedRequest,
     outcome: Pin<Box<F>>,
 }
 
-impl<'a, F: Future> Attempts<'a, F> {
-    pub fn new(inner: &'a Inner, hedged: bool) -> Self {
-        Attempts { inner, hedged, tried: Vec::new(), open: Vec::new() }
+impl<'a, F: Future> ServerAttempts<'a, F> {
+    pub fn new(inner: &'a ForwarderInner, hedged: bool) -> Self {
+        ServerAttempts { inner, hedged, tried: Vec::new(), open: Vec::new() }
     }
 
     /// The next attempt that ends, and its outcome. `None` when all servers were tried that `suspects` allows.
     pub async fn next(
         &mut self,
-        suspects: &Suspects,
-        mut start: impl FnMut(Server) -> F,
-    ) -> Option<(Dispatch, F::Output)> {
+        suspects: &SuspectedServers,
+        mut start: impl FnMut(ServerEndpoint) -> F,
+    ) -> Option<(DispatchedRequest, F::Output)> {
         let (inner, health) = (self.inner, &self.inner.health);
         let mut changed = health.changed();
         let mut candidate =
@@ -50,8 +50,8 @@ impl<'a, F: Future> Attempts<'a, F> {
                 }
                 probe!(!self.open.is_empty(), "a request is hedged at a better server");
                 debug_assert!(self.hedged || self.open.is_empty(), "R3: a write without an id is at two servers");
-                let copy = Dispatch::new(health, server, inner.world.clock.now());
-                self.open.push(Attempt { copy, outcome: Box::pin(start(server)) });
+                let copy = DispatchedRequest::new(health, server, inner.world.clock.now());
+                self.open.push(ServerAttempt { copy, outcome: Box::pin(start(server)) });
             }
             let hedged = self.hedged;
             tokio::select! {
@@ -65,12 +65,12 @@ impl<'a, F: Future> Attempts<'a, F> {
         }
     }
 
-    fn allows(&self, suspects: &Suspects, server: Server) -> bool {
+    fn allows(&self, suspects: &SuspectedServers, server: ServerEndpoint) -> bool {
         suspects.allows(server, self.open.iter().map(|open| &open.copy), &self.inner.health)
     }
 
-    /// Like [`Attempts::next`], but starts no attempt.
-    pub async fn next_open(&mut self) -> Option<(Dispatch, F::Output)> {
+    /// Like [`ServerAttempts::next`], but starts no attempt.
+    pub async fn next_open(&mut self) -> Option<(DispatchedRequest, F::Output)> {
         poll_fn(|cx| {
             for position in 0..self.open.len() {
                 if let Poll::Ready(outcome) = self.open[position].outcome.as_mut().poll(cx) {

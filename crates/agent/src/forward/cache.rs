@@ -19,7 +19,7 @@ use quorate_base::probe;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use super::read_key::{ReadKey, index_of, read_key, with};
-use super::{Content, Forwarder};
+use super::{ForwardedBody, Forwarder};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::lru::Lru;
@@ -35,35 +35,35 @@ const ASIDE: [&str; 3] = ["cached", "index", "wait"];
 
 /// The cached responses of this host.
 pub struct ResponseCache {
-    inner: Arc<Inner>,
+    inner: Arc<ResponseCacheInner>,
 }
 
-struct Inner {
+struct ResponseCacheInner {
     /// Only the request of a client counts as a use. The task that refreshes an entry must not save it from eviction.
-    entries: Mutex<Lru<ReadKey, Entry>>,
+    entries: Mutex<Lru<ReadKey, ResponseCacheEntry>>,
     /// One permit for each KiB.
     capacity: Arc<Semaphore>,
 }
 
 /// A response in the cache, or one that is being read.
-struct Entry {
-    known: watch::Receiver<Known>,
+struct ResponseCacheEntry {
+    known: watch::Receiver<CacheEntryState>,
     /// When a client last asked for it.
     asked: Instant,
     /// A datacenter that was built anew has another one.
-    forwarder: WeakOpaque<super::Inner>,
+    forwarder: WeakOpaque<super::ForwarderInner>,
     /// See [`Forwarder::generation`].
     generation: u64,
     refresher: Task<()>,
 }
 
-impl Entry {
+impl ResponseCacheEntry {
     fn is_from(&self, forwarder: &Forwarder, generation: u64) -> bool {
         self.forwarder.points_to(&forwarder.inner) && self.generation == generation
     }
 }
 
-impl Drop for Entry {
+impl Drop for ResponseCacheEntry {
     fn drop(&mut self) {
         self.refresher.abort();
     }
@@ -71,7 +71,7 @@ impl Drop for Entry {
 
 /// What the cache knows about a read.
 #[derive(Clone, Default)]
-enum Known {
+enum CacheEntryState {
     /// No server has responded yet.
     #[default]
     Nothing,
@@ -89,26 +89,26 @@ struct CachedResponse {
     index: u64,
     /// When its request was sent.
     asked: Instant,
-    /// The share of [`Inner::room`]. A refusal has none, because it is not cached.
+    /// The share of [`ResponseCacheInner::room`]. A refusal has none, because it is not cached.
     _permits: Vec<OwnedSemaphorePermit>,
 }
 
 /// How old a response may be, from `Cache-Control`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Age {
+pub struct CacheAgeLimits {
     /// The largest age. Zero means that a server must respond.
     most: Option<Duration>,
     /// The largest age if no server responds.
     without_server: Option<Duration>,
 }
 
-impl Age {
+impl CacheAgeLimits {
     /// Reads the header of a request.
     ///
     /// # Errors
     /// [`Error::Request`] if a number of seconds is invalid.
-    pub fn asked(headers: &HeaderMap) -> Result<Age> {
-        let mut age = Age::default();
+    pub fn asked(headers: &HeaderMap) -> Result<CacheAgeLimits> {
+        let mut age = CacheAgeLimits::default();
         let texts = headers.get_all(CACHE_CONTROL).iter().filter_map(|value| value.to_str().ok());
         for word in texts.flat_map(|text| text.split([',', ' '])).filter(|word| !word.is_empty()) {
             let (name, value) = word.split_once('=').unwrap_or((word, ""));
@@ -132,7 +132,7 @@ impl ResponseCache {
     /// An empty cache for so many KiB.
     pub fn with_capacity(kib: usize) -> ResponseCache {
         let (entries, capacity) = (Mutex::new(Lru::counting(limits::CACHED_RESPONSES)), Arc::new(Semaphore::new(kib)));
-        ResponseCache { inner: Arc::new(Inner { entries, capacity }) }
+        ResponseCache { inner: Arc::new(ResponseCacheInner { entries, capacity }) }
     }
 
     /// Drops all responses. Queries that wait for one go to a server.
@@ -150,7 +150,7 @@ impl ResponseCache {
         &self,
         forwarder: &Forwarder,
         mut head: Parts,
-        age: Age,
+        age: CacheAgeLimits,
         (mut index, wait): (u64, Duration),
     ) -> Result<Response<Body>> {
         loop {
@@ -171,18 +171,18 @@ impl ResponseCache {
         &self,
         forwarder: &Forwarder,
         head: &Parts,
-        age: Age,
+        age: CacheAgeLimits,
         (index, wait): (u64, Duration),
     ) -> Result<Response<Body>> {
         let until = forwarder.now() + wait;
         let mut known = self.inner.follow(forwarder, head);
         let there = match &*known.borrow() {
-            Known::Cached(response, lost) => Some((response.clone(), *lost)),
+            CacheEntryState::Cached(response, lost) => Some((response.clone(), *lost)),
             _ => None,
         };
         let old = || there.as_ref().map(|(response, lost)| response.age(*lost, forwarder));
         if age.most.is_some_and(|most| most.is_zero() || old().is_some_and(|old| old > most)) {
-            let fresh = forwarder.send(head.clone(), Content::nothing()).await;
+            let fresh = forwarder.send(head.clone(), ForwardedBody::nothing()).await;
             let failed = fresh.as_ref().map_or(true, |fresh| fresh.status().is_server_error());
             let good = old().filter(|old| failed && age.without_server.is_some_and(|most| *old <= most));
             probe!(good.is_some(), "stale-if-error answers from the cache");
@@ -193,40 +193,42 @@ impl ResponseCache {
         }
         // Other permissions change a response without raising its index.
         let mut first = None;
-        let newer = |known: &Known| match known {
-            Known::Nothing => false,
-            Known::Cached(response, _) => {
+        let newer = |known: &CacheEntryState| match known {
+            CacheEntryState::Nothing => false,
+            CacheEntryState::Cached(response, _) => {
                 index == 0
                     || response.index > index
                     || *first.get_or_insert_with(|| response.body.clone()) != response.body
             }
-            Known::Failed(_) | Known::TooLarge => true,
+            CacheEntryState::Failed(_) | CacheEntryState::TooLarge => true,
         };
         // After the wait, the newest response counts, even if it has not changed.
         let waiting = async { known.wait_for(newer).await.is_err() };
         // An unchanged response would make the client ask again at once, and evict the entry of the next one.
         if forwarder.world().timeout(until.since(forwarder.now()), waiting).await == Some(true) {
             let rest = with(head, &format!("wait={}ms", until.since(forwarder.now()).as_millis().max(1)));
-            return forwarder.send(rest.unwrap_or_else(|| head.clone()), Content::nothing()).await.map(missed);
+            return forwarder.send(rest.unwrap_or_else(|| head.clone()), ForwardedBody::nothing()).await.map(missed);
         }
         let cached = known.borrow().clone();
         match cached {
-            Known::Cached(response, lost) => {
+            CacheEntryState::Cached(response, lost) => {
                 Ok(response.to_response(there.is_some().then(|| response.age(lost, forwarder))))
             }
-            Known::Failed(refusal) => refusal.map(|refusal| refusal.to_response(None)),
-            Known::Nothing | Known::TooLarge => forwarder.send(head.clone(), Content::nothing()).await.map(missed),
+            CacheEntryState::Failed(refusal) => refusal.map(|refusal| refusal.to_response(None)),
+            CacheEntryState::Nothing | CacheEntryState::TooLarge => {
+                forwarder.send(head.clone(), ForwardedBody::nothing()).await.map(missed)
+            }
         }
     }
 }
 
-impl Inner {
-    fn entries(&self) -> MutexGuard<'_, Lru<ReadKey, Entry>> {
+impl ResponseCacheInner {
+    fn entries(&self) -> MutexGuard<'_, Lru<ReadKey, ResponseCacheEntry>> {
         self.entries.locked()
     }
 
     /// What the cache knows about a read. If the read is new, a task begins to keep its response up to date.
-    fn follow(self: &Arc<Self>, forwarder: &Forwarder, head: &Parts) -> watch::Receiver<Known> {
+    fn follow(self: &Arc<Self>, forwarder: &Forwarder, head: &Parts) -> watch::Receiver<CacheEntryState> {
         let key = key(head, &ASIDE);
         let mut entries = self.entries();
         let (own, generation) = (Opaque::downgrade(&forwarder.inner), forwarder.generation());
@@ -234,7 +236,7 @@ impl Inner {
             entry.asked = forwarder.now();
             return entry.known.clone();
         }
-        let (send, known) = watch::channel(Known::Nothing);
+        let (send, known) = watch::channel(CacheEntryState::Nothing);
         let refresher = forwarder.world().spawn(refresh_task(
             Arc::downgrade(self),
             forwarder.clone(),
@@ -242,7 +244,8 @@ impl Inner {
             head.clone(),
             send,
         ));
-        let entry = Entry { known: known.clone(), asked: forwarder.now(), forwarder: own, generation, refresher };
+        let entry =
+            ResponseCacheEntry { known: known.clone(), asked: forwarder.now(), forwarder: own, generation, refresher };
         entries.insert(key, entry, 0);
         known
     }
@@ -255,11 +258,11 @@ impl Inner {
 
 /// The task of an entry. It removes the entry at its end, which is that of its generation at the latest.
 async fn refresh_task(
-    inner: Weak<Inner>,
+    inner: Weak<ResponseCacheInner>,
     forwarder: Forwarder,
     (key, generation): (ReadKey, u64),
     head: Parts,
-    known: watch::Sender<Known>,
+    known: watch::Sender<CacheEntryState>,
 ) {
     tokio::select! {
         biased;
@@ -277,16 +280,16 @@ async fn refresh_task(
 
 /// Keeps a response up to date until clients no longer ask for it, or a server refuses it.
 async fn refresh(
-    inner: &Weak<Inner>,
+    inner: &Weak<ResponseCacheInner>,
     forwarder: &Forwarder,
     key: &ReadKey,
     head: &Parts,
-    known: &watch::Sender<Known>,
+    known: &watch::Sender<CacheEntryState>,
 ) {
     // After a failure or an outage the query does not wait, to notice soon when a server responds again.
     let mut index = 0;
     while let Some(alive) = inner.upgrade() {
-        let lost = matches!(&*known.borrow(), Known::Cached(_, Some(_)));
+        let lost = matches!(&*known.borrow(), CacheEntryState::Cached(_, Some(_)));
         if !lost && !alive.is_wanted(key, forwarder.now()) {
             break;
         }
@@ -297,7 +300,9 @@ async fn refresh(
         let before = known.borrow().clone();
         let outdated = async {
             match &before {
-                Known::Cached(response, _) if index > 0 => forwarder.inner.health.recovered_since(response.asked).await,
+                CacheEntryState::Cached(response, _) if index > 0 => {
+                    forwarder.inner.health.recovered_since(response.asked).await
+                }
                 _ => std::future::pending().await,
             }
         };
@@ -311,22 +316,22 @@ async fn refresh(
             next = read(forwarder, &capacity, request) => next,
         };
         let pause = match (next, before) {
-            (Known::Cached(response, lost), _) => {
+            (CacheEntryState::Cached(response, lost), _) => {
                 // An index of 1 means that a query cannot wait for this response.
                 index = if response.index > 1 { response.index } else { 0 };
-                known.send_replace(Known::Cached(response, lost));
+                known.send_replace(CacheEntryState::Cached(response, lost));
                 if index == 0 { limits::CACHE_POLL } else { Duration::ZERO }
             }
-            (Known::Failed(reason), Known::Cached(response, lost))
+            (CacheEntryState::Failed(reason), CacheEntryState::Cached(response, lost))
                 if reason.as_ref().map_or(true, |reason| reason.is_passing()) =>
             {
                 probe!("a cached answer outlasts a failed refresh");
-                known.send_replace(Known::Cached(response, lost.or(Some(forwarder.now()))));
+                known.send_replace(CacheEntryState::Cached(response, lost.or(Some(forwarder.now()))));
                 index = 0;
                 limits::TELL_AGAIN
             }
-            (Known::TooLarge, _) => {
-                known.send_replace(Known::TooLarge);
+            (CacheEntryState::TooLarge, _) => {
+                known.send_replace(CacheEntryState::TooLarge);
                 limits::CACHE_IDLE_TTL
             }
             (failed, _) => {
@@ -338,11 +343,11 @@ async fn refresh(
     }
 }
 
-async fn read(forwarder: &Forwarder, capacity: &Arc<Semaphore>, request: Parts) -> Known {
+async fn read(forwarder: &Forwarder, capacity: &Arc<Semaphore>, request: Parts) -> CacheEntryState {
     let asked = forwarder.now();
-    let (head, mut frames) = match forwarder.send(request, Content::nothing()).await {
+    let (head, mut frames) = match forwarder.send(request, ForwardedBody::nothing()).await {
         Ok(response) => response.into_parts(),
-        Err(error) => return Known::Failed(Err(error)),
+        Err(error) => return CacheEntryState::Failed(Err(error)),
     };
     // All entries can be read at once, so a response takes its capacity while it arrives.
     let (is_success, mut body, mut permits, mut kib) = (head.status.is_success(), Vec::new(), Vec::new(), 0);
@@ -350,21 +355,23 @@ async fn read(forwarder: &Forwarder, capacity: &Arc<Semaphore>, request: Parts) 
         match frame {
             Ok(frame) => body.extend_from_slice(&frame.into_data().unwrap_or_default()),
             Err(error) => {
-                return Known::Failed(Err(Error::Retry(format!("the answer of a server was cut off: {error}"))));
+                return CacheEntryState::Failed(Err(Error::Retry(format!(
+                    "the answer of a server was cut off: {error}"
+                ))));
             }
         }
         if body.len() > limits::CACHED_RESPONSE_BYTES {
-            return Known::TooLarge;
+            return CacheEntryState::TooLarge;
         }
         let more = u32::try_from(body.len() / 1024 + 1).unwrap_or(u32::MAX) - kib;
         if is_success && more > 0 {
-            let Ok(permit) = capacity.clone().try_acquire_many_owned(more) else { return Known::TooLarge };
+            let Ok(permit) = capacity.clone().try_acquire_many_owned(more) else { return CacheEntryState::TooLarge };
             permits.push(permit);
             kib += more;
         }
     }
     if let Err(error) = forwarder.world().fault_point(FaultPoint::CacheRefresh).await {
-        return Known::Failed(Err(error));
+        return CacheEntryState::Failed(Err(error));
     }
     let index = index_of(&head.headers).unwrap_or(0);
     debug_assert!(
@@ -373,7 +380,7 @@ async fn read(forwarder: &Forwarder, capacity: &Arc<Semaphore>, request: Parts) 
     );
     let response =
         Arc::new(CachedResponse { head, body: body.into_boxed_slice().into(), index, asked, _permits: permits });
-    if is_success { Known::Cached(response, None) } else { Known::Failed(Ok(response)) }
+    if is_success { CacheEntryState::Cached(response, None) } else { CacheEntryState::Failed(Ok(response)) }
 }
 
 impl CachedResponse {
@@ -417,17 +424,17 @@ fn missed(mut response: Response<Body>) -> Response<Body> {
 mod tests {
     use super::*;
 
-    fn asked(text: &'static str) -> Result<Age> {
-        Age::asked(&HeaderMap::from_iter([(CACHE_CONTROL, HeaderValue::from_static(text))]))
+    fn asked(text: &'static str) -> Result<CacheAgeLimits> {
+        CacheAgeLimits::asked(&HeaderMap::from_iter([(CACHE_CONTROL, HeaderValue::from_static(text))]))
     }
 
     #[test]
     fn cache_control_is_read_with_commas_and_without() {
         let seconds = |most: Option<u64>, without: Option<u64>| {
             let seconds = |number: Option<u64>| number.map(Duration::from_secs);
-            Ok(Age { most: seconds(most), without_server: seconds(without) })
+            Ok(CacheAgeLimits { most: seconds(most), without_server: seconds(without) })
         };
-        assert_eq!(Age::asked(&HeaderMap::new()), seconds(None, None));
+        assert_eq!(CacheAgeLimits::asked(&HeaderMap::new()), seconds(None, None));
         assert_eq!(asked("max-age=30"), seconds(Some(30), None));
         assert_eq!(asked("max-age=30 stale-if-error=259200"), seconds(Some(30), Some(259_200)));
         assert_eq!(asked("Must-Revalidate, stale-if-error=9"), seconds(Some(0), Some(9)));

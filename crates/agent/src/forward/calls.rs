@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::repetition::Outcome;
-use super::retry::{Retry, Rule};
-use super::suspects::Risk;
-use super::{Forwarder, Server};
+use super::retry::{RetryPolicy, RetryRule};
+use super::retry_state::AttemptOutcome;
+use super::suspects::RequestRisk;
+use super::{Forwarder, ServerEndpoint};
 use crate::error::{Error, Result};
 use crate::rpc::call::TypedCall;
 use crate::rpc::{RetrySafety, RpcError};
 use crate::state::RequestId;
 
 /// Whether an encoded response is a success.
-type IsDone<'a> = &'a (dyn Fn(&[u8]) -> bool + Sync);
+type SuccessPredicate<'a> = &'a (dyn Fn(&[u8]) -> bool + Sync);
 
 impl Forwarder {
     /// A handle for what every agent sends all day, and nobody waits for.
@@ -30,7 +30,7 @@ impl Forwarder {
         &self,
         request: &C::Request,
         timeout: Duration,
-        retry: Retry,
+        retry: RetryPolicy,
     ) -> Result<C::Response> {
         let rule = self.rule(C::TYPE.repeat() == RetrySafety::Always, retry);
         C::decode_response(
@@ -54,7 +54,7 @@ impl Forwarder {
         const { assert!(matches!(C::TYPE.repeat(), RetrySafety::WithId)) };
         let write = self.inner.open_write();
         let body = C::encode_request(&request(write.as_ref().map(|write| write.id)))?;
-        let rule = Rule { has_id: write.is_some(), ..self.rule(false, Retry::UntilLeaderWait) };
+        let rule = RetryRule { has_id: write.is_some(), ..self.rule(false, RetryPolicy::UntilLeaderWait) };
         let is_done = |body: &[u8]| C::decode_response(body).is_ok_and(|response| is_done(&response));
         C::decode_response(&self.forward(C::TYPE.number(), body, timeout, rule, &is_done).await?)
     }
@@ -64,7 +64,7 @@ impl Forwarder {
     /// # Errors
     /// The error of the last server.
     pub async fn call(&self, kind: u8, body: Bytes, deadline: Duration) -> Result<Bytes> {
-        self.forward(kind, body, deadline, self.rule(true, Retry::EachServerOnce), &|_| true).await
+        self.forward(kind, body, deadline, self.rule(true, RetryPolicy::EachServerOnce), &|_| true).await
     }
 
     /// The requests so far, and those that have failed.
@@ -72,8 +72,8 @@ impl Forwarder {
         [&self.inner.requests, &self.inner.failures].map(|count| count.load(std::sync::atomic::Ordering::Relaxed))
     }
 
-    fn rule(&self, harmless: bool, retry: Retry) -> Rule {
-        Rule { harmless, has_id: false, whole: true, risk: Risk::default(), retry, begun: self.now() }
+    fn rule(&self, harmless: bool, retry: RetryPolicy) -> RetryRule {
+        RetryRule { harmless, has_id: false, whole: true, risk: RequestRisk::default(), retry, begun: self.now() }
     }
 
     async fn forward(
@@ -81,11 +81,11 @@ impl Forwarder {
         kind: u8,
         body: Bytes,
         timeout: Duration,
-        rule: Rule,
-        is_done: IsDone<'_>,
+        rule: RetryRule,
+        is_done: SuccessPredicate<'_>,
     ) -> Result<Bytes> {
         let harmless = rule.harmless;
-        let attempt = |(address, id): Server| {
+        let attempt = |(address, id): ServerEndpoint| {
             let (client, body) = (self.inner.pool.get(address, Some(id)), body.clone());
             async move { outcome(client.call(kind, body, timeout).await, harmless, is_done) }
         };
@@ -93,15 +93,17 @@ impl Forwarder {
     }
 }
 
-fn outcome(response: Result<Bytes, RpcError>, harmless: bool, is_done: IsDone<'_>) -> Outcome<Bytes> {
+fn outcome(response: Result<Bytes, RpcError>, harmless: bool, is_done: SuccessPredicate<'_>) -> AttemptOutcome<Bytes> {
     match response {
-        Ok(body) if is_done(&body) => Outcome::Done(body),
-        Ok(refusal) => Outcome::Refused(Ok(refusal)),
-        Err(RpcError::Remote(error @ Error::Retry(_))) => Outcome::Elsewhere(Err(error)),
-        Err(RpcError::Remote(error @ (Error::Unknown(_) | Error::Bug(_)))) if !harmless => Outcome::Unknown(Err(error)),
-        Err(error @ (RpcError::Remote(_) | RpcError::TooLarge(_))) => Outcome::Refused(Err(error.into())),
-        Err(error) if error.nothing_was_done() => Outcome::Elsewhere(Err(error.into())),
-        Err(error) if harmless => Outcome::Interrupted(error.into()),
-        Err(error) => Outcome::Lost(error.into()),
+        Ok(body) if is_done(&body) => AttemptOutcome::Done(body),
+        Ok(refusal) => AttemptOutcome::Refused(Ok(refusal)),
+        Err(RpcError::Remote(error @ Error::Retry(_))) => AttemptOutcome::Elsewhere(Err(error)),
+        Err(RpcError::Remote(error @ (Error::Unknown(_) | Error::Bug(_)))) if !harmless => {
+            AttemptOutcome::Unknown(Err(error))
+        }
+        Err(error @ (RpcError::Remote(_) | RpcError::TooLarge(_))) => AttemptOutcome::Refused(Err(error.into())),
+        Err(error) if error.nothing_was_done() => AttemptOutcome::Elsewhere(Err(error.into())),
+        Err(error) if harmless => AttemptOutcome::Interrupted(error.into()),
+        Err(error) => AttemptOutcome::Lost(error.into()),
     }
 }

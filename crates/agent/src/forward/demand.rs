@@ -11,14 +11,14 @@ use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, World};
 
 #[derive(Default)]
-pub(super) struct Demand {
+pub(super) struct RequestActivity {
     /// Each open request holds a clone.
     open: Arc<()>,
     last_request: Mutex<Option<Instant>>,
     requested: Notify,
 }
 
-impl Demand {
+impl RequestActivity {
     /// Counts a request until the result is dropped.
     pub fn begin(&self, now: Instant) -> Arc<()> {
         *self.last_request.locked() = Some(now);
@@ -44,7 +44,7 @@ mod tests {
 
     #[test]
     fn neither_an_open_request_nor_a_recent_one_is_idle() {
-        let (demand, start) = (Demand::default(), Instant::default());
+        let (demand, start) = (RequestActivity::default(), Instant::default());
         let later = start + limits::FORWARDER_IDLE;
         assert!(demand.is_idle(start));
         let blocking_query = demand.begin(start);

@@ -27,9 +27,9 @@ tokio::task_local! {
 
 /// Runs each stream in a task that ends at its eviction.
 #[derive(Clone)]
-pub(super) struct Evictable(pub World);
+pub(super) struct EvictableExecutor(pub World);
 
-impl<F: Future + Send + 'static> Executor<F> for Evictable {
+impl<F: Future + Send + 'static> Executor<F> for EvictableExecutor {
     fn execute(&self, stream: F) {
         let mut stream = Box::pin(stream);
         let until_evicted = poll_fn(move |cx| {
@@ -43,35 +43,38 @@ impl<F: Future + Send + 'static> Executor<F> for Evictable {
 }
 
 /// Counts the unsent pieces of a response, if its extensions have its [`BudgetConnection`].
-pub(super) fn tracked(mut response: Response<Body>) -> Response<Tracked> {
+pub(super) fn tracked(mut response: Response<Body>) -> Response<BacklogTrackedBody> {
     let connection = response.extensions_mut().remove::<BudgetConnection>();
     if let Some(connection) = &connection {
         CONNECTION.with(|own| drop(own.set(connection.clone())));
     }
-    response.map(|body| Tracked { body, connection, has_ended: false })
+    response.map(|body| BacklogTrackedBody { body, connection, has_ended: false })
 }
 
-pub(super) struct Tracked {
+pub(super) struct BacklogTrackedBody {
     body: Body,
     connection: Option<BudgetConnection>,
     has_ended: bool,
 }
 
-pub(super) enum Piece {
+pub(super) enum BodyChunk {
     Plain(Bytes),
     Tracked(UnsentChunk),
 }
 
-impl hyper::body::Body for Tracked {
-    type Data = Piece;
+impl hyper::body::Body for BacklogTrackedBody {
+    type Data = BodyChunk;
     type Error = axum::Error;
 
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Piece>, axum::Error>>> {
-        let Tracked { body, connection, has_ended } = &mut *self;
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<BodyChunk>, axum::Error>>> {
+        let BacklogTrackedBody { body, connection, has_ended } = &mut *self;
         if !*has_ended && let Some(frame) = ready!(Pin::new(body).poll_frame(cx)) {
             let piece = |bytes| match connection {
-                Some(connection) => Piece::Tracked(UnsentChunk::new(connection, bytes)),
-                None => Piece::Plain(bytes),
+                Some(connection) => BodyChunk::Tracked(UnsentChunk::new(connection, bytes)),
+                None => BodyChunk::Plain(bytes),
             };
             return Poll::Ready(Some(frame.map(|frame| frame.map_data(piece))));
         }
@@ -92,22 +95,22 @@ impl hyper::body::Body for Tracked {
     }
 }
 
-impl Buf for Piece {
+impl Buf for BodyChunk {
     fn remaining(&self) -> usize {
         self.chunk().len()
     }
 
     fn chunk(&self) -> &[u8] {
         match self {
-            Piece::Plain(bytes) => bytes,
-            Piece::Tracked(unsent) => unsent.chunk(),
+            BodyChunk::Plain(bytes) => bytes,
+            BodyChunk::Tracked(unsent) => unsent.chunk(),
         }
     }
 
     fn advance(&mut self, sent: usize) {
         match self {
-            Piece::Plain(bytes) => bytes.advance(sent),
-            Piece::Tracked(unsent) => unsent.advance(sent),
+            BodyChunk::Plain(bytes) => bytes.advance(sent),
+            BodyChunk::Tracked(unsent) => unsent.advance(sent),
         }
     }
 }

@@ -13,17 +13,17 @@ use uuid::Uuid;
 use super::Forwarder;
 
 #[derive(Default)]
-pub(super) struct Generation(watch::Sender<Seen>);
+pub(super) struct CacheGeneration(watch::Sender<ObservedGeneration>);
 
 #[derive(Default)]
-struct Seen {
+struct ObservedGeneration {
     number: u64,
     cluster: Option<Uuid>,
     /// The highest epoch of that cluster. A server that lags still has a lower one.
     epoch: Option<u64>,
 }
 
-impl Generation {
+impl CacheGeneration {
     /// Notes the cluster that this node belongs to.
     pub fn observe_cluster(&self, cluster: Option<Uuid>) {
         self.0.send_if_modified(|seen| {
@@ -32,7 +32,7 @@ impl Generation {
             }
             let replaced = seen.cluster.is_some();
             probe!(replaced, "another cluster ends the generation of an agent's caches");
-            *seen = Seen { number: seen.number + u64::from(replaced), cluster, epoch: None };
+            *seen = ObservedGeneration { number: seen.number + u64::from(replaced), cluster, epoch: None };
             replaced
         });
     }
@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     fn only_a_higher_epoch_or_another_cluster_is_a_change() {
-        let (generation, [old, new]) = (Generation::default(), [1, 2].map(|id| Some(Uuid::from_u128(id))));
+        let (generation, [old, new]) = (CacheGeneration::default(), [1, 2].map(|id| Some(Uuid::from_u128(id))));
         for (own, probed, epoch, number, reason) in [
             (old, old, 50, 0, "the first cluster and its first epoch"),
             (old, old, 70, 1, "a restore"),

@@ -17,7 +17,7 @@ use http_body_util::{BodyExt, Limited};
 use quorate_base::probe;
 use tokio::sync::watch;
 
-use super::{AGENT, ITSELF, Inner, Server, Servers};
+use super::{AGENT, ForwarderInner, ITSELF, ServerEndpoint, ServerListSource};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::rpc::client::ping_now;
@@ -38,7 +38,7 @@ const TIME: HeaderName = HeaderName::from_static("x-quorate-time");
 
 /// What the last probe of a server has shown. The best comes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Status {
+pub(super) enum ServerProbeStatus {
     Healthy,
     /// It responds, but hears no leader or lags behind it.
     Leaderless,
@@ -51,9 +51,9 @@ pub(super) enum Status {
 
 /// When the last probe was sent that found one server healthy.
 #[derive(Default)]
-pub(super) struct Confirmed(Mutex<Option<Instant>>);
+pub(super) struct LastHealthyProbe(Mutex<Option<Instant>>);
 
-impl Confirmed {
+impl LastHealthyProbe {
     pub fn is_after(&self, moment: Instant) -> bool {
         *self.0.locked() > Some(moment)
     }
@@ -61,10 +61,10 @@ impl Confirmed {
 
 /// The health of the servers, as this agent sees it.
 #[derive(Default)]
-pub(super) struct Health {
-    statuses: watch::Sender<BTreeMap<Server, Status>>,
+pub(super) struct ServerProber {
+    statuses: watch::Sender<BTreeMap<ServerEndpoint, ServerProbeStatus>>,
     /// Each open request holds a clone of its server's pointer.
-    used: Mutex<BTreeMap<Server, Arc<Confirmed>>>,
+    used: Mutex<BTreeMap<ServerEndpoint, Arc<LastHealthyProbe>>>,
     /// When the last probe was sent that found a healthy server, or else the first probe.
     healthy: Mutex<Option<Instant>>,
     /// When a probe last got a response.
@@ -73,20 +73,20 @@ pub(super) struct Health {
     recovered: watch::Sender<Instant>,
 }
 
-impl Health {
-    pub fn status(&self, server: Server) -> Status {
-        self.statuses.borrow().get(&server).copied().unwrap_or(Status::Unprobed)
+impl ServerProber {
+    pub fn status(&self, server: ServerEndpoint) -> ServerProbeStatus {
+        self.statuses.borrow().get(&server).copied().unwrap_or(ServerProbeStatus::Unprobed)
     }
 
     /// Whether any server has this status.
-    pub fn has(&self, status: Status) -> bool {
+    pub fn has(&self, status: ServerProbeStatus) -> bool {
         self.statuses.borrow().values().any(|own| *own == status)
     }
 
     /// Whether probes have shown that `other` responds, and is better than `server`.
-    pub fn prefers(&self, other: Server, server: Server) -> bool {
+    pub fn prefers(&self, other: ServerEndpoint, server: ServerEndpoint) -> bool {
         let (other, server) = (self.status(other), self.status(server));
-        other < Status::Unprobed && server != Status::Unprobed && other < server
+        other < ServerProbeStatus::Unprobed && server != ServerProbeStatus::Unprobed && other < server
     }
 
     /// Since when no probe has found a server with a leader. `None` if one has recently.
@@ -103,7 +103,11 @@ impl Health {
     /// Waits until no server counts as healthy.
     pub async fn none_healthy(&self) {
         // The sender outlives this future.
-        let _ = self.statuses.subscribe().wait_for(|all| all.values().all(|status| *status != Status::Healthy)).await;
+        let _ = self
+            .statuses
+            .subscribe()
+            .wait_for(|all| all.values().all(|status| *status != ServerProbeStatus::Healthy))
+            .await;
     }
 
     /// Whether an outage, or a pause of this process, has ended after this moment.
@@ -111,7 +115,7 @@ impl Health {
         *self.recovered.borrow() > moment
     }
 
-    /// Waits until [`Health::has_recovered_since`].
+    /// Waits until [`ServerProber::has_recovered_since`].
     pub async fn recovered_since(&self, moment: Instant) {
         // The sender outlives this future.
         let _ = self.recovered.subscribe().wait_for(|recovered| *recovered > moment).await;
@@ -127,11 +131,11 @@ impl Health {
     }
 
     /// Has a server probed until the result is dropped, also when new requests go elsewhere.
-    pub fn track(&self, server: Server) -> Arc<Confirmed> {
+    pub fn track(&self, server: ServerEndpoint) -> Arc<LastHealthyProbe> {
         self.used.locked().entry(server).or_default().clone()
     }
 
-    fn set(&self, server: Server, status: Status) {
+    fn set(&self, server: ServerEndpoint, status: ServerProbeStatus) {
         if self.statuses.send_if_modified(|all| all.insert(server, status) != Some(status)) {
             tracing::debug!(server = %server.0, ?status, "probed a server");
         }
@@ -139,16 +143,16 @@ impl Health {
 
     /// The servers to probe: those with open requests, and the known ones up to the first that may be healthy. Usually
     /// that is one server. The results of all others are forgotten.
-    fn select(&self, known: Vec<Server>) -> BTreeSet<Server> {
+    fn select(&self, known: Vec<ServerEndpoint>) -> BTreeSet<ServerEndpoint> {
         let mut used = self.used.locked();
         used.retain(|_, requests| Arc::strong_count(requests) > 1);
-        let mut selected: BTreeSet<Server> = used.keys().copied().collect();
+        let mut selected: BTreeSet<ServerEndpoint> = used.keys().copied().collect();
         for (rank, server) in known.into_iter().enumerate() {
             selected.insert(server);
             // Once the first choice has failed, all others are probed together: several may be behind the same cut.
             match self.status(server) {
-                Status::Healthy => break,
-                Status::Unprobed if rank == 0 => break,
+                ServerProbeStatus::Healthy => break,
+                ServerProbeStatus::Unprobed if rank == 0 => break,
                 _ => {}
             }
         }
@@ -161,11 +165,11 @@ impl Health {
 }
 
 /// Probes servers until it is dropped. Each server has at most one open probe.
-pub(super) async fn monitor(inner: Opaque<Inner>) {
+pub(super) async fn monitor(inner: Opaque<ForwarderInner>) {
     let (inner, mut members) = (&*inner, inner.members.clone());
     let (mut probes, mut probed) = (FuturesUnordered::new(), BTreeSet::new());
     // A server decides by its probes before it sends a request: whether to relay (R9), and whether a datacenter is down (D2).
-    let may_idle = inner.remote.is_none() && matches!(members, Servers::Gossip(_));
+    let may_idle = inner.remote.is_none() && matches!(members, ServerListSource::Gossip(_));
     loop {
         let changed = inner.health.changed();
         inner.generation.observe_cluster(inner.identity.cluster());
@@ -182,7 +186,7 @@ pub(super) async fn monitor(inner: Opaque<Inner>) {
                 probe(inner, server).await;
                 interval.await;
                 if may_idle
-                    && inner.health.status(server) == Status::Healthy
+                    && inner.health.status(server) == ServerProbeStatus::Healthy
                     && inner.demand.idle_until(&inner.world, begun + limits::IDLE_PROBE_INTERVAL).await
                 {
                     // With the next probe, so that the server wakes up once for both connections.
@@ -205,30 +209,32 @@ pub(super) async fn monitor(inner: Opaque<Inner>) {
 }
 
 /// An idle agent keeps no connection to a server that it has used earlier, because each costs both sides pings.
-fn close_unprobed(inner: &Inner) {
-    let is_unprobed = |server: &Server| inner.health.status(*server) == Status::Unprobed;
+fn close_unprobed(inner: &ForwarderInner) {
+    let is_unprobed = |server: &ServerEndpoint| inner.health.status(*server) == ServerProbeStatus::Unprobed;
     inner.links.locked().retain(|server, _| !is_unprobed(server));
     for (address, id) in inner.known().into_iter().filter(is_unprobed) {
         forget_peer(&inner.pool, address, Some(id));
     }
 }
 
-async fn probe(inner: &Inner, server: Server) {
+async fn probe(inner: &ForwarderInner, server: ServerEndpoint) {
     let (world, health) = (&inner.world, &inner.health);
     let begun = world.clock.now();
     // A late probe goes on, because it may be opening the connection that requests wait for.
     let mut exchange = pin!(exchange(inner, server));
-    for (timeout, late) in
-        [(limits::SERVER_SLOW, Status::Slow), (limits::SERVER_DOWN, Status::Down), (limits::RPC_SILENCE, Status::Down)]
-    {
+    for (timeout, late) in [
+        (limits::SERVER_SLOW, ServerProbeStatus::Slow),
+        (limits::SERVER_DOWN, ServerProbeStatus::Down),
+        (limits::RPC_SILENCE, ServerProbeStatus::Down),
+    ] {
         match world.timeout((begun + timeout).since(world.clock.now()), &mut exchange).await {
-            Some(status) => return health.set(server, status.unwrap_or(Status::Down)),
+            Some(status) => return health.set(server, status.unwrap_or(ServerProbeStatus::Down)),
             None => health.set(server, late.max(health.status(server))),
         }
     }
 }
 
-async fn exchange(inner: &Inner, server: Server) -> Option<Status> {
+async fn exchange(inner: &ForwarderInner, server: ServerEndpoint) -> Option<ServerProbeStatus> {
     let (sent, cluster) = (inner.world.clock.now(), inner.identity.cluster());
     inner.health.healthy.locked().get_or_insert(sent);
     let mut request = Request::get(PROBE).header(ITSELF, "true").header(AGENT, &inner.name).body(Body::empty()).ok()?;
@@ -240,7 +246,7 @@ async fn exchange(inner: &Inner, server: Server) -> Option<Status> {
     *inner.health.responded.locked() = Some(inner.world.clock.now());
     if !head.status.is_success() || leader.trim_ascii() == b"\"\"" {
         probe!("a forwarder finds a server without a leader");
-        return Some(Status::Leaderless);
+        return Some(ServerProbeStatus::Leaderless);
     }
     if let Some(confirmed) = inner.health.used.locked().get(&server) {
         *confirmed.0.locked() = Some(sent);
@@ -262,7 +268,7 @@ async fn exchange(inner: &Inner, server: Server) -> Option<Status> {
         inner.health.recovered.send_replace(now);
     }
     *healthy = healthy.max(Some(sent));
-    Some(Status::Healthy)
+    Some(ServerProbeStatus::Healthy)
 }
 
 /// On a server: the response to a request that is a probe. Probes stay out of the metrics and the audit log.

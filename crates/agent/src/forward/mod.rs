@@ -5,12 +5,12 @@
 //! same way, also if they wait or never end. One connection to each server carries all requests, and another one all
 //! calls. [`Forwarder`] chooses a server, and another one if that fails or is cut off (`health.rs`, `attempts.rs`). Any
 //! server takes any request, so it never looks for the leader. Of a request, this module only knows whether it may be
-//! repeated (`repetition.rs`): a call has that in its row of the table, and an HTTP request in its method and path.
+//! repeated (`retry_state.rs`): a call has that in its row of the table, and an HTTP request in its method and path.
 //!
-//! Start with [`Forwarder::send`] and [`Forwarder::invoke`], and on the server with [`Streams::serve`].
+//! Start with [`Forwarder::send`] and [`Forwarder::invoke`], and on the server with [`AgentStreams::serve`].
 //! [`SharedQueries`] combines equal blocking queries of a host. [`ResponseCache`] caches responses for clients that
-//! allow it. Blocking queries share their polls through `line.rs` and `queries.rs`, and `outage.rs` ends them if no
-//! server serves. Every cache of an agent ends with its generation (`generation.rs`). An agent uses no servers that
+//! allow it. Blocking queries share their polls through `poll_group.rs` and `queries.rs`, and `outage.rs` ends them if
+//! no server serves. Every cache of an agent ends with its generation (`generation.rs`). An agent uses no servers that
 //! lack what it has seen (`witness.rs`).
 
 mod attempts;
@@ -20,20 +20,20 @@ mod demand;
 mod evictable;
 mod generation;
 mod health;
-pub mod line;
+mod history_point;
 mod outage;
 mod pipe;
+pub mod poll_group;
 pub mod queries;
 mod read_key;
 mod relay;
 mod remote;
-mod repetition;
 mod request_ids;
 mod retry;
+mod retry_state;
 mod shared_queries;
 mod streams;
 mod suspects;
-mod testimony;
 #[cfg(test)]
 mod tests;
 pub mod witness;
@@ -68,25 +68,25 @@ use crate::store::Store;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{CallFault, FaultPoint, Instant, Task, World};
 
-use demand::Demand;
-use generation::Generation;
-use health::{Health, Status};
+use demand::RequestActivity;
+use generation::CacheGeneration;
+use health::{ServerProbeStatus, ServerProber};
 use outage::OutageWatch;
-use remote::Remote;
-use repetition::Outcome;
+use remote::RemoteDatacenterQueue;
 use request_ids::{OpenWrite, RequestIds};
-use retry::Rule;
-use suspects::Risk;
-use witness::Witness;
+use retry::RetryRule;
+use retry_state::AttemptOutcome;
+use suspects::RequestRisk;
+use witness::RollbackWitness;
 
-pub use cache::{Age, ResponseCache};
+pub use cache::{CacheAgeLimits, ResponseCache};
 pub use health::probe_response;
+pub use history_point::judged;
 pub use read_key::with as with_parameters;
-pub use relay::{RELAYED, Relay};
-pub use retry::Retry;
+pub use relay::{LaggingServerRelay, RELAYED};
+pub use retry::RetryPolicy;
 pub use shared_queries::SharedQueries;
-pub use streams::Streams;
-pub use testimony::judged;
+pub use streams::AgentStreams;
 
 /// The kind of call that a forwarded request is for [`crate::world::Entropy::call_fault`].
 const FORWARDED_REQUEST: u8 = u8::MAX;
@@ -113,80 +113,80 @@ pub struct OtherDatacenter;
 /// The way to the servers. Cloning it returns another handle.
 #[derive(Clone)]
 pub struct Forwarder {
-    inner: Opaque<Inner>,
-    _monitor: Arc<Monitor>,
+    inner: Opaque<ForwarderInner>,
+    _monitor: Arc<ServerMonitorTask>,
     /// Whether the requests of this handle leave the agent idle (`demand.rs`).
     is_background: bool,
 }
 
 /// The task that probes the servers, and stores what the agent has witnessed. It ends with the last [`Forwarder`].
-struct Monitor(Task<()>);
+struct ServerMonitorTask(Task<()>);
 
-impl Drop for Monitor {
+impl Drop for ServerMonitorTask {
     fn drop(&mut self) {
         self.0.abort();
     }
 }
 
 /// The address and the id of a server.
-type Server = (SocketAddr, Uuid);
+type ServerEndpoint = (SocketAddr, Uuid);
 
 /// Who knows the servers.
 #[derive(Clone)]
-enum Servers {
+enum ServerListSource {
     Gossip(watch::Receiver<GossipMembers>),
     /// This node is one of them, and needs the others only while it lags.
     Raft(Store),
 }
 
-impl Servers {
-    fn list(&self) -> Vec<Server> {
+impl ServerListSource {
+    fn list(&self) -> Vec<ServerEndpoint> {
         match self {
-            Servers::Gossip(members) => {
+            ServerListSource::Gossip(members) => {
                 let members = members.borrow().clone();
                 members.iter().filter_map(|member| member.server().map(|address| (address, member.id))).collect()
             }
-            Servers::Raft(store) => store.raft().other_servers(),
+            ServerListSource::Raft(store) => store.raft().other_servers(),
         }
     }
 
     fn are_needed(&self) -> bool {
         match self {
-            Servers::Gossip(_) => true,
-            Servers::Raft(store) => store.raft().lag().is_some(),
+            ServerListSource::Gossip(_) => true,
+            ServerListSource::Raft(store) => store.raft().lag().is_some(),
         }
     }
 
     /// Waits until the list or the need may have changed.
     async fn changed(&mut self, world: &World) {
         match self {
-            Servers::Gossip(members) => {
+            ServerListSource::Gossip(members) => {
                 if members.changed().await.is_err() {
                     std::future::pending().await
                 }
             }
-            Servers::Raft(_) => world.sleep(limits::RELAY_POLL).await,
+            ServerListSource::Raft(_) => world.sleep(limits::RELAY_POLL).await,
         }
     }
 }
 
-struct Inner {
+struct ForwarderInner {
     world: World,
     identity: rpc::RpcIdentity,
     node: String,
     /// The name of the node, as a header can carry it.
     name: HeaderValue,
     pool: RpcClientPool,
-    members: Servers,
-    links: Mutex<BTreeMap<Server, Link>>,
-    health: Health,
-    demand: Demand,
-    generation: Generation,
+    members: ServerListSource,
+    links: Mutex<BTreeMap<ServerEndpoint, ServerConnectionSlot>>,
+    health: ServerProber,
+    demand: RequestActivity,
+    generation: CacheGeneration,
     request_ids: RequestIds,
     /// `None` for the servers of this datacenter.
-    remote: Option<Remote>,
+    remote: Option<RemoteDatacenterQueue>,
     /// `None` on a server.
-    witness: Option<Witness>,
+    witness: Option<RollbackWitness>,
     /// The requests so far, and those that no server has done.
     requests: std::sync::atomic::AtomicU64,
     failures: std::sync::atomic::AtomicU64,
@@ -194,35 +194,35 @@ struct Inner {
 
 /// The connection to a server, if there is one, and the value of [`PeerAuthenticator::shown`](rpc::Guard::shown) when
 /// it was opened.
-type Link = Arc<AsyncMutex<Option<(u64, SendRequest<Body>)>>>;
+type ServerConnectionSlot = Arc<AsyncMutex<Option<(u64, SendRequest<Body>)>>>;
 
 /// Where a node finds the cluster's data.
 #[derive(Clone)]
-pub enum Data {
+pub enum DataLocation {
     /// On this node, which is a server.
     Local(Store),
     /// On the servers. This node is a client agent.
     Elsewhere(Forwarder),
 }
 
-pub enum Content {
+pub enum ForwardedBody {
     /// The whole body, so that it can be sent again to another server.
     Whole(Bytes),
     /// A body that is still arriving, and can be sent only once.
     Once(Body),
 }
 
-impl Content {
+impl ForwardedBody {
     /// An empty body, for reads.
-    pub fn nothing() -> Content {
-        Content::Whole(Bytes::new())
+    pub fn nothing() -> ForwardedBody {
+        ForwardedBody::Whole(Bytes::new())
     }
 
     /// One copy of the request.
     fn request(&mut self, head: &Parts) -> Request<Body> {
         let mut request = Request::new(match self {
-            Content::Whole(bytes) => Body::from(bytes.clone()),
-            Content::Once(body) => std::mem::take(body),
+            ForwardedBody::Whole(bytes) => Body::from(bytes.clone()),
+            ForwardedBody::Once(body) => std::mem::take(body),
         });
         (*request.method_mut(), *request.uri_mut()) = (head.method.clone(), head.uri.clone());
         *request.headers_mut() = head.headers.clone();
@@ -231,7 +231,7 @@ impl Content {
 }
 
 /// Why a request has no response.
-struct Lost {
+struct ForwardFailure {
     reason: String,
     /// Whether it is certain that nothing was done.
     undone: bool,
@@ -239,19 +239,25 @@ struct Lost {
 
 impl Forwarder {
     /// Creates the way from this node to the servers among the members.
-    pub fn new(world: &World, identity: &rpc::RpcIdentity, name: &str, gossip: &Gossip, witness: Witness) -> Forwarder {
-        Forwarder::start(world, identity, name, Servers::Gossip(gossip.follow()), None, Some(witness))
+    pub fn new(
+        world: &World,
+        identity: &rpc::RpcIdentity,
+        name: &str,
+        gossip: &Gossip,
+        witness: RollbackWitness,
+    ) -> Forwarder {
+        Forwarder::start(world, identity, name, ServerListSource::Gossip(gossip.follow()), None, Some(witness))
     }
 
     fn start(
         world: &World,
         identity: &rpc::RpcIdentity,
         name: &str,
-        members: Servers,
-        remote: Option<Remote>,
-        witness: Option<Witness>,
+        members: ServerListSource,
+        remote: Option<RemoteDatacenterQueue>,
+        witness: Option<RollbackWitness>,
     ) -> Forwarder {
-        let inner = Opaque::new(Inner {
+        let inner = Opaque::new(ForwarderInner {
             world: world.clone(),
             identity: identity.clone(),
             node: name.into(),
@@ -259,9 +265,9 @@ impl Forwarder {
             pool: RpcClientPool::new(world, identity),
             members,
             links: Mutex::default(),
-            health: Health::default(),
-            demand: Demand::default(),
-            generation: Generation::default(),
+            health: ServerProber::default(),
+            demand: RequestActivity::default(),
+            generation: CacheGeneration::default(),
             request_ids: RequestIds::default(),
             remote,
             witness,
@@ -274,7 +280,7 @@ impl Forwarder {
                 OptionFuture::from(background.witness.as_ref().map(|witness| witness.persist(&background.world)));
             join(health::monitor(background.clone()), persist).await;
         });
-        Forwarder { _monitor: Arc::new(Monitor(task)), inner, is_background: false }
+        Forwarder { _monitor: Arc::new(ServerMonitorTask(task)), inner, is_background: false }
     }
 
     /// Sends a request to a server and returns its response. Tries other servers if nothing was done, or if a second
@@ -284,32 +290,39 @@ impl Forwarder {
     ///
     /// # Errors
     /// [`Error::Retry`] if no server took the request. [`Error::Unknown`] if a server may have executed it.
-    pub async fn send(&self, mut head: Parts, mut content: Content) -> Result<Response<Body>> {
+    pub async fn send(&self, mut head: Parts, mut content: ForwardedBody) -> Result<Response<Body>> {
         let client = head.extensions.get::<crate::budget::BudgetClient>().copied();
         let _queued = self.inner.remote.as_ref().map(|remote| remote.reserve(client, &content)).transpose()?;
         head.headers.entry(AGENT).or_insert_with(|| self.inner.name.clone());
         let harmless = [Method::GET, Method::HEAD, Method::OPTIONS].contains(&head.method);
         let begun = self.inner.world.clock.now();
         let harmless = harmless || head.uri.path().starts_with("/v1/session/renew/");
-        let (inner, whole) = (&*self.inner, matches!(content, Content::Whole(_)));
+        let (inner, whole) = (&*self.inner, matches!(content, ForwardedBody::Whole(_)));
         let write = (whole && !harmless && request_ids::applies_to(&head)).then(|| inner.open_write()).flatten();
         head.headers.extend(write.as_ref().map(OpenWrite::header));
-        let risk = Risk::of(&head, &content);
-        let rule = Rule { harmless, has_id: write.is_some(), whole, risk, retry: Retry::UntilLeaderWait, begun };
+        let risk = RequestRisk::of(&head, &content);
+        let rule =
+            RetryRule { harmless, has_id: write.is_some(), whole, risk, retry: RetryPolicy::UntilLeaderWait, begun };
         let outage = OutageWatch::default();
         let attempt = |server| {
             inner.ask(server, content.request(&head), whole).map(|outcome| match outcome {
-                Ok(refusal) if refusal.headers().get(&ELSEWHERE) == Some(&ONCE) => Outcome::Unreachable(Ok(refusal)),
+                Ok(refusal) if refusal.headers().get(&ELSEWHERE) == Some(&ONCE) => {
+                    AttemptOutcome::Unreachable(Ok(refusal))
+                }
                 Ok(refusal) if refusal.headers().contains_key(&ELSEWHERE) => {
                     outage.note_refusal(inner.world.clock.now());
-                    Outcome::Elsewhere(Ok(refusal))
+                    AttemptOutcome::Elsewhere(Ok(refusal))
                 }
-                Ok(response) if harmless || response.status().is_success() => Outcome::Done(response),
-                Ok(response) if response.status() == StatusCode::GATEWAY_TIMEOUT => Outcome::Unknown(Ok(response)),
-                Ok(refusal) => Outcome::Refused(Ok(refusal)),
-                Err(Lost { reason, undone: true }) => Outcome::Elsewhere(Err(Error::Retry(reason))),
-                Err(Lost { reason, .. }) if harmless => Outcome::Interrupted(Error::Retry(reason)),
-                Err(Lost { reason, .. }) => Outcome::Lost(Error::Unknown(format!("{reason}; it may have been done"))),
+                Ok(response) if harmless || response.status().is_success() => AttemptOutcome::Done(response),
+                Ok(response) if response.status() == StatusCode::GATEWAY_TIMEOUT => {
+                    AttemptOutcome::Unknown(Ok(response))
+                }
+                Ok(refusal) => AttemptOutcome::Refused(Ok(refusal)),
+                Err(ForwardFailure { reason, undone: true }) => AttemptOutcome::Elsewhere(Err(Error::Retry(reason))),
+                Err(ForwardFailure { reason, .. }) if harmless => AttemptOutcome::Interrupted(Error::Retry(reason)),
+                Err(ForwardFailure { reason, .. }) => {
+                    AttemptOutcome::Lost(Error::Unknown(format!("{reason}; it may have been done")))
+                }
             })
         };
         let search = pin!(rule.run(self, attempt));
@@ -361,18 +374,18 @@ impl Forwarder {
 
     /// Whether no server is known, or none responds to probes.
     pub fn is_cut_off(&self) -> bool {
-        self.inner.known().into_iter().all(|server| self.inner.health.status(server) == Status::Down)
+        self.inner.known().into_iter().all(|server| self.inner.health.status(server) == ServerProbeStatus::Down)
     }
 }
 
-impl Inner {
+impl ForwarderInner {
     /// A request id for a write, if there is another server that a copy could go to.
     fn open_write(&self) -> Option<OpenWrite<'_>> {
         (self.known().len() > 1).then(|| self.request_ids.open(&self.world)).flatten()
     }
 
     /// The known servers, the healthiest first.
-    fn servers(&self) -> Vec<Server> {
+    fn servers(&self) -> Vec<ServerEndpoint> {
         let mut servers = self.known();
         servers.sort_by_cached_key(|server| self.health.status(*server));
         servers
@@ -380,7 +393,7 @@ impl Inner {
 
     /// The live servers in an order that depends on this node. So each server is the first choice for a part of the
     /// nodes, and remains it.
-    fn known(&self) -> Vec<Server> {
+    fn known(&self) -> Vec<ServerEndpoint> {
         let mut servers = self.members.list();
         let order = |id: &Uuid| XxHash3_128::oneshot(&[self.identity.node.into_bytes(), id.into_bytes()].concat());
         servers.sort_by_cached_key(|(_, id)| order(id));
@@ -388,7 +401,7 @@ impl Inner {
     }
 
     /// Waits until probes have found a better server.
-    async fn superseded(&self, server: Server) {
+    async fn superseded(&self, server: ServerEndpoint) {
         loop {
             self.health.changed().await;
             if self.servers().first().is_some_and(|best| self.health.prefers(*best, server)) {
@@ -398,16 +411,21 @@ impl Inner {
     }
 
     /// Sends one copy of a request. A `movable` one stops waiting for a connection when there is a better server.
-    async fn ask(&self, server: Server, mut request: Request<Body>, movable: bool) -> Result<Response<Body>, Lost> {
+    async fn ask(
+        &self,
+        server: ServerEndpoint,
+        mut request: Request<Body>,
+        movable: bool,
+    ) -> Result<Response<Body>, ForwardFailure> {
         let link = tokio::select! {
             biased;
             link = self.link(server) => link.map_err(|error| error.to_string()),
             () = self.superseded(server), if movable => Err(format!("{} was not asked: no connection yet", server.0)),
         };
-        let mut link = link.map_err(|reason| Lost { reason, undone: true })?;
+        let mut link = link.map_err(|reason| ForwardFailure { reason, undone: true })?;
         let world = &self.world;
         let fault = world.entropy.call_fault(FORWARDED_REQUEST);
-        let lost = |undone| Err(Lost { reason: format!("{} was lost before it answered", server.0), undone });
+        let lost = |undone| Err(ForwardFailure { reason: format!("{} was lost before it answered", server.0), undone });
         if fault == Some(CallFault::RequestLost) {
             return lost(true);
         }
@@ -423,7 +441,7 @@ impl Inner {
             Ok(reply) => Ok(reply.map(Body::new)),
             Err(mut error) => {
                 let undone = error.take_message().is_some() || was_not_read(error.error());
-                Err(Lost {
+                Err(ForwardFailure {
                     reason: format!("{} was lost before it answered: {}", server.0, error.into_error()),
                     undone,
                 })
@@ -435,7 +453,7 @@ impl Inner {
     fn testify(&self, request: &mut Request<Body>) {
         match &self.witness {
             Some(witness) => witness.testify(request.headers_mut()),
-            None => drop(request.headers_mut().remove(testimony::POINT)),
+            None => drop(request.headers_mut().remove(history_point::POINT)),
         }
     }
 
@@ -449,7 +467,7 @@ impl Inner {
     }
 
     /// The open connection to a server, or a new one.
-    async fn link(&self, server: Server) -> Result<SendRequest<Body>> {
+    async fn link(&self, server: ServerEndpoint) -> Result<SendRequest<Body>> {
         let link = {
             let mut links = self.links.locked();
             if links.len() >= limits::MAX_SERVERS {
@@ -465,7 +483,7 @@ impl Inner {
             return Ok(open.clone());
         }
         let (outgoing, incoming) = self.pool.get(server.0, Some(server.1)).stream(STREAM).await?;
-        let shaken = http2::Builder::new(Tasks(self.world.clone()))
+        let shaken = http2::Builder::new(HyperExecutor(self.world.clone()))
             .initial_stream_window_size(limits::CARRIED_WINDOW)
             .initial_connection_window_size(limits::CARRIED_CONNECTION_WINDOW)
             .handshake(TokioIo::new(pipe::pipe(incoming, outgoing)))
@@ -490,9 +508,9 @@ fn was_not_read(error: &hyper::Error) -> bool {
 
 /// Runs hyper's tasks in a world.
 #[derive(Clone)]
-pub struct Tasks(pub World);
+pub struct HyperExecutor(pub World);
 
-impl<F> Executor<F> for Tasks
+impl<F> Executor<F> for HyperExecutor
 where
     F: Future + Send + 'static,
     F::Output: Send + 'static,

@@ -12,8 +12,8 @@ use http::request::Parts;
 use quorate_base::probe;
 use tokio::sync::Notify;
 
-use super::health::Health;
-use super::{Inner, has_parameter};
+use super::health::ServerProber;
+use super::{ForwarderInner, has_parameter};
 use crate::api::NO_LEADER;
 use crate::error::Error;
 use crate::limits;
@@ -43,7 +43,7 @@ impl OutageWatch {
     }
 
     /// Waits until the read must fail.
-    pub async fn failure(&self, Inner { world, health, .. }: &Inner) -> Error {
+    pub async fn failure(&self, ForwarderInner { world, health, .. }: &ForwarderInner) -> Error {
         // It adds up pauses and reads no clock, so that a process that has stood still gets the time for new probes.
         let mut watched = Duration::ZERO;
         loop {
@@ -66,7 +66,7 @@ impl OutageWatch {
         }
     }
 
-    fn cause(&self, health: &Health, now: Instant) -> Option<&'static str> {
+    fn cause(&self, health: &ServerProber, now: Instant) -> Option<&'static str> {
         let since = health.leaderless_since(now)?;
         if health.is_silent(now) && now.since(since) >= limits::AGENT_CUT_OFF {
             Some("no server responds to this agent")

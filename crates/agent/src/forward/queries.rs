@@ -3,7 +3,8 @@
 //!
 //! A poll *covers* the queries that had arrived when it was sent, and only they may get its response (R7, A1). While no query
 //! is ready, the poll waits at the server. If it brings a change for queries that it does not cover, one *confirmation*
-//! serves them all: a poll that does not wait. A [`Source`] knows what is polled: a whole response, or the rows of a list.
+//! serves them all: a poll that does not wait. A [`PollSource`] knows what is polled: a whole response, or the rows of
+//! a list.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use crate::limits;
 use crate::world::Instant;
 
 /// What the queries wait for, and what the responses so far have said about it.
-pub trait Source {
+pub trait PollSource {
     type Query;
     /// What a poll sends besides its wait.
     type Request;
@@ -29,7 +30,8 @@ pub trait Source {
     fn confirmation_time(&self, query: &Self::Query) -> Option<Instant>;
 
     /// The request of a poll that covers these queries. Without a wait, it is a confirmation.
-    fn request(&mut self, queries: &Waiting<Self::Query>, wait: Option<Duration>, now: Instant) -> Self::Request;
+    fn request(&mut self, queries: &WaitingQueries<Self::Query>, wait: Option<Duration>, now: Instant)
+    -> Self::Request;
 
     fn remaining_wait(&self, query: &Self::Query, now: Instant) -> Duration {
         let (arrived, wait) = self.wait(query);
@@ -38,18 +40,18 @@ pub trait Source {
 }
 
 /// Queries by their ids, which are in the order of arrival.
-pub type Waiting<Q> = BTreeMap<u64, Q>;
+pub type WaitingQueries<Q> = BTreeMap<u64, Q>;
 
-pub struct Queries<S: Source> {
+pub struct PollScheduler<S: PollSource> {
     pub source: S,
-    waiting: Waiting<S::Query>,
+    waiting: WaitingQueries<S::Query>,
     last_id: u64,
     /// When a query needs a new poll, because no open one covers it.
     alarm: Option<Instant>,
 }
 
 #[derive(Default)]
-pub struct Poll<R> {
+pub struct PlannedPoll<R> {
     pub request: R,
     /// `None` for a confirmation.
     pub wait: Option<Duration>,
@@ -57,9 +59,9 @@ pub struct Poll<R> {
     covers: u64,
 }
 
-impl<S: Source> Queries<S> {
+impl<S: PollSource> PollScheduler<S> {
     pub fn new(source: S) -> Self {
-        Queries { source, waiting: Waiting::new(), last_id: 0, alarm: None }
+        PollScheduler { source, waiting: WaitingQueries::new(), last_id: 0, alarm: None }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -85,7 +87,7 @@ impl<S: Source> Queries<S> {
     }
 
     /// The poll to send now. `None` if there is no query, or none is needed before the alarm.
-    pub(super) fn next_poll(&mut self, now: Instant) -> Option<Poll<S::Request>> {
+    pub(super) fn next_poll(&mut self, now: Instant) -> Option<PlannedPoll<S::Request>> {
         let deadline = self.waiting.values().map(|query| self.deadline(query)).min()?;
         let confirmation = self.waiting.values().filter_map(|query| self.source.confirmation_time(query)).min();
         self.alarm = confirmation.map(|time| time.min(deadline)).filter(|time| *time > now);
@@ -95,11 +97,15 @@ impl<S: Source> Queries<S> {
         // The server adds its jitter.
         let wait = deadline.since(now) * limits::WAIT_JITTER_FRACTION / (limits::WAIT_JITTER_FRACTION + 1);
         let wait = Some(wait).filter(|wait| confirmation.is_none() && !wait.is_zero());
-        Some(Poll { request: self.source.request(&self.waiting, wait, now), wait, covers: self.last_id })
+        Some(PlannedPoll { request: self.source.request(&self.waiting, wait, now), wait, covers: self.last_id })
     }
 
     /// Shows each query to `decide`, with whether the poll covers it. The queries that it returns go on waiting.
-    pub fn settle<R>(&mut self, poll: &Poll<R>, mut decide: impl FnMut(&mut S, S::Query, bool) -> Option<S::Query>) {
+    pub fn settle<R>(
+        &mut self,
+        poll: &PlannedPoll<R>,
+        mut decide: impl FnMut(&mut S, S::Query, bool) -> Option<S::Query>,
+    ) {
         for (id, query) in std::mem::take(&mut self.waiting) {
             if let Some(query) = decide(&mut self.source, query, id <= poll.covers) {
                 self.waiting.insert(id, query);
@@ -126,7 +132,7 @@ mod tests {
     /// A query is the second of its arrival, and that of the confirmation that it needs. Each waits 16 s.
     struct Seconds;
 
-    impl Source for Seconds {
+    impl PollSource for Seconds {
         type Query = (u64, Option<u64>);
         type Request = ();
 
@@ -138,7 +144,7 @@ mod tests {
             query.1.map(at)
         }
 
-        fn request(&mut self, _: &Waiting<Self::Query>, _: Option<Duration>, _: Instant) {}
+        fn request(&mut self, _: &WaitingQueries<Self::Query>, _: Option<Duration>, _: Instant) {}
     }
 
     fn at(second: u64) -> Instant {
@@ -147,7 +153,7 @@ mod tests {
 
     #[test]
     fn a_poll_covers_only_the_queries_that_came_before_it() {
-        let mut queries = Queries::new(Seconds);
+        let mut queries = PollScheduler::new(Seconds);
         queries.add((0, None));
         let poll = queries.next_poll(at(0)).unwrap();
         assert_eq!((poll.wait, queries.alarm()), (Some(Duration::from_secs(16)), None));
@@ -165,7 +171,7 @@ mod tests {
     #[test]
     fn a_confirmation_comes_at_its_time_or_at_the_first_deadline() {
         for (confirmation, expected) in [(3, 3), (60, 17)] {
-            let mut queries = Queries::new(Seconds);
+            let mut queries = PollScheduler::new(Seconds);
             queries.add((0, None));
             queries.add((1, Some(confirmation)));
             assert!(queries.next_poll(at(1)).is_none());

@@ -2,15 +2,15 @@
 //!
 //! A server with a full disk, a slow link, or no link to the leader cannot serve its clients itself. So it acts
 //! as a client agent of the other servers until it has caught up. It probes them only while it lags. If none of them is
-//! better off, it responds itself. All protocols of a node share one [`Relay`].
+//! better off, it responds itself. All protocols of a node share one [`LaggingServerRelay`].
 
 use http::request::Parts;
 use http::{HeaderMap, HeaderName};
 use quorate_base::probe;
 
-use super::health::Status;
+use super::health::ServerProbeStatus;
 use super::read_key::with_wait;
-use super::{Forwarder, Servers};
+use super::{Forwarder, ServerListSource};
 use crate::raft::LagReason;
 use crate::store::Store;
 use crate::world::{Instant, World};
@@ -18,32 +18,32 @@ use crate::world::{Instant, World};
 /// The header of a request that a server has relayed. No request is relayed twice.
 pub const RELAYED: HeaderName = HeaderName::from_static("x-quorate-relayed");
 
-pub struct Relay {
+pub struct LaggingServerRelay {
     store: Store,
     forwarder: Forwarder,
 }
 
-impl Relay {
-    pub fn new(world: &World, store: &Store) -> Relay {
+impl LaggingServerRelay {
+    pub fn new(world: &World, store: &Store) -> LaggingServerRelay {
         let (identity, name) = (store.raft().rpc_identity(), &store.identity().name);
-        Relay {
+        LaggingServerRelay {
             store: store.clone(),
-            forwarder: Forwarder::start(world, identity, name, Servers::Raft(store.clone()), None, None),
+            forwarder: Forwarder::start(world, identity, name, ServerListSource::Raft(store.clone()), None, None),
         }
     }
 
     /// The forwarder, if this server has a lag that `matters`, and another server is current.
     pub(crate) fn diversion(&self, matters: fn(LagReason) -> bool) -> Option<&Forwarder> {
-        let has_better = self.forwarder.inner.health.has(Status::Healthy);
+        let has_better = self.forwarder.inner.health.has(ServerProbeStatus::Healthy);
         (has_better && self.store.raft().lag().is_some_and(matters)).then_some(&self.forwarder)
     }
 
-    /// Waits until there is a [`Relay::diversion`].
+    /// Waits until there is a [`LaggingServerRelay::diversion`].
     pub(crate) async fn diverted(&self, matters: fn(LagReason) -> bool) {
         loop {
             self.store.raft().wait_for_lag(|lag| lag.is_some_and(matters)).await;
             let changed = self.forwarder.inner.health.changed();
-            if self.forwarder.inner.health.has(Status::Healthy) {
+            if self.forwarder.inner.health.has(ServerProbeStatus::Healthy) {
                 return;
             }
             changed.await;

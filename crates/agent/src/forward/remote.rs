@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use quorate_base::probe;
 use quorate_base::probe::expensive_check;
 
-use super::health::Status;
-use super::witness::Witness;
-use super::{Content, Forwarder, Inner, Servers};
+use super::health::ServerProbeStatus;
+use super::witness::RollbackWitness;
+use super::{ForwardedBody, Forwarder, ForwarderInner, ServerListSource};
 use crate::budget::BudgetClient;
 use crate::error::{Error, Result};
 use crate::gossip::RemoteDatacenter;
@@ -19,41 +19,41 @@ use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{ProblemKind, World};
 use crate::{busy, limits};
 
-pub(super) struct Remote {
+pub(super) struct RemoteDatacenterQueue {
     datacenter: String,
-    queued: Mutex<Queued>,
+    queued: Mutex<QueuedBytes>,
     open: AtomicU64,
 }
 
 /// In bytes.
 #[derive(Default)]
-struct Queued {
+struct QueuedBytes {
     all: usize,
     /// `None` is this server itself.
     by_client: BTreeMap<Option<BudgetClient>, usize>,
 }
 
 /// The place of a request in the queue of its datacenter.
-pub(super) struct Reservation<'a> {
-    remote: &'a Remote,
+pub(super) struct QueueReservation<'a> {
+    remote: &'a RemoteDatacenterQueue,
     client: Option<BudgetClient>,
     bytes: usize,
 }
 
-impl Remote {
-    fn new(datacenter: &str) -> Remote {
-        Remote { datacenter: datacenter.into(), queued: Mutex::default(), open: AtomicU64::new(0) }
+impl RemoteDatacenterQueue {
+    fn new(datacenter: &str) -> RemoteDatacenterQueue {
+        RemoteDatacenterQueue { datacenter: datacenter.into(), queued: Mutex::default(), open: AtomicU64::new(0) }
     }
 
-    fn queued(&self) -> MutexGuard<'_, Queued> {
+    fn queued(&self) -> MutexGuard<'_, QueuedBytes> {
         self.queued.locked()
     }
 
     /// A client may take three quarters of what the others have left.
-    pub fn reserve(&self, client: Option<BudgetClient>, content: &Content) -> Result<Reservation<'_>> {
+    pub fn reserve(&self, client: Option<BudgetClient>, content: &ForwardedBody) -> Result<QueueReservation<'_>> {
         let body = match content {
-            Content::Whole(bytes) => bytes.len(),
-            Content::Once(_) => limits::CARRIED_WINDOW as usize,
+            ForwardedBody::Whole(bytes) => bytes.len(),
+            ForwardedBody::Once(_) => limits::CARRIED_WINDOW as usize,
         };
         let (bytes, mut queued) = (body + limits::WAN_REQUEST_BYTES as usize, self.queued());
         let own = queued.by_client.get(&client).copied().unwrap_or(0);
@@ -68,11 +68,11 @@ impl Remote {
         expensive_check(|| {
             debug_assert_eq!(queued.all, queued.by_client.values().sum::<usize>(), "the queue is miscounted");
         });
-        Ok(Reservation { remote: self, client, bytes })
+        Ok(QueueReservation { remote: self, client, bytes })
     }
 }
 
-impl Drop for Reservation<'_> {
+impl Drop for QueueReservation<'_> {
     fn drop(&mut self) {
         self.remote.open.fetch_sub(1, Ordering::Relaxed);
         let mut queued = self.remote.queued();
@@ -87,11 +87,11 @@ impl Drop for Reservation<'_> {
     }
 }
 
-impl Inner {
+impl ForwarderInner {
     /// The error for requests to a datacenter that is known to be down.
     pub(super) fn unreachable(&self) -> Option<Error> {
         let name = &self.remote.as_ref()?.datacenter;
-        let down = self.known().into_iter().all(|server| self.health.status(server) == Status::Down);
+        let down = self.known().into_iter().all(|server| self.health.status(server) == ServerProbeStatus::Down);
         down.then(|| {
             probe!("a request for an unreachable datacenter fails at once");
             let error = Error::Retry(format!(
@@ -107,20 +107,20 @@ impl Inner {
 impl Forwarder {
     /// Creates the way from this server, which has this name, to another datacenter.
     pub(crate) fn to_datacenter(world: &World, name: &str, datacenter: &RemoteDatacenter) -> Forwarder {
-        let remote = Remote::new(&datacenter.name);
+        let remote = RemoteDatacenterQueue::new(&datacenter.name);
         Forwarder::start(
             world,
             &datacenter.identity,
             name,
-            Servers::Gossip(datacenter.servers.clone()),
+            ServerListSource::Gossip(datacenter.servers.clone()),
             Some(remote),
-            Some(Witness::default()),
+            Some(RollbackWitness::default()),
         )
     }
 
     /// Whether it leads to the datacenter as gossip knows it now. One that has left and returned needs a new forwarder.
     pub(crate) fn leads_to(&self, datacenter: &RemoteDatacenter) -> bool {
-        matches!(&self.inner.members, Servers::Gossip(members) if members.same_channel(&datacenter.servers))
+        matches!(&self.inner.members, ServerListSource::Gossip(members) if members.same_channel(&datacenter.servers))
     }
 
     /// The number of HTTP requests that wait for the other datacenter.
@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn a_client_leaves_the_others_a_part_of_the_queue() {
-        let (remote, content) = (Remote::new("dc2"), Content::nothing());
+        let (remote, content) = (RemoteDatacenterQueue::new("dc2"), ForwardedBody::nothing());
         let fill = |token| {
             let client = Some(BudgetClient::Token(uuid::Uuid::from_u128(token)));
             Vec::from_iter(std::iter::from_fn(|| remote.reserve(client, &content).ok()))

@@ -32,16 +32,16 @@ const PATHS: [&str; 9] = [
 ];
 
 #[derive(Default)]
-pub(super) struct RequestIds(Mutex<Writer>);
+pub(super) struct RequestIds(Mutex<RequestIdWriter>);
 
 #[derive(Default)]
-struct Writer {
+struct RequestIdWriter {
     /// The number of entries from the last probe, and when that was sent.
     observed: Option<(u64, Instant)>,
-    incarnation: Option<Incarnation>,
+    incarnation: Option<WriterIncarnation>,
 }
 
-struct Incarnation {
+struct WriterIncarnation {
     id: Uuid,
     born: u64,
     begun: Instant,
@@ -72,7 +72,7 @@ impl OpenWrite<'_> {
 }
 
 impl RequestIds {
-    fn writer(&self) -> MutexGuard<'_, Writer> {
+    fn writer(&self) -> MutexGuard<'_, RequestIdWriter> {
         self.0.locked()
     }
 
@@ -95,7 +95,7 @@ impl RequestIds {
         let (born, _) = writer.observed.filter(|(_, at)| now.since(*at) <= limits::ENTRIES_MAX_AGE)?;
         // Replaced before the state can forget it, even if none of its writes has reached the log.
         writer.incarnation.take_if(|incarnation| now.since(incarnation.begun) >= limits::REQUEST_MEMORY / 2);
-        let new = || Incarnation { id: world.entropy.uuid(), born, begun: now, last: 0, open: BTreeSet::new() };
+        let new = || WriterIncarnation { id: world.entropy.uuid(), born, begun: now, last: 0, open: BTreeSet::new() };
         let own = writer.incarnation.get_or_insert_with(new);
         // A full state forgets early, and then refuses an old `born`. A newer one is safe while no write is open: it
         // comes with a watermark above all earlier writes.

@@ -1,24 +1,24 @@
 //! Sends the copies of a request to the servers, for HTTP and for calls.
 //!
-//! `repetition.rs` decides whether there is another copy, and `attempts.rs` where it goes. It goes to no further server if it
-//! may have stopped some (`suspects.rs`).
+//! `retry_state.rs` decides whether there is another copy, and `attempts.rs` where it goes. It goes to no further
+//! server if it may have stopped some (`suspects.rs`).
 
 use std::sync::atomic::Ordering::Relaxed;
 
 use futures_util::FutureExt;
 use quorate_base::probe;
 
-use super::attempts::Attempts;
-use super::repetition::{Action, Outcome, Repetition};
-use super::suspects::{Risk, Suspects};
-use super::{Forwarder, Inner, Server, Servers};
+use super::attempts::ServerAttempts;
+use super::retry_state::{AttemptOutcome, RetryAction, RetryState};
+use super::suspects::{RequestRisk, SuspectedServers};
+use super::{Forwarder, ForwarderInner, ServerEndpoint, ServerListSource};
 use crate::error::{Error, Result};
 use crate::world::Instant;
 use crate::{busy, limits};
 
 /// How long a request looks for a server that does it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Retry {
+pub enum RetryPolicy {
     /// Asks each server once, also after a refusal. For callers that have something else to try.
     EachServerOnce,
     /// Asks the servers again and again for [`limits::LEADER_WAIT`], until one does or refuses it.
@@ -26,22 +26,26 @@ pub enum Retry {
 }
 
 /// What the forwarder knows of a request.
-pub(super) struct Rule {
+pub(super) struct RetryRule {
     /// Whether a second copy does no harm, even without a request id.
     pub harmless: bool,
     pub has_id: bool,
     /// Whether there can be a second copy at all. A body that is still arriving has none.
     pub whole: bool,
-    pub risk: Risk,
-    pub retry: Retry,
+    pub risk: RequestRisk,
+    pub retry: RetryPolicy,
     pub begun: Instant,
 }
 
-impl Rule {
+impl RetryRule {
     /// Sends copies with `attempt` until the request has an outcome.
-    pub fn run<T, F>(&self, forwarder: &Forwarder, attempt: impl FnMut(Server) -> F) -> impl Future<Output = Result<T>>
+    pub fn run<T, F>(
+        &self,
+        forwarder: &Forwarder,
+        attempt: impl FnMut(ServerEndpoint) -> F,
+    ) -> impl Future<Output = Result<T>>
     where
-        F: Future<Output = Outcome<T>>,
+        F: Future<Output = AttemptOutcome<T>>,
     {
         let inner = &*forwarder.inner;
         inner.requests.fetch_add(1, Relaxed);
@@ -52,33 +56,33 @@ impl Rule {
         })
     }
 
-    async fn repeat<T, F>(&self, inner: &Inner, mut attempt: impl FnMut(Server) -> F) -> Result<T>
+    async fn repeat<T, F>(&self, inner: &ForwarderInner, mut attempt: impl FnMut(ServerEndpoint) -> F) -> Result<T>
     where
-        F: Future<Output = Outcome<T>>,
+        F: Future<Output = AttemptOutcome<T>>,
     {
-        let (mut repetition, mut suspects) = (Repetition::new(self), Suspects::new(self.risk));
-        let mut attempts = Attempts::new(inner, self.is_repeatable());
+        let (mut repetition, mut suspects) = (RetryState::new(self), SuspectedServers::new(self.risk));
+        let mut attempts = ServerAttempts::new(inner, self.is_repeatable());
         let mut action = repetition.begin_pass(inner.obstacle());
         loop {
             let ended = match action {
-                Action::Send => attempts.next(&suspects, &mut attempt).await,
-                Action::AwaitOpen => attempts.next_open().await,
-                Action::BeginPass { after_pause } => {
+                RetryAction::Send => attempts.next(&suspects, &mut attempt).await,
+                RetryAction::AwaitOpen => attempts.next_open().await,
+                RetryAction::BeginPass { after_pause } => {
                     if after_pause {
                         inner.world.sleep(limits::FORWARD_RETRY).await;
                     }
-                    attempts = Attempts::new(inner, self.is_repeatable());
+                    attempts = ServerAttempts::new(inner, self.is_repeatable());
                     action = repetition.begin_pass(inner.obstacle());
                     continue;
                 }
-                Action::Return(result) => return result,
-                Action::GiveUp(result) => return result.map_err(|error| explain(error, inner, &suspects)),
+                RetryAction::Return(result) => return result,
+                RetryAction::GiveUp(result) => return result.map_err(|error| explain(error, inner, &suspects)),
             };
             let now = inner.world.clock.now();
             action = match ended {
                 Some((copy, outcome)) => {
                     let has_waited = suspects.has_survived(&copy);
-                    if matches!(outcome, Outcome::Lost(_) | Outcome::Interrupted(_)) {
+                    if matches!(outcome, AttemptOutcome::Lost(_) | AttemptOutcome::Interrupted(_)) {
                         suspects.add(copy, now);
                     }
                     repetition.end_copy(outcome, has_waited, || inner.obstacle().is_some())
@@ -95,7 +99,7 @@ impl Rule {
 }
 
 /// Says so if a server was left out to protect it.
-fn explain(error: Error, inner: &Inner, suspects: &Suspects) -> Error {
+fn explain(error: Error, inner: &ForwarderInner, suspects: &SuspectedServers) -> Error {
     const WITHHELD: &str = "The request goes to no further server, because it may be what has stopped a server";
     if inner.known().into_iter().all(|server| suspects.allows(server, std::iter::empty(), &inner.health)) {
         return error;
@@ -103,7 +107,7 @@ fn explain(error: Error, inner: &Inner, suspects: &Suspects) -> Error {
     probe!("a request that may have stopped servers goes to no other");
     match (error, &inner.members) {
         // After `Retry`, an agent in front of this server would try the others itself.
-        (Error::Retry(reason), Servers::Raft(_)) => busy::relayed(format!("{reason}. {WITHHELD}")),
+        (Error::Retry(reason), ServerListSource::Raft(_)) => busy::relayed(format!("{reason}. {WITHHELD}")),
         (Error::Retry(reason), _) => Error::Retry(format!("{reason}. {WITHHELD}")),
         (Error::Unknown(reason), _) => Error::Unknown(format!("{reason}. {WITHHELD}")),
         (other, _) => other,

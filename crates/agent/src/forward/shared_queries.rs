@@ -1,8 +1,8 @@
 //! Combines equal blocking queries of a host.
 //!
 //! All instances of a service may wait for the same keys, and all proxies for the same backends. Equal queries form a
-//! [`Line`], whose polls fetch the whole response. So a server has only one waiting query for all of them, and a change costs
-//! two queries. Each client gets a response that was read after its query arrived.
+//! [`PollGroup`], whose polls fetch the whole response. So a server has only one waiting query for all of them, and a
+//! change costs two queries. Each client gets a response that was read after its query arrived.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,10 +16,10 @@ use http_body_util::{BodyExt, Limited};
 use quorate_base::probe;
 use tokio::sync::oneshot;
 
-use super::line::Line;
-use super::queries::{Poll, Source, Waiting};
+use super::poll_group::PollGroup;
+use super::queries::{PlannedPoll, PollSource, WaitingQueries};
 use super::read_key::{ReadKey, index_of, read_key, with_wait};
-use super::{Content, Forwarder};
+use super::{ForwardedBody, Forwarder};
 use crate::error::Result;
 use crate::limits;
 use crate::sync::{Mutex, MutexExt};
@@ -28,10 +28,10 @@ use crate::world::{FaultPoint, Instant};
 /// The waiting queries of this host.
 #[derive(Default)]
 pub struct SharedQueries {
-    lines: Arc<Lines>,
+    lines: Arc<PollGroups>,
 }
 
-type Lines = Mutex<BTreeMap<ReadKey, Arc<Line<WholeResponse>>>>;
+type PollGroups = Mutex<BTreeMap<ReadKey, Arc<PollGroup<WholeResponse>>>>;
 
 /// The source of equal queries. The index is a part of their key, so only a server can say whether it is outdated.
 struct WholeResponse {
@@ -40,7 +40,7 @@ struct WholeResponse {
     has_polled: bool,
 }
 
-struct Query {
+struct WaitingQuery {
     arrived: Instant,
     wait: Duration,
     /// Other permissions have ended a wait since it arrived. That raises no index, so its own wait would miss them.
@@ -49,19 +49,19 @@ struct Query {
     responder: oneshot::Sender<Result<Response<Body>>>,
 }
 
-impl Source for WholeResponse {
-    type Query = Query;
+impl PollSource for WholeResponse {
+    type Query = WaitingQuery;
     type Request = Parts;
 
-    fn wait(&self, query: &Query) -> (Instant, Duration) {
+    fn wait(&self, query: &WaitingQuery) -> (Instant, Duration) {
         (query.arrived, query.wait)
     }
 
-    fn confirmation_time(&self, query: &Query) -> Option<Instant> {
+    fn confirmation_time(&self, query: &WaitingQuery) -> Option<Instant> {
         query.has_new_permissions.then_some(query.arrived)
     }
 
-    fn request(&mut self, _: &Waiting<Query>, wait: Option<Duration>, _: Instant) -> Parts {
+    fn request(&mut self, _: &WaitingQueries<WaitingQuery>, wait: Option<Duration>, _: Instant) -> Parts {
         let has_polled = std::mem::replace(&mut self.has_polled, true);
         if has_polled { with_wait(&self.head, wait.unwrap_or_default()) } else { self.head.clone() }
     }
@@ -77,11 +77,11 @@ impl SharedQueries {
         let registration = {
             let mut lines = self.lines.locked();
             let line = lines.entry(key(&head, &[])).or_insert_with_key(|key| {
-                let line = Line::new(WholeResponse { head: head.clone(), has_polled: false });
+                let line = PollGroup::new(WholeResponse { head: head.clone(), has_polled: false });
                 forwarder.world().spawn(serve(self.lines.clone(), forwarder.clone(), key.clone(), line.clone()));
                 line
             });
-            line.join(Query { arrived, wait, has_new_permissions: false, responder })
+            line.join(WaitingQuery { arrived, wait, has_new_permissions: false, responder })
         };
         if let Ok(response) = receiver.await {
             return response;
@@ -89,19 +89,19 @@ impl SharedQueries {
         drop(registration);
         // Its poll has ended. A second wait would miss what has ended it without a new index, such as other
         // permissions.
-        forwarder.send(with_wait(&head, Duration::ZERO), Content::nothing()).await
+        forwarder.send(with_wait(&head, Duration::ZERO), ForwardedBody::nothing()).await
     }
 }
 
 /// Polls for the queries of a line, until none is left.
-async fn serve(lines: Arc<Lines>, forwarder: Forwarder, key: ReadKey, line: Arc<Line<WholeResponse>>) {
+async fn serve(lines: Arc<PollGroups>, forwarder: Forwarder, key: ReadKey, line: Arc<PollGroup<WholeResponse>>) {
     let world = forwarder.world();
     loop {
         while let Some(poll) = line.next_poll(world, Duration::ZERO).await {
             let sent = forwarder.now();
             let response = tokio::select! {
                 biased;
-                response = forwarder.send(poll.request.clone(), Content::nothing()) => response,
+                response = forwarder.send(poll.request.clone(), ForwardedBody::nothing()) => response,
                 () = line.alarm(world), if poll.wait.is_some() => {
                     probe!(line.queries().is_empty(), "all clients of a shared query disconnect");
                     continue;
@@ -114,7 +114,7 @@ async fn serve(lines: Arc<Lines>, forwarder: Forwarder, key: ReadKey, line: Arc<
             let mut clients = Vec::new();
             line.queries().settle(&poll, |_, query, is_covered| {
                 if !is_covered {
-                    return Some(Query {
+                    return Some(WaitingQuery {
                         has_new_permissions: query.has_new_permissions || has_new_permissions,
                         ..query
                     });
@@ -143,7 +143,7 @@ async fn serve(lines: Arc<Lines>, forwarder: Forwarder, key: ReadKey, line: Arc<
 }
 
 /// Whether a poll has ended before its time, with an index that is not above the one that it has waited for.
-fn ends_early_without_change(poll: &Poll<Parts>, response: &Response<Body>, took: Duration) -> bool {
+fn ends_early_without_change(poll: &PlannedPoll<Parts>, response: &Response<Body>, took: Duration) -> bool {
     let is_early = poll.wait.is_some_and(|wait| wait.saturating_sub(took) > wait / 100 + limits::EARLY_RESPONSE);
     let asked = poll.request.uri.query().and_then(|query| query.split('&').find_map(|it| it.strip_prefix("index=")));
     let returned_index = index_of(response.headers());

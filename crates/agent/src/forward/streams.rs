@@ -11,7 +11,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::sync::watch;
 
-use super::evictable::{Evictable, tracked};
+use super::evictable::{EvictableExecutor, tracked};
 use super::pipe;
 use crate::budget::{BudgetResource, NodeMemory};
 use crate::limits;
@@ -20,12 +20,12 @@ use crate::world::World;
 
 /// The streams of client agents to this server. Clones share them.
 #[derive(Clone, Default)]
-pub struct Streams {
+pub struct AgentStreams {
     /// Becomes true when the server stops. Each stream holds a receiver.
     stopping: watch::Sender<bool>,
 }
 
-impl Streams {
+impl AgentStreams {
     /// Handles the requests of a stream until it ends, or until the server stops.
     pub async fn serve<A, F>(&self, world: &World, mut incoming: StreamReceiver, outgoing: StreamSender, handler: A)
     where
@@ -40,7 +40,7 @@ impl Streams {
         let waits = NodeMemory::of(world).capacity(BudgetResource::Waits);
         let streams = limits::CARRIED_AT_ONCE.max(waits as u32);
         {
-            let served = http2::Builder::new(Evictable(world.clone()))
+            let served = http2::Builder::new(EvictableExecutor(world.clone()))
                 .auto_date_header(false)
                 .max_concurrent_streams(streams)
                 // After a pause, this server finds all the requests that the agent has moved to another one cancelled.

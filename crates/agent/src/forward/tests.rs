@@ -22,7 +22,7 @@ use crate::world::real;
 #[derive(Clone)]
 struct Counting {
     world: World,
-    streams: Streams,
+    streams: AgentStreams,
     done: Arc<AtomicUsize>,
 }
 
@@ -66,7 +66,7 @@ fn a_write_is_done_once_although_its_server_stops() {
         let (done, over) = (Arc::new(AtomicUsize::new(0)), AtomicBool::new(false));
         let mut servers = BTreeMap::new();
         for id in (1..=5).map(Uuid::from_u128) {
-            let counting = Counting { world: world.clone(), streams: Streams::default(), done: done.clone() };
+            let counting = Counting { world: world.clone(), streams: AgentStreams::default(), done: done.clone() };
             let listen = "127.0.0.1:0".parse().unwrap();
             let server =
                 rpc::serve(&world, listen, &rpc::RpcIdentity::new(id), Arc::new(counting.clone())).await.unwrap();
@@ -74,13 +74,19 @@ fn a_write_is_done_once_although_its_server_stops() {
         }
         let members: GossipMembers = Arc::new(servers.iter().map(|(id, (server, _))| member(*id, server)).collect());
         let identity = rpc::RpcIdentity::new(Uuid::from_u128(9));
-        let forwarder =
-            Forwarder::start(&world, &identity, "agent", Servers::Gossip(watch::channel(members).1), None, None);
+        let forwarder = Forwarder::start(
+            &world,
+            &identity,
+            "agent",
+            ServerListSource::Gossip(watch::channel(members).1),
+            None,
+            None,
+        );
         let write = async || {
             let mut acknowledged = 0;
             while !over.load(SeqCst) {
                 let (head, ()) = Request::put("/v1/kv/a").body(()).unwrap().into_parts();
-                forwarder.send(head, Content::nothing()).await.unwrap();
+                forwarder.send(head, ForwardedBody::nothing()).await.unwrap();
                 acknowledged += 1;
             }
             acknowledged
@@ -138,7 +144,9 @@ impl rpc::RpcService for Scripted {
 
     async fn stream(&self, _: RpcPeer, _: u8, incoming: StreamReceiver, outgoing: StreamSender) {
         let server = self.clone();
-        Streams::default().serve(&self.world, incoming, outgoing, move |request| server.clone().respond(request)).await;
+        AgentStreams::default()
+            .serve(&self.world, incoming, outgoing, move |request| server.clone().respond(request))
+            .await;
     }
 }
 
@@ -193,12 +201,18 @@ fn with_servers<const N: usize>(omits_entries: bool, test: impl AsyncFnOnce(&For
         }
         let members: GossipMembers = Arc::new(scripts.iter().map(|(id, script)| member(*id, &script.server)).collect());
         let identity = rpc::RpcIdentity::new(Uuid::from_u128(9));
-        let forwarder =
-            Forwarder::start(&world, &identity, "agent", Servers::Gossip(watch::channel(members).1), None, None);
+        let forwarder = Forwarder::start(
+            &world,
+            &identity,
+            "agent",
+            ServerListSource::Gossip(watch::channel(members).1),
+            None,
+            None,
+        );
         let known = forwarder.inner.known();
         let ranked = std::array::from_fn(|rank| scripts.remove(&known[rank].1).unwrap());
         let test = async {
-            while forwarder.inner.health.status(known[0]) != Status::Healthy {
+            while forwarder.inner.health.status(known[0]) != ServerProbeStatus::Healthy {
                 forwarder.inner.health.changed().await;
             }
             test(&forwarder, ranked).await;
@@ -210,7 +224,7 @@ fn with_servers<const N: usize>(omits_entries: bool, test: impl AsyncFnOnce(&For
 
 async fn status_of(forwarder: &Forwarder, method: &str, path: &str) -> Result<u16> {
     let (head, ()) = Request::builder().method(method).uri(path).body(()).unwrap().into_parts();
-    Ok(forwarder.send(head, Content::nothing()).await?.status().as_u16())
+    Ok(forwarder.send(head, ForwardedBody::nothing()).await?.status().as_u16())
 }
 
 #[test]
@@ -359,7 +373,7 @@ fn a_new_epoch_ends_the_wait_for_a_cached_answer() {
             (ResponseCache::with_capacity(limits::CACHED_RESPONSES_KIB), &forwarder.inner.generation);
         generation.observe_epoch(None, 0);
         let (head, ()) = Request::get("/v1/catalog/services?cached&index=9").body(()).unwrap().into_parts();
-        let waiting = cache.ask(forwarder, head, Age::default(), (9, Duration::from_secs(3600)));
+        let waiting = cache.ask(forwarder, head, CacheAgeLimits::default(), (9, Duration::from_secs(3600)));
         let serve = async {
             // This response has no index, so it is not newer than the client's.
             first.requests.recv().await.unwrap().1.send(201).unwrap();
@@ -383,7 +397,7 @@ fn servers_stopped_by(method: &str, path: &str, body_bytes: usize) -> usize {
     with_servers::<3>(false, async |forwarder, scripts| {
         let (head, ()) = Request::builder().method(method).uri(path).body(()).unwrap().into_parts();
         tokio::select! {
-            response = forwarder.send(head, Content::Whole(vec![0; body_bytes].into())) => {
+            response = forwarder.send(head, ForwardedBody::Whole(vec![0; body_bytes].into())) => {
                 assert!(response.unwrap_err().to_string().contains("no further server"));
             }
             _ = join_all(scripts.map(|script| crash(script, &stopped))) => {}

@@ -2,7 +2,7 @@
 //!
 //! Each request and each probe carries the agent's testimony, and the response has the server's own. So the agent has
 //! witnessed a fence when it passes it on, or with its next probe if a lagging server has relayed the request.
-//! `testimony.rs` has the server's side. After a refusal, the agent sends only
+//! `history_point.rs` has the server's side. After a refusal, the agent sends only
 //! probes, until a server confirms the point or an operator has accepted the history.
 
 use std::io;
@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, watch};
 use uuid::Uuid;
 
-use super::testimony::{POINT, REFUSED, Testimony};
+use super::history_point::{ClusterHistoryPoint, POINT, REFUSED};
 use crate::api::successor::HISTORY_LOST;
 use crate::codec::{self, stored};
 use crate::error::{Error, Result};
@@ -24,29 +24,30 @@ use crate::world::{ProblemKind, World};
 
 /// What a client agent has witnessed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Memory {
-    testimony: Testimony,
+pub struct WitnessedHistory {
+    testimony: ClusterHistoryPoint,
     /// Whether the last verdict was that the cluster lacks the point.
     pub is_refused: bool,
 }
 
-stored!(Memory, "point of a witness", version 1);
+stored!(WitnessedHistory, "point of a witness", version 1);
 
-impl Memory {
+impl WitnessedHistory {
     /// Its name in a data directory.
     pub const FILE: &str = "last-point";
 
     /// # Errors
     /// [`Error::Operator`] if the file exists, and cannot be read.
-    pub async fn load(world: &World, dir: &Path) -> Result<Memory> {
+    pub async fn load(world: &World, dir: &Path) -> Result<WitnessedHistory> {
         let path = dir.join(Self::FILE);
         let unreadable = |reason: String| {
             let cure = "Remove the file, and the agent trusts the first cluster that it meets";
             Error::Operator(format!("cannot read {}: {reason}. {cure}", path.display()))
         };
         let bytes = small::read(world, &path).await.map_err(|error| unreadable(error.to_string()))?;
-        bytes
-            .map_or(Ok(Memory::default()), |bytes| codec::decode(&bytes).map_err(|error| unreadable(error.to_string())))
+        bytes.map_or(Ok(WitnessedHistory::default()), |bytes| {
+            codec::decode(&bytes).map_err(|error| unreadable(error.to_string()))
+        })
     }
 
     /// # Errors
@@ -62,14 +63,14 @@ impl Memory {
 
     /// The memory of an agent that an operator takes back to a cluster. It keeps the highest fence, which that cluster must
     /// then pass. If the cluster has been refused for this alone, its clock forbids that, and the operator has insisted.
-    pub fn taken_back_to(self, cluster: Uuid) -> Memory {
+    pub fn taken_back_to(self, cluster: Uuid) -> WitnessedHistory {
         let Point { entry, revision, .. } = self.testimony.point;
         let point = Point { revision: if self.is_refused && entry == 0 { 0 } else { revision }, ..Point::default() };
-        Memory { testimony: Testimony { cluster, point }, is_refused: false }
+        WitnessedHistory { testimony: ClusterHistoryPoint { cluster, point }, is_refused: false }
     }
 
     /// Takes the testimony of a server that has confirmed this one. Responses can overtake each other.
-    fn advance(&mut self, new: Testimony) {
+    fn advance(&mut self, new: ClusterHistoryPoint) {
         let order = |point: Point| (point.accepted, point.entry);
         if new.cluster != self.testimony.cluster || order(new.point) > order(self.testimony.point) {
             self.testimony = new;
@@ -80,23 +81,23 @@ impl Memory {
 
 /// The default stores nothing. A server has such a one for each other datacenter.
 #[derive(Default)]
-pub struct Witness {
-    memory: watch::Sender<Memory>,
+pub struct RollbackWitness {
+    memory: watch::Sender<WitnessedHistory>,
     /// `None` if the agent has no data directory.
     dir: Option<PathBuf>,
     /// What the file has. Whoever holds this writes it.
-    stored: Mutex<Memory>,
+    stored: Mutex<WitnessedHistory>,
 }
 
-impl Witness {
+impl RollbackWitness {
     /// # Errors
-    /// As [`Memory::load`].
-    pub async fn open(world: &World, dir: Option<PathBuf>) -> Result<Witness> {
+    /// As [`WitnessedHistory::load`].
+    pub async fn open(world: &World, dir: Option<PathBuf>) -> Result<RollbackWitness> {
         let memory = match &dir {
-            Some(dir) => Memory::load(world, dir).await?,
-            None => Memory::default(),
+            Some(dir) => WitnessedHistory::load(world, dir).await?,
+            None => WitnessedHistory::default(),
         };
-        Ok(Witness { memory: watch::Sender::new(memory), dir, stored: Mutex::new(memory) })
+        Ok(RollbackWitness { memory: watch::Sender::new(memory), dir, stored: Mutex::new(memory) })
     }
 
     /// Adds the point to a request.
@@ -109,7 +110,7 @@ impl Witness {
         let Some(verdict) = headers.remove(POINT) else { return };
         self.memory.send_if_modified(|memory| {
             let before = *memory;
-            match Testimony::of(&verdict) {
+            match ClusterHistoryPoint::of(&verdict) {
                 Some(new) => memory.advance(new),
                 None => memory.is_refused |= verdict == REFUSED,
             }
@@ -163,13 +164,16 @@ pub(super) fn refusal() -> Error {
 mod tests {
     use super::*;
 
-    fn testimony(cluster: u128, accepted: u64, entry: u64) -> Testimony {
-        Testimony { cluster: Uuid::from_u128(cluster), point: Point { timeline: 1, entry, revision: entry, accepted } }
+    fn testimony(cluster: u128, accepted: u64, entry: u64) -> ClusterHistoryPoint {
+        ClusterHistoryPoint {
+            cluster: Uuid::from_u128(cluster),
+            point: Point { timeline: 1, entry, revision: entry, accepted },
+        }
     }
 
     #[test]
     fn the_point_goes_back_only_for_an_acceptance_or_another_cluster() {
-        let mut memory = Memory::default();
+        let mut memory = WitnessedHistory::default();
         for (heard, kept) in [
             (testimony(1, 0, 9), testimony(1, 0, 9)),
             (testimony(1, 0, 8), testimony(1, 0, 9)),
@@ -184,9 +188,13 @@ mod tests {
 
     #[test]
     fn an_agent_that_is_taken_back_keeps_its_highest_fence_until_the_operator_insists() {
-        let back = Memory { testimony: testimony(2, 5, 9), is_refused: true }.taken_back_to(Uuid::from_u128(1));
+        let back =
+            WitnessedHistory { testimony: testimony(2, 5, 9), is_refused: true }.taken_back_to(Uuid::from_u128(1));
         assert_eq!(back.testimony.point, Point { revision: 9, ..Point::default() });
         assert_eq!(back.taken_back_to(back.cluster()), back);
-        assert_eq!(Memory { is_refused: true, ..back }.taken_back_to(back.cluster()).testimony.point, Point::default());
+        assert_eq!(
+            WitnessedHistory { is_refused: true, ..back }.taken_back_to(back.cluster()).testimony.point,
+            Point::default()
+        );
     }
 }

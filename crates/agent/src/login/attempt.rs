@@ -3,39 +3,45 @@
 use std::collections::BTreeMap;
 
 use super::failure::{LoginError, log_failed_login};
-use super::{Verified, Verifier, Verifiers};
+use super::{AuthMethodVerifier, VerifiedCredential, VerifierCache};
 use crate::api::login::{OidcAuthUrlRequest, OidcCallbackRequest};
 use crate::state::acl::{AuthMethod, Indexed};
 use crate::world::{ProblemKind, World};
 
 const NOT_OIDC: &str = "the auth method is not of the type oidc: log in with a bearer token";
 
-/// Does the work of [`Verifiers`] for one sender.
+/// Does the work of [`VerifierCache`] for one sender.
 pub struct LoginAttempt<'a> {
-    verifiers: &'a Verifiers,
+    verifiers: &'a VerifierCache,
     world: &'a World,
     sender: String,
 }
 
 impl<'a> LoginAttempt<'a> {
     /// The client must not be able to choose `sender`.
-    pub fn new(verifiers: &'a Verifiers, world: &'a World, sender: impl Into<String>) -> LoginAttempt<'a> {
+    pub fn new(verifiers: &'a VerifierCache, world: &'a World, sender: impl Into<String>) -> LoginAttempt<'a> {
         LoginAttempt { verifiers, world, sender: sender.into() }
     }
 
-    /// See [`Verifiers::authenticate`].
-    pub async fn authenticate(&self, method: &Indexed<AuthMethod>, credential: &str) -> Result<Verified, String> {
+    /// See [`VerifierCache::authenticate`].
+    pub async fn authenticate(
+        &self,
+        method: &Indexed<AuthMethod>,
+        credential: &str,
+    ) -> Result<VerifiedCredential, String> {
         let verification = async {
             match &*self.verifiers.of(method)? {
-                Verifier::Jwt(verifier) => verifier.verify(self.world, credential).await,
-                Verifier::Kubernetes(verifier) => verifier.verify(self.world, credential).await,
-                Verifier::Oidc(_) => Err("an auth method of the type oidc takes no bearer token: leave it out".into()),
+                AuthMethodVerifier::Jwt(verifier) => verifier.verify(self.world, credential).await,
+                AuthMethodVerifier::Kubernetes(verifier) => verifier.verify(self.world, credential).await,
+                AuthMethodVerifier::Oidc(_) => {
+                    Err("an auth method of the type oidc takes no bearer token: leave it out".into())
+                }
             }
         };
         self.conclude(method, Box::pin(verification).await)
     }
 
-    /// See [`Verifiers::oidc_auth_url`].
+    /// See [`VerifierCache::oidc_auth_url`].
     pub async fn oidc_auth_url(
         &self,
         method: &Indexed<AuthMethod>,
@@ -43,22 +49,22 @@ impl<'a> LoginAttempt<'a> {
     ) -> Result<String, String> {
         let url = async {
             match &*self.verifiers.of(method)? {
-                Verifier::Oidc(verifier) => verifier.auth_url(self.world, request).await,
+                AuthMethodVerifier::Oidc(verifier) => verifier.auth_url(self.world, request).await,
                 _ => Err(NOT_OIDC.into()),
             }
         };
         url.await.map_err(|error: LoginError| error.record(self.world, &self.sender, &method.value.name))
     }
 
-    /// See [`Verifiers::oidc_callback`].
+    /// See [`VerifierCache::oidc_callback`].
     pub async fn oidc_callback(
         &self,
         method: &Indexed<AuthMethod>,
         request: &OidcCallbackRequest,
-    ) -> Result<(Verified, BTreeMap<String, String>), String> {
+    ) -> Result<(VerifiedCredential, BTreeMap<String, String>), String> {
         let exchange = async {
             match &*self.verifiers.of(method)? {
-                Verifier::Oidc(verifier) => verifier.exchange(self.world, request).await,
+                AuthMethodVerifier::Oidc(verifier) => verifier.exchange(self.world, request).await,
                 _ => Err(NOT_OIDC.into()),
             }
         };

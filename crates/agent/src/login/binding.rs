@@ -13,13 +13,13 @@ const KINDS: [&str; 3] = ["value", "list", "serviceaccount"];
 
 /// What a login gets.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Bound {
+pub struct LoginBindings {
     pub grants: Grants,
     pub templates: Vec<TemplatedPolicy>,
 }
 
 /// What a rule names, with the claims filled in.
-enum Target {
+enum BindingTarget {
     Service(String),
     Node(String),
     Role(String),
@@ -64,7 +64,7 @@ pub(super) fn selector(rule: &BindingRule, known: &BTreeSet<String>) -> Result<F
 ///
 /// # Errors
 /// A claim gives an invalid name.
-pub fn bind(acl: &Acl, method: &AuthMethod, claims: &Claims, datacenter: &str) -> Result<Bound, String> {
+pub fn bind(acl: &Acl, method: &AuthMethod, claims: &Claims, datacenter: &str) -> Result<LoginBindings, String> {
     fn add<T: PartialEq>(list: &mut Vec<T>, new: Option<T>) {
         list.extend(new.filter(|new| !list.contains(new)));
     }
@@ -74,27 +74,31 @@ pub fn bind(acl: &Acl, method: &AuthMethod, claims: &Claims, datacenter: &str) -
         let values = if kind == "value" { &claims.value } else { &claims.serviceaccount };
         Some(values.get(key).map(|value| value.to_ascii_lowercase()).unwrap_or_default())
     };
-    let mut bound = Bound::default();
+    let mut bound = LoginBindings::default();
     for (_, row) in acl.binding_rules_of(Some(&method.name)) {
         if !selector(&row.value, &known).is_ok_and(|filter| filter.wants(claims)) {
             continue;
         }
         let grants = &mut bound.grants;
         match target(&row.value, &claim)? {
-            Target::Service(name) => add(&mut grants.services, Some(ServiceIdentity { name, datacenters: Vec::new() })),
-            Target::Node(name) => add(&mut grants.nodes, Some(NodeIdentity { name, datacenter: datacenter.into() })),
-            Target::Role(name) => add(&mut grants.roles, acl.role_named(&name)),
-            Target::Policy(name) => add(&mut grants.policies, acl.policy_named(&name)),
-            Target::Template(policy) => add(&mut bound.templates, Some(policy)),
+            BindingTarget::Service(name) => {
+                add(&mut grants.services, Some(ServiceIdentity { name, datacenters: Vec::new() }))
+            }
+            BindingTarget::Node(name) => {
+                add(&mut grants.nodes, Some(NodeIdentity { name, datacenter: datacenter.into() }))
+            }
+            BindingTarget::Role(name) => add(&mut grants.roles, acl.role_named(&name)),
+            BindingTarget::Policy(name) => add(&mut grants.policies, acl.policy_named(&name)),
+            BindingTarget::Template(policy) => add(&mut bound.templates, Some(policy)),
         }
     }
     Ok(bound)
 }
 
 /// Returns the value of a claim, or `None` if the method has no such claim.
-type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
+type ClaimLookup<'a> = &'a dyn Fn(&str) -> Option<String>;
 
-fn target(rule: &BindingRule, claim: Lookup<'_>) -> Result<Target, String> {
+fn target(rule: &BindingRule, claim: ClaimLookup<'_>) -> Result<BindingTarget, String> {
     let name = interpolate(&rule.bind_name, claim)?;
     let is_name =
         |also: &[u8]| !name.is_empty() && name.bytes().all(|c| c.is_ascii_alphanumeric() || also.contains(&c));
@@ -102,13 +106,13 @@ fn target(rule: &BindingRule, claim: Lookup<'_>) -> Result<Target, String> {
         ("templated-policy", variable) => {
             let variable = interpolate(variable.as_deref().unwrap_or_default(), claim)?;
             PolicyTemplate::find(&name)?.render(&variable)?;
-            Ok(Target::Template(TemplatedPolicy { template: name, name: variable, datacenters: Vec::new() }))
+            Ok(BindingTarget::Template(TemplatedPolicy { template: name, name: variable, datacenters: Vec::new() }))
         }
         (_, Some(_)) => Err("only the BindType templated-policy has BindVars".into()),
-        ("service", _) if is_identity_name(&name) => Ok(Target::Service(name)),
-        ("node", _) if is_identity_name(&name) => Ok(Target::Node(name)),
-        ("role", _) if is_name(b"-_") => Ok(Target::Role(name)),
-        ("policy", _) if is_name(b"-_/") => Ok(Target::Policy(name)),
+        ("service", _) if is_identity_name(&name) => Ok(BindingTarget::Service(name)),
+        ("node", _) if is_identity_name(&name) => Ok(BindingTarget::Node(name)),
+        ("role", _) if is_name(b"-_") => Ok(BindingTarget::Role(name)),
+        ("policy", _) if is_name(b"-_/") => Ok(BindingTarget::Policy(name)),
         (kind @ ("service" | "node" | "role" | "policy"), _) => Err(format!("{name:?} cannot be the name of a {kind}")),
         (other, _) => {
             Err(format!("there is no BindType {other:?}: use service, node, role, policy or templated-policy"))
@@ -117,7 +121,7 @@ fn target(rule: &BindingRule, claim: Lookup<'_>) -> Result<Target, String> {
 }
 
 /// Replaces each `${name}`. What a claim contains is not looked at again.
-fn interpolate(mut text: &str, claim: Lookup<'_>) -> Result<String, String> {
+fn interpolate(mut text: &str, claim: ClaimLookup<'_>) -> Result<String, String> {
     let mut filled = String::new();
     while let Some((before, rest)) = text.split_once("${") {
         let (name, after) = rest.split_once('}').ok_or("a ${ lacks its }")?;

@@ -4,11 +4,11 @@
 
 use serde_json::Value;
 
-use super::jwt::{Config, list};
+use super::jwt::{JwtConfig, list};
 use crate::api::login::Claims;
 
 /// What one document says about a claim.
-enum Claim<'a> {
+enum ClaimValue<'a> {
     Known(&'a Value),
     /// It exists, and the document only refers to it.
     Withheld,
@@ -18,7 +18,7 @@ enum Claim<'a> {
 }
 
 /// By its name, or by a JSON pointer.
-fn look_up<'a>(document: &'a Value, name: &str) -> Claim<'a> {
+fn look_up<'a>(document: &'a Value, name: &str) -> ClaimValue<'a> {
     let (top, claim) = match name.strip_prefix('/') {
         Some(path) => {
             let top = path.split('/').next().unwrap_or_default();
@@ -30,12 +30,12 @@ fn look_up<'a>(document: &'a Value, name: &str) -> Claim<'a> {
     let has_groups = document["hasgroups"] == true || document["hasgroups"] == "true";
     let claim = claim.filter(|value| !value.is_null());
     if document["_claim_names"].get(&top).is_some() || (top == "groups" && has_groups && claim.is_none()) {
-        return Claim::Withheld;
+        return ClaimValue::Withheld;
     }
     match claim {
-        None => Claim::Absent,
-        Some(value) if value.as_str() == Some("") => Claim::Blank(value),
-        Some(value) => Claim::Known(value),
+        None => ClaimValue::Absent,
+        Some(value) if value.as_str() == Some("") => ClaimValue::Blank(value),
+        Some(value) => ClaimValue::Known(value),
     }
 }
 
@@ -44,10 +44,10 @@ fn find<'a>(documents: &[&'a Value], name: &str) -> Result<Option<&'a Value>, St
     let (mut blank, mut is_withheld) = (None, false);
     for document in documents.iter().copied() {
         match look_up(document, name) {
-            Claim::Known(value) => return Ok(Some(value)),
-            Claim::Withheld => is_withheld = true,
-            Claim::Blank(value) => blank = Some(value),
-            Claim::Absent => {}
+            ClaimValue::Known(value) => return Ok(Some(value)),
+            ClaimValue::Withheld => is_withheld = true,
+            ClaimValue::Blank(value) => blank = Some(value),
+            ClaimValue::Absent => {}
         }
     }
     if is_withheld {
@@ -60,13 +60,13 @@ fn find<'a>(documents: &[&'a Value], name: &str) -> Result<Option<&'a Value>, St
 }
 
 /// Whether the document has each mapped claim.
-pub fn is_complete(config: &Config, document: &Value) -> bool {
+pub fn is_complete(config: &JwtConfig, document: &Value) -> bool {
     let mut names = config.claim_mappings.keys().chain(config.list_claim_mappings.keys());
-    names.all(|name| matches!(look_up(document, name), Claim::Known(_)))
+    names.all(|name| matches!(look_up(document, name), ClaimValue::Known(_)))
 }
 
 /// The claims by their names in binding rules.
-pub fn mapped(config: &Config, documents: &[&Value]) -> Result<Claims, String> {
+pub fn mapped(config: &JwtConfig, documents: &[&Value]) -> Result<Claims, String> {
     let text = |name: &str, value: &Value| match value {
         Value::String(text) => Ok(text.clone()),
         // Some issuers write every number with a fraction.
@@ -113,7 +113,7 @@ mod tests {
             ("groups", json!({"hasgroups": true}), json!({}), None),
             ("/a~1b/groups", reference("a/b"), json!({}), None),
         ] {
-            let mut config = Config::default();
+            let mut config = JwtConfig::default();
             config.list_claim_mappings.insert(name.into(), "own".into());
             let claims = mapped(&config, &[&token, &info]).ok();
             let found = claims.map(|claims| claims.list.get("own").map(|own| own.concat()).unwrap_or_default());

@@ -11,28 +11,28 @@ use tokio::sync::watch;
 
 use super::failure::LoginError;
 use super::is_https;
-use super::keys::KeySet;
-use super::remote::Remote;
+use super::keys::JwtKeySet;
+use super::remote::IdentityProviderClient;
 use crate::limits;
 use crate::world::{Instant, World};
 
 /// Where an issuer publishes its keys.
-pub enum Location {
+pub enum JwksLocation {
     Jwks(String),
     /// The issuer, whose OIDC discovery document names the URL.
     Discovery(String),
 }
 
-pub struct Issuer {
-    remote: Remote,
-    location: Location,
-    cache: watch::Sender<Cache>,
+pub struct JwtIssuer {
+    remote: IdentityProviderClient,
+    location: JwksLocation,
+    cache: watch::Sender<IssuerKeyCache>,
 }
 
 /// A fetch has the time at which it began.
 #[derive(Default)]
-struct Cache {
-    keys: Option<(Instant, Arc<KeySet>)>,
+struct IssuerKeyCache {
+    keys: Option<(Instant, Arc<JwtKeySet>)>,
     /// The discovery document that has named the keys.
     metadata: Arc<Value>,
     running: Option<Instant>,
@@ -43,12 +43,12 @@ struct Cache {
 }
 
 /// An issuer with its discovery document.
-pub struct Provider<'a> {
-    remote: &'a Remote,
+pub struct OidcProvider<'a> {
+    remote: &'a IdentityProviderClient,
     pub metadata: Arc<Value>,
 }
 
-impl Provider<'_> {
+impl OidcProvider<'_> {
     pub fn endpoint(&self, name: &str) -> Result<&str, LoginError> {
         let allows_http = !self.metadata["issuer"].as_str().is_some_and(is_https);
         let url =
@@ -59,7 +59,7 @@ impl Provider<'_> {
     }
 
     /// For requests with credentials, which follow no redirect.
-    pub fn with_credentials(&self, authorization: Option<String>) -> Remote {
+    pub fn with_credentials(&self, authorization: Option<String>) -> IdentityProviderClient {
         let mut remote = self.remote.clone();
         remote.headers.retain(|(name, _)| name != "Content-Type");
         remote.headers.extend(authorization.map(|value| ("Authorization".into(), value)));
@@ -68,13 +68,13 @@ impl Provider<'_> {
     }
 }
 
-impl Issuer {
-    pub fn new(remote: Remote, location: Location) -> Arc<Issuer> {
-        Arc::new(Issuer { remote, location, cache: watch::Sender::default() })
+impl JwtIssuer {
+    pub fn new(remote: IdentityProviderClient, location: JwksLocation) -> Arc<JwtIssuer> {
+        Arc::new(JwtIssuer { remote, location, cache: watch::Sender::default() })
     }
 
     /// The keys for a login that has begun at this moment.
-    pub async fn keys(self: &Arc<Self>, world: &World, asked: Instant) -> Result<Arc<KeySet>, LoginError> {
+    pub async fn keys(self: &Arc<Self>, world: &World, asked: Instant) -> Result<Arc<JwtKeySet>, LoginError> {
         let cached = self.cache.borrow().keys.as_ref().map(|(fetched, _)| asked.since(*fetched));
         match cached {
             Some(age) if age < limits::JWKS_FRESH => {}
@@ -99,23 +99,23 @@ impl Issuer {
     }
 
     /// The discovery document is as fresh as the keys.
-    pub async fn provider<'a>(self: &'a Arc<Self>, world: &World) -> Result<Provider<'a>, LoginError> {
+    pub async fn provider<'a>(self: &'a Arc<Self>, world: &World) -> Result<OidcProvider<'a>, LoginError> {
         self.keys(world, world.clock.now()).await?;
-        Ok(Provider { remote: &self.remote, metadata: self.cache.borrow().metadata.clone() })
+        Ok(OidcProvider { remote: &self.remote, metadata: self.cache.borrow().metadata.clone() })
     }
 
     /// The keys of the fetch that is running, if there is one and it succeeds.
-    pub async fn coming_keys(self: &Arc<Self>, world: &World) -> Option<Arc<KeySet>> {
+    pub async fn coming_keys(self: &Arc<Self>, world: &World) -> Option<Arc<JwtKeySet>> {
         let began = self.cache.borrow().running?;
         self.fetched_since(world, began).await.then(|| self.cached().ok())?
     }
 
     /// Keys that were fetched after this moment.
-    pub async fn newest_keys(self: &Arc<Self>, world: &World, since: Instant) -> Result<Arc<KeySet>, LoginError> {
+    pub async fn newest_keys(self: &Arc<Self>, world: &World, since: Instant) -> Result<Arc<JwtKeySet>, LoginError> {
         if self.fetched_since(world, since).await { self.cached() } else { Err(self.unreachable()) }
     }
 
-    fn cached(&self) -> Result<Arc<KeySet>, LoginError> {
+    fn cached(&self) -> Result<Arc<JwtKeySet>, LoginError> {
         let keys = self.cache.borrow().keys.as_ref().map(|(_, keys)| keys.clone());
         keys.ok_or_else(|| self.unreachable())
     }
@@ -169,10 +169,10 @@ impl Issuer {
         });
     }
 
-    async fn fetch(&self, world: &World) -> Result<(KeySet, Value), String> {
+    async fn fetch(&self, world: &World) -> Result<(JwtKeySet, Value), String> {
         let (url, metadata) = match &self.location {
-            Location::Jwks(url) => (url.clone(), Value::Null),
-            Location::Discovery(issuer) => {
+            JwksLocation::Jwks(url) => (url.clone(), Value::Null),
+            JwksLocation::Discovery(issuer) => {
                 let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
                 let document = self.document(world, &url).await?;
                 if document["issuer"] != **issuer {
@@ -185,7 +185,7 @@ impl Issuer {
                 (url.into(), document)
             }
         };
-        Ok((KeySet::of_jwks(&self.document(world, &url).await?)?, metadata))
+        Ok((JwtKeySet::of_jwks(&self.document(world, &url).await?)?, metadata))
     }
 
     async fn document(&self, world: &World, url: &str) -> Result<Value, String> {
@@ -208,7 +208,8 @@ mod tests {
         block_on(async |world| {
             let listener = world.net.listen("127.0.0.1:0".parse().unwrap()).await.unwrap();
             let url = format!("http://{}/keys", listener.local_addr().unwrap());
-            let issuer = Issuer::new(Remote::new(("", &url), ("", "")).unwrap(), Location::Jwks(url));
+            let issuer =
+                JwtIssuer::new(IdentityProviderClient::new(("", &url), ("", "")).unwrap(), JwksLocation::Jwks(url));
             issuer.start(&world);
             let (mut only, _) = listener.accept().await.unwrap();
             drop(listener);
@@ -228,12 +229,13 @@ mod tests {
         block_on(async |world| {
             let listener = world.net.listen("127.0.0.1:0".parse().unwrap()).await.unwrap();
             let url = format!("http://{}/keys", listener.local_addr().unwrap());
-            let issuer = Issuer::new(Remote::new(("", &url), ("", "")).unwrap(), Location::Jwks(url));
-            let (old, now) = (Arc::new(KeySet::default()), world.clock.now());
+            let issuer =
+                JwtIssuer::new(IdentityProviderClient::new(("", &url), ("", "")).unwrap(), JwksLocation::Jwks(url));
+            let (old, now) = (Arc::new(JwtKeySet::default()), world.clock.now());
             // The machine may have started less than five minutes ago, so the logins are dated ahead.
             let later = now + limits::JWKS_FRESH;
             issuer.cache.send_modify(|cache| cache.keys = Some((now, old.clone())));
-            let is_old = |keys: Option<Result<Arc<KeySet>, LoginError>>| Arc::ptr_eq(&keys.unwrap().unwrap(), &old);
+            let is_old = |keys: Option<Result<Arc<JwtKeySet>, LoginError>>| Arc::ptr_eq(&keys.unwrap().unwrap(), &old);
 
             assert!(is_old(Some(issuer.keys(&world, later + limits::JWKS_PAUSE).await)));
             let (mut hanging, _) = listener.accept().await.unwrap();

@@ -9,10 +9,10 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::failure::LoginError;
-use super::issuer::{Issuer, Location, Provider};
-use super::keys::KeySet;
-use super::remote::Remote;
-use super::{Verified, check_certificates, claims, identity, is_https};
+use super::issuer::{JwksLocation, JwtIssuer, OidcProvider};
+use super::keys::JwtKeySet;
+use super::remote::IdentityProviderClient;
+use super::{VerifiedCredential, check_certificates, claims, identity, is_https};
 use crate::api::duration::GoDuration;
 use crate::world::World;
 
@@ -23,7 +23,7 @@ const CLOCK_SKEW_LEEWAY: f64 = 60.0;
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
-pub struct Config {
+pub struct JwtConfig {
     #[serde(rename = "JWTValidationPubKeys")]
     public_keys: Vec<String>,
     #[serde(rename = "JWKSURL")]
@@ -46,19 +46,19 @@ pub struct Config {
     clock_skew_leeway: GoDuration,
 }
 
-pub struct Verifier {
-    pub config: Config,
+pub struct JwtVerifier {
+    pub config: JwtConfig,
     /// Empty for all that have public keys.
     algorithms: Vec<Algorithm>,
-    keys: Keys,
+    keys: JwtKeySource,
 }
 
-enum Keys {
-    Configured(KeySet),
-    Fetched(Arc<Issuer>),
+enum JwtKeySource {
+    Configured(JwtKeySet),
+    Fetched(Arc<JwtIssuer>),
 }
 
-impl Config {
+impl JwtConfig {
     /// With other sources of keys and no `BoundAudiences`, only a JWT without an audience is valid.
     pub fn accepts_any_audience(&self) -> bool {
         self.bound_audiences.is_empty() && !self.discovery_url.is_empty()
@@ -77,19 +77,19 @@ impl Config {
     }
 }
 
-impl Verifier {
-    pub fn new(config: Config) -> Result<Verifier, String> {
+impl JwtVerifier {
+    pub fn new(config: JwtConfig) -> Result<JwtVerifier, String> {
         let (jwks, discovery) = (&config.jwks_url, &config.discovery_url);
         let keys = match (config.public_keys.is_empty(), jwks.is_empty(), discovery.is_empty()) {
-            (false, true, true) => Keys::Configured(KeySet::of_pem(&config.public_keys)?),
+            (false, true, true) => JwtKeySource::Configured(JwtKeySet::of_pem(&config.public_keys)?),
             (true, false, true) => {
-                let remote = Remote::new(("JWKSURL", jwks), ("JWKSCACert", &config.jwks_authorities))?;
-                Keys::Fetched(Issuer::new(remote, Location::Jwks(jwks.clone())))
+                let remote = IdentityProviderClient::new(("JWKSURL", jwks), ("JWKSCACert", &config.jwks_authorities))?;
+                JwtKeySource::Fetched(JwtIssuer::new(remote, JwksLocation::Jwks(jwks.clone())))
             }
             (true, true, false) => {
                 let authorities = ("OIDCDiscoveryCACert", &*config.discovery_authorities);
-                let remote = Remote::new(("OIDCDiscoveryURL", discovery), authorities)?;
-                Keys::Fetched(Issuer::new(remote, Location::Discovery(discovery.clone())))
+                let remote = IdentityProviderClient::new(("OIDCDiscoveryURL", discovery), authorities)?;
+                JwtKeySource::Fetched(JwtIssuer::new(remote, JwksLocation::Discovery(discovery.clone())))
             }
             _ => return Err("set exactly one of JWTValidationPubKeys, JWKSURL and OIDCDiscoveryURL".into()),
         };
@@ -109,19 +109,19 @@ impl Verifier {
                 return Err(format!("two claims are mapped to {name:?}"));
             }
         }
-        Ok(Verifier { config, algorithms, keys })
+        Ok(JwtVerifier { config, algorithms, keys })
     }
 
-    pub async fn provider(&self, world: &World) -> Result<Provider<'_>, LoginError> {
+    pub async fn provider(&self, world: &World) -> Result<OidcProvider<'_>, LoginError> {
         match &self.keys {
-            Keys::Fetched(issuer) => issuer.provider(world).await,
-            Keys::Configured(_) => Err("the method has no OIDCDiscoveryURL".into()),
+            JwtKeySource::Fetched(issuer) => issuer.provider(world).await,
+            JwtKeySource::Configured(_) => Err("the method has no OIDCDiscoveryURL".into()),
         }
     }
 
-    pub async fn verify(&self, world: &World, jwt: &str) -> Result<Verified, LoginError> {
+    pub async fn verify(&self, world: &World, jwt: &str) -> Result<VerifiedCredential, LoginError> {
         let all = self.claims(world, jwt).await?;
-        Ok(Verified { claims: claims::mapped(&self.config, &[&all])?, identity: identity::of_claims(&all) })
+        Ok(VerifiedCredential { claims: claims::mapped(&self.config, &[&all])?, identity: identity::of_claims(&all) })
     }
 
     /// All claims of a valid JWT.
@@ -145,8 +145,8 @@ impl Verifier {
             .into());
         }
         let claims = match &self.keys {
-            Keys::Configured(keys) => keys.verify(jwt, &header)?,
-            Keys::Fetched(issuer) => {
+            JwtKeySource::Configured(keys) => keys.verify(jwt, &header)?,
+            JwtKeySource::Fetched(issuer) => {
                 let cached = issuer.keys(world, began).await?;
                 let mut verified = cached.verify(jwt, &header);
                 if verified.is_err()
@@ -204,7 +204,7 @@ impl Verifier {
     }
 
     fn check_parties(&self, claims: &Value) -> Result<(), LoginError> {
-        let Config { bound_issuer, discovery_url, bound_audiences, .. } = &self.config;
+        let JwtConfig { bound_issuer, discovery_url, bound_audiences, .. } = &self.config;
         if [bound_issuer, discovery_url].iter().any(|issuer| !issuer.is_empty() && claims["iss"] != ***issuer) {
             return Err(mismatch("invalid issuer claim (iss)", claims, "iss"));
         }

@@ -10,7 +10,7 @@ use crate::limits;
 /// Consul's words.
 const NO_KEY: &str = "no known key successfully validated the token signature";
 
-struct Key {
+struct JwtPublicKey {
     id: Option<String>,
     /// The only algorithm that its issuer allows for it (RFC 8725, 3.1).
     algorithm: Option<Algorithm>,
@@ -18,13 +18,13 @@ struct Key {
 }
 
 #[derive(Default)]
-pub struct KeySet {
-    keys: Vec<Key>,
+pub struct JwtKeySet {
+    keys: Vec<JwtPublicKey>,
     has_warned: AtomicBool,
 }
 
-impl KeySet {
-    pub fn of_pem(texts: &[String]) -> Result<KeySet, String> {
+impl JwtKeySet {
+    pub fn of_pem(texts: &[String]) -> Result<JwtKeySet, String> {
         /// How the base64 of each public key on that curve begins.
         const P521: &str = "MIGbMBAGByqGSM49AgEGBSuBBAAj";
         if texts.iter().all(|text| text.contains(P521)) {
@@ -37,15 +37,18 @@ impl KeySet {
                 .filter(|_| !text.contains("PRIVATE KEY"))
                 .find_map(|read| read(text.as_bytes()).ok().filter(is_whole));
             let wrong = || format!("JWTValidationPubKeys[{position}] is no public key of RSA, ECDSA or Ed25519 in PEM");
-            Ok(Key { id: None, algorithm: None, public: key.ok_or_else(wrong)? })
+            Ok(JwtPublicKey { id: None, algorithm: None, public: key.ok_or_else(wrong)? })
         };
-        Ok(KeySet { keys: texts.iter().enumerate().map(key).collect::<Result<_, String>>()?, ..KeySet::default() })
+        Ok(JwtKeySet {
+            keys: texts.iter().enumerate().map(key).collect::<Result<_, String>>()?,
+            ..JwtKeySet::default()
+        })
     }
 
     /// Leaves out the keys that cannot verify a signature (RFC 7517, 5).
-    pub fn of_jwks(document: &Value) -> Result<KeySet, String> {
+    pub fn of_jwks(document: &Value) -> Result<JwtKeySet, String> {
         let keys = document["keys"].as_array().ok_or("the key set has no list of keys")?;
-        Ok(KeySet { keys: keys.iter().filter_map(Key::of_jwk).collect(), ..KeySet::default() })
+        Ok(JwtKeySet { keys: keys.iter().filter_map(JwtPublicKey::of_jwk).collect(), ..JwtKeySet::default() })
     }
 
     /// The claims of a JWT that one of the keys has signed. Only the signature is checked.
@@ -59,7 +62,7 @@ impl KeySet {
             return Err(format!("{NO_KEY}: it is of a key of {bits} bits, and its issuer needs one of {advised}"));
         }
         let named = self.keys.iter().filter(|key| key.id.is_none() || id.is_none() || key.id.as_ref() == id);
-        let (fitting, others): (Vec<&Key>, Vec<&Key>) = named
+        let (fitting, others): (Vec<&JwtPublicKey>, Vec<&JwtPublicKey>) = named
             .filter(|key| key.public.family() == algorithm.family())
             .partition(|key| key.algorithm.is_none_or(|own| own == algorithm));
         let mut validation = Validation::new(algorithm);
@@ -91,10 +94,10 @@ fn is_whole(key: &DecodingKey) -> bool {
     key.family() != AlgorithmFamily::Ed || key.try_get_as_bytes().is_ok_and(|bytes| bytes.len() == ED25519_BYTES)
 }
 
-impl Key {
+impl JwtPublicKey {
     /// Reads only what a verification needs, so that no other field costs the key. A shared secret is not public, so it
     /// is no key.
-    fn of_jwk(jwk: &Value) -> Option<Key> {
+    fn of_jwk(jwk: &Value) -> Option<JwtPublicKey> {
         let text = |name: &str| jwk[name].as_str().unwrap_or_default();
         // Some issuers pad their numbers, or use the other alphabet of base64.
         let number = |name: &str| text(name).trim_end_matches('=').replace('+', "-").replace('/', "_");
@@ -108,7 +111,7 @@ impl Key {
         let is_for_encryption = text("use") == "enc"
             || ["RSA1_5", "RSA-OAEP", "ECDH-"].iter().any(|name| text("alg").starts_with(name))
             || operations.is_some_and(|all| !all.iter().any(|one| one == "verify" || one == "sign"));
-        Some(Key {
+        Some(JwtPublicKey {
             id: Some(text("kid").to_owned()).filter(|id| !id.is_empty()),
             // A name that is no algorithm, such as `RSA`, restricts nothing.
             algorithm: text("alg").parse().ok(),

@@ -5,8 +5,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::failure::LoginError;
-use super::remote::{Remote, redacted};
-use super::{Verified, identity};
+use super::remote::{IdentityProviderClient, redacted};
+use super::{VerifiedCredential, identity};
 use crate::api::login::Claims;
 use crate::world::World;
 
@@ -16,7 +16,7 @@ const SERVICE_NAME: &str = "consul.hashicorp.com/service-name";
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-pub struct Config {
+pub struct KubernetesAuthConfig {
     #[serde(rename = "Host")]
     host: String,
     #[serde(rename = "CACert")]
@@ -26,28 +26,35 @@ pub struct Config {
     reviewer: String,
 }
 
-pub struct Verifier {
-    remote: Remote,
+pub struct KubernetesVerifier {
+    remote: IdentityProviderClient,
     url: String,
     reviewer: String,
     /// As configured, in PEM.
     pub authorities: String,
 }
 
-impl Verifier {
-    pub fn new(Config { host, authorities, reviewer }: Config) -> Result<Verifier, String> {
+impl KubernetesVerifier {
+    pub fn new(
+        KubernetesAuthConfig { host, authorities, reviewer }: KubernetesAuthConfig,
+    ) -> Result<KubernetesVerifier, String> {
         if host.is_empty() || authorities.is_empty() || reviewer.trim().is_empty() {
             return Err("set Host, CACert and ServiceAccountJWT".into());
         }
         let url = if host.contains("://") { host } else { format!("https://{host}") };
-        let mut remote = Remote::new(("Host", &url), ("CACert", &authorities))?;
+        let mut remote = IdentityProviderClient::new(("Host", &url), ("CACert", &authorities))?;
         remote.headers.push(("Authorization".into(), format!("Bearer {}", reviewer.trim())));
         // The requests have credentials.
         remote.redirects = false;
-        Ok(Verifier { remote, url: url.trim_end_matches('/').into(), reviewer: reviewer.trim().into(), authorities })
+        Ok(KubernetesVerifier {
+            remote,
+            url: url.trim_end_matches('/').into(),
+            reviewer: reviewer.trim().into(),
+            authorities,
+        })
     }
 
-    pub async fn verify(&self, world: &World, token: &str) -> Result<Verified, LoginError> {
+    pub async fn verify(&self, world: &World, token: &str) -> Result<VerifiedCredential, LoginError> {
         let secrets = [self.reviewer.as_str(), token.trim()];
         let review =
             json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token.trim()}});
@@ -70,7 +77,7 @@ impl Verifier {
         let serviceaccount =
             CLAIMS.into_iter().zip(values).map(|(claim, value)| (claim.into(), value.into())).collect();
         let identity = identity::of_claims(&json!({"iss": self.url, "sub": status["user"]["username"]}));
-        Ok(Verified { claims: Claims { serviceaccount, ..Claims::default() }, identity })
+        Ok(VerifiedCredential { claims: Claims { serviceaccount, ..Claims::default() }, identity })
     }
 
     async fn request(

@@ -2,7 +2,7 @@
 //!
 //! An auth method verifies the credential and returns its [`Claims`]. Its binding rules then turn the claims into
 //! permissions (`binding.rs`). This module never writes to the state. It logs each credential that it refuses
-//! (`failure.rs`). Start with [`Verifiers::authenticate`].
+//! (`failure.rs`). Start with [`VerifierCache::authenticate`].
 
 pub mod attempt;
 pub mod binding;
@@ -37,33 +37,36 @@ use crate::world::World;
 use attempt::LoginAttempt;
 use failure::LoginError;
 
-/// For the callers of [`Verifiers`], which name none.
+/// For the callers of [`VerifierCache`], which name none.
 const UNKNOWN_SENDER: &str = "unknown";
 
 /// What a credential proves.
 #[non_exhaustive]
-pub struct Verified {
+pub struct VerifiedCredential {
     pub claims: Claims,
     pub identity: Identity,
 }
 
-enum Verifier {
-    Jwt(Box<jwt::Verifier>),
-    Kubernetes(kubernetes::Verifier),
-    Oidc(Box<oidc::Verifier>),
+enum AuthMethodVerifier {
+    Jwt(Box<jwt::JwtVerifier>),
+    Kubernetes(kubernetes::KubernetesVerifier),
+    Oidc(Box<oidc::OidcVerifier>),
 }
 
-impl Verifier {
-    fn new(method: &AuthMethod, unknown: Unknown) -> Result<Verifier, String> {
+impl AuthMethodVerifier {
+    fn new(method: &AuthMethod, unknown: Unknown) -> Result<AuthMethodVerifier, String> {
         fn config<T: DeserializeOwned>(text: &str, unknown: Unknown) -> Result<T, String> {
             decode::read(text.as_bytes(), unknown).map_err(|error| format!("Config: {error}"))
         }
         match &*method.kind {
-            "jwt" => {
-                Ok(Verifier::Jwt(jwt::Verifier::new(config(&oidc::without_unset(&method.config), unknown)?)?.into()))
-            }
-            "kubernetes" => Ok(Verifier::Kubernetes(kubernetes::Verifier::new(config(&method.config, unknown)?)?)),
-            "oidc" => Ok(Verifier::Oidc(oidc::Verifier::new(method, unknown)?.into())),
+            "jwt" => Ok(AuthMethodVerifier::Jwt(
+                jwt::JwtVerifier::new(config(&oidc::without_unset(&method.config), unknown)?)?.into(),
+            )),
+            "kubernetes" => Ok(AuthMethodVerifier::Kubernetes(kubernetes::KubernetesVerifier::new(config(
+                &method.config,
+                unknown,
+            )?)?)),
+            "oidc" => Ok(AuthMethodVerifier::Oidc(oidc::OidcVerifier::new(method, unknown)?.into())),
             other => Err(format!("there is no type {other:?}: use jwt, kubernetes or oidc")),
         }
     }
@@ -74,16 +77,16 @@ impl Verifier {
 /// # Errors
 /// What is wrong with it.
 pub fn check(method: &AuthMethod) -> Result<(), String> {
-    match Verifier::new(method, Unknown::Refused)? {
-        Verifier::Jwt(verifier) => verifier.config.check_authorities(),
-        Verifier::Oidc(verifier) => verifier.id_tokens.config.check_authorities(),
-        Verifier::Kubernetes(verifier) => check_certificates("CACert", &verifier.authorities),
+    match AuthMethodVerifier::new(method, Unknown::Refused)? {
+        AuthMethodVerifier::Jwt(verifier) => verifier.config.check_authorities(),
+        AuthMethodVerifier::Oidc(verifier) => verifier.id_tokens.config.check_authorities(),
+        AuthMethodVerifier::Kubernetes(verifier) => check_certificates("CACert", &verifier.authorities),
     }
 }
 
 /// Whether a method takes the JWTs that its issuer has made for any other service. Only old and imported ones may.
 pub fn accepts_any_audience(method: &AuthMethod) -> bool {
-    matches!(Verifier::new(method, Unknown::Ignored), Ok(Verifier::Jwt(jwt)) if jwt.config.accepts_any_audience())
+    matches!(AuthMethodVerifier::new(method, Unknown::Ignored), Ok(AuthMethodVerifier::Jwt(jwt)) if jwt.config.accepts_any_audience())
 }
 
 /// How long the token of a login lives. That of a program may have no end, because Nomad cannot renew its tokens.
@@ -115,7 +118,7 @@ pub(crate) fn check_imported(acl: &Acl, report: &mut ImportReport) {
     let mut claims = BTreeMap::new();
     for method in methods {
         if let Err(strict) = check(method) {
-            let sentence = match Verifier::new(method, Unknown::Ignored) {
+            let sentence = match AuthMethodVerifier::new(method, Unknown::Ignored) {
                 Ok(_) => format!("auth methods have a setting without effect: {strict}"),
                 Err(reason) => format!("auth methods refuse new logins: {reason}"),
             };
@@ -136,7 +139,7 @@ pub fn variables(method: &AuthMethod) -> Vec<String> {
     if method.kind == "kubernetes" {
         return kubernetes::CLAIMS.map(|name| format!("serviceaccount.{name}")).into();
     }
-    let config: jwt::Config = decode::read(method.config.as_bytes(), Unknown::Ignored).unwrap_or_default();
+    let config: jwt::JwtConfig = decode::read(method.config.as_bytes(), Unknown::Ignored).unwrap_or_default();
     let lists = config.list_claim_mappings.values().map(|name| format!("list.{name}"));
     config.claim_mappings.values().map(|name| format!("value.{name}")).chain(lists).collect()
 }
@@ -144,12 +147,12 @@ pub fn variables(method: &AuthMethod) -> Vec<String> {
 /// The verifier of each method that was used, with the keys that it has fetched. By the index of the method's creation,
 /// and its name.
 #[derive(Default)]
-pub struct Verifiers(Mutex<BTreeMap<(u64, String), Cached>>);
+pub struct VerifierCache(Mutex<BTreeMap<(u64, String), CachedVerifier>>);
 
 /// A verifier, with the method that it was made of.
-type Cached = (AuthMethod, Arc<Verifier>);
+type CachedVerifier = (AuthMethod, Arc<AuthMethodVerifier>);
 
-impl Verifiers {
+impl VerifierCache {
     /// # Errors
     /// Why the credential is refused. The text never contains it.
     pub async fn verify(
@@ -161,7 +164,7 @@ impl Verifiers {
         Ok(self.authenticate(world, method, credential).await?.claims)
     }
 
-    /// [`Verifiers::verify`], with the identity of the bearer.
+    /// [`VerifierCache::verify`], with the identity of the bearer.
     ///
     /// # Errors
     /// The same.
@@ -170,7 +173,7 @@ impl Verifiers {
         world: &World,
         method: &Indexed<AuthMethod>,
         credential: &str,
-    ) -> Result<Verified, String> {
+    ) -> Result<VerifiedCredential, String> {
         LoginAttempt::new(self, world, UNKNOWN_SENDER).authenticate(method, credential).await
     }
 
@@ -196,11 +199,11 @@ impl Verifiers {
         world: &World,
         method: &Indexed<AuthMethod>,
         request: &OidcCallbackRequest,
-    ) -> Result<(Verified, BTreeMap<String, String>), String> {
+    ) -> Result<(VerifiedCredential, BTreeMap<String, String>), String> {
         LoginAttempt::new(self, world, UNKNOWN_SENDER).oidc_callback(method, request).await
     }
 
-    fn of(&self, method: &Indexed<AuthMethod>) -> Result<Arc<Verifier>, LoginError> {
+    fn of(&self, method: &Indexed<AuthMethod>) -> Result<Arc<AuthMethodVerifier>, LoginError> {
         let (key, mut known) = ((method.create_index, method.value.name.clone()), self.0.locked());
         // A method that is written again keeps its keys, which matters while their issuer is down.
         if let Some((former, verifier)) = known.get(&key)
@@ -209,8 +212,8 @@ impl Verifiers {
             return Ok(verifier.clone());
         }
         // An imported method may have settings of a later Consul.
-        let verifier =
-            Verifier::new(&method.value, Unknown::Ignored).map_err(|reason| LoginError::from(reason).outage())?;
+        let verifier = AuthMethodVerifier::new(&method.value, Unknown::Ignored)
+            .map_err(|reason| LoginError::from(reason).outage())?;
         let verifier = Arc::new(verifier);
         known.retain(|(_, name), _| *name != key.1);
         if known.len() >= limits::LOGIN_VERIFIERS {

@@ -5,7 +5,7 @@ use std::fmt;
 use http::StatusCode;
 use serde_json::Value;
 
-use crate::agent::probe::{self, Fetched, ProbeRequest};
+use crate::agent::probe::{self, FetchedResponse, ProbeRequest};
 use crate::limits;
 use crate::tls::{self, Trust};
 use crate::world::World;
@@ -15,7 +15,7 @@ const ERROR_FIELDS: [&str; 3] = ["error", "error_description", "message"];
 
 /// A server that a method names.
 #[derive(Clone)]
-pub struct Remote {
+pub struct IdentityProviderClient {
     tls: tls::Client,
     pub headers: Vec<(String, String)>,
     /// Whether it may redirect, on its own host.
@@ -24,7 +24,7 @@ pub struct Remote {
 
 /// A failed request. Only the operator may see it, because it has the URL.
 #[derive(Debug)]
-pub struct RemoteError {
+pub struct IdentityProviderError {
     /// `None` without a response. The server may still have acted on the request.
     pub status: Option<StatusCode>,
     /// The error code of OAuth, such as `invalid_grant`, or empty.
@@ -32,21 +32,21 @@ pub struct RemoteError {
     text: String,
 }
 
-impl fmt::Display for RemoteError {
+impl fmt::Display for IdentityProviderError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
     }
 }
 
-impl From<String> for RemoteError {
-    fn from(text: String) -> RemoteError {
-        RemoteError { status: None, code: String::new(), text }
+impl From<String> for IdentityProviderError {
+    fn from(text: String) -> IdentityProviderError {
+        IdentityProviderError { status: None, code: String::new(), text }
     }
 }
 
-impl Remote {
+impl IdentityProviderClient {
     /// `url` and `authorities` are each the name of a setting and its value.
-    pub fn new(url: (&str, &str), authorities: (&str, &str)) -> Result<Remote, String> {
+    pub fn new(url: (&str, &str), authorities: (&str, &str)) -> Result<IdentityProviderClient, String> {
         let parsed = url.1.parse::<http::Uri>();
         if !parsed.is_ok_and(|url| matches!(url.scheme_str(), Some("http" | "https")) && url.host().is_some()) {
             return Err(format!("{} is not of the form https://HOST:PORT/PATH", url.0));
@@ -61,7 +61,7 @@ impl Remote {
         let headers =
             [("Accept", "application/json, */*"), ("Content-Type", "application/json"), ("User-Agent", "quorate")];
         let headers = headers.map(|(name, value)| (name.into(), value.into())).into();
-        Ok(Remote { tls: tls::Client { trust, ..tls::Client::default() }, headers, redirects: true })
+        Ok(IdentityProviderClient { tls: tls::Client { trust, ..tls::Client::default() }, headers, redirects: true })
     }
 
     /// Posts the body, if there is one, and returns that of the response. An error has none of the `secrets`.
@@ -71,7 +71,7 @@ impl Remote {
         url: &str,
         body: Option<String>,
         secrets: &[&str],
-    ) -> Result<Vec<u8>, RemoteError> {
+    ) -> Result<Vec<u8>, IdentityProviderError> {
         let (method, body) = body.map_or(("GET", String::new()), |body| ("POST", body));
         let probe_request = ProbeRequest {
             url,
@@ -85,21 +85,24 @@ impl Remote {
         accepted(Box::pin(fetch).await?, secrets)
     }
 
-    /// [`Remote::request`] for a response in JSON.
+    /// [`IdentityProviderClient::request`] for a response in JSON.
     pub async fn json(
         &self,
         world: &World,
         url: &str,
         body: Option<String>,
         secrets: &[&str],
-    ) -> Result<Value, RemoteError> {
+    ) -> Result<Value, IdentityProviderError> {
         serde_json::from_slice(&self.request(world, url, body, secrets).await?)
             .map_err(|error| format!("the answer of the identity provider is not JSON: {error}").into())
     }
 }
 
 /// The body of a success. Some providers send an error with the status 200.
-fn accepted(Fetched { summary, status, challenge, body }: Fetched, secrets: &[&str]) -> Result<Vec<u8>, RemoteError> {
+fn accepted(
+    FetchedResponse { summary, status, challenge, body }: FetchedResponse,
+    secrets: &[&str],
+) -> Result<Vec<u8>, IdentityProviderError> {
     let document = serde_json::from_slice::<Value>(&body).unwrap_or_default();
     let code = document["error"].as_str().unwrap_or_default();
     if status.is_success() && code.is_empty() {
@@ -114,7 +117,7 @@ fn accepted(Fetched { summary, status, challenge, body }: Fetched, secrets: &[&s
     }
     words.retain(|text| !text.is_empty());
     let text = if words.is_empty() { summary } else { format!("{summary}: {}", redacted(&words.join(": "), secrets)) };
-    Err(RemoteError { status: Some(status), code: code.into(), text })
+    Err(IdentityProviderError { status: Some(status), code: code.into(), text })
 }
 
 /// Providers quote the credentials that they refuse. Name the client's own last: they could be a part of another secret.
@@ -144,7 +147,8 @@ mod tests {
             (500, "", r#"{"id_token": "other"}"#, ""),
         ] {
             let status = StatusCode::from_u16(status).unwrap();
-            let fetched = Fetched { summary: "GET".into(), status, challenge: challenge.into(), body: body.into() };
+            let fetched =
+                FetchedResponse { summary: "GET".into(), status, challenge: challenge.into(), body: body.into() };
             assert_eq!(accepted(fetched, &["", "hunter2"]).unwrap_err().to_string(), format!("GET{words}"));
         }
     }

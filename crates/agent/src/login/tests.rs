@@ -6,7 +6,7 @@ use jsonwebtoken::{Algorithm, Header};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::keys::KeySet;
+use super::keys::JwtKeySet;
 use crate::import::ImportReport;
 use crate::state::acl::{AuthMethod, BindingRule, Change, Indexed};
 use crate::state::{ClusterChange, Command, Entry, LogTime, State};
@@ -34,7 +34,7 @@ fn jwk(modulus: &str, changes: Value) -> Value {
 fn verify(keys: &[Value], jwt: &str, id: Option<&str>) -> Result<Value, String> {
     let mut header = Header::new(Algorithm::RS256);
     header.kid = id.map(String::from);
-    KeySet::of_jwks(&json!({"keys": keys}))?.verify(jwt, &header)
+    JwtKeySet::of_jwks(&json!({"keys": keys}))?.verify(jwt, &header)
 }
 
 #[test]
@@ -65,12 +65,13 @@ fn a_key_of_ed25519_has_32_bytes() {
     const X: &str = "wk5QR0Gt9EzF1Rnzp125JWolSGykGd-A-4-1bp2WLJU";
     const JWT: &str = "eyJhbGciOiJFZERTQSJ9.eyJzdWIiOiJ3ZWIifQ.V14r6YA1oEq2-F3x_elWdOjfa1By9JbrOtRf4xgF\
         5Hg5-V9TB5LU27_xk14HPegoNky0mnxneGQ6oI9o4KC5AA";
-    let verify = |keys: KeySet| keys.verify(JWT, &Header::new(Algorithm::EdDSA)).ok();
+    let verify = |keys: JwtKeySet| keys.verify(JWT, &Header::new(Algorithm::EdDSA)).ok();
     let keys = [json!("AAAA"), Value::Null, json!(format!("{X}AAAA")), json!(X)];
     let keys = keys.map(|x| json!({"kty": "OKP", "crv": "Ed25519", "x": x}));
-    assert_eq!(verify(KeySet::of_jwks(&json!({"keys": keys[..3]})).unwrap()), None);
-    assert_eq!(verify(KeySet::of_jwks(&json!({"keys": keys})).unwrap()), Some(json!({"sub": "web"})));
-    let pem = |text: &str| KeySet::of_pem(&[format!("-----BEGIN PUBLIC KEY-----\n{text}\n-----END PUBLIC KEY-----\n")]);
+    assert_eq!(verify(JwtKeySet::of_jwks(&json!({"keys": keys[..3]})).unwrap()), None);
+    assert_eq!(verify(JwtKeySet::of_jwks(&json!({"keys": keys})).unwrap()), Some(json!({"sub": "web"})));
+    let pem =
+        |text: &str| JwtKeySet::of_pem(&[format!("-----BEGIN PUBLIC KEY-----\n{text}\n-----END PUBLIC KEY-----\n")]);
     assert!(verify(pem("MCowBQYDK2VwAyEAwk5QR0Gt9EzF1Rnzp125JWolSGykGd+A+4+1bp2WLJU=").unwrap()).is_some());
     assert!(pem("MA0wBQYDK2VwAwQAwk5Q").is_err_and(|reason| reason.contains("is no public key")));
 }
@@ -96,7 +97,7 @@ fn an_authority_that_nothing_is_checked_with_is_refused() {
 
 #[test]
 fn a_method_keeps_its_keys_until_its_configuration_changes() {
-    let verifiers = super::Verifiers::default();
+    let verifiers = super::VerifierCache::default();
     let [first, again, changed] = [(1, 1), (2, 1), (3, 2)].map(|(modify_index, port)| {
         let config = json!({"JWKSURL": format!("http://127.0.0.1:{port}")}).to_string();
         let value = AuthMethod { kind: "jwt".into(), config, ..AuthMethod::default() };

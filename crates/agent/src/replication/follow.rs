@@ -7,8 +7,8 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
 use quorate_base::probe;
 
-use super::Replica;
-use super::lineage::Offer;
+use super::DatasetReplica;
+use super::lineage::SourceOffer;
 use super::messages::{SubscribeRequest, SubscribeResponse, parts, receive, send};
 use crate::backoff::Backoff;
 use crate::error::{Error, Result};
@@ -22,7 +22,7 @@ use crate::world::FaultPoint;
 
 /// What an attempt to follow the source has achieved.
 #[derive(Default)]
-struct Attempt {
+struct FollowProgress {
     /// Whether a batch was applied.
     advanced: bool,
     /// The bytes of the batch that is not handed to the log yet.
@@ -33,14 +33,14 @@ struct Attempt {
 
 /// The pauses between attempts. Most failures cost nothing, and their cure must take effect soon. But an attempt that
 /// fetches much and fails would do the same again.
-struct Pauses(Backoff);
+struct FollowBackoff(Backoff);
 
-impl Pauses {
-    fn new() -> Pauses {
-        Pauses(Backoff::new(limits::REPLICA_RETRY * 2, limits::MAX_REPLICA_RETRY))
+impl FollowBackoff {
+    fn new() -> FollowBackoff {
+        FollowBackoff(Backoff::new(limits::REPLICA_RETRY * 2, limits::MAX_REPLICA_RETRY))
     }
 
-    fn pause_after(&mut self, attempt: &Attempt) -> Duration {
+    fn pause_after(&mut self, attempt: &FollowProgress) -> Duration {
         if attempt.advanced {
             self.0.reset();
         }
@@ -63,14 +63,14 @@ fn capacity(state: &State, dataset: &Dataset) -> Option<u64> {
     }))
 }
 
-impl Replica {
+impl DatasetReplica {
     /// Runs until it is dropped.
     pub(super) async fn follow(&self) -> Infallible {
-        let (store, mut backoff) = (&self.node.store, Pauses::new());
+        let (store, mut backoff) = (&self.node.store, FollowBackoff::new());
         // A revision that is too large stays in the source's history, also after its keys are deleted.
         let mut resumes = true;
         loop {
-            let mut attempt = Attempt::default();
+            let mut attempt = FollowProgress::default();
             let Err(error) = self.follow_stream(&mut attempt, resumes).await;
             resumes = attempt.exceeded.is_none() && (resumes || attempt.advanced);
             probe!(attempt.advanced, "the stream of a replica breaks after it has advanced");
@@ -88,7 +88,7 @@ impl Replica {
     }
 
     /// Refuses a batch as soon as it is too large for this datacenter.
-    fn check_size(&self, attempt: &mut Attempt) -> Result<()> {
+    fn check_size(&self, attempt: &mut FollowProgress) -> Result<()> {
         attempt.exceeded = self.node.store.read_local(|state| {
             capacity(state, &self.dataset).filter(|most| attempt.fetched > *most).and(state.storage_quota())
         });
@@ -101,7 +101,7 @@ impl Replica {
     }
 
     /// Begins behind the position of the copy if it `resumes`, and otherwise with a complete copy.
-    async fn follow_stream(&self, attempt: &mut Attempt, resumes: bool) -> Result<Infallible> {
+    async fn follow_stream(&self, attempt: &mut FollowProgress, resumes: bool) -> Result<Infallible> {
         let state = self.newest().await?;
         let row = state.replicas().get(&self.dataset).filter(|row| row.source == self.source);
         let mut cursor = row.ok_or_else(outdated)?.cursor;
@@ -169,14 +169,14 @@ impl Replica {
     }
 
     /// A digest replaces a secret only if the operator wants digests, and the source has the secret.
-    fn keep_secrets(&self, offer: &Offer, updates: &mut [Update]) {
+    fn keep_secrets(&self, offer: &SourceOffer, updates: &mut [Update]) {
         let is_only_copy = offer.description.lacks_secrets;
         if self.dataset == Dataset::Acl && (!self.source.hashed || is_only_copy) {
             self.node.store.read_local(|state| updates.iter_mut().for_each(|update| state.keep_secret(update)));
         }
     }
 
-    fn advanced(&self, attempt: &mut Attempt) {
+    fn advanced(&self, attempt: &mut FollowProgress) {
         if !std::mem::replace(&mut attempt.advanced, true) {
             self.monitor.set_obstacle(None);
         }
@@ -222,9 +222,10 @@ mod tests {
 
     #[test]
     fn only_attempts_that_fetch_in_vain_make_the_pause_longer() {
-        let mut backoff = Pauses::new();
-        let mut pause =
-            |advanced, fetched, exceeded| backoff.pause_after(&Attempt { advanced, fetched, exceeded }).as_secs_f64();
+        let mut backoff = FollowBackoff::new();
+        let mut pause = |advanced, fetched, exceeded| {
+            backoff.pause_after(&FollowProgress { advanced, fetched, exceeded }).as_secs_f64()
+        };
         let refused = [(); 11].map(|()| pause(false, 2_000, Some(1_000)));
         assert_eq!(refused, [1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 300.0, 300.0]);
         assert_eq!(pause(false, 0, None), 0.5, "the link is down");

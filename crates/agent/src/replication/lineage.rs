@@ -12,7 +12,7 @@ use crate::state::replica::{Ancestor, Dataset, Lineage, Position, Source};
 
 /// The response of a source.
 #[derive(Debug, Clone)]
-pub(super) struct Offer {
+pub(super) struct SourceOffer {
     pub position: Position,
     /// [`State::acl_origin`] of the source.
     pub origin: Option<u64>,
@@ -40,7 +40,7 @@ pub(super) fn owner<'a>(state: &'a State, dataset: &Dataset) -> Option<&'a str> 
     Some(&state.replicas().lineage(dataset)?.0.last()?.datacenter)
 }
 
-impl Offer {
+impl SourceOffer {
     fn cluster(&self, source: &Source) -> Ancestor {
         Ancestor { datacenter: source.datacenter.clone(), id: self.position.cluster }
     }
@@ -157,7 +157,8 @@ mod tests {
             ("promoted after this one", 1, &[("dc1", 1), ("dc2", 5), ("dc1", 6)], [true, true, true]),
         ] {
             let description = DatasetDescription { lineage: lineage(ancestors), is_empty: false, lacks_secrets: false };
-            let offer = Offer { position: Position { cluster: id(cluster), index: 9 }, origin: None, description };
+            let offer =
+                SourceOffer { position: Position { cluster: id(cluster), index: 9 }, origin: None, description };
             let follows = |state| offer.check(state, &dataset, &source, ("dc2", id(2))).is_ok();
             assert_eq!([&copy, &restored, &promoted].map(follows), expected, "{what}");
         }

@@ -4,7 +4,7 @@
 //! state has the position, so a new leader goes on from there. Every server finds out for itself how old its copy is
 //! (`monitor.rs`). `lineage.rs` decides whether a source may replace what is here. This file starts and stops all that, as the configuration and the state say.
 //!
-//! Start with [`Replication::start`].
+//! Start with [`WanReplication::start`].
 
 mod follow;
 mod lineage;
@@ -19,55 +19,55 @@ use std::time::Duration;
 use crate::acl::{AccessControl, AgentTokenPurpose};
 use crate::config::{self, Config};
 use crate::error::{Error, Result};
-use crate::forward::{Forwarder, Retry};
+use crate::forward::{Forwarder, RetryPolicy};
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::replica::{self, Dataset, Position, ReplicaChange, ReplicaRow};
 use crate::state::{AclMode, Command, Reply};
 use crate::store::Store;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
-use crate::tokens::Tokens;
+use crate::tokens::AgentTokenStore;
 use crate::wan::Wan;
 use crate::world::Task;
 
-use lineage::Offer;
+use lineage::SourceOffer;
 use messages::{SourcePosition, SourcePositionResponse, SubscribeRequest};
-use monitor::{Monitor, Response};
+use monitor::{LastSourceResponse, StalenessMonitor};
 
-pub use monitor::Health;
-pub use source::Source;
+pub use monitor::ReplicaHealth;
+pub use source::ReplicationSource;
 
 /// The replicas of a server. They stop with the last handle.
 #[derive(Clone)]
-pub struct Replication {
-    replicas: Arc<Replicas>,
-    _supervisor: Arc<Stopping>,
+pub struct WanReplication {
+    replicas: Arc<ReplicasByDataset>,
+    _supervisor: Arc<CancelOnDrop>,
 }
 
-type Replicas = Mutex<BTreeMap<Dataset, Arc<Replica>>>;
+type ReplicasByDataset = Mutex<BTreeMap<Dataset, Arc<DatasetReplica>>>;
 
 /// A task that ends when this is dropped.
-struct Stopping(Task<()>);
+struct CancelOnDrop(Task<()>);
 
-impl Drop for Stopping {
+impl Drop for CancelOnDrop {
     fn drop(&mut self) {
         self.0.abort();
     }
 }
 
 /// What all replicas share.
-struct Node {
+struct ReplicationContext {
     store: Store,
     wan: Wan,
-    tokens: Arc<Tokens>,
+    tokens: Arc<AgentTokenStore>,
     config: config::Replication,
 }
 
-struct Replica {
-    node: Arc<Node>,
+struct DatasetReplica {
+    node: Arc<ReplicationContext>,
     dataset: Dataset,
     source: replica::Source,
-    monitor: Arc<Monitor>,
+    monitor: Arc<StalenessMonitor>,
     part_size: usize,
 }
 
@@ -80,20 +80,27 @@ pub struct ReplicaStatus {
     /// The index of the source up to which it has all changes.
     pub index: u64,
     pub lag: Option<Duration>,
-    pub health: Health,
+    pub health: ReplicaHealth,
 }
 
-impl Replication {
-    pub fn start(store: Store, wan: Wan, access: &AccessControl, tokens: Arc<Tokens>, config: &Config) -> Replication {
+impl WanReplication {
+    pub fn start(
+        store: Store,
+        wan: Wan,
+        access: &AccessControl,
+        tokens: Arc<AgentTokenStore>,
+        config: &Config,
+    ) -> WanReplication {
         let world = store.world().clone();
-        let node = Arc::new(Node { store, wan, tokens, config: config.replication.clone() });
+        let node = Arc::new(ReplicationContext { store, wan, tokens, config: config.replication.clone() });
         let of_keys = node.config.prefixes.iter().map(|(prefix, source)| {
             let source = source.clone().map(|datacenter| replica::Source { datacenter, hashed: false });
             (Dataset::Prefix(prefix.as_str().into()), source)
         });
         let of_tokens =
             access.primary.clone().map(|datacenter| replica::Source { datacenter, hashed: !node.config.tokens });
-        let (replicas, tokens) = (Arc::<Replicas>::default(), Arc::new(Monitor::new(&world, config.acl.token_ttl)));
+        let (replicas, tokens) =
+            (Arc::<ReplicasByDataset>::default(), Arc::new(StalenessMonitor::new(&world, config.acl.token_ttl)));
         access.follow(tokens.clone(), config.acl.down_policy);
         // Only a configuration that names this datacenter as the primary one ends the copy of the tokens.
         let of_tokens = (of_tokens.is_some() || node.config.is_primary).then_some((Dataset::Acl, of_tokens));
@@ -101,14 +108,20 @@ impl Replication {
         let of_config = (of_config.is_some() || node.config.is_primary).then_some((Dataset::Config, of_config));
         let configured = of_keys.chain(of_tokens).chain(of_config).collect();
         let (has_acl, shared_replicas) = (config.acl.enabled, replicas.clone());
-        let supervisor =
-            Supervisor { node, configured, tokens, has_acl, replicas: shared_replicas, running: BTreeMap::new() };
-        Replication { replicas, _supervisor: Arc::new(Stopping(world.spawn(supervisor.run()))) }
+        let supervisor = ReplicaSupervisor {
+            node,
+            configured,
+            tokens,
+            has_acl,
+            replicas: shared_replicas,
+            running: BTreeMap::new(),
+        };
+        WanReplication { replicas, _supervisor: Arc::new(CancelOnDrop(world.spawn(supervisor.run()))) }
     }
 
     /// All replicas, that of the tokens first.
     pub fn status(&self) -> Vec<ReplicaStatus> {
-        let status = |replica: &Arc<Replica>| {
+        let status = |replica: &Arc<DatasetReplica>| {
             let row = replica.node.row(&replica.dataset);
             ReplicaStatus {
                 dataset: replica.dataset.clone(),
@@ -123,11 +136,11 @@ impl Replication {
     }
 }
 
-fn hold(replicas: &Replicas) -> MutexGuard<'_, BTreeMap<Dataset, Arc<Replica>>> {
+fn hold(replicas: &ReplicasByDataset) -> MutexGuard<'_, BTreeMap<Dataset, Arc<DatasetReplica>>> {
     replicas.locked()
 }
 
-impl Node {
+impl ReplicationContext {
     fn row(&self, dataset: &Dataset) -> Option<ReplicaRow> {
         self.store.read_local(|state| state.replicas().get(dataset).cloned())
     }
@@ -164,7 +177,7 @@ impl Node {
     }
 }
 
-impl Replica {
+impl DatasetReplica {
     async fn link(&self) -> Result<Forwarder> {
         let name = &self.source.datacenter;
         let unknown = |_| Error::Operator(format!("this server knows no datacenter {name}: join it (retry_join_wan)"));
@@ -185,11 +198,14 @@ impl Replica {
     }
 
     /// Asks the source for its newest change. The inner error is its refusal.
-    async fn ask(&self) -> Result<Result<Offer>> {
+    async fn ask(&self) -> Result<Result<SourceOffer>> {
         let (link, subscription) = (self.link().await?, self.subscription(None));
-        match link.invoke::<SourcePosition>(&subscription, limits::REPLICA_CATCH_UP, Retry::EachServerOnce).await? {
+        match link
+            .invoke::<SourcePosition>(&subscription, limits::REPLICA_CATCH_UP, RetryPolicy::EachServerOnce)
+            .await?
+        {
             SourcePositionResponse::Described { position, origin, description } => {
-                Ok(Ok(Offer { position, origin, description }))
+                Ok(Ok(SourceOffer { position, origin, description }))
             }
             SourcePositionResponse::Refused(reason) => Ok(Err(Error::Operator(reason))),
             SourcePositionResponse::Reserved => Err(Error::Bug("the source has not described its data".into())),
@@ -197,7 +213,7 @@ impl Replica {
     }
 
     /// Checks that the data of the source may replace those of this datacenter.
-    fn accept(&self, offer: Offer) -> Result<Offer> {
+    fn accept(&self, offer: SourceOffer) -> Result<SourceOffer> {
         let (store, local) = (&self.node.store, self.node.local_cluster());
         store.read_local(|state| {
             state.check_replica(&self.dataset, true)?;
@@ -207,7 +223,7 @@ impl Replica {
     }
 
     /// Stores whose data the copy is, once it is complete.
-    async fn store_lineage(&self, offer: &Offer) -> Result<()> {
+    async fn store_lineage(&self, offer: &SourceOffer) -> Result<()> {
         let lineage = offer.description.lineage.clone();
         let is_due = self.node.store.read_local(|state| {
             let known = state.replicas().lineage(&self.dataset).and_then(|own| own.0.last());
@@ -225,7 +241,7 @@ impl Replica {
     async fn begin(&self) -> Result<()> {
         let overwrite = match (self.monitor.health().response, &self.dataset) {
             // A promotion or a restore may have changed the data since.
-            (Response::Accepted(offer), _) => self.accept(offer).map(|_| true)?,
+            (LastSourceResponse::Accepted(offer), _) => self.accept(offer).map(|_| true)?,
             // A backup has brought back a copy. Whether the source may replace it is decided when that responds.
             _ if self
                 .node
@@ -246,26 +262,26 @@ impl Replica {
     }
 }
 
-struct Supervisor {
-    node: Arc<Node>,
+struct ReplicaSupervisor {
+    node: Arc<ReplicationContext>,
     /// `None` for what must not be a replica.
     configured: BTreeMap<Dataset, Option<replica::Source>>,
     /// The monitor of the tokens, which access control asks.
-    tokens: Arc<Monitor>,
+    tokens: Arc<StalenessMonitor>,
     /// `acl.enabled`
     has_acl: bool,
-    replicas: Arc<Replicas>,
-    running: BTreeMap<Dataset, Running>,
+    replicas: Arc<ReplicasByDataset>,
+    running: BTreeMap<Dataset, RunningReplica>,
 }
 
-struct Running {
-    replica: Arc<Replica>,
-    _confirming: Stopping,
+struct RunningReplica {
+    replica: Arc<DatasetReplica>,
+    _confirming: CancelOnDrop,
     /// On the leader, with the generation of the row.
-    following: Option<(u64, Stopping)>,
+    following: Option<(u64, CancelOnDrop)>,
 }
 
-impl Supervisor {
+impl ReplicaSupervisor {
     async fn run(mut self) {
         loop {
             let (store, mut wanted) = (self.node.store.clone(), self.configured.clone());
@@ -308,14 +324,14 @@ impl Supervisor {
             }
             let monitor = match dataset {
                 Dataset::Acl => self.tokens.clone(),
-                Dataset::Prefix(_) | Dataset::Config => Arc::new(Monitor::new(&world, Duration::ZERO)),
+                Dataset::Prefix(_) | Dataset::Config => Arc::new(StalenessMonitor::new(&world, Duration::ZERO)),
             };
             let part_size = world.entropy.portion(limits::REPLICA_PART);
             let replica =
-                Arc::new(Replica { node: node.clone(), dataset: dataset.clone(), source, monitor, part_size });
+                Arc::new(DatasetReplica { node: node.clone(), dataset: dataset.clone(), source, monitor, part_size });
             let own = replica.clone();
-            let confirming = Stopping(world.spawn(async move { match own.confirm_forever().await {} }));
-            Running { replica, _confirming: confirming, following: None }
+            let confirming = CancelOnDrop(world.spawn(async move { match own.confirm_forever().await {} }));
+            RunningReplica { replica, _confirming: confirming, following: None }
         });
         let (replica, leads) = (running.replica.clone(), node.store.figures().raft.leads);
         let generation =
@@ -328,7 +344,7 @@ impl Supervisor {
         }
         let generation = generation().filter(|_| leads);
         if running.following.as_ref().map(|(followed, _)| *followed) != generation {
-            let follow = || Stopping(world.spawn(async move { match replica.follow().await {} }));
+            let follow = || CancelOnDrop(world.spawn(async move { match replica.follow().await {} }));
             running.following = generation.map(|generation| (generation, follow()));
         }
     }

@@ -10,15 +10,15 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
 
-use super::Replica;
-use super::lineage::Offer;
+use super::DatasetReplica;
+use super::lineage::SourceOffer;
 use crate::acl::PrimaryDatacenter;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::State;
 use crate::world::{Instant, ProblemKind, WallTime, World};
 
-pub(super) struct Monitor {
+pub(super) struct StalenessMonitor {
     world: World,
     /// How long a confirmation counts for tokens.
     ttl: Duration,
@@ -26,11 +26,11 @@ pub(super) struct Monitor {
     wanted: Notify,
     /// Ends the waits for a confirmation.
     cancelled: Notify,
-    health: watch::Sender<Health>,
+    health: watch::Sender<ReplicaHealth>,
 }
 
 #[derive(Debug, Clone, Default)]
-pub struct Health {
+pub struct ReplicaHealth {
     /// When the last request began that has an outcome.
     asked: Option<Instant>,
     /// When the last request began that confirmed the copy.
@@ -38,7 +38,7 @@ pub struct Health {
     /// Whether any request that the source has accepted has an outcome.
     has_compared: bool,
     /// What the source has responded to the last request.
-    pub(super) response: Response,
+    pub(super) response: LastSourceResponse,
     pub last_success: Option<WallTime>,
     pub last_error: Option<(WallTime, String)>,
     /// Whether no confirmation has come since that error.
@@ -50,23 +50,23 @@ pub struct Health {
 }
 
 #[derive(Debug, Clone, Default)]
-pub(super) enum Response {
+pub(super) enum LastSourceResponse {
     #[default]
     None,
     /// The source or this datacenter does not allow the copy.
     Refused,
     /// The copy may replace the data that this datacenter had at that moment.
-    Accepted(Offer),
+    Accepted(SourceOffer),
 }
 
-impl Monitor {
-    pub fn new(world: &World, ttl: Duration) -> Monitor {
+impl StalenessMonitor {
+    pub fn new(world: &World, ttl: Duration) -> StalenessMonitor {
         let ttl = ttl.max(limits::REPLICA_TTL_MIN);
         let (wanted, cancelled) = (Notify::new(), Notify::new());
-        Monitor { world: world.clone(), ttl, wanted, cancelled, health: watch::Sender::default() }
+        StalenessMonitor { world: world.clone(), ttl, wanted, cancelled, health: watch::Sender::default() }
     }
 
-    pub fn health(&self) -> Health {
+    pub fn health(&self) -> ReplicaHealth {
         self.health.borrow().clone()
     }
 
@@ -86,12 +86,12 @@ impl Monitor {
     }
 
     /// Notes that this server, as the leader, has failed to copy.
-    pub fn fail(&self, replica: &Replica, error: &Error) {
+    pub fn fail(&self, replica: &DatasetReplica, error: &Error) {
         self.health.send_modify(|health| health.copy_error = Some(error.to_string()));
         self.record(replica, error);
     }
 
-    fn record(&self, replica: &Replica, error: &Error) {
+    fn record(&self, replica: &DatasetReplica, error: &Error) {
         let text = error.to_string();
         self.health.send_modify(|health| {
             let cause = match health.copy_error.as_ref().filter(|earlier| **earlier != text) {
@@ -104,24 +104,24 @@ impl Monitor {
     }
 }
 
-impl fmt::Debug for Monitor {
+impl fmt::Debug for StalenessMonitor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.health.borrow().fmt(f)
     }
 }
 
-impl PrimaryDatacenter for Monitor {
+impl PrimaryDatacenter for StalenessMonitor {
     fn is_down(&self) -> bool {
         self.lag().is_none_or(|lag| lag > self.ttl)
     }
 
     fn is_pending(&self) -> bool {
         let health = self.health.borrow();
-        health.asked.is_none() || (matches!(health.response, Response::Accepted(_)) && !health.has_compared)
+        health.asked.is_none() || (matches!(health.response, LastSourceResponse::Accepted(_)) && !health.has_compared)
     }
 
     fn refuses(&self) -> bool {
-        matches!(self.health.borrow().response, Response::Refused)
+        matches!(self.health.borrow().response, LastSourceResponse::Refused)
     }
 
     fn catch_up(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
@@ -140,7 +140,7 @@ impl PrimaryDatacenter for Monitor {
     }
 }
 
-impl Replica {
+impl DatasetReplica {
     /// Its name in the register of problems.
     fn subject(&self) -> String {
         format!("{} of {}", self.dataset, self.source.datacenter)
@@ -148,7 +148,7 @@ impl Replica {
 
     /// Runs until it is dropped.
     pub(super) async fn confirm_forever(&self) -> Infallible {
-        let Monitor { world, wanted, health, .. } = &*self.monitor;
+        let StalenessMonitor { world, wanted, health, .. } = &*self.monitor;
         loop {
             let asked = world.clock.now();
             match self.confirm().await {
@@ -163,7 +163,7 @@ impl Replica {
             }
             health.send_modify(|health| {
                 health.asked = Some(asked);
-                health.has_compared |= matches!(health.response, Response::Accepted(_));
+                health.has_compared |= matches!(health.response, LastSourceResponse::Accepted(_));
             });
             // Requests with wrong tokens share the requests, so they cannot flood the link.
             world.sleep(limits::REPLICA_POLL).await;
@@ -175,9 +175,9 @@ impl Replica {
         let store = &self.node.store;
         let offer = self.ask().await.map(|offer| self.accept(offer?));
         let response = match &offer {
-            Ok(Ok(offer)) => Response::Accepted(offer.clone()),
-            Ok(Err(_)) => Response::Refused,
-            Err(_) => Response::None,
+            Ok(Ok(offer)) => LastSourceResponse::Accepted(offer.clone()),
+            Ok(Err(_)) => LastSourceResponse::Refused,
+            Err(_) => LastSourceResponse::None,
         };
         self.monitor.health.send_modify(|health| health.response = response);
         let offer = offer??;

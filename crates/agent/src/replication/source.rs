@@ -28,14 +28,14 @@ use crate::state::{Digest, Key, State, Subject};
 use crate::store::{KeyStreamEvent, ReadOptions, ReadResult, Store, WatchScope};
 
 /// Serves the replicas of other datacenters.
-pub struct Source {
+pub struct ReplicationSource {
     pub store: Store,
     pub access: Arc<AccessControl>,
     /// Has the id of this cluster.
     pub identity: rpc::RpcIdentity,
 }
 
-type Table<T> = (fn(&State) -> &T, fn(&State, &T) -> Vec<Update>);
+type ReplicatedTable<T> = (fn(&State) -> &T, fn(&State, &T) -> Vec<Update>);
 
 /// The protections that a replica must have in a state.
 fn protections_for(subscription: &SubscribeRequest, state: &State) -> BTreeSet<Protection> {
@@ -46,12 +46,12 @@ fn protections_for(subscription: &SubscribeRequest, state: &State) -> BTreeSet<P
 }
 
 /// The protections that a replica has, and the digest of the rules that they were last compared with.
-struct Protected {
+struct SentProtections {
     protections: BTreeSet<Protection>,
     rules: Digest,
 }
 
-impl Protected {
+impl SentProtections {
     fn is_current(&mut self, subscription: &SubscribeRequest, state: &State) -> bool {
         let rules = state.rules().digest();
         std::mem::replace(&mut self.rules, rules) == rules || self.protections == protections_for(subscription, state)
@@ -69,7 +69,7 @@ impl Protected {
     }
 }
 
-impl Source {
+impl ReplicationSource {
     /// Handles the call `SourcePosition`.
     pub async fn position(&self, request: &[u8]) -> Result<Bytes> {
         let subscription = SourcePosition::decode_request(request)?;
@@ -188,7 +188,7 @@ impl Source {
         subscription: &SubscribeRequest,
         stream: &StreamSender,
         subject: Subject,
-        (of, updates): Table<T>,
+        (of, updates): ReplicatedTable<T>,
     ) -> Result<()> {
         let (mut sent, mut index): (Option<T>, u64) = (None, 0);
         loop {
@@ -213,7 +213,7 @@ impl Source {
     async fn send_keys(&self, subscription: &SubscribeRequest, prefix: &Key, stream: &StreamSender) -> Result<()> {
         let own = self.at(0)?.cluster;
         let mut sent = subscription.position.filter(|position| position.cluster == own).map(|position| position.index);
-        let mut protected = None::<Protected>;
+        let mut protected = None::<SentProtections>;
         loop {
             let state = self.newest(subscription).await?;
             let (floor, revision) = (state.kv().history().floor(), state.revision().max(1));
@@ -235,7 +235,7 @@ impl Source {
                 Some(since) => since,
                 None => self.send_copy(subscription, stream, &state, self.at(revision)?).await.map(|()| revision)?,
             };
-            let protected = protected.insert(Protected { protections, rules: state.rules().digest() });
+            let protected = protected.insert(SentProtections { protections, rules: state.rules().digest() });
             drop(state);
             sent = Some(self.send_events(subscription, prefix, stream, protected, since).await?);
         }
@@ -248,7 +248,7 @@ impl Source {
         subscription: &SubscribeRequest,
         prefix: &Key,
         stream: &StreamSender,
-        protected: &mut Protected,
+        protected: &mut SentProtections,
         mut sent: u64,
     ) -> Result<u64> {
         let Ok(mut events) = self.store.stream(&ReadOptions::default(), prefix.clone(), Some(sent)).await? else {

@@ -4,7 +4,7 @@
 //! that is full or old is renamed, and the oldest files are removed. The log contains no secrets: it names a token by
 //! its accessor.
 //!
-//! Start with [`Audit::note`].
+//! Start with [`AuditLogger::note`].
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use serde::Serialize;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::file::{Kind, LogFile};
+use super::file::{LogFile, LogFileKind};
 use crate::config::AuditLog;
 use crate::error::Result;
 use crate::limits;
@@ -20,7 +20,7 @@ use crate::world::World;
 
 /// One request and its result.
 #[derive(Debug, Serialize)]
-pub struct Record {
+pub struct AuditRecord {
     /// When the request was served.
     pub time: String,
     /// The accessor of the token, or `anonymous` without one.
@@ -39,21 +39,22 @@ pub struct Record {
 
 /// A running audit log. Cloning gives another handle.
 #[derive(Clone)]
-pub struct Audit {
+pub struct AuditLogger {
     file: LogFile,
     missing: Arc<AtomicU64>,
     incomplete: Arc<Semaphore>,
 }
 
-impl Audit {
+impl AuditLogger {
     /// Opens the file and starts writing.
     ///
     /// # Errors
     /// `Error::Operator` if the file cannot be written. Then the node must not start, because requests would not be
     /// audited.
-    pub async fn start(world: &World, sink: AuditLog) -> Result<Audit> {
-        let file = LogFile::start(world, sink, Kind::Audit).await?;
-        let audit = Audit { file, missing: Arc::default(), incomplete: Arc::new(Semaphore::new(limits::AUDIT_LINES)) };
+    pub async fn start(world: &World, sink: AuditLog) -> Result<AuditLogger> {
+        let file = LogFile::start(world, sink, LogFileKind::Audit).await?;
+        let audit =
+            AuditLogger { file, missing: Arc::default(), incomplete: Arc::new(Semaphore::new(limits::AUDIT_LINES)) };
         Ok(audit)
     }
 
@@ -62,7 +63,7 @@ impl Audit {
         self.incomplete.clone().try_acquire_owned().ok()
     }
 
-    pub fn note(&self, record: &Record) {
+    pub fn note(&self, record: &AuditRecord) {
         let missing = self.missing.swap(0, Ordering::Relaxed);
         let mut lines = Vec::new();
         if missing > 0 {
@@ -85,10 +86,10 @@ mod tests {
     use crate::world::OpenMode;
     use crate::world::real;
 
-    fn record(path: &str) -> Record {
+    fn record(path: &str) -> AuditRecord {
         let (time, accessor) = ("t".to_string(), "anonymous".into());
         let (method, path) = ("GET".into(), path.into());
-        Record { time, accessor, client: None, agent: "n1".into(), method, path, status: 200, took_ms: 0 }
+        AuditRecord { time, accessor, client: None, agent: "n1".into(), method, path, status: 200, took_ms: 0 }
     }
 
     #[test]
@@ -97,7 +98,7 @@ mod tests {
         let path = dir.path().join("deep/audit.json");
         let sink = AuditLog { path: path.clone(), bytes: 200, age: Duration::from_secs(3600), files: 2 };
         real::block_on(async |world| {
-            let audit = Audit::start(&world, sink).await.unwrap();
+            let audit = AuditLogger::start(&world, sink).await.unwrap();
             let written = async |line: &str| {
                 let file = world.disk.open(&path, OpenMode::Read).await.ok()?;
                 let text = file.read_at(0, 1000).await.ok()?;

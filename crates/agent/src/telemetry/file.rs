@@ -15,14 +15,14 @@ use crate::limits;
 use crate::world::{File, Instant, OpenMode, ProblemKind, World};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum LogFileKind {
     /// Only its owner can read it. An old file is `NAME.TIME`.
     Audit,
     /// An old file is `STEM-NANOSECONDS.log`, as in Consul.
     Log,
 }
 
-enum Job {
+enum LogFileJob {
     Append(Vec<u8>),
     /// Says when all earlier lines are written.
     Flush(oneshot::Sender<()>),
@@ -30,16 +30,16 @@ enum Job {
 
 /// Cloning gives another handle.
 #[derive(Clone)]
-pub struct LogFile(mpsc::Sender<Job>);
+pub struct LogFile(mpsc::Sender<LogFileJob>);
 
-struct Writer {
+struct LogFileWriter {
     world: World,
     settings: Settings,
-    kind: Kind,
+    kind: LogFileKind,
 }
 
 /// The file that is written.
-struct Open {
+struct OpenLogFile {
     file: Arc<dyn File>,
     size: u64,
     /// Its age counts from here.
@@ -51,8 +51,8 @@ struct Open {
 impl LogFile {
     /// # Errors
     /// [`Error::Operator`] if the file cannot be written.
-    pub async fn start(world: &World, settings: Settings, kind: Kind) -> Result<LogFile> {
-        let writer = Writer { world: world.clone(), settings, kind };
+    pub async fn start(world: &World, settings: Settings, kind: LogFileKind) -> Result<LogFile> {
+        let writer = LogFileWriter { world: world.clone(), settings, kind };
         let failed =
             |e| Error::io(format!("cannot write the {} {}", writer.name(), writer.settings.path.display()), &e);
         let (open, (jobs, queue)) = (writer.open().await.map_err(failed)?, mpsc::channel(limits::AUDIT_LINES));
@@ -62,20 +62,20 @@ impl LogFile {
 
     /// Says whether there was room for the lines.
     pub fn append(&self, lines: Vec<u8>) -> bool {
-        self.0.try_send(Job::Append(lines)).is_ok()
+        self.0.try_send(LogFileJob::Append(lines)).is_ok()
     }
 
     pub async fn flush(&self) {
         let (done, flushed) = oneshot::channel();
-        if self.0.send(Job::Flush(done)).await.is_ok() {
+        if self.0.send(LogFileJob::Flush(done)).await.is_ok() {
             let _ = flushed.await;
         }
     }
 }
 
-impl Writer {
+impl LogFileWriter {
     fn name(&self) -> &'static str {
-        if self.kind == Kind::Audit { "audit log" } else { "log file" }
+        if self.kind == LogFileKind::Audit { "audit log" } else { "log file" }
     }
 
     fn dir(&self) -> &Path {
@@ -83,30 +83,30 @@ impl Writer {
     }
 
     /// Continues at the end of the file, if it exists.
-    async fn open(&self) -> io::Result<Open> {
+    async fn open(&self) -> io::Result<OpenLogFile> {
         let (disk, path) = (&self.world.disk, &self.settings.path);
         match self.kind {
-            Kind::Audit => disk.create_dir_all(self.dir()).await?,
-            Kind::Log => disk.create_shared_dir_all(self.dir()).await?,
+            LogFileKind::Audit => disk.create_dir_all(self.dir()).await?,
+            LogFileKind::Log => disk.create_shared_dir_all(self.dir()).await?,
         }
         let file = match disk.open(path, OpenMode::Write).await {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            Err(_) if self.kind == Kind::Audit => disk.open(path, OpenMode::Create).await?,
+            Err(_) if self.kind == LogFileKind::Audit => disk.open(path, OpenMode::Create).await?,
             Err(_) => disk.create_shared(path).await?,
             Ok(file) => file,
         };
         let now = self.world.clock.now();
-        Ok(Open { size: file.size().await?, file, since: now, opened: now })
+        Ok(OpenLogFile { size: file.size().await?, file, since: now, opened: now })
     }
 
-    async fn run(self, mut open: Open, mut queue: mpsc::Receiver<Job>) {
+    async fn run(self, mut open: OpenLogFile, mut queue: mpsc::Receiver<LogFileJob>) {
         let problems = self.world.problems();
         while let Some(first) = queue.recv().await {
             let (mut lines, mut waiting, mut next) = (Vec::new(), Vec::new(), Some(first));
             while let Some(job) = next {
                 match job {
-                    Job::Append(more) => lines.extend(more),
-                    Job::Flush(done) => waiting.push(done),
+                    LogFileJob::Append(more) => lines.extend(more),
+                    LogFileJob::Flush(done) => waiting.push(done),
                 }
                 next = if lines.len() < limits::LIST_CHUNK { queue.try_recv().ok() } else { None };
             }
@@ -121,12 +121,12 @@ impl Writer {
     }
 
     /// If the rotation fails, the lines go to the old file.
-    async fn write(&self, open: &mut Open, lines: Vec<u8>) -> io::Result<()> {
+    async fn write(&self, open: &mut OpenLogFile, lines: Vec<u8>) -> io::Result<()> {
         // logrotate may have moved it, or truncated it.
         if self.world.clock.now().since(open.opened) >= limits::LOG_REOPEN
             && let Ok(again) = self.open().await
         {
-            *open = Open { since: open.since, ..again };
+            *open = OpenLogFile { since: open.since, ..again };
         }
         open.size = open.size.min(open.file.size().await?);
         let is_old = self.world.clock.now().since(open.since) >= self.settings.age;
@@ -140,21 +140,23 @@ impl Writer {
         rotated
     }
 
-    async fn rotate(&self) -> io::Result<Open> {
+    async fn rotate(&self) -> io::Result<OpenLogFile> {
         let (disk, path, now) = (&self.world.disk, &self.settings.path, self.world.clock.wall());
         let text = |part: Option<&std::ffi::OsStr>| part.unwrap_or_default().to_string_lossy().into_owned();
         let (prefix, suffix) = match self.kind {
-            Kind::Audit => (text(path.file_name()) + ".", String::new()),
-            Kind::Log => (text(path.file_stem()) + "-", format!(".{}", text(path.extension()))),
+            LogFileKind::Audit => (text(path.file_name()) + ".", String::new()),
+            LogFileKind::Log => (text(path.file_stem()) + "-", format!(".{}", text(path.extension()))),
         };
         let is_rotated = |name: &String| {
             let stamp = name.strip_prefix(&prefix).and_then(|rest| rest.strip_suffix(&suffix));
-            stamp.is_some_and(|stamp| self.kind == Kind::Audit || stamp.parse::<u64>().is_ok())
+            stamp.is_some_and(|stamp| self.kind == LogFileKind::Audit || stamp.parse::<u64>().is_ok())
         };
         let mut old = Vec::from_iter(disk.list(self.dir()).await?.into_iter().filter(is_rotated));
         let name = |attempt: u64| match self.kind {
-            Kind::Audit => format!("{prefix}{}", timestamp(crate::world::WallTime(now.0 + attempt)).replace(':', "-")),
-            Kind::Log => format!("{prefix}{}{suffix}", now.0 * 1_000_000 + attempt),
+            LogFileKind::Audit => {
+                format!("{prefix}{}", timestamp(crate::world::WallTime(now.0 + attempt)).replace(':', "-"))
+            }
+            LogFileKind::Log => format!("{prefix}{}{suffix}", now.0 * 1_000_000 + attempt),
         };
         let free = (0..).map(name).find(|name| !old.contains(name)).unwrap_or_default();
         match disk.rename(path, &self.dir().join(&free)).await {

@@ -22,7 +22,7 @@ use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::{Layer, Registry, reload};
 
 use super::escape::{is_unsafe, push_escaped};
-use super::readers::{self, Reader, Readers};
+use super::readers::{self, LogSubscribers, Reader};
 use crate::config::{self, LogLevel};
 use crate::error::Result;
 use crate::limits;
@@ -33,7 +33,7 @@ use crate::world::{Clock, Instant, WallTime};
 #[derive(Clone)]
 pub struct Logs {
     level: Arc<dyn Fn(Level) + Send + Sync>,
-    readers: Arc<Readers>,
+    readers: Arc<LogSubscribers>,
 }
 
 /// Creates a logger that writes to `out`, and its handle. The caller makes it the global logger.
@@ -43,7 +43,7 @@ where
 {
     let (filter, handle) = reload::Layer::new(targets(level));
     let (taps, readers) = readers::layer(clock.clone());
-    let lines = tracing_subscriber::fmt::layer().with_writer(out).event_format(Lines::new(json, clock));
+    let lines = tracing_subscriber::fmt::layer().with_writer(out).event_format(LogFormatter::new(json, clock));
     let level: Arc<dyn Fn(Level) + Send + Sync> = Arc::new(move |level| {
         // This fails only after the logger was dropped. Then nothing is logged.
         let _ = handle.reload(targets(level));
@@ -96,28 +96,28 @@ pub(super) fn targets(level: Level) -> Targets {
 }
 
 /// Formats log lines.
-pub(super) struct Lines {
+pub(super) struct LogFormatter {
     json: bool,
     clock: Arc<dyn Clock>,
     /// By the place that logs, and the sender. That is empty for a library, and for the senders that do not fit.
-    repeated: Mutex<BTreeMap<(&'static str, String), Repeats>>,
+    repeated: Mutex<BTreeMap<(&'static str, String), RepeatLimiter>>,
 }
 
 /// A leaky bucket of lines.
-struct Repeats {
+struct RepeatLimiter {
     empty_at: Instant,
     /// The lines that were omitted since the last written one.
     left_out: u64,
 }
 
-impl Lines {
-    pub(super) fn new(json: bool, clock: Arc<dyn Clock>) -> Lines {
-        Lines { json, clock, repeated: Mutex::default() }
+impl LogFormatter {
+    pub(super) fn new(json: bool, clock: Arc<dyn Clock>) -> LogFormatter {
+        LogFormatter { json, clock, repeated: Mutex::default() }
     }
 
     /// Writes the line of an event. Writes nothing if a library or a sender repeats it too often.
     pub(super) fn event(&self, out: &mut dyn fmt::Write, event: &Event<'_>) -> fmt::Result {
-        let mut fields = Fields::default();
+        let mut fields = LogFields::default();
         event.record(&mut fields);
         let sender = fields.others.iter().find(|(name, _)| *name == "sender").and_then(|(_, value)| value.as_str());
         let Some(left_out) = self.left_out(event.metadata(), sender) else { return Ok(()) };
@@ -130,20 +130,20 @@ impl Lines {
     /// A line from the logger itself.
     pub(super) fn remark(&self, level: Level, message: &str, left_out: Option<u64>) -> String {
         let others = left_out.map(|left_out| ("left_out", left_out.into())).into_iter().collect();
-        let (fields, mut line) = (Fields { message: message.into(), others }, String::new());
+        let (fields, mut line) = (LogFields { message: message.into(), others }, String::new());
         self.line(&mut line, level, "telemetry", fields).expect("a String takes every text");
         line
     }
 
     /// Every line passes here, so no text in it can control the terminal of its reader.
-    fn line(&self, out: &mut dyn fmt::Write, level: Level, target: &str, fields: Fields) -> fmt::Result {
+    fn line(&self, out: &mut dyn fmt::Write, level: Level, target: &str, fields: LogFields) -> fmt::Result {
         let (mut raw, mut line) = (String::new(), String::new());
         self.format(&mut raw, level, target, fields)?;
         raw.chars().for_each(|c| push_escaped(&mut line, c));
         writeln!(out, "{line}")
     }
 
-    fn format(&self, out: &mut dyn fmt::Write, level: Level, target: &str, fields: Fields) -> fmt::Result {
+    fn format(&self, out: &mut dyn fmt::Write, level: Level, target: &str, fields: LogFields) -> fmt::Result {
         let (time, module) = (timestamp(self.clock.wall()), module(target));
         if self.json {
             let level = level.as_str().to_ascii_lowercase();
@@ -194,7 +194,7 @@ impl Lines {
                 key.1.clear();
             }
         }
-        let repeats = repeated.entry(key).or_insert(Repeats { empty_at: now, left_out: 0 });
+        let repeats = repeated.entry(key).or_insert(RepeatLimiter { empty_at: now, left_out: 0 });
         repeats.left_out += inherited;
         if repeats.empty_at.since(now) > limits::LIBRARY_LOG_PAUSE * (burst - 1) {
             repeats.left_out += 1;
@@ -205,7 +205,7 @@ impl Lines {
     }
 }
 
-impl<S, N> FormatEvent<S, N> for Lines
+impl<S, N> FormatEvent<S, N> for LogFormatter
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,
@@ -227,12 +227,12 @@ fn module(target: &str) -> String {
 }
 
 #[derive(Default)]
-struct Fields {
+struct LogFields {
     message: String,
     others: Vec<(&'static str, Value)>,
 }
 
-impl Fields {
+impl LogFields {
     fn add(&mut self, field: &Field, value: Value) {
         match (field.name(), value) {
             ("message", Value::String(text)) => self.message = text.replace('\n', "\\n"),
@@ -241,7 +241,7 @@ impl Fields {
     }
 }
 
-impl Visit for Fields {
+impl Visit for LogFields {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         self.add(field, format!("{value:?}").into());
     }

@@ -2,21 +2,21 @@
 
 use std::time::Duration;
 
-use super::metrics::{Metric, Value};
+use super::metrics::{MetricFamily, MetricValue};
 use crate::api::duration::GoDuration;
 use crate::api::metrics::Labels;
 use crate::limits;
 use crate::world::{ProblemKind, Problems, WallTime, World};
 
 /// It has a sample for every kind, so that an alert sees the first problem as a rise.
-pub fn metric(problems: &Problems) -> Metric {
+pub fn metric(problems: &Problems) -> MetricFamily {
     let current = problems.list();
     let sample = |kind: &ProblemKind| {
         let labels = Labels::from([("kind", kind.name().into()), ("severity", kind.severity().name().into())]);
-        (labels, Value::Gauge(current.iter().filter(|problem| problem.kind == *kind).count() as u64))
+        (labels, MetricValue::Gauge(current.iter().filter(|problem| problem.kind == *kind).count() as u64))
     };
     let help = "Persistent problems of this node. quorate doctor describes them.";
-    Metric { name: "quorate_problems", help, samples: ProblemKind::ALL.iter().map(sample).collect() }
+    MetricFamily { name: "quorate_problems", help, samples: ProblemKind::ALL.iter().map(sample).collect() }
 }
 
 /// Compares this node's clock with the time of the cluster, which was read at most `age` ago.

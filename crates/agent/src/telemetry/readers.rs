@@ -14,7 +14,7 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::Context;
 use tracing_subscriber::{Layer, Registry, reload};
 
-use super::log::{Lines, targets};
+use super::log::{LogFormatter, targets};
 use crate::busy;
 use crate::error::Result;
 use crate::limits;
@@ -22,46 +22,46 @@ use crate::sync::MutexExt;
 use crate::world::Clock;
 
 /// All readers of one logger.
-pub(super) struct Readers {
+pub(super) struct LogSubscribers {
     clock: Arc<dyn Clock>,
-    taps: ArcSwap<Vec<Arc<Tap>>>,
+    taps: ArcSwap<Vec<Arc<LogTap>>>,
     /// Lets only lines through that some reader wants, so that others cost nothing. The lock also serializes changes.
     filter: Mutex<reload::Handle<Targets, Registry>>,
 }
 
 /// The side of the logger for one reader.
-struct Tap {
+struct LogTap {
     level: Level,
     targets: Targets,
-    lines: Lines,
+    lines: LogFormatter,
     queue: mpsc::Sender<String>,
     lost: AtomicU64,
 }
 
 /// The receiving side. Dropping it ends the subscription.
 pub struct Reader {
-    readers: Arc<Readers>,
-    tap: Arc<Tap>,
+    readers: Arc<LogSubscribers>,
+    tap: Arc<LogTap>,
     queue: mpsc::Receiver<String>,
 }
 
 /// Creates the layer of the logger for readers, and the list of readers.
-pub(super) fn layer(clock: Arc<dyn Clock>) -> (impl Layer<Registry> + Send + Sync, Arc<Readers>) {
+pub(super) fn layer(clock: Arc<dyn Clock>) -> (impl Layer<Registry> + Send + Sync, Arc<LogSubscribers>) {
     // Nothing passes until there is a reader.
     let (filter, handle) = reload::Layer::new(Targets::new());
-    let readers = Arc::new(Readers { clock, taps: ArcSwap::default(), filter: Mutex::new(handle) });
-    (Taps(readers.clone()).with_filter(filter), readers)
+    let readers = Arc::new(LogSubscribers { clock, taps: ArcSwap::default(), filter: Mutex::new(handle) });
+    (LogTapLayer(readers.clone()).with_filter(filter), readers)
 }
 
-struct Taps(Arc<Readers>);
+struct LogTapLayer(Arc<LogSubscribers>);
 
-impl<S: Subscriber> Layer<S> for Taps {
+impl<S: Subscriber> Layer<S> for LogTapLayer {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         self.0.taps.load().iter().for_each(|tap| tap.take(event));
     }
 }
 
-impl Tap {
+impl LogTap {
     fn take(&self, event: &Event<'_>) {
         if !self.targets.would_enable(event.metadata().target(), event.metadata().level()) {
             return;
@@ -79,12 +79,12 @@ impl Tap {
     }
 }
 
-impl Readers {
+impl LogSubscribers {
     /// Creates a reader, which begins with the next line.
     pub(super) fn read(self: &Arc<Self>, level: Level, json: bool) -> Result<Reader> {
         let (send, queue) = mpsc::channel(limits::LOG_READER_LINES);
-        let lines = Lines::new(json, self.clock.clone());
-        let tap = Arc::new(Tap { level, targets: targets(level), lines, queue: send, lost: AtomicU64::new(0) });
+        let lines = LogFormatter::new(json, self.clock.clone());
+        let tap = Arc::new(LogTap { level, targets: targets(level), lines, queue: send, lost: AtomicU64::new(0) });
         self.change(|taps| {
             if taps.len() >= limits::LOG_READERS {
                 return Err(busy::client_excess(format!(
@@ -98,7 +98,7 @@ impl Readers {
         Ok(Reader { readers: self.clone(), tap, queue })
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut Vec<Arc<Tap>>) -> T) -> T {
+    fn change<T>(&self, change: impl FnOnce(&mut Vec<Arc<LogTap>>) -> T) -> T {
         let filter = self.filter.locked();
         let mut taps = Vec::clone(&self.taps.load());
         let done = change(&mut taps);

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::Wan;
 use crate::codec::stored;
 use crate::error::{Error, Result};
-use crate::forward::Retry;
+use crate::forward::RetryPolicy;
 use crate::gossip::{Gossip, GossipMember, Held};
 use crate::limits;
 use crate::rpc::call::TypedCall;
@@ -62,7 +62,8 @@ impl Wan {
         let servers = ListKeysResponse::of(pool.keys().await)?;
         let ask = async |name: String| {
             let link = self.link(&name).await?;
-            let keys = link.invoke::<ListKeys>(&ListKeysRequest, limits::WAN_KEYRING, Retry::EachServerOnce).await;
+            let keys =
+                link.invoke::<ListKeys>(&ListKeysRequest, limits::WAN_KEYRING, RetryPolicy::EachServerOnce).await;
             keys.map(|keys| (name.clone(), keys))
                 .map_err(|error| Error::Operator(format!("datacenter {name}: {error}")))
         };

@@ -32,7 +32,7 @@ use crate::{limits, rpc};
 pub const NO_PATH: &str = crate::api::datacenter::NO_PATH;
 
 /// What the pool is started with.
-pub struct Setup {
+pub struct WanSetup {
     /// With the authenticator for the port.
     pub identity: rpc::RpcIdentity,
     pub keyring: GossipKeyring,
@@ -44,22 +44,22 @@ pub struct Setup {
 
 /// Cloning it returns another handle.
 #[derive(Clone)]
-pub struct Wan(Opaque<Inner>);
+pub struct Wan(Opaque<WanInner>);
 
 /// A handle that does not keep the pool running.
 #[derive(Clone, Default)]
-pub struct WeakWan(WeakOpaque<Inner>);
+pub struct WeakWan(WeakOpaque<WanInner>);
 
-struct Inner {
+struct WanInner {
     store: Store,
     /// Where the connections for forwarded requests run.
     workers: World,
     /// `None` if the port is off, or the server has stopped.
-    setup: tokio::sync::Mutex<Option<Setup>>,
-    open: Mutex<Option<Open>>,
+    setup: tokio::sync::Mutex<Option<WanSetup>>,
+    open: Mutex<Option<OpenWanPool>>,
 }
 
-struct Open {
+struct OpenWanPool {
     pool: Gossip,
     since: Instant,
     links: BTreeMap<String, Forwarder>,
@@ -83,15 +83,15 @@ impl WeakWan {
 }
 
 impl Wan {
-    pub fn new(store: Store, workers: World, setup: Option<Setup>) -> Wan {
-        Wan(Opaque::new(Inner { store, workers, setup: setup.into(), open: Mutex::default() }))
+    pub fn new(store: Store, workers: World, setup: Option<WanSetup>) -> Wan {
+        Wan(Opaque::new(WanInner { store, workers, setup: setup.into(), open: Mutex::default() }))
     }
 
     pub fn downgrade(&self) -> WeakWan {
         WeakWan(Opaque::downgrade(&self.0))
     }
 
-    fn state(&self) -> MutexGuard<'_, Option<Open>> {
+    fn state(&self) -> MutexGuard<'_, Option<OpenWanPool>> {
         self.0.open.locked()
     }
 
@@ -114,7 +114,7 @@ impl Wan {
     async fn open_locally(&self) -> Result<Gossip> {
         let setup = self.0.setup.lock().await;
         let off = || Error::Operator("This server does not join other datacenters (ports.serf_wan is -1)".into());
-        let Setup { identity, keyring, settings, timing, service } = setup.as_ref().ok_or_else(off)?;
+        let WanSetup { identity, keyring, settings, timing, service } = setup.as_ref().ok_or_else(off)?;
         if let Some(pool) = self.pool() {
             return Ok(pool);
         }
@@ -134,7 +134,8 @@ impl Wan {
         };
         tracing::info!(address = %pool.address(), "opened the port for other datacenters");
         let task = world.spawn(maintain(self.downgrade()));
-        *self.state() = Some(Open { pool: pool.clone(), since: world.clock.now(), links: BTreeMap::new(), task });
+        *self.state() =
+            Some(OpenWanPool { pool: pool.clone(), since: world.clock.now(), links: BTreeMap::new(), task });
         Ok(pool)
     }
 
@@ -151,7 +152,7 @@ impl Wan {
     /// The way to a datacenter, if this server knows it now.
     pub fn known_link(&self, name: &str) -> Option<Forwarder> {
         let mut open = self.state();
-        let Open { pool, links, .. } = open.as_mut()?;
+        let OpenWanPool { pool, links, .. } = open.as_mut()?;
         let datacenter = pool.datacenter(name)?;
         if !links.get(name).is_some_and(|link| link.leads_to(&datacenter)) {
             let store = &self.0.store;
@@ -209,7 +210,7 @@ impl Wan {
     pub async fn shutdown(&self) {
         self.0.setup.lock().await.take();
         let open = self.state().take();
-        if let Some(Open { pool, task, .. }) = open {
+        if let Some(OpenWanPool { pool, task, .. }) = open {
             task.abort();
             let _ = task.await;
             pool.shutdown().await;

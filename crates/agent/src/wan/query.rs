@@ -11,7 +11,7 @@ use crate::acl::{AccessControl, Authorizer};
 use crate::api::query::{Execution, Query};
 use crate::codec::stored;
 use crate::error::{Error, Result};
-use crate::forward::Retry;
+use crate::forward::RetryPolicy;
 use crate::limits;
 use crate::prepared_query::near::Asking;
 use crate::rpc::call::TypedCall;
@@ -89,7 +89,7 @@ pub async fn fail_over(
     };
     for (datacenter, link) in wan.failover(&query.service.failover) {
         result.failovers += 1;
-        let asked = link.invoke::<ExecuteQuery>(&request, limits::WAN_FAILOVER, Retry::EachServerOnce);
+        let asked = link.invoke::<ExecuteQuery>(&request, limits::WAN_FAILOVER, RetryPolicy::EachServerOnce);
         let response = match store.unchecked().world().timeout(limits::WAN_FAILOVER, asked).await {
             Some(Ok(response)) => response,
             failed => {

@@ -16,7 +16,7 @@ use super::wire::{DnsRecord, DomainName};
 use crate::codec::{Grown, Stored, stored};
 use crate::config::Dns;
 use crate::error::{Error, Result};
-use crate::forward::{Forwarder, Retry};
+use crate::forward::{Forwarder, RetryPolicy};
 use crate::limits;
 use crate::rpc::call::TypedCall;
 use crate::rpc::table::CallType;
@@ -127,11 +127,11 @@ pub async fn ask(forwarder: &Forwarder, request: ResolverInput<'_>) -> Result<Lo
         translate: settings.translate,
         query: query.and_then(|query| serde_json::to_string(query).ok()),
     };
-    let mut response = forwarder.invoke::<DnsCall>(&ask, limits::DNS_LOOK, Retry::EachServerOnce).await;
+    let mut response = forwarder.invoke::<DnsCall>(&ask, limits::DNS_LOOK, RetryPolicy::EachServerOnce).await;
     // This server has not seen the settings yet.
     if matches!(response, Err(Error::Request(_))) && ask.fingerprint.take().is_some() {
         ask.dns = settings.dns.clone();
-        response = forwarder.invoke::<DnsCall>(&ask, limits::DNS_LOOK, Retry::EachServerOnce).await;
+        response = forwarder.invoke::<DnsCall>(&ask, limits::DNS_LOOK, RetryPolicy::EachServerOnce).await;
     }
     let DnsResponse { alone, foreign, aliases } = response?;
     let better = match foreign {

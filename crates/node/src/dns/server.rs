@@ -22,7 +22,7 @@ use super::settings::DnsSettings;
 use super::wire::{Answer, encode};
 use super::{distant, outside};
 use crate::config::{Config, Dns, DnsCache};
-use crate::context::{Backend, Context};
+use crate::context::{DataBackend, ProtocolContext};
 use crate::error::{Error, Result};
 use crate::identity::Identity;
 use crate::limits;
@@ -162,7 +162,7 @@ impl ProtocolServer for DnsServer {
 }
 
 struct DnsContext {
-    common: Arc<Context>,
+    common: Arc<ProtocolContext>,
     wan: Option<Wan>,
     settings: ArcSwap<DnsSettings>,
     cache: ArcSwapOption<DnsAnswerCache>,
@@ -173,9 +173,9 @@ struct DnsContext {
 }
 
 impl std::ops::Deref for DnsContext {
-    type Target = Context;
+    type Target = ProtocolContext;
 
-    fn deref(&self) -> &Context {
+    fn deref(&self) -> &ProtocolContext {
         &self.common
     }
 }
@@ -195,7 +195,7 @@ impl DnsContext {
     /// Switches the cache of a client agent on or off. Its answers stay if no setting has changed, because a reload can
     /// happen during an outage.
     fn configure_cache(&self, cache: Option<DnsCache>) {
-        let cache = cache.filter(|_| matches!(self.backend, Backend::Client(_)));
+        let cache = cache.filter(|_| matches!(self.backend, DataBackend::Client(_)));
         let config = cache.map(|cache| (cache, self.settings.load().dns.clone()));
         if self.cache.load().as_ref().map(|cache| &cache.config) != config.as_ref() {
             self.cache.store(config.map(|config| Arc::new(DnsAnswerCache::new(config))));
@@ -280,7 +280,7 @@ impl DnsContext {
         let (DnsLookup { question, settings, .. }, mut aliases) = (lookup, ExternalAliases::new());
         let reply = match &self.backend {
             _ if !has_fallback => self.look(lookup, &aliases).await?,
-            Backend::Client(carrier) if carrier.is_cut_off() => return None,
+            DataBackend::Client(carrier) if carrier.is_cut_off() => return None,
             _ => self.world.timeout(limits::DNS_LOOK, self.look(lookup, &aliases)).await??,
         };
         match reply.better {
@@ -313,11 +313,11 @@ impl DnsContext {
             return Some(reply);
         }
         let resolved = match &self.backend {
-            Backend::Server(store) => {
+            DataBackend::Server(store) => {
                 let caller = self.caller(Secret(token.into()), client);
                 DnsResolver::new(store, self.wan.as_ref()).resolve(request, &caller).await
             }
-            Backend::Client(carrier) => {
+            DataBackend::Client(carrier) => {
                 let reply = distant::ask(carrier, request).await;
                 self.world.fault_point(FaultPoint::DnsResponse).await.and(reply)
             }

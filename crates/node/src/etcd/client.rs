@@ -22,7 +22,7 @@ use super::messages::{
 use super::transport::{GRPC, GRPC_MESSAGE, GRPC_STATUS, PREFIX, frame};
 use crate::client::address::Address;
 use crate::error::{Error, Result};
-use crate::forward::Tasks;
+use crate::forward::HyperExecutor;
 use crate::limits;
 use crate::serve::dial::dial;
 use crate::tls;
@@ -56,7 +56,7 @@ impl EtcdClient {
             world.timeout(limits::ETCD_IMPORT_TIMEOUT, open).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()));
         let stream =
             stream.map_err(|error| failed(&origin, tls::advice(&error).unwrap_or_else(|| error.to_string())))?;
-        let (sender, connection) = http2::handshake(Tasks(world.clone()), TokioIo::new(stream))
+        let (sender, connection) = http2::handshake(HyperExecutor(world.clone()), TokioIo::new(stream))
             .await
             .map_err(|error| failed(&origin, error))?;
         world.spawn(connection);

@@ -15,8 +15,8 @@ use crate::meter::LatencyMeter;
 use crate::opaque::Opaque;
 use crate::state::State;
 use crate::sync::{Mutex, MutexExt};
-use crate::telemetry::metrics::Value::{self, Counter, Gauge, Times};
-use crate::telemetry::metrics::{Metric, Registry, process};
+use crate::telemetry::metrics::MetricValue::{self, Counter, Gauge, Times};
+use crate::telemetry::metrics::{MetricFamily, MetricsRegistry, process};
 
 #[derive(Default)]
 pub(super) struct EtcdCounters {
@@ -73,14 +73,15 @@ impl EtcdCounters {
     }
 }
 
-pub(super) fn collect(service: &EtcdService) -> Vec<Metric> {
+pub(super) fn collect(service: &EtcdService) -> Vec<MetricFamily> {
     let (keys, counters) = (service.store().read_local(|state| state.etcd().clone()), &service.counters);
     let calls = ROUTES.iter().zip(&counters.calls.0).flat_map(|(route, calls)| {
         let labels = |result: &str| Labels::from([("call", route.name.into()), ("result", result.into())]);
         let failed = calls.failed.locked().values().sum();
         [(labels("error"), Counter(failed)), (labels("ok"), Counter(calls.succeeded.load(Relaxed)))]
     });
-    let calls = Metric { name: "quorate_etcd_calls_total", help: "Calls of etcd's API.", samples: calls.collect() };
+    let calls =
+        MetricFamily { name: "quorate_etcd_calls_total", help: "Calls of etcd's API.", samples: calls.collect() };
     let others = [
         ("quorate_etcd_revision", "The revision of etcd's key space.", Gauge(keys.revision())),
         ("quorate_etcd_compacted_revision", "The oldest readable etcd revision.", Gauge(keys.compacted())),
@@ -98,17 +99,17 @@ pub(super) fn collect(service: &EtcdService) -> Vec<Metric> {
         ),
         ("quorate_etcd_events_total", "Watch events sent to clients.", Counter(counters.events.load(Relaxed))),
     ];
-    others.into_iter().map(|(name, help, value)| Metric::one(name, help, value)).chain([calls]).collect()
+    others.into_iter().map(|(name, help, value)| MetricFamily::one(name, help, value)).chain([calls]).collect()
 }
 
 /// In the text format of Prometheus.
 pub(super) fn page(service: Opaque<EtcdService>) -> String {
-    let registry = Registry::default();
+    let registry = MetricsRegistry::default();
     registry.register(move || with_names_of_etcd(&service));
     registry.prometheus()
 }
 
-fn with_names_of_etcd(service: &EtcdService) -> Vec<Metric> {
+fn with_names_of_etcd(service: &EtcdService) -> Vec<MetricFamily> {
     let (store, counters) = (service.store(), &service.counters);
     let (raft, size) = (store.figures().raft, store.read_local(State::stored_bytes));
     let (revision, compacted) = store.read_local(|state| (state.etcd().revision(), state.etcd().compacted()));
@@ -146,20 +147,20 @@ fn with_names_of_etcd(service: &EtcdService) -> Vec<Metric> {
         ("etcd_server_version", "server_version", VERSION),
         ("etcd_cluster_version", "cluster_version", CLUSTER_VERSION.trim_end_matches(".0")),
     ];
-    let versions = versions.map(|(name, label, version)| Metric {
+    let versions = versions.map(|(name, label, version)| MetricFamily {
         name,
         help: "The version of etcd that this server reports.",
         samples: vec![(Labels::from([(label, version.into())]), Gauge(1))],
     });
-    let plain = plain.into_iter().chain(quota).map(|(name, help, value)| Metric::one(name, help, value));
+    let plain = plain.into_iter().chain(quota).map(|(name, help, value)| MetricFamily::one(name, help, value));
     let to = |server| Labels::from([("To", format!("{:x}", short_id(server)))]);
     let peers = [
-        Metric {
+        MetricFamily {
             name: "etcd_network_peer_round_trip_time_seconds",
             help: "Round trips of a periodic call to each other server.",
             samples: diagnostics.round_trips.into_iter().map(|(id, times)| (to(id), Times(times.into()))).collect(),
         },
-        Metric {
+        MetricFamily {
             name: "etcd_network_peer_sent_failures_total",
             help: "Failed periodic calls to each other server.",
             samples: diagnostics.failed_calls.into_iter().map(|(id, count)| (to(id), Counter(count))).collect(),
@@ -169,7 +170,7 @@ fn with_names_of_etcd(service: &EtcdService) -> Vec<Metric> {
 }
 
 /// The calls, with the names and labels of gRPC's middleware for Prometheus.
-fn grpc(counters: &EtcdCounters) -> [Metric; 2] {
+fn grpc(counters: &EtcdCounters) -> [MetricFamily; 2] {
     let mut handled = Vec::new();
     let mut times = Vec::new();
     for (route, calls) in ROUTES.iter().zip(&counters.calls.0) {
@@ -179,11 +180,19 @@ fn grpc(counters: &EtcdCounters) -> [Metric; 2] {
             handled.push((labels.clone().into_iter().chain([("grpc_code", code)]).collect(), Counter(count)));
         }
         if calls.times.read().times > 0 {
-            times.push((labels, Value::times(&calls.times)));
+            times.push((labels, MetricValue::times(&calls.times)));
         }
     }
     [
-        Metric { name: "grpc_server_handled_total", help: "gRPC calls, by their initial status.", samples: handled },
-        Metric { name: "grpc_server_handling_seconds", help: "The time until a response begins.", samples: times },
+        MetricFamily {
+            name: "grpc_server_handled_total",
+            help: "gRPC calls, by their initial status.",
+            samples: handled,
+        },
+        MetricFamily {
+            name: "grpc_server_handling_seconds",
+            help: "The time until a response begins.",
+            samples: times,
+        },
     ]
 }

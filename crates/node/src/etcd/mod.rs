@@ -44,7 +44,7 @@ use crate::acl::{AccessLevel, AclResource, Authorizer, Permission, TokenBearer};
 use crate::budget::BudgetAccount;
 use crate::budget::eviction::on_pressure;
 use crate::config::{Config, Etcd};
-use crate::context::{Backend, Context};
+use crate::context::{DataBackend, ProtocolContext};
 use crate::error::Result;
 use crate::opaque::Opaque;
 use crate::secret::Secret;
@@ -77,7 +77,7 @@ struct EtcdServer {
 struct EtcdService {
     world: World,
     keys: EtcdStore,
-    context: Arc<Context>,
+    context: Arc<ProtocolContext>,
     certificate_tokens: CertificateTokens,
     logins: LoginThrottle,
     passwords: PasswordHasher,
@@ -122,7 +122,7 @@ struct EtcdCall {
 /// [`Operator`](crate::error::Error::Operator) if an address or a certificate cannot be used.
 pub(crate) async fn start(ports: &mut PortPlanner, config: &Config) -> Result<Option<Box<dyn ProtocolServer>>> {
     let context = ports.context.clone();
-    let (Backend::Server(store), world) = (&context.backend, &context.world) else { return Ok(None) };
+    let (DataBackend::Server(store), world) = (&context.backend, &context.world) else { return Ok(None) };
     let acceptor = certificates::acceptor(&context, config.etcd.as_ref().and_then(|etcd| etcd.tls.as_ref())).await?;
     let mut listeners = Vec::new();
     for addr in config.etcd_addrs() {

@@ -10,7 +10,7 @@ use crate::api::time::date;
 use crate::config::Managed;
 use crate::enrollment::FORMER_CREDENTIALS;
 use crate::error::{Error, Result};
-use crate::forward::witness::Memory;
+use crate::forward::witness::WitnessedHistory;
 use crate::gossip::known::FormerCluster;
 use crate::state::State;
 use crate::state::fork::ForkView;
@@ -49,7 +49,7 @@ pub(crate) fn changes_of_datacenters(world: &World, state: &State) -> Vec<(Strin
 /// [`Error::Operator`] if the agent runs, has left no cluster, or the disk fails. It is safe to do this again.
 pub async fn unfollow(world: &World, dir: &Path) -> Result<Uuid> {
     let failed = |error| Error::io(format!("cannot use {}", dir.display()), &error);
-    let witnessed = Memory::load(world, dir).await?;
+    let witnessed = WitnessedHistory::load(world, dir).await?;
     if witnessed.is_refused {
         return Err(Error::Operator(
             "this agent has seen writes that its servers lack. If they were rolled back, start the agent again, and run \
@@ -89,7 +89,7 @@ pub async fn unfollow(world: &World, dir: &Path) -> Result<Uuid> {
 /// # Errors
 /// [`Error::Operator`] if the agent runs, was not refused by its cluster, or the disk fails.
 pub async fn forget_clone(world: &World, dir: &Path) -> Result<Uuid> {
-    let witnessed = Memory::load(world, dir).await?;
+    let witnessed = WitnessedHistory::load(world, dir).await?;
     if !witnessed.is_refused {
         return Err(Error::Operator(format!(
             "{} is not of a client agent that refuses its servers: check -data-dir, or leave out -from-clone",

@@ -20,7 +20,7 @@ use super::{HttpCall, HttpContext, RoutedRequest};
 use crate::acl::{AccessLevel, AclResource, Authorizer, Permission, PermissionDenied};
 use crate::api::decode;
 use crate::budget::{self, BudgetAccount, BudgetConnection, BudgetPermit};
-use crate::context::Backend;
+use crate::context::DataBackend;
 use crate::filter::{self, Filter, Filterable};
 use crate::limits;
 
@@ -163,7 +163,9 @@ impl HttpCall {
         may: &(dyn Fn(&Authorizer) -> Result<(), PermissionDenied> + Sync),
     ) -> Result<(), HttpError> {
         match &self.context.backend {
-            Backend::Server(store) if store.local_authorizer(&self.caller).is_ok_and(|it| may(&it).is_ok()) => Ok(()),
+            DataBackend::Server(store) if store.local_authorizer(&self.caller).is_ok_and(|it| may(&it).is_ok()) => {
+                Ok(())
+            }
             _ => self.demand(may).await.map(drop),
         }
     }

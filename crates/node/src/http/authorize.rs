@@ -6,7 +6,7 @@ use percent_encoding::percent_decode_str;
 use super::HttpCall;
 use super::server::reply::{HttpError, Response};
 use crate::acl::{AccessLevel, AclResource, Authorizer, PermissionDenied, Permissions, TokenBearer, UnknownToken};
-use crate::context::{Backend, remote_permissions};
+use crate::context::{DataBackend, remote_permissions};
 use crate::secret::Secret;
 use crate::store::AccessError;
 use crate::store::authorized::DenialReporter;
@@ -27,7 +27,7 @@ impl HttpCall {
         }
         let (needs, agent) = (self.route.needs, &self.context.identity.name);
         // Routes that neither need a permission nor read the state, such as `/v1/status/leader`, ignore the token.
-        if let Backend::Server(store) = &self.context.backend
+        if let DataBackend::Server(store) = &self.context.backend
             && (store.lacks_acl_state(&self.caller) || store.needs_primary(self.caller.token()))
             && (!needs.is_empty() || self.route.declares("consistent"))
         {
@@ -87,8 +87,8 @@ impl HttpCall {
             return false;
         }
         let authorizer = match &self.context.backend {
-            Backend::Server(store) => store.local_authorizer(&self.caller).ok(),
-            Backend::Client(_) => self.demand(&|_| Ok(())).await.ok(),
+            DataBackend::Server(store) => store.local_authorizer(&self.caller).ok(),
+            DataBackend::Client(_) => self.demand(&|_| Ok(())).await.ok(),
         };
         let key = super::router::prefix(self.route.path).and_then(|route| self.head.uri.path().strip_prefix(route));
         let prefix = Vec::from_iter(percent_decode_str(key.unwrap_or_default()));
@@ -103,7 +103,7 @@ impl HttpCall {
         wanted: AccessLevel,
     ) -> Result<(), HttpError> {
         let authorizer = self.demand(&|authorizer| authorizer.demand(resource, name, wanted)).await?;
-        if let Backend::Client(forwarder) = &self.context.backend
+        if let DataBackend::Client(forwarder) = &self.context.backend
             && !authorizer.is_open()
         {
             let asked = Box::pin(remote_permissions::resolve(forwarder.clone(), Secret(self.caller.token().into())));

@@ -47,14 +47,14 @@ use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use crate::agent::Agent;
 use crate::api::json::Style;
 use crate::budget::{BudgetAccount, BudgetClient, BudgetPermit, BudgetResource, ClientHost};
-use crate::context::Context;
+use crate::context::ProtocolContext;
 use crate::error::Error;
 use crate::forward::{ResponseCache, SharedQueries};
 use crate::gossip::Gossip;
 use crate::gossip::diagnosis::DetailSource;
 use crate::meter::LatencyMeter;
 use crate::opaque::Opaque;
-use crate::replication::Replication;
+use crate::replication::WanReplication;
 use crate::state::AclMode;
 use crate::store::Caller;
 use crate::telemetry::log::Logs;
@@ -94,7 +94,7 @@ pub(crate) trait OriginalCheck: Send + Sync {
     async fn serving_original(&self) -> Option<std::net::SocketAddr>;
 }
 
-/// What the API needs of its node, besides the [`Context`].
+/// What the API needs of its node, besides the [`ProtocolContext`].
 pub(crate) struct NodeParts {
     /// The node's services and checks.
     pub agent: Agent,
@@ -102,7 +102,7 @@ pub(crate) struct NodeParts {
     pub gossip: Option<Gossip>,
     /// `None` on a client agent, like the next.
     pub wan: Option<Wan>,
-    pub replication: Option<Replication>,
+    pub replication: Option<WanReplication>,
     /// `None` except on a server with join tokens.
     pub original: Option<Box<dyn OriginalCheck>>,
     /// Requests for the program around the node.
@@ -117,7 +117,7 @@ pub(crate) struct NodeParts {
 
 /// What all requests share.
 pub(crate) struct HttpContext {
-    common: Arc<Context>,
+    common: Arc<ProtocolContext>,
     node: NodeParts,
     config: HttpSettings,
     /// See [`HttpSettings::domain`].
@@ -145,15 +145,15 @@ pub(crate) struct HttpContext {
     shared_queries: SharedQueries,
     cache: ResponseCache,
     views: Arc<lists::MaterializedViews>,
-    verifiers: crate::login::Verifiers,
+    verifiers: crate::login::VerifierCache,
     leaves: v1::leaf::LeafCertCache,
     canaries: Arc<v1::folder::CanaryFilterCache>,
 }
 
 impl std::ops::Deref for HttpContext {
-    type Target = Context;
+    type Target = ProtocolContext;
 
-    fn deref(&self) -> &Context {
+    fn deref(&self) -> &ProtocolContext {
         &self.common
     }
 }

@@ -13,7 +13,7 @@ use super::protection::ActiveCertificates;
 use crate::acl::{AccessControl, AccessLevel, AclResource, AgentTokenPurpose};
 use crate::backoff::Backoff;
 use crate::config::AutoEncrypt;
-use crate::forward::{Content, Forwarder};
+use crate::forward::{ForwardedBody, Forwarder};
 use crate::gossip::Gossip;
 use crate::leader::authority;
 use crate::limits;
@@ -25,7 +25,7 @@ use crate::store::{ReadOptions, Store};
 use crate::tls::Credential;
 use crate::tls::enrollment::succession;
 use crate::tls::issue::{self, KeyPair, Wanted};
-use crate::tokens::Tokens;
+use crate::tokens::AgentTokenStore;
 use crate::world::retry::Retry;
 use crate::world::{ProblemKind, WallTime, World};
 
@@ -110,7 +110,7 @@ pub(super) struct AutoEncryptClient {
     pub node: String,
     pub settings: AutoEncrypt,
     pub file: PathBuf,
-    pub tokens: Arc<Tokens>,
+    pub tokens: Arc<AgentTokenStore>,
     pub gossip: Gossip,
     pub forwarder: Forwarder,
     pub issued: Arc<ActiveCertificates>,
@@ -160,7 +160,7 @@ impl AutoEncryptClient {
     /// The root with which the servers sign. A rotation or a restore can change it.
     async fn active_root(&self) -> Option<String> {
         let (head, ()) = http::Request::get("/v1/agent/connect/ca/roots").body(()).ok()?.into_parts();
-        let body = self.forwarder.in_background().send(head, Content::nothing()).await.ok()?.into_body();
+        let body = self.forwarder.in_background().send(head, ForwardedBody::nothing()).await.ok()?.into_body();
         let roots: serde_json::Value =
             serde_json::from_slice(&axum::body::to_bytes(body, limits::MIB).await.ok()?).ok()?;
         Some(roots["Roots"].as_array()?.iter().find(|root| root["Active"] == true)?["RootCert"].as_str()?.into())

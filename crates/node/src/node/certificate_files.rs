@@ -10,7 +10,7 @@ use tokio::sync::Mutex;
 use super::protection::NodeSecurity;
 use crate::agent::Agent;
 use crate::config::{Certificates, Config};
-use crate::context::Context;
+use crate::context::ProtocolContext;
 use crate::error::Result;
 use crate::limits;
 use crate::serve::certificates::prepare_reload;
@@ -18,7 +18,7 @@ use crate::tls::Acceptor;
 use crate::world::ProblemKind;
 
 pub(super) struct CertificateFiles {
-    pub context: Arc<Context>,
+    pub context: Arc<ProtocolContext>,
     pub protection: NodeSecurity,
     pub agent: Agent,
     /// Those of the protocols with certificates of their own, by their names in `ports`.

@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 
 use crate::acl::{AgentTokenPurpose, TokensByPurpose};
 use crate::agent::local::PersistedDefinition;
-use crate::agent::{self, States};
+use crate::agent::{self, CheckStates};
 use crate::api::decode::{self, Unknown};
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::config::Config;
@@ -23,7 +23,7 @@ use crate::limits;
 use crate::secret::Secret;
 use crate::state::catalog::Status;
 use crate::storage::small;
-use crate::tokens::{TOKENS, Tokens};
+use crate::tokens::{AgentTokenStore, TOKENS};
 use crate::world::World;
 
 /// Says that the import is done. It has the digest of a file that Consul changes in each run.
@@ -107,7 +107,7 @@ pub(super) async fn import(world: &World, dir: &Path, config: &Config) -> Result
     let count = persisted.len();
     agent::import(world, dir.join("agent"), persisted, states).await?;
     if config.acl.persist && lacks(TOKENS) {
-        Tokens::import(world, source.tokens().await?, &dir.join(TOKENS)).await?;
+        AgentTokenStore::import(world, source.tokens().await?, &dir.join(TOKENS)).await?;
     }
     if config.encrypt.keyring_file && lacks(KEYRING_FILE) {
         GossipKeyring::import(world, &source.keys().await?, &config.encrypt, &dir.join(KEYRING_FILE)).await?;
@@ -178,8 +178,8 @@ impl ConsulDataDir<'_> {
         Ok(files)
     }
 
-    async fn registrations(&self) -> Result<(Vec<PersistedDefinition>, States)> {
-        let (mut persisted, mut states, now) = (Vec::new(), States::new(), self.world.clock.wall().0 / 1000);
+    async fn registrations(&self) -> Result<(Vec<PersistedDefinition>, CheckStates)> {
+        let (mut persisted, mut states, now) = (Vec::new(), CheckStates::new(), self.world.clock.wall().0 / 1000);
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         for (path, mut file) in self.folder("services").await? {
             let (name, service) = (text(&file["Service"]["Service"]), file["Service"].take());

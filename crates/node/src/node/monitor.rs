@@ -11,7 +11,7 @@ use super::obstacles::{ImporterActivity, RuleGaps, delayed_locks, lost_secrets};
 use super::unsafe_settings::ExposedPort;
 use crate::budget::BudgetResource;
 use crate::connection_limiter::ConnectionLimiter;
-use crate::context::{Backend, Context};
+use crate::context::{DataBackend, ProtocolContext};
 use crate::fork::former;
 use crate::gossip::{GossipMember, GossipMembers, MemberStatus};
 use crate::identity::OLDEST_RUNNING_RELEASE;
@@ -31,7 +31,7 @@ use crate::world::{ProblemKind, Usage, World};
 const MIB: u64 = limits::MIB as u64;
 
 pub(super) struct ProblemMonitor {
-    pub context: Arc<Context>,
+    pub context: Arc<ProtocolContext>,
     pub members: Option<watch::Receiver<GossipMembers>>,
     pub wan: Option<WeakWan>,
     /// The connections of each port, by its name in `ports`.
@@ -147,8 +147,8 @@ impl ProblemMonitor {
     /// The hosts that have seen what the cluster lacks. Both sides report that, because gossip may not connect them.
     fn dissenters(&self) -> Vec<(String, String)> {
         let hosts = match &self.context.backend {
-            Backend::Server(store) => store.unchecked().dissenters(),
-            Backend::Client(forwarder) => Vec::from_iter(forwarder.objection().map(|_| forwarder.name().into())),
+            DataBackend::Server(store) => store.unchecked().dissenters(),
+            DataBackend::Client(forwarder) => Vec::from_iter(forwarder.objection().map(|_| forwarder.name().into())),
         };
         let cause =
             |host: &str| format!("{host} has seen a later point of the history, and uses these servers no more");
@@ -233,7 +233,7 @@ impl ProblemMonitor {
     }
 
     fn near_limits(&self, usage: Option<&Usage>) -> Vec<(String, String)> {
-        let Context { world, budgets, backend, .. } = &*self.context;
+        let ProtocolContext { world, budgets, backend, .. } = &*self.context;
         let mut near = Vec::new();
         let mut check = |subject: &str, used: u64, limit: u64, unit: &str, setting: &str| {
             if limit > 0 && used.saturating_mul(100) / limit >= limits::NEAR_LIMIT_PERCENT {

@@ -14,23 +14,23 @@ use super::server::{self, RunningServer};
 use super::service::Handlers;
 use super::unsafe_settings::ExposedPort;
 use super::{Node, TaskStopper, access_control, defined, details, mesh, pool, settings, worker_threads};
-use crate::agent::watches::{self, Watches};
-use crate::agent::{self, Agent, Distant, Servers, SyncService, exec};
+use crate::agent::watches::{self, AgentWatches};
+use crate::agent::{self, Agent, CatalogClient, Distant, SyncService, exec};
 use crate::config::Config;
-use crate::context::{self, Backend, Context};
+use crate::context::{self, DataBackend, ProtocolContext};
 use crate::enrollment::HostEnrollment;
 use crate::error::Result;
-use crate::forward::Data;
+use crate::forward::DataLocation;
 use crate::gossip::Gossip;
 use crate::http::ui::UiAssets;
 use crate::identity::Identity;
 use crate::meter::LatencyMeter;
-use crate::replication::Replication;
+use crate::replication::WanReplication;
 use crate::serve::{PortPlanner, ProtocolServer};
 use crate::state::catalog;
-use crate::telemetry::audit::Audit;
+use crate::telemetry::audit::AuditLogger;
 use crate::telemetry::metrics;
-use crate::tokens::{TOKENS, Tokens};
+use crate::tokens::{AgentTokenStore, TOKENS};
 use crate::wan::Wan;
 use crate::world::{Lock, Pool, World};
 use crate::{backup, dns, etcd, fork, http, limits, zookeeper};
@@ -40,12 +40,12 @@ pub(super) struct Joined {
     /// With the disk of the machine, even if the node's data is in memory.
     pub machine: World,
     pub identity: Identity,
-    pub data: Data,
+    pub data: DataLocation,
     pub server: Option<RunningServer>,
     pub gossip: Option<Gossip>,
     pub wan: Option<Wan>,
     pub ui: Option<UiAssets>,
-    pub audit: Option<Audit>,
+    pub audit: Option<AuditLogger>,
     pub protection: NodeSecurity,
     pub host: Option<Box<HostEnrollment>>,
     pub lock: Box<dyn Lock>,
@@ -58,7 +58,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     let (world, config, store) = (&world, &config, server.as_ref().map(|server| &server.store));
     let spawn = |task: BoxFuture<'static, ()>| TaskStopper(world.spawn(task));
     let file = config.data_dir.as_ref().filter(|_| config.acl.persist).map(|dir| dir.join(TOKENS));
-    let tokens = Tokens::open(world, config.acl.tokens.clone(), file).await?;
+    let tokens = AgentTokenStore::open(world, config.acl.tokens.clone(), file).await?;
     if let Some(host) = &mut host {
         if host.is_in_place() {
             tokens.prefer_own();
@@ -76,8 +76,8 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     let _settings = store.map(|store| spawn(follow(store).boxed()));
     let replication = store
         .zip(wan.clone())
-        .map(|(store, wan)| Replication::start(store.clone(), wan, &access, tokens.clone(), config));
-    let (context, stop) = Context::start(context::Setup {
+        .map(|(store, wan)| WanReplication::start(store.clone(), wan, &access, tokens.clone(), config));
+    let (context, stop) = ProtocolContext::start(context::ContextSetup {
         world: world.clone(),
         machine,
         identity,
@@ -91,9 +91,9 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
         down_policy: config.acl.down_policy,
     })
     .await;
-    let (servers, sync): (Arc<dyn Servers>, _) = match &context.backend {
-        Backend::Client(forwarder) => (Arc::new(Distant::new(forwarder.clone())), None),
-        Backend::Server(store) => {
+    let (servers, sync): (Arc<dyn CatalogClient>, _) = match &context.backend {
+        DataBackend::Client(forwarder) => (Arc::new(Distant::new(forwarder.clone())), None),
+        DataBackend::Server(store) => {
             // The agent of a server is authorized and audited like all others.
             let sync = Arc::new(SyncService::new(context.clone(), store.clone(), config));
             (sync.clone(), Some((store.clone(), sync)))
@@ -153,7 +153,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
         .map(|(host, it)| spawn(host.run(it, protection.keyring.clone(), context.clone()).boxed()));
     let (inside, own) = http.in_process(world);
     protocols.push(Box::new(http));
-    let watches = Watches::through(world, Some((inside.clone(), own.clone())));
+    let watches = AgentWatches::through(world, Some((inside.clone(), own.clone())));
     watches.run(watches::read(&config.watches)?);
     let exec = config
         .remote_exec
@@ -200,10 +200,10 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
 }
 
 async fn start_agent(
-    context: &Context,
+    context: &ProtocolContext,
     config: &Config,
     protection: &NodeSecurity,
-    servers: Arc<dyn Servers>,
+    servers: Arc<dyn CatalogClient>,
     gossip: Option<Gossip>,
 ) -> Result<Agent> {
     let Identity { id, name, datacenter, advertise, version, server, .. } = &context.identity;
@@ -211,7 +211,7 @@ async fn start_agent(
     node.meta.extend(config.node_meta.clone());
     node.tagged_addresses
         .extend(config.wan.advertise.iter().map(|(tag, address)| ((*tag).into(), address.to_string())));
-    let setup = agent::Setup {
+    let setup = agent::AgentSetup {
         servers,
         tokens: context.tokens.clone(),
         node,
@@ -231,14 +231,14 @@ async fn start_agent(
 
 /// The task of `auto_encrypt`: a client agent gets its certificates, and a server admits those that it has issued.
 fn auto_encrypt_task(
-    context: &Context,
+    context: &ProtocolContext,
     config: &Config,
     protection: &NodeSecurity,
     server: Option<&RunningServer>,
     gossip: Option<Gossip>,
 ) -> Option<BoxFuture<'static, ()>> {
     match (&context.backend, server, config.auto_encrypt.clone().zip(gossip)) {
-        (Backend::Client(forwarder), _, Some((settings, gossip))) => {
+        (DataBackend::Client(forwarder), _, Some((settings, gossip))) => {
             let client = AutoEncryptClient {
                 world: context.world.clone(),
                 node: context.identity.name.clone(),
@@ -259,7 +259,10 @@ fn auto_encrypt_task(
     }
 }
 
-fn schedule_backups(context: &Context, config: &Config) -> Result<Option<(Arc<backup::BackupScheduler>, TaskStopper)>> {
+fn schedule_backups(
+    context: &ProtocolContext,
+    config: &Config,
+) -> Result<Option<(Arc<backup::BackupScheduler>, TaskStopper)>> {
     let Some((store, schedule)) = context.backend.store().zip(config.backup.clone()) else { return Ok(None) };
     let (backups, task) = backup::start(&context.world, store.clone(), schedule)?;
     let measured = backups.clone();
@@ -267,7 +270,7 @@ fn schedule_backups(context: &Context, config: &Config) -> Result<Option<(Arc<ba
     Ok(Some((backups, TaskStopper(context.world.spawn(task)))))
 }
 
-fn register_metrics(context: &Context, protection: &NodeSecurity, server: Option<&RunningServer>) {
+fn register_metrics(context: &ProtocolContext, protection: &NodeSecurity, server: Option<&RunningServer>) {
     let (monitor, clock) = (protection.expiry(), context.world.clock.clone());
     context.metrics.register(move || metrics::certificates::collect(&monitor.expiries(), clock.wall()));
     if let Some(server) = server {

@@ -9,9 +9,9 @@ use futures_util::future::{Either, ready};
 use http::{HeaderMap, Request, Response};
 
 use crate::agent::SyncService;
-use crate::context::{Context, remote_permissions};
+use crate::context::{ProtocolContext, remote_permissions};
 use crate::error::{Error, Result};
-use crate::forward::{self, Streams};
+use crate::forward::{self, AgentStreams};
 use crate::http::ForwardedRequestHandler;
 use crate::rpc::table::{CallType, StreamType};
 use crate::rpc::{self, RpcPeer, StreamReceiver, StreamSender};
@@ -29,7 +29,7 @@ pub(super) struct ServerRpcService {
     supported_version: u8,
     pub(super) raft: raft::RaftRpcService,
     handlers: Arc<OnceLock<Handlers>>,
-    pub(super) streams: Streams,
+    pub(super) streams: AgentStreams,
     pub(super) gossip_port: Arc<OnceLock<u16>>,
     pub(super) wan: Arc<OnceLock<WeakWan>>,
     /// Set if this server issues certificates.
@@ -38,7 +38,7 @@ pub(super) struct ServerRpcService {
 
 /// What serves client agents.
 pub(super) struct Handlers {
-    pub context: Arc<Context>,
+    pub context: Arc<ProtocolContext>,
     pub store: AuthorizedStore,
     pub http: ForwardedRequestHandler,
     pub sync: Arc<SyncService>,
@@ -46,7 +46,7 @@ pub(super) struct Handlers {
 
 impl ServerRpcService {
     pub(super) fn new(workers: &World, supported_version: u8) -> ServerRpcService {
-        let (raft, streams) = (raft::RaftRpcService::default(), Streams::default());
+        let (raft, streams) = (raft::RaftRpcService::default(), AgentStreams::default());
         let (handlers, gossip_port, wan, authenticator, dns_settings) = Default::default();
         ServerRpcService {
             workers: workers.clone(),

@@ -17,7 +17,7 @@ use crate::raft::SharedSettings;
 use crate::state::acl::{ANONYMOUS, Change};
 use crate::state::{AclMode, ClusterChange, Command, State};
 use crate::store::{ReadOptions, Store};
-use crate::tokens::Tokens;
+use crate::tokens::AgentTokenStore;
 use crate::world::ProblemKind;
 use crate::world::retry::Retry;
 
@@ -70,7 +70,7 @@ pub(super) fn shared(config: &Config) -> SharedSettings {
 struct ClusterSettingsCheck {
     store: Store,
     has_caught_up: Arc<AtomicBool>,
-    secondary: Option<Arc<Tokens>>,
+    secondary: Option<Arc<AgentTokenStore>>,
 }
 
 impl fmt::Debug for ClusterSettingsCheck {
@@ -106,7 +106,7 @@ pub(super) fn follow(
     store: &Store,
     access: Arc<AccessControl>,
     initial_acl: Option<Change>,
-    secondary: Option<Arc<Tokens>>,
+    secondary: Option<Arc<AgentTokenStore>>,
 ) -> impl Future<Output = ()> + use<> {
     let (store, configured, has_caught_up) = (store.clone(), access.configured_mode(), Arc::<AtomicBool>::default());
     access.join(Box::new(ClusterSettingsCheck {

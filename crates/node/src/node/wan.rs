@@ -16,11 +16,11 @@ use crate::forward::ORIGIN;
 use crate::gossip::{self, Gossip, GossipKeyring};
 use crate::identity::Identity;
 use crate::limits;
-use crate::replication::Source;
+use crate::replication::ReplicationSource;
 use crate::rpc::table::{CallType, StreamType};
 use crate::rpc::{self, RpcPeer, StreamReceiver, StreamSender};
 use crate::storage::small;
-use crate::wan::{self, Setup, Wan};
+use crate::wan::{self, Wan, WanSetup};
 use crate::world::World;
 
 /// `known_as` has the authenticator for the WAN port.
@@ -46,7 +46,7 @@ pub(super) async fn start(
             from: wan.allowed.clone(),
             coordinates: config.coordinates,
         };
-        Setup { identity: known_as, keyring, settings, timing: wan.timing, service }
+        WanSetup { identity: known_as, keyring, settings, timing: wan.timing, service }
     });
     let was_joined = match &known {
         Some(file) => small::read(server.store.world(), file).await.is_ok_and(|addresses| addresses.is_some()),
@@ -70,9 +70,9 @@ struct WanService {
 }
 
 impl WanService {
-    fn source(&self) -> Result<Source> {
+    fn source(&self) -> Result<ReplicationSource> {
         let handlers = self.service.handlers()?;
-        Ok(Source {
+        Ok(ReplicationSource {
             store: handlers.store.unchecked().clone(),
             access: handlers.context.access.clone(),
             identity: self.identity.clone(),

@@ -2,7 +2,7 @@
 
 use super::PreparedReload;
 use crate::config::Certificates;
-use crate::context::Context;
+use crate::context::ProtocolContext;
 use crate::error::{Error, Result};
 use crate::tls;
 
@@ -10,7 +10,10 @@ use crate::tls;
 ///
 /// # Errors
 /// [`Error::Operator`] if a certificate cannot be used.
-pub(crate) async fn acceptor(context: &Context, wanted: Option<&Certificates>) -> Result<Option<tls::Acceptor>> {
+pub(crate) async fn acceptor(
+    context: &ProtocolContext,
+    wanted: Option<&Certificates>,
+) -> Result<Option<tls::Acceptor>> {
     let Some(wanted) = wanted else { return Ok(None) };
     tls::Acceptor::new(&context.world, read(context, wanted).await?).map(Some)
 }
@@ -20,7 +23,7 @@ pub(crate) async fn acceptor(context: &Context, wanted: Option<&Certificates>) -
 /// # Errors
 /// The same, or if TLS would be turned on or off.
 pub(crate) async fn prepare_reload<'a>(
-    context: &'a Context,
+    context: &'a ProtocolContext,
     acceptor: Option<&'a tls::Acceptor>,
     wanted: Option<&Certificates>,
     port: &str,
@@ -35,7 +38,7 @@ pub(crate) async fn prepare_reload<'a>(
     }
 }
 
-async fn read(context: &Context, wanted: &Certificates) -> Result<tls::Served> {
+async fn read(context: &ProtocolContext, wanted: &Certificates) -> Result<tls::Served> {
     let tls::Certificates { authorities, credential } = wanted.files().read(&context.machine).await?;
     let credential = credential.ok_or_else(|| Error::Bug("the configuration has a certificate for the port".into()))?;
     Ok(tls::Served { credential, clients: authorities.filter(|_| wanted.verify_incoming), newest: wanted.newest })

@@ -219,7 +219,7 @@ mod tests {
 
     use super::*;
     use crate::budget::ClientBudgets;
-    use crate::forward::Tasks;
+    use crate::forward::HyperExecutor;
     use crate::serve::Response;
     use crate::world::real::block_on;
 
@@ -341,7 +341,7 @@ mod tests {
             let ((near, far), (_stop, stopping)) = (tokio::io::duplex(1_000), watch::channel(false));
             let client = client(&world);
             world.spawn(serve(world.clone(), Arc::new(Large), stopping, client, Box::new(far), None));
-            let mut builder = hyper::client::conn::http2::Builder::new(Tasks(world.clone()));
+            let mut builder = hyper::client::conn::http2::Builder::new(HyperExecutor(world.clone()));
             builder.initial_stream_window_size(1 << 30).initial_connection_window_size(1 << 30);
             let (sender, connection) = builder.handshake(TokioIo::new(near)).await.unwrap();
             world.spawn(connection);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 
 use crate::acl::AgentTokenPurpose;
-use crate::context::Context;
+use crate::context::ProtocolContext;
 use crate::secret::Secret;
 use crate::store::Caller;
 
@@ -25,7 +25,7 @@ impl ImplicitToken {
         ImplicitToken { common_name: common_name.map(Arc::from) }
     }
 
-    pub fn current(&self, context: &Context, tokens: &CertificateTokens) -> Secret {
+    pub fn current(&self, context: &ProtocolContext, tokens: &CertificateTokens) -> Secret {
         let own = self.common_name.as_deref().and_then(|name| tokens.load().get(name).cloned());
         own.unwrap_or_else(|| Secret(context.tokens.get(AgentTokenPurpose::Default)))
     }
@@ -36,7 +36,12 @@ impl ImplicitToken {
     }
 
     /// The same caller with the current token, if that is another one.
-    pub fn replacement(&self, context: &Context, tokens: &CertificateTokens, caller: &Caller) -> Option<Caller> {
+    pub fn replacement(
+        &self,
+        context: &ProtocolContext,
+        tokens: &CertificateTokens,
+        caller: &Caller,
+    ) -> Option<Caller> {
         let token = self.current(context, tokens);
         (token.0 != caller.token()).then(|| context.caller(token, caller.address()))
     }

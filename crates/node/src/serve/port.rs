@@ -14,16 +14,16 @@ use super::rejections::{ConnectionRejections, ExceededLimit};
 use crate::budget::admission::{is_nearly_full, late_connections, mark_late};
 use crate::budget::{BudgetConnection, ClientBudgets, client_connections};
 use crate::connection_limiter::{Admission, ConnectionLimiter, ConnectionPermit, affordable};
-use crate::context::Context;
+use crate::context::ProtocolContext;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::sync::{Mutex, MutexExt};
-use crate::telemetry::metrics::Metric;
+use crate::telemetry::metrics::MetricFamily;
 use crate::world::{BoxListener, BoxStream, ProblemKind, World};
 
 /// Divides the open files of a node among its protocols.
 pub(crate) struct PortPlanner {
-    pub context: Arc<Context>,
+    pub context: Arc<ProtocolContext>,
     /// The connections of each open port, by its name in `ports`.
     pub connections: Vec<(&'static str, Arc<ConnectionLimiter>)>,
     /// The eighths of the open files that no port has taken.
@@ -47,13 +47,13 @@ pub(crate) struct PortCapacity {
 
 impl PortPlanner {
     /// No connection is accepted until the sender of `opened` is dropped.
-    pub fn new(context: Arc<Context>, files: usize, opened: Option<watch::Receiver<()>>) -> PortPlanner {
+    pub fn new(context: Arc<ProtocolContext>, files: usize, opened: Option<watch::Receiver<()>>) -> PortPlanner {
         let rejections = Arc::<Mutex<Vec<Arc<ConnectionRejections>>>>::default();
         let ports = rejections.clone();
         context.metrics.register(move || {
             let samples = ports.locked().iter().flat_map(|port| port.samples()).collect();
             let help = "Connections refused at the limit of a port, of a client address or of the memory.";
-            vec![Metric { name: "quorate_rejected_connections_total", help, samples }]
+            vec![MetricFamily { name: "quorate_rejected_connections_total", help, samples }]
         });
         PortPlanner { context, connections: Vec::new(), files, opened, rejections }
     }

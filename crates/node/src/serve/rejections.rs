@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use super::PortCapacity;
 use crate::api::metrics::Labels;
-use crate::telemetry::metrics::Value;
+use crate::telemetry::metrics::MetricValue;
 use crate::world::{ProblemKind, World};
 
 /// The limit that a connection exceeds.
@@ -54,11 +54,11 @@ impl ConnectionRejections {
         }
     }
 
-    pub fn samples(&self) -> [(Labels, Value); 3] {
+    pub fn samples(&self) -> [(Labels, MetricValue); 3] {
         [(ExceededLimit::Port, "port"), (ExceededLimit::Client, "client"), (ExceededLimit::Memory, "memory")].map(
             |(limit, name)| {
                 let labels = Labels::from([("port", self.capacity.port.into()), ("limit", name.into())]);
-                (labels, Value::Counter(self.counts[limit as usize].load(Relaxed)))
+                (labels, MetricValue::Counter(self.counts[limit as usize].load(Relaxed)))
             },
         )
     }

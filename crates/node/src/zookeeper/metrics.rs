@@ -11,8 +11,8 @@ use super::ZooKeeperService;
 use crate::api::metrics::Labels;
 use crate::error::Error;
 use crate::store::zookeeper::LeaseLossReason;
-use crate::telemetry::metrics::Metric;
-use crate::telemetry::metrics::Value::{Counter, Gauge};
+use crate::telemetry::metrics::MetricFamily;
+use crate::telemetry::metrics::MetricValue::{Counter, Gauge};
 use crate::world::{Instant, ProblemKind, World};
 
 /// Why a connection has ended without closeSession.
@@ -137,11 +137,11 @@ impl ZooKeeperCounters {
     }
 }
 
-pub(super) fn collect(service: &ZooKeeperService) -> Vec<Metric> {
+pub(super) fn collect(service: &ZooKeeperService) -> Vec<MetricFamily> {
     let (zxid, counts) = service.store().read_local(|state| (state.zookeeper().zxid(), state.zookeeper().counts()));
     let (counters, traffic) = (&service.counters, service.counters.traffic());
     let closed = REASONS.iter().zip(&counters.closed);
-    let closed = Metric {
+    let closed = MetricFamily {
         name: "quorate_zookeeper_closed_connections_total",
         help: "Connections that have ended without closing their session.",
         samples: closed
@@ -159,5 +159,5 @@ pub(super) fn collect(service: &ZooKeeperService) -> Vec<Metric> {
         ("quorate_zookeeper_requests_total", "ZooKeeper requests, including pings.", Counter(traffic.received)),
         ("quorate_zookeeper_events_total", "Watch events sent to clients.", Counter(counters.events.load(Relaxed))),
     ];
-    others.into_iter().map(|(name, help, value)| Metric::one(name, help, value)).chain([closed]).collect()
+    others.into_iter().map(|(name, help, value)| MetricFamily::one(name, help, value)).chain([closed]).collect()
 }

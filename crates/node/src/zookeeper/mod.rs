@@ -28,7 +28,7 @@ use tokio::sync::Semaphore;
 use self::metrics::ZooKeeperCounters;
 use self::transport::TlsMode;
 use crate::config::{Config, ZooKeeper, ZooKeeperUser};
-use crate::context::{Backend, Context};
+use crate::context::{DataBackend, ProtocolContext};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::opaque::Opaque;
@@ -68,7 +68,7 @@ impl Drop for BackgroundTask {
 /// What all connections share.
 struct ZooKeeperService {
     world: World,
-    context: Arc<Context>,
+    context: Arc<ProtocolContext>,
     nodes: Arc<ZooKeeperStore>,
     settings: ZooKeeper,
     port: u16,
@@ -93,7 +93,7 @@ pub(crate) async fn start(
     workers: usize,
 ) -> Result<Option<Box<dyn ProtocolServer>>> {
     let context = ports.context.clone();
-    let (Backend::Server(store), world) = (&context.backend, &context.world) else { return Ok(None) };
+    let (DataBackend::Server(store), world) = (&context.backend, &context.world) else { return Ok(None) };
     // A leader without the port reaps for the clients of the others.
     let interval = config.zookeeper.as_ref().map_or(limits::ZOOKEEPER_REAP_INTERVAL, |it| it.reap_interval);
     let reaping = zookeeper::reap(store.unchecked().clone(), interval);

@@ -24,7 +24,7 @@ use super::sasl::SaslChallenge;
 use super::wire::{JuteWriter, opcode};
 use crate::budget::{self, BudgetAccount, BudgetPermit, BudgetResource};
 use crate::config::ZooKeeperUser;
-use crate::context::Audited;
+use crate::context::AuditedRequest;
 use crate::error::Error;
 use crate::limits;
 use crate::serve::{ImplicitToken, view};
@@ -58,7 +58,7 @@ impl QueuedRequest {
 struct InFlightRequest {
     xid: i32,
     opcode: i32,
-    audited: Option<Audited>,
+    audited: Option<AuditedRequest>,
     outstanding: OutstandingRequest,
     _permit: BudgetPermit,
 }

@@ -1,31 +1,31 @@
 //! Alias checks that follow other checks of this node.
 
-use super::{Local, OwnCheck};
+use super::{LocalState, OwnCheck};
+use crate::agent::check_method::CheckMethod;
 use crate::agent::judge;
-use crate::agent::work::Work;
 use crate::limits;
 use crate::state::catalog::{Check, Status};
 use crate::world::Instant;
 
 /// The aliases that a change of a check concerns.
-pub(super) enum Reach {
+pub(super) enum AffectedAliases {
     All,
     /// Those of the service with this id in lower case, or of the node if it is empty.
     Target(String),
 }
 
 /// The aliases of services take the status of the node's checks, but not their output.
-pub(super) fn reach(check: &Check, changes_status: bool) -> Reach {
+pub(super) fn reach(check: &Check, changes_status: bool) -> AffectedAliases {
     match changes_status && judge::counts_for_services(check) {
-        true => Reach::All,
-        false => Reach::Target(check.service_id.to_ascii_lowercase()),
+        true => AffectedAliases::All,
+        false => AffectedAliases::Target(check.service_id.to_ascii_lowercase()),
     }
 }
 
-impl Local {
-    /// What a check follows on this node: see [`Reach::Target`].
+impl LocalState {
+    /// What a check follows on this node: see [`AffectedAliases::Target`].
     pub(super) fn alias_target(&self, own: &OwnCheck) -> Option<String> {
-        let Work::Follow { service, .. } = &own.work else { return None };
+        let CheckMethod::Follow { service, .. } = &own.work else { return None };
         own.work.follows_on(&self.node).then(|| service.as_deref().unwrap_or_default().to_ascii_lowercase())
     }
 
@@ -36,10 +36,10 @@ impl Local {
         }
     }
 
-    pub(super) fn invalidate_aliases(&mut self, reach: Reach) {
+    pub(super) fn invalidate_aliases(&mut self, reach: AffectedAliases) {
         match reach {
-            Reach::All => self.stale_aliases.extend(self.followers.iter().map(|(_, id)| id.clone())),
-            Reach::Target(target) => self.stale_aliases.extend(self.followers.group(target).cloned()),
+            AffectedAliases::All => self.stale_aliases.extend(self.followers.iter().map(|(_, id)| id.clone())),
+            AffectedAliases::Target(target) => self.stale_aliases.extend(self.followers.group(target).cloned()),
         }
     }
 
@@ -55,7 +55,7 @@ impl Local {
 
     fn update_alias(&mut self, id: &str, now: Instant) {
         let Some(alias) = self.checks.get(id).filter(|own| own.work.follows_on(&self.node)) else { return };
-        let Work::Follow { service, .. } = &alias.work else { return };
+        let CheckMethod::Follow { service, .. } = &alias.work else { return };
         let there = service.as_ref().is_none_or(|service| self.service(service).is_some());
         let others = self.checks_of(service.as_deref().unwrap_or_default()).filter(|other| other.id != alias.check.id);
         let others = others.filter(|other| judge::is_aliased(other, service.as_deref()));

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use super::register::Origin;
-use super::{Local, OwnCheck, PersistedDefinition, Refused, Result, Source, own_id};
-use crate::agent::work::Work;
+use super::register::DefinitionOrigin;
+use super::{DefinitionSource, LocalState, OwnCheck, PersistedDefinition, RegistrationError, Result, own_id};
+use crate::agent::check_method::CheckMethod;
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::world::Instant;
 
-impl Local {
+impl LocalState {
     /// Registers what was stored, and the configuration. A check of either can belong to a service of the other.
     pub(in crate::agent) fn load(
         &mut self,
@@ -45,15 +45,15 @@ impl Local {
 
     /// Whether a probe is critical only because it has never run.
     pub(in crate::agent) fn awaits_first_results(&self) -> bool {
-        let is_pending = |own: &OwnCheck| matches!(own.work, Work::Probe(_)) && !own.judge.is_known();
+        let is_pending = |own: &OwnCheck| matches!(own.work, CheckMethod::Probe(_)) && !own.judge.is_known();
         self.checks().any(|own| is_pending(own) && own.definition.status.is_empty())
     }
 
     fn restore(&mut self, persisted: PersistedDefinition, now: Instant) {
         let item = persisted.item();
         let done = match persisted {
-            PersistedDefinition::Service(service) => self.admit(*service, Origin::Stored, false, now),
-            PersistedDefinition::Check(check) => self.admit_check(*check, Origin::Stored, now),
+            PersistedDefinition::Service(service) => self.admit(*service, DefinitionOrigin::Stored, false, now),
+            PersistedDefinition::Check(check) => self.admit_check(*check, DefinitionOrigin::Stored, now),
         };
         if let Err(refused) = done {
             tracing::warn!(?item, why = refused.text(), "a stored registration is not valid any more");
@@ -70,7 +70,7 @@ impl Local {
 
     /// Makes the checks due whose commands a reload has allowed or forbidden. The result of a command that still runs is
     /// ignored, and the time without a run does not count towards a deregistration.
-    pub(super) fn restart_commands(&mut self, before: &Local, now: Instant) {
+    pub(super) fn restart_commands(&mut self, before: &LocalState, now: Instant) {
         let differs = |own: &OwnCheck| self.permit(&own.work, own.source) != before.permit(&own.work, own.source);
         let changed = self.checks.iter().filter(|(id, own)| before.checks.contains_key(*id) && differs(own));
         for id in Vec::from_iter(changed.map(|(id, _)| id.clone())) {
@@ -83,17 +83,17 @@ impl Local {
     }
 
     /// Refuses a command that the configuration does not allow.
-    pub(super) fn permit(&self, work: &Work, source: Source) -> Result<()> {
+    pub(super) fn permit(&self, work: &CheckMethod, source: DefinitionSource) -> Result<()> {
         let (is_allowed, key) = match source {
-            Source::Program => (self.rules.remote_scripts, "enable_script_checks"),
-            Source::Configuration => (self.rules.local_scripts, "enable_local_script_checks"),
+            DefinitionSource::Program => (self.rules.remote_scripts, "enable_script_checks"),
+            DefinitionSource::Configuration => (self.rules.local_scripts, "enable_local_script_checks"),
         };
         if is_allowed || !work.runs_commands() {
             return Ok(());
         }
         let text =
             format!("this agent runs no commands for checks: set {key} to true in its configuration to allow it");
-        Err(Refused::Denied(text))
+        Err(RegistrationError::Denied(text))
     }
 }
 

@@ -2,11 +2,14 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use super::{Item, Local, OwnCheck, OwnService, Refused, Result, Source, quota, take_checks, unknown};
+use super::{
+    DefinitionSource, LocalState, OwnCheck, OwnService, RegistrationError, RegistrationId, Result, quota, take_checks,
+    unknown,
+};
 use super::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
+use crate::agent::check_method::CheckMethod;
 use crate::agent::judge::Judge;
 use crate::agent::taken;
-use crate::agent::work::Work;
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::limits;
 use crate::state::catalog::Service;
@@ -14,60 +17,67 @@ use crate::world::Instant;
 
 /// Where a definition comes from.
 #[derive(Clone, Copy)]
-pub(super) enum Origin {
-    New(Source),
+pub(super) enum DefinitionOrigin {
+    New(DefinitionSource),
     /// A program has registered it before a restart. A command that is no longer allowed is refused only when it is due.
     Stored,
 }
 
-impl Origin {
-    fn source(self) -> Source {
+impl DefinitionOrigin {
+    fn source(self) -> DefinitionSource {
         match self {
-            Origin::New(source) => source,
-            Origin::Stored => Source::Program,
+            DefinitionOrigin::New(source) => source,
+            DefinitionOrigin::Stored => DefinitionSource::Program,
         }
     }
 }
 
-impl Local {
+impl LocalState {
     /// Registers a service with its checks, or nothing if one is wrong. Replaces a service with the same id. With
     /// `replace_checks`, the old checks are removed, otherwise they stay. A check that is registered again keeps its
     /// status.
     pub fn register(
         &mut self,
         definition: ServiceDefinition,
-        source: Source,
+        source: DefinitionSource,
         replace_checks: bool,
         now: Instant,
     ) -> Result<()> {
-        self.admit(definition, Origin::New(source), replace_checks, now)
+        self.admit(definition, DefinitionOrigin::New(source), replace_checks, now)
     }
 
     /// Registers a check of the node, or of a service on this node.
-    pub fn register_check(&mut self, definition: CheckDefinition, source: Source, now: Instant) -> Result<()> {
-        self.admit_check(definition, Origin::New(source), now)
+    pub fn register_check(
+        &mut self,
+        definition: CheckDefinition,
+        source: DefinitionSource,
+        now: Instant,
+    ) -> Result<()> {
+        self.admit_check(definition, DefinitionOrigin::New(source), now)
     }
 
     pub(super) fn admit(
         &mut self,
         mut definition: ServiceDefinition,
-        origin: Origin,
+        origin: DefinitionOrigin,
         replace_checks: bool,
         now: Instant,
     ) -> Result<()> {
         let source = origin.source();
         self.assign_port(&mut definition)?;
         let checks = take_checks(&mut definition);
-        if matches!(origin, Origin::New(Source::Program)) && checks.len() > limits::REGISTERED_CHECKS {
+        if matches!(origin, DefinitionOrigin::New(DefinitionSource::Program))
+            && checks.len() > limits::REGISTERED_CHECKS
+        {
             let most = limits::REGISTERED_CHECKS;
-            return Err(Refused::Invalid(format!(
+            return Err(RegistrationError::Invalid(format!(
                 "a request has at most {most} checks: register the others one by one"
             )));
         }
-        let mut service = taken::service(&definition).map_err(Refused::Invalid)?;
+        let mut service = taken::service(&definition).map_err(RegistrationError::Invalid)?;
         let id = service.id.to_ascii_lowercase();
         // A reload keeps the tags that others have set, unless the file has new ones.
-        if source == Source::Configuration
+        if source == DefinitionSource::Configuration
             && service.enable_tag_override
             && let Some(old) = self.services.get(&id).filter(|old| old.definition.tags == definition.tags)
         {
@@ -76,8 +86,8 @@ impl Local {
         self.limit_copies(origin, &service, checks.iter().map(|check| &*check.id), !replace_checks)?;
         let checks = checks.into_iter().map(|check| self.prepare(check, origin, Some(&service)));
         let checks = checks.collect::<Result<Vec<_>>>()?;
-        let mut sizes = vec![(Item::Service(id.clone()), quota::definition_size(&definition))];
-        sizes.extend(checks.iter().map(|(id, own)| (Item::Check(id.clone()), self.check_size(own))));
+        let mut sizes = vec![(RegistrationId::Service(id.clone()), quota::definition_size(&definition))];
+        sizes.extend(checks.iter().map(|(id, own)| (RegistrationId::Check(id.clone()), self.check_size(own))));
         self.check_quota(origin, &sizes)?;
 
         if replace_checks {
@@ -85,7 +95,7 @@ impl Local {
             gone.for_each(|id| self.drop_check(&id, now));
         }
         if self.services.get(&id).is_none_or(|old| old.service != service || old.definition.token != definition.token) {
-            self.tell(Item::Service(id.clone()), now);
+            self.tell(RegistrationId::Service(id.clone()), now);
         }
         if self.services.get(&id).is_some_and(|old| old.service.tags != service.tags) {
             self.new_tags.insert(id.clone());
@@ -95,30 +105,35 @@ impl Local {
             let own = self.checks.get_mut(&check).expect("it was found a moment ago");
             if (&own.check.service_name, &own.check.service_tags) != (&service.name, &service.tags) {
                 (own.check.service_name, own.check.service_tags) = (service.name.clone(), service.tags.clone());
-                self.tell(Item::Check(check), now);
+                self.tell(RegistrationId::Check(check), now);
             }
         }
         let own = OwnService { service, definition, source };
         if self.services.get(&id).is_none_or(|old| (&old.definition, old.source) != (&own.definition, source)) {
-            self.mark_unpersisted(Item::Service(id.clone()));
+            self.mark_unpersisted(RegistrationId::Service(id.clone()));
         }
         self.list_service(&id, own);
         checks.into_iter().for_each(|(id, own)| self.put_check(id, own, now));
         self.quota.take(source, sizes);
         for check in self.orphans.remove(&id).into_iter().flatten() {
             if !self.checks.contains_key(&check) {
-                let credential = self.credential(&Item::Service(id.clone()));
-                self.removed.insert(Item::Check(check.clone()), credential);
-                self.tell(Item::Check(check), now);
+                let credential = self.credential(&RegistrationId::Service(id.clone()));
+                self.removed.insert(RegistrationId::Check(check.clone()), credential);
+                self.tell(RegistrationId::Check(check), now);
             }
         }
         self.follow(now);
         Ok(())
     }
 
-    pub(super) fn admit_check(&mut self, definition: CheckDefinition, origin: Origin, now: Instant) -> Result<()> {
-        if definition.name.is_empty() && (origin.source() == Source::Program || definition.id.is_empty()) {
-            return Err(Refused::Invalid("a check needs a Name".into()));
+    pub(super) fn admit_check(
+        &mut self,
+        definition: CheckDefinition,
+        origin: DefinitionOrigin,
+        now: Instant,
+    ) -> Result<()> {
+        if definition.name.is_empty() && (origin.source() == DefinitionSource::Program || definition.id.is_empty()) {
+            return Err(RegistrationError::Invalid("a check needs a Name".into()));
         }
         let service = match definition.service_id.as_str() {
             "" => None,
@@ -128,12 +143,12 @@ impl Local {
         if let Some(service) = service.as_ref().filter(|_| !id.starts_with(SERVICE_MAINTENANCE)) {
             self.limit_copies(origin, service, [&*id], true)?;
         }
-        if own.work != Work::Nothing {
+        if own.work != CheckMethod::Nothing {
             // As in Consul: a missing time is zero here, but empty in a check that is registered with its service.
             let times = [&mut own.check.interval, &mut own.check.timeout];
             times.into_iter().filter(|time| time.is_empty()).for_each(|time| "0s".clone_into(time));
         }
-        let sizes = vec![(Item::Check(id.clone()), self.check_size(&own))];
+        let sizes = vec![(RegistrationId::Check(id.clone()), self.check_size(&own))];
         self.check_quota(origin, &sizes)?;
         self.put_check(id, own, now);
         self.quota.take(origin.source(), sizes);
@@ -145,18 +160,18 @@ impl Local {
     fn prepare(
         &self,
         definition: CheckDefinition,
-        origin: Origin,
+        origin: DefinitionOrigin,
         service: Option<&Service>,
     ) -> Result<(String, OwnCheck)> {
         let maintenance = definition.id == NODE_MAINTENANCE || definition.id.starts_with(SERVICE_MAINTENANCE);
         let work = match maintenance {
-            true => Work::Nothing,
-            false => Work::of(&definition, &self.rules).map_err(Refused::Invalid)?,
+            true => CheckMethod::Nothing,
+            false => CheckMethod::of(&definition, &self.rules).map_err(RegistrationError::Invalid)?,
         };
-        if let Origin::New(source) = origin {
+        if let DefinitionOrigin::New(source) = origin {
             self.permit(&work, source)?;
         }
-        let check = taken::check(&definition, &work, service).map_err(Refused::Invalid)?;
+        let check = taken::check(&definition, &work, service).map_err(RegistrationError::Invalid)?;
         let judge = Judge::of(&definition);
         let id = check.id.to_ascii_lowercase();
         let status_changes = VecDeque::new();
@@ -177,23 +192,23 @@ impl Local {
         ))
     }
 
-    pub(super) fn has(&self, item: &Item) -> bool {
+    pub(super) fn has(&self, item: &RegistrationId) -> bool {
         match item {
-            Item::Node => true,
-            Item::Service(id) => self.services.contains_key(id),
-            Item::Check(id) => self.checks.contains_key(id),
+            RegistrationId::Node => true,
+            RegistrationId::Service(id) => self.services.contains_key(id),
+            RegistrationId::Check(id) => self.checks.contains_key(id),
         }
     }
 
     /// What a program registers is limited. The operator's files and earlier registrations must always load.
     fn limit_copies<'a>(
         &self,
-        origin: Origin,
+        origin: DefinitionOrigin,
         service: &Service,
         new_checks: impl IntoIterator<Item = &'a str>,
         keeps_old: bool,
     ) -> Result<()> {
-        if !matches!(origin, Origin::New(Source::Program)) || service.tags.is_empty() {
+        if !matches!(origin, DefinitionOrigin::New(DefinitionSource::Program)) || service.tags.is_empty() {
             return Ok(());
         }
         let old = BTreeSet::from_iter(self.ids_under(&service.id).into_iter().filter(|_| keeps_old));
@@ -201,7 +216,7 @@ impl Local {
         if tags_fit(&service.tags, checks) {
             return Ok(());
         }
-        Err(Refused::Invalid(format!(
+        Err(RegistrationError::Invalid(format!(
             "each check has a copy of the service's tags, and {checks} copies would take more than {} MiB: register fewer \
              tags or checks",
             limits::COPIED_TAG_BYTES / limits::MIB
@@ -223,30 +238,30 @@ mod tests {
 
     #[test]
     fn only_a_file_may_have_any_number_of_checks() {
-        let (mut local, now) = (Local::new("n".into(), Default::default()), Instant(0));
+        let (mut local, now) = (LocalState::new("n".into(), Default::default()), Instant(0));
         let checks = vec![json!({"TTL": "1h"}); limits::REGISTERED_CHECKS + 1];
         let service = || from_value(json!({"Name": "db", "Checks": checks})).unwrap();
-        assert!(local.register(service(), Source::Program, false, now).is_err());
-        local.register(service(), Source::Configuration, false, now).unwrap();
+        assert!(local.register(service(), DefinitionSource::Program, false, now).is_err());
+        local.register(service(), DefinitionSource::Configuration, false, now).unwrap();
     }
 
     #[test]
     fn the_copies_of_tags_are_limited_in_whichever_order_they_come() {
-        let (mut local, now) = (Local::new("n".into(), Default::default()), Instant(0));
+        let (mut local, now) = (LocalState::new("n".into(), Default::default()), Instant(0));
         let service = |tag_bytes: usize, checks: usize| {
             let checks = Vec::from_iter((0..checks).map(|id| json!({"CheckID": id.to_string(), "TTL": "1h"})));
             from_value(json!({"Name": "db", "Tags": ["x".repeat(tag_bytes)], "Checks": checks})).unwrap()
         };
         let large = limits::COPIED_TAG_BYTES / 64 - size_of::<String>();
-        assert!(local.register(service(large, 65), Source::Program, false, now).is_err());
+        assert!(local.register(service(large, 65), DefinitionSource::Program, false, now).is_err());
         for _ in 0..2 {
-            local.register(service(large, 64), Source::Program, false, now).unwrap();
+            local.register(service(large, 64), DefinitionSource::Program, false, now).unwrap();
         }
         let check = from_value(json!({"Name": "more", "ServiceID": "db", "TTL": "1h"})).unwrap();
-        assert!(local.register_check(check, Source::Program, now).is_err());
-        assert!(local.register(service(large + 1, 0), Source::Program, false, now).is_err());
+        assert!(local.register_check(check, DefinitionSource::Program, now).is_err());
+        assert!(local.register(service(large + 1, 0), DefinitionSource::Program, false, now).is_err());
         local.retag("db", &["x".repeat(large + 1)]);
         assert_eq!(local.service("db").unwrap().service.tags[0].len(), large);
-        local.register(service(large, 65), Source::Configuration, false, now).unwrap();
+        local.register(service(large, 65), DefinitionSource::Configuration, false, now).unwrap();
     }
 }

@@ -2,23 +2,23 @@
 
 use std::ops::RangeInclusive;
 
-use super::{Local, Refused, Result, Source};
+use super::{DefinitionSource, LocalState, RegistrationError, Result};
 use crate::api::definition::ServiceDefinition;
 use crate::api::sidecar::{Registration, SUFFIX};
 use crate::world::Instant;
 
-impl Local {
-    pub(crate) fn with_sidecar_ports(self, sidecar_ports: RangeInclusive<u16>) -> Local {
-        Local { sidecar_ports, ..self }
+impl LocalState {
+    pub(crate) fn with_sidecar_ports(self, sidecar_ports: RangeInclusive<u16>) -> LocalState {
+        LocalState { sidecar_ports, ..self }
     }
 
     /// Registers a service of a program and its sidecar, or neither.
     pub fn register_all(&mut self, all: Registration, replace_checks: bool, now: Instant) -> Result<()> {
         if all.sidecar.is_none() {
-            return self.register(all.service, Source::Program, replace_checks, now);
+            return self.register(all.service, DefinitionSource::Program, replace_checks, now);
         }
         let mut new = self.clone();
-        all.definitions().try_for_each(|one| new.register(one, Source::Program, replace_checks, now))?;
+        all.definitions().try_for_each(|one| new.register(one, DefinitionSource::Program, replace_checks, now))?;
         *self = new;
         Ok(())
     }
@@ -32,7 +32,8 @@ impl Local {
         let port = own.filter(|port| self.sidecar_ports.contains(port));
         let port = port.or_else(|| self.sidecar_ports.clone().find(|port| self.by_port.group(*port).next().is_none()));
         let cure = "give it a Port, or widen ports.sidecar_min_port and ports.sidecar_max_port";
-        definition.port = port.ok_or_else(|| Refused::Invalid(format!("no port is free for the sidecar: {cure}")))?;
+        definition.port =
+            port.ok_or_else(|| RegistrationError::Invalid(format!("no port is free for the sidecar: {cure}")))?;
         Ok(())
     }
 
@@ -61,8 +62,8 @@ mod tests {
     #[test]
     fn a_sidecar_keeps_its_port_and_ends_with_its_service() {
         let (mut local, now) =
-            (Local::new("n".into(), CheckRules::default()).with_sidecar_ports(7..=8), Instant::default());
-        let ports = |local: &Local| Vec::from_iter(local.services().map(|own| own.service.port));
+            (LocalState::new("n".into(), CheckRules::default()).with_sidecar_ports(7..=8), Instant::default());
+        let ports = |local: &LocalState| Vec::from_iter(local.services().map(|own| own.service.port));
         for name in ["b", "a", "b"] {
             local.register_all(with_sidecar(name), false, now).unwrap();
         }
@@ -73,7 +74,7 @@ mod tests {
         assert_eq!((ports(&local), local.checks().count()), (vec![80, 8], 2));
 
         let fixed = ServiceDefinition { name: "d".into(), port: 7, ..ServiceDefinition::default() };
-        let mut local = Local::new("n".into(), CheckRules::default()).with_sidecar_ports(7..=8);
+        let mut local = LocalState::new("n".into(), CheckRules::default()).with_sidecar_ports(7..=8);
         for _ in 0..2 {
             let services = with_sidecar("c").definitions().chain([fixed.clone()]).collect();
             local.reload(CheckRules::default(), services, Vec::new(), now).unwrap();

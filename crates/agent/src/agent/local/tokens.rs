@@ -1,9 +1,9 @@
 //! Chooses the token with which an item is synced, as Consul does.
 
-use super::{Item, Local, OwnCheck, Source};
+use super::{DefinitionSource, LocalState, OwnCheck, RegistrationId};
 use crate::acl::AgentTokenPurpose;
 use crate::secret::Secret;
-use crate::tokens::Tokens;
+use crate::tokens::AgentTokenStore;
 
 /// The token of a registration, and the token of the agent that counts if it has none.
 #[derive(Debug, Clone)]
@@ -16,20 +16,20 @@ impl Credential {
     /// For the node itself, and for deregistrations.
     pub const AGENT: Credential = Credential { token: Secret(String::new()), fallback: AgentTokenPurpose::Agent };
 
-    pub(super) fn new(token: &str, source: Source) -> Credential {
+    pub(super) fn new(token: &str, source: DefinitionSource) -> Credential {
         let fallback = match source {
-            Source::Program => AgentTokenPurpose::Default,
-            Source::Configuration => AgentTokenPurpose::Registration,
+            DefinitionSource::Program => AgentTokenPurpose::Default,
+            DefinitionSource::Configuration => AgentTokenPurpose::Registration,
         };
         Credential { token: Secret(token.into()), fallback }
     }
 
-    pub fn resolve(&self, tokens: &Tokens) -> Secret {
+    pub fn resolve(&self, tokens: &AgentTokenStore) -> Secret {
         if self.token.0.is_empty() { tokens.or_default(self.fallback) } else { self.token.clone() }
     }
 
     /// What the operator can do if the token is denied.
-    pub fn cure(&self, tokens: &Tokens) -> &'static str {
+    pub fn cure(&self, tokens: &AgentTokenStore) -> &'static str {
         match self.fallback {
             AgentTokenPurpose::Agent if tokens.is_issued(&self.resolve(tokens)) => {
                 "if `quorate join-token hosts` lacks this host, restart it with a new join token"
@@ -46,28 +46,32 @@ impl Credential {
     }
 }
 
-impl Local {
+impl LocalState {
     /// The credential for syncing an item as it is now.
-    pub(in crate::agent) fn credential(&self, item: &Item) -> Credential {
+    pub(in crate::agent) fn credential(&self, item: &RegistrationId) -> Credential {
         let registered = match item {
-            Item::Node => None,
-            Item::Service(id) => self.services.get(id).map(|own| Credential::new(&own.definition.token, own.source)),
-            Item::Check(id) => self.checks.get(id).map(|own| Credential::new(&own.definition.token, own.source)),
+            RegistrationId::Node => None,
+            RegistrationId::Service(id) => {
+                self.services.get(id).map(|own| Credential::new(&own.definition.token, own.source))
+            }
+            RegistrationId::Check(id) => {
+                self.checks.get(id).map(|own| Credential::new(&own.definition.token, own.source))
+            }
         };
         registered.unwrap_or(Credential::AGENT)
     }
 
     /// The credential that a removed item had. It may remove the item if the agent's token may not.
-    pub(in crate::agent) fn former_credential(&self, item: &Item) -> Option<Credential> {
+    pub(in crate::agent) fn former_credential(&self, item: &RegistrationId) -> Option<Credential> {
         self.removed.get(item).cloned()
     }
 
     /// Notes that the catalog has taken an item.
-    pub(in crate::agent) fn synced(&mut self, item: &Item) {
+    pub(in crate::agent) fn synced(&mut self, item: &RegistrationId) {
         self.verify_later(item);
         if !self.is_unsent(item) {
             self.removed.remove(item);
-            if let Item::Service(id) = item {
+            if let RegistrationId::Service(id) = item {
                 self.orphans.remove(id);
                 self.new_tags.remove(id);
             }
@@ -78,7 +82,7 @@ impl Local {
     /// pass to a service that its token was never checked for.
     pub(super) fn may_quote(&self, alias: &OwnCheck, id: &str) -> bool {
         let checked = |name: &str| name == id || name == alias.check.service_name;
-        alias.source == Source::Configuration
+        alias.source == DefinitionSource::Configuration
             || alias.definition.token.is_empty()
             || self.service(id).is_none_or(|own| checked(&own.service.name))
     }

@@ -3,7 +3,7 @@
 use quorate_base::probe;
 use quorate_base::probe::expensive_check;
 
-use super::{Item, Local};
+use super::{LocalState, RegistrationId};
 use crate::state::catalog::Status;
 use crate::state::index::{OrdMap, OrdSet};
 use crate::world::Instant;
@@ -11,13 +11,13 @@ use crate::world::Instant;
 /// The services and checks to send, each once, with the time. The output of thousands of checks can wait here for
 /// minutes.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Unsent {
-    times: OrdMap<Item, Instant>,
-    order: OrdSet<(Instant, Item)>,
+pub(super) struct UnsyncedQueue {
+    times: OrdMap<RegistrationId, Instant>,
+    order: OrdSet<(Instant, RegistrationId)>,
 }
 
-impl Unsent {
-    fn add(&mut self, item: Item, when: Instant) {
+impl UnsyncedQueue {
+    fn add(&mut self, item: RegistrationId, when: Instant) {
         if self.times.get(&item).is_none_or(|earlier| when < *earlier) {
             self.remove(&item);
             self.order.insert((when, item.clone()));
@@ -27,31 +27,34 @@ impl Unsent {
     }
 
     /// Removes an item, and says whether it was there.
-    pub(super) fn remove(&mut self, item: &Item) -> bool {
+    pub(super) fn remove(&mut self, item: &RegistrationId) -> bool {
         let when = self.times.remove(item);
         when.is_some_and(|when| self.order.remove(&(when, item.clone())).is_some())
     }
 }
 
-impl Local {
+impl LocalState {
     /// Notes that an item must be sent to the cluster at `when`, or earlier if that is planned already.
-    pub fn tell(&mut self, item: Item, when: Instant) {
+    pub fn tell(&mut self, item: RegistrationId, when: Instant) {
         self.unsent.add(item, when);
         self.changes += 1;
     }
 
     /// A service with all its checks.
-    pub(in crate::agent) fn items_of(&self, service: &str) -> impl Iterator<Item = Item> + use<> {
-        let checks = self.ids_under(service).into_iter().map(Item::Check);
-        [Item::Service(service.to_ascii_lowercase())].into_iter().chain(checks)
+    pub(in crate::agent) fn items_of(&self, service: &str) -> impl Iterator<Item = RegistrationId> + use<> {
+        let checks = self.ids_under(service).into_iter().map(RegistrationId::Check);
+        [RegistrationId::Service(service.to_ascii_lowercase())].into_iter().chain(checks)
     }
 
     /// The checks of the node that do not pass.
-    pub(in crate::agent) fn node_failures(&self) -> impl Iterator<Item = Item> {
-        self.ids_under("").into_iter().filter(|id| self.checks[id].check.status != Status::Passing).map(Item::Check)
+    pub(in crate::agent) fn node_failures(&self) -> impl Iterator<Item = RegistrationId> {
+        self.ids_under("")
+            .into_iter()
+            .filter(|id| self.checks[id].check.status != Status::Passing)
+            .map(RegistrationId::Check)
     }
 
-    /// After a start, sends no service whose tags others may have set, until [`Local::send_deferred`].
+    /// After a start, sends no service whose tags others may have set, until [`LocalState::send_deferred`].
     pub(in crate::agent) fn defer_overridden(&mut self) {
         self.new_tags.clear();
         let overridden = self.services.iter().filter(|(_, own)| own.service.enable_tag_override);
@@ -72,9 +75,11 @@ impl Local {
 
     /// Takes the failing checks of the node that are due, if a service is next. The catalog must have them first, or the
     /// service would pass for a moment.
-    pub(in crate::agent) fn unsent_failures(&mut self, now: Instant, most: usize) -> Vec<Item> {
+    pub(in crate::agent) fn unsent_failures(&mut self, now: Instant, most: usize) -> Vec<RegistrationId> {
         let mut due = self.unsent.order.iter().take_while(|(when, _)| *when <= now).take(most);
-        let Some((next, _)) = due.find(|(_, item)| matches!(item, Item::Service(_))) else { return Vec::new() };
+        let Some((next, _)) = due.find(|(_, item)| matches!(item, RegistrationId::Service(_))) else {
+            return Vec::new();
+        };
         let earlier = self.node_failures().filter(|item| self.unsent.times.get(item).is_some_and(|when| when <= next));
         let taken = Vec::from_iter(earlier.take(most));
         probe!(!taken.is_empty(), "failing checks of a node are synced before its services");
@@ -84,18 +89,18 @@ impl Local {
 
     /// Includes an item in the next comparison. If somebody removes it from the catalog before that, the agent never sees
     /// its row change.
-    pub(in crate::agent) fn verify_later(&mut self, item: &Item) {
+    pub(in crate::agent) fn verify_later(&mut self, item: &RegistrationId) {
         if self.has(item) {
             self.unverified.insert(item.clone());
         }
     }
 
-    pub(in crate::agent) fn take_unverified(&mut self) -> Vec<Item> {
+    pub(in crate::agent) fn take_unverified(&mut self) -> Vec<RegistrationId> {
         std::mem::take(&mut self.unverified).iter().cloned().collect()
     }
 
     /// Whether an item still has to be sent to the cluster.
-    pub fn is_unsent(&self, item: &Item) -> bool {
+    pub fn is_unsent(&self, item: &RegistrationId) -> bool {
         self.unsent.times.contains_key(item)
     }
 
@@ -106,7 +111,7 @@ impl Local {
 
     /// Takes the items that are due, about `most` of them. A service comes with its checks, so that nobody sees it
     /// without them. If sending fails, call [`tell`](Local::tell) again.
-    pub fn unsent(&mut self, now: Instant, most: usize) -> Vec<Item> {
+    pub fn unsent(&mut self, now: Instant, most: usize) -> Vec<RegistrationId> {
         // Each item is copied several times on its way, so many large ones would double the memory of an agent.
         let (mut taken, mut bytes) = (Vec::new(), 0);
         while taken.len() < most
@@ -116,10 +121,10 @@ impl Local {
             let Some((_, item)) = self.unsent.order.remove_min() else { break };
             self.unsent.times.remove(&item);
             bytes += self.quota.size(&item);
-            let service = if let Item::Service(id) = &item { Some(id.clone()) } else { None };
+            let service = if let RegistrationId::Service(id) = &item { Some(id.clone()) } else { None };
             taken.push(item);
             let checks = service.map(|service| self.ids_under(&service)).unwrap_or_default();
-            taken.extend(checks.into_iter().map(Item::Check).filter(|check| self.unsent.remove(check)));
+            taken.extend(checks.into_iter().map(RegistrationId::Check).filter(|check| self.unsent.remove(check)));
         }
         debug_assert_eq!(self.unsent.times.len(), self.unsent.order.len(), "a taken item is still unsent");
         expensive_check(|| {

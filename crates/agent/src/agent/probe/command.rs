@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::tail::Tail;
+use super::tail::OutputTail;
 use super::{ProbeResult, critical, reason};
 use crate::api::duration::GoDuration;
 use crate::limits;
@@ -11,20 +11,20 @@ use crate::world::{Given, World};
 
 /// Runs the command of a check.
 pub async fn look(world: &World, words: &[String], timeout: Duration, output: usize) -> ProbeResult {
-    let mut said = Tail::new(output);
+    let mut said = OutputTail::new(output);
     match run_into(world, words, &Given::default(), timeout, &mut said).await {
         Ok(code) => ProbeResult { status: judge(code.map(i64::from)), output: said.report() },
-        Err(Unended::Late) => {
+        Err(CommandAbort::Late) => {
             let text = format!("Timed out ({}) running check\n\n{}", GoDuration::from(timeout), said.report());
             critical(if said.total() == 0 { text.trim_end().into() } else { text })
         }
-        Err(Unended::Failed(reason)) => critical(reason),
+        Err(CommandAbort::Failed(reason)) => critical(reason),
     }
 }
 
 /// Why a command did not end by itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Unended {
+pub enum CommandAbort {
     /// It exceeded its time.
     Late,
     /// It could not be started, or printed too much.
@@ -42,8 +42,8 @@ pub async fn run(
     given: &Given,
     timeout: Duration,
     output: usize,
-) -> Result<(Option<i32>, String), Unended> {
-    let mut said = Tail::new(output);
+) -> Result<(Option<i32>, String), CommandAbort> {
+    let mut said = OutputTail::new(output);
     Ok((run_into(world, words, given, timeout, &mut said).await?, said.report()))
 }
 
@@ -52,13 +52,13 @@ async fn run_into(
     words: &[String],
     given: &Given,
     timeout: Duration,
-    said: &mut Tail,
-) -> Result<Option<i32>, Unended> {
+    said: &mut OutputTail,
+) -> Result<Option<i32>, CommandAbort> {
     let mut program = match world.spawn.program(words, given).await {
         Ok(program) => program,
         Err(error) => {
             let name = words.first().map(String::as_str).unwrap_or_default();
-            return Err(Unended::Failed(format!("cannot run {name:?}: {}", reason(&error))));
+            return Err(CommandAbort::Failed(format!("cannot run {name:?}: {}", reason(&error))));
         }
     };
     let run = async {
@@ -67,8 +67,8 @@ async fn run_into(
     };
     let reason = match world.timeout(timeout, run).await {
         Some(Ok(code)) => return Ok(code),
-        Some(Err(error)) => Unended::Failed(format!("{}\n{}", reason(&error), said.report())),
-        None => Unended::Late,
+        Some(Err(error)) => CommandAbort::Failed(format!("{}\n{}", reason(&error), said.report())),
+        None => CommandAbort::Late,
     };
     program.kill();
     // Waits, so that the next run does not overlap with this one.

@@ -18,7 +18,7 @@ use hyper_util::rt::TokioIo;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
-use super::tail::Tail;
+use super::tail::OutputTail;
 use super::{ProbeResult, command, critical, dial, reason};
 use crate::api::duration::GoDuration;
 use crate::limits;
@@ -29,7 +29,7 @@ const SOCKET: &str = "/var/run/docker.sock";
 
 /// Runs a command in a container.
 pub async fn look(world: &World, container: &str, words: &[String], timeout: Duration, output: usize) -> ProbeResult {
-    let mut said = Tail::new(output);
+    let mut said = OutputTail::new(output);
     match world.timeout(timeout, run(world, container, words, timeout, &mut said)).await {
         Some(Ok(code)) => ProbeResult { status: command::judge(code), output: said.report() },
         Some(Err(error)) => critical(format!("Docker container {container}: {}", reason(&error))),
@@ -42,7 +42,7 @@ async fn run(
     container: &str,
     words: &[String],
     timeout: Duration,
-    said: &mut Tail,
+    said: &mut OutputTail,
 ) -> io::Result<Option<i64>> {
     let container = utf8_percent_encode(container, NON_ALPHANUMERIC);
     let wanted = json!({ "AttachStdout": true, "AttachStderr": true, "Cmd": words });
@@ -124,7 +124,7 @@ async fn json_of(mut body: Incoming) -> io::Result<Value> {
 
 /// Reads both outputs from one stream. Each piece begins with eight bytes: the number of the output, three zeros, the
 /// length.
-async fn printed(mut body: Incoming, said: &mut Tail) -> io::Result<()> {
+async fn printed(mut body: Incoming, said: &mut OutputTail) -> io::Result<()> {
     let (mut head, mut left) = (Vec::with_capacity(8), 0);
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(io::Error::other)?;

@@ -19,9 +19,9 @@ use hyper::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 
-use super::proxy::Proxy;
-use super::spelling::Respelled;
-use super::tail::Tail;
+use super::proxy::HttpProxy;
+use super::spelling::HeaderCaseStream;
+use super::tail::OutputTail;
 use super::{ProbeResult, critical, dial, late, reason};
 use crate::limits;
 use crate::state::catalog::Status;
@@ -47,14 +47,14 @@ const DEFAULTS: [(HeaderName, &str); 4] = [
 ];
 
 /// What is known of a response before its body.
-struct Head {
+struct HttpResponseHead {
     status: StatusCode,
     phrase: String,
     challenge: String,
 }
 
 /// A response with any status.
-pub(crate) struct Fetched {
+pub(crate) struct FetchedResponse {
     /// Such as `GET https://example.com: 404 Not ProbeResult`.
     pub summary: String,
     pub status: StatusCode,
@@ -64,19 +64,20 @@ pub(crate) struct Fetched {
 }
 
 /// Takes a part of a body, and says whether it wants more.
-type Sink<'a> = &'a mut (dyn FnMut(&[u8]) -> bool + Send);
+type BodySink<'a> = &'a mut (dyn FnMut(&[u8]) -> bool + Send);
 
 /// Sends the request and judges the status. A body that is cut off or does not end has no influence.
 pub async fn look(world: &World, probe_request: &ProbeRequest<'_>, timeout: Duration, output: usize) -> ProbeResult {
     let what = format!("HTTP {} {}", probe_request.method, without_password(probe_request.url));
-    let (mut status, mut body) = (None, Tail::new(output));
+    let (mut status, mut body) = (None, OutputTail::new(output));
     let mut keep = |part: &[u8]| {
         body.push(part);
         body.total() < limits::PROBE_RESPONSE_BYTES
     };
-    let asked =
-        world.timeout(timeout, ask(world, probe_request, Reach::AnyHost, timeout, &mut status, &mut keep)).await;
-    let Some(Head { status, phrase, .. }) = status else {
+    let asked = world
+        .timeout(timeout, ask(world, probe_request, RedirectPolicy::AnyHost, timeout, &mut status, &mut keep))
+        .await;
+    let Some(HttpResponseHead { status, phrase, .. }) = status else {
         let error = asked.unwrap_or_else(|| Err(late(timeout))).err().unwrap_or_else(|| late(timeout));
         return critical(format!("{what}: {}", reason(&error)));
     };
@@ -92,21 +93,21 @@ pub(crate) async fn fetch_response(
     probe_request: &ProbeRequest<'_>,
     timeout: Duration,
     most: usize,
-) -> Result<Fetched, String> {
+) -> Result<FetchedResponse, String> {
     let (mut status, mut body) = (None, Vec::new());
     let mut keep = |part: &[u8]| {
         body.extend(part);
         body.len() <= most
     };
-    let asked = ask(world, probe_request, Reach::SameHost, timeout, &mut status, &mut keep);
+    let asked = ask(world, probe_request, RedirectPolicy::SameHost, timeout, &mut status, &mut keep);
     let asked = super::within(world, timeout, asked).await;
     let about = |what: &str| format!("{} {}: {what}", probe_request.method, without_password(probe_request.url));
     asked.map_err(|error| about(&reason(&error)))?;
-    let Head { status, phrase, challenge } = status.ok_or_else(|| about("there is no response"))?;
+    let HttpResponseHead { status, phrase, challenge } = status.ok_or_else(|| about("there is no response"))?;
     if body.len() > most {
         return Err(about(&format!("the answer has more than {most} bytes ({phrase})")));
     }
-    Ok(Fetched { summary: about(&phrase), status, challenge, body })
+    Ok(FetchedResponse { summary: about(&phrase), status, challenge, body })
 }
 
 /// A URL without its password, because everybody who can read the catalog can read the output.
@@ -129,7 +130,7 @@ fn judge(status: StatusCode) -> Status {
 }
 
 /// A request. A redirect changes it.
-struct Message {
+struct OutgoingRequest {
     uri: Uri,
     method: Method,
     headers: HeaderMap,
@@ -138,17 +139,19 @@ struct Message {
 
 /// Where redirects may lead.
 #[derive(Clone, Copy)]
-enum Reach {
+enum RedirectPolicy {
     AnyHost,
     /// And not from HTTPS to HTTP.
     SameHost,
 }
 
-impl Reach {
+impl RedirectPolicy {
     fn check(self, from: &Uri, to: &Uri) -> io::Result<()> {
         let is_same = from.host().unwrap_or_default().eq_ignore_ascii_case(to.host().unwrap_or_default());
         match self {
-            Reach::SameHost if !is_same || (from.scheme_str() == Some("https") && to.scheme() != from.scheme()) => {
+            RedirectPolicy::SameHost
+                if !is_same || (from.scheme_str() == Some("https") && to.scheme() != from.scheme()) =>
+            {
                 let to = without_password(&to.to_string());
                 Err(io::Error::other(format!(
                     "it redirects to {to}, which leaves its host or HTTPS: configure that URL"
@@ -163,12 +166,12 @@ impl Reach {
 async fn ask(
     world: &World,
     probe_request: &ProbeRequest<'_>,
-    reach: Reach,
+    reach: RedirectPolicy,
     timeout: Duration,
-    status: &mut Option<Head>,
-    output: Sink<'_>,
+    status: &mut Option<HttpResponseHead>,
+    output: BodySink<'_>,
 ) -> io::Result<()> {
-    let mut message = Message::new(probe_request)?;
+    let mut message = OutgoingRequest::new(probe_request)?;
     for _ in 0..=limits::PROBE_REDIRECTS {
         let tls = match message.uri.scheme_str() {
             Some("http") => None,
@@ -177,14 +180,14 @@ async fn ask(
         };
         let port = port(&message.uri)?;
         let address = format!("{}:{port}", message.uri.host().unwrap_or_default());
-        let proxy = Proxy::for_url(world, &message.uri)?;
+        let proxy = HttpProxy::for_url(world, &message.uri)?;
         let stream = match (&proxy, tls) {
             (None, _) => dial::connect(world, &address, tls, None, timeout).await?,
             (Some(proxy), None) => proxy.connect(world, timeout).await?,
             (Some(proxy), Some(tls)) => proxy.tunnel(world, &address, tls, timeout).await?,
         };
         let request = message.request(proxy.filter(|_| tls.is_none()))?;
-        let stream = Respelled::new(stream, probe_request.headers.iter().map(|(name, _)| name.as_str()));
+        let stream = HeaderCaseStream::new(stream, probe_request.headers.iter().map(|(name, _)| name.as_str()));
         let mut client = http1::Builder::new();
         // Go's client takes all this, so servers get away with it.
         client.allow_obsolete_multiline_headers_in_responses(true).allow_spaces_after_header_name_in_responses(true);
@@ -199,7 +202,7 @@ async fn ask(
             }
             let challenge = response.headers().get(WWW_AUTHENTICATE).and_then(|value| value.to_str().ok());
             let challenge = challenge.unwrap_or_default().to_owned();
-            *status = Some(Head { status: response.status(), phrase: phrase(&response), challenge });
+            *status = Some(HttpResponseHead { status: response.status(), phrase: phrase(&response), challenge });
             read(response, output).await;
             Ok(true)
         };
@@ -224,7 +227,7 @@ fn phrase(response: &Response<Incoming>) -> String {
 }
 
 /// Reads a body until it ends, fails or is long enough.
-async fn read(response: Response<Incoming>, output: Sink<'_>) {
+async fn read(response: Response<Incoming>, output: BodySink<'_>) {
     let is_packed =
         response.headers().get(CONTENT_ENCODING).is_some_and(|name| name.as_bytes().eq_ignore_ascii_case(b"gzip"));
     let (mut body, mut gzip) = (response.into_body(), is_packed.then(|| GzDecoder::new(Vec::new())));
@@ -244,8 +247,8 @@ async fn read(response: Response<Incoming>, output: Sink<'_>) {
     }
 }
 
-impl Message {
-    fn new(probe_request: &ProbeRequest<'_>) -> io::Result<Message> {
+impl OutgoingRequest {
+    fn new(probe_request: &ProbeRequest<'_>) -> io::Result<OutgoingRequest> {
         let uri: Uri = escaped(probe_request.url).parse().map_err(|_| io::Error::other("this is not a URL"))?;
         let method = Method::from_bytes(probe_request.method.as_bytes()).map_err(io::Error::other)?;
         if probe_request.headers.len() > limits::CHECK_HEADERS {
@@ -263,11 +266,11 @@ impl Message {
         for (name, value) in DEFAULTS {
             headers.entry(name).or_insert(HeaderValue::from_static(value));
         }
-        Ok(Message { uri, method, headers, body: Bytes::copy_from_slice(probe_request.body.as_bytes()) })
+        Ok(OutgoingRequest { uri, method, headers, body: Bytes::copy_from_slice(probe_request.body.as_bytes()) })
     }
 
     /// `proxy` is the one that gets this request, if any.
-    fn request(&self, proxy: Option<Proxy>) -> io::Result<Request<Full<Bytes>>> {
+    fn request(&self, proxy: Option<HttpProxy>) -> io::Result<Request<Full<Bytes>>> {
         // `path_and_query` lacks the slash if the URL does.
         let query = self.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
         let path = format!("{}{query}", self.uri.path());

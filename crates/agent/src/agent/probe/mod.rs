@@ -27,8 +27,8 @@ use crate::state::catalog::Status;
 use crate::tls::{self, Certificates, Trust};
 use crate::world::World;
 
-pub use command::{Unended, run};
-pub(crate) use http::{Fetched, fetch_response};
+pub use command::{CommandAbort, run};
+pub(crate) use http::{FetchedResponse, fetch_response};
 pub use http::{ProbeRequest, basic, port};
 
 /// Filters of logs and rules of firewalls compare the whole text.
@@ -44,9 +44,9 @@ pub struct ProbeResult {
 
 /// A probe, and how often it runs.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Probe {
+pub struct CheckProbe {
     /// What it looks at.
-    pub target: Target,
+    pub target: ProbeTarget,
     /// The time between two runs, at least `limits::PROBE_INTERVAL_MIN`.
     pub interval: Duration,
     /// The longest time of one run.
@@ -57,7 +57,7 @@ pub struct Probe {
 
 /// The target of a probe.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Target {
+pub enum ProbeTarget {
     /// An HTTP request. 2xx means passing, 429 warning, everything else critical.
     Http {
         /// `http://` or `https://`
@@ -70,14 +70,14 @@ pub enum Target {
         /// Whether to follow redirects.
         redirects: bool,
         /// The settings for `https://`.
-        tls: Tls,
+        tls: ProbeTlsOptions,
     },
     /// A TCP connection, with TLS if `tls` is given.
     Tcp {
         /// `host:port`
         address: String,
         /// `None` for no TLS.
-        tls: Option<Tls>,
+        tls: Option<ProbeTlsOptions>,
     },
     /// A datagram. Critical if it is refused. No response means passing.
     Udp {
@@ -91,13 +91,13 @@ pub enum Target {
         /// Empty for the server as a whole.
         service: String,
         /// `None` for no TLS.
-        tls: Option<Tls>,
+        tls: Option<ProbeTlsOptions>,
     },
     H2Ping {
         /// `host:port`
         address: String,
         /// `None` for no TLS.
-        tls: Option<Tls>,
+        tls: Option<ProbeTlsOptions>,
     },
     /// A command. Exit code 0 means passing, 1 warning, everything else critical.
     Command {
@@ -120,14 +120,14 @@ pub enum Target {
 
 /// How to check the server's certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Tls {
+pub struct ProbeTlsOptions {
     /// The name in the certificate. Empty for the name of the host.
     pub server_name: String,
     /// Whether to accept every certificate.
     pub skip_verify: bool,
 }
 
-impl Tls {
+impl ProbeTlsOptions {
     /// These settings, together with the agent's own certificates.
     fn client(&self, own: &Certificates) -> tls::Client {
         let trust = match &own.authorities {
@@ -140,58 +140,58 @@ impl Tls {
     }
 }
 
-impl Target {
+impl ProbeTarget {
     /// The kind as the API calls it.
     pub fn kind(&self) -> &'static str {
         match self {
-            Target::Http { .. } => "http",
-            Target::Tcp { .. } => "tcp",
-            Target::Udp { .. } => "udp",
-            Target::Grpc { .. } => "grpc",
-            Target::H2Ping { .. } => "h2ping",
-            Target::Command { .. } => "script",
-            Target::Docker { .. } => "docker",
-            Target::OsService { .. } => "os_service",
+            ProbeTarget::Http { .. } => "http",
+            ProbeTarget::Tcp { .. } => "tcp",
+            ProbeTarget::Udp { .. } => "udp",
+            ProbeTarget::Grpc { .. } => "grpc",
+            ProbeTarget::H2Ping { .. } => "h2ping",
+            ProbeTarget::Command { .. } => "script",
+            ProbeTarget::Docker { .. } => "docker",
+            ProbeTarget::OsService { .. } => "os_service",
         }
     }
 
     /// Whether the probe starts a process on this machine.
     pub fn runs_program(&self) -> bool {
-        matches!(self, Target::Command { .. } | Target::Docker { .. } | Target::OsService { .. })
+        matches!(self, ProbeTarget::Command { .. } | ProbeTarget::Docker { .. } | ProbeTarget::OsService { .. })
     }
 }
 
 /// Runs a probe once. If the future is dropped, the connection is closed and the command is killed.
-pub async fn look(world: &World, probe: &Probe, own: &Certificates) -> ProbeResult {
-    let client = |tls: &Option<Tls>| tls.as_ref().map(|tls| tls.client(own));
+pub async fn look(world: &World, probe: &CheckProbe, own: &Certificates) -> ProbeResult {
+    let client = |tls: &Option<ProbeTlsOptions>| tls.as_ref().map(|tls| tls.client(own));
     let (timeout, output) = (probe.timeout, probe.output);
     match &probe.target {
-        Target::Http { url, method, headers, body, redirects, tls } => {
+        ProbeTarget::Http { url, method, headers, body, redirects, tls } => {
             let probe_request =
                 http::ProbeRequest { url, method, headers, body, redirects: *redirects, tls: &tls.client(own) };
             http::look(world, &probe_request, timeout, output).await
         }
-        Target::Tcp { address, tls } => {
+        ProbeTarget::Tcp { address, tls } => {
             let connected =
                 within(world, timeout, dial::connect(world, address, client(tls).as_ref(), None, timeout)).await;
             to_result(&format!("TCP connect {address}"), connected.map(drop))
         }
-        Target::Udp { address } => {
+        ProbeTarget::Udp { address } => {
             to_result(&format!("UDP connect {address}"), udp::look(world, address, timeout).await)
         }
-        Target::Grpc { address, service, tls } => {
+        ProbeTarget::Grpc { address, service, tls } => {
             let serving =
                 within(world, timeout, grpc::look(world, address, service, client(tls).as_ref(), timeout)).await;
             let of = if service.is_empty() { "" } else { "/" };
             to_result(&format!("gRPC health {address}{of}{service}"), serving)
         }
-        Target::H2Ping { address, tls } => {
+        ProbeTarget::H2Ping { address, tls } => {
             let result = within(world, timeout, ping::look(world, address, client(tls).as_ref(), timeout)).await;
             to_result(&format!("HTTP/2 ping {address}"), result)
         }
-        Target::Command { words } => command::look(world, words, timeout, output).await,
-        Target::Docker { container, words } => docker::look(world, container, words, timeout, output).await,
-        Target::OsService { name } => service::look(world, name, timeout).await,
+        ProbeTarget::Command { words } => command::look(world, words, timeout, output).await,
+        ProbeTarget::Docker { container, words } => docker::look(world, container, words, timeout, output).await,
+        ProbeTarget::OsService { name } => service::look(world, name, timeout).await,
     }
 }
 

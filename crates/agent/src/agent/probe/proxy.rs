@@ -16,17 +16,17 @@ use crate::limits;
 use crate::tls;
 use crate::world::{BoxStream, World};
 
-pub struct Proxy {
+pub struct HttpProxy {
     /// `host:port`
     address: String,
     is_secure: bool,
     pub authorization: Option<HeaderValue>,
 }
 
-impl Proxy {
+impl HttpProxy {
     /// # Errors
     /// The variable names no HTTP proxy. The error does not repeat it, because it may have a password.
-    pub fn for_url(world: &World, url: &Uri) -> io::Result<Option<Proxy>> {
+    pub fn for_url(world: &World, url: &Uri) -> io::Result<Option<HttpProxy>> {
         let variable = |name: &str| {
             let mut values =
                 [name.to_owned(), name.to_lowercase()].into_iter().filter_map(|name| world.spawn.variable(&name));
@@ -46,7 +46,7 @@ impl Proxy {
         };
         let is_secure = scheme == "https";
         let authorization = authority.as_str().rsplit_once('@').map(|(user, _)| basic(user)).transpose()?;
-        Ok(Some(Proxy { address: format!("{}:{port}", authority.host()), is_secure, authorization }))
+        Ok(Some(HttpProxy { address: format!("{}:{port}", authority.host()), is_secure, authorization }))
     }
 
     pub async fn connect(&self, world: &World, timeout: Duration) -> io::Result<BoxStream> {

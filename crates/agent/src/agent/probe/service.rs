@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::tail::Tail;
+use super::tail::OutputTail;
 use super::{ProbeResult, critical, late, reason};
 use crate::limits;
 use crate::state::catalog::Status;
@@ -16,7 +16,7 @@ const RESPONSE_BYTES: usize = 1024;
 pub async fn look(world: &World, name: &str, timeout: Duration) -> ProbeResult {
     let what = format!("OS service {name}");
     let words = ["systemctl", "is-active", "--", name].map(str::to_owned);
-    let mut said = Tail::new(RESPONSE_BYTES);
+    let mut said = OutputTail::new(RESPONSE_BYTES);
     let ask = async {
         let mut program = world.spawn.program(&words, &Given::default()).await?;
         said.read(&mut program, limits::COMMAND_PRINTS).await?;

@@ -10,30 +10,30 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use crate::world::BoxStream;
 
 /// The stream of one request. Its first write has the whole head.
-pub struct Respelled {
+pub struct HeaderCaseStream {
     stream: BoxStream,
     /// Empty after the first write.
     names: Vec<String>,
     /// What is left of the first write.
     unsent: Vec<u8>,
-    status_line: StatusLine,
+    status_line: StatusLineProgress,
 }
 
 /// How far the response has been read.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum StatusLine {
+enum StatusLineProgress {
     Version,
     Spaces,
     Done,
 }
 
-impl Respelled {
-    pub fn new<'a>(stream: BoxStream, names: impl Iterator<Item = &'a str>) -> Respelled {
-        Respelled {
+impl HeaderCaseStream {
+    pub fn new<'a>(stream: BoxStream, names: impl Iterator<Item = &'a str>) -> HeaderCaseStream {
+        HeaderCaseStream {
             stream,
             names: names.map(String::from).collect(),
             unsent: Vec::new(),
-            status_line: StatusLine::Version,
+            status_line: StatusLineProgress::Version,
         }
     }
 
@@ -48,12 +48,12 @@ impl Respelled {
     }
 }
 
-impl StatusLine {
+impl StatusLineProgress {
     fn keeps(&mut self, byte: u8) -> bool {
         match (*self, byte) {
-            (StatusLine::Version, b' ') => *self = StatusLine::Spaces,
-            (StatusLine::Spaces, b' ') => return false,
-            (StatusLine::Spaces, _) => *self = StatusLine::Done,
+            (StatusLineProgress::Version, b' ') => *self = StatusLineProgress::Spaces,
+            (StatusLineProgress::Spaces, b' ') => return false,
+            (StatusLineProgress::Spaces, _) => *self = StatusLineProgress::Done,
             _ => {}
         }
         true
@@ -69,7 +69,7 @@ fn respell(message: &mut [u8], names: &[String]) {
     }
 }
 
-impl AsyncWrite for Respelled {
+impl AsyncWrite for HeaderCaseStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         if self.names.is_empty() {
             ready!(self.poll_drain(cx))?;
@@ -91,11 +91,11 @@ impl AsyncWrite for Respelled {
     }
 }
 
-impl AsyncRead for Respelled {
+impl AsyncRead for HeaderCaseStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let start = buffer.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(cx, buffer))?;
-        if self.status_line == StatusLine::Done || buffer.filled().len() == start {
+        if self.status_line == StatusLineProgress::Done || buffer.filled().len() == start {
             return Poll::Ready(Ok(()));
         }
         let mut read = buffer.filled()[start..].to_vec();

@@ -8,17 +8,17 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 const CHUNK: usize = 8 * 1024;
 
 /// Keeps the last bytes, and counts all bytes.
-pub struct Tail {
+pub struct OutputTail {
     /// Has up to twice as many bytes as needed, so that they are moved less often.
     retained: Vec<u8>,
     most: usize,
     total: u64,
 }
 
-impl Tail {
+impl OutputTail {
     /// Keeps this many bytes.
-    pub fn new(most: usize) -> Tail {
-        Tail { retained: Vec::new(), most, total: 0 }
+    pub fn new(most: usize) -> OutputTail {
+        OutputTail { retained: Vec::new(), most, total: 0 }
     }
 
     pub fn push(&mut self, bytes: &[u8]) {
@@ -80,7 +80,7 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn it_keeps_the_end(chunks: Vec<Vec<u8>>, most in 0_usize..40) {
-            let mut tail = Tail::new(most);
+            let mut tail = OutputTail::new(most);
             for chunk in &chunks {
                 tail.push(chunk);
                 proptest::prop_assert!(tail.retained.len() <= 2 * most);
@@ -93,7 +93,7 @@ mod tests {
 
     #[test]
     fn no_character_is_cut_in_half() {
-        let mut tail = Tail::new(5);
+        let mut tail = OutputTail::new(5);
         tail.push("a\u{20ac}b\u{20ac}".as_bytes());
         assert_eq!(tail.text(), "b\u{20ac}");
         assert_eq!(tail.report(), "Captured 5 of 8 bytes\n...\nb\u{20ac}");

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use hyper::{Method, Uri};
 
 use super::query::WatchResult;
-use crate::agent::probe::{self, Probe, Target, Tls, Unended};
+use crate::agent::probe::{self, CheckProbe, CommandAbort, ProbeTarget, ProbeTlsOptions};
 use crate::api::definition::{HttpHandler, WatchDefinition};
 use crate::api::duration::GoDuration;
 use crate::limits;
@@ -18,14 +18,14 @@ use crate::world::real::shell::users_shell_command;
 use crate::world::{Given, World};
 
 #[derive(Debug, Clone, PartialEq)]
-pub struct Handler {
-    whom: Whom,
+pub struct WatchHandler {
+    whom: HandlerTarget,
     /// The longest time for one run.
     timeout: Duration,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-enum Whom {
+enum HandlerTarget {
     /// The program gets the JSON on its standard input, and the index in `CONSUL_INDEX`.
     Program(Vec<String>),
     /// The same for a command line, which runs in `$SHELL`.
@@ -34,12 +34,12 @@ enum Whom {
     Url(HttpHandler),
 }
 
-impl Handler {
+impl WatchHandler {
     /// Reads the handler from a definition.
     ///
     /// # Errors
     /// If there is no handler, or more than one.
-    pub fn of(definition: &WatchDefinition) -> anyhow::Result<Handler> {
+    pub fn of(definition: &WatchDefinition) -> anyhow::Result<WatchHandler> {
         let WatchDefinition { handler_type, args, handler: line, http, timeout, .. } = definition;
         let timeout_or = |time: GoDuration, default| match time.to_std() {
             Some(time) if !time.is_zero() => time,
@@ -58,18 +58,18 @@ impl Handler {
                 bail!("http_handler_config.method={:?} is none", http.method);
             }
             let timeout = timeout_or(http.timeout, limits::HANDLER_TIMEOUT);
-            return Ok(Handler { whom: Whom::Url(http.clone()), timeout });
+            return Ok(WatchHandler { whom: HandlerTarget::Url(http.clone()), timeout });
         }
         if !handler_type.is_empty() && handler_type != "script" {
             bail!("handler_type={handler_type}: use script or http");
         }
         let whom = match (args.as_slice(), line.as_str()) {
             ([], "") => bail!("the watch has no handler: name a program in args, or a URL in http_handler_config"),
-            ([], line) => Whom::Line(line.into()),
-            (words, "") => Whom::Program(words.to_vec()),
+            ([], line) => HandlerTarget::Line(line.into()),
+            (words, "") => HandlerTarget::Program(words.to_vec()),
             _ => bail!("use args or handler, not both"),
         };
-        Ok(Handler { whom, timeout: timeout_or(*timeout, limits::WATCH_PROGRAM) })
+        Ok(WatchHandler { whom, timeout: timeout_or(*timeout, limits::WATCH_PROGRAM) })
     }
 
     /// Runs the handler for one result, and waits for its end.
@@ -79,12 +79,12 @@ impl Handler {
     pub async fn tell(&self, world: &World, update: &WatchResult) -> Result<(), String> {
         let (index, json) = (update.index.to_string(), Bytes::from([&update.json[..], b"\n"].concat()));
         match &self.whom {
-            Whom::Program(words) => self.run(world, words, index, json).await,
-            Whom::Line(line) => self.run(world, &users_shell_command(world, line), index, json).await,
-            Whom::Url(to) => {
+            HandlerTarget::Program(words) => self.run(world, words, index, json).await,
+            HandlerTarget::Line(line) => self.run(world, &users_shell_command(world, line), index, json).await,
+            HandlerTarget::Url(to) => {
                 let body = String::from_utf8_lossy(&json).into_owned();
                 let (target, timeout) = (request(to, &index, body), self.timeout);
-                let probe = Probe { target, interval: Duration::ZERO, timeout, output: limits::HANDLER_OUTPUT };
+                let probe = CheckProbe { target, interval: Duration::ZERO, timeout, output: limits::HANDLER_OUTPUT };
                 let result = probe::look(world, &probe, &Default::default()).await;
                 if result.status == Status::Passing { Ok(()) } else { Err(without_path(&result.output, &to.path)) }
             }
@@ -97,8 +97,8 @@ impl Handler {
             Ok((Some(0), _)) => Ok(()),
             Ok((Some(code), said)) => Err(format!("exit code {code}: {said}")),
             Ok((None, said)) => Err(format!("ended by a signal: {said}")),
-            Err(Unended::Late) => Err(format!("ended after {}", GoDuration::from(self.timeout))),
-            Err(Unended::Failed(reason)) => Err(reason),
+            Err(CommandAbort::Late) => Err(format!("ended after {}", GoDuration::from(self.timeout))),
+            Err(CommandAbort::Failed(reason)) => Err(reason),
         }
     }
 }
@@ -110,18 +110,18 @@ fn without_path(text: &str, url: &str) -> String {
 }
 
 /// The request to a URL.
-fn request(to: &HttpHandler, index: &str, body: String) -> Target {
+fn request(to: &HttpHandler, index: &str, body: String) -> ProbeTarget {
     let own = [("Content-Type", "application/json"), ("User-Agent", "quorate watch"), ("X-Consul-Index", index)];
     let named = |name: &str| to.header.keys().any(|other| other.eq_ignore_ascii_case(name));
     let own = own.into_iter().filter(|(name, _)| !named(name));
     let own = own.map(|(name, value)| (name.to_owned(), value.to_owned()));
     let given = to.header.iter().flat_map(|(name, all)| all.iter().map(|one| (name.clone(), one.clone())));
-    Target::Http {
+    ProbeTarget::Http {
         url: to.path.clone(),
         method: if to.method.is_empty() { "POST".into() } else { to.method.clone() },
         headers: own.chain(given).collect(),
         body,
         redirects: true,
-        tls: Tls { server_name: String::new(), skip_verify: to.tls_skip_verify },
+        tls: ProbeTlsOptions { server_name: String::new(), skip_verify: to.tls_skip_verify },
     }
 }

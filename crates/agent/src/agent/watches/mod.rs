@@ -1,8 +1,8 @@
 //! Watches: they repeat a query, and pass each new result to a handler.
 //!
 //! [`plan`] turns flags or configuration keys into a query, [`query`] sends it, and `result` converts the responses.
-//! `quorate watch` has one watch. [`Watches`] are those in an agent's configuration. They send their queries to their
-//! own agent inside the process, and `handler` runs the programs and URLs.
+//! `quorate watch` has one watch. [`AgentWatches`] are those in an agent's configuration. They send their queries to
+//! their own agent inside the process, and `handler` runs the programs and URLs.
 
 mod handler;
 pub mod plan;
@@ -23,27 +23,27 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::World;
-use handler::Handler;
-use plan::{KEY, Kind, Plan, Target, WatchRequest};
-use query::{Query, WatchResult};
+use handler::WatchHandler;
+use plan::{KEY, WatchPlan, WatchRequest, WatchTargetFlags, WatchType};
+use query::{WatchPoller, WatchResult};
 
 /// The watches of an agent. If this is dropped, each watch ends after its current handler.
-pub struct Watches {
+pub struct AgentWatches {
     world: World,
     /// The world for queries, and the address of the agent in it. Without them, no watch runs.
     agent: Option<(World, Address)>,
-    running: Mutex<Vec<Running>>,
+    running: Mutex<Vec<RunningWatch>>,
 }
 
 /// A watch from the configuration.
 #[derive(Debug)]
-pub struct Watch {
+pub struct ConfiguredWatch {
     definition: WatchDefinition,
     request: WatchRequest,
-    handler: Handler,
+    handler: WatchHandler,
 }
 
-struct Running {
+struct RunningWatch {
     definition: WatchDefinition,
     /// Tells the watch of a reload. When it is dropped, the watch ends.
     reloads: watch::Sender<()>,
@@ -55,7 +55,7 @@ struct Running {
 ///
 /// # Errors
 /// [`Error::Operator`] with the mistake in a definition.
-pub fn read(definitions: &[WatchDefinition]) -> Result<Vec<Watch>> {
+pub fn read(definitions: &[WatchDefinition]) -> Result<Vec<ConfiguredWatch>> {
     if definitions.len() > limits::WATCHES {
         return Err(Error::Operator(format!(
             "watches: there are {}, more than {}",
@@ -64,20 +64,20 @@ pub fn read(definitions: &[WatchDefinition]) -> Result<Vec<Watch>> {
         )));
     }
     let read = |(position, definition)| {
-        Watch::of(definition).map_err(|reason| Error::Operator(format!("watches[{position}]: {reason:#}")))
+        ConfiguredWatch::of(definition).map_err(|reason| Error::Operator(format!("watches[{position}]: {reason:#}")))
     };
     definitions.iter().enumerate().map(read).collect()
 }
 
-impl Watches {
+impl AgentWatches {
     /// Starts without watches. Handlers use `world`, and queries the world of `agent`.
-    pub fn through(world: &World, agent: Option<(World, Address)>) -> Watches {
-        Watches { world: world.clone(), agent, running: Mutex::default() }
+    pub fn through(world: &World, agent: Option<(World, Address)>) -> AgentWatches {
+        AgentWatches { world: world.clone(), agent, running: Mutex::default() }
     }
 
     /// Replaces the running watches. An unchanged watch continues, and runs its handler again only if the handler had
     /// failed.
-    pub fn run(&self, watches: Vec<Watch>) {
+    pub fn run(&self, watches: Vec<ConfiguredWatch>) {
         let Some(agent) = &self.agent else { return };
         let mut running = self.running.locked();
         let mut before = std::mem::take(&mut *running);
@@ -105,7 +105,7 @@ impl Watches {
                 following.await;
                 drop(alive);
             });
-            running.push(Running { definition, reloads, ended });
+            running.push(RunningWatch { definition, reloads, ended });
         }
     }
 }
@@ -115,17 +115,17 @@ fn subject(WatchDefinition { kind, key, prefix, service, name, .. }: &WatchDefin
     (kind, key, prefix, service, name)
 }
 
-impl Watch {
-    fn of(definition: &WatchDefinition) -> anyhow::Result<Watch> {
-        let Ok(kind) = Kind::from_str(&definition.kind, true) else {
+impl ConfiguredWatch {
+    fn of(definition: &WatchDefinition) -> anyhow::Result<ConfiguredWatch> {
+        let Ok(kind) = WatchType::from_str(&definition.kind, true) else {
             bail!("type {:?}: there are key, keyprefix, services, nodes, service, checks and event", definition.kind);
         };
-        let handler = Handler::of(definition)?;
-        let request = match Target::from(definition).plan(kind, None, KEY)? {
-            Plan::Query(request) => request,
-            Plan::Events(_) => bail!("type=events is for the command quorate watch"),
+        let handler = WatchHandler::of(definition)?;
+        let request = match WatchTargetFlags::from(definition).plan(kind, None, KEY)? {
+            WatchPlan::Query(request) => request,
+            WatchPlan::Events(_) => bail!("type=events is for the command quorate watch"),
         };
-        Ok(Watch { definition: definition.clone(), request, handler })
+        Ok(ConfiguredWatch { definition: definition.clone(), request, handler })
     }
 
     /// Passes each new result to the handler, one after the other, until the watch is removed.
@@ -137,7 +137,7 @@ impl Watch {
         };
         let consistency = if *stale { Consistency::Stale } else { Consistency::Default };
         let options = ReadOptions { consistency, datacenter: datacenter.clone(), ..ReadOptions::default() };
-        let mut query = Query::new(&http, &self.request, options);
+        let mut query = WatchPoller::new(&http, &self.request, options);
         let mut untold: Option<WatchResult> = None;
         loop {
             let next = tokio::select! {

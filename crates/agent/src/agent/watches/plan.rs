@@ -12,7 +12,7 @@ use crate::client::stream::WatchOptions;
 /// What can be watched.
 #[derive(ValueEnum, Debug, Clone, Copy, PartialEq, Eq)]
 #[value(rename_all = "lower")]
-pub enum Kind {
+pub enum WatchType {
     /// One key: an object, or null
     Key,
     /// Every key with a prefix
@@ -34,7 +34,7 @@ pub enum Kind {
 /// What is watched, closer.
 #[derive(Args, Debug, Clone, Default)]
 #[command(next_help_heading = "What to watch")]
-pub struct Target {
+pub struct WatchTargetFlags {
     /// For -type=key: the key to watch
     #[arg(long)]
     key: Option<String>,
@@ -72,16 +72,16 @@ pub const FLAG: &str = "-";
 /// The prefix of configuration keys.
 pub const KEY: &str = "";
 
-impl From<&WatchDefinition> for Target {
-    fn from(watch: &WatchDefinition) -> Target {
+impl From<&WatchDefinition> for WatchTargetFlags {
+    fn from(watch: &WatchDefinition) -> WatchTargetFlags {
         let WatchDefinition { key, prefix, service, tag, state, filter, name, .. } = watch.clone();
         let passingonly = watch.passing_only;
-        Target { key, prefix, service, tag, passingonly, state, filter, name, since: None, prev: false }
+        WatchTargetFlags { key, prefix, service, tag, passingonly, state, filter, name, since: None, prev: false }
     }
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum Plan {
+pub enum WatchPlan {
     /// Repeat a blocking query.
     Query(WatchRequest),
     /// Read the event stream.
@@ -92,10 +92,10 @@ pub enum Plan {
 pub struct WatchRequest {
     /// The path to read.
     pub path: Path,
-    pub kind: Kind,
+    pub kind: WatchType,
 }
 
-impl Kind {
+impl WatchType {
     /// As the user types it.
     fn name(self) -> String {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
@@ -104,51 +104,51 @@ impl Kind {
     /// The flags that have an effect.
     fn flags(self) -> &'static [&'static str] {
         match self {
-            Kind::Key => &["key"],
-            Kind::KeyPrefix => &["prefix"],
-            Kind::Services | Kind::Nodes => &["filter"],
-            Kind::Service => &["service", "tag", "passingonly", "filter"],
-            Kind::Checks => &["service", "state", "filter"],
-            Kind::Events => &["prefix", "since", "prev"],
-            Kind::Event => &["name"],
+            WatchType::Key => &["key"],
+            WatchType::KeyPrefix => &["prefix"],
+            WatchType::Services | WatchType::Nodes => &["filter"],
+            WatchType::Service => &["service", "tag", "passingonly", "filter"],
+            WatchType::Checks => &["service", "state", "filter"],
+            WatchType::Events => &["prefix", "since", "prev"],
+            WatchType::Event => &["name"],
         }
     }
 }
 
-impl Target {
+impl WatchTargetFlags {
     /// Builds the query. `dash` is the prefix of the names in errors: [`FLAG`] or [`KEY`].
     ///
     /// # Errors
     /// If a flag is missing, or has no effect with this type.
-    pub fn plan(&self, kind: Kind, datacenter: Option<&str>, dash: &str) -> anyhow::Result<Plan> {
+    pub fn plan(&self, kind: WatchType, datacenter: Option<&str>, dash: &str) -> anyhow::Result<WatchPlan> {
         self.check(kind, dash)?;
         let needed = |name: &str, what: &str, given: &Option<String>| match given {
             Some(given) if !given.is_empty() || name == "prefix" => Ok(given.clone()),
             _ => bail!("{dash}type={} needs {dash}{name}: {what}", kind.name()),
         };
         let path = match kind {
-            Kind::Key => {
+            WatchType::Key => {
                 let key = needed("key", "the key to watch", &self.key)?;
                 if typed(&key).is_empty() {
                     bail!(
                         "{dash}key is empty: name the key to watch, or every key with {dash}type=keyprefix {dash}prefix="
                     );
                 }
-                return Ok(Plan::Query(WatchRequest { path: Path::new(key_path(typed(&key))), kind }));
+                return Ok(WatchPlan::Query(WatchRequest { path: Path::new(key_path(typed(&key))), kind }));
             }
-            Kind::KeyPrefix => {
+            WatchType::KeyPrefix => {
                 let prefix = needed("prefix", "the prefix of the keys", &self.prefix)?;
                 Path::new(key_path(typed(&prefix))).with("recurse", None)
             }
-            Kind::Services => Path::new("/v1/catalog/services".into()),
-            Kind::Nodes => Path::new("/v1/catalog/nodes".into()),
-            Kind::Service => {
+            WatchType::Services => Path::new("/v1/catalog/services".into()),
+            WatchType::Nodes => Path::new("/v1/catalog/nodes".into()),
+            WatchType::Service => {
                 let name = needed("service", "the service to watch", &self.service)?;
                 let path = Path::named("/v1/health/service/", &name);
                 let path = self.tag.iter().fold(path, |path, tag| path.with("tag", Some(tag)));
                 if self.passingonly { path.with("passing", None) } else { path }
             }
-            Kind::Checks => match (&self.service, &self.state) {
+            WatchType::Checks => match (&self.service, &self.state) {
                 (Some(_), Some(_)) => {
                     bail!("use {dash}service or {dash}state, not both")
                 }
@@ -161,12 +161,12 @@ impl Target {
                     Path::named("/v1/health/state/", state)
                 }
             },
-            Kind::Events => {
+            WatchType::Events => {
                 let prefix = self.prefix.as_deref().map_or("", typed).into();
                 let datacenter = datacenter.map(str::to_owned);
-                return Ok(Plan::Events(WatchOptions { prefix, since: self.since, prev: self.prev, datacenter }));
+                return Ok(WatchPlan::Events(WatchOptions { prefix, since: self.since, prev: self.prev, datacenter }));
             }
-            Kind::Event => {
+            WatchType::Event => {
                 let path = Path::new("/v1/event/list".into());
                 if self.name.is_some() { path.with("name", self.name.as_deref()) } else { path }
             }
@@ -175,11 +175,11 @@ impl Target {
             Some(filter) => path.with("filter", Some(filter)),
             None => path,
         };
-        Ok(Plan::Query(WatchRequest { path, kind }))
+        Ok(WatchPlan::Query(WatchRequest { path, kind }))
     }
 
     /// Refuses flags without effect.
-    fn check(&self, kind: Kind, dash: &str) -> anyhow::Result<()> {
+    fn check(&self, kind: WatchType, dash: &str) -> anyhow::Result<()> {
         let given = [
             ("key", self.key.is_some()),
             ("prefix", self.prefix.is_some()),
@@ -206,10 +206,10 @@ impl Target {
 #[cfg(test)]
 mod tests {
     use super::*;
-    fn asked(kind: Kind, target: Target) -> String {
+    fn asked(kind: WatchType, target: WatchTargetFlags) -> String {
         match target.plan(kind, None, FLAG) {
-            Ok(Plan::Query(request)) => request.path.into(),
-            Ok(Plan::Events(options)) => format!("{options:?}"),
+            Ok(WatchPlan::Query(request)) => request.path.into(),
+            Ok(WatchPlan::Events(options)) => format!("{options:?}"),
             Err(error) => error.to_string(),
         }
     }
@@ -220,30 +220,34 @@ mod tests {
 
     #[test]
     fn each_type_asks_its_own_question() {
-        let none = Target::default;
-        let web = || Target { service: text("web 1"), ..none() };
+        let none = WatchTargetFlags::default;
+        let web = || WatchTargetFlags { service: text("web 1"), ..none() };
         for (kind, target, path) in [
-            (Kind::Key, Target { key: text("/a b/c"), ..none() }, "/v1/kv/a%20b/c"),
-            (Kind::KeyPrefix, Target { prefix: text("a/"), ..none() }, "/v1/kv/a/?recurse"),
-            (Kind::KeyPrefix, Target { prefix: text(""), ..none() }, "/v1/kv/?recurse"),
-            (Kind::Services, none(), "/v1/catalog/services"),
-            (Kind::Nodes, Target { filter: text("a == b"), ..none() }, "/v1/catalog/nodes?filter=a%20%3D%3D%20b"),
-            (Kind::Service, web(), "/v1/health/service/web%201"),
+            (WatchType::Key, WatchTargetFlags { key: text("/a b/c"), ..none() }, "/v1/kv/a%20b/c"),
+            (WatchType::KeyPrefix, WatchTargetFlags { prefix: text("a/"), ..none() }, "/v1/kv/a/?recurse"),
+            (WatchType::KeyPrefix, WatchTargetFlags { prefix: text(""), ..none() }, "/v1/kv/?recurse"),
+            (WatchType::Services, none(), "/v1/catalog/services"),
             (
-                Kind::Service,
-                Target { tag: vec!["a".into(), "b".into()], passingonly: true, filter: text("x"), ..web() },
+                WatchType::Nodes,
+                WatchTargetFlags { filter: text("a == b"), ..none() },
+                "/v1/catalog/nodes?filter=a%20%3D%3D%20b",
+            ),
+            (WatchType::Service, web(), "/v1/health/service/web%201"),
+            (
+                WatchType::Service,
+                WatchTargetFlags { tag: vec!["a".into(), "b".into()], passingonly: true, filter: text("x"), ..web() },
                 "/v1/health/service/web%201?tag=a&tag=b&passing&filter=x",
             ),
-            (Kind::Checks, web(), "/v1/health/checks/web%201"),
-            (Kind::Checks, none(), "/v1/health/state/any"),
-            (Kind::Checks, Target { state: text("critical"), ..none() }, "/v1/health/state/critical"),
-            (Kind::Event, Target { name: text("deploy"), ..none() }, "/v1/event/list?name=deploy"),
+            (WatchType::Checks, web(), "/v1/health/checks/web%201"),
+            (WatchType::Checks, none(), "/v1/health/state/any"),
+            (WatchType::Checks, WatchTargetFlags { state: text("critical"), ..none() }, "/v1/health/state/critical"),
+            (WatchType::Event, WatchTargetFlags { name: text("deploy"), ..none() }, "/v1/event/list?name=deploy"),
         ] {
             assert_eq!(asked(kind, target), path);
         }
-        let target = Target { prefix: text("a/"), since: Some(7), prev: true, ..none() };
+        let target = WatchTargetFlags { prefix: text("a/"), since: Some(7), prev: true, ..none() };
         let options = WatchOptions { prefix: b"a/".to_vec(), since: Some(7), prev: true, datacenter: text("dc2") };
-        assert_eq!(target.plan(Kind::Events, Some("dc2"), FLAG).unwrap(), Plan::Events(options));
-        assert_eq!(none().plan(Kind::Events, None, FLAG).unwrap(), Plan::Events(WatchOptions::default()));
+        assert_eq!(target.plan(WatchType::Events, Some("dc2"), FLAG).unwrap(), WatchPlan::Events(options));
+        assert_eq!(none().plan(WatchType::Events, None, FLAG).unwrap(), WatchPlan::Events(WatchOptions::default()));
     }
 }

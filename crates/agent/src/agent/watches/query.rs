@@ -8,18 +8,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde_json::Value;
 
-use super::plan::{Kind, WatchRequest};
+use super::plan::{WatchRequest, WatchType};
 use super::result;
 use crate::client::http::Http;
 use crate::client::kv::{Answer, ReadOptions};
 use crate::error::{Error, Result};
 use crate::limits;
 
-pub struct Query<'a> {
+pub struct WatchPoller<'a> {
     http: &'a Http,
     request: &'a WatchRequest,
     options: ReadOptions,
-    seen: Seen,
+    seen: LastWatchResult,
     /// The id of the last event that was returned.
     heard: Option<Value>,
     failures: u32,
@@ -36,7 +36,7 @@ pub struct WatchResult {
     pub json: Bytes,
 }
 
-pub struct Failed {
+pub struct WatchFailure {
     pub error: Error,
     /// How long to wait before the next attempt.
     pub pause: Duration,
@@ -44,16 +44,16 @@ pub struct Failed {
     pub hopeless: bool,
 }
 
-impl<'a> Query<'a> {
+impl<'a> WatchPoller<'a> {
     pub fn new(http: &'a Http, request: &'a WatchRequest, options: ReadOptions) -> Self {
-        Query { http, request, options, seen: Seen::default(), heard: None, failures: 0, refusals: 0 }
+        WatchPoller { http, request, options, seen: LastWatchResult::default(), heard: None, failures: 0, refusals: 0 }
     }
 
     /// Waits for the next new result.
     ///
     /// # Errors
     /// If the query failed. The next call tries again.
-    pub async fn next(&mut self) -> Result<WatchResult, Failed> {
+    pub async fn next(&mut self) -> Result<WatchResult, WatchFailure> {
         loop {
             // After a failure, another server can respond, and it can be behind. So first read what it has.
             let index = if self.failures == 0 { self.seen.index } else { 0 };
@@ -67,17 +67,19 @@ impl<'a> Query<'a> {
                     // A datacenter without a path is refused with 500, and is back when its servers are.
                     let lasts = refused && error.http_status().is_none_or(|status| status < 500);
                     self.refusals = if lasts { self.refusals + 1 } else { 0 };
-                    return Err(Failed { error, pause: pause(self.refusals), hopeless });
+                    return Err(WatchFailure { error, pause: pause(self.refusals), hopeless });
                 }
             };
             (self.failures, self.refusals) = (0, 0);
             let mut result = result::extract(self.request.kind, response.data);
-            if self.request.kind == Kind::Event {
+            if self.request.kind == WatchType::Event {
                 self.leave_unheard(&mut result);
             }
             let json = match &self.seen.last {
                 // No new event is no new result.
-                Some(last) if self.request.kind == Kind::Event && result == Value::Array(Vec::new()) => last.clone(),
+                Some(last) if self.request.kind == WatchType::Event && result == Value::Array(Vec::new()) => {
+                    last.clone()
+                }
                 _ => Bytes::from(result.to_string()),
             };
             if self.seen.is_new(response.index, &json) {
@@ -87,7 +89,7 @@ impl<'a> Query<'a> {
     }
 }
 
-impl Query<'_> {
+impl WatchPoller<'_> {
     /// An agent lists all events that it remembers. Removes those that were already returned.
     fn leave_unheard(&mut self, events: &mut Value) {
         let Some(events) = events.as_array_mut() else { return };
@@ -114,13 +116,13 @@ fn pause(refusals: u32) -> Duration {
 
 /// The last result.
 #[derive(Default)]
-struct Seen {
+struct LastWatchResult {
     /// The index for the next query.
     index: u64,
     last: Option<Bytes>,
 }
 
-impl Seen {
+impl LastWatchResult {
     /// Whether the content has changed. A change of permissions can change it at the same index.
     fn is_new(&mut self, index: u64, json: &Bytes) -> bool {
         // If the index goes back, another server responds, or a backup was restored. Then read everything again.
@@ -139,7 +141,7 @@ mod tests {
 
     #[test]
     fn a_result_is_told_once_and_an_index_that_goes_back_begins_anew() {
-        let mut seen = Seen::default();
+        let mut seen = LastWatchResult::default();
         for (index, json, told, next) in [
             (5, "1", true, 5),
             (5, "1", false, 5),

@@ -3,20 +3,20 @@
 
 use serde_json::{Value, json};
 
-use super::plan::Kind;
+use super::plan::WatchType;
 
 /// Extracts the result from a response. `null` if there is none.
-pub fn extract(kind: Kind, mut response: Value) -> Value {
+pub fn extract(kind: WatchType, mut response: Value) -> Value {
     let show = match kind {
-        Kind::Key | Kind::KeyPrefix => key,
-        Kind::Service => instance,
-        Kind::Checks => check,
-        Kind::Services | Kind::Nodes | Kind::Events | Kind::Event => return response,
+        WatchType::Key | WatchType::KeyPrefix => key,
+        WatchType::Service => instance,
+        WatchType::Checks => check,
+        WatchType::Services | WatchType::Nodes | WatchType::Events | WatchType::Event => return response,
     };
     response.as_array_mut().into_iter().flatten().for_each(show);
     match kind {
         // The response is a list with one element.
-        Kind::Key => response.get_mut(0).map(Value::take).unwrap_or_default(),
+        WatchType::Key => response.get_mut(0).map(Value::take).unwrap_or_default(),
         _ => response,
     }
 }
@@ -61,22 +61,23 @@ mod tests {
 
     #[test]
     fn a_key_is_one_object_or_null_and_says_who_holds_it() {
-        assert_eq!(extract(Kind::Key, json!([{ "Key": "a" }])), json!({ "Key": "a", "Session": "" }));
-        assert_eq!(extract(Kind::Key, Value::Null), Value::Null);
+        assert_eq!(extract(WatchType::Key, json!([{ "Key": "a" }])), json!({ "Key": "a", "Session": "" }));
+        assert_eq!(extract(WatchType::Key, Value::Null), Value::Null);
         let held = json!([{ "Key": "a", "Session": "s" }]);
-        assert_eq!(extract(Kind::KeyPrefix, held.clone()), held);
-        assert_eq!(extract(Kind::KeyPrefix, Value::Null), Value::Null);
+        assert_eq!(extract(WatchType::KeyPrefix, held.clone()), held);
+        assert_eq!(extract(WatchType::KeyPrefix, Value::Null), Value::Null);
     }
 
     #[test]
     fn a_check_has_every_field_of_its_definition() {
         let check = json!({ "CheckID": "a", "Definition": { "TCP": "h:1" }, "Interval": "", "Timeout": "", "Status": "passing" });
-        let of_service = extract(Kind::Service, json!([{ "Checks": [check.clone()], "Service": { "PeerName": "" } }]));
-        let check = &extract(Kind::Checks, json!([check]))[0];
+        let of_service =
+            extract(WatchType::Service, json!([{ "Checks": [check.clone()], "Service": { "PeerName": "" } }]));
+        let check = &extract(WatchType::Checks, json!([check]))[0];
         assert_eq!(of_service, json!([{ "Checks": [check], "Service": {} }]));
         assert_eq!(check.as_object().unwrap().keys().collect::<Vec<_>>(), ["CheckID", "Definition", "Status"]);
         assert_eq!((&check["Definition"]["TCP"], &check["Definition"]["Interval"]), (&json!("h:1"), &json!("0s")));
         assert_eq!(check["Definition"].as_object().unwrap().len(), 14);
-        assert_eq!(extract(Kind::Nodes, json!([{ "Node": "a" }])), json!([{ "Node": "a" }]));
+        assert_eq!(extract(WatchType::Nodes, json!([{ "Node": "a" }])), json!([{ "Node": "a" }]));
     }
 }

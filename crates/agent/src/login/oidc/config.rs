@@ -51,7 +51,7 @@ pub fn without_unset(text: &str) -> String {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-pub struct Config {
+pub struct OidcConfig {
     #[serde(rename = "OIDCClientID")]
     pub client_id: String,
     /// Empty for a public client.
@@ -69,14 +69,14 @@ pub struct Config {
     pub logs_claims: bool,
 }
 
-impl Config {
-    pub fn parse(text: &str, unknown: Unknown) -> Result<(Config, jwt::Config), String> {
+impl OidcConfig {
+    pub fn parse(text: &str, unknown: Unknown) -> Result<(OidcConfig, jwt::JwtConfig), String> {
         let fields: Map<String, Value> = serde_json::from_str(&without_unset(text)).unwrap_or_default();
         let (shared, own): (Map<_, _>, Map<_, _>) =
             fields.into_iter().partition(|(name, _)| SHARED.iter().any(|shared| same_name(name, shared)));
         let invalid = |error| format!("Config: {error}");
-        let own: Config = decode::from_value_weakly(own.into(), unknown).map_err(invalid)?;
-        let shared: jwt::Config = decode::from_value_weakly(shared.into(), unknown).map_err(invalid)?;
+        let own: OidcConfig = decode::from_value_weakly(own.into(), unknown).map_err(invalid)?;
+        let shared: jwt::JwtConfig = decode::from_value_weakly(shared.into(), unknown).map_err(invalid)?;
         if shared.discovery_url.is_empty() || own.client_id.is_empty() || own.redirect_uris.is_empty() {
             return Err("set OIDCDiscoveryURL, OIDCClientID and AllowedRedirectURIs".into());
         }

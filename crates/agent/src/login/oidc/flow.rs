@@ -14,7 +14,7 @@ use serde_json::json;
 use uuid::Uuid;
 
 #[derive(Serialize, Deserialize)]
-pub struct Flow {
+pub struct OidcFlow {
     /// Random.
     pub id: Uuid,
     /// In milliseconds since 1970.
@@ -23,36 +23,36 @@ pub struct Flow {
     pub meta: BTreeMap<String, String>,
 }
 
-pub struct FlowKey(hmac::Key);
+pub struct OidcFlowKey(hmac::Key);
 
-impl FlowKey {
-    pub fn new(method: &str, client_secret: &str, client_nonce: &str) -> FlowKey {
+impl OidcFlowKey {
+    pub fn new(method: &str, client_secret: &str, client_nonce: &str) -> OidcFlowKey {
         let material = json!([method, client_secret, client_nonce]).to_string();
-        FlowKey(hmac::Key::new(hmac::HMAC_SHA256, material.as_bytes()))
+        OidcFlowKey(hmac::Key::new(hmac::HMAC_SHA256, material.as_bytes()))
     }
 
-    pub fn encode(&self, flow: &Flow) -> String {
+    pub fn encode(&self, flow: &OidcFlow) -> String {
         let payload = URL_SAFE_NO_PAD.encode(json!(flow).to_string());
         format!("{payload}.{}", self.sign(&format!("state {payload}")))
     }
 
     /// `None` unless this key has encoded the state.
-    pub fn decode(&self, state: &str) -> Option<Flow> {
+    pub fn decode(&self, state: &str) -> Option<OidcFlow> {
         let (payload, signature) = state.split_once('.')?;
         hmac::verify(&self.0, format!("state {payload}").as_bytes(), &URL_SAFE_NO_PAD.decode(signature).ok()?).ok()?;
         serde_json::from_slice(&URL_SAFE_NO_PAD.decode(payload).ok()?).ok()
     }
 
-    pub fn nonce(&self, flow: &Flow) -> String {
+    pub fn nonce(&self, flow: &OidcFlow) -> String {
         self.sign(&format!("nonce {}", flow.id))
     }
 
-    pub fn code_verifier(&self, flow: &Flow) -> String {
+    pub fn code_verifier(&self, flow: &OidcFlow) -> String {
         self.sign(&format!("verifier {}", flow.id))
     }
 
     /// By the method S256 of RFC 7636.
-    pub fn code_challenge(&self, flow: &Flow) -> String {
+    pub fn code_challenge(&self, flow: &OidcFlow) -> String {
         URL_SAFE_NO_PAD.encode(digest::digest(&digest::SHA256, self.code_verifier(flow).as_bytes()))
     }
 

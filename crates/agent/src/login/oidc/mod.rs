@@ -1,7 +1,7 @@
 //! The auth method `oidc`: the authorization code flow of OpenID Connect, with PKCE.
 //!
-//! [`Verifier::auth_url`] sends a browser to the provider, and [`Verifier::exchange`] redeems the code that it brings back.
-//! The provider accepts each code once. The provider's tokens are neither stored nor logged.
+//! [`OidcVerifier::auth_url`] sends a browser to the provider, and [`OidcVerifier::exchange`] redeems the code that it
+//! brings back. The provider accepts each code once. The provider's tokens are neither stored nor logged.
 
 mod config;
 mod flow;
@@ -16,35 +16,35 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_e
 use serde_json::Value;
 
 use super::failure::LoginError;
-use super::issuer::Provider;
-use super::remote::RemoteError;
-use super::{Verified, claims, identity, jwt};
+use super::issuer::OidcProvider;
+use super::remote::IdentityProviderError;
+use super::{VerifiedCredential, claims, identity, jwt};
 use crate::api::decode::Unknown;
 use crate::api::login::{OidcAuthUrlRequest, OidcCallbackRequest};
 use crate::limits;
 use crate::state::acl::AuthMethod;
 use crate::world::World;
-use config::Config;
+use config::OidcConfig;
 pub use config::without_unset;
-use flow::{Flow, FlowKey};
+use flow::{OidcFlow, OidcFlowKey};
 
-pub struct Verifier {
+pub struct OidcVerifier {
     method: String,
-    config: Config,
-    pub id_tokens: jwt::Verifier,
+    config: OidcConfig,
+    pub id_tokens: jwt::JwtVerifier,
 }
 
-impl Verifier {
-    pub fn new(method: &AuthMethod, unknown: Unknown) -> Result<Verifier, String> {
-        let (config, shared) = Config::parse(&method.config, unknown)?;
-        Ok(Verifier { method: method.name.clone(), config, id_tokens: jwt::Verifier::new(shared)? })
+impl OidcVerifier {
+    pub fn new(method: &AuthMethod, unknown: Unknown) -> Result<OidcVerifier, String> {
+        let (config, shared) = OidcConfig::parse(&method.config, unknown)?;
+        Ok(OidcVerifier { method: method.name.clone(), config, id_tokens: jwt::JwtVerifier::new(shared)? })
     }
 
     pub async fn auth_url(&self, world: &World, request: &OidcAuthUrlRequest) -> Result<String, LoginError> {
         let config = &self.config;
         config.check_redirect(&request.redirect_uri)?;
         let key = self.key(&request.client_nonce)?;
-        let flow = Flow {
+        let flow = OidcFlow {
             id: world.entropy.uuid(),
             expires: world.clock.wall().0 + limits::OIDC_LOGIN.as_millis() as u64,
             redirect_uri: request.redirect_uri.clone(),
@@ -78,7 +78,7 @@ impl Verifier {
         &self,
         world: &World,
         request: &OidcCallbackRequest,
-    ) -> Result<(Verified, BTreeMap<String, String>), LoginError> {
+    ) -> Result<(VerifiedCredential, BTreeMap<String, String>), LoginError> {
         let key = self.key(&request.client_nonce)?;
         let flow = key.decode(&request.state).filter(|flow| world.clock.wall().0 < flow.expires);
         let flow = flow.ok_or("the State has expired, or is for another AuthMethod or ClientNonce: log in again")?;
@@ -103,29 +103,29 @@ impl Verifier {
             tracing::debug!(method = self.method, claims = %all, "claims of a login");
         }
         let claims = claims::mapped(mappings, &[&id_token, &user_info])?;
-        Ok((Verified { claims, identity: identity::of_claims(&all) }, flow.meta))
+        Ok((VerifiedCredential { claims, identity: identity::of_claims(&all) }, flow.meta))
     }
 
-    fn key(&self, client_nonce: &str) -> Result<FlowKey, String> {
+    fn key(&self, client_nonce: &str) -> Result<OidcFlowKey, String> {
         let least = limits::OIDC_NONCE_MIN;
         if self.config.client_secret.is_empty() && client_nonce.len() < least {
             return Err(format!("the method has no client secret: send a random ClientNonce of {least} bytes or more"));
         }
-        Ok(FlowKey::new(&self.method, &self.config.client_secret, client_nonce))
+        Ok(OidcFlowKey::new(&self.method, &self.config.client_secret, client_nonce))
     }
 
     async fn redeem(
         &self,
         world: &World,
-        provider: &Provider<'_>,
+        provider: &OidcProvider<'_>,
         code: &str,
-        key: &FlowKey,
-        flow: &Flow,
+        key: &OidcFlowKey,
+        flow: &OidcFlow,
     ) -> Result<Value, LoginError> {
         if code.is_empty() {
             return Err("the request has no Code: pass the parameter code of the provider's redirect".into());
         }
-        let Config { client_id, client_secret, .. } = &self.config;
+        let OidcConfig { client_id, client_secret, .. } = &self.config;
         let (url, verifier) = (provider.endpoint("token_endpoint")?, key.code_verifier(flow));
         let (escaped_secret, escaped_code) = (escaped(client_secret).to_string(), escaped(code).to_string());
         let credentials = STANDARD.encode(format!("{}:{escaped_secret}", escaped(client_id)));
@@ -194,7 +194,7 @@ impl Verifier {
 
 /// Whether the provider has refused the request before it came to the code. A code may be sent once (RFC 6749, 4.1.2), and
 /// a provider can revoke the tokens of one that comes again.
-fn leaves_code_unused(error: &RemoteError) -> bool {
+fn leaves_code_unused(error: &IdentityProviderError) -> bool {
     let is_refusal =
         matches!(error.status, Some(StatusCode::BAD_REQUEST | StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN));
     is_refusal && error.code != "invalid_grant"

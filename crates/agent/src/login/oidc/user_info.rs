@@ -2,9 +2,9 @@
 
 use serde_json::Value;
 
-use super::Verifier;
+use super::OidcVerifier;
 use crate::login::failure::LoginError;
-use crate::login::issuer::Provider;
+use crate::login::issuer::OidcProvider;
 use crate::login::jwt;
 use crate::world::World;
 
@@ -13,12 +13,12 @@ const MISSING: &str =
 /// Between the five parts of an encrypted JWT.
 const DOTS_OF_JWE: usize = 4;
 
-impl Verifier {
+impl OidcVerifier {
     /// The claims that the provider has about the subject of an ID token. `tokens` is the response of the token endpoint.
     pub(super) async fn user_info(
         &self,
         world: &World,
-        provider: &Provider<'_>,
+        provider: &OidcProvider<'_>,
         tokens: &Value,
         id_token: &Value,
     ) -> Result<Value, LoginError> {

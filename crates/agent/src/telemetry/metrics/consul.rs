@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::{Metric, Value};
+use super::{MetricFamily, MetricValue};
 use crate::config::Telemetry;
 use crate::meter::MeterDistribution;
 
@@ -44,36 +44,37 @@ const NAMES: &[(&str, &str)] = &[
 /// Counts what our metric measures.
 const APPLY: &str = "raft.apply";
 
-pub struct Renamed {
+pub struct ConsulMetric {
     /// Without the prefix.
     pub name: &'static str,
     help: &'static str,
-    pub reading: Reading,
+    pub reading: ConsulMetricValue,
 }
 
-pub enum Reading {
+pub enum ConsulMetricValue {
     Gauge(u64),
     Counter(u64),
     Timer(Box<MeterDistribution>),
 }
 
 /// The metrics that pass the filter of the settings.
-pub fn renamed(metrics: &[Metric], settings: &Telemetry) -> Vec<Renamed> {
+pub fn renamed(metrics: &[MetricFamily], settings: &Telemetry) -> Vec<ConsulMetric> {
     let one = |(name, own): &(&'static str, &str)| {
-        let Metric { help, samples, .. } = metrics.iter().find(|metric| metric.name == *own)?;
+        let MetricFamily { help, samples, .. } = metrics.iter().find(|metric| metric.name == *own)?;
         let reading = match &samples.first()?.1 {
-            Value::Gauge(number) => Reading::Gauge(*number),
-            Value::Counter(number) => Reading::Counter(*number),
-            Value::Times(times) if *name == APPLY => Reading::Counter(times.total.times),
-            Value::Times(times) => Reading::Timer(times.clone()),
+            MetricValue::Gauge(number) => ConsulMetricValue::Gauge(*number),
+            MetricValue::Counter(number) => ConsulMetricValue::Counter(*number),
+            MetricValue::Times(times) if *name == APPLY => ConsulMetricValue::Counter(times.total.times),
+            MetricValue::Times(times) => ConsulMetricValue::Timer(times.clone()),
             // Of several certificates, the first to expire.
             _ => {
-                let seconds =
-                    |value: &Value| if let Value::Seconds(time) = value { Some(time.as_secs()) } else { None };
-                Reading::Gauge(samples.iter().filter_map(|(_, value)| seconds(value)).min()?)
+                let seconds = |value: &MetricValue| {
+                    if let MetricValue::Seconds(time) = value { Some(time.as_secs()) } else { None }
+                };
+                ConsulMetricValue::Gauge(samples.iter().filter_map(|(_, value)| seconds(value)).min()?)
             }
         };
-        settings.allows(&prefixed(settings, name)).then_some(Renamed { name, help, reading })
+        settings.allows(&prefixed(settings, name)).then_some(ConsulMetric { name, help, reading })
     };
     NAMES.iter().filter_map(one).collect()
 }
@@ -87,7 +88,7 @@ fn prometheus_name(settings: &Telemetry, name: &str) -> String {
 }
 
 /// Adds them to the text of our own metrics. With some prefixes both have the same name, which may occur only once.
-pub fn extend_prometheus(own: String, mut all: Vec<Renamed>, settings: &Telemetry) -> String {
+pub fn extend_prometheus(own: String, mut all: Vec<ConsulMetric>, settings: &Telemetry) -> String {
     all.retain(|one| !own.contains(&format!("# TYPE {} ", prometheus_name(settings, one.name))));
     own + &prometheus(&all, settings)
 }
@@ -97,16 +98,16 @@ pub fn millis(time: Duration) -> f64 {
 }
 
 /// A timer is a summary in milliseconds, with the quantiles of its last times. The library has no summaries.
-pub fn prometheus(all: &[Renamed], settings: &Telemetry) -> String {
+pub fn prometheus(all: &[ConsulMetric], settings: &Telemetry) -> String {
     let mut text = String::new();
-    for Renamed { name, help, reading } in all {
+    for ConsulMetric { name, help, reading } in all {
         let name = prometheus_name(settings, name);
         let mut line = |words: std::fmt::Arguments<'_>| text.write_fmt(words).expect("a String takes every text");
         line(format_args!("# HELP {name} {help}\n# TYPE {name} "));
         match reading {
-            Reading::Gauge(number) => line(format_args!("gauge\n{name} {number}\n")),
-            Reading::Counter(number) => line(format_args!("counter\n{name} {number}\n")),
-            Reading::Timer(times) => {
+            ConsulMetricValue::Gauge(number) => line(format_args!("gauge\n{name} {number}\n")),
+            ConsulMetricValue::Counter(number) => line(format_args!("counter\n{name} {number}\n")),
+            ConsulMetricValue::Timer(times) => {
                 let mut recent = times.recent.clone();
                 recent.sort_unstable();
                 line(format_args!("summary\n"));
@@ -122,15 +123,15 @@ pub fn prometheus(all: &[Renamed], settings: &Telemetry) -> String {
 }
 
 /// Adds them to the lists of the JSON.
-pub fn extend_json(document: &mut serde_json::Value, all: &[Renamed], settings: &Telemetry) {
-    for Renamed { name, reading, .. } in all {
+pub fn extend_json(document: &mut serde_json::Value, all: &[ConsulMetric], settings: &Telemetry) {
+    for ConsulMetric { name, reading, .. } in all {
         let name = prefixed(settings, name);
         let (list, entry) = match reading {
-            Reading::Gauge(number) => ("Gauges", json!({"Name": name, "Value": number, "Labels": {}})),
-            Reading::Counter(number) => {
+            ConsulMetricValue::Gauge(number) => ("Gauges", json!({"Name": name, "Value": number, "Labels": {}})),
+            ConsulMetricValue::Counter(number) => {
                 ("Counters", json!({"Name": name, "Count": number, "Sum": number, "Labels": {}}))
             }
-            Reading::Timer(times) => {
+            ConsulMetricValue::Timer(times) => {
                 let recent = || times.recent.iter().copied();
                 let [least, most] = [recent().min(), recent().max()].map(|time| millis(time.unwrap_or_default()));
                 let (count, sum) = (times.total.times, millis(times.total.took));

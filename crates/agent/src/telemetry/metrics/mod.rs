@@ -27,19 +27,19 @@ use crate::sync::{Mutex, MutexExt, MutexGuard};
 
 /// All metrics of one node. Nodes in the same process share nothing.
 #[derive(Default)]
-pub struct Registry(Mutex<Registered>);
+pub struct MetricsRegistry(Mutex<RegisteredMetrics>);
 
 #[derive(Default)]
-struct Registered {
+struct RegisteredMetrics {
     prometheus: prometheus_client::registry::Registry,
     /// The same collectors, for the JSON. The library gives its values only to its own encoders.
-    collectors: Vec<Arc<Collector>>,
+    collectors: Vec<Arc<MetricsCollector>>,
 }
 
-impl Registry {
+impl MetricsRegistry {
     /// Adds the metrics that `collect` returns. It runs for each request for the metrics, and must not wait.
-    pub fn register(&self, collect: impl Fn() -> Vec<Metric> + Send + Sync + 'static) {
-        let collector = Arc::new(Collector(Box::new(collect)));
+    pub fn register(&self, collect: impl Fn() -> Vec<MetricFamily> + Send + Sync + 'static) {
+        let collector = Arc::new(MetricsCollector(Box::new(collect)));
         let mut registered = self.lock();
         registered.prometheus.register_collector(Box::new(collector.clone()));
         registered.collectors.push(collector);
@@ -54,41 +54,41 @@ impl Registry {
 
     /// All metrics as the JSON shows them: of a histogram only the count and the sum.
     pub fn families(&self) -> Vec<Family> {
-        let family = |Metric { name, help, samples }| {
-            let figures = samples.into_iter().map(|(labels, value): (Labels, Value)| (labels, value.figure()));
+        let family = |MetricFamily { name, help, samples }| {
+            let figures = samples.into_iter().map(|(labels, value): (Labels, MetricValue)| (labels, value.figure()));
             Family { name, help, figures: figures.collect() }
         };
         self.collect().into_iter().map(family).collect()
     }
 
     /// The current values of all metrics.
-    pub fn collect(&self) -> Vec<Metric> {
+    pub fn collect(&self) -> Vec<MetricFamily> {
         self.lock().collectors.iter().flat_map(|collector| collector.0()).collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Registered> {
+    fn lock(&self) -> MutexGuard<'_, RegisteredMetrics> {
         self.0.locked()
     }
 }
 
 /// The current values of all series with one name.
-pub struct Metric {
+pub struct MetricFamily {
     /// The name of a counter ends with `_total`.
     pub name: &'static str,
     /// One line that explains the metric.
     pub help: &'static str,
     /// All values must have the same type. A metric without any is left out.
-    pub samples: Vec<(Labels, Value)>,
+    pub samples: Vec<(Labels, MetricValue)>,
 }
 
-impl Metric {
+impl MetricFamily {
     /// A metric without labels.
-    pub fn one(name: &'static str, help: &'static str, value: Value) -> Metric {
-        Metric { name, help, samples: vec![(Labels::new(), value)] }
+    pub fn one(name: &'static str, help: &'static str, value: MetricValue) -> MetricFamily {
+        MetricFamily { name, help, samples: vec![(Labels::new(), value)] }
     }
 }
 
-pub enum Value {
+pub enum MetricValue {
     /// A current value.
     Gauge(u64),
     /// A current value that is a time.
@@ -100,42 +100,42 @@ pub enum Value {
     /// How often something happened, and how long it took in total.
     Timer(MeterSummary),
     /// The same, and how the times are distributed.
-    Histogram(Arc<Latency>),
+    Histogram(Arc<LatencyHistogram>),
     /// The same, with the last times.
     Times(Box<MeterDistribution>),
 }
 
-impl Value {
-    pub fn times(meter: &LatencyMeter) -> Value {
-        Value::Times(meter.distribution().into())
+impl MetricValue {
+    pub fn times(meter: &LatencyMeter) -> MetricValue {
+        MetricValue::Times(meter.distribution().into())
     }
 
     fn figure(&self) -> Figure {
         match self {
-            Value::Gauge(number) => Figure::Gauge(*number),
-            Value::Seconds(time) => Figure::Age(*time),
-            Value::Counter(number) => Figure::Counter(*number),
-            Value::Elapsed(time) => Figure::Age(*time),
-            Value::Times(times) => Figure::Time(times.total),
-            Value::Timer(measured) => Figure::Time(*measured),
-            Value::Histogram(latency) => Figure::Time(latency.total()),
+            MetricValue::Gauge(number) => Figure::Gauge(*number),
+            MetricValue::Seconds(time) => Figure::Age(*time),
+            MetricValue::Counter(number) => Figure::Counter(*number),
+            MetricValue::Elapsed(time) => Figure::Age(*time),
+            MetricValue::Times(times) => Figure::Time(times.total),
+            MetricValue::Timer(measured) => Figure::Time(*measured),
+            MetricValue::Histogram(latency) => Figure::Time(latency.total()),
         }
     }
 }
 
-impl EncodeMetric for Value {
+impl EncodeMetric for MetricValue {
     fn encode(&self, mut encoder: MetricEncoder) -> fmt::Result {
         match self {
-            Value::Gauge(number) => encoder.encode_gauge(number),
-            Value::Seconds(time) => encoder.encode_gauge(&time.as_secs_f64()),
-            Value::Counter(number) => ConstCounter::new(*number).encode(encoder),
+            MetricValue::Gauge(number) => encoder.encode_gauge(number),
+            MetricValue::Seconds(time) => encoder.encode_gauge(&time.as_secs_f64()),
+            MetricValue::Counter(number) => ConstCounter::new(*number).encode(encoder),
             // The library has no summaries. A histogram with one bucket has the same `_sum` and `_count`.
-            Value::Timer(MeterSummary { times, took }) => {
+            MetricValue::Timer(MeterSummary { times, took }) => {
                 encoder.encode_histogram::<NoLabelSet>(took.as_secs_f64(), *times, &[(f64::INFINITY, *times)], None)
             }
-            Value::Histogram(latency) => latency.buckets.encode(encoder),
-            Value::Elapsed(time) => ConstCounter::new(time.as_secs_f64()).encode(encoder),
-            Value::Times(times) => {
+            MetricValue::Histogram(latency) => latency.buckets.encode(encoder),
+            MetricValue::Elapsed(time) => ConstCounter::new(time.as_secs_f64()).encode(encoder),
+            MetricValue::Times(times) => {
                 let bounds =
                     BOUNDS.map(|micros| if micros == u32::MAX { f64::INFINITY } else { f64::from(micros) / 1e6 });
                 let (buckets, count) =
@@ -147,34 +147,34 @@ impl EncodeMetric for Value {
 
     fn metric_type(&self) -> MetricType {
         match self {
-            Value::Gauge(_) | Value::Seconds(_) => MetricType::Gauge,
-            Value::Counter(_) | Value::Elapsed(_) => MetricType::Counter,
-            Value::Timer(_) | Value::Histogram(_) | Value::Times(_) => MetricType::Histogram,
+            MetricValue::Gauge(_) | MetricValue::Seconds(_) => MetricType::Gauge,
+            MetricValue::Counter(_) | MetricValue::Elapsed(_) => MetricType::Counter,
+            MetricValue::Timer(_) | MetricValue::Histogram(_) | MetricValue::Times(_) => MetricType::Histogram,
         }
     }
 }
 
 /// A histogram of times, with the bounds of `limits::LATENCY_BUCKETS`.
-pub struct Latency {
+pub struct LatencyHistogram {
     buckets: histogram::Histogram,
     /// For the JSON, because the library's histogram cannot be read.
     total: LatencyMeter,
 }
 
-impl Default for Latency {
+impl Default for LatencyHistogram {
     fn default() -> Self {
-        Latency { buckets: histogram::Histogram::new(limits::LATENCY_BUCKETS), total: LatencyMeter::default() }
+        LatencyHistogram { buckets: histogram::Histogram::new(limits::LATENCY_BUCKETS), total: LatencyMeter::default() }
     }
 }
 
-impl Latency {
+impl LatencyHistogram {
     pub fn observe(&self, took: Duration) {
         self.buckets.observe(took.as_secs_f64());
         self.total.add(took);
     }
 
-    pub fn times(&self) -> Value {
-        Value::times(&self.total)
+    pub fn times(&self) -> MetricValue {
+        MetricValue::times(&self.total)
     }
 
     pub fn total(&self) -> MeterSummary {
@@ -182,21 +182,25 @@ impl Latency {
     }
 }
 
-struct Collector(Box<dyn Fn() -> Vec<Metric> + Send + Sync>);
+struct MetricsCollector(Box<dyn Fn() -> Vec<MetricFamily> + Send + Sync>);
 
-impl fmt::Debug for Collector {
+impl fmt::Debug for MetricsCollector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Collector").finish_non_exhaustive()
     }
 }
 
-impl prometheus_client::collector::Collector for Collector {
+impl prometheus_client::collector::Collector for MetricsCollector {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
-        for Metric { name, help, samples } in self.0() {
+        for MetricFamily { name, help, samples } in self.0() {
             let Some((_, first)) = samples.first() else { continue };
             // The library appends `_total` to the name of a counter.
             let stem = name.strip_suffix("_total");
-            debug_assert_eq!(stem.is_some(), matches!(first, Value::Counter(_) | Value::Elapsed(_)), "{name}");
+            debug_assert_eq!(
+                stem.is_some(),
+                matches!(first, MetricValue::Counter(_) | MetricValue::Elapsed(_)),
+                "{name}"
+            );
             let mut family = encoder.encode_descriptor(stem.unwrap_or(name), help, None, first.metric_type())?;
             for (labels, value) in samples {
                 value.encode(family.encode_family(&Vec::from_iter(labels))?)?;

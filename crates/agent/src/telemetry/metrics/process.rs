@@ -1,10 +1,10 @@
 //! The metrics of this process, with the names that Prometheus' own libraries use.
 
-use super::Metric;
-use super::Value::{Elapsed, Gauge};
+use super::MetricFamily;
+use super::MetricValue::{Elapsed, Gauge};
 use crate::world::World;
 
-pub fn collect(world: &World) -> Vec<Metric> {
+pub fn collect(world: &World) -> Vec<MetricFamily> {
     let Some(usage) = world.spawn.usage() else { return Vec::new() };
     let all = [
         ("process_cpu_seconds_total", "CPU time of this process.", Elapsed(usage.cpu)),
@@ -14,5 +14,5 @@ pub fn collect(world: &World) -> Vec<Metric> {
         ("process_open_fds", "Open files and connections.", Gauge(usage.open_files)),
         ("process_max_fds", "The limit of open files and connections.", Gauge(world.disk.open_files() as u64)),
     ];
-    all.map(|(name, help, value)| Metric::one(name, help, value)).into()
+    all.map(|(name, help, value)| MetricFamily::one(name, help, value)).into()
 }

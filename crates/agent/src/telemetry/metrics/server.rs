@@ -2,15 +2,15 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use super::Value::{Counter, Gauge, Seconds, Timer};
-use super::{Metric, Value};
+use super::MetricValue::{Counter, Gauge, Seconds, Timer};
+use super::{MetricFamily, MetricValue};
 use crate::raft::{LagReason, Raft, RaftActivityCounters};
 use crate::storage::CheckpointStore;
 use crate::store::Figures;
 
-pub fn collect(figures: &Figures) -> Vec<Metric> {
+pub fn collect(figures: &Figures) -> Vec<MetricFamily> {
     let (raft, catalog) = (&figures.raft, figures.catalog);
-    let mut metrics: Vec<Metric> = [
+    let mut metrics: Vec<MetricFamily> = [
         (
             "quorate_raft_leads",
             "1 if this server is the leader and has a quorum, else 0.",
@@ -48,30 +48,30 @@ pub fn collect(figures: &Figures) -> Vec<Metric> {
         ("quorate_catalog_instances", "Instances of services in the catalog.", Gauge(catalog.instances as u64)),
         ("quorate_catalog_checks", "Checks in the catalog.", Gauge(catalog.checks as u64)),
     ]
-    .map(|(name, help, value)| Metric::one(name, help, value))
+    .map(|(name, help, value)| MetricFamily::one(name, help, value))
     .into();
     if let Some(silence) = raft.last_contact {
         let help = "How stale this server's data can be: 0 on a leader with a quorum.";
-        metrics.push(Metric::one("quorate_raft_last_contact_seconds", help, Seconds(silence)));
+        metrics.push(MetricFamily::one("quorate_raft_last_contact_seconds", help, Seconds(silence)));
     }
     metrics
 }
 
-pub fn activity(activity: &RaftActivityCounters) -> [Metric; 3] {
+pub fn activity(activity: &RaftActivityCounters) -> [MetricFamily; 3] {
     let (candidacies, won) = (activity.candidacies.load(Relaxed), activity.elections_won.load(Relaxed));
     [
         (
             "quorate_raft_commit_seconds",
             "Time from a write's proposal on the leader until it is applied.",
-            Value::times(&activity.commits),
+            MetricValue::times(&activity.commits),
         ),
         ("quorate_raft_candidacies_total", "Elections that this server has begun.", Counter(candidacies)),
         ("quorate_raft_elections_won_total", "Elections that this server has won.", Counter(won)),
     ]
-    .map(|(name, help, value)| Metric::one(name, help, value))
+    .map(|(name, help, value)| MetricFamily::one(name, help, value))
 }
 
-pub fn fitness(raft: &Raft, relayed: u64) -> [Metric; 3] {
+pub fn fitness(raft: &Raft, relayed: u64) -> [MetricFamily; 3] {
     [
         (
             "quorate_raft_lags",
@@ -89,28 +89,28 @@ pub fn fitness(raft: &Raft, relayed: u64) -> [Metric; 3] {
             Counter(raft.resignations()),
         ),
     ]
-    .map(|(name, help, value)| Metric::one(name, help, value))
+    .map(|(name, help, value)| MetricFamily::one(name, help, value))
 }
 
 /// Why this server lags, and what it does for followers that lag.
-pub fn catch_up(raft: &Raft) -> Vec<Metric> {
+pub fn catch_up(raft: &Raft) -> Vec<MetricFamily> {
     let lag = raft.lag();
     let sample = |cause: &LagReason| ([("cause", cause.label().into())].into(), Gauge((lag == Some(*cause)).into()));
     let help = "1 if this server lags for the labelled cause, else 0.";
     let stats = raft.retention_stats();
     vec![
-        Metric { name: "quorate_raft_lag_cause", help, samples: LagReason::ALL.iter().map(sample).collect() },
-        Metric::one(
+        MetricFamily { name: "quorate_raft_lag_cause", help, samples: LagReason::ALL.iter().map(sample).collect() },
+        MetricFamily::one(
             "quorate_log_disk_bytes",
             "Size of the Raft log on disk, including entries kept for followers.",
             Gauge(stats.disk_bytes),
         ),
-        Metric::one(
+        MetricFamily::one(
             "quorate_log_read_failures_total",
             "Failures to read entries for a follower.",
             Counter(stats.read_failures),
         ),
-        Metric::one(
+        MetricFamily::one(
             "quorate_raft_snapshots_sent_total",
             "Snapshots that this server has begun to send.",
             Counter(stats.snapshots_sent),
@@ -118,13 +118,15 @@ pub fn catch_up(raft: &Raft) -> Vec<Metric> {
     ]
 }
 
-pub fn checkpoint(store: &dyn CheckpointStore) -> Metric {
+pub fn checkpoint(store: &dyn CheckpointStore) -> MetricFamily {
     let help = "Failures to write the checkpoint, or to merge its files. The agent logs why.";
-    Metric::one("quorate_checkpoint_failures_total", help, Counter(store.failures()))
+    MetricFamily::one("quorate_checkpoint_failures_total", help, Counter(store.failures()))
 }
 
-pub fn storage(state: &crate::state::State) -> impl Iterator<Item = Metric> + use<> {
+pub fn storage(state: &crate::state::State) -> impl Iterator<Item = MetricFamily> + use<> {
     let help = "The storage quota. Above it, writes that add data are refused.";
-    let quota = state.storage_quota().map(|quota| Metric::one("quorate_storage_quota_bytes", help, Gauge(quota)));
-    [Metric::one("quorate_stored_bytes", "The size of the data.", Gauge(state.stored_bytes()))].into_iter().chain(quota)
+    let quota = state.storage_quota().map(|quota| MetricFamily::one("quorate_storage_quota_bytes", help, Gauge(quota)));
+    [MetricFamily::one("quorate_stored_bytes", "The size of the data.", Gauge(state.stored_bytes()))]
+        .into_iter()
+        .chain(quota)
 }

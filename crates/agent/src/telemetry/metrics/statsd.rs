@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use super::consul::{Reading, Renamed, millis, prefixed};
+use super::consul::{ConsulMetric, ConsulMetricValue, millis, prefixed};
 use crate::config::Telemetry;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -11,7 +11,7 @@ use crate::world::{ProblemKind, World};
 
 const PORT: u16 = 8125;
 
-pub struct Sink {
+pub struct StatsdSink {
     address: String,
     /// Comes between the prefix and the name of a gauge.
     host: String,
@@ -21,15 +21,15 @@ pub struct Sink {
     sent: BTreeMap<&'static str, u64>,
 }
 
-impl Sink {
+impl StatsdSink {
     /// Those that the settings name.
-    pub fn all(settings: &Telemetry, host: &str) -> Vec<Sink> {
+    pub fn all(settings: &Telemetry, host: &str) -> Vec<StatsdSink> {
         let host = if settings.disable_hostname { String::new() } else { format!("{host}.") };
         let tags =
             Vec::from_iter(settings.dogstatsd_tags.iter().map(|tag| tag.replace(['|', ',', '\n'], "_"))).join(",");
         let tags = if tags.is_empty() { tags } else { format!("|#{tags}") };
         let sinks = [(&settings.statsd_address, host, String::new()), (&settings.dogstatsd_addr, String::new(), tags)];
-        let sink = |(address, host, tags): (&String, _, _)| Sink {
+        let sink = |(address, host, tags): (&String, _, _)| StatsdSink {
             address: address.clone(),
             host,
             tags,
@@ -38,22 +38,22 @@ impl Sink {
         sinks.into_iter().filter(|(address, ..)| !address.is_empty()).map(sink).collect()
     }
 
-    pub async fn send(&mut self, world: &World, all: &[Renamed], settings: &Telemetry) {
+    pub async fn send(&mut self, world: &World, all: &[ConsulMetric], settings: &Telemetry) {
         let lines = self.lines(all, settings);
         let sent = self.transmit(world, lines).await;
         world.problems().observe(ProblemKind::MetricsFailed, &self.address, &sent);
     }
 
-    fn lines(&mut self, all: &[Renamed], settings: &Telemetry) -> Vec<String> {
+    fn lines(&mut self, all: &[ConsulMetric], settings: &Telemetry) -> Vec<String> {
         let mut lines = Vec::new();
-        for Renamed { name, reading, .. } in all {
-            let host = if matches!(reading, Reading::Gauge(_)) { &*self.host } else { "" };
+        for ConsulMetric { name, reading, .. } in all {
+            let host = if matches!(reading, ConsulMetricValue::Gauge(_)) { &*self.host } else { "" };
             let full = prefixed(settings, &format!("{host}{name}")).replace([':', '|', ' ', '\n'], "_");
             let mut added = |count: u64| count.saturating_sub(self.sent.insert(name, count).unwrap_or(0));
             let values = match reading {
-                Reading::Gauge(number) => vec![format!("{number}|g")],
-                Reading::Counter(count) => vec![format!("{}|c", added(*count))],
-                Reading::Timer(times) => {
+                ConsulMetricValue::Gauge(number) => vec![format!("{number}|g")],
+                ConsulMetricValue::Counter(count) => vec![format!("{}|c", added(*count))],
+                ConsulMetricValue::Timer(times) => {
                     let added = added(times.total.times);
                     let recent = &times.recent[times.recent.len().saturating_sub(added as usize)..];
                     // The receiver scales its count by the share that it gets.

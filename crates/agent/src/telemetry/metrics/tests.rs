@@ -5,22 +5,22 @@ use crate::api::metrics::PROMETHEUS;
 
 #[test]
 fn prometheus_gets_each_metric_with_its_type_and_escaped_labels() {
-    let registry = Registry::default();
+    let registry = MetricsRegistry::default();
     registry.register(|| {
         let labels = |path: &str| Labels::from([("path", path.to_string()), ("method", "GET".to_string())]);
         vec![
-            Metric::one("keys", "Keys.", Value::Gauge(7)),
-            Metric::one("silence", "Silence.", Value::Seconds(Duration::from_millis(250))),
-            Metric { name: "none", help: "Nothing yet.", samples: Vec::new() },
-            Metric {
+            MetricFamily::one("keys", "Keys.", MetricValue::Gauge(7)),
+            MetricFamily::one("silence", "Silence.", MetricValue::Seconds(Duration::from_millis(250))),
+            MetricFamily { name: "none", help: "Nothing yet.", samples: Vec::new() },
+            MetricFamily {
                 name: "requests_total",
                 help: "Requests.",
-                samples: vec![(labels("/"), Value::Counter(1)), (labels("a\"b\\c\nd"), Value::Counter(2))],
+                samples: vec![(labels("/"), MetricValue::Counter(1)), (labels("a\"b\\c\nd"), MetricValue::Counter(2))],
             },
         ]
     });
     let time = MeterSummary { times: 3, took: Duration::from_millis(1500) };
-    registry.register(move || vec![Metric::one("took", "Time.", Value::Timer(time))]);
+    registry.register(move || vec![MetricFamily::one("took", "Time.", MetricValue::Timer(time))]);
     let expected = r#"# HELP keys Keys.
 # TYPE keys gauge
 keys 7
@@ -43,9 +43,9 @@ took_count 3
 
 #[test]
 fn a_histogram_has_buckets_for_prometheus_and_its_total_in_the_json() {
-    let (registry, latency) = (Registry::default(), Arc::<Latency>::default());
+    let (registry, latency) = (MetricsRegistry::default(), Arc::<LatencyHistogram>::default());
     let shared = latency.clone();
-    registry.register(move || vec![Metric::one("took", "Time.", Value::Histogram(shared.clone()))]);
+    registry.register(move || vec![MetricFamily::one("took", "Time.", MetricValue::Histogram(shared.clone()))]);
     for millis in [250, 500, 60_000] {
         latency.observe(Duration::from_millis(millis));
     }

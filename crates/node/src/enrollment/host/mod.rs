@@ -38,7 +38,7 @@ use crate::config::enrollment::in_place::is_in_place;
 use crate::config::enrollment::init_file::InitFile;
 use crate::config::secrets::has_met_others;
 use crate::config::{Config, HostIdentity, Managed};
-use crate::context::Context;
+use crate::context::ProtocolContext;
 use crate::error::{Error, Result};
 use crate::gossip::{Gossip, GossipKeyring};
 use crate::http::OriginalCheck;
@@ -198,7 +198,7 @@ impl HostEnrollment {
     }
 
     /// The background work of a running host. Runs until it is dropped.
-    pub async fn run(self: Box<Self>, gossip: Gossip, keyring: GossipKeyring, context: Arc<Context>) {
+    pub async fn run(self: Box<Self>, gossip: Gossip, keyring: GossipKeyring, context: Arc<ProtocolContext>) {
         let (authenticators, datacenters, ttl) =
             (self.authenticators.clone(), self.datacenters.clone(), self.settings.absent_host_ttl);
         let as_server = async {

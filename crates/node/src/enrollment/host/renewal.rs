@@ -11,12 +11,17 @@ use crate::enrollment::names::other_servers;
 use crate::gossip::{Gossip, GossipKeyring, GossipMember, MemberStatus};
 use crate::limits;
 use crate::rpc::enrollment::hosts::Notice;
-use crate::tokens::Tokens;
+use crate::tokens::AgentTokenStore;
 use crate::world::{Instant, ProblemKind};
 
 impl HostEnrollment {
     /// Runs until it is dropped.
-    pub(super) async fn renew(mut self: Box<Self>, gossip: Gossip, keyring: GossipKeyring, tokens: Arc<Tokens>) {
+    pub(super) async fn renew(
+        mut self: Box<Self>,
+        gossip: Gossip,
+        keyring: GossipKeyring,
+        tokens: Arc<AgentTokenStore>,
+    ) {
         let (world, mut notices) = (self.world.clone(), self.authenticators.hosts.notices());
         notices.mark_changed();
         // Until when it counts that other servers have recognized this host.

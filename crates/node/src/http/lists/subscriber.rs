@@ -1,6 +1,6 @@
 //! The agent's side of a subscription: which tokens have joined it, and what its responses mean for each query. It does no I/O.
 //!
-//! It is the [`Source`] of a view's polls. Many watchers return one by one, so their confirmations are spaced.
+//! It is the [`PollSource`] of a view's polls. Many watchers return one by one, so their confirmations are spaced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use super::messages::{Class, Grant, NewSubscription, PollRequest, PollResponse, Position};
 use crate::error::Error;
 use crate::forward::queries;
-use crate::forward::queries::{Queries, Source, Waiting};
+use crate::forward::queries::{PollScheduler, PollSource, WaitingQueries};
 use crate::http::server::shared_body::SharedBody;
 use crate::limits;
 use crate::secret::Secret;
@@ -67,7 +67,7 @@ pub struct IndexedPollRequest {
     pub index: u64,
 }
 
-pub type ListPoll = queries::Poll<IndexedPollRequest>;
+pub type ListPoll = queries::PlannedPoll<IndexedPollRequest>;
 
 impl ViewQuery {
     pub fn send(self, reply: ViewQueryOutcome) {
@@ -76,7 +76,7 @@ impl ViewQuery {
     }
 }
 
-impl Source for ListSubscriber {
+impl PollSource for ListSubscriber {
     type Query = ViewQuery;
     type Request = IndexedPollRequest;
 
@@ -102,7 +102,12 @@ impl Source for ListSubscriber {
         is_behind.then(|| self.last_confirmation.map_or(query.arrived, |last| last + spacing))
     }
 
-    fn request(&mut self, queries: &Waiting<ViewQuery>, wait: Option<Duration>, now: Instant) -> IndexedPollRequest {
+    fn request(
+        &mut self,
+        queries: &WaitingQueries<ViewQuery>,
+        wait: Option<Duration>,
+        now: Instant,
+    ) -> IndexedPollRequest {
         if wait.is_none() {
             self.last_confirmation = Some(now);
         }
@@ -135,7 +140,7 @@ impl Source for ListSubscriber {
 
 /// Returns the queries that a response belongs to.
 pub fn receive(
-    queries: &mut Queries<ListSubscriber>,
+    queries: &mut PollScheduler<ListSubscriber>,
     poll: &ListPoll,
     response: &PollResponse,
     now: Instant,
@@ -170,7 +175,7 @@ pub fn receive(
 
 /// Forwards all queries after a poll has failed. If no server could serve it, those that it covers get the `error`
 /// instead, and the others stay if they wait for a change.
-pub fn fail(queries: &mut Queries<ListSubscriber>, poll: &ListPoll, error: Option<&Error>, now: Instant) {
+pub fn fail(queries: &mut PollScheduler<ListSubscriber>, poll: &ListPoll, error: Option<&Error>, now: Instant) {
     let leaves = &mut queries.source.leaves;
     leaves.extend(poll.request.message.joins.keys().take(limits::VIEW_MEMBERS.saturating_sub(leaves.len())));
     queries.settle(poll, |subscriber, query, is_covered| {

@@ -1,6 +1,6 @@
 //! The materialized views of a client agent.
 //!
-//! The first blocking query for a list begins a view. Its task sends the polls of its [`Line`], applies the
+//! The first blocking query for a list begins a view. Its task sends the polls of its [`PollGroup`], applies the
 //! deltas, and makes one body for all watchers of a class. It polls only while a query waits, and ends when none has come
 //! for a while.
 
@@ -24,8 +24,8 @@ use super::subscriber::{self, ListPoll, ListSubscriber, ViewQuery, ViewQueryOutc
 use super::{REARRANGING, parameters, target};
 use crate::budget::BudgetAccount;
 use crate::error::Error;
-use crate::forward::line::{Line, Registration};
-use crate::forward::{self, Content, Forwarder, OtherDatacenter};
+use crate::forward::poll_group::{PollGroup, PollGroupMembership};
+use crate::forward::{self, ForwardedBody, Forwarder, OtherDatacenter};
 use crate::http::middleware::{self, gate};
 use crate::http::server::charging;
 use crate::http::server::offload::BackgroundRunner;
@@ -35,8 +35,8 @@ use crate::limits;
 use crate::secret::Secret;
 use crate::store::ReadOptions;
 use crate::sync::{Mutex, MutexExt};
-use crate::telemetry::metrics::Metric;
-use crate::telemetry::metrics::Value::{Counter, Gauge};
+use crate::telemetry::metrics::MetricFamily;
+use crate::telemetry::metrics::MetricValue::{Counter, Gauge};
 use crate::world::{FaultPoint, Instant, World};
 
 /// The routes whose handlers define a [`ListQuery`](super::ListQuery).
@@ -68,7 +68,7 @@ pub struct MaterializedViews {
 }
 
 struct MaterializedView {
-    line: Arc<Line<ListSubscriber>>,
+    line: Arc<PollGroup<ListSubscriber>>,
     /// The rows of its largest class.
     rows: AtomicUsize,
 }
@@ -184,7 +184,7 @@ impl MaterializedViews {
         forwarder: &Forwarder,
         request: &ViewRequest,
         reply: oneshot::Sender<ViewQueryOutcome>,
-    ) -> Option<Registration<ListSubscriber>> {
+    ) -> Option<PollGroupMembership<ListSubscriber>> {
         let ReadOptions { index, wait, .. } = request.options;
         let arrived = context.world.clock.now();
         let mut views = context.views.views.locked();
@@ -204,16 +204,20 @@ impl MaterializedViews {
         view.line.join(ViewQuery { token, index, wait, gzip: request.gzip, arrived, permissions: None, reply })
     }
 
-    pub fn metrics(&self) -> [Metric; 6] {
+    pub fn metrics(&self) -> [MetricFamily; 6] {
         let views = self.views.locked().values().flatten().count();
-        let counter = |name, help, count: &AtomicU64| Metric::one(name, help, Counter(count.load(Relaxed)));
+        let counter = |name, help, count: &AtomicU64| MetricFamily::one(name, help, Counter(count.load(Relaxed)));
         [
-            Metric::one(
+            MetricFamily::one(
                 "quorate_views",
                 "Views: cached catalog results that this agent updates by deltas.",
                 Gauge(views as u64),
             ),
-            Metric::one("quorate_view_bytes", "Memory used by catalog views.", Gauge(self.memory.load(Relaxed) as u64)),
+            MetricFamily::one(
+                "quorate_view_bytes",
+                "Memory used by catalog views.",
+                Gauge(self.memory.load(Relaxed) as u64),
+            ),
             counter("quorate_view_deltas_total", "Deltas that views have applied.", &self.deltas),
             counter("quorate_view_snapshots_total", "Full snapshots that views have received.", &self.snapshots),
             counter("quorate_view_received_bytes_total", "Bytes that views have received.", &self.received_bytes),
@@ -237,7 +241,8 @@ struct ViewPoller {
 
 impl ViewPoller {
     fn spawn(context: &HttpContext, forwarder: &Forwarder, target: String) -> Arc<MaterializedView> {
-        let view = Arc::new(MaterializedView { line: Line::new(ListSubscriber::default()), rows: AtomicUsize::new(0) });
+        let view =
+            Arc::new(MaterializedView { line: PollGroup::new(ListSubscriber::default()), rows: AtomicUsize::new(0) });
         let mut poller = ViewPoller {
             world: context.world.clone(),
             forwarder: forwarder.clone(),
@@ -312,7 +317,8 @@ impl ViewPoller {
         let request = Request::get(self.target.clone() + blocks.as_deref().unwrap_or("index=0"));
         let request = request.header(POLL, poll.request.message.to_header()).body(());
         let (head, ()) = request.map_err(|_| PollError::Refused(StatusCode::BAD_REQUEST))?.into_parts();
-        let response = Box::pin(self.forwarder.send(head, Content::nothing())).await.map_err(PollError::Unavailable)?;
+        let response =
+            Box::pin(self.forwarder.send(head, ForwardedBody::nothing())).await.map_err(PollError::Unavailable)?;
         let (mut head, body) = response.into_parts();
         let body = async {
             let body = self.world.timeout(limits::POLL_BODY_TIMEOUT, self.views.receive(body));

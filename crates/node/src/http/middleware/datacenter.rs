@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use super::{gate, translate};
 use crate::api::decode::{self, same_name};
-use crate::context::Backend;
+use crate::context::DataBackend;
 use crate::error::Error;
 use crate::forward::{self, AGENT, ELSEWHERE, ORIGIN, OtherDatacenter};
 use crate::http::extract;
@@ -59,7 +59,7 @@ pub(in crate::http) fn may_leave(context: &HttpContext, incoming: &RoutedRequest
     if route.by == ServedBy::Node && route.needs != [Permission::Event(AccessLevel::Write)] {
         return false;
     }
-    let is_server = matches!(context.backend, Backend::Server(_));
+    let is_server = matches!(context.backend, DataBackend::Server(_));
     incoming.query.datacenter().is_some()
         || (can_name_datacenter(incoming) && (!is_server || context.node.wan.as_ref().is_some_and(Wan::has_others)))
         || (is_server && context.config.primary.is_some() && matches!(route.handler, Handler::Primary(..)))
@@ -94,15 +94,15 @@ pub(in crate::http) async fn serve(
         incoming.head.headers.remove(ACCEPT_ENCODING);
     }
     let response = match (&context.backend, target) {
-        (Backend::Client(forwarder), Some(_)) => {
+        (DataBackend::Client(forwarder), Some(_)) => {
             incoming.head.extensions.insert(OtherDatacenter);
             gate::carry(context, forwarder, incoming, body).await
         }
-        (Backend::Server(_), Some(_)) if incoming.head.headers.contains_key(ORIGIN) => {
+        (DataBackend::Server(_), Some(_)) if incoming.head.headers.contains_key(ORIGIN) => {
             return Err(HttpError::internal(NO_PATH));
         }
-        (Backend::Server(_), Some(target)) => forward(context, &target, incoming, body).await?,
-        (Backend::Server(store), None)
+        (DataBackend::Server(_), Some(target)) => forward(context, &target, incoming, body).await?,
+        (DataBackend::Server(store), None)
             if let (Some(primary), Handler::Primary(rule, _)) = (&context.config.primary, route.handler)
                 && let Owner::Primary { awaits_copy } =
                     rule(&InSecondary { context, store: store.unchecked(), incoming: &incoming, json: &json })? =>
@@ -130,11 +130,11 @@ async fn read_json(
 ) -> Result<(Bytes, Body, Option<BodyPermits>), HttpError> {
     let most = match context.backend {
         _ if !can_name_datacenter(incoming) => return Ok((Bytes::new(), body, None)),
-        Backend::Server(_) => context.config.max_body.max(context.config.max_value),
-        Backend::Client(_) if body.size_hint().exact().is_some_and(|size| size <= limits::CARRIED_BODY as u64) => {
+        DataBackend::Server(_) => context.config.max_body.max(context.config.max_value),
+        DataBackend::Client(_) if body.size_hint().exact().is_some_and(|size| size <= limits::CARRIED_BODY as u64) => {
             limits::CARRIED_BODY
         }
-        Backend::Client(_) => return Ok((Bytes::new(), body, None)),
+        DataBackend::Client(_) => return Ok((Bytes::new(), body, None)),
     };
     let limit = BodyLimit::new("Request body", most, "limits.txn_max_req_len");
     let (bytes, permits) = context.read_in_transit(incoming, body, &limit).await?;

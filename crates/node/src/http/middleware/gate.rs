@@ -21,9 +21,9 @@ use hyper::body::Body as _;
 
 use super::{fence, target};
 use crate::acl::AgentTokenPurpose;
-use crate::context::Backend;
+use crate::context::DataBackend;
 use crate::error::Error;
-use crate::forward::{self, Age, Content, Forwarder};
+use crate::forward::{self, CacheAgeLimits, ForwardedBody, Forwarder};
 use crate::http::extract::QueryParams;
 use crate::http::lists::{MaterializedViews, ViewRequest};
 use crate::http::routes::{Handler, NodeHandler, ResponseFuture, ServerHandler};
@@ -95,10 +95,10 @@ pub(in crate::http) fn admit(
     }
     let handler = match (incoming.route.handler, &context.backend) {
         (Handler::Node(handler), _) => BoundHandler::Node(handler),
-        (Handler::Server(handler) | Handler::Primary(_, handler), Backend::Server(store)) => {
+        (Handler::Server(handler) | Handler::Primary(_, handler), DataBackend::Server(store)) => {
             BoundHandler::Server(handler, store.clone())
         }
-        (_, Backend::Client(carrier)) => return Ok(Admitted::Elsewhere(carrier, incoming)),
+        (_, DataBackend::Client(carrier)) => return Ok(Admitted::Elsewhere(carrier, incoming)),
     };
     let fence = fence::of(incoming.route, &incoming.query)?;
     if fence.is_some() {
@@ -123,7 +123,7 @@ pub(in crate::http) fn admit(
 /// Whether this server's state is within `max_stale`. An older one may lack a token, so it must not refuse alone (R7).
 fn is_fresh_enough(context: &HttpContext, query: &QueryParams) -> bool {
     // The handler refuses an invalid value.
-    let (Backend::Server(store), Ok(options)) = (&context.backend, query.freshness()) else { return true };
+    let (DataBackend::Server(store), Ok(options)) = (&context.backend, query.freshness()) else { return true };
     let is_within = |most| store.unchecked().figures().raft.last_contact.is_some_and(|age| age <= most);
     options.max_stale.map_or_else(|| query.has("stale"), is_within)
 }
@@ -149,7 +149,7 @@ pub(in crate::http) fn relayable_wait(context: &HttpContext, incoming: &RoutedRe
     let RoutedRequest { route, head, query, .. } = incoming;
     let is_query = may_wait(&head.uri) && route.method == Method::GET && !ENDLESS.contains(&route.path);
     let options = (is_query && route.declares("index") && can_relay(incoming)).then(|| query.read_options())?.ok()?;
-    let Backend::Server(store) = &context.backend else { return None };
+    let DataBackend::Server(store) = &context.backend else { return None };
     (options.index > 0 && relay(context, incoming).is_none()).then(|| store.unchecked().query_time(options.wait))
 }
 
@@ -200,7 +200,7 @@ enum SharingMode {
     Wait(Duration),
     /// With a cached response of this age. If the client names an index, the agent waits this long for a newer
     /// response.
-    Cached(Age, (u64, Duration)),
+    Cached(CacheAgeLimits, (u64, Duration)),
 }
 
 /// How a request can be shared. If the request is malformed, the server will say so.
@@ -216,7 +216,9 @@ fn sharing(context: &HttpContext, incoming: &RoutedRequest) -> Result<SharingMod
     let options = if waits { query.read_options()? } else { query.freshness()? };
     let wait = options.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME);
     Ok(match options.index {
-        index if cached && query.has("cached") => SharingMode::Cached(Age::asked(&head.headers)?, (index, wait)),
+        index if cached && query.has("cached") => {
+            SharingMode::Cached(CacheAgeLimits::asked(&head.headers)?, (index, wait))
+        }
         0 => SharingMode::Nothing,
         _ => SharingMode::Wait(wait),
     })
@@ -264,11 +266,11 @@ pub(in crate::http) async fn carry(
     // Keeps a small body, so that the request can be repeated at another server.
     let small = body.size_hint().exact().is_some_and(|size| size <= limits::CARRIED_BODY as u64);
     let (content, _permits) = match small {
-        false => (Content::Once(body), None),
+        false => (ForwardedBody::Once(body), None),
         true => {
             let limit = BodyLimit::new("Request body", limits::CARRIED_BODY, "limits.txn_max_req_len");
             match Box::pin(context.read_in_transit(&incoming, body, &limit)).await {
-                Ok((body, permits)) => (Content::Whole(body), Some(permits)),
+                Ok((body, permits)) => (ForwardedBody::Whole(body), Some(permits)),
                 Err(refused) => return refused.into_response(),
             }
         }
@@ -290,7 +292,7 @@ pub(in crate::http) async fn carry(
     };
     let again = (route.method == Method::GET).then(|| {
         let head = head.clone();
-        async { Box::pin(send(head, Content::nothing())).await }
+        async { Box::pin(send(head, ForwardedBody::nothing())).await }
     });
     let first = async {
         let mut head = head;

@@ -8,7 +8,7 @@ use http::{Method, StatusCode};
 
 use crate::api::metrics::Labels;
 use crate::http::routes::{self, HttpRoute};
-use crate::telemetry::metrics::{Latency, Metric, Value};
+use crate::telemetry::metrics::{LatencyHistogram, MetricFamily, MetricValue};
 
 /// The traffic of every route, in the order of [`routes::all`].
 pub struct HttpTraffic(Vec<RouteTraffic>);
@@ -19,7 +19,7 @@ pub struct RouteTraffic {
     /// The number of responses by the first digit of the status, from 1.
     classes: [AtomicU64; 5],
     /// The time of the responses that did not wait.
-    prompt: Arc<Latency>,
+    prompt: Arc<LatencyHistogram>,
 }
 
 impl RouteTraffic {
@@ -53,7 +53,7 @@ impl HttpTraffic {
     }
 
     /// The times of the two routes that Consul measures by themselves.
-    pub fn writes(&self) -> impl Iterator<Item = Metric> {
+    pub fn writes(&self) -> impl Iterator<Item = MetricFamily> {
         let wanted = [
             ("/v1/kv/{*key}", "quorate_kv_write_seconds", "Latency of key writes."),
             ("/v1/txn", "quorate_txn_seconds", "Latency of transactions."),
@@ -61,12 +61,12 @@ impl HttpTraffic {
         wanted.into_iter().filter_map(|(path, name, help)| {
             let (_, traffic) =
                 routes::all().zip(&self.0).find(|(route, _)| route.method == Method::PUT && route.path == path)?;
-            Some(Metric::one(name, help, traffic.prompt.times()))
+            Some(MetricFamily::one(name, help, traffic.prompt.times()))
         })
     }
 
     /// The metrics of all routes that were used.
-    pub fn metrics(&self) -> [Metric; 2] {
+    pub fn metrics(&self) -> [MetricFamily; 2] {
         let (mut requests, mut times) = (Vec::new(), Vec::new());
         for (route, traffic) in routes::all().zip(&self.0) {
             for (class, count) in traffic.classes.iter().enumerate() {
@@ -74,20 +74,20 @@ impl HttpTraffic {
                 if count > 0 {
                     let mut labels = labels(route);
                     labels.insert("status", format!("{}xx", class + 1));
-                    requests.push((labels, Value::Counter(count)));
+                    requests.push((labels, MetricValue::Counter(count)));
                 }
             }
             if traffic.prompt.total().times > 0 {
-                times.push((labels(route), Value::Histogram(traffic.prompt.clone())));
+                times.push((labels(route), MetricValue::Histogram(traffic.prompt.clone())));
             }
         }
         [
-            Metric {
+            MetricFamily {
                 name: "quorate_http_requests_total",
                 help: "HTTP requests served, by route and status class.",
                 samples: requests,
             },
-            Metric {
+            MetricFamily {
                 name: "quorate_http_request_seconds",
                 help: "Latency of HTTP requests, except blocking queries, streams and lock waits.",
                 samples: times,

@@ -31,7 +31,7 @@ use crate::budget::NodeMemory;
 use crate::budget::eviction::{evicted, on_pressure};
 use crate::budget::pace::paced;
 use crate::config::Config;
-use crate::context::{self, Context};
+use crate::context::{self, ProtocolContext};
 use crate::error::{Error, Result};
 use crate::forward::{ResponseCache, SharedQueries};
 use crate::limits;
@@ -122,7 +122,7 @@ async fn listen(world: &World, config: &HttpSettings) -> Result<Vec<HttpListener
 }
 
 impl HttpContext {
-    fn new(common: Arc<Context>, node: NodeParts, config: HttpSettings, port: &ProtocolPort) -> HttpContext {
+    fn new(common: Arc<ProtocolContext>, node: NodeParts, config: HttpSettings, port: &ProtocolPort) -> HttpContext {
         let world = &common.world;
         let memory = usize::try_from(common.budgets.memory().bytes()).unwrap_or(usize::MAX);
         let max_whole_body = (memory / limits::WHOLE_BODY_MEMORY_DIVISOR).min(limits::MAX_VIEW_BYTES);

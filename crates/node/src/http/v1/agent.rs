@@ -10,7 +10,7 @@ use super::members;
 use crate::api::agent::{AgentConfig, AgentSelf, BUILD_DATE, CONSUL_VERSION, DebugConfig, REVISION, Version};
 use crate::api::coordinate::Coord;
 use crate::api::json;
-use crate::context::Backend;
+use crate::context::DataBackend;
 use crate::gossip::{Gossip, MemberStatus};
 use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
 use crate::http::server::reply::{self, HttpError};
@@ -113,8 +113,8 @@ fn fingerprint(context: &HttpContext) -> [(&'static str, serde_json::Value); 12]
 /// Metrics for people, in sections. They have Consul's names where Consul has them.
 fn stats(context: &HttpContext) -> AgentStats {
     let mut stats = match &context.backend {
-        Backend::Server(store) => store.unchecked().stats(),
-        Backend::Client(carrier) => BTreeMap::from([
+        DataBackend::Server(store) => store.unchecked().stats(),
+        DataBackend::Client(carrier) => BTreeMap::from([
             ("build", BTreeMap::from([("version", context.identity.version.to_string())])),
             ("consul", BTreeMap::from([("known_servers", carrier.servers().to_string()), ("server", "false".into())])),
         ]),

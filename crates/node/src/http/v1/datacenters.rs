@@ -10,12 +10,12 @@ use crate::api::{acl, json};
 use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
 use crate::http::server::reply;
 use crate::http::{HandlerResult, HttpContext, ServerCall};
-use crate::replication::{ReplicaStatus, Replication};
+use crate::replication::{ReplicaStatus, WanReplication};
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::replica::Dataset;
 use crate::telemetry::log::timestamp;
-use crate::telemetry::metrics::Metric;
-use crate::telemetry::metrics::Value::{self, Gauge, Seconds};
+use crate::telemetry::metrics::MetricFamily;
+use crate::telemetry::metrics::MetricValue::{self, Gauge, Seconds};
 use crate::wan::{LinkStatus, Wan};
 
 pub static ROUTES: &[HttpRoute] = &[
@@ -49,7 +49,7 @@ fn links(context: &HttpContext) -> Vec<LinkStatus> {
 }
 
 fn replicas(context: &HttpContext) -> Vec<ReplicaStatus> {
-    context.node.replication.as_ref().map(Replication::status).unwrap_or_default()
+    context.node.replication.as_ref().map(WanReplication::status).unwrap_or_default()
 }
 
 /// The kind of a replica, and its prefix.
@@ -114,19 +114,19 @@ async fn acl_replication(call: ServerCall) -> HandlerResult {
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, call.style())))
 }
 
-pub(super) fn metrics(context: &HttpContext) -> Vec<Metric> {
+pub(super) fn metrics(context: &HttpContext) -> Vec<MetricFamily> {
     let links = links(context);
-    let of_links = |name, help, value: fn(&LinkStatus) -> Option<Value>| {
+    let of_links = |name, help, value: fn(&LinkStatus) -> Option<MetricValue>| {
         let sample = |link: &LinkStatus| Some((Labels::from([("datacenter", link.datacenter.clone())]), value(link)?));
-        Metric { name, help, samples: links.iter().filter_map(sample).collect() }
+        MetricFamily { name, help, samples: links.iter().filter_map(sample).collect() }
     };
     let replicas = replicas(context);
-    let of_replicas = |name, help, value: fn(&ReplicaStatus) -> Option<Value>| {
+    let of_replicas = |name, help, value: fn(&ReplicaStatus) -> Option<MetricValue>| {
         let sample = |replica: &ReplicaStatus| {
             let ((kind, prefix), source) = (describe(replica), replica.source.datacenter.clone());
             Some((Labels::from([("kind", kind), ("prefix", prefix), ("source", source)]), value(replica)?))
         };
-        Metric { name, help, samples: replicas.iter().filter_map(sample).collect() }
+        MetricFamily { name, help, samples: replicas.iter().filter_map(sample).collect() }
     };
     vec![
         of_links("quorate_wan_reachable", "1 if a server of the other datacenter responds, else 0.", |link| {

@@ -15,7 +15,7 @@ use super::authority::{ROOTS, SIGN, check_service};
 use crate::acl::{AccessLevel, AclResource};
 use crate::api::ca::{Leaf, Roots, SignRequest, SignResponse};
 use crate::api::json;
-use crate::context::Backend;
+use crate::context::DataBackend;
 use crate::http::parameters::{CACHED, FRESH, WAIT};
 use crate::http::routes::{Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
 use crate::http::server::reply::{self, HttpError};
@@ -51,7 +51,7 @@ struct CachedLeafCert {
     leaf: Leaf,
     root_id: String,
     roots_index: u64,
-    /// See [`Backend::generation`].
+    /// See [`DataBackend::generation`].
     generation: u64,
     renew_at: Instant,
     expires: Instant,
@@ -118,8 +118,8 @@ async fn leaf(call: HttpCall) -> HandlerResult {
 
 async fn generation_ended(call: &HttpCall, generation: u64) {
     match &call.context.backend {
-        Backend::Client(forwarder) => forwarder.generation_ended(generation).await,
-        Backend::Server(_) => std::future::pending().await,
+        DataBackend::Client(forwarder) => forwarder.generation_ended(generation).await,
+        DataBackend::Server(_) => std::future::pending().await,
     }
 }
 

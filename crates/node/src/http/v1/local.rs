@@ -12,7 +12,7 @@ use twox_hash::XxHash3_128;
 use super::local_permissions::{LocalAuthorizer, Owner};
 use crate::acl::{AccessLevel, AclResource, Authorizer, PermissionDenied};
 use crate::agent::Agent;
-use crate::agent::local::{Local, NODE_MAINTENANCE, OwnCheck, OwnService, Refused, SERVICE_MAINTENANCE};
+use crate::agent::local::{LocalState, NODE_MAINTENANCE, OwnCheck, OwnService, RegistrationError, SERVICE_MAINTENANCE};
 use crate::api::agent::{AgentCheck, AgentService, CheckUpdate, ServiceHealth};
 use crate::api::decode::Unknown;
 use crate::api::definition::CheckDefinition;
@@ -221,7 +221,7 @@ pub async fn checks(call: HttpCall) -> HandlerResult {
         };
         let to_body = |own: &OwnCheck| {
             let check = to_api::check_on(&context.identity.name, &own.check);
-            AgentCheck { check, changes: counted.then(|| Local::status_changes(own, now)) }
+            AgentCheck { check, changes: counted.then(|| LocalState::status_changes(own, now)) }
         };
         // A pattern can take long, and all checks of the agent would wait for its lock.
         let all: Vec<AgentCheck> = context.node.agent.look(|local| local.checks().filter(seen).map(to_body).collect());
@@ -393,7 +393,7 @@ fn rank(status: &str) -> Option<usize> {
     AGGREGATED.iter().position(|(word, _)| *word == status)
 }
 
-fn health(call: &HttpCall, local: &Local, own: &OwnService) -> ServiceHealth {
+fn health(call: &HttpCall, local: &LocalState, own: &OwnService) -> ServiceHealth {
     let (id, node) = (&own.service.id, &call.context.identity.name);
     let maintained = |id: &str| id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE);
     let status = match local.checks_of(id).map(|check| check.status).max() {
@@ -472,14 +472,14 @@ async fn authorize(
     check: impl Fn(&LocalAuthorizer<'_>) -> Result<(), PermissionDenied> + Send + Sync + 'static,
 ) -> Result<AuthorizedAgent, HttpError> {
     let context = call.context.clone();
-    let check = move |authorizer: &Authorizer, local: &Local| {
+    let check = move |authorizer: &Authorizer, local: &LocalState| {
         check(&LocalAuthorizer { permissions: authorizer.permissions(), node: &context.identity, local })
     };
     let authorizer = call.demand(&|authorizer| call.context.node.agent.look(|local| check(authorizer, local))).await?;
     let denied = Arc::new(OnceLock::new());
     let noted = denied.clone();
-    let precondition = move |local: &Local| {
-        check(&authorizer, local).map_err(|denied| Refused::Denied(noted.get_or_init(|| denied).to_string()))
+    let precondition = move |local: &LocalState| {
+        check(&authorizer, local).map_err(|denied| RegistrationError::Denied(noted.get_or_init(|| denied).to_string()))
     };
     Ok(AuthorizedAgent { agent: call.context.node.agent.with_precondition(precondition), denied })
 }
@@ -487,12 +487,12 @@ async fn authorize(
 /// The agent, for one change of one client.
 struct AuthorizedAgent {
     agent: Agent,
-    /// The permission that the client lacked at the moment of the change. [`Refused`] has no variant for it.
+    /// The permission that the client lacked at the moment of the change. [`RegistrationError`] has no variant for it.
     denied: Arc<OnceLock<PermissionDenied>>,
 }
 
 impl AuthorizedAgent {
-    fn respond(&self, result: Result<(), Refused>) -> HandlerResult {
+    fn respond(&self, result: Result<(), RegistrationError>) -> HandlerResult {
         self.denied.get().map_or_else(|| done(result), |denied| Err(denied.clone().into()))
     }
 }
@@ -501,7 +501,7 @@ impl AuthorizedAgent {
 async fn look<T>(
     call: &HttpCall,
     id: &str,
-    show: impl Fn(&Local, &OwnService) -> T,
+    show: impl Fn(&LocalState, &OwnService) -> T,
 ) -> Result<(Option<T>, u64), HttpError> {
     let (name, service, changes) = call.context.node.agent.look(|local| {
         let own = local.service(id);
@@ -529,12 +529,12 @@ fn named_or(call: &HttpCall, route: &str, missing: impl FnOnce() -> HttpError) -
     if name.is_empty() { Err(missing()) } else { Ok(name) }
 }
 
-fn done(done: Result<(), Refused>) -> HandlerResult {
+fn done(done: Result<(), RegistrationError>) -> HandlerResult {
     let status = match &done {
         Ok(()) => return Ok(reply::empty(StatusCode::OK, HeaderMap::new())),
-        Err(Refused::Invalid(_)) => StatusCode::BAD_REQUEST,
-        Err(Refused::Missing(_)) => StatusCode::NOT_FOUND,
-        Err(Refused::Denied(_)) => StatusCode::INTERNAL_SERVER_ERROR,
+        Err(RegistrationError::Invalid(_)) => StatusCode::BAD_REQUEST,
+        Err(RegistrationError::Missing(_)) => StatusCode::NOT_FOUND,
+        Err(RegistrationError::Denied(_)) => StatusCode::INTERNAL_SERVER_ERROR,
     };
     Err(HttpError::new(status, done.map_or_else(|refused| refused.text().to_string(), |()| String::new())))
 }

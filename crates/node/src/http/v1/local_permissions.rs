@@ -4,7 +4,7 @@
 use crate::acl::AccessLevel::{self, Read, Write};
 use crate::acl::{self, PROXY};
 use crate::acl::{AclResource, PermissionDenied, Permissions};
-use crate::agent::local::{self, Local};
+use crate::agent::local::{self, LocalState};
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::api::sidecar::SUFFIX;
 use crate::identity::Identity;
@@ -15,7 +15,7 @@ const SERVERS: &str = "consul";
 pub(crate) struct LocalAuthorizer<'a> {
     pub permissions: &'a Permissions,
     pub node: &'a Identity,
-    pub local: &'a Local,
+    pub local: &'a LocalState,
 }
 
 /// Whose permission a client needs to change something of this node.

@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 
 use crate::api::agent::{Member, Protocol};
 use crate::api::{json, operator};
-use crate::context::Backend;
+use crate::context::DataBackend;
 use crate::error::Error;
 use crate::gossip::{self, Gossip, MemberStatus};
 use crate::http::parameters::{FILTER, flag};
@@ -116,8 +116,8 @@ pub async fn own(context: &HttpContext) -> Result<Member, HttpError> {
 /// What knows the members if this node does not gossip. Only a server can do without.
 fn without_gossip(context: &HttpContext) -> Result<&Store, HttpError> {
     match &context.backend {
-        Backend::Server(store) => Ok(store.unchecked()),
-        Backend::Client(_) => Err(HttpError::internal("This agent does not gossip (ports.serf_lan is -1)")),
+        DataBackend::Server(store) => Ok(store.unchecked()),
+        DataBackend::Client(_) => Err(HttpError::internal("This agent does not gossip (ports.serf_lan is -1)")),
     }
 }
 

@@ -8,11 +8,11 @@ use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method};
 
 use super::autopilot::{all_healthy, tolerance};
-use crate::agent::local::Local;
+use crate::agent::local::LocalState;
 use crate::api::json;
 use crate::api::metrics::{self, Labels, Metrics};
 use crate::budget;
-use crate::context::Backend;
+use crate::context::DataBackend;
 use crate::convert::to_api;
 use crate::gossip::{Gossip, MemberStatus};
 use crate::http::parameters::text;
@@ -24,10 +24,10 @@ use crate::meter::LatencyMeter;
 use crate::opaque::Opaque;
 use crate::state::catalog::Status;
 use crate::telemetry::log;
-use crate::telemetry::metrics::Value::{Counter, Gauge};
-use crate::telemetry::metrics::consul::{self, Renamed};
-use crate::telemetry::metrics::statsd::Sink;
-use crate::telemetry::metrics::{Metric, Value, process, server};
+use crate::telemetry::metrics::MetricValue::{Counter, Gauge};
+use crate::telemetry::metrics::consul::{self, ConsulMetric};
+use crate::telemetry::metrics::statsd::StatsdSink;
+use crate::telemetry::metrics::{MetricFamily, MetricValue, process, server};
 
 pub static ROUTES: &[HttpRoute] = &[HttpRoute {
     method: Method::GET,
@@ -73,7 +73,7 @@ pub struct AutopilotMetrics {
 }
 
 /// The metrics with Consul's names. Asks autopilot first, because a collector must not wait.
-async fn renamed(context: &HttpContext) -> Vec<Renamed> {
+async fn renamed(context: &HttpContext) -> Vec<ConsulMetric> {
     if let Some(store) = context.backend.store() {
         let asked = async { if store.figures().raft.leads { store.health().await.ok() } else { None } };
         let conditions = context.world.timeout(limits::METRICS_WAIT, asked).await.flatten();
@@ -86,7 +86,7 @@ async fn renamed(context: &HttpContext) -> Vec<Renamed> {
 }
 
 /// Sends the metrics until the server stops.
-async fn push(context: Opaque<HttpContext>, mut sinks: Vec<Sink>) {
+async fn push(context: Opaque<HttpContext>, mut sinks: Vec<StatsdSink>) {
     while context.world.timeout(limits::STATSD_PERIOD, context.stopped()).await.is_none() {
         let renamed = renamed(&context).await;
         for sink in &mut sinks {
@@ -106,7 +106,7 @@ fn is_prometheus(headers: &HeaderMap) -> bool {
 
 /// Registers the parts of the node that the API knows from its start.
 pub fn register(context: &Opaque<HttpContext>) {
-    let sinks = Sink::all(&context.config.telemetry, &context.world.net.host_name());
+    let sinks = StatsdSink::all(&context.config.telemetry, &context.world.net.host_name());
     if !sinks.is_empty() {
         context.world.spawn(push(context.clone(), sinks));
     }
@@ -120,9 +120,9 @@ pub fn register(context: &Opaque<HttpContext>) {
     }
 }
 
-fn of_data(context: &HttpContext) -> Vec<Metric> {
+fn of_data(context: &HttpContext) -> Vec<MetricFamily> {
     match &context.backend {
-        Backend::Server(store) => {
+        DataBackend::Server(store) => {
             let store = store.unchecked();
             let mut metrics = server::collect(&store.figures());
             metrics.extend(server::activity(store.activity()).into_iter().chain(context.traffic.writes()));
@@ -131,20 +131,20 @@ fn of_data(context: &HttpContext) -> Vec<Metric> {
             metrics.extend(server::fitness(store.raft(), context.relay.as_ref().map_or(0, |relay| relay.requests())));
             let (help, conflicts) =
                 ("Settings and clocks in which the servers differ.", store.setting_conflicts().len());
-            metrics.push(Metric::one("quorate_setting_conflicts", help, Gauge(conflicts as u64)));
+            metrics.push(MetricFamily::one("quorate_setting_conflicts", help, Gauge(conflicts as u64)));
             metrics
         }
-        Backend::Client(carrier) => {
+        DataBackend::Client(carrier) => {
             let help = "Servers that this agent can forward to.";
             let [requests, failures] = carrier.counts().map(Counter);
             let mut metrics = vec![
-                Metric::one("quorate_known_servers", help, Gauge(carrier.servers() as u64)),
-                Metric::one(
+                MetricFamily::one("quorate_known_servers", help, Gauge(carrier.servers() as u64)),
+                MetricFamily::one(
                     "quorate_forwarded_requests_total",
                     "Requests that this agent has sent to servers.",
                     requests,
                 ),
-                Metric::one("quorate_forwarded_failures_total", "Forwarded requests that have failed.", failures),
+                MetricFamily::one("quorate_forwarded_failures_total", "Forwarded requests that have failed.", failures),
             ];
             metrics.extend(context.views.metrics());
             metrics
@@ -152,37 +152,41 @@ fn of_data(context: &HttpContext) -> Vec<Metric> {
     }
 }
 
-fn of_autopilot(context: &HttpContext) -> Vec<Metric> {
+fn of_autopilot(context: &HttpContext) -> Vec<MetricFamily> {
     let Some((healthy, tolerance)) = context.autopilot.health.load().as_deref().copied() else { return Vec::new() };
     let contact = "Time since the leader last heard from each follower, sampled at each scrape.";
     vec![
-        Metric::one("quorate_autopilot_healthy", "1 if all servers are healthy, else 0.", Gauge(healthy.into())),
-        Metric::one(
+        MetricFamily::one("quorate_autopilot_healthy", "1 if all servers are healthy, else 0.", Gauge(healthy.into())),
+        MetricFamily::one(
             "quorate_autopilot_failure_tolerance",
             "Servers that can fail without an outage.",
             Gauge(tolerance as u64),
         ),
-        Metric::one("quorate_raft_follower_contact_seconds", contact, Value::times(&context.autopilot.contacts)),
+        MetricFamily::one(
+            "quorate_raft_follower_contact_seconds",
+            contact,
+            MetricValue::times(&context.autopilot.contacts),
+        ),
     ]
 }
 
-fn of_gossip(context: &HttpContext) -> Vec<Metric> {
+fn of_gossip(context: &HttpContext) -> Vec<MetricFamily> {
     let Some(members) = context.node.gossip.as_ref().map(Gossip::members) else { return Vec::new() };
     let count = |wanted: fn(MemberStatus, bool) -> bool| {
         Gauge(members.iter().filter(|one| wanted(one.life, one.server_port.is_some())).count() as u64)
     };
     vec![
-        Metric::one(
+        MetricFamily::one(
             "quorate_gossip_servers",
             "Servers that are alive.",
             count(|life, server| life == MemberStatus::Alive && server),
         ),
-        Metric::one(
+        MetricFamily::one(
             "quorate_gossip_clients",
             "Client agents that are alive.",
             count(|life, server| life == MemberStatus::Alive && !server),
         ),
-        Metric::one(
+        MetricFamily::one(
             "quorate_gossip_failed",
             "Members that have failed.",
             count(|life, _| life == MemberStatus::Failed),
@@ -190,27 +194,27 @@ fn of_gossip(context: &HttpContext) -> Vec<Metric> {
     ]
 }
 
-fn of_dns(context: &HttpContext) -> Vec<Metric> {
+fn of_dns(context: &HttpContext) -> Vec<MetricFamily> {
     let help = "Latency of DNS queries.";
-    vec![Metric::one("quorate_dns_question_seconds", help, Value::times(&context.node.dns))]
+    vec![MetricFamily::one("quorate_dns_question_seconds", help, MetricValue::times(&context.node.dns))]
 }
 
-fn of_agent(context: &HttpContext) -> Vec<Metric> {
+fn of_agent(context: &HttpContext) -> Vec<MetricFamily> {
     let now = context.world.clock.now();
     let (services, checks, flapping) = context.node.agent.look(|local| {
         let mut checks = BTreeMap::from([(Status::Passing, 0), (Status::Warning, 0), (Status::Critical, 0)]);
         local.checks().for_each(|own| *checks.entry(own.check.status).or_default() += 1);
-        (local.services().count(), checks, local.checks().filter(|own| Local::flaps(own, now)).count())
+        (local.services().count(), checks, local.checks().filter(|own| LocalState::flaps(own, now)).count())
     });
     let by_status = |(status, count)| (Labels::from([("status", to_api::status(status).to_string())]), Gauge(count));
     vec![
-        Metric::one("quorate_agent_services", "Services of this node.", Gauge(services as u64)),
-        Metric {
+        MetricFamily::one("quorate_agent_services", "Services of this node.", Gauge(services as u64)),
+        MetricFamily {
             name: "quorate_agent_checks",
             help: "Checks of this node, by their status.",
             samples: checks.into_iter().map(by_status).collect(),
         },
-        Metric::one(
+        MetricFamily::one(
             "quorate_agent_flapping_checks",
             "Checks of this node whose status has changed at least six times in the last hour.",
             Gauge(flapping as u64),
@@ -218,16 +222,16 @@ fn of_agent(context: &HttpContext) -> Vec<Metric> {
     ]
 }
 
-fn of_budgets(budgets: &budget::ClientBudgets, memory: budget::NodeMemory) -> [Metric; 5] {
+fn of_budgets(budgets: &budget::ClientBudgets, memory: budget::NodeMemory) -> [MetricFamily; 5] {
     let usages = budget::BudgetResource::ALL.map(|resource| (resource, budgets.usage(resource)));
-    let metric = |name, help, value: &dyn Fn(budget::BudgetResource, budget::BudgetUsage) -> Value| {
+    let metric = |name, help, value: &dyn Fn(budget::BudgetResource, budget::BudgetUsage) -> MetricValue| {
         let sample = |(resource, usage): (budget::BudgetResource, _)| {
             (Labels::from([("resource", resource.name().into())]), value(resource, usage))
         };
-        Metric { name, help, samples: usages.map(sample).into() }
+        MetricFamily { name, help, samples: usages.map(sample).into() }
     };
     [
-        Metric::one("quorate_memory_limit_bytes", "The value of limits.memory.", Gauge(memory.bytes())),
+        MetricFamily::one("quorate_memory_limit_bytes", "The value of limits.memory.", Gauge(memory.bytes())),
         metric("quorate_budget_capacity", "Capacity of each resource budget.", &|resource, _| {
             Gauge(budgets.memory().capacity(resource) as u64)
         }),
@@ -239,10 +243,10 @@ fn of_budgets(budgets: &budget::ClientBudgets, memory: budget::NodeMemory) -> [M
     ]
 }
 
-fn of_http(context: &HttpContext) -> Vec<Metric> {
+fn of_http(context: &HttpContext) -> Vec<MetricFamily> {
     let help = "Bytes of large responses that clients have not read yet.";
     let shared = context.shared_body_capacity - context.shared_bodies.available_permits();
-    let mut metrics = vec![Metric::one(
+    let mut metrics = vec![MetricFamily::one(
         "quorate_http_held_bytes",
         help,
         Gauge((context.budgets.usage(budget::BudgetResource::Responses).used + shared) as u64),

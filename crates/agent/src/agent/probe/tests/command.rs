@@ -5,8 +5,8 @@ use std::pin::pin;
 
 use super::*;
 
-fn shell(script: &str) -> Target {
-    Target::Command { words: ["sh", "-c", script].map(str::to_owned).to_vec() }
+fn shell(script: &str) -> ProbeTarget {
+    ProbeTarget::Command { words: ["sh", "-c", script].map(str::to_owned).to_vec() }
 }
 
 /// Processes with this word in their command line. Zombies have none.
@@ -44,7 +44,7 @@ fn the_exit_code_decides_and_both_outputs_are_shown() {
             assert_eq!(see(&world, shell(script)).await, (status, output.to_owned()), "{script}");
         }
         for (words, reason) in [(vec!["/no/such/program".to_owned()], "No such file"), (Vec::new(), "cannot run")] {
-            let (status, output) = see(&world, Target::Command { words }).await;
+            let (status, output) = see(&world, ProbeTarget::Command { words }).await;
             assert!(status == Status::Critical && output.contains(reason), "{output}");
         }
     })
@@ -64,7 +64,7 @@ fn it_gets_no_socket_of_ours() {
 #[test]
 fn long_output_is_cut_and_endless_output_ends_the_command() {
     block_on(async |world| {
-        let short = |script| Probe { output: 8, ..probe(shell(script)) };
+        let short = |script| CheckProbe { output: 8, ..probe(shell(script)) };
         let result = look(&world, &short("head -c 3000000 /dev/zero | tr '\\0' x; echo end")).await;
         let cut = "Captured 8 of 3000004 bytes\n...\nxxxxend\n".to_owned();
         assert_eq!(result, ProbeResult { status: Status::Passing, output: cut });

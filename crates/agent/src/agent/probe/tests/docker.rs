@@ -45,7 +45,7 @@ fn a_service_of_the_operating_system_is_active_or_critical() {
             (Some("exec sleep 600"), Status::Critical, "no answer within 300ms"),
             (None, Status::Critical, "cannot ask systemd: entity not found"),
         ] {
-            let target = Target::OsService { name: "web".into() };
+            let target = ProbeTarget::OsService { name: "web".into() };
             let result = see_shortly(&machine(&world, "", systemctl), target).await;
             assert_eq!(result, (status, format!("OS service web: {output}")));
         }
@@ -116,7 +116,7 @@ fn a_command_runs_in_a_container() {
         let unix = machine(&world, &format!("unix://{}", path.display()), None);
         let tcp = machine(&world, &format!("tcp://{}", serve(&world, daemon).await), None);
         let run =
-            |container: &str, word: &str| Target::Docker { container: container.into(), words: vec![word.into()] };
+            |container: &str, word: &str| ProbeTarget::Docker { container: container.into(), words: vec![word.into()] };
         for world in [unix, tcp] {
             for (word, status) in [("good", Status::Passing), ("warn", Status::Warning), ("fail", Status::Critical)] {
                 assert_eq!(see(&world, run("web-1", word)).await, (status, "out\nerr\n".into()), "{word}");

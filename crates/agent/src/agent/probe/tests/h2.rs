@@ -53,12 +53,12 @@ async fn serve_grpc(world: &World) -> String {
     serve(world, move |stream| grpc(tasks.clone(), stream)).await
 }
 
-fn health(address: &str, service: &str, tls: Option<Tls>) -> Target {
-    Target::Grpc { address: address.into(), service: service.into(), tls }
+fn health(address: &str, service: &str, tls: Option<ProbeTlsOptions>) -> ProbeTarget {
+    ProbeTarget::Grpc { address: address.into(), service: service.into(), tls }
 }
 
-fn ping(address: &str, tls: Option<Tls>) -> Target {
-    Target::H2Ping { address: address.into(), tls }
+fn ping(address: &str, tls: Option<ProbeTlsOptions>) -> ProbeTarget {
+    ProbeTarget::H2Ping { address: address.into(), tls }
 }
 
 #[test]
@@ -136,12 +136,15 @@ fn http2_is_agreed_on_in_tls() {
             }
         })
         .await;
-        for target in [health(&address, "web", Some(Tls::default())), ping(&address, Some(Tls::default()))] {
+        for target in [
+            health(&address, "web", Some(ProbeTlsOptions::default())),
+            ping(&address, Some(ProbeTlsOptions::default())),
+        ] {
             assert_eq!(see(&trusting, target.clone()).await.0, Status::Passing);
             let (status, output) = see(&world, target).await;
             assert!(status == Status::Critical && output.contains("certificate"), "{output}");
         }
-        let careless = Tls { skip_verify: true, ..Tls::default() };
+        let careless = ProbeTlsOptions { skip_verify: true, ..ProbeTlsOptions::default() };
         assert_eq!(see(&world, ping(&address, Some(careless))).await.0, Status::Passing);
     })
     .unwrap();

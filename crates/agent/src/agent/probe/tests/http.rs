@@ -6,9 +6,16 @@ use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use super::*;
 use crate::sync::MutexExt;
 
-fn get(url: &str) -> Target {
+fn get(url: &str) -> ProbeTarget {
     let (url, method) = (url.to_owned(), "GET".to_owned());
-    Target::Http { url, method, headers: Vec::new(), body: String::new(), redirects: true, tls: Tls::default() }
+    ProbeTarget::Http {
+        url,
+        method,
+        headers: Vec::new(),
+        body: String::new(),
+        redirects: true,
+        tls: ProbeTlsOptions::default(),
+    }
 }
 
 /// Reads a whole request.
@@ -81,7 +88,7 @@ fn the_status_decides_and_the_body_is_shown() {
             let url = format!("http://{address}{path}");
             assert_eq!(see(&world, get(&url)).await, (status, format!("HTTP GET {url}: {output}")));
         }
-        let result = look(&world, &Probe { output: 4, ..probe(get(&format!("http://{address}/made"))) }).await;
+        let result = look(&world, &CheckProbe { output: 4, ..probe(get(&format!("http://{address}/made"))) }).await;
         assert!(result.output.ends_with(" Output: heck"), "{}", result.output);
     })
     .unwrap();
@@ -95,13 +102,13 @@ fn a_request_says_what_the_check_says() {
         assert_eq!((status, output), (Status::Passing, format!("HTTP GET http://joe:@{address}: 200 OK Output: ")));
         let headers =
             [("X-A", "1"), ("x-a", "Zürich"), ("Host", "web"), ("user-agent", "me"), ("content-length", "99")];
-        let asked = Target::Http {
+        let asked = ProbeTarget::Http {
             url: format!("http://{address}/?x=%20"),
             method: "PUT".into(),
             headers: headers.map(|(name, value)| (name.into(), value.into())).to_vec(),
             body: "by a check".into(),
             redirects: true,
-            tls: Tls::default(),
+            tls: ProbeTlsOptions::default(),
         };
         see(&world, asked).await;
         let mut requests = heard.lock().unwrap().clone();
@@ -139,13 +146,13 @@ fn redirections_are_followed_unless_they_are_off_or_go_on_and_on() {
             ("/odd", "HTTP/1.1 301 Moved Permanently\r\nLocation: ftp://a/\r\n\r\n"),
         ];
         let (address, heard) = responding(&world, &responses).await;
-        let ask = |path: &str, redirects| Target::Http {
+        let ask = |path: &str, redirects| ProbeTarget::Http {
             url: format!("http://{address}{path}"),
             method: "POST".into(),
             headers: vec![("authorization".into(), "secret".into()), ("x-mine".into(), "1".into())],
             body: "text".into(),
             redirects,
-            tls: Tls::default(),
+            tls: ProbeTlsOptions::default(),
         };
         assert!(see(&world, ask("/a/b", true)).await.1.ends_with("200 OK Output: here"));
         let second = heard.lock().unwrap()[1].clone();
@@ -250,7 +257,7 @@ fn https_is_http_on_tls() {
         let (status, output) = see(&world, get(&url)).await;
         assert!(status == Status::Critical && output.contains("certificate"), "{output}");
         let mut careless = get(&url);
-        if let Target::Http { tls, .. } = &mut careless {
+        if let ProbeTarget::Http { tls, .. } = &mut careless {
             tls.skip_verify = true;
         }
         assert_eq!(see(&world, careless).await.0, Status::Passing);

@@ -24,22 +24,22 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// The time limit of probes that get no response.
 const SHORT: Duration = Duration::from_millis(300);
 
-fn probe(target: Target) -> Probe {
-    Probe { target, interval: Duration::from_secs(1), timeout: TIMEOUT, output: 4096 }
+fn probe(target: ProbeTarget) -> CheckProbe {
+    CheckProbe { target, interval: Duration::from_secs(1), timeout: TIMEOUT, output: 4096 }
 }
 
 /// Runs a probe of an agent without certificates.
-async fn look(world: &World, probe: &Probe) -> ProbeResult {
+async fn look(world: &World, probe: &CheckProbe) -> ProbeResult {
     super::look(world, probe, &Certificates::default()).await
 }
 
-async fn see(world: &World, target: Target) -> (Status, String) {
+async fn see(world: &World, target: ProbeTarget) -> (Status, String) {
     let result = look(world, &probe(target)).await;
     (result.status, result.output)
 }
 
-async fn see_shortly(world: &World, target: Target) -> (Status, String) {
-    let result = look(world, &Probe { timeout: SHORT, ..probe(target) }).await;
+async fn see_shortly(world: &World, target: ProbeTarget) -> (Status, String) {
+    let result = look(world, &CheckProbe { timeout: SHORT, ..probe(target) }).await;
     (result.status, result.output)
 }
 
@@ -69,8 +69,8 @@ async fn nobody(world: &World) -> String {
     world.net.listen("127.0.0.1:0".parse().unwrap()).await.unwrap().local_addr().unwrap().to_string()
 }
 
-fn tcp(address: &str) -> Target {
-    Target::Tcp { address: address.into(), tls: None }
+fn tcp(address: &str) -> ProbeTarget {
+    ProbeTarget::Tcp { address: address.into(), tls: None }
 }
 
 #[test]
@@ -103,9 +103,9 @@ fn tls_is_spoken_where_it_is_asked_for() {
             async { drop(accept.await) }
         })
         .await;
-        let with = |server_name: &str, skip_verify| Target::Tcp {
+        let with = |server_name: &str, skip_verify| ProbeTarget::Tcp {
             address: address.clone(),
-            tls: Some(Tls { server_name: server_name.into(), skip_verify }),
+            tls: Some(ProbeTlsOptions { server_name: server_name.into(), skip_verify }),
         };
         for name in ["", "web.test"] {
             assert_eq!(see(&trusting, with(name, false)).await.0, Status::Passing, "{name}");
@@ -116,7 +116,7 @@ fn tls_is_spoken_where_it_is_asked_for() {
         assert_eq!(see(&world, with("", true)).await.0, Status::Passing);
         // A server that does not speak TLS.
         let silent = serve(&world, silence).await;
-        let silent = Target::Tcp { address: silent, tls: Some(Tls::default()) };
+        let silent = ProbeTarget::Tcp { address: silent, tls: Some(ProbeTlsOptions::default()) };
         let (status, output) = see_shortly(&world, silent).await;
         assert!(status == Status::Critical && output.ends_with("no answer within 300ms"), "{output}");
     })
@@ -126,7 +126,7 @@ fn tls_is_spoken_where_it_is_asked_for() {
 #[test]
 fn a_datagram_that_is_refused_is_critical() {
     block_on(async |world| {
-        let udp = |address: &str| Target::Udp { address: address.into() };
+        let udp = |address: &str| ProbeTarget::Udp { address: address.into() };
         let silent = world.net.bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
         let address = silent.local_addr().unwrap().to_string();
         let success = (Status::Passing, format!("UDP connect {address}: Success"));

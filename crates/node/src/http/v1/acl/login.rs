@@ -25,9 +25,9 @@ use crate::http::v1::kv;
 use crate::http::{HandlerResult, ServerCall, extract};
 use crate::limits;
 use crate::login::attempt::LoginAttempt;
-use crate::login::binding::{self, Bound};
+use crate::login::binding::{self, LoginBindings};
 use crate::login::unbound::unbound_reason;
-use crate::login::{Verified, accepts_any_audience};
+use crate::login::{VerifiedCredential, accepts_any_audience};
 use crate::secret::Secret;
 use crate::state::acl::{AuthMethod, BindingRule, Change, Extension, IdentityChange, Indexed, Link, Token};
 use crate::state::replica::Dataset;
@@ -152,7 +152,7 @@ pub(super) async fn usable_method(call: &ServerCall, name: &str) -> Result<Arc<I
 pub(super) async fn issue_token(
     call: &ServerCall,
     row: &Indexed<AuthMethod>,
-    verified: Verified,
+    verified: VerifiedCredential,
     meta: &BTreeMap<String, String>,
 ) -> Result<Option<Response>, HttpError> {
     let (method, subject) = (&row.value.name, verified.identity.name.clone());
@@ -176,7 +176,7 @@ enum LoginOutcome {
 async fn try_issue_token(
     call: &ServerCall,
     row: &Indexed<AuthMethod>,
-    Verified { claims, identity, .. }: Verified,
+    VerifiedCredential { claims, identity, .. }: VerifiedCredential,
     meta: &BTreeMap<String, String>,
 ) -> Result<LoginOutcome, HttpError> {
     let world = &call.context.world;
@@ -193,7 +193,7 @@ async fn try_issue_token(
         let (method, datacenter) = (method.clone(), datacenter.clone());
         move || {
             let bound = binding::bind(&acl, &method, &claims, &datacenter)?;
-            let unbound = (bound == Bound::default()).then(|| unbound_reason(&acl, &method, &claims));
+            let unbound = (bound == LoginBindings::default()).then(|| unbound_reason(&acl, &method, &claims));
             Ok::<_, String>((bound, unbound))
         }
     };

@@ -6,11 +6,11 @@
 
 use quorate_base::probe;
 
-use super::retry::{Retry, Rule, nobody};
+use super::retry::{RetryPolicy, RetryRule, nobody};
 use crate::error::{Error, Result};
 
 /// What became of one copy of a request.
-pub(super) enum Outcome<T> {
+pub(super) enum AttemptOutcome<T> {
     Done(T),
     /// Nothing was done that matters, and another server may be able to do it.
     Elsewhere(Result<T>),
@@ -27,7 +27,7 @@ pub(super) enum Outcome<T> {
 }
 
 /// What the forwarder does next.
-pub(super) enum Action<T> {
+pub(super) enum RetryAction<T> {
     /// Send a copy to the next server, and wait until a copy ends.
     Send,
     /// Send nothing, and wait until an open copy ends.
@@ -42,16 +42,16 @@ pub(super) enum Action<T> {
 
 /// Which copies may still be sent. It only decreases.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Allowance {
+enum RetryAllowance {
     Nothing,
     ThisPass,
     MorePasses,
 }
 
 /// The state of one request.
-pub(super) struct Repetition<'a, T> {
-    rule: &'a Rule,
-    allowance: Allowance,
+pub(super) struct RetryState<'a, T> {
+    rule: &'a RetryRule,
+    allowance: RetryAllowance,
     /// The refusal to return, if no copy may have been applied.
     refusal: Option<Result<T>>,
     /// The outcome of a copy that may have been applied. Only the success of another copy overrides it, because a
@@ -62,81 +62,87 @@ pub(super) struct Repetition<'a, T> {
     has_spare_pass: bool,
 }
 
-impl<'a, T> Repetition<'a, T> {
-    pub fn new(rule: &'a Rule) -> Self {
+impl<'a, T> RetryState<'a, T> {
+    pub fn new(rule: &'a RetryRule) -> Self {
         let allowance = match rule.retry {
-            Retry::EachServerOnce => Allowance::ThisPass,
-            Retry::UntilLeaderWait => Allowance::MorePasses,
+            RetryPolicy::EachServerOnce => RetryAllowance::ThisPass,
+            RetryPolicy::UntilLeaderWait => RetryAllowance::MorePasses,
         };
-        Repetition { rule, allowance, refusal: None, unknown: None, has_waited: false, has_spare_pass: true }
+        RetryState { rule, allowance, refusal: None, unknown: None, has_waited: false, has_spare_pass: true }
     }
 
     /// `unreachable` says why no server of the request's datacenter can be used.
-    pub fn begin_pass(&mut self, unreachable: Option<Error>) -> Action<T> {
+    pub fn begin_pass(&mut self, unreachable: Option<Error>) -> RetryAction<T> {
         (self.refusal, self.has_waited) = (None, false);
         match unreachable {
-            Some(error) => Action::Return(self.unknown.take().unwrap_or(Err(error))),
-            None => Action::Send,
+            Some(error) => RetryAction::Return(self.unknown.take().unwrap_or(Err(error))),
+            None => RetryAction::Send,
         }
     }
 
-    pub fn end_copy(&mut self, outcome: Outcome<T>, has_waited: bool, is_unreachable: impl Fn() -> bool) -> Action<T> {
-        let (rule, tries_all) = (self.rule, self.rule.retry == Retry::EachServerOnce);
+    pub fn end_copy(
+        &mut self,
+        outcome: AttemptOutcome<T>,
+        has_waited: bool,
+        is_unreachable: impl Fn() -> bool,
+    ) -> RetryAction<T> {
+        let (rule, tries_all) = (self.rule, self.rule.retry == RetryPolicy::EachServerOnce);
         debug_assert!(
             rule.is_repeatable() || self.unknown.is_none(),
             "R3: a write without an id was repeated after it may have been done"
         );
         self.has_waited = has_waited;
         let allowed = match outcome {
-            Outcome::Done(response) => {
+            AttemptOutcome::Done(response) => {
                 probe!(self.unknown.is_some(), "a second copy of a forwarded write succeeds");
-                return Action::Return(Ok(response));
+                return RetryAction::Return(Ok(response));
             }
-            Outcome::Elsewhere(refusal) => self.note(refusal, Allowance::MorePasses),
-            Outcome::Interrupted(error) => {
+            AttemptOutcome::Elsewhere(refusal) => self.note(refusal, RetryAllowance::MorePasses),
+            AttemptOutcome::Interrupted(error) => {
                 probe!(has_waited, "a forwarded blocking query loses its server");
-                self.note(Err(error), Allowance::MorePasses)
+                self.note(Err(error), RetryAllowance::MorePasses)
             }
-            Outcome::Unreachable(refusal) => self.note(refusal, Allowance::ThisPass),
+            AttemptOutcome::Unreachable(refusal) => self.note(refusal, RetryAllowance::ThisPass),
             // No open copy of a read has to be waited for.
-            Outcome::Refused(refusal) if rule.harmless && !tries_all => return Action::Return(refusal),
-            Outcome::Refused(refusal) => {
+            AttemptOutcome::Refused(refusal) if rule.harmless && !tries_all => return RetryAction::Return(refusal),
+            AttemptOutcome::Refused(refusal) => {
                 self.refusal = Some(refusal);
-                if tries_all { Allowance::ThisPass } else { Allowance::Nothing }
+                if tries_all { RetryAllowance::ThisPass } else { RetryAllowance::Nothing }
             }
-            Outcome::Unknown(response) => {
+            AttemptOutcome::Unknown(response) => {
                 probe!("a server does not know the outcome of a forwarded write");
                 self.unknown = Some(response);
-                Allowance::Nothing
+                RetryAllowance::Nothing
             }
-            Outcome::Lost(error) => {
+            AttemptOutcome::Lost(error) => {
                 probe!(rule.has_id, "a forwarded write with a request id loses its response");
                 probe!(!rule.is_repeatable(), "a forwarded write without a request id loses its response");
                 self.unknown = Some(Err(error));
-                if rule.is_repeatable() { Allowance::MorePasses } else { Allowance::Nothing }
+                if rule.is_repeatable() { RetryAllowance::MorePasses } else { RetryAllowance::Nothing }
             }
         };
-        self.allowance = if rule.whole && !is_unreachable() { self.allowance.min(allowed) } else { Allowance::Nothing };
-        if self.allowance == Allowance::Nothing { Action::AwaitOpen } else { Action::Send }
+        self.allowance =
+            if rule.whole && !is_unreachable() { self.allowance.min(allowed) } else { RetryAllowance::Nothing };
+        if self.allowance == RetryAllowance::Nothing { RetryAction::AwaitOpen } else { RetryAction::Send }
     }
 
     /// No copy is open, and no further one is sent in this pass. `is_late` if the time for passes is over.
-    pub fn end_pass(&mut self, is_late: bool) -> Action<T> {
-        if self.allowance == Allowance::MorePasses {
+    pub fn end_pass(&mut self, is_late: bool) -> RetryAction<T> {
+        if self.allowance == RetryAllowance::MorePasses {
             // A rolling restart ends a blocking query at each server in turn, and by then the first one is back.
             if self.has_waited && std::mem::take(&mut self.has_spare_pass) {
-                return Action::BeginPass { after_pause: false };
+                return RetryAction::BeginPass { after_pause: false };
             }
             if !is_late {
-                return Action::BeginPass { after_pause: true };
+                return RetryAction::BeginPass { after_pause: true };
             }
         }
-        Action::GiveUp(self.unknown.take().or(self.refusal.take()).unwrap_or_else(|| Err(nobody())))
+        RetryAction::GiveUp(self.unknown.take().or(self.refusal.take()).unwrap_or_else(|| Err(nobody())))
     }
 
     /// Notes why a server has not done the request, unless an earlier outcome has ended the search.
-    fn note(&mut self, refusal: Result<T>, allowed: Allowance) -> Allowance {
-        if self.allowance > Allowance::Nothing {
+    fn note(&mut self, refusal: Result<T>, allowed: RetryAllowance) -> RetryAllowance {
+        if self.allowance > RetryAllowance::Nothing {
             self.refusal = Some(refusal);
         }
         allowed
@@ -145,7 +151,7 @@ impl<'a, T> Repetition<'a, T> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::suspects::Risk;
+    use super::super::suspects::RequestRisk;
     use super::*;
     use crate::world::Instant;
 
@@ -185,27 +191,27 @@ mod tests {
         read once     | interrupted refused done        | send send return:done";
 
     /// `end` and `late` end a pass. With `!`, the datacenter is unreachable from then on.
-    fn play(repetition: &mut Repetition<'_, String>, event: &str) -> String {
+    fn play(repetition: &mut RetryState<'_, String>, event: &str) -> String {
         let (name, is_down) = (event.trim_end_matches('!'), event.ends_with('!'));
         let error = || Error::Busy(name.into());
         let outcome = match name {
             "end" | "late" => None,
-            "done" => Some(Outcome::Done(name.into())),
-            "elsewhere" => Some(Outcome::Elsewhere(Err(error()))),
-            "unreachable" => Some(Outcome::Unreachable(Err(error()))),
-            "refused" => Some(Outcome::Refused(Err(error()))),
-            "unknown" => Some(Outcome::Unknown(Err(error()))),
-            "lost" => Some(Outcome::Lost(error())),
-            "interrupted" | "waited" => Some(Outcome::Interrupted(error())),
+            "done" => Some(AttemptOutcome::Done(name.into())),
+            "elsewhere" => Some(AttemptOutcome::Elsewhere(Err(error()))),
+            "unreachable" => Some(AttemptOutcome::Unreachable(Err(error()))),
+            "refused" => Some(AttemptOutcome::Refused(Err(error()))),
+            "unknown" => Some(AttemptOutcome::Unknown(Err(error()))),
+            "lost" => Some(AttemptOutcome::Lost(error())),
+            "interrupted" | "waited" => Some(AttemptOutcome::Interrupted(error())),
             _ => panic!("there is no event {name}"),
         };
         let mut action = match outcome {
             Some(outcome) => repetition.end_copy(outcome, name == "waited", || is_down),
             None => repetition.end_pass(name == "late"),
         };
-        if let Action::BeginPass { after_pause } = action {
+        if let RetryAction::BeginPass { after_pause } = action {
             action = repetition.begin_pass(is_down.then(|| Error::Busy("down".into())));
-            if matches!(action, Action::Send) {
+            if matches!(action, RetryAction::Send) {
                 return if after_pause { "pause" } else { "again" }.into();
             }
         }
@@ -215,11 +221,11 @@ mod tests {
             Err(error) => panic!("{error}"),
         };
         match action {
-            Action::Send => "send".into(),
-            Action::AwaitOpen => "await".into(),
-            Action::Return(result) => format!("return:{}", text(result)),
-            Action::GiveUp(result) => format!("fail:{}", text(result)),
-            Action::BeginPass { .. } => panic!("a pass begins twice"),
+            RetryAction::Send => "send".into(),
+            RetryAction::AwaitOpen => "await".into(),
+            RetryAction::Return(result) => format!("return:{}", text(result)),
+            RetryAction::GiveUp(result) => format!("fail:{}", text(result)),
+            RetryAction::BeginPass { .. } => panic!("a pass begins twice"),
         }
     }
 
@@ -227,16 +233,20 @@ mod tests {
     fn a_request_is_repeated_only_if_that_does_no_harm() {
         for row in TABLE.trim().lines() {
             let [request, events, actions] = Vec::from_iter(row.split('|').map(str::trim))[..] else { panic!("{row}") };
-            let rule = Rule {
+            let rule = RetryRule {
                 harmless: request.contains("read"),
                 has_id: request.contains("id"),
                 whole: !request.contains("stream"),
-                risk: Risk::default(),
-                retry: if request.contains("once") { Retry::EachServerOnce } else { Retry::UntilLeaderWait },
+                risk: RequestRisk::default(),
+                retry: if request.contains("once") {
+                    RetryPolicy::EachServerOnce
+                } else {
+                    RetryPolicy::UntilLeaderWait
+                },
                 begun: Instant::default(),
             };
-            let mut repetition = Repetition::new(&rule);
-            assert!(matches!(repetition.begin_pass(None), Action::Send));
+            let mut repetition = RetryState::new(&rule);
+            assert!(matches!(repetition.begin_pass(None), RetryAction::Send));
             let played = Vec::from_iter(events.split(' ').map(|event| play(&mut repetition, event)));
             assert_eq!(played.join(" "), actions, "{row}");
         }

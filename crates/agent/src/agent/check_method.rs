@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::probe::{Probe, Target, Tls};
+use super::probe::{CheckProbe, ProbeTarget, ProbeTlsOptions};
 use crate::api::definition::CheckDefinition;
 use crate::api::duration::GoDuration;
 use crate::config::CheckRules;
@@ -12,7 +12,7 @@ use crate::world::real::shell::shell_command;
 
 /// How a check gets its results.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Work {
+pub enum CheckMethod {
     /// A program reports them (TTL).
     Report {
         /// The longest time between two reports.
@@ -26,7 +26,7 @@ pub enum Work {
         service: Option<String>,
     },
     /// The agent runs a probe.
-    Probe(Probe),
+    Probe(CheckProbe),
     /// Its status never changes: a maintenance check.
     Nothing,
 }
@@ -36,12 +36,12 @@ pub(super) fn output_limit(check: &CheckDefinition, rules: &CheckRules) -> usize
     if check.output_max_size == 0 { rules.output } else { rules.output.min(check.output_max_size as usize) }
 }
 
-impl Work {
+impl CheckMethod {
     /// Reads the definition of a check.
     ///
     /// # Errors
     /// A sentence that says what is wrong with the definition.
-    pub fn of(check: &CheckDefinition, rules: &CheckRules) -> Result<Work, String> {
+    pub fn of(check: &CheckDefinition, rules: &CheckRules) -> Result<CheckMethod, String> {
         let time = |name: &str, time: GoDuration| time.to_std().ok_or_else(|| format!("{name} must not be negative"));
         let (ttl, interval) = (time("TTL", check.ttl)?, time("Interval", check.interval)?);
         let timeout = time("Timeout", check.timeout)?;
@@ -58,19 +58,19 @@ impl Work {
                  DockerContainerID, OSService or AliasService"
                     .into())
             }
-            ([], false, true) if interval.is_zero() => Ok(Work::Report { within: ttl }),
+            ([], false, true) if interval.is_zero() => Ok(CheckMethod::Report { within: ttl }),
             ([], true, false) => {
-                Ok(Work::Follow { node: named(&check.alias_node), service: named(&check.alias_service) })
+                Ok(CheckMethod::Follow { node: named(&check.alias_node), service: named(&check.alias_service) })
             }
             ([_], false, false) if interval.is_zero() => {
                 Err("a check that the agent runs needs an Interval, such as \"10s\"".into())
             }
             ([target], false, false) => {
                 let default = match target {
-                    Target::Command { .. } | Target::Docker { .. } => limits::COMMAND_TIMEOUT,
+                    ProbeTarget::Command { .. } | ProbeTarget::Docker { .. } => limits::COMMAND_TIMEOUT,
                     _ => limits::PROBE_TIMEOUT,
                 };
-                Ok(Work::Probe(Probe {
+                Ok(CheckMethod::Probe(CheckProbe {
                     target: target.clone(),
                     interval: interval.max(limits::PROBE_INTERVAL_MIN),
                     timeout: if timeout.is_zero() { default } else { timeout },
@@ -83,7 +83,7 @@ impl Work {
             }
             (_, true, _) => Err("a check that follows others has nothing to look at by itself".into()),
             (several, _, _) => {
-                let kinds: Vec<&str> = several.iter().map(Target::kind).collect();
+                let kinds: Vec<&str> = several.iter().map(ProbeTarget::kind).collect();
                 Err(format!("a check is of one kind, and this one is of {}: {}", kinds.len(), kinds.join(", ")))
             }
         }
@@ -92,30 +92,33 @@ impl Work {
     /// The kind as the API calls it.
     pub fn kind(&self) -> &'static str {
         match self {
-            Work::Report { .. } => "ttl",
-            Work::Follow { .. } => "alias",
-            Work::Probe(probe) => probe.target.kind(),
-            Work::Nothing => "maintenance",
+            CheckMethod::Report { .. } => "ttl",
+            CheckMethod::Follow { .. } => "alias",
+            CheckMethod::Probe(probe) => probe.target.kind(),
+            CheckMethod::Nothing => "maintenance",
         }
     }
 
     /// Whether this is an alias of checks on the agent's own node, whose name is `own`.
     pub fn follows_on(&self, own: &str) -> bool {
-        matches!(self, Work::Follow { node, .. } if node.as_ref().is_none_or(|node| node.eq_ignore_ascii_case(own)))
+        matches!(self, CheckMethod::Follow { node, .. } if node.as_ref().is_none_or(|node| node.eq_ignore_ascii_case(own)))
     }
 
     /// Whether it runs commands that the user has written.
     pub fn runs_commands(&self) -> bool {
-        matches!(self, Work::Probe(Probe { target: Target::Command { .. } | Target::Docker { .. }, .. }))
+        matches!(
+            self,
+            CheckMethod::Probe(CheckProbe { target: ProbeTarget::Command { .. } | ProbeTarget::Docker { .. }, .. })
+        )
     }
 }
 
 /// All probes that the definition asks for.
-fn targets(check: &CheckDefinition) -> Vec<Target> {
-    let tls = || Tls { server_name: check.tls_server_name.clone(), skip_verify: check.tls_skip_verify };
+fn targets(check: &CheckDefinition) -> Vec<ProbeTarget> {
+    let tls = || ProbeTlsOptions { server_name: check.tls_server_name.clone(), skip_verify: check.tls_skip_verify };
     let words = command_line(check);
-    let named = |text: &str, target: fn(String) -> Target| (!text.is_empty()).then(|| target(text.into()));
-    let http = (!check.http.is_empty()).then(|| Target::Http {
+    let named = |text: &str, target: fn(String) -> ProbeTarget| (!text.is_empty()).then(|| target(text.into()));
+    let http = (!check.http.is_empty()).then(|| ProbeTarget::Http {
         url: check.http.clone(),
         method: if check.method.is_empty() { "GET".into() } else { check.method.clone() },
         headers: check
@@ -127,22 +130,22 @@ fn targets(check: &CheckDefinition) -> Vec<Target> {
         redirects: !check.disable_redirects,
         tls: tls(),
     });
-    let tcp =
-        (!check.tcp.is_empty()).then(|| Target::Tcp { address: check.tcp.clone(), tls: check.tcp_use_tls.then(tls) });
+    let tcp = (!check.tcp.is_empty())
+        .then(|| ProbeTarget::Tcp { address: check.tcp.clone(), tls: check.tcp_use_tls.then(tls) });
     let grpc = (!check.grpc.is_empty()).then(|| {
         let (address, service) = check.grpc.split_once('/').unwrap_or((&check.grpc, ""));
-        Target::Grpc { address: address.into(), service: service.into(), tls: check.grpc_use_tls.then(tls) }
+        ProbeTarget::Grpc { address: address.into(), service: service.into(), tls: check.grpc_use_tls.then(tls) }
     });
-    let h2_ping = (!check.h2_ping.is_empty()).then(|| Target::H2Ping {
+    let h2_ping = (!check.h2_ping.is_empty()).then(|| ProbeTarget::H2Ping {
         address: check.h2_ping.clone(),
         tls: check.h2_ping_use_tls.unwrap_or(true).then(tls),
     });
     let command = match check.docker_container_id.as_str() {
-        "" => (!words.is_empty()).then_some(Target::Command { words }),
-        container => Some(Target::Docker { container: container.into(), words }),
+        "" => (!words.is_empty()).then_some(ProbeTarget::Command { words }),
+        container => Some(ProbeTarget::Docker { container: container.into(), words }),
     };
-    let udp = named(&check.udp, |address| Target::Udp { address });
-    let os_service = named(&check.os_service, |name| Target::OsService { name });
+    let udp = named(&check.udp, |address| ProbeTarget::Udp { address });
+    let os_service = named(&check.os_service, |name| ProbeTarget::OsService { name });
     [http, tcp, udp, grpc, h2_ping, command, os_service].into_iter().flatten().collect()
 }
 

@@ -7,38 +7,38 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use super::queries::{Poll, Queries, Source};
+use super::queries::{PlannedPoll, PollScheduler, PollSource};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::World;
 
 /// The queries that share their polls.
-pub struct Line<S: Source> {
-    queries: Mutex<Queries<S>>,
+pub struct PollGroup<S: PollSource> {
+    queries: Mutex<PollScheduler<S>>,
     /// A query has come, or the last one has gone.
     changed: Notify,
 }
 
 /// Takes a query out of its line when the client disconnects.
-pub struct Registration<S: Source>(Arc<Line<S>>, u64);
+pub struct PollGroupMembership<S: PollSource>(Arc<PollGroup<S>>, u64);
 
-impl<S: Source> Line<S> {
+impl<S: PollSource> PollGroup<S> {
     pub fn new(source: S) -> Arc<Self> {
-        Arc::new(Line { queries: Mutex::new(Queries::new(source)), changed: Notify::new() })
+        Arc::new(PollGroup { queries: Mutex::new(PollScheduler::new(source)), changed: Notify::new() })
     }
 
-    pub fn queries(&self) -> MutexGuard<'_, Queries<S>> {
+    pub fn queries(&self) -> MutexGuard<'_, PollScheduler<S>> {
         self.queries.locked()
     }
 
     /// `None` if the source does not admit the query.
-    pub fn join(self: &Arc<Self>, query: S::Query) -> Option<Registration<S>> {
+    pub fn join(self: &Arc<Self>, query: S::Query) -> Option<PollGroupMembership<S>> {
         let id = self.queries().add(query)?;
         self.changed.notify_one();
-        Some(Registration(self.clone(), id))
+        Some(PollGroupMembership(self.clone(), id))
     }
 
     /// Waits until a poll is due. `None` when the line has been empty for `idle`.
-    pub async fn next_poll(&self, world: &World, idle: Duration) -> Option<Poll<S::Request>> {
+    pub async fn next_poll(&self, world: &World, idle: Duration) -> Option<PlannedPoll<S::Request>> {
         loop {
             let has_queries = {
                 let mut queries = self.queries();
@@ -71,7 +71,7 @@ impl<S: Source> Line<S> {
     }
 }
 
-impl<S: Source> Drop for Registration<S> {
+impl<S: PollSource> Drop for PollGroupMembership<S> {
     fn drop(&mut self) {
         let mut queries = self.0.queries();
         queries.cancel(self.1);

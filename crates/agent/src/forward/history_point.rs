@@ -18,21 +18,22 @@ use crate::state::State;
 use crate::state::timeline::{Point, Verdict};
 use crate::store::Store;
 
-/// In a request, the agent's [`Testimony`]. In a response, that of a server which has confirmed it, or [`REFUSED`].
+/// In a request, the agent's [`ClusterHistoryPoint`]. In a response, that of a server which has confirmed it, or
+/// [`REFUSED`].
 pub(super) const POINT: HeaderName = HeaderName::from_static("x-quorate-point");
 pub(super) const REFUSED: HeaderValue = HeaderValue::from_static("refused");
 
 /// A point in the history of a cluster.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Testimony {
+pub(super) struct ClusterHistoryPoint {
     pub cluster: Uuid,
     pub point: Point,
 }
 
-stored!(Testimony, "testimony", version 1);
+stored!(ClusterHistoryPoint, "testimony", version 1);
 
-impl Testimony {
-    pub fn of(header: &HeaderValue) -> Option<Testimony> {
+impl ClusterHistoryPoint {
+    pub fn of(header: &HeaderValue) -> Option<ClusterHistoryPoint> {
         codec::decode(&BASE64_STANDARD.decode(header).ok()?).ok()
     }
 
@@ -49,7 +50,8 @@ pub async fn judged<F: Future<Output = Response<Body>>>(
     handler: impl FnOnce(Request<Body>) -> F,
 ) -> Response<Body> {
     // The point of another cluster says nothing here: the rules for forks have let that host change its cluster.
-    let testimony = request.headers_mut().remove(POINT).as_ref().and_then(Testimony::of).zip(store.cluster_id());
+    let testimony =
+        request.headers_mut().remove(POINT).as_ref().and_then(ClusterHistoryPoint::of).zip(store.cluster_id());
     let point = testimony.map(|(it, own)| if it.cluster == own { it.point } else { Point::default() });
     let mut is_confirmed = point.is_some_and(|point| store.confirms(point));
 
@@ -66,7 +68,7 @@ pub async fn judged<F: Future<Output = Response<Body>>>(
 
     let mut response = handler(request).await;
     if let Some(((_, cluster), point)) = testimony.filter(|_| is_confirmed).zip(store.read_local(State::point)) {
-        response.headers_mut().insert(POINT, Testimony { cluster, point }.header());
+        response.headers_mut().insert(POINT, ClusterHistoryPoint { cluster, point }.header());
     }
     response
 }
