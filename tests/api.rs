@@ -16,7 +16,7 @@ use std::time::Duration;
 use goldenscript::Command;
 use quorate::config::Config;
 use quorate::world::real;
-use quorate_model::script::{HttpRunner, Request, Response, Result, Target};
+use quorate_model::script::{HttpRunner, Request, Response, Result, ScriptTarget};
 use tokio::sync::oneshot;
 
 use crate::openapi::Document;
@@ -91,7 +91,7 @@ struct Node {
     exercised: BTreeSet<&'static str>,
 }
 
-impl Target for Node {
+impl ScriptTarget for Node {
     fn send(&self, request: &[u8]) -> io::Result<Box<dyn Read>> {
         let mut stream = TcpStream::connect(self.addr)?;
         stream.set_read_timeout(Some(GUARD))?;

@@ -22,7 +22,7 @@ use quorate_testkit::rng::Rng;
 use quorate_testkit::time::Yielding;
 use tempfile::TempDir;
 
-use faulty_checkpoint::{Checkpoint, Platter, SimCheckpoint};
+use faulty_checkpoint::{Checkpoint, CheckpointStorage, SimCheckpoint};
 
 // --- The contract ----------------------------------------------------------------------------------------------------
 
@@ -154,7 +154,7 @@ proptest! {
 
     #[test]
     fn the_faulty_store_keeps_the_contract(seed in any::<u64>(), ops in ops()) {
-        let disk = Arc::new(Platter::new(Rng::new(seed), drop));
+        let disk = Arc::new(CheckpointStorage::new(Rng::new(seed), drop));
         run(async |_| keeps_the_contract(FaultySubject { store: disk.open(Arc::new(Yielding)), disk }, ops).await);
     }
 
@@ -165,7 +165,7 @@ proptest! {
 }
 
 struct FaultySubject {
-    disk: Arc<Platter>,
+    disk: Arc<CheckpointStorage>,
     store: SimCheckpoint,
 }
 

@@ -7,7 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use quorate_sim::world::clock::Drift;
+use quorate_sim::world::clock::ClockDrift;
 
 /// The clocks of one node.
 pub struct Clocks {
@@ -39,7 +39,7 @@ impl Clocks {
 
     /// Makes the clocks as wrong as those of the simulated machine.
     #[expect(clippy::disallowed_methods, reason = "a real process reads this file")]
-    pub fn follow(&mut self, drift: &Drift) -> io::Result<()> {
+    pub fn follow(&mut self, drift: &ClockDrift) -> io::Result<()> {
         let setting = match self.jumps {
             true => format!("{:+}", drift.wall() / 1000),
             false => format!("+0 x{}", drift.rate() as f64 / 1e6),

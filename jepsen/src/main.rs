@@ -24,15 +24,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate::world::{Abort, BoxTask, Sleep};
-use quorate_sim::nemesis::Kind;
-use quorate_sim::run::cluster::Hosts;
+use quorate_sim::nemesis::FaultKind;
+use quorate_sim::run::cluster::HostControl;
 use quorate_sim::run::engine::Engine;
-use quorate_sim::run::stage::Stage;
+use quorate_sim::run::stage::RunStage;
 use quorate_sim::scene::scenario::{JEPSEN, Scenario};
-use quorate_sim::scene::{Options, Scene, lasting};
+use quorate_sim::scene::{Scene, SceneOptions, lasting};
 use quorate_sim::trace;
 use quorate_sim::world::primitives::{Primitives, Time};
-use quorate_sim::world::wires::Wires;
+use quorate_sim::world::wires::SimConnections;
 use rustix::mount::{MountFlags, mount};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -45,11 +45,20 @@ const SPAN: Duration = Duration::from_secs(60);
 
 /// Faults that this engine cannot make: it cannot reach the tasks, memory and checkpoint of a real process, and
 /// the kernel keeps its connections.
-const IMPOSSIBLE: &[Kind] =
-    &[Kind::Call, Kind::Point, Kind::Slow, Kind::Late, Kind::Memory, Kind::Checkpoint, Kind::Reset, Kind::Trap];
+const IMPOSSIBLE: &[FaultKind] = &[
+    FaultKind::Call,
+    FaultKind::Point,
+    FaultKind::Slow,
+    FaultKind::Late,
+    FaultKind::Memory,
+    FaultKind::Checkpoint,
+    FaultKind::Reset,
+    FaultKind::Trap,
+];
 
 /// Faults after which a checkpoint may fail.
-const BAD_DISKS: &[Kind] = &[Kind::Eio, Kind::Fsync, Kind::Full, Kind::Rot, Kind::Misdirect];
+const BAD_DISKS: &[FaultKind] =
+    &[FaultKind::Eio, FaultKind::Fsync, FaultKind::Full, FaultKind::Rot, FaultKind::Misdirect];
 
 fn main() -> ExitCode {
     if let Err(error) = prepare() {
@@ -104,7 +113,7 @@ impl Engine for Real {
     // More would compete for this machine's time.
     const JOBS: usize = 1;
 
-    fn adapt(options: &mut Options) {
+    fn adapt(options: &mut SceneOptions) {
         options.scenario = options.scenario.or_else(|| Scenario::find(JEPSEN).ok());
         options.span.get_or_insert(SPAN);
         // If the scenario has none of them, the command that repeats the run is shorter without a list.
@@ -122,7 +131,7 @@ impl Engine for Real {
         BEGAN.set(Some(Instant::now()));
     }
 
-    fn run(scene: Scene) -> Result<Stage, String> {
+    fn run(scene: Scene) -> Result<RunStage, String> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let run = runtime.and_then(|runtime| runtime.block_on(direct(scene)));
         run.map_err(|error| error.to_string())
@@ -134,16 +143,16 @@ impl Engine for Real {
 }
 
 /// Starts the nodes and the clients, and goes on until the run is over.
-async fn direct(scene: Scene) -> io::Result<Stage> {
+async fn direct(scene: Scene) -> io::Result<RunStage> {
     let (names, nodes, tick) = (scene.hosts(), scene.nodes(), scene.tick);
     let ips: Vec<IpAddr> = (1..=names.len() as u8).map(|number| [10, 0, 0, number].into()).collect();
-    let mut stage = Stage::set(scene, &ips);
+    let mut stage = RunStage::set(scene, &ips);
     let wires = stage.cluster.wires();
     let time: Arc<dyn Time> = Arc::new(RealTime(BEGAN.get().unwrap_or_else(|| unreachable!("`enter` comes first"))));
     let network = Network::new(&ips[nodes..], wires.clone(), time.clone())?;
     let mut machines = Machines { processes: Vec::new(), network, wires: wires.clone() };
     for node in &stage.nodes {
-        let mut process = Process::new(node.clone(), stage.scene.draw.every.contains_key(&Kind::Clock))?;
+        let mut process = Process::new(node.clone(), stage.scene.draw.every.contains_key(&FaultKind::Clock))?;
         process.start(&machines.network)?;
         machines.processes.push(process);
     }
@@ -200,7 +209,7 @@ impl Time for RealTime {
 struct Machines {
     processes: Vec<Process>,
     network: Network,
-    wires: Arc<Wires>,
+    wires: Arc<SimConnections>,
 }
 
 impl Drop for Machines {
@@ -216,7 +225,7 @@ fn on(host: IpAddr, processes: &mut [Process]) -> &mut Process {
     found.unwrap_or_else(|| unreachable!("{host} is no node"))
 }
 
-impl Hosts for Machines {
+impl HostControl for Machines {
     fn crash(&mut self, host: IpAddr) {
         on(host, &mut self.processes).kill();
     }

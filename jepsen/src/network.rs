@@ -17,7 +17,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use quorate_sim::world::primitives::Time;
-use quorate_sim::world::wires::Wires;
+use quorate_sim::world::wires::SimConnections;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 /// The length of the longest packet.
@@ -49,7 +49,7 @@ struct Port {
 impl Network {
     /// A network that only the clients are on.
     #[expect(clippy::disallowed_methods, reason = "packets must not wait for the tasks of the clients")]
-    pub fn new(sites: &[IpAddr], wires: Arc<Wires>, time: Arc<dyn Time>) -> io::Result<Self> {
+    pub fn new(sites: &[IpAddr], wires: Arc<SimConnections>, time: Arc<dyn Time>) -> io::Result<Self> {
         let port = Port { name: SITES.into(), device: device(SITES)?, hosts: sites.to_vec() };
         for address in sites {
             ip(&format!("addr add {address}/24 dev {SITES}"))?;
@@ -133,7 +133,7 @@ struct Packet {
 
 struct Carrier {
     ports: Ports,
-    wires: Arc<Wires>,
+    wires: Arc<SimConnections>,
     time: Arc<dyn Time>,
     /// Packets by the time of their arrival, and then in the order in which they were sent.
     under_way: BTreeMap<(Duration, u64), Packet>,

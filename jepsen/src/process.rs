@@ -14,7 +14,7 @@ use std::sync::Arc;
 use fuser::BackgroundSession;
 use quorate::error::Error;
 use quorate_sim::event;
-use quorate_sim::node::{Exit, Node};
+use quorate_sim::node::{ProcessExit, SimNode};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
@@ -30,7 +30,7 @@ const RUNNING: &str = "==> quorate agent running!";
 /// A node, and its process while there is one.
 pub struct Process {
     /// The node, as the run knows it.
-    pub node: Arc<Node>,
+    pub node: Arc<SimNode>,
     clocks: Clocks,
     /// The directory of its configuration and its logs.
     files: PathBuf,
@@ -45,7 +45,7 @@ pub struct Process {
 
 impl Process {
     /// Mounts the node's disk. No process runs yet.
-    pub fn new(node: Arc<Node>, clock_jumps: bool) -> io::Result<Self> {
+    pub fn new(node: Arc<SimNode>, clock_jumps: bool) -> io::Result<Self> {
         let name = &node.machine.name;
         let files = std::env::current_exe()?.with_file_name("jepsen").join(name);
         if files.exists() {
@@ -160,15 +160,17 @@ impl Process {
     }
 
     /// How it ended. Only a process that fails writes errors.
-    fn exit(&self, status: ExitStatus) -> io::Result<Exit> {
+    fn exit(&self, status: ExitStatus) -> io::Result<ProcessExit> {
         let errors = self.output("errors")?;
         Ok(match (errors.trim(), status.signal()) {
-            ("", None) if status.success() => Exit::Left,
-            ("", None) => Exit::Stopped,
+            ("", None) if status.success() => ProcessExit::Left,
+            ("", None) => ProcessExit::Stopped,
             // The run has told it to stop, and it did not listen for signals yet.
-            ("", Some(signal)) if [Signal::TERM, Signal::INT].map(Signal::as_raw).contains(&signal) => Exit::Stopped,
-            ("", Some(_)) => Exit::Failed(Error::Operator(status.to_string())),
-            (errors, _) => Exit::Failed(Error::Operator(errors.into())),
+            ("", Some(signal)) if [Signal::TERM, Signal::INT].map(Signal::as_raw).contains(&signal) => {
+                ProcessExit::Stopped
+            }
+            ("", Some(_)) => ProcessExit::Failed(Error::Operator(status.to_string())),
+            (errors, _) => ProcessExit::Failed(Error::Operator(errors.into())),
         })
     }
 }

@@ -8,20 +8,20 @@ use std::task::{Context, Poll, ready};
 use async_trait::async_trait;
 use quorate::world::{BoxListener, BoxStream, Interface, Network, Socket};
 use quorate_sim::world::primitives::Time;
-use quorate_sim::world::wires::Wires;
+use quorate_sim::world::wires::SimConnections;
 use tokio::io::ReadBuf;
 use tokio::net::{TcpSocket, UdpSocket};
 
 /// The network as one site sees it.
 pub struct Sockets {
     ip: IpAddr,
-    wires: Arc<Wires>,
+    wires: Arc<SimConnections>,
     time: Arc<dyn Time>,
 }
 
 impl Sockets {
     /// The sockets of the site at this address.
-    pub fn new(ip: IpAddr, wires: Arc<Wires>, time: Arc<dyn Time>) -> Self {
+    pub fn new(ip: IpAddr, wires: Arc<SimConnections>, time: Arc<dyn Time>) -> Self {
         Sockets { ip, wires, time }
     }
 }

@@ -1,7 +1,7 @@
 //! One node: the real `quorate::node`, configured as an operator would, on a simulated machine. It is a server, or the client agent
 //! of a host without one.
 //!
-//! A [`Node`] is what its process and the run share; [`process`] is the process.
+//! A [`SimNode`] is what its process and the run share; [`process`] is the process.
 
 mod setup;
 
@@ -28,7 +28,7 @@ use crate::event;
 use crate::world::primitives::{Primitives, Time};
 use crate::world::{Image, Machine, hold};
 
-pub use self::setup::{Autopilot, Edit, KEY, MANAGEMENT, Setup, Timeouts, WAN_TIMING, apply_edits};
+pub use self::setup::{Autopilot, ConfigEdit, KEY, MANAGEMENT, NodeSetup, Timeouts, WAN_TIMING, apply_edits};
 
 /// Where nodes keep everything.
 pub const DATA: &str = "/data";
@@ -51,15 +51,15 @@ const GOSSIP: u16 = 8400;
 pub const RESPAWN: Duration = Duration::from_millis(1000);
 
 /// One node: its machine, and what its process and the run tell each other.
-pub struct Node {
+pub struct SimNode {
     /// Its machine.
     pub machine: Arc<Machine>,
     /// Its address.
     pub ip: IpAddr,
     /// How all nodes are set up.
-    pub setup: Setup,
+    pub setup: NodeSetup,
     /// All servers write the entries that they apply into the same one.
-    pub history: Arc<quorate_model::History>,
+    pub history: Arc<quorate_model::ModelHistory>,
     node_index: usize,
     /// Where all nodes are, as the operator would write it into their configuration.
     locations: Arc<Mutex<Vec<Location>>>,
@@ -76,31 +76,31 @@ pub struct Node {
     started: AtomicBool,
     /// The node id of its last process.
     id: Mutex<Option<Uuid>>,
-    exit: Mutex<Option<Exit>>,
-    preparation: Mutex<Option<Preparation>>,
+    exit: Mutex<Option<ProcessExit>>,
+    preparation: Mutex<Option<DataDirPreparation>>,
     /// Whether it has got a `peers.json`, and has not set its data aside yet.
     recovers: AtomicBool,
     /// What the operator has changed in its configuration.
-    edits: Mutex<Vec<Edit>>,
+    edits: Mutex<Vec<ConfigEdit>>,
 }
 
 /// What the operator does in the data directory, before the next process starts.
 #[derive(Debug, Clone)]
-pub enum Preparation {
+pub enum DataDirPreparation {
     /// Writes a file, whose path is below [`DATA`].
     Write(&'static str, Vec<u8>),
     /// Runs `quorate operator unfollow`.
     Unfollow,
 }
 
-impl Preparation {
+impl DataDirPreparation {
     async fn carry_out(self, world: &World) -> Result<()> {
         match self {
-            Preparation::Write(path, bytes) => {
+            DataDirPreparation::Write(path, bytes) => {
                 let written = small::replace(world, &Path::new(DATA).join(path), |_| bytes).await;
                 written.map_err(|error| Error::io(format!("cannot write {path}"), &error))
             }
-            Preparation::Unfollow => quorate::fork::former::unfollow(world, Path::new(DATA)).await.map(drop),
+            DataDirPreparation::Unfollow => quorate::fork::former::unfollow(world, Path::new(DATA)).await.map(drop),
         }
     }
 }
@@ -120,7 +120,7 @@ impl Location {
 
 /// How a process ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Exit {
+pub enum ProcessExit {
     /// As it was told to.
     Stopped,
     /// It has left, because a client asked for it: nobody starts it again by itself.
@@ -129,20 +129,20 @@ pub enum Exit {
     Failed(Error),
 }
 
-impl fmt::Display for Exit {
+impl fmt::Display for ProcessExit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Exit::Stopped => f.write_str("as it was told to"),
-            Exit::Left => f.write_str("when it had left"),
-            Exit::Failed(error) => error.fmt(f),
+            ProcessExit::Stopped => f.write_str("as it was told to"),
+            ProcessExit::Left => f.write_str("when it had left"),
+            ProcessExit::Failed(error) => error.fmt(f),
         }
     }
 }
 
-impl Exit {
+impl ProcessExit {
     /// Whether it says that what is on the disk is not what was written, and what to do about it.
     pub fn refuses_data(&self) -> bool {
-        matches!(self, Exit::Failed(error) if error.to_string().contains("cannot be trusted"))
+        matches!(self, ProcessExit::Failed(error) if error.to_string().contains("cannot be trusted"))
     }
 }
 
@@ -150,14 +150,14 @@ fn prepare_disk(machine: &Machine) {
     [DATA, BACKUPS].into_iter().for_each(|directory| machine.disk.prepare(Path::new(directory)));
 }
 
-impl Node {
+impl SimNode {
     /// Nodes with empty data directories. Servers that do not bootstrap the cluster do not run yet.
-    pub fn all(machines: &[Arc<Machine>], ips: &[IpAddr], setup: &Setup) -> Vec<Arc<Self>> {
+    pub fn all(machines: &[Arc<Machine>], ips: &[IpAddr], setup: &NodeSetup) -> Vec<Arc<Self>> {
         let locations = Arc::new(Mutex::new(ips.iter().map(|ip| Location { ip: *ip, moves: 0 }).collect()));
-        let history = Arc::new(quorate_model::History::new(crate::trace::now));
+        let history = Arc::new(quorate_model::ModelHistory::new(crate::trace::now));
         let nodes = machines.iter().zip(ips).enumerate().map(|(node_index, (machine, ip))| {
             prepare_disk(machine);
-            Arc::new(Node {
+            Arc::new(SimNode {
                 machine: machine.clone(),
                 ip: *ip,
                 node_index,
@@ -185,9 +185,9 @@ impl Node {
     }
 
     /// A server that is none of the cluster's nodes, and does not run yet. The operator completes its configuration.
-    pub fn outsider(machine: Arc<Machine>, ip: IpAddr, setup: &Setup) -> Arc<Self> {
-        let setup = Setup { initial_servers: 0, servers: 1, old_servers: 0, read_replica: false, ..setup.clone() };
-        Node::all(&[machine], &[ip], &setup).remove(0)
+    pub fn outsider(machine: Arc<Machine>, ip: IpAddr, setup: &NodeSetup) -> Arc<Self> {
+        let setup = NodeSetup { initial_servers: 0, servers: 1, old_servers: 0, read_replica: false, ..setup.clone() };
+        SimNode::all(&[machine], &[ip], &setup).remove(0)
     }
 
     /// Whether it is a server.
@@ -212,12 +212,12 @@ impl Node {
 
     /// Its next process recovers the cluster with this `peers.json`.
     pub fn recover_with(&self, peers: String) {
-        self.prepare(Preparation::Write("raft/peers.json", peers.into()));
+        self.prepare(DataDirPreparation::Write("raft/peers.json", peers.into()));
         self.recovers.store(true, Ordering::Relaxed);
     }
 
-    /// See [`Preparation`].
-    pub fn prepare(&self, preparation: Preparation) {
+    /// See [`DataDirPreparation`].
+    pub fn prepare(&self, preparation: DataDirPreparation) {
         *hold(&self.preparation) = Some(preparation);
     }
 
@@ -238,7 +238,7 @@ impl Node {
     }
 
     /// Changes the configuration of its next processes.
-    pub fn edit(&self, edits: &[Edit]) {
+    pub fn edit(&self, edits: &[ConfigEdit]) {
         hold(&self.edits).extend_from_slice(edits);
     }
 
@@ -282,7 +282,7 @@ impl Node {
         self.revoked.load(Ordering::Relaxed)
     }
 
-    /// See [`Node::is_revoked`].
+    /// See [`SimNode::is_revoked`].
     pub fn set_revoked(&self, revoked: bool) {
         self.revoked.store(revoked, Ordering::Relaxed);
     }
@@ -292,7 +292,7 @@ impl Node {
         self.old.load(Ordering::Relaxed)
     }
 
-    /// See [`Node::is_old`].
+    /// See [`SimNode::is_old`].
     pub fn set_old(&self, old: bool) {
         self.old.store(old, Ordering::Relaxed);
     }
@@ -314,7 +314,7 @@ impl Node {
     }
 
     /// How its process ended, once after it did.
-    pub fn take_exit(&self) -> Option<Exit> {
+    pub fn take_exit(&self) -> Option<ProcessExit> {
         hold(&self.exit).take()
     }
 
@@ -348,7 +348,7 @@ impl Node {
     }
 
     /// Its process has ended.
-    pub fn ended(&self, exit: Exit) {
+    pub fn ended(&self, exit: ProcessExit) {
         hold(&self.exit).get_or_insert(exit);
     }
 }
@@ -357,7 +357,7 @@ impl Node {
 /// to end it as an operating system would: at once, with all its tasks and sockets.
 ///
 /// The future is boxed here, because otherwise each engine would compile it again, with all that it awaits.
-pub fn process(node: Arc<Node>, engine: Primitives) -> Pin<Box<dyn Future<Output = ()>>> {
+pub fn process(node: Arc<SimNode>, engine: Primitives) -> Pin<Box<dyn Future<Output = ()>>> {
     Box::pin(async move {
         if !node.enlisted() {
             return std::future::pending().await;
@@ -366,14 +366,14 @@ pub fn process(node: Arc<Node>, engine: Primitives) -> Pin<Box<dyn Future<Output
         let world = machine.boot(engine.clone());
         event!("start", "{}", machine.name);
         let life = world.clone().enter(life(node.clone(), world, engine.time.clone()));
-        let exit = machine.gate.guard(engine.time, life).await.unwrap_or_else(Exit::Failed);
+        let exit = machine.gate.guard(engine.time, life).await.unwrap_or_else(ProcessExit::Failed);
         node.ended(exit);
         std::future::pending().await
     })
 }
 
 /// What the command line does with a node that runs.
-async fn life(own: Arc<Node>, world: World, time: Arc<dyn Time>) -> Result<Exit> {
+async fn life(own: Arc<SimNode>, world: World, time: Arc<dyn Time>) -> Result<ProcessExit> {
     let mut config = Config::load(&world, &own.flags()).await?;
     if own.is_old() {
         config.supported_version = OLDEST_RUNNING_FORMAT;
@@ -398,7 +398,7 @@ async fn life(own: Arc<Node>, world: World, time: Arc<dyn Time>) -> Result<Exit>
                 // A node that does not stop is ended.
                 let leaves = own.leaves.load(Ordering::Relaxed);
                 world.timeout(limits::LEAVE_WAIT, end(node, leaves)).await;
-                return Ok(Exit::Stopped);
+                return Ok(ProcessExit::Stopped);
             }
             event = node.next() => match event {
                 Event::Failed(error) => return Err(error),
@@ -408,7 +408,7 @@ async fn life(own: Arc<Node>, world: World, time: Arc<dyn Time>) -> Result<Exit>
                     let _ = responder.send(left);
                     if done {
                         node.shutdown().await;
-                        return Ok(Exit::Left);
+                        return Ok(ProcessExit::Left);
                     }
                 }
                 Event::Asked(_) => {}
@@ -418,7 +418,7 @@ async fn life(own: Arc<Node>, world: World, time: Arc<dyn Time>) -> Result<Exit>
 }
 
 /// The simulated checkpoint is no directory, so it does not move by itself when a recovery sets the old data aside.
-async fn open_checkpoint(own: Arc<Node>, world: World, time: Arc<dyn Time>) -> Result<Arc<dyn CheckpointStore>> {
+async fn open_checkpoint(own: Arc<SimNode>, world: World, time: Arc<dyn Time>) -> Result<Arc<dyn CheckpointStore>> {
     if own.recovers.load(Ordering::Relaxed) {
         let names = world.disk.list(&Path::new(DATA).join("raft")).await.unwrap_or_default();
         if names.iter().any(|name| name.starts_with("replaced-")) {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use quorate::world::FaultPoint;
 use quorate_base::probe::CoverageProbe;
-use quorate_model::obligations::{self, Counts, Item, Kind, Origin};
+use quorate_model::obligations::{self, Counts, Obligation, ObligationKind, Origin};
 
 // The probes that the simulator asks for by name.
 pub const SNAPSHOT: &str = "a server catches up by a snapshot";
@@ -19,14 +19,14 @@ pub const SLOW_CATCH_UP: &str = "a snapshot and the log after it pass a slow lin
 
 /// The counts of one run, or of many.
 #[derive(Debug, Clone, Default)]
-pub struct Reached {
+pub struct ProbeCounts {
     probes: BTreeMap<&'static str, u64>,
     fired: BTreeMap<FaultPoint, u64>,
     judged: Counts,
 }
 
 thread_local! {
-    static REACHED: RefCell<Reached> = RefCell::default();
+    static REACHED: RefCell<ProbeCounts> = RefCell::default();
 }
 
 /// Counts a pass of a probe, and returns how many this run has had.
@@ -45,13 +45,13 @@ pub fn fired(point: FaultPoint) {
 }
 
 /// The counts of this thread's run.
-pub fn take() -> Reached {
-    Reached { judged: obligations::take(), ..REACHED.take() }
+pub fn take() -> ProbeCounts {
+    ProbeCounts { judged: obligations::take(), ..REACHED.take() }
 }
 
-impl Reached {
+impl ProbeCounts {
     /// Adds the counts of another run.
-    pub fn add(&mut self, other: &Reached) {
+    pub fn add(&mut self, other: &ProbeCounts) {
         other.probes.iter().for_each(|(probe, count)| *self.probes.entry(probe).or_default() += count);
         other.fired.iter().for_each(|(point, count)| *self.fired.entry(*point).or_default() += count);
         other.judged.iter().for_each(|(item, count)| *self.judged.entry(item.clone()).or_default() += count);
@@ -73,7 +73,7 @@ impl Reached {
     }
 
     /// Adds the counts of the script that a seed plays after its run.
-    pub fn add_script(&mut self, script: &Reached) {
+    pub fn add_script(&mut self, script: &ProbeCounts) {
         for ((item, _), count) in script.counts() {
             *self.judged.entry((item, Origin::Fixed)).or_default() += count;
         }
@@ -81,8 +81,9 @@ impl Reached {
 
     /// The counts of all obligations.
     pub fn counts(&self) -> Counts {
-        let probes = self.probes().map(|(name, count)| (Item::new(Kind::Probe, name), count));
-        let points = self.fault_points().map(|(name, count)| (Item::new(Kind::FaultPoint, name), count));
+        let probes = self.probes().map(|(name, count)| (Obligation::new(ObligationKind::Probe, name), count));
+        let points =
+            self.fault_points().map(|(name, count)| (Obligation::new(ObligationKind::FaultPoint, name), count));
         let passed = probes.chain(points).filter(|(_, count)| *count > 0);
         self.judged.clone().into_iter().chain(passed.map(|(item, count)| ((item, Origin::Random), count))).collect()
     }

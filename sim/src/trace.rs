@@ -16,12 +16,12 @@ use tracing::level_filters::LevelFilter;
 use tracing::{Event, Level, Metadata, Subscriber, span};
 
 /// Where lines go.
-pub type Sink = Box<dyn std::io::Write>;
+pub type TraceSink = Box<dyn std::io::Write>;
 
 struct Trace {
     hash: u64,
     events: u64,
-    sink: Option<Sink>,
+    sink: Option<TraceSink>,
     now: fn() -> Duration,
 }
 
@@ -47,7 +47,7 @@ pub fn install(detailed: bool) {
 }
 
 /// Begins this thread's trace. `now` is virtual time.
-pub fn start(sink: Option<Sink>, now: fn() -> Duration) {
+pub fn start(sink: Option<TraceSink>, now: fn() -> Duration) {
     STEP.set(Duration::ZERO);
     TRACE.set(Some(Trace { hash: 0xcbf2_9ce4_8422_2325, events: 0, sink, now }));
 }

@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use crate::patch::Sources;
+use crate::patch::SourceTree;
 use crate::workspace::{self, Workspace};
 
 /// Directories and files that make a build. The simulator includes a page of the manual.
@@ -16,7 +16,7 @@ const PARTS: [&str; 10] =
 ///
 /// # Errors
 /// If a file cannot be read or written.
-pub fn make(name: &str, sources: &Sources, flags: &[(&str, &str)]) -> io::Result<Workspace> {
+pub fn make(name: &str, sources: &SourceTree, flags: &[(&str, &str)]) -> io::Result<Workspace> {
     let home = workspace::target()?.join(name);
     let (tree, wrapper) = (home.join("tree"), home.join("rustc"));
     fs::create_dir_all(&tree)?;
@@ -32,7 +32,7 @@ pub fn make(name: &str, sources: &Sources, flags: &[(&str, &str)]) -> io::Result
     Workspace::copy(tree, home.join("target"), wrapper)
 }
 
-fn sync(sources: &Sources, from: &Path, to: &Path) -> io::Result<()> {
+fn sync(sources: &SourceTree, from: &Path, to: &Path) -> io::Result<()> {
     if from.is_dir() {
         fs::create_dir_all(to)?;
         let mut names = Vec::new();

@@ -15,8 +15,8 @@ use std::process::{Command, Stdio};
 
 use crate::copy;
 use crate::engines::{self, ENGINES};
-use crate::patch::Sources;
-use crate::workspace::{self, Profile};
+use crate::patch::SourceTree;
+use crate::workspace::{self, BuildProfile};
 
 /// Seeds, unless `--seeds` says otherwise.
 const SEEDS: u64 = 500;
@@ -35,9 +35,9 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
     let from = crate::take_number(&mut arguments, "--from", 1)?;
     let jobs = crate::take_number(&mut arguments, "--jobs", cores)?.clamp(1, seeds.max(1));
     let (profdata, cov) = (llvm_tool("llvm-profdata")?, llvm_tool("llvm-cov")?);
-    let build = Profile::take(&mut arguments, Profile::Optimized)?;
+    let build = BuildProfile::take(&mut arguments, BuildProfile::Optimized)?;
     let flags = COUNTED.map(|name| (name, "-Cinstrument-coverage"));
-    let copy = copy::make(COPY, &Sources::new(workspace::root()), &flags)?;
+    let copy = copy::make(COPY, &SourceTree::new(workspace::root()), &flags)?;
     let programs = copy.engines(build, &ENGINES[..1])?;
     let home = workspace::target()?.join(COPY);
     let (raw, profile, pages) = (home.join("raw"), home.join("profile"), home.join("pages"));

@@ -16,7 +16,7 @@ use std::time::Instant;
 use crate::engines::{ENGINES, ENVIRONMENT};
 use crate::parallel::check_all;
 use crate::planted::{self, SWITCH};
-use crate::workspace::Profile;
+use crate::workspace::BuildProfile;
 
 /// The seeds of a hunt, unless `--seeds` says otherwise.
 pub const SEEDS: u64 = 300;
@@ -28,7 +28,7 @@ const APART: u64 = 8;
 const MEMORY_KIB: u64 = 6 << 20;
 
 /// One seed with some bugs.
-pub struct Run {
+pub struct HuntRun {
     /// What has found a violation.
     pub checker: Option<String>,
     pub reached: BTreeSet<String>,
@@ -57,13 +57,13 @@ impl fmt::Display for Fate {
 }
 
 /// Runs a seed with some bugs.
-pub type Runner<'a> = &'a (dyn Fn(u64, &[String]) -> io::Result<Run> + Sync);
+pub type HuntRunner<'a> = &'a (dyn Fn(u64, &[String]) -> io::Result<HuntRun> + Sync);
 
 /// Returns the fate of each bug, and whether no seed has failed without a bug.
 ///
 /// # Errors
 /// Those of `run`.
-pub fn hunt(bugs: &[String], seeds: Range<u64>, run: Runner<'_>) -> io::Result<(BTreeMap<String, Fate>, bool)> {
+pub fn hunt(bugs: &[String], seeds: Range<u64>, run: HuntRunner<'_>) -> io::Result<(BTreeMap<String, Fate>, bool)> {
     let hunt = Hunt { run, fates: Mutex::new(bugs.iter().map(|bug| (bug.clone(), Fate::default())).collect()) };
     let is_sound = check_all(seeds.clone(), |seed| {
         let found = hunt.fates().values().filter(|fate| fate.found.is_some()).count();
@@ -80,19 +80,19 @@ pub fn hunt(bugs: &[String], seeds: Range<u64>, run: Runner<'_>) -> io::Result<(
 ///
 /// # Errors
 /// If the engine cannot be started.
-pub fn run(programs: &Path, profile: Profile, seed: u64, bugs: &[String]) -> io::Result<Run> {
-    let seconds = if profile == Profile::Dev { 900 } else { 90 };
+pub fn run(programs: &Path, profile: BuildProfile, seed: u64, bugs: &[String]) -> io::Result<HuntRun> {
+    let seconds = if profile == BuildProfile::Dev { 900 } else { 90 };
     let script = format!("ulimit -v {MEMORY_KIB}; exec timeout --foreground {seconds} \"$0\" --hunt 0 --from {seed}");
     let mut engine = Command::new("sh");
     engine.args(["-c", &script]).arg(programs.join(ENGINES[0].package));
     let output = engine.envs(ENVIRONMENT).env(SWITCH, bugs.join(",")).env(REPORT, "1").output()?;
     let errors = String::from_utf8_lossy(&output.stderr);
     let reached = errors.lines().filter_map(|line| line.strip_prefix("reached ")).map(String::from).collect();
-    Ok(Run { checker: planted::outcome(&output, seed, Instant::now()).found.map(|(_, checker)| checker), reached })
+    Ok(HuntRun { checker: planted::outcome(&output, seed, Instant::now()).found.map(|(_, checker)| checker), reached })
 }
 
 struct Hunt<'a> {
-    run: Runner<'a>,
+    run: HuntRunner<'a>,
     fates: Mutex<BTreeMap<String, Fate>>,
 }
 
@@ -138,7 +138,7 @@ impl Hunt<'_> {
     }
 
     /// Runs bugs together, and adds those that fail the seed alone to `culprits`. A failure without a bug has no name.
-    fn search(&self, seed: u64, bugs: &[String], culprits: &mut Vec<(Option<String>, String)>) -> io::Result<Run> {
+    fn search(&self, seed: u64, bugs: &[String], culprits: &mut Vec<(Option<String>, String)>) -> io::Result<HuntRun> {
         let run = (self.run)(seed, bugs)?;
         let mut suspects = Vec::from_iter(bugs.iter().filter(|bug| run.reached.contains(*bug)).cloned());
         match &run.checker {
@@ -178,7 +178,7 @@ mod tests {
         let bugs = ["a", "b", "c", "d", "e", "z"].map(String::from);
         let run = |seed, on: &[String]| {
             let checker = fails(seed, &on.concat()).then(|| "locks".into());
-            Ok(Run { checker, reached: bugs[..5].iter().cloned().collect() })
+            Ok(HuntRun { checker, reached: bugs[..5].iter().cloned().collect() })
         };
         let hunt = Hunt { run: &run, fates: Mutex::new(bugs.clone().map(|bug| (bug, Fate::default())).into()) };
         let unsound = (1..=20).filter(|seed| !hunt.seed(*seed).unwrap()).count();

@@ -24,7 +24,7 @@ use std::io;
 use std::process::{Command, ExitCode};
 
 use engines::{ENGINES, Engine};
-use workspace::{Profile, Workspace};
+use workspace::{BuildProfile, Workspace};
 
 fn main() -> ExitCode {
     let mut arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -64,7 +64,7 @@ fn list() -> io::Result<bool> {
 
 fn each(wanted: &[&Engine], mut arguments: Vec<String>) -> io::Result<bool> {
     let usual = usual_profile(&arguments);
-    let profile = Profile::take(&mut arguments, usual)?;
+    let profile = BuildProfile::take(&mut arguments, usual)?;
     // It stays among the arguments, because an engine repeats it where it says how to replay a run.
     let sabotage = take(&mut arguments.clone(), "--sabotage");
     let workspace = sabotage.as_deref().map_or_else(|| Ok(Workspace::original()), planted::copy_with)?;
@@ -77,8 +77,8 @@ fn each(wanted: &[&Engine], mut arguments: Vec<String>) -> io::Result<bool> {
         return Ok(run.args(arguments).status()?.success());
     }
     let programs = workspace.engines(profile, wanted)?;
-    let compares_builds = profile == Profile::Optimized && arguments.iter().any(|argument| argument == "meta");
-    let unoptimized = compares_builds.then(|| workspace.engines(Profile::Dev, wanted)).transpose()?;
+    let compares_builds = profile == BuildProfile::Optimized && arguments.iter().any(|argument| argument == "meta");
+    let unoptimized = compares_builds.then(|| workspace.engines(BuildProfile::Dev, wanted)).transpose()?;
     for engine in wanted {
         let mut run = engines::program(&programs, engine);
         run.envs(sabotage.as_ref().map(|bug| (planted::SWITCH, bug))).args(&arguments);
@@ -93,12 +93,12 @@ fn each(wanted: &[&Engine], mut arguments: Vec<String>) -> io::Result<bool> {
 }
 
 /// Only many runs repay an optimized build. Those of an example are short.
-fn usual_profile(arguments: &[String]) -> Profile {
+fn usual_profile(arguments: &[String]) -> BuildProfile {
     let has = |words: &[&str]| arguments.iter().any(|it| words.contains(&it.split('=').next().unwrap_or_default()));
     if has(&["--seeds", "meta", "minimize"]) && !has(&["--help", "-h", "--example"]) {
-        Profile::Optimized
+        BuildProfile::Optimized
     } else {
-        Profile::Dev
+        BuildProfile::Dev
     }
 }
 
@@ -145,14 +145,14 @@ mod tests {
         let profile = |line: &str| {
             let mut arguments = Vec::from_iter(line.split_whitespace().map(String::from));
             let usual = usual_profile(&arguments);
-            Profile::take(&mut arguments, usual).ok()
+            BuildProfile::take(&mut arguments, usual).ok()
         };
         for line in ["", "--seed 7", "list", "--sabotage a --seed 35", "meta --help", "--seeds 9 --build dev"] {
-            assert_eq!(profile(line), Some(Profile::Dev), "{line}");
+            assert_eq!(profile(line), Some(BuildProfile::Dev), "{line}");
         }
-        assert_eq!(profile("--example a --seeds 9"), Some(Profile::Dev));
+        assert_eq!(profile("--example a --seeds 9"), Some(BuildProfile::Dev));
         for line in ["--seeds 9", "--seeds=9", "meta", "minimize --seed 7", "--seed 7 --build=optimized"] {
-            assert_eq!(profile(line), Some(Profile::Optimized), "{line}");
+            assert_eq!(profile(line), Some(BuildProfile::Optimized), "{line}");
         }
         assert_eq!(profile("--build release"), None);
     }

@@ -12,7 +12,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// The files below a directory. Nothing there is changed.
-pub struct Sources {
+pub struct SourceTree {
     pub root: PathBuf,
     patched: BTreeMap<PathBuf, File>,
 }
@@ -26,9 +26,9 @@ struct File {
     changed: BTreeMap<usize, String>,
 }
 
-impl Sources {
+impl SourceTree {
     pub fn new(root: PathBuf) -> Self {
-        Sources { root, patched: BTreeMap::new() }
+        SourceTree { root, patched: BTreeMap::new() }
     }
 
     /// Applies a patch as `git diff` writes it. It may change files, but not make or remove them.

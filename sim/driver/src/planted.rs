@@ -21,10 +21,10 @@ use std::time::Instant;
 use crate::copy;
 use crate::engines::{self, ENGINES, Engine};
 use crate::parallel::check_all;
-use crate::patch::Sources;
-use crate::seeds::{Find, Run, Seeds};
+use crate::patch::SourceTree;
+use crate::seeds::{BugFinding, Run, Seeds};
 use crate::sweep;
-use crate::workspace::{self, Profile, Workspace};
+use crate::workspace::{self, BuildProfile, Workspace};
 
 /// Seconds that each bug gets, on one core.
 const SECONDS: u64 = 120;
@@ -48,7 +48,7 @@ const CRATES: [&str; 8] = [
 ];
 
 /// One bug.
-pub struct Bug {
+pub struct PlantedBug {
     pub name: String,
     what: String,
     after: String,
@@ -59,7 +59,7 @@ pub struct Bug {
 
 /// One hunt's end.
 #[derive(Clone)]
-pub struct Outcome {
+pub struct HuntOutcome {
     /// The seed that fails, and the workload and the checker that say so.
     pub found: Option<(u64, String)>,
     pub runs: u64,
@@ -81,7 +81,7 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
         println!("{} known bugs can be planted together", bugs.len());
         return Ok(true);
     }
-    let profile = Profile::take(&mut arguments, Profile::Optimized)?;
+    let profile = BuildProfile::take(&mut arguments, BuildProfile::Optimized)?;
     if arguments.iter().any(|argument| argument == "--sweep") {
         arguments.retain(|argument| argument != "--sweep");
         let count = crate::take_number(&mut arguments, "--seeds", crate::hunt::SEEDS)?;
@@ -133,7 +133,7 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
         if *engine == ENGINES[0]
             && let Some((seed, checker)) = outcomes.iter().find_map(|outcome| outcome.found.as_ref())
         {
-            let find = Find { run: Run::Hinted, seed: *seed, checker: checker.clone() };
+            let find = BugFinding { run: Run::Hinted, seed: *seed, checker: checker.clone() };
             seeds.lock().unwrap_or_else(PoisonError::into_inner).record(&bug.name, find)?;
         }
         Ok(outcomes.iter().all(|outcome| outcome.found.is_some()))
@@ -150,7 +150,7 @@ pub fn copy_with(name: &str) -> io::Result<Workspace> {
     make_copy(&plant(&bugs)?)
 }
 
-fn make_copy(sources: &Sources) -> io::Result<Workspace> {
+fn make_copy(sources: &SourceTree) -> io::Result<Workspace> {
     copy::make("planted", sources, &[])
 }
 
@@ -159,7 +159,7 @@ fn make_copy(sources: &Sources) -> io::Result<Workspace> {
 /// # Errors
 /// If they cannot be read.
 pub fn list() -> io::Result<String> {
-    let line = |bug: &Bug| {
+    let line = |bug: &PlantedBug| {
         let arguments = bug.arguments.join(" ");
         format!("  {:<30}{}: {}  {arguments}", bug.name, bug.after, bug.what).trim_end().to_owned() + "\n"
     };
@@ -168,7 +168,7 @@ pub fn list() -> io::Result<String> {
 }
 
 /// The medians over the starts, whoever found it first, and the seed that shows it.
-fn row(name: &str, engine: &Engine, outcomes: &[Outcome], about: &str) {
+fn row(name: &str, engine: &Engine, outcomes: &[HuntOutcome], about: &str) {
     let median = |mut values: Vec<u64>| {
         values.sort_unstable();
         values[values.len() / 2]
@@ -192,15 +192,15 @@ fn prove(
     bug: &str,
     from: u64,
     seconds: u64,
-    hunt: impl Fn(&str, u64, u64) -> io::Result<Outcome>,
-) -> io::Result<Outcome> {
+    hunt: impl Fn(&str, u64, u64) -> io::Result<HuntOutcome>,
+) -> io::Result<HuntOutcome> {
     let outcome = hunt(bug, from, seconds)?;
     let Some((seed, _)) = outcome.found else { return Ok(outcome) };
     // An engine that died has not named its last seed, so the whole search is repeated.
     let again = if outcome.runs == 0 { outcome.seconds as u64 + 1 } else { 0 };
     let Some((seed, checker)) = hunt(NO_BUG, seed, again)?.found else { return Ok(outcome) };
     println!("{bug}: seed {seed} also fails without the bug ({checker}). Fix the product or the checker first.");
-    Ok(Outcome { found: None, ..outcome })
+    Ok(HuntOutcome { found: None, ..outcome })
 }
 
 /// Runs seeds until one fails or the time is over, and at least one.
@@ -214,7 +214,7 @@ pub fn hunt(
     arguments: &[String],
     from: u64,
     seconds: u64,
-) -> io::Result<Outcome> {
+) -> io::Result<HuntOutcome> {
     let began = Instant::now();
     let mut run = engines::program(programs, engine);
     run.env(SWITCH, bug).args(["--hunt", &seconds.to_string(), "--from", &from.to_string()]).args(arguments);
@@ -222,7 +222,7 @@ pub fn hunt(
 }
 
 /// Reads what an engine has printed for `--hunt`.
-pub fn outcome(output: &Output, from: u64, began: Instant) -> Outcome {
+pub fn outcome(output: &Output, from: u64, began: Instant) -> HuntOutcome {
     let text = String::from_utf8_lossy(&output.stdout);
     let words: Vec<&str> = text.split_whitespace().collect();
     let number = |position: usize| words.get(position).and_then(|word| word.parse().ok()).unwrap_or(0);
@@ -230,25 +230,25 @@ pub fn outcome(output: &Output, from: u64, began: Instant) -> Outcome {
     match words.first() {
         Some(&"found") => {
             let checker = words.get(4..).unwrap_or_default().join(" ");
-            Outcome { found: Some((number(1), checker)), runs: number(2), seconds: time(3) }
+            HuntOutcome { found: Some((number(1), checker)), runs: number(2), seconds: time(3) }
         }
-        Some(&"missed") => Outcome { found: None, runs: number(1), seconds: time(2) },
+        Some(&"missed") => HuntOutcome { found: None, runs: number(1), seconds: time(2) },
         // A bug may take the engine's whole process with it: that is found, too.
         _ => {
             let checker = format!("engine died ({})", output.status);
-            Outcome { found: Some((from, checker)), runs: 0, seconds: began.elapsed().as_secs_f64() }
+            HuntOutcome { found: Some((from, checker)), runs: 0, seconds: began.elapsed().as_secs_f64() }
         }
     }
 }
 
 /// All bugs, by name.
-fn all() -> io::Result<Vec<Bug>> {
+fn all() -> io::Result<Vec<PlantedBug>> {
     let mut bugs = Vec::new();
     for file in fs::read_dir(workspace::simulator().join("planted"))? {
         let path = file?.path();
         if path.extension().is_some_and(|extension| extension == "patch") {
             let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-            bugs.push(Bug::new(name, fs::read_to_string(&path)?)?);
+            bugs.push(PlantedBug::new(name, fs::read_to_string(&path)?)?);
         }
     }
     bugs.sort_by(|one, other| one.name.cmp(&other.name));
@@ -256,7 +256,7 @@ fn all() -> io::Result<Vec<Bug>> {
 }
 
 /// The bugs with these names, or all if there are no names.
-fn choose<'a>(bugs: &'a [Bug], names: &[String]) -> io::Result<Vec<&'a Bug>> {
+fn choose<'a>(bugs: &'a [PlantedBug], names: &[String]) -> io::Result<Vec<&'a PlantedBug>> {
     if let Some(unknown) = names.iter().find(|name| bugs.iter().all(|bug| bug.name != **name)) {
         let known: Vec<&str> = bugs.iter().map(|bug| bug.name.as_str()).collect();
         return Err(io::Error::other(format!("no planted bug is named {unknown:?}; there are: {}", known.join(", "))));
@@ -265,8 +265,8 @@ fn choose<'a>(bugs: &'a [Bug], names: &[String]) -> io::Result<Vec<&'a Bug>> {
 }
 
 /// The sources with all bugs.
-fn plant(bugs: &[Bug]) -> io::Result<Sources> {
-    let mut sources = Sources::new(workspace::root());
+fn plant(bugs: &[PlantedBug]) -> io::Result<SourceTree> {
+    let mut sources = SourceTree::new(workspace::root());
     let planted = bugs.iter().map(|bug| bug.plant(&mut sources).map_err(|reason| format!("\n{}: {reason}", bug.name)));
     let refused: Vec<String> = planted.filter_map(Result::err).collect();
     if !refused.is_empty() {
@@ -281,13 +281,13 @@ fn plant(bugs: &[Bug]) -> io::Result<Sources> {
 ///
 /// # Errors
 /// If a file cannot be read.
-pub fn add_switch(sources: &mut Sources) -> io::Result<()> {
+pub fn add_switch(sources: &mut SourceTree) -> io::Result<()> {
     let module = "#[path = \"../../../sim/planted/switch.rs\"]\npub mod planted;\n";
     sources.append("crates/base/src/lib.rs", module)?;
     CRATES.iter().try_for_each(|folder| sources.append(&format!("{folder}/src/lib.rs"), IMPORT))
 }
 
-impl Bug {
+impl PlantedBug {
     fn new(name: String, patch: String) -> io::Result<Self> {
         let head =
             |key: &str| patch.lines().find_map(|line| line.strip_prefix(key)).map(|value| value.trim().to_owned());
@@ -297,10 +297,10 @@ impl Bug {
         let has_chosen = arguments.contains("--scenario") || arguments.contains("model-first");
         let all_clients = if has_chosen { "" } else { "--disable model-first" };
         let arguments = arguments.split_whitespace().chain(all_clients.split_whitespace()).map(str::to_owned).collect();
-        Ok(Bug { what: must("What:")?, after: must("After:")?, arguments, name, patch })
+        Ok(PlantedBug { what: must("What:")?, after: must("After:")?, arguments, name, patch })
     }
 
-    fn plant(&self, sources: &mut Sources) -> Result<(), String> {
+    fn plant(&self, sources: &mut SourceTree) -> Result<(), String> {
         let switch = format!("planted::on({:?})", self.name);
         let hunks: Vec<&str> = self.patch.split("\n@@ ").skip(1).collect();
         // A hunk without it would change the product for all other bugs, too.
@@ -333,7 +333,7 @@ mod tests {
         for (always_fails, proven) in [(7, false), (8, true)] {
             let hunt = |bug: &str, from, _| {
                 let seed = if bug == NO_BUG { (from == always_fails).then_some(from) } else { Some(7) };
-                Ok(Outcome { found: seed.map(|seed| (seed, "locks".into())), runs: 1, seconds: 1.0 })
+                Ok(HuntOutcome { found: seed.map(|seed| (seed, "locks".into())), runs: 1, seconds: 1.0 })
             };
             assert_eq!(prove("mine", 1, SECONDS, hunt).unwrap().found.is_some(), proven);
         }
@@ -346,7 +346,7 @@ mod tests {
             let patch = format!(
                 "What: -\nAfter: -\n\ndiff --git a/src/lib.rs b/src/lib.rs\n+++ b/src/lib.rs\n@@ -1 +1 @@\n-{old}\n+{new}{code}\n"
             );
-            plant(&[Bug::new("mine".into(), patch).unwrap()]).map(drop).map_err(|error| error.to_string())
+            plant(&[PlantedBug::new("mine".into(), patch).unwrap()]).map(drop).map_err(|error| error.to_string())
         };
         plant(" // planted::on(\"mine\")").unwrap();
         for code in ["", " // planted::on(\"other\")"] {

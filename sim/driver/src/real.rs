@@ -10,7 +10,7 @@ use std::process::Command;
 
 use crate::engines::Engine;
 use crate::planted;
-use crate::workspace::{self, Profile, Workspace};
+use crate::workspace::{self, BuildProfile, Workspace};
 
 /// The engine. Only `cargo jepsen` builds it, because it also needs the product's own program.
 pub const REAL: &Engine = &Engine { name: "real", package: "quorate-sim-real" };
@@ -33,7 +33,7 @@ pub fn main(arguments: &[String]) -> io::Result<bool> {
     }
     let mut command = unshare()?;
     let (mut arguments, original) = (arguments.to_vec(), Workspace::original());
-    let profile = Profile::take(&mut arguments, Profile::Dev)?;
+    let profile = BuildProfile::take(&mut arguments, BuildProfile::Dev)?;
     let sabotage = crate::take(&mut arguments.clone(), "--sabotage");
     let product = match (&sabotage, std::env::var_os("QUORATE")) {
         (Some(bug), _) => planted::copy_with(bug)?.product()?,

@@ -6,14 +6,14 @@
 use std::io;
 
 use crate::engines::{self, ENGINES};
-use crate::workspace::{self, Profile, Workspace};
+use crate::workspace::{self, BuildProfile, Workspace};
 
 /// Runs all of them; returns whether all are good.
 ///
 /// # Errors
 /// If the list cannot be read, or an engine does not build.
 pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
-    let profile = Profile::take(&mut arguments, Profile::Optimized)?;
+    let profile = BuildProfile::take(&mut arguments, BuildProfile::Optimized)?;
     if let Some(unknown) = arguments.first() {
         return Err(io::Error::other(format!("regressions takes only --build, and not {unknown:?}")));
     }

@@ -27,16 +27,16 @@ pub enum Run {
 
 /// How a bug was found.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Find {
+pub struct BugFinding {
     pub run: Run,
     pub seed: u64,
     pub checker: String,
 }
 
-fn parse(line: &str) -> Option<(&str, Find)> {
+fn parse(line: &str) -> Option<(&str, BugFinding)> {
     let [bug, run, seed, ref checker @ ..] = Vec::from_iter(line.split_whitespace())[..] else { return None };
     let run = [Run::Sweep, Run::Hinted].into_iter().find(|known| known.name() == run)?;
-    Some((bug, Find { run, seed: seed.parse().ok()?, checker: checker.join(" ") }))
+    Some((bug, BugFinding { run, seed: seed.parse().ok()?, checker: checker.join(" ") }))
 }
 
 impl Run {
@@ -50,7 +50,7 @@ impl Run {
 
 pub struct Seeds {
     file: PathBuf,
-    by_bug: BTreeMap<String, Find>,
+    by_bug: BTreeMap<String, BugFinding>,
 }
 
 impl Seeds {
@@ -72,8 +72,8 @@ impl Seeds {
     }
 
     /// The hunt for a new bug begins at seed 1.
-    pub fn get(&self, bug: &str) -> Find {
-        self.by_bug.get(bug).cloned().unwrap_or(Find { run: Run::Hinted, seed: 1, checker: String::new() })
+    pub fn get(&self, bug: &str) -> BugFinding {
+        self.by_bug.get(bug).cloned().unwrap_or(BugFinding { run: Run::Hinted, seed: 1, checker: String::new() })
     }
 
     /// # Errors
@@ -91,12 +91,12 @@ impl Seeds {
     ///
     /// # Errors
     /// If the file cannot be read or written.
-    pub fn record(&mut self, bug: &str, find: Find) -> io::Result<()> {
+    pub fn record(&mut self, bug: &str, find: BugFinding) -> io::Result<()> {
         // Somebody may have edited the file since the hunt began.
         *self = Seeds::read(self.file.clone())?;
         self.by_bug.insert(bug.to_owned(), find);
         let mut lines = String::new();
-        for (bug, Find { run, seed, checker }) in &self.by_bug {
+        for (bug, BugFinding { run, seed, checker }) in &self.by_bug {
             lines += &format!("{bug:<40} {:<6} {seed:>5}  {checker}\n", run.name());
         }
         fs::write(&self.file, format!("{HEADER}{lines}"))
@@ -132,7 +132,7 @@ mod tests {
         let mut seeds = file.with("a sweep 21 x\nc hinted 5 x\n").unwrap();
         assert_eq!(["a", "b"].map(|bug| seeds.get(bug).seed), [21, 1]);
         let edited = file.with("a sweep 21 x\nc hinted 6 x\n").unwrap();
-        let find = Find { run: Run::Hinted, seed: 30, checker: "locks L1".into() };
+        let find = BugFinding { run: Run::Hinted, seed: 30, checker: "locks L1".into() };
         seeds.record("a", find.clone()).unwrap();
         let written = Seeds::read(file.0.clone()).unwrap();
         assert_eq!(["a", "c"].map(|bug| written.get(bug)), [find, edited.get("c")]);

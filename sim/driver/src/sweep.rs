@@ -5,21 +5,27 @@ use std::ops::Range;
 use std::path::Path;
 
 use crate::hunt;
-use crate::planted::Bug;
-use crate::seeds::{Find, Run, Seeds};
-use crate::workspace::Profile;
+use crate::planted::PlantedBug;
+use crate::seeds::{BugFinding, Run, Seeds};
+use crate::workspace::BuildProfile;
 
 /// Hunts the bugs, prints a table, and records each find. Returns whether no seed fails by itself.
 ///
 /// # Errors
 /// If the engine cannot be started, or the finds cannot be written.
-pub fn main(programs: &Path, profile: Profile, bugs: &[&Bug], seeds: Range<u64>, mut finds: Seeds) -> io::Result<bool> {
+pub fn main(
+    programs: &Path,
+    profile: BuildProfile,
+    bugs: &[&PlantedBug],
+    seeds: Range<u64>,
+    mut finds: Seeds,
+) -> io::Result<bool> {
     let names = Vec::from_iter(bugs.iter().map(|bug| bug.name.clone()));
     let (fates, is_sound) = hunt::hunt(&names, seeds.clone(), &|seed, bugs| hunt::run(programs, profile, seed, bugs))?;
     for (bug, fate) in &fates {
         println!("{bug:<40} {fate}");
         if let Some((seed, checker)) = fate.found.clone() {
-            finds.record(bug, Find { run: Run::Sweep, seed, checker })?;
+            finds.record(bug, BugFinding { run: Run::Sweep, seed, checker })?;
         }
     }
     let found = fates.values().filter(|fate| fate.found.is_some()).count();

@@ -16,23 +16,23 @@ const FLAG_VARIABLES: [(&str, &str); 2] = [("RUSTFLAGS", " "), ("CARGO_ENCODED_R
 
 /// How the simulator is compiled. A seed is the same run with both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Profile {
+pub enum BuildProfile {
     /// That of `cargo run` and `cargo test`.
     Dev,
     /// A build of its own, which repays its time in a sweep.
     Optimized,
 }
 
-impl Profile {
+impl BuildProfile {
     /// Takes `--build NAME` out of the arguments.
     ///
     /// # Errors
     /// If the name is unknown.
-    pub fn take(arguments: &mut Vec<String>, default: Profile) -> io::Result<Profile> {
+    pub fn take(arguments: &mut Vec<String>, default: BuildProfile) -> io::Result<BuildProfile> {
         match crate::take(arguments, "--build").as_deref() {
             None => Ok(default),
-            Some("dev") => Ok(Profile::Dev),
-            Some("optimized") => Ok(Profile::Optimized),
+            Some("dev") => Ok(BuildProfile::Dev),
+            Some("optimized") => Ok(BuildProfile::Optimized),
             Some(name) => Err(io::Error::other(format!("--build {name:?} is not one of dev, optimized"))),
         }
     }
@@ -40,8 +40,8 @@ impl Profile {
     /// Its name in `Cargo.toml`.
     fn name(self) -> &'static str {
         match self {
-            Profile::Dev => "dev",
-            Profile::Optimized => "sim",
+            BuildProfile::Dev => "dev",
+            BuildProfile::Optimized => "sim",
         }
     }
 }
@@ -142,10 +142,10 @@ impl Workspace {
     ///
     /// # Errors
     /// If they do not build.
-    pub fn engines(&self, profile: Profile, engines: &[&Engine]) -> io::Result<PathBuf> {
+    pub fn engines(&self, profile: BuildProfile, engines: &[&Engine]) -> io::Result<PathBuf> {
         match profile {
-            Profile::Dev => eprintln!("cargo sim: building the simulator"),
-            Profile::Optimized => eprintln!(
+            BuildProfile::Dev => eprintln!("cargo sim: building the simulator"),
+            BuildProfile::Optimized => eprintln!(
                 "cargo sim: building an optimized simulator, for many runs. The first time, this takes longer than \
                  the first `cargo run`. `--build dev` needs no such build, and runs more slowly."
             ),
@@ -158,7 +158,7 @@ impl Workspace {
     ///
     /// # Errors
     /// If there is none of this name, or it does not build.
-    pub fn example(&self, profile: Profile, name: &str) -> io::Result<PathBuf> {
+    pub fn example(&self, profile: BuildProfile, name: &str) -> io::Result<PathBuf> {
         // The examples of the product are in the same workspace, and would call a real agent.
         let source = format!("sim/turmoil/examples/{name}");
         if !self.root.join(format!("{source}.rs")).exists() && !self.root.join(&source).join("main.rs").exists() {
@@ -172,14 +172,14 @@ impl Workspace {
     /// # Errors
     /// If it does not build.
     pub fn product(&self) -> io::Result<PathBuf> {
-        self.build(Profile::Dev, &["--bin", "quorate"])
+        self.build(BuildProfile::Dev, &["--bin", "quorate"])
     }
 
     /// Builds an engine, and returns the file and the line of each error of the compiler.
     ///
     /// # Errors
     /// If cargo cannot be started.
-    pub fn errors(&self, profile: Profile, engine: &Engine) -> io::Result<Vec<(String, usize)>> {
+    pub fn errors(&self, profile: BuildProfile, engine: &Engine) -> io::Result<Vec<(String, usize)>> {
         let mut build = self.cargo("build");
         build.args(["--workspace", "--message-format=short", "--color=never", "--profile", profile.name()]);
         let mut cargo = build.args(["--bin", engine.package]).stderr(Stdio::piped()).spawn()?;
@@ -198,7 +198,7 @@ impl Workspace {
     }
 
     /// Returns the last program that cargo has built.
-    fn build(&self, profile: Profile, targets: &[&str]) -> io::Result<PathBuf> {
+    fn build(&self, profile: BuildProfile, targets: &[&str]) -> io::Result<PathBuf> {
         let mut build = self.cargo("build");
         build.args(["--workspace", "--message-format=json-render-diagnostics", "--profile", profile.name()]);
         build.args(targets);

@@ -19,14 +19,14 @@ use madsim::task::NodeId;
 use madsim::time::TimeHandle;
 use quorate::world::{Abort, BoxTask};
 use quorate_sim::node;
-use quorate_sim::run::cluster::Hosts;
+use quorate_sim::run::cluster::HostControl;
 use quorate_sim::run::engine::Engine;
-use quorate_sim::run::stage::Stage;
+use quorate_sim::run::stage::RunStage;
 use quorate_sim::scene::Scene;
 use quorate_sim::trace;
 use quorate_sim::world::Machine;
 use quorate_sim::world::primitives::{Primitives, Time};
-use quorate_sim::world::wires::Wires;
+use quorate_sim::world::wires::SimConnections;
 use tokio::runtime::RngSeed;
 
 use crate::net::MadsimNet;
@@ -51,7 +51,7 @@ impl Engine for Madsim {
         ahash::RandomState::new();
     }
 
-    fn run(scene: Scene) -> Result<Stage, String> {
+    fn run(scene: Scene) -> Result<RunStage, String> {
         let mut config = madsim::Config::default();
         config.net.send_latency = latency(scene.latency);
         let runtime = Runtime::with_seed_and_config(scene.seed, config);
@@ -78,11 +78,11 @@ impl Engine for Madsim {
 }
 
 /// The run itself: a task beside all hosts.
-async fn direct(scene: Scene) -> Stage {
+async fn direct(scene: Scene) -> RunStage {
     let tick = scene.tick;
     let handle = Handle::current();
     let ips: Vec<IpAddr> = (1..=scene.hosts().len() as u8).map(|number| [10, 0, 0, number].into()).collect();
-    let mut stage = Stage::set(scene, &ips);
+    let mut stage = RunStage::set(scene, &ips);
     let wires = stage.cluster.wires();
     let timers = Arc::new(Timers::default());
     let driver = madsim::task::spawn(timers.clone().drive());
@@ -125,7 +125,7 @@ fn latency(most: Duration) -> std::ops::Range<Duration> {
     least..(most / 3).max(least + least)
 }
 
-fn primitives(ip: IpAddr, machine: &Machine, wires: &Arc<Wires>, timers: &Arc<Timers>) -> Primitives {
+fn primitives(ip: IpAddr, machine: &Machine, wires: &Arc<SimConnections>, timers: &Arc<Timers>) -> Primitives {
     let time: Arc<dyn Time> = Arc::new(MadsimTime(timers.clone()));
     let net = MadsimNet::new(ip, &machine.name, wires.clone(), time.clone());
     Primitives { time, net: Arc::new(net), spawn }
@@ -149,7 +149,7 @@ struct MadsimHosts {
     nodes: BTreeMap<IpAddr, NodeId>,
 }
 
-impl Hosts for MadsimHosts {
+impl HostControl for MadsimHosts {
     fn crash(&mut self, host: IpAddr) {
         self.handle.kill(self.nodes[&host]);
     }

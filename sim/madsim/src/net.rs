@@ -8,20 +8,20 @@ use async_trait::async_trait;
 use madsim::net::{TcpListener, TcpStream};
 use quorate::world::{BoxListener, BoxStream, Interface, Listener, Network, Socket};
 use quorate_sim::world::primitives::Time;
-use quorate_sim::world::wires::Wires;
+use quorate_sim::world::wires::SimConnections;
 
 /// The network as one host sees it.
 #[derive(Clone)]
 pub struct MadsimNet {
     ip: IpAddr,
     name: String,
-    wires: Arc<Wires>,
+    wires: Arc<SimConnections>,
     time: Arc<dyn Time>,
 }
 
 impl MadsimNet {
     /// The network of the host at this address.
-    pub fn new(ip: IpAddr, name: &str, wires: Arc<Wires>, time: Arc<dyn Time>) -> Self {
+    pub fn new(ip: IpAddr, name: &str, wires: Arc<SimConnections>, time: Arc<dyn Time>) -> Self {
         MadsimNet { ip, name: name.into(), wires, time }
     }
 }

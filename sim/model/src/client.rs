@@ -8,8 +8,8 @@ use quorate_node::limits::TOMBSTONE_TTL;
 use quorate_node::world::World;
 
 use crate::connection::Connection;
-use crate::generator::Generator;
-use crate::history::History;
+use crate::generator::RequestGenerator;
+use crate::history::ModelHistory;
 use crate::request::{MAX_QUERY_TIME, Request};
 
 /// How long it waits for a response, beside the `wait` of the request.
@@ -25,8 +25,8 @@ const REPEAT_WINDOW: Duration = Duration::from_secs(5 * 60);
 
 pub struct Client {
     world: World,
-    generator: Arc<Generator>,
-    history: Arc<History>,
+    generator: Arc<RequestGenerator>,
+    history: Arc<ModelHistory>,
     /// Whether it only reads, and follows its reads with blocking queries.
     watches: bool,
     /// A write to repeat, or a read to wait for.
@@ -38,7 +38,7 @@ pub struct Client {
 }
 
 impl Client {
-    pub fn new(world: World, generator: Arc<Generator>, history: Arc<History>, watches: bool) -> Client {
+    pub fn new(world: World, generator: Arc<RequestGenerator>, history: Arc<ModelHistory>, watches: bool) -> Client {
         Client {
             connection: Connection::new(world.clone()),
             world,

@@ -17,7 +17,7 @@ const OTHERS_BLANK: &str = "<closed>";
 const AT_LEAST: &str = ">=";
 
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Expected {
+pub struct ExpectedResponse {
     pub status: u16,
     /// `None` for any.
     pub body: Option<Value>,
@@ -30,18 +30,18 @@ pub struct Expected {
     /// Whether the arrays of the body can have any order.
     pub unordered: bool,
     /// Another response that a server may give.
-    pub alternative: Option<Box<Expected>>,
+    pub alternative: Option<Box<ExpectedResponse>>,
 }
 
 /// A value, or the refusal that ends a request.
-pub type Refusable<T> = Result<T, Expected>;
+pub type Refusable<T> = Result<T, ExpectedResponse>;
 
-pub fn ok(body: impl Into<Value>) -> Expected {
-    Expected { status: 200, body: Some(body.into()), ..Expected::default() }
+pub fn ok(body: impl Into<Value>) -> ExpectedResponse {
+    ExpectedResponse { status: 200, body: Some(body.into()), ..ExpectedResponse::default() }
 }
 
-pub fn status(status: u16) -> Expected {
-    Expected { status, ..Expected::default() }
+pub fn status(status: u16) -> ExpectedResponse {
+    ExpectedResponse { status, ..ExpectedResponse::default() }
 }
 
 /// Refuses with this status unless the condition holds.
@@ -76,21 +76,21 @@ pub fn at_least(least: u64) -> Value {
     json!({AT_LEAST: least})
 }
 
-impl Expected {
-    pub fn or(self, other: Expected) -> Expected {
-        Expected { alternative: Some(other.into()), ..self }
+impl ExpectedResponse {
+    pub fn or(self, other: ExpectedResponse) -> ExpectedResponse {
+        ExpectedResponse { alternative: Some(other.into()), ..self }
     }
 
-    pub fn shared(self) -> Expected {
-        Expected { shared: true, ..self }
+    pub fn shared(self) -> ExpectedResponse {
+        ExpectedResponse { shared: true, ..self }
     }
 
-    pub fn unordered(self) -> Expected {
-        Expected { unordered: true, ..self }
+    pub fn unordered(self) -> ExpectedResponse {
+        ExpectedResponse { unordered: true, ..self }
     }
 
-    pub fn fenced(self, fence: Option<u64>) -> Expected {
-        Expected { fence, ..self }
+    pub fn fenced(self, fence: Option<u64>) -> ExpectedResponse {
+        ExpectedResponse { fence, ..self }
     }
 
     pub fn explains(&self, response: &HttpResponse) -> bool {
@@ -162,7 +162,7 @@ impl Expected {
     }
 }
 
-impl fmt::Display for Expected {
+impl fmt::Display for ExpectedResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.status)?;
         write_header(f, "X-Quorate-Fence", self.fence)?;

@@ -9,35 +9,35 @@ use quorate_node::state::refusal::Refusal;
 use quorate_node::state::{self, Command, Response, State, Touched, restore};
 use quorate_node::zookeeper::client::ReplyFrame;
 
-use crate::check::{self, Verdict};
+use crate::check::{self, ModelVerdict};
 use crate::hold;
-use crate::log::{self, Entry, Event, Lease, Reader};
+use crate::log::{self, Event, Lease, ModelLogEntry, ModelLogReader};
 use crate::obligations::{self, Origin};
-use crate::request::{HttpResponse, Request, Setup};
+use crate::request::{HttpResponse, ModelSetup, Request};
 use crate::violation::Violation;
-use crate::zookeeper::{self, Visit};
+use crate::zookeeper::{self, SessionConnection};
 
 /// In entries.
 const RELOAD_EVERY: u64 = 97;
 
 /// The servers write the log into it as their [`StateViewObserver`], and the clients their requests.
-pub struct History {
+pub struct ModelHistory {
     now: Box<dyn Fn() -> Duration + Send + Sync>,
     record: Mutex<Record>,
 }
 
 #[derive(Default)]
 pub struct Record {
-    pub log: Vec<Entry>,
-    pub exchanges: Vec<Exchange>,
-    pub visits: Vec<Visit>,
+    pub log: Vec<ModelLogEntry>,
+    pub exchanges: Vec<RecordedExchange>,
+    pub visits: Vec<SessionConnection>,
     /// Those that are not among the exchanges, because their protocol is not HTTP.
     pub renewals: Vec<Renewal>,
     /// The times in which no fault can have delayed anything.
     pub calm: Vec<Range<Duration>>,
     /// The record is complete up to this time.
     pub end: Duration,
-    reader: Reader,
+    reader: ModelLogReader,
     is_calm: bool,
     is_closed: bool,
     /// Whether the model replays the entry that is being applied.
@@ -52,11 +52,11 @@ pub struct Renewal {
     pub request: String,
     /// From the request to the response, or until the client gave up.
     pub time: Range<Duration>,
-    pub outcome: Renewed,
+    pub outcome: RenewalTarget,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Renewed {
+pub enum RenewalTarget {
     /// For this time on the leader's clock.
     Granted(Duration),
     Refused,
@@ -65,7 +65,7 @@ pub enum Renewed {
 
 impl Renewal {
     pub fn granted(&self) -> Option<Duration> {
-        if let Renewed::Granted(life) = self.outcome { Some(life) } else { None }
+        if let RenewalTarget::Granted(life) = self.outcome { Some(life) } else { None }
     }
 }
 
@@ -77,7 +77,7 @@ pub struct Instant {
     pub entries: usize,
 }
 
-pub struct Exchange {
+pub struct RecordedExchange {
     pub request: Request,
     pub sent: Instant,
     /// `None` if no response came.
@@ -88,10 +88,10 @@ pub struct Exchange {
     pub undisturbed: bool,
 }
 
-impl History {
+impl ModelHistory {
     /// An empty history. `now` is the true time.
-    pub fn new(now: impl Fn() -> Duration + Send + Sync + 'static) -> History {
-        History { now: Box::new(now), record: Mutex::default() }
+    pub fn new(now: impl Fn() -> Duration + Send + Sync + 'static) -> ModelHistory {
+        ModelHistory { now: Box::new(now), record: Mutex::default() }
     }
 
     /// The true time.
@@ -110,7 +110,7 @@ impl History {
     pub(crate) fn sent(&self, request: Request) -> Option<usize> {
         let mut record = self.open()?;
         let sent = Instant { at: self.now(), entries: record.log.len() };
-        record.exchanges.push(Exchange { request, sent, received: None, ended: None, undisturbed: false });
+        record.exchanges.push(RecordedExchange { request, sent, received: None, ended: None, undisturbed: false });
         Some(record.exchanges.len() - 1)
     }
 
@@ -129,7 +129,7 @@ impl History {
     }
 
     /// Returns the number of the visit. `None` if the history is closed.
-    pub(crate) fn visited(&self, visit: Visit) -> Option<usize> {
+    pub(crate) fn visited(&self, visit: SessionConnection) -> Option<usize> {
         let mut record = self.open()?;
         record.visits.push(visit);
         Some(record.visits.len() - 1)
@@ -147,14 +147,14 @@ impl History {
         self.extend_visit(visit, |visit, now| visit.broken = Some(now));
     }
 
-    fn extend_visit(&self, number: usize, extend: impl FnOnce(&mut Visit, Instant)) {
+    fn extend_visit(&self, number: usize, extend: impl FnOnce(&mut SessionConnection, Instant)) {
         let now = self.instant();
         if let Some(mut record) = self.open() {
             extend(&mut record.visits[number], now);
         }
     }
 
-    pub(crate) fn renewed(&self, lease: Lease, request: &str, sent: Duration, outcome: Renewed) {
+    pub(crate) fn renewed(&self, lease: Lease, request: &str, sent: Duration, outcome: RenewalTarget) {
         let Some(mut record) = self.open() else { return };
         record.renewals.push(Renewal { lease, request: request.into(), time: sent..self.now(), outcome });
     }
@@ -198,22 +198,22 @@ impl History {
 
     /// The requests that were served, each with its status.
     pub fn requests(&self) -> Vec<(Request, u16)> {
-        let with_status = |own: &Exchange| Some((own.request.clone(), own.received.as_ref()?.1.status));
+        let with_status = |own: &RecordedExchange| Some((own.request.clone(), own.received.as_ref()?.1.status));
         hold(&self.record).exchanges.iter().filter_map(with_status).collect()
     }
 
     /// What the model cannot explain, the earliest first. Later violations can follow from earlier ones.
-    pub fn check(&self, setup: &Setup) -> Vec<Violation> {
+    pub fn check(&self, setup: &ModelSetup) -> Vec<Violation> {
         self.verdict(setup).violations
     }
 
     /// The violations, and the rare situations that the model has judged.
-    pub fn verdict(&self, setup: &Setup) -> Verdict {
+    pub fn verdict(&self, setup: &ModelSetup) -> ModelVerdict {
         check::check(setup, &hold(&self.record))
     }
 }
 
-impl StateViewObserver for History {
+impl StateViewObserver for ModelHistory {
     fn published(&self, _view: &std::sync::Arc<StateView>, _touched: Option<&[Touched]>) {}
 
     fn applied(&self, term: u64, entry: &state::Entry, response: &Response, state: &State) {
@@ -222,7 +222,7 @@ impl StateViewObserver for History {
     }
 }
 
-impl History {
+impl ModelHistory {
     /// A recovery, a rebuild and a lone server with a copy of its data begin another log. The history ends there.
     fn record_entry(&self, term: u64, entry: &state::Entry, response: &Response, state: &State) {
         if state.entries().is_multiple_of(RELOAD_EVERY) {
@@ -245,7 +245,7 @@ impl History {
             let reaped = log::reaped(entry, record.log.last().map_or(0, |last| last.zxid), state);
             record.is_replayed = !matches!(event, Event::Other) || !znode_writes.is_empty() || !reaped.is_empty();
             let (etcd_revision, compacted) = (state.etcd().revision(), state.etcd().compacted());
-            record.log.push(Entry {
+            record.log.push(ModelLogEntry {
                 at: self.now(),
                 term,
                 time,

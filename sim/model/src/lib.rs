@@ -1,8 +1,8 @@
 //! Checks every response of a cluster against a reference model of its API.
 //!
-//! A [`Generator`] draws requests, and a [`Client`] or a [`ZooKeeperClient`] sends them. A [`History`] has their
-//! responses, and the log that the servers have committed. [`History::check`] replays the requests on the model in the
-//! order of the log, and looks for a state of the model that explains each response.
+//! A [`RequestGenerator`] draws requests, and a [`Client`] or a [`ZooKeeperClient`] sends them. A [`ModelHistory`] has
+//! their responses, and the log that the servers have committed. [`ModelHistory::check`] replays the requests on the
+//! model in the order of the log, and looks for a state of the model that explains each response.
 //!
 //! [`Serial`] has the models of the features that one client can have for itself. They need no log. [`script`] plays
 //! golden scripts, and [`obligations`] lists what all of these together must reach.
@@ -30,15 +30,15 @@ mod serial;
 mod violation;
 mod zookeeper;
 
-pub use check::Verdict;
+pub use check::ModelVerdict;
 pub use client::{Client, LONG_IDLE};
 pub use connection::Connection;
-pub use expected::{Expected, ok, status};
+pub use expected::{ExpectedResponse, ok, status};
 pub use fields::Field;
-pub use generator::{AGENT_SERVICES, Focus, Generator, JWT, PUBLIC_KEY};
-pub use history::History;
+pub use generator::{AGENT_SERVICES, JWT, PUBLIC_KEY, RequestGenerator, RouteFocus};
+pub use history::ModelHistory;
 pub use readable::readable;
-pub use request::{HttpResponse, Request, Setup, list, number, text};
+pub use request::{HttpResponse, ModelSetup, Request, list, number, text};
 pub use serial::Serial;
 pub use violation::Violation;
 pub use zookeeper::{REAP_INTERVAL, ZooKeeperClient};

@@ -22,7 +22,7 @@ use crate::request::MARK;
 pub const INCARNATION: &str = "6e6e6e6e-0000-4000-8000-";
 
 #[derive(Debug, Clone, Default)]
-pub struct Entry {
+pub struct ModelLogEntry {
     /// When the first server applied it.
     pub at: Duration,
     pub term: u64,
@@ -134,13 +134,13 @@ pub struct Write {
     pub is_conflict: bool,
     /// Whether it publishes a draft key by key.
     pub is_merge: bool,
-    /// See [`Entry::history_floor`].
+    /// See [`ModelLogEntry::history_floor`].
     pub history_floor: u64,
 }
 
 /// Reads the entries of one log, in their order.
 #[derive(Default)]
-pub struct Reader {
+pub struct ModelLogReader {
     /// The parts of the backup that is being restored, with the id of their restore.
     parts: Vec<(String, bytes::Bytes)>,
     epoch: u64,
@@ -150,7 +150,7 @@ pub struct Reader {
     batches: BTreeSet<String>,
 }
 
-impl Reader {
+impl ModelLogReader {
     pub fn event(&mut self, entry: &state::Entry, response: &Response, state: &State) -> Event {
         let is_restored = std::mem::replace(&mut self.epoch, state.epoch()) != state.epoch();
         let (mut entry, mut author) = (entry.clone(), String::new());
@@ -257,7 +257,7 @@ impl Reader {
     }
 }
 
-/// See [`Entry::reaped`]. `before` is the zxid before the entry.
+/// See [`ModelLogEntry::reaped`]. `before` is the zxid before the entry.
 pub fn reaped(entry: &state::Entry, before: i64, state: &State) -> Vec<(String, i64)> {
     let is_reap = matches!(&entry.command, Command::ZooKeeper(change) if **change == zookeeper::Change::Reap);
     let events =

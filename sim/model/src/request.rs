@@ -22,7 +22,7 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'/');
 
 /// What the model must know about a cluster.
 #[derive(Debug, Clone, Default)]
-pub struct Setup {
+pub struct ModelSetup {
     /// The secret of a token with all permissions, if there is access control. The default policy is `deny`.
     pub management: Option<String>,
     /// Whether the servers speak etcd's protocol.
@@ -43,7 +43,7 @@ pub struct Setup {
     pub unaffected_addresses: BTreeMap<IpAddr, Duration>,
 }
 
-impl Setup {
+impl ModelSetup {
     /// How long a server lets this request wait.
     pub(crate) fn wait_of(&self, request: &Request) -> Option<Duration> {
         Some(request.duration("wait")?.min(self.max_query_time.unwrap_or(MAX_QUERY_TIME)))

@@ -3,7 +3,7 @@
 use std::fmt::{self, Display};
 use std::time::Duration;
 
-use crate::expected::Expected;
+use crate::expected::ExpectedResponse;
 use crate::readable::readable;
 use crate::request::{HttpResponse, Request};
 
@@ -42,7 +42,12 @@ impl Violation {
     }
 
     /// A response that differs from the model's.
-    pub(crate) fn mismatch(sentence: &str, request: &Request, expected: &Expected, actual: &HttpResponse) -> Violation {
+    pub(crate) fn mismatch(
+        sentence: &str,
+        request: &Request,
+        expected: &ExpectedResponse,
+        actual: &HttpResponse,
+    ) -> Violation {
         let violation = Violation::new(guarantee(request, expected, actual), sentence);
         let violation = violation.exchange(request, expected, actual);
         match expected.first_difference(actual) {
@@ -59,7 +64,7 @@ impl Display for Violation {
 }
 
 /// The most specific guarantee that promises the expected response.
-fn guarantee(request: &Request, expected: &Expected, actual: &HttpResponse) -> &'static str {
+fn guarantee(request: &Request, expected: &ExpectedResponse, actual: &HttpResponse) -> &'static str {
     let path = request.path();
     let is_under = |prefix| path.starts_with(prefix);
     let is_denied = |status| [401, 403].contains(&status);

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::verdict::Verdict;
-use crate::record::book::Claim;
+use crate::record::book::LockBelief;
 
 /// Judges the claims on one lock. Their fences order them, because the response that grants a lock can be late.
-pub fn check(claims: &[Claim], bound: Duration) -> Verdict {
+pub fn check(claims: &[LockBelief], bound: Duration) -> Verdict {
     for old in claims {
         if let Some(new) = claims.iter().find(|new| old.fence < new.fence && old.until > old.from.max(new.from) + bound)
         {
@@ -19,12 +19,12 @@ pub fn check(claims: &[Claim], bound: Duration) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::player::Player;
+    use crate::record::player::RecordedClient;
 
     /// The holders come in the order of their fences.
     fn outlasts(times: &[(u64, u64)]) -> bool {
-        let claim = |((from, until), number): (&(u64, u64), u32)| Claim {
-            client: Player::client(number),
+        let claim = |((from, until), number): (&(u64, u64), u32)| LockBelief {
+            client: RecordedClient::client(number),
             lock: "l".into(),
             fence: number.into(),
             from: Duration::from_secs(*from),

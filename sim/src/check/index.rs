@@ -7,7 +7,7 @@
 //!
 //! It says nothing about values: [`revision_order`](super::revision_order) does.
 
-use super::realtime::{ObservedNumber, Past};
+use super::realtime::{GreatestBefore, ObservedNumber};
 use super::verdict::Verdict;
 use crate::record::history::{History, Operation};
 
@@ -28,14 +28,14 @@ pub fn check_subject(history: &History, letters: &[char]) -> Verdict {
     missing.find_map(|read| step_back(read, &past)).unwrap_or(Verdict::Ok)
 }
 
-fn past<'a>(operations: impl IntoIterator<Item = &'a Operation>) -> Past<'a> {
-    Past::new(operations.into_iter().filter_map(|by| {
+fn past<'a>(operations: impl IntoIterator<Item = &'a Operation>) -> GreatestBefore<'a> {
+    GreatestBefore::new(operations.into_iter().filter_map(|by| {
         let (_, number) = by.read()?;
         Some(ObservedNumber { moment: by.settled(), number, by })
     }))
 }
 
-fn step_back(read: &Operation, past: &Past) -> Option<Verdict> {
+fn step_back(read: &Operation, past: &GreatestBefore) -> Option<Verdict> {
     let (_, index) = read.read()?;
     if index == 0 {
         return Some(Verdict::violation("R4", "a read's index is 0", [read]));

@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::register::{Condition, Content, Step};
+use super::register::{RegisterContent, RegisterStep, WriteCondition};
 use super::verdict::Verdict;
 use super::versions::Versions;
 use crate::record::history::{Operation, Outcome};
@@ -44,7 +44,7 @@ enum SearchResult {
 
 /// An operation of the search.
 struct Task {
-    step: Step,
+    step: RegisterStep,
     start: u64,
     /// Before this position it has taken effect.
     deadline: u64,
@@ -61,7 +61,7 @@ struct Twins {
 /// One operation that the search chose, and how to go on once it is taken back.
 struct Choice {
     task: Cursor,
-    content: Content,
+    content: RegisterContent,
 }
 
 /// The operation that the search looks at.
@@ -69,7 +69,8 @@ struct Choice {
 enum Cursor {
     /// An event in the list of required operations.
     Required { event: usize },
-    /// The oldest optional operation under one of [`Condition::that_hold`], which must have started before a position.
+    /// The oldest optional operation under one of [`WriteCondition::that_hold`], which must have started before a
+    /// position.
     Optional { nth: usize, until: u64 },
 }
 
@@ -86,12 +87,12 @@ struct Events {
 
 struct Search {
     required: Vec<Task>,
-    optional: BTreeMap<Condition, Twins>,
+    optional: BTreeMap<WriteCondition, Twins>,
     events: Events,
     fingerprint: u128,
-    content: Content,
+    content: RegisterContent,
     /// Where the search has been; see [`Search::visit`].
-    visited: BTreeMap<(u128, Content), Vec<[usize; 5]>>,
+    visited: BTreeMap<(u128, RegisterContent), Vec<[usize; 5]>>,
 }
 
 impl Search {
@@ -113,18 +114,18 @@ impl Search {
             let read = operation.written_value().and_then(|value| read_by.get(&value).copied());
             // If the read ended before the put began, the search ends there too: nothing explains that read.
             let deadline = read.map_or(operation.settled(), |read| read.min(operation.settled()));
-            let task = Task { step: Step::new(operation, &versions), start: operation.start, deadline };
+            let task = Task { step: RegisterStep::new(operation, &versions), start: operation.start, deadline };
             if is_known || read.is_some() { required.push(task) } else { optional.push(task) }
         }
         drop_irrelevant(&required, &mut optional);
-        let mut twins: BTreeMap<Condition, Twins> = BTreeMap::new();
+        let mut twins: BTreeMap<WriteCondition, Twins> = BTreeMap::new();
         for task in optional {
-            if let Step::Write { condition, .. } = task.step {
+            if let RegisterStep::Write { condition, .. } = task.step {
                 twins.entry(condition).or_default().tasks.push(task);
             }
         }
         let events = Events::new(&required);
-        let content = Content::Absent;
+        let content = RegisterContent::Absent;
         Search { required, optional: twins, events, fingerprint: 0, content, visited: BTreeMap::new() }
     }
 
@@ -146,7 +147,7 @@ impl Search {
                     self.choose(task)
                 }
                 Cursor::Optional { nth, until } => {
-                    let Some(&condition) = Condition::that_hold(self.content).get(nth) else {
+                    let Some(&condition) = WriteCondition::that_hold(self.content).get(nth) else {
                         let Some(choice) = choices.pop() else {
                             return SearchResult::NoOrder { until: furthest, steps };
                         };
@@ -173,7 +174,7 @@ impl Search {
 
     /// Marks an operation as done and returns the content after it, if it is possible next and leads to where the search
     /// has not been.
-    fn choose(&mut self, task: usize) -> Option<Content> {
+    fn choose(&mut self, task: usize) -> Option<RegisterContent> {
         let Task { step, start, .. } = self.required[task];
         let content = step.apply(self.content)?;
         let fingerprint = self.fingerprint ^ fingerprint(start);
@@ -184,7 +185,7 @@ impl Search {
     }
 
     /// The same for the oldest of the writes under a condition, if it would change anything.
-    fn choose_optional(&mut self, condition: Condition, until: u64) -> Option<Content> {
+    fn choose_optional(&mut self, condition: WriteCondition, until: u64) -> Option<RegisterContent> {
         let twins = self.optional.get_mut(&condition)?;
         let task = twins.tasks.get(twins.done).filter(|task| task.start < until)?;
         let content = task.step.apply(self.content).filter(|&content| content != self.content)?;
@@ -196,15 +197,15 @@ impl Search {
         None
     }
 
-    fn give_back(&mut self, condition: Condition) {
+    fn give_back(&mut self, condition: WriteCondition) {
         self.optional.get_mut(&condition).expect("one of them was chosen").done -= 1;
     }
 
     /// Whether a configuration is new: the required operations that are done, the content, and how many of the optional
     /// operations are spent. To have come here with no more of any spent was no worse.
-    fn visit(&mut self, fingerprint: u128, content: Content) -> bool {
+    fn visit(&mut self, fingerprint: u128, content: RegisterContent) -> bool {
         let spent =
-            Condition::that_recur().map(|condition| self.optional.get(&condition).map_or(0, |twins| twins.done));
+            WriteCondition::that_recur().map(|condition| self.optional.get(&condition).map_or(0, |twins| twins.done));
         let no_worse = |a: &[usize; 5], b: &[usize; 5]| a.iter().zip(b).all(|(a, b)| a <= b);
         let visits = self.visited.entry((fingerprint, content)).or_default();
         if visits.iter().any(|before| no_worse(before, &spent)) {
@@ -222,7 +223,7 @@ impl Search {
                 let task = self.events.restore(event);
                 self.fingerprint ^= fingerprint(self.required[task].start);
             }
-            Cursor::Optional { nth, .. } => self.give_back(Condition::that_hold(choice.content)[nth]),
+            Cursor::Optional { nth, .. } => self.give_back(WriteCondition::that_hold(choice.content)[nth]),
         }
     }
 
@@ -242,11 +243,11 @@ impl Search {
 /// Drops unknown writes whose effect nobody can have noticed: nobody read them, so all they can do is to hold or to break
 /// a condition, or, by a delete, to have a read miss the key.
 fn drop_irrelevant(required: &[Task], optional: &mut Vec<Task>) {
-    let is_delete = |task: &Task| matches!(task.step, Step::Write { becomes: Content::Absent, .. });
+    let is_delete = |task: &Task| matches!(task.step, RegisterStep::Write { becomes: RegisterContent::Absent, .. });
     if required.iter().any(|task| task.step.is_conditional()) {
         return;
     }
-    if !required.iter().any(|task| task.step == Step::Read(Content::Absent)) {
+    if !required.iter().any(|task| task.step == RegisterStep::Read(RegisterContent::Absent)) {
         optional.clear();
     } else if !optional.iter().any(|task| is_delete(task) && task.step.is_conditional()) {
         optional.retain(is_delete);

@@ -8,11 +8,11 @@
 //! | L11 | who was seen in the queue is granted the lock before who asked after that |
 
 use super::verdict::{Verdict, Violation};
-use crate::record::book::{Book, Claim, Glimpse, Grant};
-use crate::record::restores::Restores;
+use crate::record::book::{LockBelief, LockGrant, LockHistory, QueueObservation};
+use crate::record::restores::RestoreHistory;
 
 /// Judges a book. What a restore brought back beside a lock was written before it.
-pub fn check(book: &Book, restores: &Restores) -> Verdict {
+pub fn check(book: &LockHistory, restores: &RestoreHistory) -> Verdict {
     if let Some((one, other)) = conflict(book) {
         let (invariant, what) =
             if other.from < one.until { ("L1", "two clients rely on one lock") } else { ("L2", "a fence fell") };
@@ -26,12 +26,12 @@ pub fn check(book: &Book, restores: &Restores) -> Verdict {
 }
 
 /// Two claims that overlap, or else two whose fence does not rise.
-pub fn conflict(book: &Book) -> Option<(Claim, Claim)> {
+pub fn conflict(book: &LockHistory) -> Option<(LockBelief, LockBelief)> {
     overlap(book).or_else(|| falling(book))
 }
 
 /// Claims in the order of their beginnings, each with those that come after it.
-fn pairs(book: &Book) -> impl Iterator<Item = (Claim, Claim)> {
+fn pairs(book: &LockHistory) -> impl Iterator<Item = (LockBelief, LockBelief)> {
     let mut claims = book.claims.clone();
     claims.sort_by(|a, b| (&a.lock, a.from, a.fence).cmp(&(&b.lock, b.from, b.fence)));
     let rest = claims.clone();
@@ -42,17 +42,17 @@ fn pairs(book: &Book) -> impl Iterator<Item = (Claim, Claim)> {
     })
 }
 
-fn overlap(book: &Book) -> Option<(Claim, Claim)> {
+fn overlap(book: &LockHistory) -> Option<(LockBelief, LockBelief)> {
     pairs(book).find(|(one, other)| other.from < one.until)
 }
 
-fn falling(book: &Book) -> Option<(Claim, Claim)> {
+fn falling(book: &LockHistory) -> Option<(LockBelief, LockBelief)> {
     pairs(book).find(|(one, other)| other.fence <= one.fence)
 }
 
 type Write = crate::record::book::FencedWrite;
 
-fn stale_write(book: &Book, restores: &Restores) -> Option<(Write, Write)> {
+fn stale_write(book: &LockHistory, restores: &RestoreHistory) -> Option<(Write, Write)> {
     let mut writes = book.writes.clone();
     writes.retain(|write| !restores.may_be(write.revision));
     writes.sort_by(|a, b| (&a.lock, a.revision).cmp(&(&b.lock, b.revision)));
@@ -62,15 +62,15 @@ fn stale_write(book: &Book, restores: &Restores) -> Option<(Write, Write)> {
 
 /// A request in the queue is in it from when it was seen there to its response. It counts only if it was asked before
 /// it was seen, so that it, and no earlier one, is what was seen; and what is granted again is no new grant.
-fn overtaking(book: &Book) -> Option<String> {
+fn overtaking(book: &LockHistory) -> Option<String> {
     book.grants
         .iter()
         .find_map(|late| Some((late, overtaker(book, late)?)))
         .map(|(late, early)| format!("{early} was sent after {late} was seen in the queue, and granted before it"))
 }
 
-fn overtaker<'a>(book: &'a Book, late: &Grant) -> Option<&'a Grant> {
-    let sees = |glimpse: &&Glimpse| glimpse.lock == late.lock && glimpse.queue.contains(&late.session);
+fn overtaker<'a>(book: &'a LockHistory, late: &LockGrant) -> Option<&'a LockGrant> {
+    let sees = |glimpse: &&QueueObservation| glimpse.lock == late.lock && glimpse.queue.contains(&late.session);
     let seen = book
         .glimpses
         .iter()
@@ -89,19 +89,19 @@ mod tests {
 
     use super::*;
     use crate::record::book::FencedWrite;
-    use crate::record::player::Player;
+    use crate::record::player::RecordedClient;
 
-    fn claim(number: u32, fence: u64, from: u64, until: u64) -> Claim {
+    fn claim(number: u32, fence: u64, from: u64, until: u64) -> LockBelief {
         let (from, until) = (Duration::from_millis(from), Duration::from_millis(until));
-        Claim { client: Player::client(number), lock: "l".into(), fence, from, until }
+        LockBelief { client: RecordedClient::client(number), lock: "l".into(), fence, from, until }
     }
 
     fn write(fence: u64, revision: u64) -> FencedWrite {
         FencedWrite { lock: "l".into(), fence, revision }
     }
 
-    fn invariant(book: &Book) -> Option<&'static str> {
-        match check(book, &Restores::default()) {
+    fn invariant(book: &LockHistory) -> Option<&'static str> {
+        match check(book, &RestoreHistory::default()) {
             Verdict::Violation(violation) => Some(violation.invariant),
             _ => None,
         }
@@ -111,33 +111,35 @@ mod tests {
     fn holds_one_after_another_are_good() {
         let claims = vec![claim(1, 5, 0, 10), claim(2, 7, 10, 30), claim(1, 9, 30, 40)];
         let writes = vec![write(9, 12), write(5, 6), write(7, 8), write(5, 6)];
-        assert_eq!(invariant(&Book { claims, writes, ..Book::default() }), None);
+        assert_eq!(invariant(&LockHistory { claims, writes, ..LockHistory::default() }), None);
     }
 
     #[test]
     fn each_contradiction_is_found() {
-        let of_claims = |claims: &[Claim]| invariant(&Book { claims: claims.to_vec(), ..Book::default() });
+        let of_claims =
+            |claims: &[LockBelief]| invariant(&LockHistory { claims: claims.to_vec(), ..LockHistory::default() });
         assert_eq!(of_claims(&[claim(1, 5, 0, 11), claim(2, 7, 10, 20)]), Some("L1"));
         assert_eq!(of_claims(&[claim(1, 5, 0, 30), claim(2, 7, 40, 50), claim(3, 8, 20, 35)]), Some("L1"));
         assert_eq!(of_claims(&[claim(1, 7, 0, 10), claim(2, 5, 10, 20)]), Some("L2"));
         assert_eq!(of_claims(&[claim(1, 7, 0, 10), claim(2, 7, 10, 20)]), Some("L2"));
         let writes = vec![write(5, 6), write(7, 8), write(5, 9)];
-        assert_eq!(invariant(&Book { writes, ..Book::default() }), Some("L4"));
+        assert_eq!(invariant(&LockHistory { writes, ..LockHistory::default() }), Some("L4"));
     }
 
     #[test]
     fn who_is_seen_in_the_queue_must_not_be_overtaken() {
         let at = Duration::from_millis;
-        let grant = |session: &str, sent, completed, fence| Grant {
+        let grant = |session: &str, sent, completed, fence| LockGrant {
             lock: "l".into(),
             session: session.into(),
             sent: at(sent),
             completed: at(completed),
             fence,
         };
-        let seen = |from, until| Glimpse { lock: "l".into(), seen: (at(from), at(until)), queue: vec!["a".into()] };
-        let of = |grants: &[Grant], glimpse: Glimpse| {
-            invariant(&Book { grants: grants.to_vec(), glimpses: vec![glimpse], ..Book::default() })
+        let seen =
+            |from, until| QueueObservation { lock: "l".into(), seen: (at(from), at(until)), queue: vec!["a".into()] };
+        let of = |grants: &[LockGrant], glimpse: QueueObservation| {
+            invariant(&LockHistory { grants: grants.to_vec(), glimpses: vec![glimpse], ..LockHistory::default() })
         };
         let waits = grant("a", 10, 90, 9);
         assert_eq!(of(&[waits.clone(), grant("b", 40, 50, 7)], seen(20, 30)), Some("L11"));

@@ -54,7 +54,7 @@ pub const CHECKERS: &[Checker] = &[
 
 /// One checker's verdict.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Check {
+pub struct CheckResult {
     /// The checker's name.
     pub checker: &'static str,
     /// The key it looked at, if it looks at one.
@@ -65,14 +65,14 @@ pub struct Check {
 
 /// All verdicts on one run.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Report {
+pub struct CheckReport {
     /// In a fixed order: the same run gives the same report.
-    pub checks: Vec<Check>,
+    pub checks: Vec<CheckResult>,
 }
 
 /// Judges what was done to registers. `budget` bounds the search on each of them, in steps: [`linear::BUDGET`] unless the
 /// caller has a reason.
-pub fn history(history: &History, budget: u64, report: &mut Report) {
+pub fn history(history: &History, budget: u64, report: &mut CheckReport) {
     for (key, operations) in history.by_key() {
         report.add("revision-order", Some(key), revision_order::check(&operations));
         report.add("linear", Some(key), linear::check(&operations, budget));
@@ -83,10 +83,10 @@ pub fn history(history: &History, budget: u64, report: &mut Report) {
     }
 }
 
-impl Report {
+impl CheckReport {
     /// Adds a verdict, of the run or of one register.
     pub fn add(&mut self, checker: &'static str, key: Option<&str>, verdict: Verdict) {
-        self.checks.push(Check { checker, key: key.map(String::from), verdict });
+        self.checks.push(CheckResult { checker, key: key.map(String::from), verdict });
     }
 
     /// Whether no checker found a violation. One that gave up found none.
@@ -109,7 +109,7 @@ impl Report {
 }
 
 /// A line per checker with its counts.
-impl fmt::Display for Report {
+impl fmt::Display for CheckReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut counts: BTreeMap<&str, [u64; 3]> = BTreeMap::new();
         for check in &self.checks {

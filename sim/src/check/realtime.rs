@@ -12,9 +12,9 @@ pub(super) struct ObservedNumber<'a> {
 }
 
 /// Responses: what was the greatest number shown before a moment?
-pub(super) struct Past<'a>(Vec<ObservedNumber<'a>>);
+pub(super) struct GreatestBefore<'a>(Vec<ObservedNumber<'a>>);
 
-impl<'a> Past<'a> {
+impl<'a> GreatestBefore<'a> {
     /// `moment` is an operation's end.
     pub fn new(observed: impl IntoIterator<Item = ObservedNumber<'a>>) -> Self {
         let mut observed: Vec<ObservedNumber<'a>> = observed.into_iter().collect();
@@ -24,7 +24,7 @@ impl<'a> Past<'a> {
                 observed[i] = ObservedNumber { moment: observed[i].moment, ..observed[i - 1] };
             }
         }
-        Past(observed)
+        GreatestBefore(observed)
     }
 
     /// The greatest number shown strictly before `moment`.
@@ -35,9 +35,9 @@ impl<'a> Past<'a> {
 }
 
 /// Responses: what is the least number shown after a moment?
-pub(super) struct Future<'a>(Vec<ObservedNumber<'a>>);
+pub(super) struct LeastAfter<'a>(Vec<ObservedNumber<'a>>);
 
-impl<'a> Future<'a> {
+impl<'a> LeastAfter<'a> {
     /// `moment` is an operation's start.
     pub fn new(observed: impl IntoIterator<Item = ObservedNumber<'a>>) -> Self {
         let mut observed: Vec<ObservedNumber<'a>> = observed.into_iter().collect();
@@ -47,7 +47,7 @@ impl<'a> Future<'a> {
                 observed[i - 1] = ObservedNumber { moment: observed[i - 1].moment, ..observed[i] };
             }
         }
-        Future(observed)
+        LeastAfter(observed)
     }
 
     /// The least number shown strictly after `moment`.

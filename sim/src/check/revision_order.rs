@@ -11,7 +11,7 @@
 
 use std::collections::BTreeMap;
 
-use super::realtime::{Future, ObservedNumber, Past};
+use super::realtime::{GreatestBefore, LeastAfter, ObservedNumber};
 use super::verdict::Verdict;
 use super::versions::{Version, Versions};
 use crate::record::history::{Call, ObservedRow, Operation, Outcome};
@@ -28,9 +28,9 @@ struct Key<'a> {
     operations: &'a [&'a Operation],
     versions: Versions<'a>,
     /// Revisions that had certainly come to be when an operation ended.
-    past: Past<'a>,
+    past: GreatestBefore<'a>,
     /// Revisions that had certainly not been passed when an operation started.
-    future: Future<'a>,
+    future: LeastAfter<'a>,
 }
 
 impl<'a> Key<'a> {
@@ -38,8 +38,13 @@ impl<'a> Key<'a> {
         let versions = Versions::learn(operations);
         let observed = |&by: &&'a Operation| position(by, &versions).map(|number| (by, number));
         let observed: Vec<(&Operation, u64)> = operations.iter().filter_map(observed).collect();
-        let past = Past::new(observed.iter().map(|&(by, number)| ObservedNumber { moment: by.settled(), number, by }));
-        let future = Future::new(observed.iter().map(|&(by, number)| ObservedNumber { moment: by.start, number, by }));
+        let past = GreatestBefore::new(observed.iter().map(|&(by, number)| ObservedNumber {
+            moment: by.settled(),
+            number,
+            by,
+        }));
+        let future =
+            LeastAfter::new(observed.iter().map(|&(by, number)| ObservedNumber { moment: by.start, number, by }));
         Key { operations, versions, past, future }
     }
 
@@ -206,15 +211,17 @@ impl<'a> Key<'a> {
         let present = self.operations.iter().filter(|operation| {
             operation.found().is_some() || (operation.written_value().is_some() && operation.is_applied())
         });
-        let present = Past::new(present.map(|&by| ObservedNumber { moment: by.settled(), number: by.start, by }));
+        let present =
+            GreatestBefore::new(present.map(|&by| ObservedNumber { moment: by.settled(), number: by.start, by }));
         let is_delete = |operation: &&&Operation| matches!(operation.call, Call::Delete { .. });
         let deletes = || self.operations.iter().filter(is_delete);
         // The latest moment until which a delete that began early enough may have taken effect.
         let possible = deletes().filter(|delete| delete.may_be_applied());
-        let possible = Past::new(possible.map(|&by| ObservedNumber { moment: by.start, number: by.settled(), by }));
+        let possible =
+            GreatestBefore::new(possible.map(|&by| ObservedNumber { moment: by.start, number: by.settled(), by }));
         // The revision that was certainly there when an acknowledged delete took effect.
         let certain = deletes().filter(|delete| delete.is_applied());
-        let certain = Past::new(certain.filter_map(|&by| {
+        let certain = GreatestBefore::new(certain.filter_map(|&by| {
             let number = self.past.before(by.start)?.number;
             Some(ObservedNumber { moment: by.settled(), number, by })
         }));

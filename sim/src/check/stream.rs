@@ -1,6 +1,6 @@
 //! R5: the event stream has no gap, and tells everybody the same.
 //!
-//! A [`Tape`] is what one reader was told from one index to another. What is looked at:
+//! A [`StreamRecording`] is what one reader was told from one index to another. What is looked at:
 //!
 //! - in a tape revisions rise, each key stands in a revision once, and what was there before a change is what the change
 //!   before it left: a change that is missing shows at the next one of its key;
@@ -11,16 +11,16 @@ use std::collections::BTreeMap;
 
 use super::verdict::Verdict;
 use crate::record::history::{History, ObservedRow, Operation};
-use crate::record::register::Kind;
-use crate::record::tape::{Change, Row, Tape};
+use crate::record::register::RegisterKind;
+use crate::record::tape::{StreamRecording, StreamedChange, StreamedRow};
 
 /// Judges all tapes of a run.
-pub fn check(tapes: &[Tape], history: &History) -> Verdict {
+pub fn check(tapes: &[StreamRecording], history: &History) -> Verdict {
     let wrong = tapes.iter().find_map(chain).or_else(|| agreement(tapes));
     if let Some(sentence) = wrong {
         return Verdict::violation("R5", sentence, []);
     }
-    let reads = history.operations().iter().filter(|read| Kind::of(&read.key) == Kind::Key);
+    let reads = history.operations().iter().filter(|read| RegisterKind::of(&read.key) == RegisterKind::Key);
     let untold = reads.filter_map(|read| Some((read, read.found()?))).find_map(|(read, found)| {
         let sentence = tapes.iter().find_map(|tape| untold(tape, read, &found))?;
         Some(Verdict::violation("R5", sentence, [read]))
@@ -28,15 +28,16 @@ pub fn check(tapes: &[Tape], history: &History) -> Verdict {
     untold.unwrap_or(Verdict::Ok)
 }
 
-fn name(tape: &Tape) -> String {
+fn name(tape: &StreamRecording) -> String {
     format!("{} from {} to {} under {:?}", tape.client, tape.begin, tape.end, tape.prefix)
 }
 
 /// What contradicts itself within a tape.
-fn chain(tape: &Tape) -> Option<String> {
-    let wrong =
-        |index: u64, change: &Change, reason: &str| Some(format!("{}: at {index} {reason}: {change}", name(tape)));
-    let mut known: BTreeMap<&str, Option<&Row>> = BTreeMap::new();
+fn chain(tape: &StreamRecording) -> Option<String> {
+    let wrong = |index: u64, change: &StreamedChange, reason: &str| {
+        Some(format!("{}: at {index} {reason}: {change}", name(tape)))
+    };
+    let mut known: BTreeMap<&str, Option<&StreamedRow>> = BTreeMap::new();
     let mut last = tape.begin;
     for (index, changes) in &tape.records {
         if *index <= last || *index > tape.end {
@@ -55,7 +56,7 @@ fn chain(tape: &Tape) -> Option<String> {
             let before = change.before.as_ref();
             match known.insert(&change.key, change.after.as_ref()) {
                 Some(known) if known != before => {
-                    return wrong(*index, change, &format!("before it was {}", Row::describe(known)));
+                    return wrong(*index, change, &format!("before it was {}", StreamedRow::describe(known)));
                 }
                 None if before.is_some_and(|row| row.modify_index > tape.begin) => {
                     return wrong(*index, change, "a change before it is missing");
@@ -73,8 +74,8 @@ fn chain(tape: &Tape) -> Option<String> {
 }
 
 /// Where two tapes that cover a revision differ.
-fn agreement(tapes: &[Tape]) -> Option<String> {
-    let mut told: BTreeMap<(u64, &str), (&Tape, &Change)> = BTreeMap::new();
+fn agreement(tapes: &[StreamRecording]) -> Option<String> {
+    let mut told: BTreeMap<(u64, &str), (&StreamRecording, &StreamedChange)> = BTreeMap::new();
     for tape in tapes {
         for (index, changes) in &tape.records {
             for change in changes {
@@ -101,7 +102,7 @@ fn agreement(tapes: &[Tape]) -> Option<String> {
 }
 
 /// A read of what a tape covers and does not have.
-fn untold(tape: &Tape, read: &Operation, found: &ObservedRow) -> Option<String> {
+fn untold(tape: &StreamRecording, read: &Operation, found: &ObservedRow) -> Option<String> {
     let index = found.modify_index;
     if !read.key.starts_with(&tape.prefix) || index <= tape.begin || index > tape.end {
         return None;
@@ -110,32 +111,34 @@ fn untold(tape: &Tape, read: &Operation, found: &ObservedRow) -> Option<String> 
     let changes = record.map(|position| &tape.records[position].1[..]).unwrap_or_default();
     let row = changes.iter().find(|change| change.key == read.key).and_then(|change| change.after.as_ref());
     let same = row.is_some_and(|row| row.value == found.value.to_string() && row.create_index == found.create_index);
-    (!same).then(|| format!("{} was told {} at {index}, and a client read {found}", name(tape), Row::describe(row)))
+    (!same).then(|| {
+        format!("{} was told {} at {index}, and a client read {found}", name(tape), StreamedRow::describe(row))
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::record::history::{Call, Outcome};
-    use crate::record::player::Player;
+    use crate::record::player::RecordedClient;
 
-    fn row(value: u64, modify_index: u64) -> Option<Row> {
-        Some(Row { value: value.to_string(), create_index: 5, modify_index, lock: (0, None) })
+    fn row(value: u64, modify_index: u64) -> Option<StreamedRow> {
+        Some(StreamedRow { value: value.to_string(), create_index: 5, modify_index, lock: (0, None) })
     }
 
-    fn set(before: Option<Row>, after: Option<Row>) -> Vec<Change> {
-        vec![Change { key: "k0".into(), before, after }]
+    fn set(before: Option<StreamedRow>, after: Option<StreamedRow>) -> Vec<StreamedChange> {
+        vec![StreamedChange { key: "k0".into(), before, after }]
     }
 
-    fn tape(begin: u64, end: u64, records: Vec<(u64, Vec<Change>)>) -> Tape {
-        Tape { client: Player::client(1), prefix: "k".into(), begin, end, records }
+    fn tape(begin: u64, end: u64, records: Vec<(u64, Vec<StreamedChange>)>) -> StreamRecording {
+        StreamRecording { client: RecordedClient::client(1), prefix: "k".into(), begin, end, records }
     }
 
-    fn good() -> Tape {
+    fn good() -> StreamRecording {
         tape(4, 9, vec![(5, set(None, row(1, 5))), (7, set(row(1, 5), row(2, 7))), (8, set(row(2, 7), None))])
     }
 
-    fn is_bad(tapes: &[Tape]) -> bool {
+    fn is_bad(tapes: &[StreamRecording]) -> bool {
         check(tapes, &History::default()).is_violation()
     }
 
@@ -180,7 +183,14 @@ mod tests {
         let read = |value, modify_index| {
             let found = Some(ObservedRow { value, modify_index, create_index: 5 });
             let outcome = Outcome::Read { found, index: modify_index };
-            Operation { client: Player::client(1), key: "k0".into(), call: Call::Get, start: 1, end: Some(2), outcome }
+            Operation {
+                client: RecordedClient::client(1),
+                key: "k0".into(),
+                call: Call::Get,
+                start: 1,
+                end: Some(2),
+                outcome,
+            }
         };
         let bad = |read: Operation| check(&[good()], &[read].into_iter().collect()).is_violation();
         assert!(!bad(read(2, 7)) && !bad(read(3, 10)), "what it was told, and what came after");

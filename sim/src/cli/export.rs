@@ -18,12 +18,12 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::record::evidence::Recorder;
+use crate::record::evidence::HistoryRecorder;
 use crate::record::history::{Call, Operation, Outcome};
 use crate::record::register::LIST;
 
 /// The events of all registers, for a file of this name.
-pub fn history(recorder: &Recorder, file: &Path) -> String {
+pub fn history(recorder: &HistoryRecorder, file: &Path) -> String {
     let line = if file.extension().is_some_and(|extension| extension == "edn") { edn } else { json };
     let (mut text, mut time) = (String::new(), Duration::ZERO);
     for (index, event) in events(recorder).into_iter().enumerate() {
@@ -55,7 +55,7 @@ struct Event {
     value: Value,
 }
 
-fn events(recorder: &Recorder) -> Vec<Event> {
+fn events(recorder: &HistoryRecorder) -> Vec<Event> {
     let all = recorder.history().operations();
     let operations: Vec<&Operation> = all.iter().filter(|operation| operation.key != LIST).collect();
     let read = operations
@@ -151,12 +151,12 @@ fn edn_value(value: &Value) -> String {
 mod tests {
     use super::*;
     use crate::record::history::ObservedRow;
-    use crate::record::player::Player;
+    use crate::record::player::RecordedClient;
 
     #[test]
     fn a_history_has_a_line_for_each_event_in_order() {
-        let mut recorder = Recorder::default();
-        let client = Player::client(1);
+        let mut recorder = HistoryRecorder::default();
+        let client = RecordedClient::client(1);
         let put = recorder.begin(client, "k0", Call::Put { value: 7, cas: None });
         let lost = recorder.begin(client, "k0", Call::Delete { cas: Some(5) });
         recorder.end(put, Outcome::Written { applied: true });

@@ -13,8 +13,8 @@ use std::sync::{Arc, Mutex};
 
 use crate::run;
 use crate::run::engine::Engine;
-use crate::scene::Options;
-use crate::trace::Sink;
+use crate::scene::SceneOptions;
+use crate::trace::TraceSink;
 use crate::world::hold;
 
 /// Seeds that two threads share at a time.
@@ -30,7 +30,7 @@ const IN_OTHER_BUILD: u64 = 12;
 pub fn meta<E: Engine>(
     from: u64,
     count: u64,
-    options: &Options,
+    options: &SceneOptions,
     other_build: Option<&Path>,
     replay: impl Fn(u64) -> Vec<String>,
 ) -> io::Result<bool> {
@@ -62,10 +62,10 @@ pub fn meta<E: Engine>(
     Ok(same)
 }
 
-fn trace_of<E: Engine>(seed: u64, options: &Options) -> Lines {
+fn trace_of<E: Engine>(seed: u64, options: &SceneOptions) -> Lines {
     let lines = Arc::new(Mutex::new(Lines::default()));
     let sink = Capture(lines.clone());
-    run::run::<E>(seed, options, || Some(Box::new(sink) as Sink));
+    run::run::<E>(seed, options, || Some(Box::new(sink) as TraceSink));
     std::mem::take(&mut *hold(&lines))
 }
 
@@ -79,7 +79,7 @@ fn elsewhere(program: &Path, arguments: &[String]) -> io::Result<Lines> {
     Ok(lines)
 }
 
-fn side_by_side<E: Engine>(from: u64, count: u64, options: &Options) -> Vec<Lines> {
+fn side_by_side<E: Engine>(from: u64, count: u64, options: &SceneOptions) -> Vec<Lines> {
     let next = AtomicU64::new(0);
     let traces = Mutex::new(vec![Lines::default(); count as usize]);
     std::thread::scope(|scope| {

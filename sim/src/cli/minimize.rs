@@ -14,7 +14,7 @@ use super::text::count;
 use crate::record::evidence::Alarm;
 use crate::run;
 use crate::run::engine::Engine;
-use crate::scene::{Options, Scene};
+use crate::scene::{Scene, SceneOptions};
 
 /// Runs at most: enough for a plan of a hundred faults.
 const RUNS: u32 = 400;
@@ -22,14 +22,14 @@ const RUNS: u32 = 400;
 const ATTEMPTS: [u32; 3] = [1, 4, 12];
 
 /// Makes a failing seed smaller; returns false if it does not fail.
-pub fn minimize<E: Engine>(seed: u64, options: &Options) -> bool {
+pub fn minimize<E: Engine>(seed: u64, options: &SceneOptions) -> bool {
     let first = run::run::<E>(seed, options, || None);
     let Some(alarm) = first.alarms.first() else {
         println!("seed {seed} does not fail: there is nothing to make smaller");
         return false;
     };
     println!("seed {seed} fails: [{}]\n  {}", alarm.checker, size(&first.scene));
-    let mut fails = |options: &Options| {
+    let mut fails = |options: &SceneOptions| {
         let report = run::run::<E>(seed, options, || None);
         let fails = report.alarms.iter().any(|other| kind(other) == kind(alarm));
         if fails {
@@ -53,12 +53,12 @@ fn kind(alarm: &Alarm) -> (&str, Option<&str>) {
 
 struct Search<'a> {
     seed: u64,
-    best: Options,
+    best: SceneOptions,
     runs: u32,
     /// How many variants a smaller run gets.
     attempts: u32,
     /// Whether a run fails in the same way.
-    fails: &'a mut dyn FnMut(&Options) -> bool,
+    fails: &'a mut dyn FnMut(&SceneOptions) -> bool,
 }
 
 impl Search<'_> {
@@ -80,7 +80,7 @@ impl Search<'_> {
     }
 
     /// Takes a smaller run if one of its variants fails.
-    fn try_it(&mut self, mut smaller: Options) -> bool {
+    fn try_it(&mut self, mut smaller: SceneOptions) -> bool {
         for _ in 0..self.attempts.min(RUNS - self.runs) {
             self.runs += 1;
             if (self.fails)(&smaller) {
@@ -99,7 +99,7 @@ impl Search<'_> {
             let shorter = [span / 2, span * 3 / 4];
             let helped = shorter.into_iter().filter(|span| *span >= Duration::from_millis(500)).any(|span| {
                 let millis = Duration::from_millis(span.as_millis() as u64);
-                self.try_it(Options { span: Some(millis), ..self.best.clone() })
+                self.try_it(SceneOptions { span: Some(millis), ..self.best.clone() })
             });
             if !helped {
                 return;
@@ -128,7 +128,7 @@ impl Search<'_> {
     fn drop_faults(&mut self, faults: usize) {
         let kept = self.best.only.clone().map_or_else(|| (0..faults).collect(), Vec::from_iter);
         reduce(kept, |rest, _| {
-            self.try_it(Options { only: Some(rest.iter().copied().collect()), ..self.best.clone() })
+            self.try_it(SceneOptions { only: Some(rest.iter().copied().collect()), ..self.best.clone() })
         });
     }
 
@@ -136,7 +136,7 @@ impl Search<'_> {
     fn drop_operations(&mut self) {
         let before = self.best.most.unwrap_or(u32::MAX);
         for most in [1, 4, 16, 64, 256].into_iter().filter(|most| *most < before) {
-            if self.try_it(Options { most: Some(most), ..self.best.clone() }) {
+            if self.try_it(SceneOptions { most: Some(most), ..self.best.clone() }) {
                 return;
             }
         }
@@ -173,7 +173,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::record::player::Player;
+    use crate::record::player::RecordedClient;
 
     fn count(scene: &Scene, role: &str) -> usize {
         scene.cast().iter().filter(|player| player.role == role).count()
@@ -182,7 +182,7 @@ mod tests {
     /// A seed whose cast has two clients and two readers: one that is needed, and one to leave out beside it.
     fn seed() -> u64 {
         let has_both = |seed: &u64| {
-            let scene = Scene::draw(*seed, &Options::of_everything());
+            let scene = Scene::draw(*seed, &SceneOptions::of_everything());
             ["c", "r"].iter().all(|role| count(&scene, role) > 1)
         };
         (1..100).find(has_both).unwrap()
@@ -196,29 +196,29 @@ mod tests {
             let cast: Vec<String> = scene.cast().into_iter().map(|player| player.to_string()).collect();
             ["c2", "r1"].iter().all(|name| cast.iter().any(|player| player == name))
         };
-        let mut fails = |options: &Options| {
+        let mut fails = |options: &SceneOptions| {
             let kept = |fault: usize| options.only.as_ref().is_none_or(|only| only.contains(&fault));
             let scene = Scene::draw(seed, options);
             let long = scene.span >= Duration::from_secs(4) && options.most.is_none_or(|most| most >= 3);
             long && kept(1) && kept(6) && needed(&scene)
         };
-        assert!(fails(&Options::of_everything()));
-        let mut search = Search { seed, best: Options::of_everything(), runs: 0, attempts: 1, fails: &mut fails };
+        assert!(fails(&SceneOptions::of_everything()));
+        let mut search = Search { seed, best: SceneOptions::of_everything(), runs: 0, attempts: 1, fails: &mut fails };
         search.search(20, None);
         let best = search.best;
         assert_eq!(best.only, Some(BTreeSet::from([1, 6])));
         assert_eq!(best.most, Some(4));
         assert!(best.span.is_some_and(|span| (4.0..6.0).contains(&span.as_secs_f64())), "{:?}", best.span);
         let small = Scene::draw(seed, &best);
-        let names: Vec<String> = small.cast().iter().map(Player::to_string).collect();
+        let names: Vec<String> = small.cast().iter().map(RecordedClient::to_string).collect();
         assert_eq!(names, ["c2", "r1", "op", "obs"]);
     }
 
     #[test]
     fn a_smaller_run_that_passes_by_chance_gets_other_variants() {
-        let (seed, all) = (seed(), Options::of_everything());
+        let (seed, all) = (seed(), SceneOptions::of_everything());
         // The failure needs one client, and luck. Only the first run has that luck with the first variant.
-        let mut fails = |options: &Options| {
+        let mut fails = |options: &SceneOptions| {
             let is_lucky = options.variant % 3 == 2 && !options.without.is_empty();
             *options == all || is_lucky && !options.without.contains("c2")
         };
@@ -230,13 +230,14 @@ mod tests {
     #[test]
     fn a_failure_that_needs_everything_stays_as_it_is() {
         let mut tried = 0;
-        let mut never = |_: &Options| {
+        let mut never = |_: &SceneOptions| {
             tried += 1;
             false
         };
-        let mut search = Search { seed: 7, best: Options::of_everything(), runs: 0, attempts: 1, fails: &mut never };
+        let mut search =
+            Search { seed: 7, best: SceneOptions::of_everything(), runs: 0, attempts: 1, fails: &mut never };
         search.search(1_000, None);
-        assert_eq!(search.best, Options::of_everything());
+        assert_eq!(search.best, SceneOptions::of_everything());
         assert_eq!(search.runs, RUNS, "it ends");
         assert_eq!(tried, RUNS);
     }

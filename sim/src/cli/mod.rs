@@ -22,14 +22,14 @@ use quorate_model::obligations::{Coverage, Lists};
 
 use self::text::Stopwatch;
 use crate::check;
-use crate::nemesis::Kind;
+use crate::nemesis::FaultKind;
 use crate::run;
 use crate::run::engine::Engine;
 use crate::scene::features::{FEATURES, Feature};
 use crate::scene::scenario::{SCENARIOS, Scenario};
-use crate::scene::{Options, Scene};
+use crate::scene::{Scene, SceneOptions};
 use crate::trace;
-use crate::workload::{About, WORKLOADS};
+use crate::workload::{WORKLOADS, WorkloadInfo};
 
 /// Runs whole clusters in virtual time, with clients and faults, and says whether all promises were kept.
 #[derive(Debug, Parser)]
@@ -70,7 +70,7 @@ struct Args {
     secs: Option<Duration>,
     /// Kinds of faults that may happen, with commas between them
     #[arg(long, value_enum, value_delimiter = ',')]
-    faults: Option<Vec<Kind>>,
+    faults: Option<Vec<FaultKind>>,
     /// Nothing goes wrong
     #[arg(long, conflicts_with_all = ["faults", "only"])]
     no_faults: bool,
@@ -165,13 +165,13 @@ fn seconds(text: &str) -> Result<Duration, String> {
 }
 
 impl Args {
-    fn options(&self) -> Options {
+    fn options(&self) -> SceneOptions {
         let faults = match (&self.faults, self.no_faults) {
             (_, true) => BTreeSet::new(),
             (Some(kinds), _) => kinds.iter().copied().collect(),
-            (None, _) => Kind::value_variants().iter().copied().collect(),
+            (None, _) => FaultKind::value_variants().iter().copied().collect(),
         };
-        Options {
+        SceneOptions {
             scenario: self.scenario,
             features: self
                 .enable
@@ -243,7 +243,7 @@ fn execute<E: Engine>(args: &Args) -> ExitCode {
 }
 
 #[expect(clippy::disallowed_methods, reason = "a file for the driver, outside of every world")]
-fn many<E: Engine>(args: &Args, options: &Options, count: u64) -> io::Result<bool> {
+fn many<E: Engine>(args: &Args, options: &SceneOptions, count: u64) -> io::Result<bool> {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let lists = Lists::read().map_err(io::Error::other)?;
     let totals = sweep::sweep::<E>(options, args.from, count, args.jobs.unwrap_or(cores).clamp(1, E::JOBS));
@@ -262,7 +262,7 @@ fn many<E: Engine>(args: &Args, options: &Options, count: u64) -> io::Result<boo
     Ok(totals.bad == 0 && missing == 0)
 }
 
-fn meta<E: Engine>(args: &Args, options: &Options, count: u64) -> io::Result<bool> {
+fn meta<E: Engine>(args: &Args, options: &SceneOptions, count: u64) -> io::Result<bool> {
     let replay = |seed| {
         let mut arguments = options.arguments(seed);
         arguments.extend(["--trace", "--detailed", "--bare"].map(String::from));
@@ -273,7 +273,7 @@ fn meta<E: Engine>(args: &Args, options: &Options, count: u64) -> io::Result<boo
 
 /// `found SEED RUNS SECONDS CHECKER`, or `missed RUNS SECONDS`. The seconds are CPU time, so other work on the machine
 /// does not hide a bug.
-fn hunt<E: Engine>(args: &Args, options: &Options, most: Duration) -> String {
+fn hunt<E: Engine>(args: &Args, options: &SceneOptions, most: Duration) -> String {
     let began = Stopwatch::start();
     let mut runs = 0;
     for seed in args.from.. {
@@ -291,7 +291,7 @@ fn hunt<E: Engine>(args: &Args, options: &Options, most: Duration) -> String {
 }
 
 #[expect(clippy::disallowed_methods, reason = "a file for a person, outside of every world")]
-fn one<E: Engine>(args: &Args, options: &Options) -> io::Result<bool> {
+fn one<E: Engine>(args: &Args, options: &SceneOptions) -> io::Result<bool> {
     let traced = args.trace;
     let quiet = args.hash || args.bare;
     let began = Stopwatch::start();
@@ -299,7 +299,7 @@ fn one<E: Engine>(args: &Args, options: &Options) -> io::Result<bool> {
     if args.verbose && !quiet {
         println!("{}\n", text::drawn(E::NAME, &scene));
     }
-    let sink = move || traced.then(|| Box::new(BufWriter::new(io::stdout())) as trace::Sink);
+    let sink = move || traced.then(|| Box::new(BufWriter::new(io::stdout())) as trace::TraceSink);
     let play = |scene| run::play::<E>(scene, sink);
     let played = if quiet || traced { play(scene) } else { progress::show(scene, play) };
     let report = played.unwrap_or_else(|alarms| run::failed(Scene::draw(args.seed, options), alarms));
@@ -324,7 +324,7 @@ fn one<E: Engine>(args: &Args, options: &Options) -> io::Result<bool> {
         write("report", path, page::page(E::NAME, &report, &replay))?;
     }
     if let Some(path) = &args.history {
-        if report.faults.contains_key(&Kind::Restore) {
+        if report.faults.contains_key(&FaultKind::Restore) {
             return Err(io::Error::other("this run has restored a backup, and a history cannot say so: see --faults"));
         }
         write("history", path, export::history(&report.seen.recorder, path))?;
@@ -347,11 +347,11 @@ fn list() -> String {
     );
     let scenarios = SCENARIOS.iter().map(|scenario| (scenario.name.to_owned(), scenario.about.to_owned()));
     section("scenarios (--scenario)", scenarios.collect());
-    let about = |kind: &Kind| kind.to_possible_value().and_then(|value| Some(value.get_help()?.to_string()));
-    let faults = Kind::value_variants().iter().map(|kind| (kind.to_string(), about(kind).unwrap_or_default()));
+    let about = |kind: &FaultKind| kind.to_possible_value().and_then(|value| Some(value.get_help()?.to_string()));
+    let faults = FaultKind::value_variants().iter().map(|kind| (kind.to_string(), about(kind).unwrap_or_default()));
     section("faults (--faults)", faults.collect());
-    let workloads: Vec<About> = WORKLOADS.iter().map(|draw| draw(1).about()).collect();
-    let clients = |about: &About| (format!("{}, {}1", about.name, about.letter), about.what.to_owned());
+    let workloads: Vec<WorkloadInfo> = WORKLOADS.iter().map(|draw| draw(1).about()).collect();
+    let clients = |about: &WorkloadInfo| (format!("{}, {}1", about.name, about.letter), about.what.to_owned());
     section("workloads, and their first clients (--without)", workloads.iter().map(clients).collect());
     let mut checkers = check::CHECKERS.to_vec();
     checkers.extend(workloads.iter().flat_map(|about| about.checkers));

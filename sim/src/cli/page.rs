@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use super::text;
 use crate::record::evidence::Alarm;
-use crate::record::timeline::{Ink, Mark, Row};
+use crate::record::timeline::{MarkStyle, TimelineMark, TimelineRow};
 use crate::record::views::NodeView;
-use crate::run::Report;
+use crate::run::RunReport;
 
 /// Width of a virtual second, in pixels.
 const SECOND: f64 = 48.0;
@@ -41,14 +41,14 @@ svg text { font: 11px system-ui, sans-serif; fill: var(--ink); } svg .soft { fil
       margin-right: 5px; vertical-align: -2px; border-radius: 2px; }
 ";
 
-const LEADER: Ink = Ink { name: "leader", color: "#0b5cad" };
-const FOLLOWER: Ink = Ink { name: "follower", color: "#9cc3ea" };
-const OTHER: Ink = Ink { name: "another role", color: "#d9b8f0" };
-const FAULT: Ink = Ink { name: "fault", color: "#e8a33d" };
-const END: Ink = Ink { name: "a process ended", color: "#8a5a00" };
+const LEADER: MarkStyle = MarkStyle { name: "leader", color: "#0b5cad" };
+const FOLLOWER: MarkStyle = MarkStyle { name: "follower", color: "#9cc3ea" };
+const OTHER: MarkStyle = MarkStyle { name: "another role", color: "#d9b8f0" };
+const FAULT: MarkStyle = MarkStyle { name: "fault", color: "#e8a33d" };
+const END: MarkStyle = MarkStyle { name: "a process ended", color: "#8a5a00" };
 
 /// The page of a run.
-pub fn page(engine: &str, report: &Report, replay: &str) -> String {
+pub fn page(engine: &str, report: &RunReport, replay: &str) -> String {
     let seed = report.scene.seed;
     let verdict = match report.alarms.first() {
         None => "<span class=\"good\">no violation</span>".to_owned(),
@@ -66,7 +66,7 @@ pub fn page(engine: &str, report: &Report, replay: &str) -> String {
     }
     // What is particular comes first, the many reads and writes last.
     let workloads = report.scene.workloads.iter().rev();
-    let rows: Vec<Row> = workloads.flat_map(|workload| workload.rows(&report.seen, &report.checks)).collect();
+    let rows: Vec<TimelineRow> = workloads.flat_map(|workload| workload.rows(&report.seen, &report.checks)).collect();
     page += "<h2>What happened</h2>\n";
     page += &key(&rows);
     page += &format!("<div class=\"scroll\">{}</div>\n", timeline(report, &rows));
@@ -77,14 +77,14 @@ pub fn page(engine: &str, report: &Report, replay: &str) -> String {
     page
 }
 
-fn key(rows: &[Row]) -> String {
-    let inks: BTreeSet<Ink> = rows.iter().flat_map(|row| &row.marks).map(|mark| mark.ink).collect();
-    let entry = |Ink { name, color }| format!("<span><i style=\"background:{color}\"></i>{name}</span>");
+fn key(rows: &[TimelineRow]) -> String {
+    let inks: BTreeSet<MarkStyle> = rows.iter().flat_map(|row| &row.marks).map(|mark| mark.ink).collect();
+    let entry = |MarkStyle { name, color }| format!("<span><i style=\"background:{color}\"></i>{name}</span>");
     let entries: String = [LEADER, FOLLOWER, OTHER, FAULT, END].into_iter().chain(inks).map(entry).collect();
     format!("<p class=\"key\">{entries}</p>\n")
 }
 
-fn timeline(report: &Report, rows: &[Row]) -> String {
+fn timeline(report: &RunReport, rows: &[TimelineRow]) -> String {
     let mut drawing = Drawing { svg: String::new(), y: 26.0 };
     drawing.servers(report);
     drawing.faults(report);
@@ -137,7 +137,7 @@ impl Drawing {
         let _ = write!(self.svg, "<text x=\"6\" y=\"{}\">{}</text>", self.y + height / 2.0 + 4.0, escaped(name));
     }
 
-    fn bar(&mut self, from: Duration, until: Duration, height: f64, ink: Ink, title: &str) {
+    fn bar(&mut self, from: Duration, until: Duration, height: f64, ink: MarkStyle, title: &str) {
         let width = (x(until) - x(from)).max(2.0);
         let _ = write!(
             self.svg,
@@ -161,7 +161,7 @@ impl Drawing {
     }
 
     /// A row for each server: what it said it was, as long as it said so.
-    fn servers(&mut self, report: &Report) {
+    fn servers(&mut self, report: &RunReport) {
         let mut views: BTreeMap<&str, Vec<&NodeView>> = BTreeMap::new();
         report.film.views.iter().for_each(|view| views.entry(&view.node).or_default().push(view));
         for (position, said) in views.into_values().enumerate() {
@@ -190,7 +190,7 @@ impl Drawing {
     }
 
     /// As few rows as hold all faults side by side.
-    fn faults(&mut self, report: &Report) {
+    fn faults(&mut self, report: &RunReport) {
         let top = self.y;
         let mut rows: Vec<f64> = Vec::new();
         self.name("faults", ROW);
@@ -213,9 +213,9 @@ impl Drawing {
     }
 
     /// What clients did or believed; what proves a violation has a frame.
-    fn row(&mut self, row: &Row) {
+    fn row(&mut self, row: &TimelineRow) {
         self.name(&row.name, THIN);
-        for Mark { from, until, ink, title, is_proof } in &row.marks {
+        for TimelineMark { from, until, ink, title, is_proof } in &row.marks {
             self.bar(*from, *until, THIN, *ink, title);
             if *is_proof {
                 let _ = write!(
@@ -239,16 +239,16 @@ fn escaped(text: &str) -> String {
 mod tests {
     use super::*;
     use crate::run;
-    use crate::run::cluster::Happening;
-    use crate::scene::{Options, Scene};
+    use crate::run::cluster::RunIncident;
+    use crate::scene::{Scene, SceneOptions};
 
-    fn report() -> Report {
-        let options = Options { nodes: Some(3), ..Options::of_everything() };
+    fn report() -> RunReport {
+        let options = SceneOptions { nodes: Some(3), ..SceneOptions::of_everything() };
         let text = "read <nothing> & \"more\"".into();
         let alarm = Alarm { source: None, checker: "engine", text, at: Some(Duration::from_secs(2)) };
         let mut report = run::failed(Scene::draw(7, &options), vec![alarm]);
         report.time = Duration::from_secs(3);
-        report.film.happenings.push(Happening {
+        report.film.happenings.push(RunIncident {
             at: Duration::from_secs(1),
             until: Some(Duration::from_millis(1_500)),
             what: "kill n2".into(),

@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::guarantees;
-use super::text::{Took, count};
+use super::text::{ElapsedTime, count};
 use crate::reached;
 use crate::record::evidence::Alarm;
-use crate::run::Report;
+use crate::run::RunReport;
 use crate::scene::USUAL_ENGINE;
 
 const WIDTH: usize = 100;
@@ -17,8 +17,8 @@ const INDENT: usize = 11;
 const SHOWN_CHECKS: usize = 10;
 
 /// `replay` is the command that runs it again.
-pub fn screen(engine: &str, report: &Report, took: Took, replay: &str, verbose: bool) -> String {
-    let Report { scene, time, alarms, .. } = report;
+pub fn screen(engine: &str, report: &RunReport, took: ElapsedTime, replay: &str, verbose: bool) -> String {
+    let RunReport { scene, time, alarms, .. } = report;
     let engine = if engine == USUAL_ENGINE { String::new() } else { format!(" on {engine}") };
     let mut text = format!(
         "Seed {}{engine}: {:.0} s of cluster time in {:.1} s of CPU time\n\n",
@@ -32,7 +32,7 @@ pub fn screen(engine: &str, report: &Report, took: Took, replay: &str, verbose: 
     text + "\n" + &verdict(report)
 }
 
-fn cluster(Report { scene, .. }: &Report) -> String {
+fn cluster(RunReport { scene, .. }: &RunReport) -> String {
     let clients = scene.cast().iter().filter(|player| !player.is_staff()).count();
     let parts = [
         (scene.initial_servers, "server"),
@@ -49,7 +49,7 @@ fn cluster(Report { scene, .. }: &Report) -> String {
     text
 }
 
-fn faults(report: &Report) -> String {
+fn faults(report: &RunReport) -> String {
     let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
     report.faults.iter().for_each(|(kind, count)| *counts.entry(kind.category()).or_default() += count);
     if counts.is_empty() {
@@ -67,7 +67,7 @@ fn faults(report: &Report) -> String {
 }
 
 /// What the run has shown, each with its evidence. A workload whose clients have achieved nothing has shown nothing.
-fn checks(report: &Report, verbose: bool) -> String {
+fn checks(report: &RunReport, verbose: bool) -> String {
     let registers = match report.checks.gave_up() {
         0 => "reads and writes were linearizable",
         _ => "reads and writes were in the order of their revisions",
@@ -91,7 +91,7 @@ fn checks(report: &Report, verbose: bool) -> String {
 }
 
 /// What was wrong, and the command that shows it again. Empty if all is well.
-pub fn violations(report: &Report, replay: &str) -> String {
+pub fn violations(report: &RunReport, replay: &str) -> String {
     let text: String = report.alarms.iter().map(violation).collect();
     if text.is_empty() { text } else { format!("{text}\n{:<INDENT$}{replay}\n", "Replay") }
 }
@@ -106,7 +106,7 @@ fn violation(Alarm { checker, text, at, .. }: &Alarm) -> String {
     rendered + &field("Checker", &format!("{checker}{when}"))
 }
 
-fn verdict(report: &Report) -> String {
+fn verdict(report: &RunReport) -> String {
     let result = match report.alarms.len() {
         0 => "PASSED: no violation".into(),
         number => format!("FAILED: {}", count(number, "violation")),
@@ -135,12 +135,12 @@ mod tests {
     use clap::ValueEnum;
 
     use super::*;
-    use crate::nemesis::Kind;
+    use crate::nemesis::FaultKind;
     use crate::run;
-    use crate::scene::{Options, Scene};
+    use crate::scene::{Scene, SceneOptions};
 
-    fn report(alarms: Vec<Alarm>) -> Report {
-        run::failed(Scene::draw(7, &Options::of_everything()), alarms)
+    fn report(alarms: Vec<Alarm>) -> RunReport {
+        run::failed(Scene::draw(7, &SceneOptions::of_everything()), alarms)
     }
 
     #[test]
@@ -157,7 +157,8 @@ mod tests {
         let mut report = report(Vec::new());
         report.faults = report.scene.draw.plan.iter().map(|planned| (planned.fault.kind, 1)).collect();
         (report.together_after, report.operations.all) = (Some(Duration::ZERO), 1);
-        let mut text = screen(USUAL_ENGINE, &report, Took { time: Duration::ZERO, busy: Duration::ZERO }, "", false);
+        let mut text =
+            screen(USUAL_ENGINE, &report, ElapsedTime { time: Duration::ZERO, busy: Duration::ZERO }, "", false);
         // No client has run, so the screen lacks their lines.
         for workload in &report.scene.workloads {
             let unit = workload.counts().first().map_or("", |(unit, _)| unit);
@@ -174,9 +175,9 @@ mod tests {
     #[test]
     fn all_kinds_of_faults_fit_the_screen() {
         let mut report = report(Vec::new());
-        report.faults = Kind::value_variants().iter().map(|kind| (*kind, 10)).collect();
+        report.faults = FaultKind::value_variants().iter().map(|kind| (*kind, 10)).collect();
         report.together_after = Some(Duration::ZERO);
-        let screen = screen("turmoil", &report, Took { time: Duration::ZERO, busy: Duration::ZERO }, "", false);
+        let screen = screen("turmoil", &report, ElapsedTime { time: Duration::ZERO, busy: Duration::ZERO }, "", false);
         assert!(screen.lines().count() + SHOWN_CHECKS < 24, "{screen}");
         assert!(screen.lines().all(|line| line.len() <= WIDTH), "{screen}");
     }

@@ -7,21 +7,21 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use super::screen;
-use super::text::{self, Stopwatch, Took};
-use crate::nemesis::Kind;
-use crate::reached::Reached;
+use super::text::{self, ElapsedTime, Stopwatch};
+use crate::nemesis::FaultKind;
+use crate::reached::ProbeCounts;
 use crate::run::engine::Engine;
-use crate::run::{self, Report};
-use crate::scene::Options;
+use crate::run::{self, RunReport};
+use crate::scene::SceneOptions;
 use crate::world::hold;
 
 /// Sums over many runs.
 #[derive(Default)]
-pub struct Totals {
+pub struct SweepTotals {
     /// Seeds with a violation.
     pub bad: u64,
     /// What the seeds have reached.
-    pub reached: Reached,
+    pub reached: ProbeCounts,
     runs: u64,
     /// CPU time.
     busy: Duration,
@@ -35,14 +35,14 @@ pub struct Totals {
     counts: Vec<(&'static str, u64)>,
     boots: u64,
     gave_up: usize,
-    faults: BTreeMap<Kind, u64>,
+    faults: BTreeMap<FaultKind, u64>,
     alarms: BTreeMap<&'static str, u64>,
     hashes: BTreeMap<u64, String>,
 }
 
-impl Totals {
+impl SweepTotals {
     /// Adds a run; `replay` is the command that runs it again.
-    fn add(&mut self, report: &Report, replay: &str) {
+    fn add(&mut self, report: &RunReport, replay: &str) {
         self.runs += 1;
         self.reached.add(&report.reached);
         report.scene.features.iter().for_each(|name| *self.features.entry(name).or_default() += 1);
@@ -75,10 +75,10 @@ impl Totals {
 }
 
 /// Runs `count` seeds, `jobs` at a time, and prints each violation.
-pub fn sweep<E: Engine>(options: &Options, from: u64, count: u64, jobs: usize) -> Totals {
+pub fn sweep<E: Engine>(options: &SceneOptions, from: u64, count: u64, jobs: usize) -> SweepTotals {
     let began = Stopwatch::start();
     let next = AtomicU64::new(from);
-    let totals = Mutex::new(Totals::default());
+    let totals = Mutex::new(SweepTotals::default());
     std::thread::scope(|scope| {
         for _ in 0..jobs {
             scope.spawn(|| {
@@ -101,15 +101,15 @@ pub fn sweep<E: Engine>(options: &Options, from: u64, count: u64, jobs: usize) -
         }
     });
     let totals = totals.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
-    Totals { busy: began.took().busy, ..totals }
+    SweepTotals { busy: began.took().busy, ..totals }
 }
 
-fn progress(totals: &Totals, count: u64, took: Took) -> String {
+fn progress(totals: &SweepTotals, count: u64, took: ElapsedTime) -> String {
     let rate = totals.time.as_secs_f64() / took.time.as_secs_f64();
     format!("{}/{count} seeds, {} failed, {rate:.0} virtual seconds per second", totals.runs, totals.bad)
 }
 
-impl Totals {
+impl SweepTotals {
     /// The hash of each seed's trace, a line each.
     pub fn hashes(&self) -> String {
         self.hashes.values().map(|line| format!("{line}\n")).collect()

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use crate::node::Setup;
-use crate::run::{Operations, Report};
+use crate::node::NodeSetup;
+use crate::run::{OperationCounts, RunReport};
 use crate::scene::Scene;
 use crate::world::entropy::Limits;
 
 /// What the seed drew.
 pub fn drawn(engine: &str, scene: &Scene) -> String {
     let Scene { seed, initial_servers, spare, agents, setup, span, tick, latency, draw, .. } = scene;
-    let Setup { checkpoint_every, trailing, history, .. } = setup;
+    let NodeSetup { checkpoint_every, trailing, history, .. } = setup;
     let mut text = String::new();
     let mut line = |name: &str, words: String| text += &format!("{name:<10} {words}\n");
     line("seed", format!("{seed}, on {engine} in steps of {} ms", tick.as_millis()));
@@ -63,14 +63,14 @@ pub fn count(number: usize, noun: &str) -> String {
 }
 
 /// The trace's hash and its number of events.
-pub fn hash_line(report: &Report) -> String {
+pub fn hash_line(report: &RunReport) -> String {
     let (hash, events) = report.trace;
     format!("{} {hash:016x} {events}", report.scene.seed)
 }
 
 /// What came of it, and how long it took.
-pub fn summary(report: &Report, took: Took) -> String {
-    let Operations { all, completed, .. } = report.operations;
+pub fn summary(report: &RunReport, took: ElapsedTime) -> String {
+    let OperationCounts { all, completed, .. } = report.operations;
     let (hash, events) = report.trace;
     let seconds = report.time.as_secs_f64();
     let mut text = String::new();
@@ -116,7 +116,7 @@ pub struct Stopwatch {
 
 /// How long something took.
 #[derive(Debug, Clone, Copy)]
-pub struct Took {
+pub struct ElapsedTime {
     /// From its beginning to its end.
     pub time: Duration,
     /// Of all cores, whatever else the machine does.
@@ -131,8 +131,8 @@ impl Stopwatch {
     }
 
     /// Since it began.
-    pub fn took(&self) -> Took {
-        Took { time: self.began.elapsed(), busy: busy() - self.busy }
+    pub fn took(&self) -> ElapsedTime {
+        ElapsedTime { time: self.began.elapsed(), busy: busy() - self.busy }
     }
 }
 

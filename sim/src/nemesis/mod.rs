@@ -4,7 +4,7 @@
 //! faults that always come together hide each other. The whole schedule exists before the first step, so it can be
 //! printed, and cut down to the faults that matter.
 //!
-//! Start with [`Kind`], then [`Draw`].
+//! Start with [`FaultKind`], then [`NemesisSummary`].
 
 mod affected;
 mod describe;
@@ -29,7 +29,7 @@ pub const ROUND_TRIP: Duration = Duration::from_millis(300);
 /// A new kind also needs its `spec`, a line in `affected.rs` and in `describe.rs`, and its effect in `Cluster::begin`
 /// or `Cluster::set` (`run/cluster.rs`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
-pub enum Kind {
+pub enum FaultKind {
     /// A machine loses power; of what was not synced a random half of the sectors and names is kept
     Power,
     /// A machine's syncs stand still for up to 4 s, and then it loses power: what it was about to keep is lost
@@ -146,7 +146,7 @@ struct Spec {
     sizes: (i64, i64),
 }
 
-impl Kind {
+impl FaultKind {
     /// Whether it has a duration, however short.
     pub fn lasts(self) -> bool {
         self.spec().longest > 1
@@ -157,80 +157,87 @@ impl Kind {
         let spec = |target, longest, sizes| Spec { target, longest, sizes };
         const HOURS: i64 = 10 * 3_600_000;
         match self {
-            Kind::Power | Kind::Kill | Kind::Restart | Kind::Move | Kind::Upgrade => spec(Node, 4_000, (0, 0)),
-            Kind::Copy | Kind::Rollback => spec(Server, 4_000, (0, 0)),
+            FaultKind::Power | FaultKind::Kill | FaultKind::Restart | FaultKind::Move | FaultKind::Upgrade => {
+                spec(Node, 4_000, (0, 0))
+            }
+            FaultKind::Copy | FaultKind::Rollback => spec(Server, 4_000, (0, 0)),
             // It must be away for long enough that the others hear of it.
-            Kind::Leave => spec(ClientAgent, 12_000, (0, 0)),
-            Kind::Outage => spec(Everyone, 4_000, (0, 0)),
+            FaultKind::Leave => spec(ClientAgent, 12_000, (0, 0)),
+            FaultKind::Outage => spec(Everyone, 4_000, (0, 0)),
             // Of one node, or of whoever leads; of connections all, or those with servers; how far apart they go on.
-            Kind::Pause => spec(Node, 8_000, (0, 1)),
-            Kind::Hold => spec(Node, 8_000, (0, 15)),
-            Kind::Stuck => spec(Node, 8_000, (0, 0)),
+            FaultKind::Pause => spec(Node, 8_000, (0, 1)),
+            FaultKind::Hold => spec(Node, 8_000, (0, 15)),
+            FaultKind::Stuck => spec(Node, 8_000, (0, 0)),
             // See `Fault::overwrite`.
-            Kind::Full => spec(Node, 8_000, (0, 2)),
-            Kind::Slow => spec(Node, 8_000, (2, 40)),
-            Kind::Late => spec(Node, 8_000, (10, 400)),
+            FaultKind::Full => spec(Node, 8_000, (0, 2)),
+            FaultKind::Slow => spec(Node, 8_000, (2, 40)),
+            FaultKind::Late => spec(Node, 8_000, (10, 400)),
             // Of a thousand calls, so many fail.
-            Kind::Call => spec(Node, 12_000, (20, 400)),
+            FaultKind::Call => spec(Node, 12_000, (20, 400)),
             // The percentage that is in use.
-            Kind::Memory => spec(Node, 8_000, (80, 99)),
-            Kind::Sync => spec(Node, 8_000, (20, 2_000)),
-            Kind::Reset | Kind::Fsync => spec(Node, 1, (0, 0)),
-            Kind::Eio => spec(Node, 1_000, (5, 500)),
-            Kind::Checkpoint => spec(Server, 8_000, (100, 900)),
-            Kind::Clock => spec(Node, 8_000, (-HOURS, HOURS)),
+            FaultKind::Memory => spec(Node, 8_000, (80, 99)),
+            FaultKind::Sync => spec(Node, 8_000, (20, 2_000)),
+            FaultKind::Reset | FaultKind::Fsync => spec(Node, 1, (0, 0)),
+            FaultKind::Eio => spec(Node, 1_000, (5, 500)),
+            FaultKind::Checkpoint => spec(Server, 8_000, (100, 900)),
+            FaultKind::Clock => spec(Node, 8_000, (-HOURS, HOURS)),
             // How long the machine is away.
-            Kind::Brownout => spec(Node, 4_000, (10, 2_000)),
-            Kind::Replace | Kind::Destroy | Kind::Rot | Kind::Misdirect => spec(Server, 1, (10, 3_000)),
-            Kind::Trap => spec(Node, 1, (0, 0)),
+            FaultKind::Brownout => spec(Node, 4_000, (10, 2_000)),
+            FaultKind::Replace | FaultKind::Destroy | FaultKind::Rot | FaultKind::Misdirect => {
+                spec(Server, 1, (10, 3_000))
+            }
+            FaultKind::Trap => spec(Node, 1, (0, 0)),
             // To this server, or to anyone.
-            Kind::Transfer => spec(Server, 1, (0, 1)),
-            Kind::Grow => spec(Everyone, 1, (0, 0)),
+            FaultKind::Transfer => spec(Server, 1, (0, 1)),
+            FaultKind::Grow => spec(Everyone, 1, (0, 0)),
             // See `Fault::revoked` and `Fault::rotated`.
-            Kind::Join | Kind::Revoke | Kind::Rotate => spec(Node, 1, (0, 0)),
+            FaultKind::Join | FaultKind::Revoke | FaultKind::Rotate => spec(Node, 1, (0, 0)),
             // How old the backup is.
-            Kind::Restore => spec(Everyone, 1, (0, 4_000)),
+            FaultKind::Restore => spec(Everyone, 1, (0, 4_000)),
             // The longest outlast an election and a lease after it.
-            Kind::Partition => spec(Everyone, 12_000, (0, 0)),
-            Kind::Latency => spec(Everyone, 8_000, (50, 800)),
-            Kind::Loss => spec(Everyone, 8_000, (50, 900)),
+            FaultKind::Partition => spec(Everyone, 12_000, (0, 0)),
+            FaultKind::Latency => spec(Everyone, 8_000, (50, 800)),
+            FaultKind::Loss => spec(Everyone, 8_000, (50, 900)),
             // Milliseconds, and kilobytes a second.
-            Kind::Delay => spec(Everyone, 8_000, (50, 2_000)),
-            Kind::Bandwidth => spec(Everyone, 8_000, (10, 200)),
+            FaultKind::Delay => spec(Everyone, 8_000, (50, 2_000)),
+            FaultKind::Bandwidth => spec(Everyone, 8_000, (10, 200)),
             // See `Fault::at_point`.
-            Kind::Point => spec(Everyone, 20_000, (0, 0)),
-            Kind::Trickle => spec(Site, 8_000, (1, 30)),
-            Kind::Freeze => spec(Site, 8_000, (0, 0)),
+            FaultKind::Point => spec(Everyone, 20_000, (0, 0)),
+            FaultKind::Trickle => spec(Site, 8_000, (1, 30)),
+            FaultKind::Freeze => spec(Site, 8_000, (0, 0)),
         }
     }
 
     /// Whether the operator must do it, or begin it.
     pub fn is_errand(self) -> bool {
-        use Kind::{Copy, Destroy, Grow, Misdirect, Replace, Restore, Rollback, Rot, Transfer};
+        use FaultKind::{Copy, Destroy, Grow, Misdirect, Replace, Restore, Rollback, Rot, Transfer};
         matches!(self, Transfer | Replace | Destroy | Rot | Misdirect | Grow | Restore | Copy | Rollback)
-            || matches!(self, Kind::Join | Kind::Revoke | Kind::Rotate)
+            || matches!(self, FaultKind::Join | FaultKind::Revoke | FaultKind::Rotate)
     }
 
-    fn possible(self, size: &Size) -> bool {
+    fn possible(self, size: &HostCounts) -> bool {
         match self {
-            Kind::Transfer => size.servers > 1,
+            FaultKind::Transfer => size.servers > 1,
             // Someone must be left who knows everything.
-            Kind::Replace | Kind::Destroy | Kind::Rot | Kind::Misdirect | Kind::Copy | Kind::Rollback => {
-                size.initial_servers > 2
-            }
+            FaultKind::Replace
+            | FaultKind::Destroy
+            | FaultKind::Rot
+            | FaultKind::Misdirect
+            | FaultKind::Copy
+            | FaultKind::Rollback => size.initial_servers > 2,
             // The scene knows which points its nodes can pass.
-            Kind::Point => false,
+            FaultKind::Point => false,
             // Only the scenario `managed` has join tokens, and it plans these itself.
-            Kind::Join | Kind::Revoke | Kind::Rotate => false,
-            Kind::Move => size.initial_servers > 1,
-            Kind::Grow => size.servers > size.initial_servers,
-            Kind::Leave | Kind::Outage => size.nodes > size.servers,
+            FaultKind::Join | FaultKind::Revoke | FaultKind::Rotate => false,
+            FaultKind::Move => size.initial_servers > 1,
+            FaultKind::Grow => size.servers > size.initial_servers,
+            FaultKind::Leave | FaultKind::Outage => size.nodes > size.servers,
             _ => true,
         }
     }
 }
 
-impl fmt::Display for Kind {
+impl fmt::Display for FaultKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&format!("{self:?}").to_lowercase())
     }
@@ -238,18 +245,18 @@ impl fmt::Display for Kind {
 
 /// A host, counted from 0 among its like.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Host {
+pub enum FaultTarget {
     /// `n1`
     Node(usize),
     /// `s1`
     Site(usize),
 }
 
-impl fmt::Display for Host {
+impl fmt::Display for FaultTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Host::Node(node_index) => write!(f, "n{}", node_index + 1),
-            Host::Site(node_index) => write!(f, "s{}", node_index + 1),
+            FaultTarget::Node(node_index) => write!(f, "n{}", node_index + 1),
+            FaultTarget::Site(node_index) => write!(f, "s{}", node_index + 1),
         }
     }
 }
@@ -258,26 +265,26 @@ impl fmt::Display for Host {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fault {
     /// What.
-    pub kind: Kind,
+    pub kind: FaultKind,
     /// The place of the node or the site that it strikes.
     pub node_index: usize,
     /// How bad it is. `describe.rs` shows what the number means for each kind.
     pub size: i64,
     /// The links that it strikes, each in one direction. Of a partition, none: whoever leads when it begins is alone.
-    pub cuts: Vec<(Host, Host)>,
-    /// Only of [`Kind::Trap`].
+    pub cuts: Vec<(FaultTarget, FaultTarget)>,
+    /// Only of [`FaultKind::Trap`].
     pub trap: Option<Trap>,
 }
 
 impl Fault {
     /// A fault without a size, at a node or a site.
-    pub fn of(kind: Kind, node_index: usize) -> Self {
+    pub fn of(kind: FaultKind, node_index: usize) -> Self {
         Fault { kind, node_index, size: 0, cuts: Vec::new(), trap: None }
     }
 
     /// Nobody reaches whoever leads when it begins, nor is reached.
     pub fn leader_alone() -> Self {
-        Fault::of(Kind::Partition, 0)
+        Fault::of(FaultKind::Partition, 0)
     }
 
     /// Nobody reaches this one of so many nodes, nor is reached.
@@ -297,13 +304,13 @@ impl Fault {
     }
 
     /// A fault of the links between those of so many nodes for which it is so.
-    pub fn of_links(kind: Kind, size: i64, nodes: usize, struck: &dyn Fn(usize, usize) -> bool) -> Self {
+    pub fn of_links(kind: FaultKind, size: i64, nodes: usize, struck: &dyn Fn(usize, usize) -> bool) -> Self {
         Fault { kind, node_index: 0, size, cuts: pairs(nodes, struck), trap: None }
     }
 
     /// So many of a thousand passes of a point meet a fault, and less than all.
     pub fn at_point(point: FaultPoint, per_mille: u64) -> Self {
-        Fault { size: point as i64 * 1_000 + per_mille.min(999).cast_signed(), ..Fault::of(Kind::Point, 0) }
+        Fault { size: point as i64 * 1_000 + per_mille.min(999).cast_signed(), ..Fault::of(FaultKind::Point, 0) }
     }
 
     /// The arguments of [`Fault::at_point`].
@@ -314,12 +321,12 @@ impl Fault {
 
     /// This server's syncs take so long.
     pub fn slow_sync(node_index: usize, time: Duration) -> Self {
-        Fault { kind: Kind::Sync, node_index, size: time.as_millis() as i64, cuts: Vec::new(), trap: None }
+        Fault { kind: FaultKind::Sync, node_index, size: time.as_millis() as i64, cuts: Vec::new(), trap: None }
     }
 
     /// Whether it strikes whoever leads when it begins, if anybody is known to.
     pub fn is_for_leader(&self) -> bool {
-        matches!(self.kind, Kind::Pause | Kind::Hold) && self.size & 1 == 1
+        matches!(self.kind, FaultKind::Pause | FaultKind::Hold) && self.size & 1 == 1
     }
 
     /// Of a hold: it strikes whoever leads and spares clients, and connections go on soon after one another in this order.
@@ -329,7 +336,7 @@ impl Fault {
 
     /// Whether clients are spared by connections that stand still.
     pub fn is_among_servers(&self) -> bool {
-        self.kind == Kind::Hold && self.size & 2 == 2
+        self.kind == FaultKind::Hold && self.size & 2 == 2
     }
 
     /// What a full disk does with blocks that a file has already.
@@ -353,8 +360,8 @@ impl Fault {
     }
 
     /// Of a revocation: what the host does. Each size stands for something.
-    pub fn revoked(&self) -> Revoked {
-        [Revoked::KeepsRunning, Revoked::BootsAgain, Revoked::HasLeft][self.size as usize % 3]
+    pub fn revoked(&self) -> RevokedBehavior {
+        [RevokedBehavior::KeepsRunning, RevokedBehavior::BootsAgain, RevokedBehavior::HasLeft][self.size as usize % 3]
     }
 
     /// Of a rotation: the secrets, and whether they are compromised. Each size stands for something.
@@ -371,7 +378,7 @@ impl Fault {
 
 /// What a revoked host does. It keeps its disk in each case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Revoked {
+pub enum RevokedBehavior {
     /// Nobody stops it.
     KeepsRunning,
     /// It is killed after the revocation, and starts again.
@@ -382,7 +389,7 @@ pub enum Revoked {
 
 /// A fault with its time.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Planned {
+pub struct PlannedFault {
     /// When it begins.
     pub at: Duration,
     /// When it is set right again: a node that is down is started.
@@ -393,7 +400,7 @@ pub struct Planned {
 
 /// How many hosts there are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Size {
+pub struct HostCounts {
     /// Servers that bootstrap the cluster.
     pub initial_servers: usize,
     /// All servers: the others are no part of the cluster until they join.
@@ -406,26 +413,26 @@ pub struct Size {
 
 /// What the seed drew, for people.
 #[derive(Debug, Clone, Default)]
-pub struct Draw {
+pub struct NemesisSummary {
     /// The mean time from the end of a fault to the next of its kind. Kinds that are not here do not happen.
-    pub every: BTreeMap<Kind, Duration>,
+    pub every: BTreeMap<FaultKind, Duration>,
     /// The faults, by time.
-    pub plan: Vec<Planned>,
+    pub plan: Vec<PlannedFault>,
 }
 
-impl Draw {
+impl NemesisSummary {
     /// Draws the faults of a run that lasts `span`, from the kinds that are allowed. With a `focus` there are few of them,
     /// most of which happen, and often.
-    pub fn new(seed: u64, size: &Size, span: Duration, allowed: &BTreeSet<Kind>, focus: bool) -> Self {
+    pub fn new(seed: u64, size: &HostCounts, span: Duration, allowed: &BTreeSet<FaultKind>, focus: bool) -> Self {
         let (odds, rarest) = if focus { (700, 8_000) } else { (450, 20_000) };
         let mut every = BTreeMap::new();
         let mut plan = Vec::new();
-        for &kind in Kind::value_variants() {
+        for &kind in FaultKind::value_variants() {
             // Every kind draws for itself, allowed or not: so `--faults` takes some away and leaves the others as they were.
             let mut rng = Rng::named(seed, &format!("nemesis/{kind}"));
             // A trap does nothing unless a node passes its probe, so most runs set a few.
             let (odds, rarest) =
-                if kind == Kind::Trap { (750, span.as_millis() as u64 / 4 + 2_000) } else { (odds, rarest) };
+                if kind == FaultKind::Trap { (750, span.as_millis() as u64 / 4 + 2_000) } else { (odds, rarest) };
             let (drawn, pace) = (rng.chance(odds), Duration::from_millis(rng.between(2_000, rarest)));
             let wanted = (drawn || allowed.len() == 1) && allowed.contains(&kind);
             if !wanted || !kind.possible(size) {
@@ -442,20 +449,20 @@ impl Draw {
                 let draw = rng.between(1, 1000);
                 let lasts = Duration::from_millis(kind.spec().longest * draw * draw / 1_000_000);
                 let until = (at + lasts).min(span);
-                plan.push(Planned { at, until, fault: draw_fault(kind, size, &mut rng) });
+                plan.push(PlannedFault { at, until, fault: draw_fault(kind, size, &mut rng) });
                 // One at a time of each kind: the end of one must not end another.
                 at = until;
-                if kind == Kind::Trap && rng.chance(250) {
+                if kind == FaultKind::Trap && rng.chance(250) {
                     break;
                 }
-                let grown = plan.iter().filter(|planned| planned.fault.kind == Kind::Grow).count();
-                if kind == Kind::Grow && size.initial_servers + grown == size.servers {
+                let grown = plan.iter().filter(|planned| planned.fault.kind == FaultKind::Grow).count();
+                if kind == FaultKind::Grow && size.initial_servers + grown == size.servers {
                     break;
                 }
             }
         }
         plan.sort_by_key(|planned| planned.at);
-        Draw { every, plan }
+        NemesisSummary { every, plan }
     }
 
     /// Nothing begins when the storm is over, and everything ends with it.
@@ -472,16 +479,16 @@ impl Draw {
     }
 }
 
-impl fmt::Display for Draw {
+impl fmt::Display for NemesisSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut counts: BTreeMap<Kind, usize> = BTreeMap::new();
+        let mut counts: BTreeMap<FaultKind, usize> = BTreeMap::new();
         self.plan.iter().for_each(|planned| *counts.entry(planned.fault.kind).or_default() += 1);
         let kinds: Vec<String> = counts.iter().map(|(kind, count)| format!("{count} {kind}")).collect();
         if kinds.is_empty() { f.write_str("none") } else { f.write_str(&kinds.join(", ")) }
     }
 }
 
-fn draw_fault(kind: Kind, size: &Size, rng: &mut Rng) -> Fault {
+fn draw_fault(kind: FaultKind, size: &HostCounts, rng: &mut Rng) -> Fault {
     let Spec { target, sizes: (least, most), .. } = kind.spec();
     let among = match target {
         Target::Node => 0..size.nodes,
@@ -491,22 +498,22 @@ fn draw_fault(kind: Kind, size: &Size, rng: &mut Rng) -> Fault {
     };
     let node_index = among.start + rng.below(among.len() as u64) as usize;
     let drawn = least + rng.below((most - least + 1) as u64) as i64;
-    let cuts = if kind == Kind::Partition { partition(size, rng) } else { Vec::new() };
-    Fault { kind, node_index, size: drawn, cuts, trap: (kind == Kind::Trap).then(|| Trap::draw(rng)) }
+    let cuts = if kind == FaultKind::Partition { partition(size, rng) } else { Vec::new() };
+    Fault { kind, node_index, size: drawn, cuts, trap: (kind == FaultKind::Trap).then(|| Trap::draw(rng)) }
 }
 
 /// The pairs of nodes for which it is so.
-fn pairs(nodes: usize, cut: &dyn Fn(usize, usize) -> bool) -> Vec<(Host, Host)> {
+fn pairs(nodes: usize, cut: &dyn Fn(usize, usize) -> bool) -> Vec<(FaultTarget, FaultTarget)> {
     let all = (0..nodes).flat_map(|a| (0..nodes).map(move |b| (a, b)));
-    all.filter(|(a, b)| a != b && cut(*a, *b)).map(|(a, b)| (Host::Node(a), Host::Node(b))).collect()
+    all.filter(|(a, b)| a != b && cut(*a, *b)).map(|(a, b)| (FaultTarget::Node(a), FaultTarget::Node(b))).collect()
 }
 
-fn alone(node: usize, nodes: usize) -> Vec<(Host, Host)> {
+fn alone(node: usize, nodes: usize) -> Vec<(FaultTarget, FaultTarget)> {
     pairs(nodes, &|a, b| (a == node) != (b == node))
 }
 
 /// Who no longer reaches whom (Jepsen's shapes, and clients that reach only some nodes).
-fn partition(size: &Size, rng: &mut Rng) -> Vec<(Host, Host)> {
+fn partition(size: &HostCounts, rng: &mut Rng) -> Vec<(FaultTarget, FaultTarget)> {
     let nodes = size.nodes;
     let node = rng.below(nodes as u64) as usize;
     let pairs = |cut: &dyn Fn(usize, usize) -> bool| pairs(nodes, cut);
@@ -526,10 +533,10 @@ fn partition(size: &Size, rng: &mut Rng) -> Vec<(Host, Host)> {
         // Its client agents still reach it.
         8 if size.servers > 1 => alone(node % size.servers, size.servers),
         _ => {
-            let site = Host::Site(rng.below(size.sites as u64) as usize);
+            let site = FaultTarget::Site(rng.below(size.sites as u64) as usize);
             let (there, back) = *rng.pick(&[(true, true), (true, false), (false, true)]);
-            let cut: Vec<Host> =
-                (0..nodes).filter(|node_index| *node_index == node || rng.chance(400)).map(Host::Node).collect();
+            let cut: Vec<FaultTarget> =
+                (0..nodes).filter(|node_index| *node_index == node || rng.chance(400)).map(FaultTarget::Node).collect();
             let out = cut.iter().filter(|_| there).map(|node| (site, *node));
             out.chain(cut.iter().filter(|_| back).map(|node| (*node, site))).collect()
         }
@@ -538,14 +545,14 @@ fn partition(size: &Size, rng: &mut Rng) -> Vec<(Host, Host)> {
 
 /// The plan while it is carried out.
 pub struct Nemesis {
-    plan: std::vec::IntoIter<Planned>,
-    next: Option<Planned>,
+    plan: std::vec::IntoIter<PlannedFault>,
+    next: Option<PlannedFault>,
     running: Vec<(Duration, Fault)>,
 }
 
 /// What to do now.
 #[derive(Debug, Clone)]
-pub enum Step {
+pub enum NemesisStep {
     /// It goes wrong, until then.
     Begin(Fault, Duration),
     /// It is set right.
@@ -554,7 +561,7 @@ pub enum Step {
 
 impl Nemesis {
     /// Carries out a plan.
-    pub fn new(plan: Vec<Planned>) -> Self {
+    pub fn new(plan: Vec<PlannedFault>) -> Self {
         let mut plan = plan.into_iter();
         Nemesis { next: plan.next(), plan, running: Vec::new() }
     }
@@ -566,23 +573,23 @@ impl Nemesis {
 
     /// What is due by now, on this many nodes. `leader` says which of them leads, as far as is known; who that is takes
     /// time to find out, and the response is seldom needed.
-    pub fn due(&mut self, now: Duration, nodes: usize, leader: impl Fn() -> Option<usize>) -> Vec<Step> {
+    pub fn due(&mut self, now: Duration, nodes: usize, leader: impl Fn() -> Option<usize>) -> Vec<NemesisStep> {
         let mut steps = Vec::new();
-        while let Some(Planned { at: _, until, mut fault }) = self.next.take_if(|planned| planned.at <= now) {
-            if fault.kind == Kind::Partition && fault.cuts.is_empty() {
+        while let Some(PlannedFault { at: _, until, mut fault }) = self.next.take_if(|planned| planned.at <= now) {
+            if fault.kind == FaultKind::Partition && fault.cuts.is_empty() {
                 fault.cuts = leader().map(|leader| alone(leader, nodes)).unwrap_or_default();
             }
             if fault.is_for_leader() {
                 fault.node_index = leader().unwrap_or(fault.node_index);
             }
-            steps.push(Step::Begin(fault.clone(), until));
+            steps.push(NemesisStep::Begin(fault.clone(), until));
             self.running.push((until, fault));
             self.next = self.plan.next();
         }
         let (over, running) = std::mem::take(&mut self.running).into_iter().partition(|(until, _)| *until <= now);
         self.running = running;
         let over: Vec<(Duration, Fault)> = over;
-        steps.extend(over.into_iter().map(|(_, fault)| Step::End(fault)));
+        steps.extend(over.into_iter().map(|(_, fault)| NemesisStep::End(fault)));
         steps
     }
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use quorate_base::probe::CoverageProbe;
 
-use super::{Fault, Kind};
+use super::{Fault, FaultKind};
 use crate::rng::Rng;
 
 /// Of a thousand probes, a trap waits for so many. A run passes only a few of them.
@@ -27,7 +27,7 @@ const LONGEST: Duration = Duration::from_secs(4);
 pub struct Trap {
     pub probes: Vec<&'static CoverageProbe>,
     /// A power failure, a crash, a partition, a pause, or a sync that takes the whole `duration`.
-    pub effect: Kind,
+    pub effect: FaultKind,
     /// The calm phase ends it in any case.
     pub duration: Duration,
 }
@@ -37,7 +37,8 @@ impl Trap {
         // Each probe draws for itself, so a new one changes few seeds.
         let (stream, mut probes) = (rng.u64(), CoverageProbe::all());
         probes.retain(|probe| Rng::named(stream, probe.name).chance(PROBES_PER_MILLE));
-        let effect = *rng.pick(&[Kind::Power, Kind::Power, Kind::Kill, Kind::Partition, Kind::Pause]);
+        let effect =
+            *rng.pick(&[FaultKind::Power, FaultKind::Power, FaultKind::Kill, FaultKind::Partition, FaultKind::Pause]);
         let duration = if rng.chance(LASTING_PER_MILLE) { Duration::MAX } else { rng.within(LONGEST) };
         Trap { probes, effect, duration }
     }
@@ -48,7 +49,7 @@ impl Trap {
         probes.retain(|probe| probe.module.contains(word));
         assert!(!probes.is_empty(), "no module with probes has {word:?} in its path");
         probes.retain(|_| rng.chance(250));
-        Trap { probes, effect: *rng.pick(&[Kind::Power, Kind::Kill]), duration: Duration::ZERO }
+        Trap { probes, effect: *rng.pick(&[FaultKind::Power, FaultKind::Kill]), duration: Duration::ZERO }
     }
 
     /// Whether it springs at the `nth` pass of a probe in a run. It lets most passes of a frequent probe go by, because
@@ -60,9 +61,9 @@ impl Trap {
     /// Its effect on this one of so many nodes. A lone node has no link to cut, so it pauses.
     pub fn fault(&self, node_index: usize, nodes: usize) -> Fault {
         match self.effect {
-            Kind::Partition if nodes == 1 => Fault::of(Kind::Pause, node_index),
-            Kind::Partition => Fault::alone(node_index, nodes),
-            Kind::Sync => Fault::slow_sync(node_index, self.duration),
+            FaultKind::Partition if nodes == 1 => Fault::of(FaultKind::Pause, node_index),
+            FaultKind::Partition => Fault::alone(node_index, nodes),
+            FaultKind::Sync => Fault::slow_sync(node_index, self.duration),
             effect => Fault::of(effect, node_index),
         }
     }

@@ -6,7 +6,7 @@ use quorate::config::{FlagValue, Flags};
 use quorate::limits;
 use serde_json::{Value, json};
 
-use super::{BACKUPS, DATA, DNS, ETCD, GOSSIP, HTTP, Node, RPC, ZOOKEEPER};
+use super::{BACKUPS, DATA, DNS, ETCD, GOSSIP, HTTP, RPC, SimNode, ZOOKEEPER};
 use crate::world::hold;
 
 /// A key, if they have one.
@@ -19,10 +19,10 @@ pub const MANAGEMENT: &str = "10000000-0000-4000-8000-000000000001";
 pub const WAN_TIMING: [(&str, &str); 2] = [("gossip_wan.probe_interval", "1500ms"), ("gossip_wan.probe_timeout", "1s")];
 
 /// A key of a configuration, and its new value. Null removes the key, or the block of this name.
-pub type Edit = (&'static str, Value);
+pub type ConfigEdit = (&'static str, Value);
 
 /// Applies edits in their order.
-pub fn apply_edits(scalars: &mut Vec<FlagValue>, edits: &[Edit]) {
+pub fn apply_edits(scalars: &mut Vec<FlagValue>, edits: &[ConfigEdit]) {
     for (key, value) in edits {
         scalars.retain(|flag| flag.key != *key && !flag.key.starts_with(&format!("{key}.")));
         if !value.is_null() {
@@ -33,7 +33,7 @@ pub fn apply_edits(scalars: &mut Vec<FlagValue>, edits: &[Edit]) {
 
 /// How all nodes of a run are set up.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Setup {
+pub struct NodeSetup {
     /// How many of them bootstrap the cluster; other servers join it later.
     pub initial_servers: usize,
     /// How many are servers. Behind them come the client agents.
@@ -115,7 +115,7 @@ pub struct Timeouts {
     pub reconnect: Duration,
 }
 
-impl Setup {
+impl NodeSetup {
     /// The settings of autopilot that count.
     pub fn autopilot(&self) -> Autopilot {
         let min_quorum = if self.initial_servers >= 3 { 3 } else { 0 };
@@ -128,7 +128,7 @@ impl Setup {
     }
 }
 
-impl Node {
+impl SimNode {
     /// Its configuration file, for a real process.
     pub fn configuration(&self) -> Value {
         let Flags { scalars, lists, .. } = self.flags();
@@ -140,7 +140,7 @@ impl Node {
     }
 
     /// Its next processes have the configuration of another node, apart from the address and the ports.
-    pub fn configure_like(&self, other: &Node) {
+    pub fn configure_like(&self, other: &SimNode) {
         let Flags { scalars, lists, .. } = other.flags();
         let flags = scalars.into_iter().chain(lists);
         let copied = flags.filter(|flag| flag.key != "bind_addr" && !flag.key.starts_with("ports."));

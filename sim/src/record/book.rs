@@ -3,22 +3,22 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::player::Player;
+use super::player::RecordedClient;
 
 /// What clients did with locks, and believed.
 #[derive(Debug, Default)]
-pub struct Book {
+pub struct LockHistory {
     /// Every hold, from the response that granted it to the end of the belief.
-    pub claims: Vec<Claim>,
+    pub claims: Vec<LockBelief>,
     /// Every fenced write that was done.
     pub writes: Vec<FencedWrite>,
     /// Every acquisition of a client of whom no earlier request for the lock may still be on its way.
-    pub grants: Vec<Grant>,
+    pub grants: Vec<LockGrant>,
     /// Who was seen waiting.
-    pub glimpses: Vec<Glimpse>,
+    pub glimpses: Vec<QueueObservation>,
 }
 
-impl Book {
+impl LockHistory {
     /// The largest fence that a lock was held under.
     pub fn last_fence(&self, lock: &str) -> u64 {
         self.claims.iter().filter(|claim| claim.lock == lock).map(|claim| claim.fence).max().unwrap_or(0)
@@ -27,7 +27,7 @@ impl Book {
 
 /// A request for a lock that was granted.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Grant {
+pub struct LockGrant {
     /// The lock.
     pub lock: String,
     /// Who asked.
@@ -40,16 +40,16 @@ pub struct Grant {
     pub fence: u64,
 }
 
-impl fmt::Display for Grant {
+impl fmt::Display for LockGrant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Grant { lock, session, sent, completed, fence, .. } = self;
+        let LockGrant { lock, session, sent, completed, fence, .. } = self;
         write!(f, "the request of session {session} for {lock} ({sent:.3?} to {completed:.3?}, fence {fence})")
     }
 }
 
 /// A look at a lock's queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Glimpse {
+pub struct QueueObservation {
     /// The lock.
     pub lock: String,
     /// When it was looked at, from the request to the response.
@@ -60,9 +60,9 @@ pub struct Glimpse {
 
 /// A client's belief that it holds a lock.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Claim {
+pub struct LockBelief {
     /// Who.
-    pub client: Player,
+    pub client: RecordedClient,
     /// What.
     pub lock: String,
     /// Under which fence.
@@ -73,7 +73,7 @@ pub struct Claim {
     pub until: Duration,
 }
 
-impl fmt::Display for Claim {
+impl fmt::Display for LockBelief {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (from, until) = (self.from.as_secs_f64(), self.until.as_secs_f64());
         write!(f, "{} held {} under fence {} from {from:.3} to {until:.3} s", self.client, self.lock, self.fence)

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::history::{Call, History, OperationId, Outcome};
-use super::player::Player;
-use super::restores::Restores;
+use super::player::RecordedClient;
+use super::restores::RestoreHistory;
 use crate::trace;
 
 /// Something that must not be.
@@ -22,24 +22,24 @@ pub struct Alarm {
 
 /// What a run has shown, for those who judge it and those who draw it.
 #[derive(Debug, Default)]
-pub struct Evidence {
+pub struct RunEvidence {
     /// What was done to registers, with times.
-    pub recorder: Recorder,
+    pub recorder: HistoryRecorder,
     /// Restores of backups.
-    pub restores: Restores,
+    pub restores: RestoreHistory,
 }
 
 /// The history while it is written: it numbers the events of all clients.
 #[derive(Debug, Default)]
-pub struct Recorder {
+pub struct HistoryRecorder {
     history: History,
     /// Virtual time of each event, by its number: the first is 1.
     times: Vec<Duration>,
 }
 
-impl Recorder {
+impl HistoryRecorder {
     /// A client is about to send an operation.
-    pub fn begin(&mut self, client: Player, key: &str, call: Call) -> OperationId {
+    pub fn begin(&mut self, client: RecordedClient, key: &str, call: Call) -> OperationId {
         self.times.push(trace::now());
         self.history.invoke(self.times.len() as u64, client, key, call)
     }
@@ -53,7 +53,7 @@ impl Recorder {
     }
 
     /// Names values that a restore brought back.
-    pub(crate) fn rename(&mut self, restores: &Restores) {
+    pub(crate) fn rename(&mut self, restores: &RestoreHistory) {
         self.history.rename(|register, found| restores.rename(register, found));
     }
 

@@ -1,6 +1,6 @@
 //! Who acts in a run, and by what name.
 //!
-//! A [`Player`] is no more than a name: what it does is in `workload`, and who plays in a run says its scene's
+//! A [`RecordedClient`] is no more than a name: what it does is in `workload`, and who plays in a run says its scene's
 //! [cast](crate::scene::Scene::cast). Timeline, page, verdicts and `--without` all call it by the same one.
 
 use std::fmt;
@@ -12,7 +12,7 @@ pub const OBSERVER: &str = "obs";
 
 /// One client. In the order of the cast.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Player {
+pub struct RecordedClient {
     /// Counted from 1 over the whole cast: no two players write the same value, because they make theirs of it.
     pub number: u32,
     /// The letter of its workload, [`OPERATOR`] or [`OBSERVER`].
@@ -21,7 +21,7 @@ pub struct Player {
     pub nth: u32,
 }
 
-impl Player {
+impl RecordedClient {
     /// Whether it is the operator or the observer, to whom nothing happens.
     pub fn is_staff(&self) -> bool {
         self.nth == 0
@@ -29,7 +29,7 @@ impl Player {
 }
 
 /// `c2`, `l1`, `op`.
-impl fmt::Display for Player {
+impl fmt::Display for RecordedClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.nth {
             0 => f.write_str(self.role),
@@ -39,9 +39,9 @@ impl fmt::Display for Player {
 }
 
 #[cfg(test)]
-impl Player {
+impl RecordedClient {
     /// A client of registers, and nobody else.
     pub fn client(number: u32) -> Self {
-        Player { number, role: "c", nth: number }
+        RecordedClient { number, role: "c", nth: number }
     }
 }

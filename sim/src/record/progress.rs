@@ -8,7 +8,7 @@ use crate::world::hold;
 
 /// What a run is doing, in the order in which it does so.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Step {
+pub enum RunStep {
     /// Clients work under faults, for the second of these times.
     Faults(Duration, Duration),
     /// The servers must agree within the second of these times.
@@ -19,33 +19,33 @@ pub enum Step {
     Checks(usize, usize),
 }
 
-impl fmt::Display for Step {
+impl fmt::Display for RunStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
-            Step::Faults(now, end) => {
+            RunStep::Faults(now, end) => {
                 write!(f, "1/4 clients and faults, {} of {} simulated seconds", now.as_secs(), end.as_secs())
             }
-            Step::Recovery(now, end) => {
+            RunStep::Recovery(now, end) => {
                 write!(f, "2/4 recovery, {} of at most {} simulated seconds", now.as_secs(), end.as_secs())
             }
-            Step::Audits(done, all) => write!(f, "3/4 checking the cluster, {done} of {all} checks are done"),
-            Step::Checks(done, all) => write!(f, "4/4 checking the responses, {done} of {all} checks are done"),
+            RunStep::Audits(done, all) => write!(f, "3/4 checking the cluster, {done} of {all} checks are done"),
+            RunStep::Checks(done, all) => write!(f, "4/4 checking the responses, {done} of {all} checks are done"),
         }
     }
 }
 
 /// The newest step of a run, once it has begun.
 #[derive(Debug, Default)]
-pub struct Progress(Mutex<Option<Step>>);
+pub struct RunProgress(Mutex<Option<RunStep>>);
 
-impl Progress {
+impl RunProgress {
     /// The run has come so far.
-    pub fn set(&self, step: Step) {
+    pub fn set(&self, step: RunStep) {
         *hold(&self.0) = Some(step);
     }
 
     /// How far the run has come.
-    pub fn get(&self) -> Option<Step> {
+    pub fn get(&self) -> Option<RunStep> {
         *hold(&self.0)
     }
 }

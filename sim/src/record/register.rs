@@ -5,7 +5,7 @@ pub const LIST: &str = "list";
 
 /// What a register is made of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum RegisterKind {
     /// A key.
     Key,
     /// Two keys.
@@ -14,13 +14,13 @@ pub enum Kind {
     Machine,
 }
 
-impl Kind {
+impl RegisterKind {
     /// What the register with this name is made of.
-    pub fn of(name: &str) -> Kind {
+    pub fn of(name: &str) -> RegisterKind {
         match name.as_bytes().first() {
-            Some(b'p') => Kind::Pair,
-            Some(b'm') => Kind::Machine,
-            _ => Kind::Key,
+            Some(b'p') => RegisterKind::Pair,
+            Some(b'm') => RegisterKind::Machine,
+            _ => RegisterKind::Key,
         }
     }
 }

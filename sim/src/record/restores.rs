@@ -1,11 +1,12 @@
 //! The restores of backups in a run: when they were sent, and what they made of the registers.
 //!
 //! No value is written to a register twice, so that a value names its write. A restored value gets a name of its own
-//! ([`Restores::rename`]), which the revision tells: all that a restore brings in has the revision of the restore.
+//! ([`RestoreHistory::rename`]), which the revision tells: all that a restore brings in has the revision of the
+//! restore.
 //!
 //! What a restore ends, sessions and locks, ends at some moment between its request and its response. Whoever complains
-//! of such an end asks [`Restores::since`] first. Everything else comes from the backup, so only a value that the
-//! backup has is excused: [`Restores::explains`].
+//! of such an end asks [`RestoreHistory::since`] first. Everything else comes from the backup, so only a value that the
+//! backup has is excused: [`RestoreHistory::explains`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,11 +19,11 @@ use super::history::{ObservedRow, OperationId};
 const STEP: u64 = 1_000_000_000_000;
 
 /// What a backup holds of each register.
-pub type Content = BTreeMap<String, Option<ObservedRow>>;
+pub type BackedUpRegisters = BTreeMap<String, Option<ObservedRow>>;
 
 /// One request to restore a backup.
 #[derive(Debug)]
-pub struct Attempt {
+pub struct RestoreAttempt {
     /// When it was sent.
     pub sent: Duration,
     /// When it was known what came of it; `None` while it may come true at any time.
@@ -34,35 +35,35 @@ pub struct Attempt {
     /// Whether it must undo no revocation.
     pub keeps_access: bool,
     /// What it makes of the registers.
-    pub content: Content,
+    pub content: BackedUpRegisters,
     /// The writes that stand for it in the history.
     pub writes: Vec<OperationId>,
 }
 
 /// All restores of a run.
 #[derive(Debug, Default)]
-pub struct Restores {
-    attempts: Vec<Attempt>,
+pub struct RestoreHistory {
+    attempts: Vec<RestoreAttempt>,
     /// Backups that were taken.
     pub backups: usize,
 }
 
-impl Restores {
+impl RestoreHistory {
     /// One is sent; its number.
-    pub fn begin(&mut self, attempt: Attempt) -> usize {
+    pub fn begin(&mut self, attempt: RestoreAttempt) -> usize {
         self.attempts.push(attempt);
         self.attempts.len() - 1
     }
 
     /// It is known what came of one.
-    pub fn end(&mut self, number: usize, now: Duration, revision: Option<u64>) -> &Attempt {
+    pub fn end(&mut self, number: usize, now: Duration, revision: Option<u64>) -> &RestoreAttempt {
         let attempt = &mut self.attempts[number];
         (attempt.ended, attempt.revision) = (Some(now), revision);
         attempt
     }
 
     /// The attempt with this number.
-    pub fn attempt(&mut self, number: usize) -> &mut Attempt {
+    pub fn attempt(&mut self, number: usize) -> &mut RestoreAttempt {
         &mut self.attempts[number]
     }
 
@@ -87,7 +88,7 @@ impl Restores {
         undoing.filter_map(|attempt| attempt.backup.as_ref()).any(|backup| backup.acl().by_secret(secret).is_some())
     }
 
-    fn after(&self, moment: Duration) -> impl Iterator<Item = &Attempt> {
+    fn after(&self, moment: Duration) -> impl Iterator<Item = &RestoreAttempt> {
         self.attempts.iter().filter(move |attempt| {
             let has_happened = attempt.revision.is_some() || attempt.backup.is_none();
             attempt.ended.is_none_or(|ended| ended > moment && has_happened)
@@ -122,7 +123,7 @@ impl Restores {
                 attempt.ended.is_none() && comes
             })
         };
-        restored.or_else(unknown).map_or(found.value, |number| Restores::name(number, found.value))
+        restored.or_else(unknown).map_or(found.value, |number| RestoreHistory::name(number, found.value))
     }
 }
 
@@ -134,10 +135,10 @@ mod tests {
         ObservedRow { value, modify_index, create_index: modify_index }
     }
 
-    fn attempt(ended: Option<u64>, revision: Option<u64>) -> Attempt {
+    fn attempt(ended: Option<u64>, revision: Option<u64>) -> RestoreAttempt {
         let content = BTreeMap::from([("k0".to_owned(), Some(found(7, 5)))]);
         let (sent, ended) = (Duration::from_secs(1), ended.map(Duration::from_secs));
-        Attempt {
+        RestoreAttempt {
             sent,
             ended,
             revision,
@@ -150,21 +151,21 @@ mod tests {
 
     #[test]
     fn a_value_is_named_by_the_restore_that_brought_it_back() {
-        let mut restores = Restores::default();
+        let mut restores = RestoreHistory::default();
         restores.begin(attempt(Some(2), None));
         restores.begin(attempt(Some(4), Some(9)));
         assert_eq!(restores.rename("k0", &found(7, 5)), 7, "as it was first written");
-        assert_eq!(restores.rename("k0", &found(7, 9)), Restores::name(1, 7));
+        assert_eq!(restores.rename("k0", &found(7, 9)), RestoreHistory::name(1, 7));
         assert_eq!(restores.rename("k0", &found(7, 11)), 7, "by nobody: a contradiction, for the checkers");
         restores.begin(attempt(None, None));
-        assert_eq!(restores.rename("k0", &found(7, 11)), Restores::name(2, 7));
+        assert_eq!(restores.rename("k0", &found(7, 11)), RestoreHistory::name(2, 7));
         assert_eq!(restores.rename("k0", &found(8, 11)), 8);
         assert_eq!(restores.rename("k1", &found(7, 11)), 7);
     }
 
     #[test]
     fn what_may_have_been_replaced_is_excused_and_nothing_else() {
-        let mut restores = Restores::default();
+        let mut restores = RestoreHistory::default();
         assert!(!restores.since(Duration::ZERO) && restores.generation() == Some(0));
         restores.begin(attempt(Some(2), Some(9)));
         assert!(restores.since(Duration::from_millis(1_500)) && !restores.since(Duration::from_secs(2)));
@@ -176,10 +177,10 @@ mod tests {
 
     #[test]
     fn a_restore_explains_only_what_its_backup_has() {
-        let mut restores = Restores::default();
+        let mut restores = RestoreHistory::default();
         restores.begin(attempt(Some(2), None));
         assert!(!restores.since(Duration::ZERO) && !restores.explains(Duration::ZERO, |_| true), "it has failed");
-        restores.begin(Attempt { backup: None, ..attempt(Some(3), None) });
+        restores.begin(RestoreAttempt { backup: None, ..attempt(Some(3), None) });
         assert!(restores.since(Duration::ZERO) && !restores.explains(Duration::ZERO, |_| true), "a recovery");
         restores.begin(attempt(Some(4), Some(9)));
         let explains = |seconds, has| restores.explains(Duration::from_secs(seconds), |_| has);

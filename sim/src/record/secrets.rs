@@ -8,7 +8,7 @@ pub type Secret = (&'static str, String);
 
 /// What the cluster has acknowledged.
 #[derive(Debug, Clone, Default)]
-pub struct Secrets {
+pub struct AcknowledgedSecrets {
     /// The indexes of the revoked hosts, and when each revocation was acknowledged.
     pub revoked: BTreeMap<usize, Duration>,
     /// What must be invalid once the last rotation has ended.

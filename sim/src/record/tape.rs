@@ -4,13 +4,13 @@ use std::fmt;
 
 use quorate::client::kv::Pair;
 
-use super::player::Player;
+use super::player::RecordedClient;
 
 /// What a reader was told without a hole.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Tape {
+pub struct StreamRecording {
     /// Who.
-    pub client: Player,
+    pub client: RecordedClient,
     /// What the keys begin with.
     pub prefix: String,
     /// Every change after this index is here…
@@ -18,29 +18,35 @@ pub struct Tape {
     /// …up to this one.
     pub end: u64,
     /// The changes of each revision, in the order in which they came.
-    pub records: Vec<(u64, Vec<Change>)>,
+    pub records: Vec<(u64, Vec<StreamedChange>)>,
 }
 
 /// A change of a key, as the stream told it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Change {
+pub struct StreamedChange {
     /// The key.
     pub key: String,
     /// What was there before.
-    pub before: Option<Row>,
+    pub before: Option<StreamedRow>,
     /// What is there since.
-    pub after: Option<Row>,
+    pub after: Option<StreamedRow>,
 }
 
-impl fmt::Display for Change {
+impl fmt::Display for StreamedChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} from {} to {}", self.key, Row::describe(self.before.as_ref()), Row::describe(self.after.as_ref()))
+        write!(
+            f,
+            "{} from {} to {}",
+            self.key,
+            StreamedRow::describe(self.before.as_ref()),
+            StreamedRow::describe(self.after.as_ref())
+        )
     }
 }
 
 /// A row of the store, as the stream told it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Row {
+pub struct StreamedRow {
     /// Without the padding.
     pub value: String,
     /// The revision that created it.
@@ -51,10 +57,10 @@ pub struct Row {
     pub lock: (u64, Option<String>),
 }
 
-impl Row {
+impl StreamedRow {
     /// A row or its absence, in words.
-    pub fn describe(row: Option<&Row>) -> String {
-        let Some(Row { value, create_index, modify_index, lock: (locks, holder) }) = row else {
+    pub fn describe(row: Option<&StreamedRow>) -> String {
+        let Some(StreamedRow { value, create_index, modify_index, lock: (locks, holder) }) = row else {
             return "nothing".into();
         };
         let holder = holder.as_ref().map(|session| format!(", held by {session}")).unwrap_or_default();
@@ -62,9 +68,9 @@ impl Row {
     }
 }
 
-impl From<Pair> for Row {
+impl From<Pair> for StreamedRow {
     fn from(pair: Pair) -> Self {
-        Row {
+        StreamedRow {
             value: String::from_utf8_lossy(&pair.value).trim_end().to_owned(),
             create_index: pair.create_index,
             modify_index: pair.modify_index,

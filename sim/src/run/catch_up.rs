@@ -19,7 +19,7 @@ use super::isolation;
 use crate::reached;
 use crate::trace;
 use crate::workload::http::{Reply, mismatch};
-use crate::workload::{Calm, Client, Switch};
+use crate::workload::{CalmCluster, MachineAction, WorkloadClient};
 
 const VALUE_BYTES: usize = 50_000;
 /// The values in the state, and those in the log that the follower misses.
@@ -33,7 +33,7 @@ const LINK_BYTES_PER_SECOND: u64 = 2 * WRITES_PER_SECOND as u64 * VALUE_BYTES as
 /// The link needs 10 s. The rest is for the connections that the outage broke, and for the rows of other clients.
 const DEADLINE: Duration = Duration::from_secs(60);
 
-pub async fn audit(calm: &Calm) -> Result<(), String> {
+pub async fn audit(calm: &CalmCluster) -> Result<(), String> {
     let nodes = isolation::settle(calm, &mut calm.client()).await?;
     let [leader, follower, ..] = nodes[..] else { return Err("the cluster has no follower".into()) };
     let switch = |switch| calm.shared.machines.switch(follower.ip(), switch);
@@ -43,20 +43,24 @@ pub async fn audit(calm: &Calm) -> Result<(), String> {
     }
     // A leader keeps much more log for a follower that it has just seen advancing.
     calm.world.sleep(AT_REST).await;
-    switch(Switch::Off);
+    switch(MachineAction::Off);
     calm.world.sleep(NOTICED).await;
     for _ in 0..MISSED {
         grow_log(&mut writer).await?;
     }
-    switch(Switch::Throttle(Some(LINK_BYTES_PER_SECOND)));
-    switch(Switch::On);
+    switch(MachineAction::Throttle(Some(LINK_BYTES_PER_SECOND)));
+    switch(MachineAction::On);
     write_until_caught_up(calm, &mut writer, follower).await?;
-    switch(Switch::Throttle(None));
+    switch(MachineAction::Throttle(None));
     Ok(())
 }
 
 /// The follower has caught up when it is at most a second behind.
-async fn write_until_caught_up(calm: &Calm, writer: &mut Client, follower: SocketAddr) -> Result<(), String> {
+async fn write_until_caught_up(
+    calm: &CalmCluster,
+    writer: &mut WorkloadClient,
+    follower: SocketAddr,
+) -> Result<(), String> {
     let began = trace::now();
     let earlier_snapshots = reached::count(reached::SNAPSHOT);
     let mut reader = calm.client_of(follower);
@@ -91,7 +95,7 @@ async fn write_until_caught_up(calm: &Calm, writer: &mut Client, follower: Socke
 }
 
 /// A comparison that fails adds to the log, and not to the state.
-async fn grow_log(writer: &mut Client) -> Result<(), String> {
+async fn grow_log(writer: &mut WorkloadClient) -> Result<(), String> {
     let written = writer.put("/v1/kv/catch-up/load?cas=1", value()).await;
     written.map(drop).map_err(|reason| format!("R9: while a follower is behind, {reason}"))
 }

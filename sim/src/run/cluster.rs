@@ -1,8 +1,8 @@
 //! The nodes of a run, servers and client agents: started, stopped, cut off, replaced and started again.
 //!
-//! [`Cluster`] carries out faults on whatever engine runs the hosts. It knows what is wrong at any time, so a node that
-//! ends without a reason is a violation. What only the cluster itself can do, such as removing a server, it leaves to the
-//! [operator](crate::workload::operator), a client.
+//! [`SimCluster`] carries out faults on whatever engine runs the hosts. It knows what is wrong at any time, so a node
+//! that ends without a reason is a violation. What only the cluster itself can do, such as removing a server, it leaves
+//! to the [operator](crate::workload::operator), a client.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,14 +14,14 @@ use quorate::limits;
 use quorate_base::probe;
 
 use crate::event;
-use crate::nemesis::{Fault, Host, Kind, Nemesis, Planned, Revoked, Size, Step};
-use crate::node::{Exit, Node, RESPAWN};
-use crate::record::player::Player;
+use crate::nemesis::{Fault, FaultKind, FaultTarget, HostCounts, Nemesis, NemesisStep, PlannedFault, RevokedBehavior};
+use crate::node::{ProcessExit, RESPAWN, SimNode};
+use crate::record::player::RecordedClient;
 use crate::scene::Scene;
-use crate::workload::{Shared, Switch};
+use crate::workload::{MachineAction, SharedRunState};
 use crate::world::disk::{Damage, DiskFaults};
-use crate::world::traps::{self, Sprung};
-use crate::world::wires::{Which, Wires};
+use crate::world::traps::{self, SprungTrap};
+use crate::world::wires::{ConnectionFilter, SimConnections};
 use crate::world::{Image, Machine, hold};
 
 /// How long a server is away whose data are put back.
@@ -30,7 +30,7 @@ const BACK: Duration = Duration::from_millis(200);
 const TOLD: Duration = Duration::from_secs(5);
 
 /// What an engine does with hosts. Hosts are named by their addresses.
-pub trait Hosts {
+pub trait HostControl {
     /// Ends a host's process at once; its sockets are closed if the network lets them.
     fn crash(&mut self, host: IpAddr);
     /// Its machine has also lost power, so its kernel is gone. Simulated hosts have no kernel.
@@ -47,16 +47,16 @@ pub trait Hosts {
 
 /// A host of clients.
 #[derive(Clone)]
-pub struct Site {
+pub struct WorkloadHost {
     /// Its address.
     pub ip: IpAddr,
     /// The clients there, each on a machine of its own as far as clocks and pauses go.
-    pub players: Vec<(Arc<Machine>, Player)>,
+    pub players: Vec<(Arc<Machine>, RecordedClient)>,
 }
 
 /// Something that went wrong, or a process that ended.
 #[derive(Debug, Clone)]
-pub struct Happening {
+pub struct RunIncident {
     /// When.
     pub at: Duration,
     /// When it is set right, if it lasts.
@@ -65,14 +65,14 @@ pub struct Happening {
     pub what: String,
 }
 
-impl Happening {
+impl RunIncident {
     fn words(&self) -> String {
         let lasts = self.until.map(|until| until.saturating_sub(self.at));
         format!("{}{}", self.what, lasts.map(|lasts| format!(" for {:.3} s", lasts.as_secs_f64())).unwrap_or_default())
     }
 }
 
-impl fmt::Display for Happening {
+impl fmt::Display for RunIncident {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:>7.3} s  {}", self.at.as_secs_f64(), self.words())
     }
@@ -98,10 +98,10 @@ struct Damaged {
 }
 
 /// All nodes, and what is wrong with them.
-pub struct Cluster {
+pub struct SimCluster {
     /// The outsiders come last.
-    nodes: Vec<Arc<Node>>,
-    size: Size,
+    nodes: Vec<Arc<SimNode>>,
+    size: HostCounts,
     status: Vec<Status>,
     /// Whether the disk of a node may have given its process a reason to end, since the process started.
     excused: Vec<bool>,
@@ -109,33 +109,38 @@ pub struct Cluster {
     damaged: Vec<Option<Damaged>>,
     /// What a server's machine kept when a fault began that will put it back, and whether the operator agrees to that.
     images: Vec<Option<(Image, bool)>>,
-    sites: Vec<Site>,
-    wires: Arc<Wires>,
+    sites: Vec<WorkloadHost>,
+    wires: Arc<SimConnections>,
     cuts: BTreeMap<(IpAddr, IpAddr), u32>,
     nemesis: Nemesis,
     /// When the calm phase begins.
     span: Duration,
-    shared: Arc<Shared>,
+    shared: Arc<SharedRunState>,
     usual_latency: Duration,
     /// Faults that came to pass, by kind.
-    pub happened: BTreeMap<Kind, u64>,
+    pub happened: BTreeMap<FaultKind, u64>,
     /// What happened, in order.
-    pub happenings: Vec<Happening>,
+    pub happenings: Vec<RunIncident>,
     /// A node that ended without a reason.
     pub violation: Option<String>,
 }
 
-impl Cluster {
+impl SimCluster {
     /// Nodes that have just been started, and the sites of their clients.
-    pub fn new(scene: &Scene, sites: Vec<Site>, shared: Arc<Shared>, wires: Arc<Wires>) -> Self {
+    pub fn new(
+        scene: &Scene,
+        sites: Vec<WorkloadHost>,
+        shared: Arc<SharedRunState>,
+        wires: Arc<SimConnections>,
+    ) -> Self {
         let nodes = [&shared.hosts[..], &shared.outsiders].concat();
         let (plan, usual_latency) = (scene.draw.plan.clone(), scene.latency);
         wires.set_latency(usual_latency);
-        for Planned { fault, .. } in plan.iter().filter(|planned| planned.fault.kind == Kind::Upgrade) {
+        for PlannedFault { fault, .. } in plan.iter().filter(|planned| planned.fault.kind == FaultKind::Upgrade) {
             nodes[fault.node_index].set_old(true);
         }
-        let status = |node: &Arc<Node>| if node.enlisted() { Status::Up } else { Status::Down(Duration::MAX) };
-        Cluster {
+        let status = |node: &Arc<SimNode>| if node.enlisted() { Status::Up } else { Status::Down(Duration::MAX) };
+        SimCluster {
             status: nodes.iter().map(status).collect(),
             excused: vec![false; nodes.len()],
             damaged: vec![None; nodes.len()],
@@ -156,12 +161,12 @@ impl Cluster {
     }
 
     /// What all connections go through.
-    pub fn wires(&self) -> Arc<Wires> {
+    pub fn wires(&self) -> Arc<SimConnections> {
         self.wires.clone()
     }
 
     /// Does what is due before the engine's next step.
-    pub fn step(&mut self, hosts: &mut dyn Hosts, now: Duration) {
+    pub fn step(&mut self, hosts: &mut dyn HostControl, now: Duration) {
         // Before a fault ends, so that a node that fails in its last step has its excuse.
         (0..self.nodes.len()).for_each(|node_index| self.excuse(node_index));
         for Machine { name, checkpoint, .. } in self.nodes.iter().map(|node| &*node.machine) {
@@ -176,11 +181,11 @@ impl Cluster {
         let leader = || leader(&self.shared, &self.nodes);
         for step in self.nemesis.due(now, self.size.nodes, leader) {
             match step {
-                Step::Begin(Fault { trap: Some(trap), .. }, _) => {
+                NemesisStep::Begin(Fault { trap: Some(trap), .. }, _) => {
                     traps::set(trap, self.shared.hosts.iter().map(|node| node.machine.clone()).collect());
                 }
-                Step::Begin(fault, until) => self.begin(hosts, now, &fault, until),
-                Step::End(fault) => self.end(hosts, now, &fault),
+                NemesisStep::Begin(fault, until) => self.begin(hosts, now, &fault, until),
+                NemesisStep::End(fault) => self.end(hosts, now, &fault),
             }
         }
         for fault in self.shared.errands.take_done() {
@@ -199,7 +204,7 @@ impl Cluster {
     }
 
     /// Sets everything right that is wrong with machines and network. The plan must be over.
-    pub fn calm(&mut self, hosts: &mut dyn Hosts, now: Duration) {
+    pub fn calm(&mut self, hosts: &mut dyn HostControl, now: Duration) {
         for node in &self.nodes {
             node.machine.disk.set_faults(|faults| *faults = Default::default());
             node.machine.checkpoint.set_errors(0);
@@ -207,20 +212,20 @@ impl Cluster {
             node.machine.gate.set_late(None);
             node.machine.gate.set_memory_percent(0);
             node.machine.gate.set_paused(false);
-            self.wires.thaw(node.ip, Which::All, now, Duration::ZERO, 0);
+            self.wires.thaw(node.ip, ConnectionFilter::All, now, Duration::ZERO, 0);
         }
         traps::clear();
         self.wires.calm();
         self.set_latency(hosts, self.usual_latency);
     }
 
-    fn set_latency(&self, hosts: &mut dyn Hosts, most: Duration) {
+    fn set_latency(&self, hosts: &mut dyn HostControl, most: Duration) {
         hosts.set_latency(most);
         self.wires.set_latency(most);
     }
 
     /// Ends all that runs on a host, and closes its sockets.
-    fn crash(&self, hosts: &mut dyn Hosts, host: IpAddr) {
+    fn crash(&self, hosts: &mut dyn HostControl, host: IpAddr) {
         hosts.crash(host);
         self.wires.close(host);
     }
@@ -228,8 +233,15 @@ impl Cluster {
     /// The engines do not send again what was lost, so a node that was cut off may not know that a client has hung up.
     /// Where that can be, all connections end now.
     pub fn repeat_goodbyes(&self) {
-        let lossy =
-            [Kind::Partition, Kind::Power, Kind::Brownout, Kind::Replace, Kind::Destroy, Kind::Reset, Kind::Outage];
+        let lossy = [
+            FaultKind::Partition,
+            FaultKind::Power,
+            FaultKind::Brownout,
+            FaultKind::Replace,
+            FaultKind::Destroy,
+            FaultKind::Reset,
+            FaultKind::Outage,
+        ];
         if self.happened.keys().any(|kind| lossy.contains(kind)) {
             self.nodes.iter().for_each(|node| self.wires.reset(node.ip));
         }
@@ -244,31 +256,31 @@ impl Cluster {
     }
 
     /// Does to a machine what an audit has asked for.
-    fn switch(&mut self, hosts: &mut dyn Hosts, now: Duration, machine: IpAddr, switch: Switch) {
+    fn switch(&mut self, hosts: &mut dyn HostControl, now: Duration, machine: IpAddr, switch: MachineAction) {
         let Some(node_index) = self.nodes.iter().position(|node| node.ip == machine) else { return };
         let label = if self.shared.storms() { "operator" } else { "final check" };
         self.note(now, None, format!("{label:<13}{} {}", self.nodes[node_index].machine.name, switch.words()));
         self.shared.machines.affect(machine, false);
         match (switch, self.status[node_index]) {
-            (Switch::On, Status::Down(_)) => self.status[node_index] = Status::Down(now),
+            (MachineAction::On, Status::Down(_)) => self.status[node_index] = Status::Down(now),
             // It has left, and its process is about to end.
-            (Switch::On, _) => self.status[node_index] = Status::Stopping(now),
-            (Switch::Off, _) => self.drop_process(hosts, node_index, Duration::MAX, Kind::Power),
-            (Switch::Wipe, _) => {
+            (MachineAction::On, _) => self.status[node_index] = Status::Stopping(now),
+            (MachineAction::Off, _) => self.drop_process(hosts, node_index, Duration::MAX, FaultKind::Power),
+            (MachineAction::Wipe, _) => {
                 self.nodes[node_index].replace_machine();
                 self.shared.machines.lose(machine);
             }
-            (Switch::Pause, _) => self.nodes[node_index].machine.gate.set_paused(true),
-            (Switch::Resume, _) => self.nodes[node_index].machine.gate.set_paused(false),
-            (Switch::Throttle(bandwidth), _) => {
+            (MachineAction::Pause, _) => self.nodes[node_index].machine.gate.set_paused(true),
+            (MachineAction::Resume, _) => self.nodes[node_index].machine.gate.set_paused(false),
+            (MachineAction::Throttle(bandwidth), _) => {
                 let others = self.nodes.iter().filter(|node| node.ip != machine);
                 others.for_each(|node| self.wires.throttle(node.ip, machine, bandwidth));
             }
-            (Switch::Isolate, _) => {
+            (MachineAction::Isolate, _) => {
                 let fault = Fault::alone(node_index, self.size.nodes);
                 fault.cuts.iter().for_each(|(from, to)| self.cut(hosts, *from, *to));
             }
-            (Switch::Reconnect, _) => {
+            (MachineAction::Reconnect, _) => {
                 self.end(hosts, now, &Fault::alone(node_index, self.size.nodes));
                 // The engines do not repeat what was lost, so the connections would have gaps.
                 self.wires.reset(machine);
@@ -277,13 +289,13 @@ impl Cluster {
     }
 
     /// The process's end, and its next start.
-    fn follow(&mut self, hosts: &mut dyn Hosts, now: Duration, node_index: usize) {
+    fn follow(&mut self, hosts: &mut dyn HostControl, now: Duration, node_index: usize) {
         let node = self.nodes[node_index].clone();
         self.excuse(node_index);
         if let Some(exit) = node.take_exit() {
             let again = match self.status[node_index] {
                 Status::Stopping(again) => again,
-                _ if exit == Exit::Left => Duration::MAX,
+                _ if exit == ProcessExit::Left => Duration::MAX,
                 _ => now + RESPAWN,
             };
             let refused = self.damaged[node_index].is_some() && exit.refuses_data();
@@ -294,7 +306,7 @@ impl Cluster {
             } else {
                 self.note(now, None, format!("{label:<13}{} ended: {exit}", node.machine.name));
             }
-            if let Exit::Failed(error) = &exit
+            if let ProcessExit::Failed(error) = &exit
                 && !self.excused[node_index]
                 && !refused
                 && !node.may_refuse()
@@ -335,22 +347,27 @@ impl Cluster {
         }
     }
 
-    fn spring(&mut self, hosts: &mut dyn Hosts, now: Duration, Sprung { trap, probe, node_index }: &Sprung) {
+    fn spring(
+        &mut self,
+        hosts: &mut dyn HostControl,
+        now: Duration,
+        SprungTrap { trap, probe, node_index }: &SprungTrap,
+    ) {
         let (fault, until) =
             (trap.fault(*node_index, self.size.nodes), now.saturating_add(trap.duration).min(self.span).max(now));
         if self.status[*node_index] == Status::Up {
-            *self.happened.entry(Kind::Trap).or_default() += 1;
-            self.note(now, None, format!("{:<13}at {}, {}", "trap", Host::Node(*node_index), probe.name));
+            *self.happened.entry(FaultKind::Trap).or_default() += 1;
+            self.note(now, None, format!("{:<13}at {}, {}", "trap", FaultTarget::Node(*node_index), probe.name));
             self.begin(hosts, now, &fault, until);
             self.nemesis.end_at(until, fault);
         }
     }
 
-    fn begin(&mut self, hosts: &mut dyn Hosts, now: Duration, fault: &Fault, until: Duration) {
+    fn begin(&mut self, hosts: &mut dyn HostControl, now: Duration, fault: &Fault, until: Duration) {
         if !self.applies(fault) {
             return;
         }
-        if matches!(fault.kind, Kind::Copy | Kind::Rollback) {
+        if matches!(fault.kind, FaultKind::Copy | FaultKind::Rollback) {
             self.images[fault.node_index] = Some((self.nodes[fault.node_index].machine.image(), false));
         }
         if self.shared.errands.ask(fault) {
@@ -359,17 +376,17 @@ impl Cluster {
         }
         self.note(now, fault.kind.lasts().then_some(until), fault.to_string());
         self.happens(fault);
-        if until.saturating_sub(now) > limits::TOMBSTONE_TTL && fault.kind != Kind::Freeze {
+        if until.saturating_sub(now) > limits::TOMBSTONE_TTL && fault.kind != FaultKind::Freeze {
             probe!("an outage outlasts tombstones, request ids and caches");
         }
         let node_index = fault.node_index;
         match fault.kind {
-            Kind::Power | Kind::Kill => self.drop_process(hosts, node_index, until, fault.kind),
-            Kind::Restart => {
+            FaultKind::Power | FaultKind::Kill => self.drop_process(hosts, node_index, until, fault.kind),
+            FaultKind::Restart => {
                 self.status[node_index] = Status::Stopping(until);
                 self.nodes[node_index].stop(false);
             }
-            Kind::Upgrade => {
+            FaultKind::Upgrade => {
                 probe!("a server of the previous release is upgraded");
                 self.nodes[node_index].set_old(false);
                 if self.status[node_index] == Status::Up {
@@ -377,30 +394,30 @@ impl Cluster {
                     self.nodes[node_index].stop(false);
                 }
             }
-            Kind::Leave => {
+            FaultKind::Leave => {
                 self.status[node_index] = Status::Stopping(until);
                 self.shared.machines.leaves(self.nodes[node_index].ip);
                 self.nodes[node_index].stop(true);
             }
-            Kind::Outage => {
+            FaultKind::Outage => {
                 let on = |status: &Status| !matches!(status, Status::Down(_));
                 let struck: Vec<usize> =
                     (0..self.nodes.len()).filter(|node_index| on(&self.status[*node_index])).collect();
-                struck.into_iter().for_each(|node_index| self.drop_process(hosts, node_index, until, Kind::Power));
+                struck.into_iter().for_each(|node_index| self.drop_process(hosts, node_index, until, FaultKind::Power));
             }
-            Kind::Move => {
+            FaultKind::Move => {
                 self.nodes[node_index].move_on();
                 self.drop_process(hosts, node_index, until, fault.kind);
             }
-            Kind::Partition => fault.cuts.iter().for_each(|(from, to)| self.cut(hosts, *from, *to)),
-            Kind::Latency => self.set_latency(hosts, fault.time()),
-            Kind::Point => {
+            FaultKind::Partition => fault.cuts.iter().for_each(|(from, to)| self.cut(hosts, *from, *to)),
+            FaultKind::Latency => self.set_latency(hosts, fault.time()),
+            FaultKind::Point => {
                 let (point, per_mille) = fault.point();
                 self.nodes.iter().for_each(|node| node.machine.fault_points.turn_on(point, per_mille, until));
             }
-            Kind::Reset => self.wires.reset(self.nodes[node_index].ip),
-            Kind::Hold => self.wires.hold(self.nodes[node_index].ip, which(fault)),
-            Kind::Fsync => self.nodes[node_index].machine.disk.set_faults(|faults| faults.fail_sync_in = Some(0)),
+            FaultKind::Reset => self.wires.reset(self.nodes[node_index].ip),
+            FaultKind::Hold => self.wires.hold(self.nodes[node_index].ip, which(fault)),
+            FaultKind::Fsync => self.nodes[node_index].machine.disk.set_faults(|faults| faults.fail_sync_in = Some(0)),
             _ => self.set(fault, true),
         }
     }
@@ -412,64 +429,80 @@ impl Cluster {
         let links = || fault.cuts.iter().map(|(from, to)| (self.ip(*from), self.ip(*to)));
         let (size, time) = (if on { fault.size } else { 0 }, on.then(|| fault.time()));
         match fault.kind {
-            Kind::Pause => node().machine.gate.set_paused(on),
-            Kind::Slow => node().machine.gate.set_slow(time),
-            Kind::Call => node().machine.failing_calls.store(size as u64, std::sync::atomic::Ordering::Relaxed),
-            Kind::Late => node().machine.gate.set_late(time),
-            Kind::Memory => node().machine.gate.set_memory_percent(size.unsigned_abs()),
-            Kind::Sync => disk(&|faults| faults.slow_sync = time.unwrap_or_default()),
-            Kind::Stuck | Kind::Brownout => disk(&|faults| faults.stuck = on),
-            Kind::Eio => disk(&|faults| faults.errors_per_mille = size.unsigned_abs()),
-            Kind::Full => disk(&|faults| (faults.full, faults.overwrite) = (on, fault.overwrite())),
-            Kind::Checkpoint => node().machine.checkpoint.set_errors(size.unsigned_abs()),
-            Kind::Clock => node().machine.drift.set_wall(size),
-            Kind::Loss => self.wires.lose(on.then_some(fault.size.unsigned_abs())),
-            Kind::Delay => links().for_each(|(from, to)| self.wires.delay(from, to, fault.time(), on)),
-            Kind::Bandwidth => {
+            FaultKind::Pause => node().machine.gate.set_paused(on),
+            FaultKind::Slow => node().machine.gate.set_slow(time),
+            FaultKind::Call => node().machine.failing_calls.store(size as u64, std::sync::atomic::Ordering::Relaxed),
+            FaultKind::Late => node().machine.gate.set_late(time),
+            FaultKind::Memory => node().machine.gate.set_memory_percent(size.unsigned_abs()),
+            FaultKind::Sync => disk(&|faults| faults.slow_sync = time.unwrap_or_default()),
+            FaultKind::Stuck | FaultKind::Brownout => disk(&|faults| faults.stuck = on),
+            FaultKind::Eio => disk(&|faults| faults.errors_per_mille = size.unsigned_abs()),
+            FaultKind::Full => disk(&|faults| (faults.full, faults.overwrite) = (on, fault.overwrite())),
+            FaultKind::Checkpoint => node().machine.checkpoint.set_errors(size.unsigned_abs()),
+            FaultKind::Clock => node().machine.drift.set_wall(size),
+            FaultKind::Loss => self.wires.lose(on.then_some(fault.size.unsigned_abs())),
+            FaultKind::Delay => links().for_each(|(from, to)| self.wires.delay(from, to, fault.time(), on)),
+            FaultKind::Bandwidth => {
                 links().for_each(|(from, to)| self.wires.throttle(from, to, on.then_some(size.unsigned_abs() * 1_000)));
             }
-            Kind::Trickle => self.wires.trickle(self.sites[fault.node_index].ip, time),
-            Kind::Freeze => {
+            FaultKind::Trickle => self.wires.trickle(self.sites[fault.node_index].ip, time),
+            FaultKind::Freeze => {
                 self.sites[fault.node_index].players.iter().for_each(|(machine, _)| machine.gate.set_paused(on));
             }
-            Kind::Power | Kind::Kill | Kind::Restart | Kind::Move | Kind::Partition | Kind::Latency => {}
-            Kind::Leave | Kind::Outage | Kind::Upgrade | Kind::Trap => {}
-            Kind::Reset | Kind::Hold | Kind::Fsync | Kind::Rot | Kind::Misdirect | Kind::Transfer | Kind::Point => {}
-            Kind::Replace | Kind::Destroy | Kind::Grow | Kind::Restore | Kind::Copy | Kind::Rollback => {}
-            Kind::Join | Kind::Revoke | Kind::Rotate => {}
+            FaultKind::Power
+            | FaultKind::Kill
+            | FaultKind::Restart
+            | FaultKind::Move
+            | FaultKind::Partition
+            | FaultKind::Latency => {}
+            FaultKind::Leave | FaultKind::Outage | FaultKind::Upgrade | FaultKind::Trap => {}
+            FaultKind::Reset
+            | FaultKind::Hold
+            | FaultKind::Fsync
+            | FaultKind::Rot
+            | FaultKind::Misdirect
+            | FaultKind::Transfer
+            | FaultKind::Point => {}
+            FaultKind::Replace
+            | FaultKind::Destroy
+            | FaultKind::Grow
+            | FaultKind::Restore
+            | FaultKind::Copy
+            | FaultKind::Rollback => {}
+            FaultKind::Join | FaultKind::Revoke | FaultKind::Rotate => {}
         }
     }
 
     /// Whether a fault makes a difference now: a process that does not run cannot be killed.
     fn applies(&self, fault: &Fault) -> bool {
         match fault.kind {
-            Kind::Move => self.status[fault.node_index] == Status::Up && !self.shared.errands.busy(),
-            Kind::Copy | Kind::Rollback => !self.shared.errands.busy(),
-            Kind::Kill | Kind::Restart | Kind::Leave => self.status[fault.node_index] == Status::Up,
-            Kind::Power | Kind::Brownout => !matches!(self.status[fault.node_index], Status::Down(_)),
+            FaultKind::Move => self.status[fault.node_index] == Status::Up && !self.shared.errands.busy(),
+            FaultKind::Copy | FaultKind::Rollback => !self.shared.errands.busy(),
+            FaultKind::Kill | FaultKind::Restart | FaultKind::Leave => self.status[fault.node_index] == Status::Up,
+            FaultKind::Power | FaultKind::Brownout => !matches!(self.status[fault.node_index], Status::Down(_)),
             // Nobody leads yet who could be alone.
-            Kind::Partition => !fault.cuts.is_empty(),
+            FaultKind::Partition => !fault.cuts.is_empty(),
             _ => true,
         }
     }
 
-    fn end(&mut self, hosts: &mut dyn Hosts, now: Duration, fault: &Fault) {
+    fn end(&mut self, hosts: &mut dyn HostControl, now: Duration, fault: &Fault) {
         match fault.kind {
-            Kind::Brownout => {
+            FaultKind::Brownout => {
                 if !matches!(self.status[fault.node_index], Status::Down(_)) {
-                    self.drop_process(hosts, fault.node_index, now + fault.time(), Kind::Power);
+                    self.drop_process(hosts, fault.node_index, now + fault.time(), FaultKind::Power);
                 }
                 self.set(fault, false);
             }
-            Kind::Partition => fault.cuts.iter().for_each(|(from, to)| self.heal(hosts, *from, *to)),
-            Kind::Latency => self.set_latency(hosts, self.usual_latency),
-            Kind::Hold => {
+            FaultKind::Partition => fault.cuts.iter().for_each(|(from, to)| self.heal(hosts, *from, *to)),
+            FaultKind::Latency => self.set_latency(hosts, self.usual_latency),
+            FaultKind::Hold => {
                 self.wires.thaw(self.nodes[fault.node_index].ip, which(fault), now, fault.apart(), fault.order());
             }
-            Kind::Copy | Kind::Rollback => {
+            FaultKind::Copy | FaultKind::Rollback => {
                 if let Some((image, true)) = self.images[fault.node_index].take() {
-                    self.drop_process(hosts, fault.node_index, now + BACK, Kind::Power);
-                    self.nodes[fault.node_index].machine.put_back(image, fault.kind == Kind::Copy);
+                    self.drop_process(hosts, fault.node_index, now + BACK, FaultKind::Power);
+                    self.nodes[fault.node_index].machine.put_back(image, fault.kind == FaultKind::Copy);
                     self.shared.machines.lose(self.nodes[fault.node_index].ip);
                     self.doubt(fault.node_index, TOLD);
                     self.note(
@@ -486,37 +519,37 @@ impl Cluster {
 
     /// What the operator did, or has prepared: a machine is lost and an empty one starts in its place after a while, a disk
     /// is damaged, or a server starts that was not there before.
-    fn carry_out(&mut self, hosts: &mut dyn Hosts, now: Duration, fault: &Fault) {
+    fn carry_out(&mut self, hosts: &mut dyn HostControl, now: Duration, fault: &Fault) {
         self.note(now, None, fault.to_string());
         self.happens(fault);
         let node_index = fault.node_index;
         match fault.kind {
-            Kind::Replace | Kind::Destroy => {
+            FaultKind::Replace | FaultKind::Destroy => {
                 self.drop_process(hosts, node_index, now + fault.time(), fault.kind);
                 self.nodes[node_index].replace_machine();
                 self.shared.machines.lose(self.nodes[node_index].ip);
             }
-            Kind::Rot | Kind::Misdirect => {
+            FaultKind::Rot | FaultKind::Misdirect => {
                 self.drop_process(hosts, node_index, now + fault.time(), fault.kind);
-                let damage = if fault.kind == Kind::Rot { Damage::Rot } else { Damage::Misdirected };
+                let damage = if fault.kind == FaultKind::Rot { Damage::Rot } else { Damage::Misdirected };
                 let what = self.nodes[node_index].machine.disk.damage(damage);
                 self.shared.machines.lose(self.nodes[node_index].ip);
                 self.note(now, None, format!("{:<13}the damage is in {}", "", what.as_deref().unwrap_or("nothing")));
                 self.doubt(node_index, Duration::ZERO);
             }
-            Kind::Copy | Kind::Rollback => match &mut self.images[node_index] {
+            FaultKind::Copy | FaultKind::Rollback => match &mut self.images[node_index] {
                 Some((_, agreed)) => *agreed = true,
                 // It is too late for it.
                 None => self.shared.errands.damage_is_over(false),
             },
-            Kind::Join => {
+            FaultKind::Join => {
                 self.nodes[node_index].enlist();
                 self.status[node_index] = Status::Down(now);
             }
-            Kind::Revoke if fault.revoked() != Revoked::KeepsRunning => {
-                self.drop_process(hosts, node_index, now + RESPAWN, Kind::Kill);
+            FaultKind::Revoke if fault.revoked() != RevokedBehavior::KeepsRunning => {
+                self.drop_process(hosts, node_index, now + RESPAWN, FaultKind::Kill);
             }
-            Kind::Grow => {
+            FaultKind::Grow => {
                 while let Some(spare) = self.shared.hosts.iter().position(|node| !node.enlisted()) {
                     self.nodes[spare].enlist();
                     self.status[spare] = Status::Down(now);
@@ -534,7 +567,7 @@ impl Cluster {
 
     fn happens(&mut self, fault: &Fault) {
         *self.happened.entry(fault.kind).or_default() += 1;
-        if fault.kind == Kind::Clock {
+        if fault.kind == FaultKind::Clock {
             self.shared.machines.mislead();
         }
         for node_index in fault.affected(&self.size) {
@@ -542,9 +575,9 @@ impl Cluster {
         }
     }
 
-    fn drop_process(&mut self, hosts: &mut dyn Hosts, node_index: usize, until: Duration, how: Kind) {
+    fn drop_process(&mut self, hosts: &mut dyn HostControl, node_index: usize, until: Duration, how: FaultKind) {
         let node = self.nodes[node_index].clone();
-        let power = matches!(how, Kind::Power | Kind::Replace | Kind::Destroy);
+        let power = matches!(how, FaultKind::Power | FaultKind::Replace | FaultKind::Destroy);
         // A machine without power says no goodbye: the engine closes the sockets of dropped tasks, so nothing may get out.
         // Its kernel says it when only the process is gone.
         let everyone = self.nodes.iter().map(|node| node.ip).chain(self.sites.iter().map(|site| site.ip));
@@ -568,14 +601,14 @@ impl Cluster {
         self.status[node_index] = Status::Down(until);
     }
 
-    fn ip(&self, host: Host) -> IpAddr {
+    fn ip(&self, host: FaultTarget) -> IpAddr {
         match host {
-            Host::Node(node_index) => self.nodes[node_index].ip,
-            Host::Site(node_index) => self.sites[node_index].ip,
+            FaultTarget::Node(node_index) => self.nodes[node_index].ip,
+            FaultTarget::Site(node_index) => self.sites[node_index].ip,
         }
     }
 
-    fn cut(&mut self, hosts: &mut dyn Hosts, from: Host, to: Host) {
+    fn cut(&mut self, hosts: &mut dyn HostControl, from: FaultTarget, to: FaultTarget) {
         let link = (self.ip(from), self.ip(to));
         let cuts = self.cuts.entry(link).or_default();
         *cuts += 1;
@@ -585,7 +618,7 @@ impl Cluster {
         }
     }
 
-    fn heal(&mut self, hosts: &mut dyn Hosts, from: Host, to: Host) {
+    fn heal(&mut self, hosts: &mut dyn HostControl, from: FaultTarget, to: FaultTarget) {
         let link = (self.ip(from), self.ip(to));
         let Some(cuts) = self.cuts.get_mut(&link) else { return };
         *cuts -= 1;
@@ -593,7 +626,7 @@ impl Cluster {
             self.cuts.remove(&link);
             hosts.heal(link.0, link.1);
             self.wires.cut(link.0, link.1, false);
-            if matches!((from, to), (Host::Site(_), _) | (_, Host::Site(_))) {
+            if matches!((from, to), (FaultTarget::Site(_), _) | (_, FaultTarget::Site(_))) {
                 [link.0, link.1].into_iter().for_each(|end| self.shared.machines.sever(end));
             }
         }
@@ -601,18 +634,18 @@ impl Cluster {
 
     fn note(&mut self, at: Duration, until: Option<Duration>, what: String) {
         self.shared.disturb(until.unwrap_or(at));
-        let happening = Happening { at, until, what };
+        let happening = RunIncident { at, until, what };
         event!("fault", "{}", happening.words());
         self.happenings.push(happening);
     }
 }
 
-fn which(fault: &Fault) -> Which {
-    if fault.is_among_servers() { Which::Servers } else { Which::All }
+fn which(fault: &Fault) -> ConnectionFilter {
+    if fault.is_among_servers() { ConnectionFilter::Servers } else { ConnectionFilter::All }
 }
 
 /// Who said last that it leads.
-fn leader(shared: &Shared, nodes: &[Arc<Node>]) -> Option<usize> {
+fn leader(shared: &SharedRunState, nodes: &[Arc<SimNode>]) -> Option<usize> {
     let observations = hold(&shared.observations);
     let leads = observations.views.iter().rev().find(|view| view.state == "Leader")?;
     nodes.iter().position(|node| node.ip.to_string() == leads.node)

@@ -27,7 +27,7 @@ use serde_json::{Value, json};
 use self::tenant::Tenant;
 use crate::event;
 use crate::trace;
-use crate::workload::{Calm, Client};
+use crate::workload::{CalmCluster, WorkloadClient};
 
 /// This long after a fault, the nodes have given up the connections that it broke.
 const AFTERMATH: Duration = Duration::from_secs(10);
@@ -38,7 +38,7 @@ const RECOVERY: Duration = Duration::from_secs(30);
 type Script = fn(Tenant) -> Task;
 type Task = BoxFuture<'static, Result<(), String>>;
 
-pub async fn audit(calm: &Calm) -> Result<(), String> {
+pub async fn audit(calm: &CalmCluster) -> Result<(), String> {
     let mut client = calm.client();
     let nodes = settle(calm, &mut client).await?;
     event!("isolation", "begins at {nodes:?}");
@@ -57,7 +57,7 @@ pub async fn audit(calm: &Calm) -> Result<(), String> {
 }
 
 /// Creates a tenant. Its scripts begin when their tasks are awaited.
-async fn prepare(client: Client, scripts: Vec<Script>, is_admin: bool) -> Result<Vec<Task>, String> {
+async fn prepare(client: WorkloadClient, scripts: Vec<Script>, is_admin: bool) -> Result<Vec<Task>, String> {
     let tenant = Tenant::create(client, is_admin).await?;
     Ok(scripts.iter().map(|script| script(tenant.connect())).collect())
 }
@@ -67,7 +67,7 @@ fn violation(failures: String) -> String {
 }
 
 /// Waits until no earlier fault can explain a failure. Returns the leader, and a follower and a client agent if there are any.
-pub(super) async fn settle(calm: &Calm, client: &mut Client) -> Result<Vec<SocketAddr>, String> {
+pub(super) async fn settle(calm: &CalmCluster, client: &mut WorkloadClient) -> Result<Vec<SocketAddr>, String> {
     let shared = &calm.shared;
     let is_settled = || shared.is_undisturbed_since(trace::now().saturating_sub(AFTERMATH));
     calm.until(RECOVERY, || is_settled().then_some(()).ok_or("the faults do not end".into())).await?;
@@ -86,7 +86,7 @@ pub(super) async fn settle(calm: &Calm, client: &mut Client) -> Result<Vec<Socke
 }
 
 /// The scripts for the protocols that this node serves.
-fn scripts_at(calm: &Calm, node: SocketAddr) -> Vec<Script> {
+fn scripts_at(calm: &CalmCluster, node: SocketAddr) -> Vec<Script> {
     let setup = &calm.shared.setup;
     let is_server = !calm.shared.is_agent(node);
     let scripts: [(bool, Script); 5] = [
@@ -100,7 +100,7 @@ fn scripts_at(calm: &Calm, node: SocketAddr) -> Vec<Script> {
 }
 
 /// The scripts that revoke permissions.
-fn revokers(calm: &Calm) -> Vec<Script> {
+fn revokers(calm: &CalmCluster) -> Vec<Script> {
     let folder_rules: Script = |tenant| Box::pin(revocations::change_folder_rules(tenant));
     match calm.shared.setup.access {
         false => vec![folder_rules; 3],

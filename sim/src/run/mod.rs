@@ -26,16 +26,16 @@ use std::time::Duration;
 use quorate_base::probe::CoverageProbe;
 use quorate_model::readable;
 
-use self::cluster::Happening;
+use self::cluster::RunIncident;
 use self::engine::Engine;
-use self::stage::Stage;
+use self::stage::RunStage;
 use crate::check;
-use crate::nemesis::Kind;
-use crate::reached::{self, Reached};
-use crate::record::evidence::{Alarm, Evidence};
-use crate::record::progress::Step;
+use crate::nemesis::FaultKind;
+use crate::reached::{self, ProbeCounts};
+use crate::record::evidence::{Alarm, RunEvidence};
+use crate::record::progress::RunStep;
 use crate::record::views::NodeView;
-use crate::scene::{Options, Scene};
+use crate::scene::{Scene, SceneOptions};
 use crate::trace;
 use crate::world::{hold, syscall, traps};
 
@@ -44,7 +44,7 @@ const STACK: usize = 16 << 20;
 
 /// Operations of clients, counted.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Operations {
+pub struct OperationCounts {
     /// All of them.
     pub all: usize,
     /// Those that were completed.
@@ -54,7 +54,7 @@ pub struct Operations {
 }
 
 /// What became of a run.
-pub struct Report {
+pub struct RunReport {
     /// What the seed drew, and what its workloads keep.
     pub scene: Scene,
     /// Hash and number of the trace's events: the same for the same seed, always.
@@ -62,26 +62,26 @@ pub struct Report {
     /// Virtual time.
     pub time: Duration,
     /// What clients did with registers.
-    pub operations: Operations,
+    pub operations: OperationCounts,
     /// Faults that came to pass.
-    pub faults: BTreeMap<Kind, u64>,
+    pub faults: BTreeMap<FaultKind, u64>,
     /// How long calm took to bring the servers together.
     pub together_after: Option<Duration>,
     /// Starts of nodes.
     pub boots: u32,
     /// The checkers' verdicts.
-    pub checks: check::Report,
+    pub checks: check::CheckReport,
     /// What was wrong: nothing, if all is well.
     pub alarms: Vec<Alarm>,
     /// What was done to registers, and restores.
-    pub seen: Evidence,
+    pub seen: RunEvidence,
     /// The obligations that it reached.
-    pub reached: Reached,
+    pub reached: ProbeCounts,
     /// What happened, for those who want to see it.
     pub film: Film,
 }
 
-impl Report {
+impl RunReport {
     /// What the workloads count.
     pub fn counts(&self) -> impl Iterator<Item = (&'static str, u64)> {
         self.scene.workloads.iter().flat_map(|workload| workload.counts())
@@ -92,7 +92,7 @@ impl Report {
 #[derive(Debug, Clone, Default)]
 pub struct Film {
     /// Faults, and processes that ended.
-    pub happenings: Vec<Happening>,
+    pub happenings: Vec<RunIncident>,
     /// What the servers said about themselves.
     pub views: Vec<NodeView>,
 }
@@ -118,9 +118,9 @@ pub fn catch_panics() {
 /// Runs a seed.
 pub fn run<E: Engine>(
     seed: u64,
-    options: &Options,
-    sink: impl FnOnce() -> Option<trace::Sink> + Send + 'static,
-) -> Report {
+    options: &SceneOptions,
+    sink: impl FnOnce() -> Option<trace::TraceSink> + Send + 'static,
+) -> RunReport {
     let played = play::<E>(Scene::draw(seed, options), sink);
     played.unwrap_or_else(|alarms| failed(Scene::draw(seed, options), alarms))
 }
@@ -134,8 +134,8 @@ pub fn run<E: Engine>(
 /// If the operating system gives no thread.
 pub fn play<E: Engine>(
     scene: Scene,
-    sink: impl FnOnce() -> Option<trace::Sink> + Send + 'static,
-) -> Result<Report, Vec<Alarm>> {
+    sink: impl FnOnce() -> Option<trace::TraceSink> + Send + 'static,
+) -> Result<RunReport, Vec<Alarm>> {
     let seed = scene.seed;
     // A fresh thread: std counts the keys of its hash maps up per thread.
     let thread = std::thread::Builder::new().name(format!("seed {seed}")).stack_size(STACK).spawn(move || {
@@ -163,12 +163,12 @@ pub fn play<E: Engine>(
     }
 }
 
-fn report(stage: Stage, trace: (u64, u64)) -> Report {
+fn report(stage: RunStage, trace: (u64, u64)) -> RunReport {
     let seen = stage.shared.evidence();
     let observations = std::mem::take(&mut *hold(&stage.shared.observations));
-    let (mut checks, mut sources) = (check::Report::default(), Vec::new());
+    let (mut checks, mut sources) = (check::CheckReport::default(), Vec::new());
     for (done, workload) in stage.scene.workloads.iter().enumerate() {
-        stage.scene.progress.set(Step::Checks(done, stage.scene.workloads.len()));
+        stage.scene.progress.set(RunStep::Checks(done, stage.scene.workloads.len()));
         workload.check(&seen, &mut checks);
         sources.resize(checks.violations().count(), workload.about().name);
     }
@@ -205,10 +205,10 @@ fn report(stage: Stage, trace: (u64, u64)) -> Report {
     let operations = seen.recorder.history().operations();
     // Tasks and their worlds hold each other, and an engine may not drop them all: what is large is let go of here.
     stage.nodes.iter().for_each(|node| node.replace_machine());
-    Report {
+    RunReport {
         trace,
         time: stage.ended,
-        operations: Operations {
+        operations: OperationCounts {
             all: operations.len(),
             completed: operations.iter().filter(|operation| operation.end.is_some()).count(),
             in_storm: stage.in_storm,
@@ -232,19 +232,19 @@ fn audit_or_liveness(text: &str) -> &'static str {
 }
 
 /// A run that the engine could not finish.
-pub(crate) fn failed(scene: Scene, alarms: Vec<Alarm>) -> Report {
-    Report {
+pub(crate) fn failed(scene: Scene, alarms: Vec<Alarm>) -> RunReport {
+    RunReport {
         scene,
         trace: (0, 0),
         time: Duration::ZERO,
-        operations: Operations::default(),
+        operations: OperationCounts::default(),
         faults: BTreeMap::new(),
         together_after: None,
         boots: 0,
-        checks: check::Report::default(),
+        checks: check::CheckReport::default(),
         alarms,
-        seen: Evidence::default(),
-        reached: Reached::default(),
+        seen: RunEvidence::default(),
+        reached: ProbeCounts::default(),
         film: Film::default(),
     }
 }

@@ -18,12 +18,14 @@ use serde::Deserialize;
 
 use super::{catch_up, isolation, reports, rest, tamper, truncation};
 use crate::event;
-use crate::node::Node;
-use crate::record::progress::Step;
+use crate::node::SimNode;
+use crate::record::progress::RunStep;
 use crate::record::views::NodeView;
 use crate::trace;
 use crate::workload::http::{Http, Reply};
-use crate::workload::{Calm, Client, Phase, Shared, Workload, consul_locks, datacenters, display, misconfigured};
+use crate::workload::{
+    CalmCluster, RunPhase, SharedRunState, Workload, WorkloadClient, consul_locks, datacenters, display, misconfigured,
+};
 use crate::world::hold;
 
 /// Between two looks.
@@ -77,9 +79,14 @@ pub struct LastAudits {
 }
 
 /// Looks until calm has brought all servers together, or should have; then audits what the run left behind.
-pub async fn observe(client: Client, nodes: Vec<Arc<Node>>, workloads: Vec<Arc<dyn Workload>>, last: LastAudits) {
+pub async fn observe(
+    client: WorkloadClient,
+    nodes: Vec<Arc<SimNode>>,
+    workloads: Vec<Arc<dyn Workload>>,
+    last: LastAudits,
+) {
     let (world, shared) = (&client.world, &client.shared);
-    let servers: Vec<Arc<Node>> = nodes.iter().filter(|node| node.is_server()).cloned().collect();
+    let servers: Vec<Arc<SimNode>> = nodes.iter().filter(|node| node.is_server()).cloned().collect();
     let mut services = BTreeSet::new();
     let together = tokio::select! {
         biased;
@@ -90,7 +97,7 @@ pub async fn observe(client: Client, nodes: Vec<Arc<Node>>, workloads: Vec<Arc<d
         Ok(()) => audit(&client, &workloads, &services, last).await,
         apart => apart,
     };
-    shared.enter(Phase::Quiet);
+    shared.enter(RunPhase::Quiet);
     let verdict = match verdict {
         Ok(()) => let_go(world, &nodes, shared.cached_requests()).await,
         bad => bad,
@@ -98,19 +105,19 @@ pub async fn observe(client: Client, nodes: Vec<Arc<Node>>, workloads: Vec<Arc<d
     let verdict = match (verdict, last.reports) {
         (Ok(()), Some(awaits_problems)) => {
             hold(&shared.observations).audit = Some("reports");
-            reports::audit(&Calm::new(&client, shared.nodes.clone()), awaits_problems).await
+            reports::audit(&CalmCluster::new(&client, shared.nodes.clone()), awaits_problems).await
         }
         (verdict, _) => verdict,
     };
     hold(&shared.observations).violation = verdict.err();
-    shared.enter(Phase::Over);
+    shared.enter(RunPhase::Over);
 }
 
-async fn come_together(world: &World, shared: &Shared, servers: &[Arc<Node>]) -> Result<(), String> {
+async fn come_together(world: &World, shared: &SharedRunState, servers: &[Arc<SimNode>]) -> Result<(), String> {
     let mut lines: Vec<Http> = servers.iter().map(|server| Http::new(world, server.http_addr())).collect();
     let mut calm_since = None;
     loop {
-        let (calm, asked) = (shared.phase() == Phase::Calm, trace::now());
+        let (calm, asked) = (shared.phase() == RunPhase::Calm, trace::now());
         let mut views = Vec::new();
         for (line, server) in lines.iter_mut().zip(servers) {
             if !server.is_member() {
@@ -126,7 +133,7 @@ async fn come_together(world: &World, shared: &Shared, servers: &[Arc<Node>]) ->
         if calm {
             let now = world.clock.now();
             let waited = now.since(*calm_since.get_or_insert(now));
-            shared.progress.set(Step::Recovery(waited, TOGETHER));
+            shared.progress.set(RunStep::Recovery(waited, TOGETHER));
             let settled = shared.is_undisturbed_since(asked);
             if together(&views) && settled {
                 event!("together", "after {waited:?}");
@@ -145,9 +152,9 @@ async fn come_together(world: &World, shared: &Shared, servers: &[Arc<Node>]) ->
 }
 
 /// A server keeps its vote unless its machine is lost or autopilot removes it, which leaves `min_quorum` voters (N6).
-fn all_vote(view: &NodeView, shared: &Shared, servers: &[Arc<Node>]) {
+fn all_vote(view: &NodeView, shared: &SharedRunState, servers: &[Arc<SimNode>]) {
     let initial_servers = || servers.iter().filter(|server| server.bootstraps());
-    let lost = |server: &&Arc<Node>| shared.machines.lost_since(server.ip, Duration::ZERO);
+    let lost = |server: &&Arc<SimNode>| shared.machines.lost_since(server.ip, Duration::ZERO);
     let stay =
         initial_servers().filter(|server| !lost(server) && !shared.machines.is_removed(server.ip)).count() as u64;
     let quorum = shared.setup.autopilot().min_quorum.min(initial_servers().count() as u64);
@@ -159,13 +166,13 @@ fn all_vote(view: &NodeView, shared: &Shared, servers: &[Arc<Node>]) {
 
 /// What the run left behind must be what its history says, and everybody who waits must be served.
 async fn audit(
-    client: &Client,
+    client: &WorkloadClient,
     workloads: &[Arc<dyn Workload>],
     services: &BTreeSet<String>,
     last: LastAudits,
 ) -> Result<(), String> {
     let members = client.shared.hosts.iter().filter(|node| node.is_member());
-    let calm = Calm::new(client, members.map(|node| node.http_addr()).collect());
+    let calm = CalmCluster::new(client, members.map(|node| node.http_addr()).collect());
     let reconnected = client.world.clock.now() + quorate::limits::RPC_SILENCE;
     let first = workloads.iter().position(|workload| DISTURBING.contains(&workload.about().name));
     // The last audit is `let_go`.
@@ -174,7 +181,7 @@ async fn audit(
     let mut begin = |name: &'static str| {
         event!("audit", "{name}");
         hold(&client.shared.observations).audit = Some(name);
-        client.shared.progress.set(Step::Audits(done, all));
+        client.shared.progress.set(RunStep::Audits(done, all));
         done += 1;
     };
     for (position, workload) in workloads.iter().enumerate() {
@@ -211,9 +218,9 @@ async fn audit(
 
 /// Once all clients have hung up, nodes have nothing left but what they always have: no connection, no wait, no task.
 /// Only the `cached` responses are still kept current.
-async fn let_go(world: &World, nodes: &[Arc<Node>], cached: usize) -> Result<(), String> {
+async fn let_go(world: &World, nodes: &[Arc<SimNode>], cached: usize) -> Result<(), String> {
     let began = world.clock.now();
-    let nodes: Vec<&Arc<Node>> = nodes.iter().filter(|node| node.enlisted()).collect();
+    let nodes: Vec<&Arc<SimNode>> = nodes.iter().filter(|node| node.enlisted()).collect();
     let agents = nodes.iter().filter(|node| !node.is_server()).count();
     for node in &nodes {
         // First the queries, because asking for them takes a connection. The agents of hosts without a server wait at servers.
@@ -242,7 +249,7 @@ async fn let_go(world: &World, nodes: &[Arc<Node>], cached: usize) -> Result<(),
 }
 
 /// How many tasks a node has at most when nobody asks it for anything.
-fn idle_tasks(node: &Node, servers: usize, agents: usize) -> usize {
+fn idle_tasks(node: &SimNode, servers: usize, agents: usize) -> usize {
     let names = if node.setup.names.is_some() { TASKS_FOR_NAMES } else { 0 };
     let gossip = if node.setup.gossip { TASKS_FOR_GOSSIP } else { 0 };
     // A server tries to raise the cluster version until that is done.
@@ -284,7 +291,7 @@ fn together(views: &[Option<NodeView>]) -> bool {
 }
 
 /// The blocking queries that a server says it holds.
-async fn blocked(world: &World, server: &Node) -> Option<u64> {
+async fn blocked(world: &World, server: &SimNode) -> Option<u64> {
     let mut line = Http::new(world, server.http_addr());
     let reply = line.send(Method::GET, "/v1/agent/self", None, String::new(), TIMEOUT).await;
     let Reply::Response { status: 200, body, .. } = reply else { return None };
@@ -300,7 +307,7 @@ struct AgentSelfBody {
 }
 
 /// What a server says about itself. A response that was under way while the server was started again is of nobody.
-async fn look(line: &mut Http, server: &Node) -> Option<NodeView> {
+async fn look(line: &mut Http, server: &SimNode) -> Option<NodeView> {
     let incarnation = server.machine.boots();
     let reply = line.send(Method::GET, "/v1/agent/self", None, String::new(), TIMEOUT).await;
     let Reply::Response { status: 200, body, .. } = reply else { return None };

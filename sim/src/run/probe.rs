@@ -13,8 +13,8 @@ use quorate::world::{Socket, World};
 
 use super::engine::Engine;
 use crate::run;
-use crate::scene::{Options, Scene};
-use crate::workload::{About, Calm, Client, Workload};
+use crate::scene::{Scene, SceneOptions};
+use crate::workload::{CalmCluster, Workload, WorkloadClient, WorkloadInfo};
 use crate::world::hold;
 
 /// How long a response may take: longer than two datagrams do.
@@ -28,8 +28,9 @@ const REQUESTS: u32 = 500;
 /// If the engine does not give what it should.
 pub fn datagrams_pass<E: Engine>() {
     let play = || {
-        let options = Options { nodes: Some(1), span: Some(Duration::from_secs(30)), ..Options::of_everything() };
-        let mut scene = Scene::draw(1, &Options { faults: BTreeSet::new(), ..options });
+        let options =
+            SceneOptions { nodes: Some(1), span: Some(Duration::from_secs(30)), ..SceneOptions::of_everything() };
+        let mut scene = Scene::draw(1, &SceneOptions { faults: BTreeSet::new(), ..options });
         scene.sites = 2;
         scene.workloads = vec![Arc::new(Echoes::draw(1))];
         let report = run::play::<E>(scene, || None).unwrap_or_else(|alarms| panic!("{alarms:?}"));
@@ -58,8 +59,8 @@ impl Workload for Echoes {
         Echoes::default()
     }
 
-    fn about(&self) -> About {
-        About { name: "echoes", letter: "e", what: "send each other datagrams", verdict: "", checkers: &[] }
+    fn about(&self) -> WorkloadInfo {
+        WorkloadInfo { name: "echoes", letter: "e", what: "send each other datagrams", verdict: "", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -70,7 +71,7 @@ impl Workload for Echoes {
         "one answers".into()
     }
 
-    async fn play(&self, mut client: Client) {
+    async fn play(&self, mut client: WorkloadClient) {
         let (socket, ip) = bind(&client.world).await;
         if client.player.nth == 1 {
             let port = socket.local_addr().map(|addr| addr.port()).unwrap_or_default();
@@ -88,7 +89,7 @@ impl Workload for Echoes {
         }
     }
 
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         let (socket, _) = bind(&calm.world).await;
         let at = hold(&self.at).ok_or("nobody answers")?;
         for number in 0..REQUESTS {

@@ -6,9 +6,9 @@ use std::time::Duration;
 use hyper::Method;
 use quorate::api::problem::Diagnosis;
 
-use crate::node::Node;
+use crate::node::SimNode;
 use crate::workload::http::Reply;
-use crate::workload::{Calm, Client};
+use crate::workload::{CalmCluster, WorkloadClient};
 
 const SOON: Duration = Duration::from_secs(10);
 /// A problem that no longer recurs is listed for another minute.
@@ -31,7 +31,7 @@ const HELD: [&str; 10] = [
 /// The problems whose cause the end of the faults does not remove.
 const LASTING: [&str; 3] = ["unsafe_setting", "rollout_failed", "cluster_changed"];
 
-pub async fn audit(calm: &Calm, awaits_problems: bool) -> Result<(), String> {
+pub async fn audit(calm: &CalmCluster, awaits_problems: bool) -> Result<(), String> {
     // The other datacenters have ended with the clients, which is a problem that lasts.
     let awaits_problems = awaits_problems && !calm.shared.setup.federated;
     let nodes = Vec::from_iter(calm.shared.hosts.iter().filter(|node| node.is_member()).map(|node| &**node));
@@ -47,7 +47,7 @@ pub async fn audit(calm: &Calm, awaits_problems: bool) -> Result<(), String> {
     Ok(())
 }
 
-async fn metrics(client: &mut Client, node: &Node, nodes: &[&Node]) -> Result<(), String> {
+async fn metrics(client: &mut WorkloadClient, node: &SimNode, nodes: &[&SimNode]) -> Result<(), String> {
     let reply = client.send(Method::GET, "/v1/agent/metrics?format=prometheus", "", SOON).await;
     let Reply::Response { status: 200, body, .. } = reply else { return Err(format!("the metrics are {reply}")) };
     let text = String::from_utf8_lossy(&body);
@@ -76,7 +76,7 @@ async fn metrics(client: &mut Client, node: &Node, nodes: &[&Node]) -> Result<()
     }
 }
 
-async fn problems(client: &mut Client) -> Result<(), String> {
+async fn problems(client: &mut WorkloadClient) -> Result<(), String> {
     let diagnosis: Diagnosis = client.get("/v1/agent/problems").await?;
     match diagnosis.problems.iter().find(|problem| !LASTING.contains(&&*problem.kind)) {
         Some(it) => Err(format!("{} still reports {} ({}): {}", it.node, it.kind, it.subject, it.cause)),

@@ -22,9 +22,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::node::Node;
+use crate::node::SimNode;
 use crate::workload::rows::{self, INDEXES};
-use crate::workload::{Calm, Client, display, dns};
+use crate::workload::{CalmCluster, WorkloadClient, display, dns};
 
 /// How soon in calm all copies must be right.
 const SOON: Duration = Duration::from_secs(30);
@@ -35,7 +35,7 @@ const SERVICES: &str = "/v1/catalog/services";
 
 /// Asks the caches of the client agents for every service, until it is dropped. So the audit meets responses that have
 /// gone through the faults. It must be the same host that asks, because an agent caches for each address.
-pub async fn fill_caches(observer: &Client, services: &mut BTreeSet<String>) {
+pub async fn fill_caches(observer: &WorkloadClient, services: &mut BTreeSet<String>) {
     let agents = &observer.shared.nodes[observer.shared.setup.servers..];
     if agents.is_empty() {
         return std::future::pending().await;
@@ -61,12 +61,12 @@ pub async fn fill_caches(observer: &Client, services: &mut BTreeSet<String>) {
 }
 
 /// Waits until all copies are right. `services` are those that the caches were asked for.
-pub async fn audit(calm: &Calm, services: &BTreeSet<String>) -> Result<(), String> {
+pub async fn audit(calm: &CalmCluster, services: &BTreeSet<String>) -> Result<(), String> {
     audit_within(calm, services, SOON).await
 }
 
-pub async fn audit_within(calm: &Calm, services: &BTreeSet<String>, time: Duration) -> Result<(), String> {
-    let nodes: Vec<&Arc<Node>> = calm.shared.hosts.iter().filter(|node| node.enlisted()).collect();
+pub async fn audit_within(calm: &CalmCluster, services: &BTreeSet<String>, time: Duration) -> Result<(), String> {
+    let nodes: Vec<&Arc<SimNode>> = calm.shared.hosts.iter().filter(|node| node.enlisted()).collect();
     let (mut client, retry) = (calm.client(), calm.retry(SOON));
     while retry.again(servers(&mut client, &nodes).await).await? {
         client.switch_server();
@@ -84,9 +84,9 @@ pub async fn audit_within(calm: &Calm, services: &BTreeSet<String>, time: Durati
 }
 
 /// Servers were added, moved and replaced, and a restored backup can have brought back the catalog of other servers.
-async fn servers(client: &mut Client, nodes: &[&Arc<Node>]) -> Result<(), String> {
+async fn servers(client: &mut WorkloadClient, nodes: &[&Arc<SimNode>]) -> Result<(), String> {
     let real = nodes.iter().filter(|node| node.is_server());
-    let row = |node: &&Arc<Node>| json!([node.machine.name, node.rpc_addr(), !node.is_read_replica()]);
+    let row = |node: &&Arc<SimNode>| json!([node.machine.name, node.rpc_addr(), !node.is_read_replica()]);
     let expected = Vec::from_iter(real.clone().map(row));
     let compare = |what: &str, servers: &[RaftServer]| {
         let raft = servers.iter().map(|server| json!([server.node, server.address, server.voter]));
@@ -126,7 +126,7 @@ async fn servers(client: &mut Client, nodes: &[&Arc<Node>]) -> Result<(), String
 }
 
 /// The nodes of the run, each with its id, its address and its `serfHealth`. The workload `crowd` counts its own.
-async fn members(client: &mut Client) -> Result<(), String> {
+async fn members(client: &mut WorkloadClient) -> Result<(), String> {
     let members = rows::read(client, "/v1/agent/members").await?;
     let nodes = rows::read(client, "/v1/catalog/nodes?consistent").await?;
     let checks = rows::read(client, "/v1/health/state/any?consistent").await?;
@@ -146,7 +146,7 @@ async fn members(client: &mut Client) -> Result<(), String> {
     rows::compare("N1: the catalog's list of members", &Vec::from_iter(catalog), &Vec::from_iter(members), &[])
 }
 
-async fn registrations(agent: &mut Client, server: &mut Client, node: &str) -> Result<(), String> {
+async fn registrations(agent: &mut WorkloadClient, server: &mut WorkloadClient, node: &str) -> Result<(), String> {
     let own: BTreeMap<String, Value> = agent.get("/v1/agent/services").await?;
     let listed: Value = server.get(&format!("/v1/catalog/node-services/{node}?consistent")).await?;
     let listed = listed["Services"].as_array().into_iter().flatten().filter(|service| service["ID"] != "consul");
@@ -168,7 +168,11 @@ fn shaped<'a, T: Serialize + DeserializeOwned>(rows: impl Iterator<Item = &'a Va
 }
 
 /// The cache and the name server of a node.
-async fn responses(own: &mut Client, server: &mut Client, asked: &BTreeSet<String>) -> Result<(), String> {
+async fn responses(
+    own: &mut WorkloadClient,
+    server: &mut WorkloadClient,
+    asked: &BTreeSet<String>,
+) -> Result<(), String> {
     let (node, has_names) = (own.http.server(), own.shared.setup.names.is_some());
     let has_cache = own.shared.is_agent(node) && uses_caches(own);
     let listed = rows::read(server, &format!("{SERVICES}?consistent")).await?;
@@ -198,11 +202,11 @@ async fn responses(own: &mut Client, server: &mut Client, asked: &BTreeSet<Strin
 
 /// Each cached response lets a node keep more tasks. So a run whose clients use no cache keeps its tight bound for
 /// leaks.
-fn uses_caches(client: &Client) -> bool {
+fn uses_caches(client: &WorkloadClient) -> bool {
     client.shared.cached_requests() > 0
 }
 
-async fn cached(client: &mut Client, path: &str) -> Result<Vec<Value>, String> {
+async fn cached(client: &mut WorkloadClient, path: &str) -> Result<Vec<Value>, String> {
     client.shared.asks_cache(&client.machine.name, client.http.server(), path);
     rows::read(client, &format!("{path}?cached")).await
 }

@@ -1,7 +1,7 @@
 //! A run while it runs: the nodes, the clients on their sites, and what goes wrong.
 //!
-//! [`Stage::set`] makes the machines; an engine starts the servers and what [`Stage::sites`] says, and calls
-//! [`Stage::step`] before each step of its own.
+//! [`RunStage::set`] makes the machines; an engine starts the servers and what [`RunStage::sites`] says, and calls
+//! [`RunStage::step`] before each step of its own.
 
 use std::future::Future;
 use std::net::IpAddr;
@@ -11,17 +11,17 @@ use std::time::Duration;
 
 use quorate::world::World;
 
-use super::cluster::{Cluster, Hosts, Site};
+use super::cluster::{HostControl, SimCluster, WorkloadHost};
 use super::observer::{self, LastAudits};
-use crate::node::Node;
-use crate::record::player::{OBSERVER, OPERATOR, Player};
-use crate::record::progress::Step;
+use crate::node::SimNode;
+use crate::record::player::{OBSERVER, OPERATOR, RecordedClient};
+use crate::record::progress::RunStep;
 use crate::rng::Rng;
 use crate::scene::Scene;
-use crate::workload::registers::Registers;
-use crate::workload::{Client, Phase, Shared, operator};
+use crate::workload::registers::RegistersWorkload;
+use crate::workload::{RunPhase, SharedRunState, WorkloadClient, operator};
 use crate::world::entropy::Limits;
-use crate::world::wires::Wires;
+use crate::world::wires::SimConnections;
 use crate::world::{Machine, hold};
 
 /// How long calm may last before the run is ended: the observer should have ended it long before.
@@ -31,40 +31,40 @@ const TIMEOUT: Duration = Duration::from_secs(900);
 const GOODBYES: Duration = Duration::from_secs(3);
 
 /// What is on the stage.
-pub struct Stage {
+pub struct RunStage {
     /// What the seed drew.
     pub scene: Scene,
     /// The nodes, and behind them the outsiders.
-    pub nodes: Vec<Arc<Node>>,
+    pub nodes: Vec<Arc<SimNode>>,
     /// What is wrong with them.
-    pub cluster: Cluster,
+    pub cluster: SimCluster,
     /// What the clients saw.
-    pub shared: Arc<Shared>,
+    pub shared: Arc<SharedRunState>,
     /// Why the run was ended before its time.
     pub violation: Option<String>,
     /// Operations that began in the storm.
     pub in_storm: usize,
     /// Virtual time.
     pub ended: Duration,
-    sites: Vec<Site>,
+    sites: Vec<WorkloadHost>,
     /// When the network repeats what it lost, once it is quiet; and whether it has.
     goodbyes: Option<Duration>,
     repeated: bool,
 }
 
 /// What a client does.
-pub type Life = Pin<Box<dyn Future<Output = ()> + Send>>;
+pub type ClientFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// The same, before it has a world.
-pub type Play = Box<dyn FnOnce(World) -> Life>;
+pub type ClientFactory = Box<dyn FnOnce(World) -> ClientFuture>;
 
 /// What an engine starts on one host: its address, and the machines and what runs on them.
-pub type Start = (IpAddr, Vec<(Arc<Machine>, Play)>);
+pub type HostStart = (IpAddr, Vec<(Arc<Machine>, ClientFactory)>);
 
-impl Stage {
+impl RunStage {
     /// Sets a scene up on hosts with these addresses, in the order of [`Scene::hosts`].
     pub fn set(mut scene: Scene, ips: &[IpAddr]) -> Self {
-        let registers = scene.find::<Registers>().map(|registers| registers.names()).unwrap_or_default();
+        let registers = scene.find::<RegistersWorkload>().map(|registers| registers.names()).unwrap_or_default();
         let machine = |name: &str| Machine::new(scene.seed, name, scene.limits);
         let machines: Vec<Arc<Machine>> = scene.hosts()[..scene.nodes()].iter().map(|name| machine(name)).collect();
         // Up to ρ = 1 % either way.
@@ -79,7 +79,8 @@ impl Stage {
         }
         let (of_nodes, of_others) = ips.split_at(scene.nodes());
         let (of_sites, of_outsiders) = of_others.split_at(of_others.len() - scene.outsiders().len());
-        let mut sites: Vec<Site> = of_sites.iter().map(|ip| Site { ip: *ip, players: Vec::new() }).collect();
+        let mut sites: Vec<WorkloadHost> =
+            of_sites.iter().map(|ip| WorkloadHost { ip: *ip, players: Vec::new() }).collect();
         for player in scene.cast() {
             let machine = machine(&player.to_string());
             if scene.workload_of(player).is_some_and(|workload| workload.has_clocks()) {
@@ -88,16 +89,17 @@ impl Stage {
             let site = if player.is_staff() { sites.len() - 1 } else { scene.site_of(player) };
             sites[site].players.push((machine, player));
         }
-        let nodes = Node::all(&machines, of_nodes, &scene.setup);
+        let nodes = SimNode::all(&machines, of_nodes, &scene.setup);
         let outsiders = scene.outsiders().iter().zip(of_outsiders);
-        let outsiders = Vec::from_iter(outsiders.map(|(name, ip)| Node::outsider(machine(name), *ip, &scene.setup)));
-        let shared = Shared::new(nodes.clone(), outsiders.clone(), registers, scene.most, scene.progress.clone());
-        Stage {
-            cluster: Cluster::new(
+        let outsiders = Vec::from_iter(outsiders.map(|(name, ip)| SimNode::outsider(machine(name), *ip, &scene.setup)));
+        let shared =
+            SharedRunState::new(nodes.clone(), outsiders.clone(), registers, scene.most, scene.progress.clone());
+        RunStage {
+            cluster: SimCluster::new(
                 &scene,
                 sites.clone(),
                 shared.clone(),
-                Arc::new(Wires::new(scene.seed, of_nodes[..scene.servers()].iter().copied())),
+                Arc::new(SimConnections::new(scene.seed, of_nodes[..scene.servers()].iter().copied())),
             ),
             scene,
             nodes: [nodes, outsiders].concat(),
@@ -112,15 +114,15 @@ impl Stage {
     }
 
     /// The clients' hosts.
-    pub fn sites(&self) -> Vec<Start> {
-        let plays = |site: &Site| {
+    pub fn sites(&self) -> Vec<HostStart> {
+        let plays = |site: &WorkloadHost| {
             let plays = site.players.iter().map(|(machine, player)| (machine.clone(), self.play(machine, *player)));
             (site.ip, plays.collect())
         };
         self.sites.iter().map(plays).collect()
     }
 
-    fn play(&self, machine: &Arc<Machine>, player: Player) -> Play {
+    fn play(&self, machine: &Arc<Machine>, player: RecordedClient) -> ClientFactory {
         // The upper half of a seed is free, so that no variant is another seed.
         let seed = self.scene.seed ^ u64::from(self.scene.variant) << 32;
         let (workload, workloads) = (self.scene.workload_of(player), self.scene.workloads.clone());
@@ -133,7 +135,7 @@ impl Stage {
         };
         Box::new(move |world| {
             let rng = Rng::named(seed, &format!("{player}/choices"));
-            let client = Client::new(player, world, machine, shared.clone(), rng);
+            let client = WorkloadClient::new(player, world, machine, shared.clone(), rng);
             Box::pin(async move {
                 match (workload, player.role) {
                     (Some(workload), _) => shared.until_quiet(workload.has_servers(), workload.play(client)).await,
@@ -146,19 +148,19 @@ impl Stage {
     }
 
     /// Does what is due before the engine's next step; returns whether the run is over. It ends at its first violation.
-    pub fn step(&mut self, hosts: &mut dyn Hosts, now: Duration) -> bool {
+    pub fn step(&mut self, hosts: &mut dyn HostControl, now: Duration) -> bool {
         self.ended = now;
         if self.shared.storms() {
-            self.shared.progress.set(Step::Faults(now, self.scene.span));
+            self.shared.progress.set(RunStep::Faults(now, self.scene.span));
         }
         self.cluster.step(hosts, now);
-        if self.shared.phase() == Phase::Storm && now >= self.scene.span {
+        if self.shared.phase() == RunPhase::Storm && now >= self.scene.span {
             crate::event!("calm", "");
             self.cluster.calm(hosts, now);
             self.in_storm = hold(&self.shared.history).history().operations().len();
-            self.shared.enter(Phase::Calm);
+            self.shared.enter(RunPhase::Calm);
         }
-        if self.shared.phase() == Phase::Quiet
+        if self.shared.phase() == RunPhase::Quiet
             && now > *self.goodbyes.get_or_insert(now + GOODBYES)
             && !std::mem::replace(&mut self.repeated, true)
         {
@@ -169,6 +171,6 @@ impl Stage {
             self.violation = Some("the observer does not come to an end".into());
         }
         let contradicted = !hold(&self.shared.contradictions).is_empty();
-        self.violation.is_some() || contradicted || self.shared.phase() == Phase::Over
+        self.violation.is_some() || contradicted || self.shared.phase() == RunPhase::Over
     }
 }

@@ -12,13 +12,13 @@ use serde_json::{Value, json};
 
 use super::rest;
 use crate::workload::rows::INDEXES;
-use crate::workload::{Calm, Client};
+use crate::workload::{CalmCluster, WorkloadClient};
 
 const ID: &str = "tampered";
 /// Agents remove the rows of others once a minute, and their query for changes takes up to a minute.
 const REMOVED: Duration = Duration::from_secs(150);
 
-pub async fn run(calm: &Calm, services: &BTreeSet<String>) -> Result<(), String> {
+pub async fn run(calm: &CalmCluster, services: &BTreeSet<String>) -> Result<(), String> {
     let (mut client, mut expected) = (calm.client(), Vec::new());
     let kinds = if client.rng.chance(250) { 10 } else { 8 };
     let mut changes = Vec::new();
@@ -83,7 +83,7 @@ struct Change {
 }
 
 impl Change {
-    async fn is_repaired(&self, client: &mut Client) -> Result<(), String> {
+    async fn is_repaired(&self, client: &mut WorkloadClient) -> Result<(), String> {
         let Change { path, pointer, expected } = self;
         match client.get::<Value>(path).await?[0].pointer(pointer).unwrap_or_default() {
             found if found == expected => Ok(()),
@@ -93,7 +93,7 @@ impl Change {
 }
 
 /// Changes any field of a node, of an instance on it or of a check, apart from those that identify the row.
-async fn change_field(client: &mut Client, node: &str) -> Result<Option<Change>, String> {
+async fn change_field(client: &mut WorkloadClient, node: &str) -> Result<Option<Change>, String> {
     let service = *client.rng.pick(&[ID, ID, ID, "consul"]);
     let path = format!("/v1/health/service/{service}?consistent&filter=Node.Node%3D%3D{node}");
     let Some(entry) = client.get::<Vec<Value>>(&path).await?.pop() else { return Ok(None) };

@@ -13,7 +13,7 @@ use quorate::limits;
 use serde_json::Value;
 
 use super::isolation;
-use crate::workload::{Calm, Client, Switch, rows};
+use crate::workload::{CalmCluster, MachineAction, WorkloadClient, rows};
 
 const UNCOMMITTED: usize = 48;
 /// More entries than a server keeps before its checkpoint. Each is larger than the scaled log in memory.
@@ -24,13 +24,13 @@ const KEYS: &str = "/v1/kv/truncation/?keys&consistent";
 const PAUSE: Duration = Duration::from_secs(3);
 const DEADLINE: Duration = Duration::from_secs(60);
 
-pub async fn audit(calm: &Calm) -> Result<(), String> {
+pub async fn audit(calm: &CalmCluster) -> Result<(), String> {
     let nodes = isolation::settle(calm, &mut calm.client()).await?;
     let [deposed, other, ..] = nodes[..] else { return Err("the cluster has no follower".into()) };
     let node = calm.shared.hosts.iter().find(|node| node.ip == deposed.ip()).ok_or("the leader is no node")?;
     let mut majority = calm.client_of(other);
 
-    calm.shared.machines.switch(node.ip, Switch::Isolate);
+    calm.shared.machines.switch(node.ip, MachineAction::Isolate);
     join_all((0..UNCOMMITTED).map(|number| abandon_write(calm.client_of(deposed), number))).await;
     // After another audit, the others may lack a voter. Then this one has only its restart.
     for number in 0..COMMITTED {
@@ -38,7 +38,7 @@ pub async fn audit(calm: &Calm) -> Result<(), String> {
             break;
         }
     }
-    calm.shared.machines.switch(node.ip, Switch::Reconnect);
+    calm.shared.machines.switch(node.ip, MachineAction::Reconnect);
     await_same_keys(calm, deposed, &mut majority).await?;
     calm.world.sleep(PAUSE).await;
 
@@ -52,18 +52,18 @@ pub async fn audit(calm: &Calm) -> Result<(), String> {
 }
 
 /// It disconnects, so that the server does not repeat the write at the next leader.
-async fn abandon_write(mut client: Client, number: usize) {
+async fn abandon_write(mut client: WorkloadClient, number: usize) {
     client.send(Method::PUT, &format!("/v1/kv/truncation/lost-{number}"), "", PAUSE).await;
 }
 
-async fn await_same_keys(calm: &Calm, server: SocketAddr, majority: &mut Client) -> Result<(), String> {
+async fn await_same_keys(calm: &CalmCluster, server: SocketAddr, majority: &mut WorkloadClient) -> Result<(), String> {
     let mut own = calm.client_of(server);
     let retry = calm.retry(DEADLINE);
     while retry.again(compare(&mut own, majority).await).await? {}
     Ok(())
 }
 
-async fn compare(own: &mut Client, majority: &mut Client) -> Result<(), String> {
+async fn compare(own: &mut WorkloadClient, majority: &mut WorkloadClient) -> Result<(), String> {
     let what = format!("R6: after a truncation of its log, {}", own.http.server());
     rows::compare(&what, &rows::read(own, KEYS).await?, &rows::read(majority, KEYS).await?, &[])
 }

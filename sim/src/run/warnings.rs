@@ -6,12 +6,12 @@
 
 use std::time::Duration;
 
-use crate::node::Node;
+use crate::node::SimNode;
 use crate::trace;
-use crate::workload::Shared;
+use crate::workload::SharedRunState;
 
 /// Looks at the lines since the last call.
-pub fn judge(shared: &Shared, now: Duration) {
+pub fn judge(shared: &SharedRunState, now: Duration) {
     for (host, line) in trace::take_warnings() {
         // A view that fails forwards its queries, so no client would notice.
         if line.contains("because of a bug") || line.contains("a view has failed") {
@@ -32,7 +32,7 @@ pub fn judge(shared: &Shared, now: Duration) {
     }
 }
 
-fn may_remove(shared: &Shared, server: &Node, now: Duration) -> Result<(), String> {
+fn may_remove(shared: &SharedRunState, server: &SimNode, now: Duration) -> Result<(), String> {
     let settings = shared.setup.autopilot();
     match shared.machines.unreachable_since(server.ip) {
         _ if server.is_revoked() => Ok(()),

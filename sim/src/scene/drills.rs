@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use super::managed::{self, BOOTSTRAPPED};
 use super::scenario::Scenario;
-use super::{Options, Scene, small};
-use crate::nemesis::{Fault, Kind, Planned};
+use super::{Scene, SceneOptions, small};
+use crate::nemesis::{Fault, FaultKind, PlannedFault};
 use crate::rng::Rng;
 pub(super) use crate::workload::drills::NAME;
-use crate::workload::drills::{Drills, STORM};
+use crate::workload::drills::{DrillsWorkload, STORM};
 
 /// Of a thousand seeds that are neither small nor `managed`, so many draw it.
 const PER_MILLE: u64 = 40;
@@ -21,7 +21,15 @@ pub const SCENARIO: Scenario = Scenario {
     about: "old copies of disks boot, a drill runs beside the cluster, addresses change, and all servers are down for long",
     nodes: None,
     features: &["agents"],
-    faults: &[Kind::Power, Kind::Kill, Kind::Restart, Kind::Pause, Kind::Partition, Kind::Transfer, Kind::Move],
+    faults: &[
+        FaultKind::Power,
+        FaultKind::Kill,
+        FaultKind::Restart,
+        FaultKind::Pause,
+        FaultKind::Partition,
+        FaultKind::Transfer,
+        FaultKind::Move,
+    ],
     only: &["registers", NAME],
     shape,
     aim: |scene| scene.draw.plan.retain(|planned| planned.at > BOOTSTRAPPED),
@@ -29,7 +37,7 @@ pub const SCENARIO: Scenario = Scenario {
 };
 
 /// The scenario, if this seed has it. It has a random stream of its own, so all other seeds draw as they would without it.
-pub(super) fn draw(seed: u64, options: &Options) -> Option<&'static Scenario> {
+pub(super) fn draw(seed: u64, options: &SceneOptions) -> Option<&'static Scenario> {
     let fits = !small::asks_for_more(options, SCENARIO.faults) && !options.features.contains_key("gossip");
     (fits && Rng::named(seed, "drills/drawn").chance(PER_MILLE)).then_some(&SCENARIO)
 }
@@ -43,7 +51,7 @@ fn shape(scene: &mut Scene) {
 }
 
 /// Plans that the other servers join, and the changes of addresses.
-pub(super) fn plan(scene: &mut Scene, allowed: &BTreeSet<Kind>) {
+pub(super) fn plan(scene: &mut Scene, allowed: &BTreeSet<FaultKind>) {
     // Nobody would find an only server at its new address.
     if scene.servers() == 1 {
         return;
@@ -51,15 +59,16 @@ pub(super) fn plan(scene: &mut Scene, allowed: &BTreeSet<Kind>) {
     let mut rng = Rng::named(scene.seed, "drills/plan");
     if !scene.setup.managed {
         let at = Duration::from_millis(rng.between(1_000, 4_000));
-        scene.draw.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Grow, 1) });
+        scene.draw.plan.push(PlannedFault { at, until: at, fault: Fault::of(FaultKind::Grow, 1) });
     }
     // A simulated node moves to other ports, but a successor expects its hosts at its own ports.
-    let moves = allowed.contains(&Kind::Move) && scene.find::<Drills>().is_some_and(|drills| !drills.declares);
+    let moves =
+        allowed.contains(&FaultKind::Move) && scene.find::<DrillsWorkload>().is_some_and(|drills| !drills.declares);
     for among in [scene.servers(), scene.nodes()] {
         let at = BOOTSTRAPPED + rng.within(scene.span.saturating_sub(BOOTSTRAPPED));
-        let fault = Fault::of(Kind::Move, rng.below(among as u64) as usize);
+        let fault = Fault::of(FaultKind::Move, rng.below(among as u64) as usize);
         if moves && rng.chance(600) {
-            scene.draw.plan.push(Planned { at, until: at + rng.within(Duration::from_secs(4)), fault });
+            scene.draw.plan.push(PlannedFault { at, until: at + rng.within(Duration::from_secs(4)), fault });
         }
     }
 }

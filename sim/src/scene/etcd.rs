@@ -1,18 +1,25 @@
 //! The scenario with only etcd's clients. Seeds draw these clients beside others, and never the scenario itself.
 
 use super::scenario::Scenario;
-use crate::nemesis::Kind;
+use crate::nemesis::FaultKind;
 use crate::workload::etcd::locks::EtcdLocks;
-use crate::workload::etcd::{CLIENTS, Etcd};
+use crate::workload::etcd::{CLIENTS, EtcdWorkload};
 
 pub const SCENARIO: Scenario = Scenario {
     name: "etcd",
     about: "etcd's watches, leases and locks move between servers that are cut off, lag and hand over the lead",
     nodes: Some(3),
     features: &[],
-    faults: &[Kind::Partition, Kind::Hold, Kind::Latency, Kind::Reset, Kind::Pause, Kind::Transfer],
+    faults: &[
+        FaultKind::Partition,
+        FaultKind::Hold,
+        FaultKind::Latency,
+        FaultKind::Reset,
+        FaultKind::Pause,
+        FaultKind::Transfer,
+    ],
     only: &["registers", "etcd", "etcd-locks"],
-    shape: |scene| (scene.the::<Etcd>().clients, scene.the::<EtcdLocks>().clients) = (CLIENTS, 4),
+    shape: |scene| (scene.the::<EtcdWorkload>().clients, scene.the::<EtcdLocks>().clients) = (CLIENTS, 4),
     aim: |_| {},
     weight: 0,
 };

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use super::Scene;
 use super::scenario::Scenario;
-use crate::nemesis::{Fault, Kind, Planned};
+use crate::nemesis::{Fault, FaultKind, PlannedFault};
 use crate::rng::Rng;
-use crate::workload::processes::{self, Processes, Program};
+use crate::workload::processes::{self, ProcessesWorkload, Program};
 use crate::world::entropy::Limits;
 
 pub(super) const NAME: &str = "example";
@@ -19,7 +19,14 @@ pub fn scenario<P: Program>() -> &'static Scenario {
             about: "processes run your own code, and stand still, while servers are cut off, pause and crash",
             nodes: Some(3),
             features: &[],
-            faults: &[Kind::Partition, Kind::Pause, Kind::Latency, Kind::Kill, Kind::Power, Kind::Clock],
+            faults: &[
+                FaultKind::Partition,
+                FaultKind::Pause,
+                FaultKind::Latency,
+                FaultKind::Kill,
+                FaultKind::Power,
+                FaultKind::Clock,
+            ],
             only: &[processes::NAME],
             shape: shape::<P>,
             aim: |_| {},
@@ -29,7 +36,7 @@ pub fn scenario<P: Program>() -> &'static Scenario {
 }
 
 fn shape<P: Program>(scene: &mut Scene) {
-    scene.the::<Processes>().set::<P>();
+    scene.the::<ProcessesWorkload>().set::<P>();
     // A freeze stops all processes of a host, so the others must be on a second one.
     (scene.spare, scene.sites, scene.limits, scene.tampers) = (0, 2, Limits::Real, false);
     (scene.span, scene.tick) = (Duration::from_secs(40), Duration::from_millis(10));
@@ -44,6 +51,6 @@ pub(super) fn plan_freezes(scene: &mut Scene) {
             return;
         }
         until = at + rng.within(Duration::from_secs(8));
-        scene.draw.plan.push(Planned { at, until, fault: Fault::of(Kind::Freeze, site) });
+        scene.draw.plan.push(PlannedFault { at, until, fault: Fault::of(FaultKind::Freeze, site) });
     }
 }

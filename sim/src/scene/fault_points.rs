@@ -7,12 +7,12 @@
 use std::time::Duration;
 
 use quorate::world::FaultPoint;
-use quorate_model::Focus;
+use quorate_model::RouteFocus;
 
 use super::{Scene, model};
-use crate::nemesis::{Fault, Planned};
+use crate::nemesis::{Fault, PlannedFault};
 use crate::rng::Rng;
-use crate::workload::generated::Generated;
+use crate::workload::generated::GeneratedWorkload;
 use crate::world::entropy::Limits;
 
 /// The name of the feature.
@@ -22,7 +22,7 @@ const EARLIEST: Duration = Duration::from_secs(2);
 
 /// Turns on two to four of the common points that this scene passes, and about half of the rare ones.
 pub(super) fn plan(scene: &mut Scene) {
-    let focus = scene.find::<Generated>().and_then(|generated| generated.focus);
+    let focus = scene.find::<GeneratedWorkload>().and_then(|generated| generated.focus);
     let with_reach = |wanted: Reach| {
         Vec::from_iter(FaultPoint::ALL.iter().copied().filter(|point| reach(scene, focus, *point) == wanted))
     };
@@ -36,7 +36,7 @@ pub(super) fn plan(scene: &mut Scene) {
         let mut rng = Rng::new(stream(point).u64());
         let at = EARLIEST + rng.within(scene.span / 3);
         let until = at + Duration::from_millis(rng.between(5_000, 20_000));
-        scene.draw.plan.push(Planned { at, until, fault: Fault::at_point(point, rng.between(150, 700)) });
+        scene.draw.plan.push(PlannedFault { at, until, fault: Fault::at_point(point, rng.between(150, 700)) });
     }
 }
 
@@ -50,7 +50,7 @@ enum Reach {
     Rare,
 }
 
-fn reach(scene: &Scene, focus: Option<Focus>, point: FaultPoint) -> Reach {
+fn reach(scene: &Scene, focus: Option<RouteFocus>, point: FaultPoint) -> Reach {
     let plays = |name| scene.workloads.iter().any(|workload| workload.about().name == name);
     let common = |is_passed| if is_passed { Reach::Common } else { Reach::Never };
     let rare = |is_passed| if is_passed { Reach::Rare } else { Reach::Never };
@@ -61,8 +61,8 @@ fn reach(scene: &Scene, focus: Option<Focus>, point: FaultPoint) -> Reach {
         FaultPoint::DnsResponse => common(has_agents && scene.setup.names.is_some()),
         FaultPoint::SnapshotInstall | FaultPoint::SnapshotResult => common(scene.servers() > 1),
         FaultPoint::ZooKeeperWatchWait => common(scene.setup.zookeeper),
-        FaultPoint::ViewPoll => rare(focus == Some(Focus::Discovery) || (has_agents && plays("freshness"))),
-        FaultPoint::Subscription | FaultPoint::SharedList => rare(focus == Some(Focus::Discovery)),
+        FaultPoint::ViewPoll => rare(focus == Some(RouteFocus::Discovery) || (has_agents && plays("freshness"))),
+        FaultPoint::Subscription | FaultPoint::SharedList => rare(focus == Some(RouteFocus::Discovery)),
         FaultPoint::SyncWrite | FaultPoint::SyncResult | FaultPoint::SyncComparison => rare(plays("services")),
         FaultPoint::ReplicaBatch | FaultPoint::ReplicaResult => rare(scene.setup.federated),
         FaultPoint::StreamWait => rare(plays("readers")),
@@ -81,14 +81,16 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::nemesis::Kind;
-    use crate::scene::Options;
+    use crate::nemesis::FaultKind;
+    use crate::scene::SceneOptions;
 
     #[test]
     fn a_sweep_turns_on_every_point_and_none_outlasts_the_faults() {
         let mut drawn = BTreeSet::new();
-        for scene in (1..=1_000).map(|seed| Scene::draw(seed, &Options::of_everything())) {
-            for Planned { until, fault, .. } in scene.draw.plan.iter().filter(|one| one.fault.kind == Kind::Point) {
+        for scene in (1..=1_000).map(|seed| Scene::draw(seed, &SceneOptions::of_everything())) {
+            for PlannedFault { until, fault, .. } in
+                scene.draw.plan.iter().filter(|one| one.fault.kind == FaultKind::Point)
+            {
                 assert!(*until <= scene.span && fault.kind.lasts(), "seed {}: {fault}", scene.seed);
                 drawn.insert(fault.point().0);
             }

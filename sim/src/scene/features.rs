@@ -4,13 +4,13 @@
 
 use std::time::Duration;
 
-use super::{Options, Scene, fault_points, lasting, model, short};
-use crate::nemesis::{Fault, Host, Kind, Planned};
+use super::{Scene, SceneOptions, fault_points, lasting, model, short};
+use crate::nemesis::{Fault, FaultKind, FaultTarget, PlannedFault};
 use crate::node::{Autopilot, Timeouts};
 use crate::rng::Rng;
-use crate::workload::datacenters::Datacenters;
-use crate::workload::majority::Majority;
-use crate::workload::registers::Registers;
+use crate::workload::datacenters::DatacentersWorkload;
+use crate::workload::majority::MajorityWorkload;
+use crate::workload::registers::RegistersWorkload;
 use crate::workload::{misconfigured, quota};
 use crate::world::entropy::Limits;
 
@@ -57,7 +57,7 @@ pub const FEATURES: &[Feature] = &[
     row(SLOW_FOLLOWER, 12, "the log is small, and at last a follower must catch up over a slow link", slow_follower),
     row(lasting::FEATURE, 12, "faults outside a majority never end, and this majority must serve", lasting::enable),
     row(lasting::IDLE, 30, "with lasting-faults, most clients stay away", |scene, _| {
-        scene.the::<Majority>().set_idle()
+        scene.the::<MajorityWorkload>().set_idle()
     }),
     row(short::LONG, 2, "up to five servers, most kinds of clients at once, and faults for 15 to 35 s", |_, _| {}),
     row(model::FEATURE, 35, "the scenario is model or model-under-faults, without scripted clients", model::enable),
@@ -65,7 +65,7 @@ pub const FEATURES: &[Feature] = &[
 
 impl Feature {
     /// Whether a run has it, and the random stream for its settings.
-    pub fn draw(&self, seed: u64, options: &Options) -> (bool, Rng) {
+    pub fn draw(&self, seed: u64, options: &SceneOptions) -> (bool, Rng) {
         let mut rng = Rng::named(seed, &format!("feature/{}", self.name));
         let drawn = rng.chance(self.percent * 10);
         let usual = options.scenario.map_or(drawn, |scenario| scenario.features.contains(&self.name));
@@ -100,7 +100,7 @@ fn agents(scene: &mut Scene, rng: &mut Rng) {
 
 /// The majority must do without the follower, and large values would fill the small log.
 fn slow_follower(scene: &mut Scene, _: &mut Rng) {
-    if scene.initial_servers >= 3 && scene.the::<Registers>().padding == 0 {
+    if scene.initial_servers >= 3 && scene.the::<RegistersWorkload>().padding == 0 {
         scene.limits = Limits::Scaled;
         // More entries would spare the follower its snapshot.
         scene.setup.trailing = scene.setup.trailing.min(5);
@@ -113,7 +113,7 @@ fn read_replica(scene: &mut Scene, rng: &mut Rng) {
     if scene.scenario.is_none_or(|scenario| scenario.name == model::UNDER_FAULTS) {
         scene.spare = 1;
         let at = time(rng, 4, 12);
-        scene.draw.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Grow, scene.initial_servers) });
+        scene.draw.plan.push(PlannedFault { at, until: at, fault: Fault::of(FaultKind::Grow, scene.initial_servers) });
     }
 }
 
@@ -130,7 +130,7 @@ fn versions(scene: &mut Scene, rng: &mut Rng) {
     }
     for node_index in 0..rng.between(1, scene.initial_servers as u64) as usize {
         let at = rng.within(scene.span);
-        scene.draw.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Upgrade, node_index) });
+        scene.draw.plan.push(PlannedFault { at, until: at, fault: Fault::of(FaultKind::Upgrade, node_index) });
     }
 }
 
@@ -149,27 +149,27 @@ fn misconfigure(scene: &mut Scene, rng: &mut Rng) {
     let node_index = if joins { scene.initial_servers } else { rng.below(scene.initial_servers as u64) as usize };
     scene.setup.misconfigured = Some(node_index);
     let at = time(rng, 4, 12);
-    let (kind, until) = if joins { (Kind::Grow, at) } else { (Kind::Kill, at + time(rng, 0, 2)) };
-    scene.draw.plan.push(Planned { at, until, fault: Fault::of(kind, node_index) });
+    let (kind, until) = if joins { (FaultKind::Grow, at) } else { (FaultKind::Kill, at + time(rng, 0, 2)) };
+    scene.draw.plan.push(PlannedFault { at, until, fault: Fault::of(kind, node_index) });
 }
 
 /// Each has a site of its own. Its link is cut again and again: in both directions or in one, from all servers or some.
 fn datacenters(scene: &mut Scene, rng: &mut Rng) {
     scene.setup.federated = true;
-    scene.datacenters = scene.the::<Datacenters>().others as usize;
+    scene.datacenters = scene.the::<DatacentersWorkload>().others as usize;
     scene.sites += scene.datacenters;
-    for site in (scene.sites - scene.datacenters..scene.sites).map(Host::Site) {
+    for site in (scene.sites - scene.datacenters..scene.sites).map(FaultTarget::Site) {
         let mut at = time(rng, 2, 10);
         while at < scene.span.min(Duration::from_secs(60)) {
             let (until, some) = (at + time(rng, 0, 14), rng.chance(250));
             let (there, back) = *rng.pick(&[(true, true), (true, true), (true, false), (false, true)]);
-            let servers: Vec<Host> = (0..scene.servers())
+            let servers: Vec<FaultTarget> = (0..scene.servers())
                 .filter(|node_index| *node_index == 0 || !some || rng.chance(500))
-                .map(Host::Node)
+                .map(FaultTarget::Node)
                 .collect();
             let out = servers.iter().filter(|_| there).map(|server| (site, *server));
             let cuts = out.chain(servers.iter().filter(|_| back).map(|server| (*server, site))).collect();
-            scene.draw.plan.push(Planned { at, until, fault: Fault { cuts, ..Fault::leader_alone() } });
+            scene.draw.plan.push(PlannedFault { at, until, fault: Fault { cuts, ..Fault::leader_alone() } });
             at = until + time(rng, 2, 8);
         }
     }

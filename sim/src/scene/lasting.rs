@@ -20,10 +20,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::Scene;
-use crate::nemesis::{Fault, Kind, Planned, ROUND_TRIP};
+use crate::nemesis::{Fault, FaultKind, PlannedFault, ROUND_TRIP};
 use crate::rng::Rng;
-use crate::workload::majority::{BOUND, Majority};
-use crate::workload::quota::Quota;
+use crate::workload::majority::{BOUND, MajorityWorkload};
+use crate::workload::quota::QuotaWorkload;
 use crate::world::entropy::Limits;
 
 /// The name of the feature.
@@ -44,14 +44,14 @@ pub(super) fn enable(scene: &mut Scene, rng: &mut Rng) {
     let agent = (scene.servers()..scene.nodes()).next().filter(|_| scene.features.contains(&"agents"));
     let nodes = (0..scene.initial_servers).filter(|node_index| !faulty.contains(node_index)).chain(agent).collect();
     let is_small = scene.limits != Limits::Real;
-    scene.the::<Majority>().set(nodes, faulty, from, is_small);
+    scene.the::<MajorityWorkload>().set(nodes, faulty, from, is_small);
     // Every write to the majority must succeed.
-    scene.the::<Quota>().in_storm = false;
+    scene.the::<QuotaWorkload>().in_storm = false;
 }
 
 /// Ends the faults of the plan where they would strike the majority, and adds those that last.
-pub(super) fn plan(scene: &mut Scene, allowed: &BTreeSet<Kind>) {
-    let majority = scene.the::<Majority>();
+pub(super) fn plan(scene: &mut Scene, allowed: &BTreeSet<FaultKind>) {
+    let majority = scene.the::<MajorityWorkload>();
     let (faulty, from) = (majority.faulty.clone(), majority.from);
     spare_the_majority(scene, &faulty, from);
     let mut lasting = Lasting { rng: Rng::named(scene.seed, "lasting"), from, until: scene.span, plan: Vec::new() };
@@ -60,28 +60,29 @@ pub(super) fn plan(scene: &mut Scene, allowed: &BTreeSet<Kind>) {
         faulty.first().filter(|node_index| **node_index < scene.initial_servers && lasting.rng.chance(650))
     {
         let at = from.saturating_sub(Duration::from_secs(2));
-        lasting.plan.push(Planned {
+        lasting.plan.push(PlannedFault {
             at,
             until: at,
-            fault: Fault { size: 1, ..Fault::of(Kind::Transfer, *node_index) },
+            fault: Fault { size: 1, ..Fault::of(FaultKind::Transfer, *node_index) },
         });
     }
     if faulty.iter().any(|node_index| *node_index >= scene.initial_servers) {
         let at = Duration::from_secs(2);
-        lasting.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Grow, 0) });
+        lasting.plan.push(PlannedFault { at, until: at, fault: Fault::of(FaultKind::Grow, 0) });
     }
     faulty.iter().for_each(|node_index| lasting.strike(*node_index, scene));
     lasting.plan.retain(|planned| allowed.contains(&planned.fault.kind));
     // The end of a fault would also end a lasting one of its kind.
-    let repeats = |short: &Planned| {
-        let twin =
-            |long: &Planned| (long.fault.kind, long.fault.node_index) == (short.fault.kind, short.fault.node_index);
+    let repeats = |short: &PlannedFault| {
+        let twin = |long: &PlannedFault| {
+            (long.fault.kind, long.fault.node_index) == (short.fault.kind, short.fault.node_index)
+        };
         short.until >= from && short.fault.cuts.is_empty() && lasting.plan.iter().any(twin)
     };
     scene
         .draw
         .plan
-        .retain(|planned| !(repeats(planned) || planned.until >= from && planned.fault.kind == Kind::Brownout));
+        .retain(|planned| !(repeats(planned) || planned.until >= from && planned.fault.kind == FaultKind::Brownout));
     scene.draw.plan.extend(lasting.plan);
 }
 
@@ -90,14 +91,14 @@ fn spare_the_majority(scene: &mut Scene, faulty: &BTreeSet<usize>, from: Duratio
     // A process needs some time to stop and to start.
     let end = from.saturating_sub(Duration::from_secs(3));
     scene.draw.plan.retain_mut(|planned| {
-        let Planned { at, until, fault } = planned;
+        let PlannedFault { at, until, fault } = planned;
         let affected = fault.affected(&size);
         match fault.kind {
             // Nobody knows when these end, or whom they strike.
-            kind if kind.is_errand() || kind == Kind::Trap => return false,
-            Kind::Upgrade => (*at, *until) = ((*at).min(end), (*at).min(end)),
+            kind if kind.is_errand() || kind == FaultKind::Trap => return false,
+            FaultKind::Upgrade => (*at, *until) = ((*at).min(end), (*at).min(end)),
             // Of a partition, the plan says only roughly whom it affects.
-            _ if fault.kind != Kind::Partition
+            _ if fault.kind != FaultKind::Partition
                 && !affected.is_empty()
                 && affected.is_subset(faulty)
                 && !fault.is_for_leader() => {}
@@ -112,12 +113,12 @@ struct Lasting {
     rng: Rng,
     from: Duration,
     until: Duration,
-    plan: Vec<Planned>,
+    plan: Vec<PlannedFault>,
 }
 
 impl Lasting {
     fn add(&mut self, fault: Fault) {
-        self.plan.push(Planned { at: self.from, until: self.until, fault });
+        self.plan.push(PlannedFault { at: self.from, until: self.until, fault });
     }
 
     /// In some runs all servers are far apart, also those of the majority.
@@ -129,8 +130,8 @@ impl Lasting {
         let most = (ROUND_TRIP / 2).saturating_sub(scene.latency + scene.tick).as_millis() as u64;
         let delay = if self.rng.chance(500) { most } else { self.rng.between(most / 4, most) };
         let at = if self.rng.chance(500) { Duration::ZERO } else { self.rng.within(self.from) };
-        let fault = Fault::of_links(Kind::Delay, delay.cast_signed(), scene.servers(), &|_, _| true);
-        self.plan.push(Planned { at, until: self.until, fault });
+        let fault = Fault::of_links(FaultKind::Delay, delay.cast_signed(), scene.servers(), &|_, _| true);
+        self.plan.push(PlannedFault { at, until: self.until, fault });
     }
 
     /// Gives a server one or two faults.
@@ -142,26 +143,27 @@ impl Lasting {
         for choice in [first].into_iter().chain(second) {
             let sized = |kind, size: u64| Fault { size: size.cast_signed(), ..Fault::of(kind, node_index) };
             let fault = match choice {
-                0..3 => sized(Kind::Full, choice),
-                3 => Fault::of(Kind::Stuck, node_index),
-                4 => sized(Kind::Sync, self.rng.between(300, 6_000)),
-                5 => sized(Kind::Checkpoint, 1_000),
-                6..8 => self.links(Kind::Delay, (160, 1_500), node_index, scene),
-                8..11 => self.links(Kind::Bandwidth, (10, 200), node_index, scene),
-                11..14 => self.links(Kind::Partition, (0, 0), node_index, scene),
-                14 => Fault::of(*self.rng.pick(&[Kind::Pause, Kind::Power, Kind::Hold]), node_index),
-                _ => sized(Kind::Slow, self.rng.between(20, 200)),
+                0..3 => sized(FaultKind::Full, choice),
+                3 => Fault::of(FaultKind::Stuck, node_index),
+                4 => sized(FaultKind::Sync, self.rng.between(300, 6_000)),
+                5 => sized(FaultKind::Checkpoint, 1_000),
+                6..8 => self.links(FaultKind::Delay, (160, 1_500), node_index, scene),
+                8..11 => self.links(FaultKind::Bandwidth, (10, 200), node_index, scene),
+                11..14 => self.links(FaultKind::Partition, (0, 0), node_index, scene),
+                14 => Fault::of(*self.rng.pick(&[FaultKind::Pause, FaultKind::Power, FaultKind::Hold]), node_index),
+                _ => sized(FaultKind::Slow, self.rng.between(20, 200)),
             };
             if !kinds.insert(fault.kind) {
                 continue;
             }
-            let flaps = [Kind::Partition, Kind::Hold, Kind::Pause, Kind::Stuck].contains(&fault.kind);
+            let flaps =
+                [FaultKind::Partition, FaultKind::Hold, FaultKind::Pause, FaultKind::Stuck].contains(&fault.kind);
             if flaps && self.rng.chance(400) { self.flap(&fault) } else { self.add(fault) }
         }
     }
 
     /// A fault of the links between a server and all other nodes or some, in both directions or in one.
-    fn links(&mut self, kind: Kind, (least, most): (u64, u64), node_index: usize, scene: &Scene) -> Fault {
+    fn links(&mut self, kind: FaultKind, (least, most): (u64, u64), node_index: usize, scene: &Scene) -> Fault {
         let (all, one) = (self.rng.chance(600), (node_index + 1) % scene.initial_servers);
         let others: Vec<bool> = (0..scene.nodes()).map(|other| all || other == one || self.rng.chance(300)).collect();
         let (out, back) = *self.rng.pick(&[(true, true), (true, true), (true, false), (false, true)]);
@@ -175,7 +177,7 @@ impl Lasting {
         let [on, off] = [(); 2].map(|()| Duration::from_millis(self.rng.between(300, 5_000)));
         let mut at = self.from;
         while at < self.until {
-            self.plan.push(Planned { at, until: at + on, fault: fault.clone() });
+            self.plan.push(PlannedFault { at, until: at + on, fault: fault.clone() });
             at += on + off;
         }
     }
@@ -184,36 +186,37 @@ impl Lasting {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::nemesis::Host;
-    use crate::scene::Options;
+    use crate::nemesis::FaultTarget;
+    use crate::scene::SceneOptions;
     use crate::scene::scenario::Scenario;
     use crate::workload::Workload;
 
     #[test]
     fn no_client_asks_an_agent_that_is_disabled() {
         let (scenario, features) = (Scenario::find("healthy-majority").ok(), [("agents", false)].into());
-        let mut scene = Scene::draw(1, &Options { scenario, features, ..Options::of_everything() });
-        assert!(!scene.the::<Majority>().drawn().contains("n4"));
+        let mut scene = Scene::draw(1, &SceneOptions { scenario, features, ..SceneOptions::of_everything() });
+        assert!(!scene.the::<MajorityWorkload>().drawn().contains("n4"));
     }
 
     #[test]
     fn in_an_eighth_of_the_scripted_seeds_faults_last_and_spare_a_majority() {
-        let mut scenes: Vec<Scene> = (1..=600).map(|seed| Scene::draw(seed, &Options::of_scripts())).collect();
+        let mut scenes: Vec<Scene> = (1..=600).map(|seed| Scene::draw(seed, &SceneOptions::of_scripts())).collect();
         scenes.retain(|scene| scene.features.contains(&FEATURE));
         assert!((50..100).contains(&scenes.len()), "{}", scenes.len());
         for mut scene in scenes {
-            let majority = scene.the::<Majority>();
+            let majority = scene.the::<MajorityWorkload>();
             let (faulty, from) = (majority.faulty.clone(), majority.from);
             assert!(
                 faulty.iter().filter(|node_index| **node_index < scene.initial_servers).count() * 2
                     < scene.initial_servers
             );
-            let is_faulty = |host: &Host| matches!(host, Host::Node(node_index) if faulty.contains(node_index));
-            let late: Vec<&Planned> = scene.draw.plan.iter().filter(|planned| planned.until > from).collect();
+            let is_faulty =
+                |host: &FaultTarget| matches!(host, FaultTarget::Node(node_index) if faulty.contains(node_index));
+            let late: Vec<&PlannedFault> = scene.draw.plan.iter().filter(|planned| planned.until > from).collect();
             assert!(!late.is_empty(), "seed {}", scene.seed);
-            for Planned { fault, .. } in late {
+            for PlannedFault { fault, .. } in late {
                 let spares = match fault.kind {
-                    Kind::Delay if 2 * fault.time() <= ROUND_TRIP => true,
+                    FaultKind::Delay if 2 * fault.time() <= ROUND_TRIP => true,
                     _ if fault.cuts.is_empty() => faulty.contains(&fault.node_index),
                     _ => fault.cuts.iter().all(|(from, to)| is_faulty(from) || is_faulty(to)),
                 };

@@ -9,11 +9,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::scenario::Scenario;
-use super::{Options, Scene, small};
-use crate::nemesis::{Fault, Kind, Planned};
+use super::{Scene, SceneOptions, small};
+use crate::nemesis::{Fault, FaultKind, PlannedFault};
 use crate::node::Autopilot;
 use crate::rng::Rng;
-use crate::workload::registers::Registers;
+use crate::workload::registers::RegistersWorkload;
 use crate::workload::revocations;
 use crate::world::entropy::Limits;
 
@@ -29,25 +29,25 @@ pub const SCENARIO: Scenario = Scenario {
     nodes: Some(3),
     features: &["agents"],
     faults: &[
-        Kind::Power,
-        Kind::Brownout,
-        Kind::Outage,
-        Kind::Kill,
-        Kind::Restart,
-        Kind::Leave,
-        Kind::Pause,
-        Kind::Partition,
-        Kind::Hold,
-        Kind::Reset,
-        Kind::Latency,
-        Kind::Loss,
-        Kind::Clock,
-        Kind::Transfer,
-        Kind::Trap,
-        Kind::Restore,
-        Kind::Join,
-        Kind::Revoke,
-        Kind::Rotate,
+        FaultKind::Power,
+        FaultKind::Brownout,
+        FaultKind::Outage,
+        FaultKind::Kill,
+        FaultKind::Restart,
+        FaultKind::Leave,
+        FaultKind::Pause,
+        FaultKind::Partition,
+        FaultKind::Hold,
+        FaultKind::Reset,
+        FaultKind::Latency,
+        FaultKind::Loss,
+        FaultKind::Clock,
+        FaultKind::Transfer,
+        FaultKind::Trap,
+        FaultKind::Restore,
+        FaultKind::Join,
+        FaultKind::Revoke,
+        FaultKind::Rotate,
     ],
     only: &["registers", revocations::NAME],
     shape,
@@ -56,7 +56,7 @@ pub const SCENARIO: Scenario = Scenario {
 };
 
 /// The scenario, if this seed has it. It has a random stream of its own, so all other seeds draw as they would without it.
-pub(super) fn draw(seed: u64, options: &Options) -> Option<&'static Scenario> {
+pub(super) fn draw(seed: u64, options: &SceneOptions) -> Option<&'static Scenario> {
     let fits = !small::asks_for_more(options, SCENARIO.faults) && !options.features.contains_key("gossip");
     (fits && Rng::named(seed, NAME).chance(PER_MILLE)).then_some(&SCENARIO)
 }
@@ -71,7 +71,7 @@ pub(super) fn shape(scene: &mut Scene) {
     // A new server votes after this time.
     let stabilization = Duration::from_secs(2);
     scene.setup.autopilot = Some(Autopilot { cleanup: rng.chance(500), min_quorum: 3, stabilization });
-    let registers = scene.the::<Registers>();
+    let registers = scene.the::<RegistersWorkload>();
     (registers.clients, registers.padding, registers.pause) = (2, 0, Duration::from_millis(200));
     (scene.span, scene.sites) = (Duration::from_secs(45), 1);
     (scene.tick, scene.limits) = (Duration::from_millis(10), Limits::Real);
@@ -85,26 +85,28 @@ fn spare_the_bootstrap(scene: &mut Scene) {
 }
 
 /// Plans the operator's errands, as far as their kinds are allowed. A host is off during half of them.
-pub(super) fn plan(scene: &mut Scene, allowed: &BTreeSet<Kind>) {
+pub(super) fn plan(scene: &mut Scene, allowed: &BTreeSet<FaultKind>) {
     let mut rng = Rng::named(scene.seed, "managed/plan");
     let (servers, nodes) = (scene.servers() as u64, scene.nodes() as u64);
     scene.setup.latecomer = (nodes > 1).then(|| rng.between(1, nodes - 1) as usize);
-    let join = scene.setup.latecomer.map(|node_index| Fault::of(Kind::Join, node_index));
+    let join = scene.setup.latecomer.map(|node_index| Fault::of(FaultKind::Join, node_index));
     let mut errands = Vec::from_iter(join);
-    for (kind, among) in [(Kind::Revoke, servers), (Kind::Revoke, nodes), (Kind::Rotate, 1), (Kind::Rotate, 1)] {
+    for (kind, among) in
+        [(FaultKind::Revoke, servers), (FaultKind::Revoke, nodes), (FaultKind::Rotate, 1), (FaultKind::Rotate, 1)]
+    {
         errands.push(Fault { size: rng.below(42) as i64, ..Fault::of(kind, rng.below(among) as usize) });
     }
     // The restore comes late, and has a backup from before the first of these.
     let (first, time) = (BOOTSTRAPPED, scene.span.saturating_sub(BOOTSTRAPPED));
     let restore = first + time / 2 + rng.within(time / 3);
-    let mut plan = vec![Planned { at: restore, until: restore, fault: Fault::of(Kind::Restore, 0) }];
+    let mut plan = vec![PlannedFault { at: restore, until: restore, fault: Fault::of(FaultKind::Restore, 0) }];
     for fault in errands {
-        let at = first + rng.within(if fault.kind == Kind::Join { time / 4 } else { time / 2 });
-        plan.push(Planned { at, until: at, fault });
+        let at = first + rng.within(if fault.kind == FaultKind::Join { time / 4 } else { time / 2 });
+        plan.push(PlannedFault { at, until: at, fault });
         if rng.chance(500) {
-            let fault = Fault::of(Kind::Power, rng.below(nodes) as usize);
+            let fault = Fault::of(FaultKind::Power, rng.below(nodes) as usize);
             let away = rng.within(Duration::from_secs(if fault.node_index < servers as usize { 12 } else { 40 }));
-            plan.push(Planned { at: at - Duration::from_secs(1), until: at + away, fault });
+            plan.push(PlannedFault { at: at - Duration::from_secs(1), until: at + away, fault });
         }
     }
     scene.draw.plan.extend(plan.into_iter().filter(|planned| allowed.contains(&planned.fault.kind)));
@@ -116,14 +118,17 @@ mod tests {
 
     #[test]
     fn the_default_sweep_revokes_and_rotates_in_every_way() {
-        let scenes = (1..=1_000).map(|seed| Scene::draw(seed, &Options::of_everything()));
+        let scenes = (1..=1_000).map(|seed| Scene::draw(seed, &SceneOptions::of_everything()));
         let (mut revoked, mut rotated) = (BTreeSet::new(), BTreeSet::new());
         for scene in scenes {
-            for Planned { fault, .. } in &scene.draw.plan {
-                assert!(scene.setup.managed || ![Kind::Join, Kind::Revoke, Kind::Rotate].contains(&fault.kind));
+            for PlannedFault { fault, .. } in &scene.draw.plan {
+                assert!(
+                    scene.setup.managed
+                        || ![FaultKind::Join, FaultKind::Revoke, FaultKind::Rotate].contains(&fault.kind)
+                );
                 match fault.kind {
-                    Kind::Revoke => revoked.insert((fault.revoked() as u8, fault.node_index < scene.servers())),
-                    Kind::Rotate => rotated.insert(fault.rotated()),
+                    FaultKind::Revoke => revoked.insert((fault.revoked() as u8, fault.node_index < scene.servers())),
+                    FaultKind::Rotate => rotated.insert(fault.rotated()),
                     _ => false,
                 };
             }

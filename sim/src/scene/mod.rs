@@ -31,12 +31,12 @@ use clap::ValueEnum;
 
 use self::features::FEATURES;
 use self::scenario::Scenario;
-use crate::nemesis::{Draw, Kind, Size};
-use crate::node::Setup;
-use crate::record::player::{OBSERVER, OPERATOR, Player};
-use crate::record::progress::Progress;
+use crate::nemesis::{FaultKind, HostCounts, NemesisSummary};
+use crate::node::NodeSetup;
+use crate::record::player::{OBSERVER, OPERATOR, RecordedClient};
+use crate::record::progress::RunProgress;
 use crate::rng::Rng;
-use crate::workload::registers::Registers;
+use crate::workload::registers::RegistersWorkload;
 use crate::workload::{WORKLOADS, Workload, datacenters, majority, misconfigured, quota};
 use crate::world::entropy::Limits;
 
@@ -55,7 +55,7 @@ const OF_FEATURES: [&str; 4] = [datacenters::NAME, majority::NAME, quota::NAME, 
 
 /// What a person asked for. What is not said here, the seed draws; and it draws the same whatever is said.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Options {
+pub struct SceneOptions {
     /// The kind of run: its own choice of faults and clients.
     pub scenario: Option<&'static Scenario>,
     /// Features that are on or off, whatever the seed draws.
@@ -65,7 +65,7 @@ pub struct Options {
     /// Virtual time of the storm.
     pub span: Option<Duration>,
     /// Kinds of faults that may happen.
-    pub faults: BTreeSet<Kind>,
+    pub faults: BTreeSet<FaultKind>,
     /// Of the faults that were drawn, the positions of those that happen.
     pub only: Option<BTreeSet<usize>>,
     /// Clients that do nothing, by name.
@@ -82,15 +82,15 @@ pub struct Options {
     pub variant: u32,
 }
 
-impl Options {
+impl SceneOptions {
     /// Nothing is asked for: the seed draws all of it.
     pub fn of_everything() -> Self {
-        Options {
+        SceneOptions {
             scenario: None,
             features: BTreeMap::new(),
             nodes: None,
             span: None,
-            faults: Kind::value_variants().iter().copied().collect(),
+            faults: FaultKind::value_variants().iter().copied().collect(),
             only: None,
             without: BTreeSet::new(),
             most: None,
@@ -104,7 +104,7 @@ impl Options {
     /// The seeds as they are if they do not belong to the model.
     #[cfg(test)]
     fn of_scripts() -> Self {
-        Options { features: [(model::FEATURE, false)].into(), ..Options::of_everything() }
+        SceneOptions { features: [(model::FEATURE, false)].into(), ..SceneOptions::of_everything() }
     }
 
     /// The command that runs this on an engine.
@@ -136,8 +136,8 @@ impl Options {
         add("--nodes", self.nodes.map(|nodes| nodes.to_string()));
         add("--secs", self.span.map(|span| span.as_secs_f64().to_string()));
         let nothing = self.faults.is_empty() || self.only.as_ref().is_some_and(BTreeSet::is_empty);
-        if self.faults.len() < Kind::value_variants().len() && !nothing {
-            add("--faults", list(self.faults.iter().map(Kind::to_string).collect()));
+        if self.faults.len() < FaultKind::value_variants().len() && !nothing {
+            add("--faults", list(self.faults.iter().map(FaultKind::to_string).collect()));
         }
         if let Some(only) = self.only.as_ref().filter(|_| !nothing) {
             add("--only", list(only.iter().map(usize::to_string).collect()));
@@ -154,7 +154,7 @@ impl Options {
 pub struct Scene {
     /// The seed.
     pub seed: u64,
-    /// See [`Options::variant`].
+    /// See [`SceneOptions::variant`].
     pub variant: u32,
     /// Whether it is one of the many short runs.
     pub is_short: bool,
@@ -167,7 +167,7 @@ pub struct Scene {
     /// The names of the features that are on.
     pub features: Vec<&'static str>,
     /// The configuration of the nodes.
-    pub setup: Setup,
+    pub setup: NodeSetup,
     /// Virtual time of the storm.
     pub span: Duration,
     /// The engine's step: how coarse the network's time is.
@@ -181,7 +181,7 @@ pub struct Scene {
     /// How large the limits of the nodes are.
     pub limits: Limits,
     /// What goes wrong.
-    pub draw: Draw,
+    pub draw: NemesisSummary,
     /// What the clients do, in the order of the cast.
     pub workloads: Vec<Arc<dyn Workload>>,
     /// How many operations each client begins at most.
@@ -203,18 +203,18 @@ pub struct Scene {
     /// The golden script that follows the run, on nodes of its own.
     pub script: Option<&'static quorate_model::script::Script>,
     /// How far the run is.
-    pub progress: Arc<Progress>,
+    pub progress: Arc<RunProgress>,
     /// The scenario, if there is one.
     pub scenario: Option<&'static Scenario>,
 }
 
 impl Scene {
     /// Draws a scene.
-    pub fn draw(seed: u64, options: &Options) -> Self {
+    pub fn draw(seed: u64, options: &SceneOptions) -> Self {
         let script = script::draw(seed, options);
         let scenario = options.scenario.or_else(|| small::draw(seed, options)).or_else(|| managed::draw(seed, options));
         let scenario = scenario.or_else(|| drills::draw(seed, options));
-        let options = &Options { scenario, ..options.clone() };
+        let options = &SceneOptions { scenario, ..options.clone() };
         let mut rng = Rng::named(seed, "scene");
         let is_short = short::is_short(seed, options);
         let (drawn_nodes, drawn_span) = match is_short {
@@ -236,12 +236,12 @@ impl Scene {
         let mut logs = Rng::named(seed, "logs");
         let often = logs.chance(700);
         let spare = logs.below(2) as usize;
-        let setup = Setup {
+        let setup = NodeSetup {
             initial_servers,
             checkpoint_every: Duration::from_millis(logs.between(200, if often { 3_000 } else { 60_000 })),
             trailing: logs.between(1, if often { 100 } else { 10_000 }),
             history: if logs.chance(400) { logs.between(20, 400) } else { limits::HISTORY_REVISIONS },
-            ..Setup::default()
+            ..NodeSetup::default()
         };
         let mut scene = Scene {
             seed,
@@ -258,7 +258,7 @@ impl Scene {
             jitter: if rng.chance(500) { rng.below(300) } else { 0 },
             late: None,
             limits: if Rng::named(seed, "portions").chance(300) { Limits::Tiny } else { Limits::Real },
-            draw: Draw::default(),
+            draw: NemesisSummary::default(),
             workloads: WORKLOADS.iter().map(|draw| draw(seed)).collect(),
             most: options.most,
             script,
@@ -280,7 +280,7 @@ impl Scene {
     }
 
     /// Sets what the scenario and the options do not leave to the seed.
-    fn shape(&mut self, options: &Options) {
+    fn shape(&mut self, options: &SceneOptions) {
         if self.is_short {
             short::shape(self);
         }
@@ -289,15 +289,15 @@ impl Scene {
         }
         self.span = options.span.unwrap_or(self.span);
         if let Some(pause) = options.pause {
-            self.the::<Registers>().pause = Duration::from_millis(pause);
+            self.the::<RegistersWorkload>().pause = Duration::from_millis(pause);
         }
         // Large values reach the real bounds, and would take too long in small portions.
-        if self.the::<Registers>().padding > 0 {
+        if self.the::<RegistersWorkload>().padding > 0 {
             self.limits = Limits::Real;
         }
     }
 
-    fn enable_features(&mut self, options: &Options) {
+    fn enable_features(&mut self, options: &SceneOptions) {
         let scenario = self.scenario.map_or("", |scenario| scenario.name);
         for feature in FEATURES.iter().filter(|it| options.scenario.is_some() || model::admits(scenario, it.name)) {
             if let (true, mut rng) = feature.draw(self.seed, options) {
@@ -325,7 +325,7 @@ impl Scene {
     }
 
     /// Drops the workloads that this cluster or this scenario has no use for.
-    fn choose_workloads(&mut self, options: &Options) {
+    fn choose_workloads(&mut self, options: &SceneOptions) {
         let only = self.scenario.map_or(&[][..], |scenario| scenario.only);
         let is_idle = self.features.contains(&lasting::IDLE);
         let has_others = options.scenario.is_none() && !self.features.contains(&model::FEATURE);
@@ -344,14 +344,22 @@ impl Scene {
         self.workloads.iter().for_each(|workload| workload.configure(&mut self.setup));
     }
 
-    fn plan_faults(&mut self, options: &Options) {
+    fn plan_faults(&mut self, options: &SceneOptions) {
         let (scenario, of_features) = (self.scenario, std::mem::take(&mut self.draw.plan));
         let mut faults = options.faults.clone();
         // Only the other servers notice that a disk was turned back: one that knows must be left, which a scenario sees to.
         // An upgrade needs an old node. Delays and bandwidths are among the faults that last.
-        let usual = |kind: &Kind| ![Kind::Rollback, Kind::Upgrade, Kind::Delay, Kind::Bandwidth].contains(kind);
+        let usual = |kind: &FaultKind| {
+            ![FaultKind::Rollback, FaultKind::Upgrade, FaultKind::Delay, FaultKind::Bandwidth].contains(kind)
+        };
         faults.retain(|kind| scenario.map_or(usual(kind), |scenario| scenario.faults.contains(kind)));
-        self.draw = Draw::new(self.seed, &self.size(), self.span, &faults, scenario.is_some_and(Scenario::is_focused));
+        self.draw = NemesisSummary::new(
+            self.seed,
+            &self.size(),
+            self.span,
+            &faults,
+            scenario.is_some_and(Scenario::is_focused),
+        );
         if self.is_short {
             short::thin_faults(self);
         }
@@ -364,13 +372,13 @@ impl Scene {
         } else if self.setup.managed {
             managed::plan(self, &options.faults);
         }
-        if options.example.is_some() && options.faults.contains(&Kind::Freeze) {
+        if options.example.is_some() && options.faults.contains(&FaultKind::Freeze) {
             example::plan_freezes(self);
         }
-        if options.faults.contains(&Kind::Kill) {
+        if options.faults.contains(&FaultKind::Kill) {
             patterns::boots_with_wrong_clocks(self);
         }
-        if self.features.contains(&fault_points::FEATURE) && options.faults.contains(&Kind::Point) {
+        if self.features.contains(&fault_points::FEATURE) && options.faults.contains(&FaultKind::Point) {
             fault_points::plan(self);
         }
         // Otherwise hardly a node would be a bystander to the end.
@@ -391,8 +399,13 @@ impl Scene {
     }
 
     /// How many hosts of each kind there are.
-    pub fn size(&self) -> Size {
-        Size { initial_servers: self.initial_servers, servers: self.servers(), nodes: self.nodes(), sites: self.sites }
+    pub fn size(&self) -> HostCounts {
+        HostCounts {
+            initial_servers: self.initial_servers,
+            servers: self.servers(),
+            nodes: self.nodes(),
+            sites: self.sites,
+        }
     }
 
     /// All servers.
@@ -433,7 +446,7 @@ impl Scene {
     }
 
     /// The site of a client.
-    pub fn site_of(&self, player: Player) -> usize {
+    pub fn site_of(&self, player: RecordedClient) -> usize {
         let shared = self.sites - self.datacenters;
         let federates = self.workload_of(player).is_some_and(|workload| workload.about().name == datacenters::NAME);
         match player.nth as usize {
@@ -443,18 +456,18 @@ impl Scene {
     }
 
     /// The workload of a client; the staff has none.
-    pub fn workload_of(&self, player: Player) -> Option<Arc<dyn Workload>> {
+    pub fn workload_of(&self, player: RecordedClient) -> Option<Arc<dyn Workload>> {
         self.workloads.iter().find(|workload| workload.about().letter == player.role).cloned()
     }
 
     /// The clients. Operator and observer come last.
-    pub fn cast(&self) -> Vec<Player> {
+    pub fn cast(&self) -> Vec<RecordedClient> {
         let clients = self.workloads.iter().flat_map(|workload| {
             let letter = workload.about().letter;
             (1..=workload.clients()).map(move |nth| (letter, nth))
         });
         let all = clients.chain([(OPERATOR, 0), (OBSERVER, 0)]);
-        let cast = all.zip(1..).map(|((role, nth), number)| Player { number, role, nth });
+        let cast = all.zip(1..).map(|((role, nth), number)| RecordedClient { number, role, nth });
         cast.filter(|player| !self.without.contains(&player.to_string())).collect()
     }
 }
@@ -466,7 +479,7 @@ mod tests {
 
     #[test]
     fn every_workload_plays_with_and_without_every_feature_that_it_can_do_without() {
-        let scenes: Vec<Scene> = (1..=20_000).map(|seed| Scene::draw(seed, &Options::of_scripts())).collect();
+        let scenes: Vec<Scene> = (1..=20_000).map(|seed| Scene::draw(seed, &SceneOptions::of_scripts())).collect();
         let has = |scene: &Scene, feature: &str| scene.features.contains(&feature);
         for feature in ["agents", "gossip", "acl"] {
             assert!(scenes[..500].iter().filter(|scene| has(scene, feature)).count() >= 200, "{feature}");
@@ -479,7 +492,7 @@ mod tests {
             for feature in
                 FEATURES.iter().map(|feature| feature.name).filter(|name| ![model::FEATURE, short::LONG].contains(name))
             {
-                let off = Options { features: [(feature, false)].into(), ..Options::of_everything() };
+                let off = SceneOptions { features: [(feature, false)].into(), ..SceneOptions::of_everything() };
                 // This feature brings its own clients.
                 let own = (name, feature) == (majority::NAME, lasting::FEATURE);
                 let needed = own || !(1..200).any(|seed| workload.fits(&Scene::draw(seed, &off).setup));
@@ -498,8 +511,8 @@ mod tests {
     fn a_feature_that_is_turned_off_leaves_the_others_as_they_were_drawn() {
         // A scene draws only the fault points that its features can reach.
         let no_points = (fault_points::FEATURE, false);
-        let on = Options { features: [no_points].into(), ..Options::of_everything() };
-        let off = Options { features: [no_points, ("acl", false)].into(), ..Options::of_everything() };
+        let on = SceneOptions { features: [no_points].into(), ..SceneOptions::of_everything() };
+        let off = SceneOptions { features: [no_points, ("acl", false)].into(), ..SceneOptions::of_everything() };
         for seed in 1..=50 {
             let mut drawn = Scene::draw(seed, &on);
             let scene = Scene::draw(seed, &off);
@@ -511,8 +524,8 @@ mod tests {
     #[test]
     fn no_two_players_have_the_same_name() {
         for seed in 1..=100 {
-            let cast = Scene::draw(seed, &Options::of_everything()).cast();
-            let names: BTreeSet<String> = cast.iter().map(Player::to_string).collect();
+            let cast = Scene::draw(seed, &SceneOptions::of_everything()).cast();
+            let names: BTreeSet<String> = cast.iter().map(RecordedClient::to_string).collect();
             assert_eq!(names.len(), cast.len(), "{names:?}");
         }
     }

@@ -8,15 +8,15 @@
 
 use std::time::Duration;
 
-use quorate_model::{Focus, LONG_IDLE};
+use quorate_model::{LONG_IDLE, RouteFocus};
 
 use super::features::{FEATURES, SLOW_FOLLOWER};
 use super::scenario::Scenario;
-use super::{Options, Scene, lasting, short};
-use crate::nemesis::{Kind, Planned};
+use super::{Scene, SceneOptions, lasting, short};
+use crate::nemesis::{FaultKind, PlannedFault};
 use crate::rng::Rng;
 use crate::workload::datacenters;
-use crate::workload::generated::{AFTERMATH, Generated, Mode};
+use crate::workload::generated::{AFTERMATH, GeneratedWorkload, Mode};
 
 /// The feature that draws one of the two scenarios.
 pub const FEATURE: &str = "model-first";
@@ -29,10 +29,10 @@ pub const UNDER_FAULTS: &str = "model-under-faults";
 const STALL: Duration = Duration::from_secs(22);
 
 /// The scenario of a seed with [`FEATURE`]. `None` if the options ask for something that neither scenario has.
-pub(super) fn draw(seed: u64, options: &Options) -> Option<&'static Scenario> {
+pub(super) fn draw(seed: u64, options: &SceneOptions) -> Option<&'static Scenario> {
     FEATURES.iter().find(|feature| feature.name == FEATURE && feature.draw(seed, options).0)?;
     let fits = |name: &&str| options.features.iter().all(|(feature, is_on)| !is_on || admits(name, feature));
-    let wants_faults = !options.faults.is_empty() && options.faults != Options::of_everything().faults;
+    let wants_faults = !options.faults.is_empty() && options.faults != SceneOptions::of_everything().faults;
     let is_alone = Rng::named(seed, ALONE).chance(500) && options.nodes.is_none() && !wants_faults;
     Scenario::find(is_alone.then_some(ALONE).into_iter().chain([UNDER_FAULTS]).find(fits)?).ok()
 }
@@ -52,11 +52,11 @@ pub(super) fn admits(scenario: &str, feature: &str) -> bool {
 /// caches and views, so most runs with agents focus on these.
 pub(super) fn enable(scene: &mut Scene, rng: &mut Rng) {
     scene.audits_isolation = false;
-    scene.the::<Generated>().runs_serial_models &= rng.chance(200);
-    let focus = if scene.agents > 0 { Focus::Discovery } else { Focus::Etcd };
+    scene.the::<GeneratedWorkload>().runs_serial_models &= rng.chance(200);
+    let focus = if scene.agents > 0 { RouteFocus::Discovery } else { RouteFocus::Etcd };
     let per_mille = if scene.agents > 0 { 600 } else { 300 };
     let focus = rng.chance(per_mille).then_some(focus);
-    scene.the::<Generated>().focus = focus.or(rng.chance(400).then_some(Focus::Locks));
+    scene.the::<GeneratedWorkload>().focus = focus.or(rng.chance(400).then_some(RouteFocus::Locks));
 }
 
 /// Nothing can excuse a failed request. In the middle of the run the clients are idle, sometimes for a quarter of an hour.
@@ -64,7 +64,7 @@ pub(super) fn alone(scene: &mut Scene) {
     let mut rng = Rng::named(scene.seed, "model/shape");
     let half = Duration::from_secs(if scene.is_short { 3 } else { 10 });
     let idle = if rng.chance(50) { LONG_IDLE } else { Duration::from_secs(12) };
-    let generated = scene.the::<Generated>();
+    let generated = scene.the::<GeneratedWorkload>();
     generated.mode = Mode::Alone;
     generated.runs_serial_models = true;
     generated.senders = *rng.pick(&[6, 9, 12]);
@@ -81,7 +81,7 @@ pub(super) fn alone(scene: &mut Scene) {
 pub(super) fn under_faults(scene: &mut Scene) {
     let mut rng = Rng::named(scene.seed, "model/shape");
     let senders = *rng.pick(if scene.is_short { &[6, 9, 12] } else { &[12, 18, 24] });
-    let generated = scene.the::<Generated>();
+    let generated = scene.the::<GeneratedWorkload>();
     generated.mode = Mode::UnderFaults;
     generated.senders = senders;
     generated.pause = 20;
@@ -103,10 +103,10 @@ pub(super) fn few_faults(scene: &mut Scene) {
     let has_stall = stalls(scene);
     let plan = &mut scene.draw.plan;
     plan.retain(|planned| Rng::named(scene.seed, &format!("model/{}", planned.fault.kind)).chance(400));
-    let stalls = [Kind::Pause, Kind::Hold, Kind::Stuck, Kind::Partition];
+    let stalls = [FaultKind::Pause, FaultKind::Hold, FaultKind::Stuck, FaultKind::Partition];
     if has_stall && let Some(first) = plan.iter().find(|planned| stalls.contains(&planned.fault.kind)).cloned() {
         plan.retain(|planned| planned.fault.kind != first.fault.kind);
-        plan.push(Planned { until: first.at + STALL, ..first });
+        plan.push(PlannedFault { until: first.at + STALL, ..first });
     }
 }
 
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn many_seeds_belong_to_the_model_and_have_all_protocols() {
-        let scenes = Vec::from_iter((1..=400).map(|seed| Scene::draw(seed, &Options::of_everything())));
+        let scenes = Vec::from_iter((1..=400).map(|seed| Scene::draw(seed, &SceneOptions::of_everything())));
         for name in [ALONE, UNDER_FAULTS] {
             let drawn = scenes.iter().filter(|scene| scene.scenario.is_some_and(|own| own.name == name));
             assert!(drawn.clone().count() > 45, "{name}");
@@ -128,7 +128,7 @@ mod tests {
     #[test]
     fn no_scenario_of_the_model_takes_away_a_feature_that_was_asked_for() {
         for (seed, feature) in (1..=30).flat_map(|seed| [(seed, "agents"), (seed, lasting::FEATURE)]) {
-            let options = Options { features: [(feature, true)].into(), ..Options::of_everything() };
+            let options = SceneOptions { features: [(feature, true)].into(), ..SceneOptions::of_everything() };
             assert!(Scene::draw(seed, &options).features.contains(&feature), "seed {seed}: {feature}");
         }
     }

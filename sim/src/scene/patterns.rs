@@ -6,7 +6,7 @@ use quorate::limits;
 use quorate_base::probe::CoverageProbe;
 
 use super::Scene;
-use crate::nemesis::{Fault, Kind, Planned, Trap};
+use crate::nemesis::{Fault, FaultKind, PlannedFault, Trap};
 use crate::reached;
 use crate::rng::Rng;
 
@@ -41,9 +41,9 @@ pub fn forgotten_votes(scene: &mut Scene) {
         let others = [1, 2].map(|step| (voter.fault.node_index + step) % servers);
         let elected = others[at.subsec_millis() as usize % 2];
         plan.extend([
-            Planned { at, until: turn, fault: Fault::leader_alone() },
-            Planned { until: turn, ..voter },
-            Planned { at: turn, until: turn + TERM, fault: Fault::alone(elected, servers) },
+            PlannedFault { at, until: turn, fault: Fault::leader_alone() },
+            PlannedFault { until: turn, ..voter },
+            PlannedFault { at: turn, until: turn + TERM, fault: Fault::alone(elected, servers) },
         ]);
         free = turn + 2 * TERM;
     }
@@ -53,14 +53,14 @@ pub fn forgotten_votes(scene: &mut Scene) {
 pub fn lost_majority(scene: &mut Scene) {
     let (plan, servers) = (&mut scene.draw.plan, scene.initial_servers);
     let mut free = Duration::ZERO;
-    for Planned { at, mut fault, .. } in std::mem::take(plan) {
+    for PlannedFault { at, mut fault, .. } in std::mem::take(plan) {
         fault.node_index %= servers;
         if at < free {
             continue;
         }
         let until = at + limits::LEADER_WAIT + Duration::from_secs(1);
         let second = Fault { node_index: (fault.node_index + 1) % servers, ..fault.clone() };
-        plan.extend([fault, second].map(|fault| Planned { at, until, fault }));
+        plan.extend([fault, second].map(|fault| PlannedFault { at, until, fault }));
         free = until + Duration::from_secs(3);
     }
 }
@@ -76,9 +76,9 @@ pub fn old_disks(scene: &mut Scene) {
     let mut rng = Rng::named(scene.seed, "founding");
     if let Some(old) = drawn.first().filter(|_| rng.chance(300)) {
         let at = Duration::from_millis(rng.between(3_000, 5_000));
-        let delay = Fault::of_links(Kind::Delay, 150, servers, &|_, _| true);
-        plan.push(Planned { at: Duration::ZERO, until: at, fault: delay });
-        plan.push(Planned { at, until: at + TERM, fault: old.fault.clone() });
+        let delay = Fault::of_links(FaultKind::Delay, 150, servers, &|_, _| true);
+        plan.push(PlannedFault { at: Duration::ZERO, until: at, fault: delay });
+        plan.push(PlannedFault { at, until: at + TERM, fault: old.fault.clone() });
         free = at + TERM + PAUSE;
     }
     for old in drawn {
@@ -88,10 +88,10 @@ pub fn old_disks(scene: &mut Scene) {
         }
         let away = [1, 2].map(|step| (old.fault.node_index + step) % servers);
         plan.extend([
-            Planned { until: turn, ..old },
+            PlannedFault { until: turn, ..old },
             // The operator looks first whether all is well.
-            Planned { at: at + TERM / 4, until: turn, fault: Fault::cut_off(&away, servers) },
-            Planned { at: turn, until: turn + TERM, fault: Fault::leader_alone() },
+            PlannedFault { at: at + TERM / 4, until: turn, fault: Fault::cut_off(&away, servers) },
+            PlannedFault { at: turn, until: turn + TERM, fault: Fault::leader_alone() },
         ]);
         free = turn + PAUSE;
     }
@@ -108,21 +108,21 @@ pub fn missed_joins(scene: &mut Scene) {
     let at = scene.span - AWAY;
     (scene.setup.checkpoint_every, scene.setup.trailing) = (Duration::from_secs(1), 10);
     // An errand can outlast its time, and a later change of the servers would come in the log.
-    let is_early = |planned: &Planned| !planned.fault.kind.is_errand() && planned.until < at;
+    let is_early = |planned: &PlannedFault| !planned.fault.kind.is_errand() && planned.until < at;
     scene.draw.plan.retain(is_early);
-    let away = Fault::of(Kind::Power, rng.below(scene.initial_servers as u64) as usize);
-    scene.draw.plan.push(Planned { at, until: at + AWAY, fault: away });
-    scene.draw.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Grow, 0) });
+    let away = Fault::of(FaultKind::Power, rng.below(scene.initial_servers as u64) as usize);
+    scene.draw.plan.push(PlannedFault { at, until: at + AWAY, fault: away });
+    scene.draw.plan.push(PlannedFault { at, until: at, fault: Fault::of(FaultKind::Grow, 0) });
 }
 
 /// Two servers join and get their votes together, and the leader loses power between the two steps of that change. A
 /// change of one voter has only one step.
 pub fn joint_change(scene: &mut Scene) {
     let at = Duration::from_secs(1);
-    let outlasts_an_election = trap_at(reached::JOINT, Kind::Power, Duration::from_secs(3));
-    scene.draw.plan.retain(|planned| !planned.fault.kind.is_errand() && planned.fault.kind != Kind::Trap);
-    let faults = [outlasts_an_election, Fault::of(Kind::Grow, 0)];
-    scene.draw.plan.splice(..0, faults.map(|fault| Planned { at, until: at, fault }));
+    let outlasts_an_election = trap_at(reached::JOINT, FaultKind::Power, Duration::from_secs(3));
+    scene.draw.plan.retain(|planned| !planned.fault.kind.is_errand() && planned.fault.kind != FaultKind::Trap);
+    let faults = [outlasts_an_election, Fault::of(FaultKind::Grow, 0)];
+    scene.draw.plan.splice(..0, faults.map(|fault| PlannedFault { at, until: at, fault }));
 }
 
 /// The last entry of a restore waits for a sync that outlasts some leases, and all other entries are quick.
@@ -131,22 +131,23 @@ pub fn slow_restores(scene: &mut Scene) {
     const TRAPS: usize = 5;
     let (mut rng, at) = (Rng::named(scene.seed, "slow restores"), Duration::ZERO);
     let traps = (0..TRAPS).map(|_| {
-        let fault = trap_at(reached::SEALED, Kind::Sync, Duration::from_millis(rng.between(300, 4_000)));
-        Planned { at, until: at, fault }
+        let fault = trap_at(reached::SEALED, FaultKind::Sync, Duration::from_millis(rng.between(300, 4_000)));
+        PlannedFault { at, until: at, fault }
     });
     scene.draw.plan.splice(..0, traps);
 }
 
 /// A trap that waits for the probe of this name.
-fn trap_at(name: &str, effect: Kind, duration: Duration) -> Fault {
+fn trap_at(name: &str, effect: FaultKind, duration: Duration) -> Fault {
     let probes = Vec::from_iter(CoverageProbe::all().into_iter().filter(|probe| probe.name == name));
-    Fault { trap: Some(Trap { probes, effect, duration }), ..Fault::of(Kind::Trap, 0) }
+    Fault { trap: Some(Trap { probes, effect, duration }), ..Fault::of(FaultKind::Trap, 0) }
 }
 
 /// Single links break for the whole run.
 pub fn broken_links(scene: &mut Scene) {
     let (plan, servers) = (&mut scene.draw.plan, scene.initial_servers);
-    *plan = vec![Planned { at: Duration::from_secs(3), until: Duration::MAX, fault: Fault::broken_links(servers) }];
+    *plan =
+        vec![PlannedFault { at: Duration::from_secs(3), until: Duration::MAX, fault: Fault::broken_links(servers) }];
 }
 
 /// All faults strike servers. One at a client agent would end the connections of its clients, too.
@@ -159,7 +160,7 @@ pub fn upgrades(scene: &mut Scene) {
     let first = if scene.seed.is_multiple_of(2) { scene.servers() } else { 0 };
     for (turn, node_index) in (1..).zip((first..scene.nodes()).chain(0..first)) {
         let at = Duration::from_secs(8) * turn;
-        scene.draw.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Upgrade, node_index) });
+        scene.draw.plan.push(PlannedFault { at, until: at, fault: Fault::of(FaultKind::Upgrade, node_index) });
     }
 }
 
@@ -174,14 +175,14 @@ pub fn failures(scene: &mut Scene) {
             0..3 => Fault::leader_alone(),
             3 => Fault::alone(node, nodes),
             4 => Fault::cut_off(&[0, nodes - 1], nodes),
-            _ => Fault::of(*rng.pick(&[Kind::Power, Kind::Pause, Kind::Hold]), node),
+            _ => Fault::of(*rng.pick(&[FaultKind::Power, FaultKind::Pause, FaultKind::Hold]), node),
         };
-        plan.push(Planned { at, until, fault });
+        plan.push(PlannedFault { at, until, fault });
         if rng.chance(500) {
-            plan.push(Planned {
+            plan.push(PlannedFault {
                 at,
                 until,
-                fault: Fault::of(Kind::Kill, rng.below(scene.initial_servers as u64) as usize),
+                fault: Fault::of(FaultKind::Kill, rng.below(scene.initial_servers as u64) as usize),
             });
         }
         at = until + Duration::from_millis(rng.between(3_000, 8_000));
@@ -196,27 +197,28 @@ pub fn long_outage(scene: &mut Scene) {
     let (node, nodes, servers) =
         (rng.below(scene.nodes() as u64) as usize, scene.nodes(), Vec::from_iter(0..scene.servers()));
     let faults = match rng.below(5) {
-        0 => vec![Fault::of(Kind::Power, node)],
-        1 => vec![Fault::of(Kind::Pause, node)],
+        0 => vec![Fault::of(FaultKind::Power, node)],
+        1 => vec![Fault::of(FaultKind::Pause, node)],
         2 if nodes > 1 => vec![Fault::alone(node, nodes)],
         3 if scene.agents > 0 => vec![Fault::cut_off(&servers, nodes)],
-        _ => servers.iter().map(|server| Fault::of(Kind::Power, *server)).collect(),
+        _ => servers.iter().map(|server| Fault::of(FaultKind::Power, *server)).collect(),
     };
     let sleep = (at + AROUND_OUTAGE, until.saturating_sub(AROUND_OUTAGE));
     let sleepers = (0..scene.sites).filter(|_| sleep.0 < sleep.1);
-    let sleepers = sleepers.map(|site| Planned { at: sleep.0, until: sleep.1, fault: Fault::of(Kind::Freeze, site) });
-    scene.draw.plan = faults.into_iter().map(|fault| Planned { at, until, fault }).chain(sleepers).collect();
+    let sleepers =
+        sleepers.map(|site| PlannedFault { at: sleep.0, until: sleep.1, fault: Fault::of(FaultKind::Freeze, site) });
+    scene.draw.plan = faults.into_iter().map(|fault| PlannedFault { at, until, fault }).chain(sleepers).collect();
 }
 
 /// A wall clock is most often wrong after a start. So some of its jumps come with the end of the process.
 pub fn boots_with_wrong_clocks(scene: &mut Scene) {
     let (mut rng, plan) = (Rng::named(scene.seed, "boots"), &mut scene.draw.plan);
-    let jumps = plan.iter().filter(|planned| planned.fault.kind == Kind::Clock && rng.chance(400));
-    let kill = |Planned { at, until, fault }: &Planned| Planned {
+    let jumps = plan.iter().filter(|planned| planned.fault.kind == FaultKind::Clock && rng.chance(400));
+    let kill = |PlannedFault { at, until, fault }: &PlannedFault| PlannedFault {
         at: *at,
         until: *at + (*until - *at) / 4,
-        fault: Fault::of(Kind::Kill, fault.node_index),
+        fault: Fault::of(FaultKind::Kill, fault.node_index),
     };
-    let kills: Vec<Planned> = jumps.map(kill).collect();
+    let kills: Vec<PlannedFault> = jumps.map(kill).collect();
     plan.extend(kills);
 }

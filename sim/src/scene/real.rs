@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use super::scenario::{AS_DRAWN, Scenario};
 use super::{Scene, lasting, managed, patterns};
-use crate::nemesis::Kind;
-use crate::workload::counters::Counters;
-use crate::workload::datacenters::{Datacenters, Procedures};
-use crate::workload::members::Members;
-use crate::workload::readers::Readers;
-use crate::workload::registers::Registers;
-use crate::workload::services::Services;
+use crate::nemesis::FaultKind;
+use crate::workload::counters::CountersWorkload;
+use crate::workload::datacenters::{DatacentersWorkload, Procedures};
+use crate::workload::members::MembersWorkload;
+use crate::workload::readers::ReadersWorkload;
+use crate::workload::registers::RegistersWorkload;
+use crate::workload::services::ServicesWorkload;
 use crate::world::entropy::Limits;
 
 /// The scenario that `cargo jepsen` runs unless `--scenario` names another.
@@ -29,21 +29,21 @@ pub const DEFAULT: Scenario = Scenario {
     nodes: Some(3),
     features: &["agents"],
     faults: &[
-        Kind::Power,
-        Kind::Kill,
-        Kind::Restart,
-        Kind::Leave,
-        Kind::Pause,
-        Kind::Partition,
-        Kind::Latency,
-        Kind::Loss,
-        Kind::Hold,
-        Kind::Trickle,
-        Kind::Freeze,
-        Kind::Sync,
-        Kind::Full,
-        Kind::Transfer,
-        Kind::Clock,
+        FaultKind::Power,
+        FaultKind::Kill,
+        FaultKind::Restart,
+        FaultKind::Leave,
+        FaultKind::Pause,
+        FaultKind::Partition,
+        FaultKind::Latency,
+        FaultKind::Loss,
+        FaultKind::Hold,
+        FaultKind::Trickle,
+        FaultKind::Freeze,
+        FaultKind::Sync,
+        FaultKind::Full,
+        FaultKind::Transfer,
+        FaultKind::Clock,
     ],
     only: WORKLOADS,
     shape,
@@ -57,20 +57,20 @@ pub const REPAIRS: Scenario = Scenario {
     nodes: Some(3),
     features: &["agents"],
     faults: &[
-        Kind::Power,
-        Kind::Brownout,
-        Kind::Outage,
-        Kind::Partition,
-        Kind::Stuck,
-        Kind::Fsync,
-        Kind::Eio,
-        Kind::Rot,
-        Kind::Misdirect,
-        Kind::Replace,
-        Kind::Destroy,
-        Kind::Move,
-        Kind::Grow,
-        Kind::Restore,
+        FaultKind::Power,
+        FaultKind::Brownout,
+        FaultKind::Outage,
+        FaultKind::Partition,
+        FaultKind::Stuck,
+        FaultKind::Fsync,
+        FaultKind::Eio,
+        FaultKind::Rot,
+        FaultKind::Misdirect,
+        FaultKind::Replace,
+        FaultKind::Destroy,
+        FaultKind::Move,
+        FaultKind::Grow,
+        FaultKind::Restore,
     ],
     only: WORKLOADS,
     shape: |scene| {
@@ -86,7 +86,7 @@ pub const UPGRADES: Scenario = Scenario {
     about: "for `cargo jepsen`: all nodes begin with the program in QUORATE_OLD, and are upgraded one by one",
     nodes: Some(3),
     features: &["agents"],
-    faults: &[Kind::Power, Kind::Kill, Kind::Partition, Kind::Transfer, Kind::Clock],
+    faults: &[FaultKind::Power, FaultKind::Kill, FaultKind::Partition, FaultKind::Transfer, FaultKind::Clock],
     only: WORKLOADS,
     shape,
     aim: patterns::upgrades,
@@ -98,7 +98,7 @@ pub const MANAGED_UPGRADES: Scenario = Scenario {
     about: "for `cargo jepsen`: the same upgrade in a cluster of init and join tokens, with the errands of `managed`",
     nodes: Some(3),
     features: &["agents"],
-    faults: &[Kind::Power, Kind::Kill, Kind::Partition, Kind::Transfer, Kind::Clock],
+    faults: &[FaultKind::Power, FaultKind::Kill, FaultKind::Partition, FaultKind::Transfer, FaultKind::Clock],
     only: &["registers", "locks", "revocations"],
     shape: |scene| {
         shape(scene);
@@ -114,11 +114,19 @@ pub const TWO_DATACENTERS: Scenario = Scenario {
     about: "for `cargo jepsen`: a second datacenter with replicated keys and tokens, whose link is cut",
     nodes: Some(3),
     features: &["agents", "acl", "datacenters"],
-    faults: &[Kind::Power, Kind::Kill, Kind::Pause, Kind::Partition, Kind::Latency, Kind::Loss, Kind::Transfer],
+    faults: &[
+        FaultKind::Power,
+        FaultKind::Kill,
+        FaultKind::Pause,
+        FaultKind::Partition,
+        FaultKind::Latency,
+        FaultKind::Loss,
+        FaultKind::Transfer,
+    ],
     only: &["registers", "locks"],
     shape: |scene| {
         shape(scene);
-        let datacenters = scene.the::<Datacenters>();
+        let datacenters = scene.the::<DatacentersWorkload>();
         (datacenters.others, datacenters.procedures) = (1, Procedures::default());
     },
     aim: AS_DRAWN,
@@ -130,7 +138,7 @@ pub const HEALTHY_MAJORITY: Scenario = Scenario {
     about: "also for `cargo jepsen`: one server has a fault that never ends, and the other two must serve",
     nodes: Some(3),
     features: &["agents", lasting::FEATURE],
-    faults: &[Kind::Kill],
+    faults: &[FaultKind::Kill],
     only: &["registers", "locks"],
     shape,
     aim: AS_DRAWN,
@@ -139,12 +147,12 @@ pub const HEALTHY_MAJORITY: Scenario = Scenario {
 
 /// A cluster and clients that one machine can run in real time.
 fn shape(scene: &mut Scene) {
-    (scene.agents, scene.the::<Members>().clients) = (1, 1);
-    scene.the::<Registers>().padding = 0;
-    scene.the::<Counters>().clients = 3;
-    scene.the::<Readers>().clients = 2;
+    (scene.agents, scene.the::<MembersWorkload>().clients) = (1, 1);
+    scene.the::<RegistersWorkload>().padding = 0;
+    scene.the::<CountersWorkload>().clients = 3;
+    scene.the::<ReadersWorkload>().clients = 2;
     scene.limits = Limits::Real;
-    scene.the::<Services>().programs = 2;
+    scene.the::<ServicesWorkload>().programs = 2;
     // fjall needs more time for a checkpoint than the simulated store.
     scene.setup.checkpoint_every = scene.setup.checkpoint_every.max(Duration::from_secs(1));
     (scene.spare, scene.jitter, scene.latency) = (0, 0, Duration::from_millis(5));

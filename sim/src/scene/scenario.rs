@@ -13,21 +13,21 @@ use quorate::limits;
 pub use super::real::JEPSEN;
 use super::shapes::{crowd, new_servers};
 use super::{Scene, drills, etcd, example, imports, managed, model, patterns, real, small};
-use crate::nemesis::Kind;
+use crate::nemesis::FaultKind;
 use crate::rng::Rng;
 use crate::workload::consul_locks::{self, ConsulLocks};
-use crate::workload::counters::Counters;
-use crate::workload::crowd::Crowd;
-use crate::workload::freshness::Freshness;
-use crate::workload::generated::Generated;
-use crate::workload::locks::Locks;
-use crate::workload::members::Members;
-use crate::workload::readers::Readers;
-use crate::workload::registers::Registers;
+use crate::workload::counters::CountersWorkload;
+use crate::workload::crowd::CrowdWorkload;
+use crate::workload::freshness::FreshnessWorkload;
+use crate::workload::generated::GeneratedWorkload;
+use crate::workload::locks::LocksWorkload;
+use crate::workload::members::MembersWorkload;
+use crate::workload::readers::ReadersWorkload;
+use crate::workload::registers::RegistersWorkload;
 use crate::workload::rights::Rights;
-use crate::workload::services::Services;
-use crate::workload::watchers::Watchers;
-use crate::workload::zookeeper::{self, ZooKeeper};
+use crate::workload::services::ServicesWorkload;
+use crate::workload::watchers::WatchersWorkload;
+use crate::workload::zookeeper::{self, ZooKeeperWorkload};
 use crate::world::entropy::Limits;
 
 /// A kind of run.
@@ -42,7 +42,7 @@ pub struct Scenario {
     /// Its features when it is asked for by its name.
     pub features: &'static [&'static str],
     /// Kinds of faults that may happen.
-    pub faults: &'static [Kind],
+    pub faults: &'static [FaultKind],
     /// The workloads that play, by their names: [`ALL`], or a few.
     pub only: &'static [&'static str],
     /// What else is not left to the seed.
@@ -60,8 +60,16 @@ const ALL: &[&str] = &[];
 pub(super) const AS_DRAWN: fn(&mut Scene) = |_| {};
 
 /// Faults of networks and machines that are over soon.
-const USUAL: &[Kind] =
-    &[Kind::Power, Kind::Kill, Kind::Restart, Kind::Pause, Kind::Partition, Kind::Latency, Kind::Reset, Kind::Clock];
+const USUAL: &[FaultKind] = &[
+    FaultKind::Power,
+    FaultKind::Kill,
+    FaultKind::Restart,
+    FaultKind::Pause,
+    FaultKind::Partition,
+    FaultKind::Latency,
+    FaultKind::Reset,
+    FaultKind::Clock,
+];
 
 /// The scenario for measuring the simulator, at the pace of a run without a name.
 const SPEED: &str = "speed";
@@ -77,21 +85,21 @@ pub const SCENARIOS: &[Scenario] = &[
         nodes: Some(3),
         features: &[],
         faults: &[
-            Kind::Partition,
-            Kind::Hold,
-            Kind::Pause,
-            Kind::Freeze,
-            Kind::Kill,
-            Kind::Transfer,
-            Kind::Clock,
-            Kind::Restore,
+            FaultKind::Partition,
+            FaultKind::Hold,
+            FaultKind::Pause,
+            FaultKind::Freeze,
+            FaultKind::Kill,
+            FaultKind::Transfer,
+            FaultKind::Clock,
+            FaultKind::Restore,
         ],
         only: &["registers", "locks", "watchers", "readers", "counters", "etcd-locks"],
         shape: |scene| {
-            let locks = scene.the::<Locks>();
+            let locks = scene.the::<LocksWorkload>();
             (locks.lockers, locks.locks) = (8, 1);
-            scene.the::<Registers>().clients = 2;
-            scene.the::<Watchers>().clients = 1;
+            scene.the::<RegistersWorkload>().clients = 2;
+            scene.the::<WatchersWorkload>().clients = 1;
             scene.spare = 0;
         },
         aim: AS_DRAWN,
@@ -102,9 +110,20 @@ pub const SCENARIOS: &[Scenario] = &[
         about: "ZooKeeper's clients move between servers that are cut off, lag and hand over the lead",
         nodes: Some(3),
         features: &[],
-        faults: &[Kind::Partition, Kind::Hold, Kind::Latency, Kind::Reset, Kind::Kill, Kind::Transfer, Kind::Restore],
+        faults: &[
+            FaultKind::Partition,
+            FaultKind::Hold,
+            FaultKind::Latency,
+            FaultKind::Reset,
+            FaultKind::Kill,
+            FaultKind::Transfer,
+            FaultKind::Restore,
+        ],
         only: &["generated", "registers", "zookeeper"],
-        shape: |scene| (scene.the::<ZooKeeper>().clients, scene.the::<Registers>().clients) = (zookeeper::RIVALS, 1),
+        shape: |scene| {
+            (scene.the::<ZooKeeperWorkload>().clients, scene.the::<RegistersWorkload>().clients) =
+                (zookeeper::RIVALS, 1)
+        },
         aim: AS_DRAWN,
         weight: 1,
     },
@@ -113,13 +132,20 @@ pub const SCENARIOS: &[Scenario] = &[
         about: "whoever leads is cut off, and machines lose power while their votes and entries are not synced",
         nodes: Some(3),
         features: &[],
-        faults: &[Kind::Partition, Kind::Brownout, Kind::Power, Kind::Sync, Kind::Transfer, Kind::Trap],
+        faults: &[
+            FaultKind::Partition,
+            FaultKind::Brownout,
+            FaultKind::Power,
+            FaultKind::Sync,
+            FaultKind::Transfer,
+            FaultKind::Trap,
+        ],
         only: &["registers", "locks", "watchers", "readers", "counters"],
         shape: |scene| {
-            let registers = scene.the::<Registers>();
+            let registers = scene.the::<RegistersWorkload>();
             (registers.clients, registers.padding) = (6, 0);
-            scene.the::<Locks>().lockers = 2;
-            scene.the::<Watchers>().clients = 1;
+            scene.the::<LocksWorkload>().lockers = 2;
+            scene.the::<WatchersWorkload>().clients = 1;
             scene.spare = 0;
         },
         aim: AS_DRAWN,
@@ -130,12 +156,19 @@ pub const SCENARIOS: &[Scenario] = &[
         about: "counters under locks that pass on all the time, from clients that stand still between read and write",
         nodes: Some(3),
         features: &[],
-        faults: &[Kind::Partition, Kind::Pause, Kind::Kill, Kind::Power, Kind::Transfer, Kind::Clock],
+        faults: &[
+            FaultKind::Partition,
+            FaultKind::Pause,
+            FaultKind::Kill,
+            FaultKind::Power,
+            FaultKind::Transfer,
+            FaultKind::Clock,
+        ],
         only: &["registers", "counters"],
         shape: |scene| {
-            let counters = scene.the::<Counters>();
+            let counters = scene.the::<CountersWorkload>();
             (counters.clients, counters.locks, counters.pauses) = (24, 8, 10);
-            let registers = scene.the::<Registers>();
+            let registers = scene.the::<RegistersWorkload>();
             (registers.clients, registers.padding) = (1, 0);
             (scene.spare, scene.latency) = (0, Duration::from_millis(2));
         },
@@ -147,11 +180,18 @@ pub const SCENARIOS: &[Scenario] = &[
         about: "stale readers ask servers that have handed over the lead, and whose disks keep them from stepping down",
         nodes: Some(3),
         features: &[],
-        faults: &[Kind::Transfer, Kind::Stuck, Kind::Sync, Kind::Brownout, Kind::Slow, Kind::Restart],
+        faults: &[
+            FaultKind::Transfer,
+            FaultKind::Stuck,
+            FaultKind::Sync,
+            FaultKind::Brownout,
+            FaultKind::Slow,
+            FaultKind::Restart,
+        ],
         only: &["registers", "freshness"],
         shape: |scene| {
-            scene.the::<Freshness>().clients = 10;
-            let registers = scene.the::<Registers>();
+            scene.the::<FreshnessWorkload>().clients = 10;
+            let registers = scene.the::<RegistersWorkload>();
             (registers.clients, registers.padding) = (1, 0);
             (scene.spare, scene.latency) = (0, Duration::from_millis(5));
         },
@@ -163,10 +203,10 @@ pub const SCENARIOS: &[Scenario] = &[
         about: "whoever leads is held up while somebody else is elected, and readers come to it before it learns of that",
         nodes: Some(3),
         features: &[],
-        faults: &[Kind::Hold],
+        faults: &[FaultKind::Hold],
         only: &["registers"],
         shape: |scene| {
-            let registers = scene.the::<Registers>();
+            let registers = scene.the::<RegistersWorkload>();
             (registers.clients, registers.keys, registers.pairs, registers.machines) = (12, 1, 0, 0);
             // An entry must be on its way when the connections stop, but a write to the held leader would hide what it does not
             // know; a reader must be there in time to find out.
@@ -185,10 +225,10 @@ pub const SCENARIOS: &[Scenario] = &[
         about: "whoever leads is cut off while a voter's disk stands still; who was elected is cut off when the voter loses power",
         nodes: Some(3),
         features: &[],
-        faults: &[Kind::Brownout],
+        faults: &[FaultKind::Brownout],
         only: &["registers", "readers"],
         shape: |scene| {
-            let registers = scene.the::<Registers>();
+            let registers = scene.the::<RegistersWorkload>();
             (registers.clients, registers.padding) = (6, 0);
             scene.spare = 0;
         },
@@ -200,10 +240,10 @@ pub const SCENARIOS: &[Scenario] = &[
         about: "two of three servers are killed under writes, and stay away for longer than a request waits for a leader",
         nodes: Some(3),
         features: &[],
-        faults: &[Kind::Kill],
+        faults: &[FaultKind::Kill],
         only: &["registers", "readers"],
         shape: |scene| {
-            let registers = scene.the::<Registers>();
+            let registers = scene.the::<RegistersWorkload>();
             (registers.clients, registers.reads, registers.waits, registers.abandons) = (9, 200, 0, 0);
             (registers.pause, registers.padding) = (Duration::from_millis(10), 0);
             scene.spare = 0;
@@ -216,10 +256,10 @@ pub const SCENARIOS: &[Scenario] = &[
         about: "two servers are cut off while the others acknowledge; when they are back, one of those has its old data, and the leader is cut off",
         nodes: Some(5),
         features: &[],
-        faults: &[Kind::Copy, Kind::Rollback],
+        faults: &[FaultKind::Copy, FaultKind::Rollback],
         only: &["registers", "readers"],
         shape: |scene| {
-            let registers = scene.the::<Registers>();
+            let registers = scene.the::<RegistersWorkload>();
             (registers.clients, registers.padding) = (6, 0);
             scene.spare = 0;
         },
@@ -231,12 +271,12 @@ pub const SCENARIOS: &[Scenario] = &[
         about: "the last entry of a restore waits for a slow sync, under a lock that many want right afterwards",
         nodes: Some(1),
         features: &[],
-        faults: &[Kind::Restore],
+        faults: &[FaultKind::Restore],
         only: &["registers", "locks"],
         shape: |scene| {
-            let locks = scene.the::<Locks>();
+            let locks = scene.the::<LocksWorkload>();
             (locks.lockers, locks.locks) = (6, 1);
-            let registers = scene.the::<Registers>();
+            let registers = scene.the::<RegistersWorkload>();
             (registers.clients, registers.padding) = (1, 0);
             scene.spare = 0;
         },
@@ -249,21 +289,21 @@ pub const SCENARIOS: &[Scenario] = &[
         nodes: None,
         features: &[],
         faults: &[
-            Kind::Restore,
-            Kind::Restart,
-            Kind::Kill,
-            Kind::Power,
-            Kind::Pause,
-            Kind::Partition,
-            Kind::Transfer,
-            Kind::Sync,
-            Kind::Trap,
+            FaultKind::Restore,
+            FaultKind::Restart,
+            FaultKind::Kill,
+            FaultKind::Power,
+            FaultKind::Pause,
+            FaultKind::Partition,
+            FaultKind::Transfer,
+            FaultKind::Sync,
+            FaultKind::Trap,
         ],
         only: ALL,
         shape: |scene| {
-            scene.the::<Registers>().padding = 0;
-            scene.the::<Locks>().lockers = 4;
-            let readers = scene.the::<Readers>();
+            scene.the::<RegistersWorkload>().padding = 0;
+            scene.the::<LocksWorkload>().lockers = 4;
+            let readers = scene.the::<ReadersWorkload>();
             readers.clients = readers.clients.max(1);
         },
         aim: AS_DRAWN,
@@ -275,22 +315,22 @@ pub const SCENARIOS: &[Scenario] = &[
         nodes: Some(3),
         features: &[],
         faults: &[
-            Kind::Partition,
-            Kind::Pause,
-            Kind::Slow,
-            Kind::Hold,
-            Kind::Kill,
-            Kind::Power,
-            Kind::Sync,
-            Kind::Checkpoint,
-            Kind::Trap,
+            FaultKind::Partition,
+            FaultKind::Pause,
+            FaultKind::Slow,
+            FaultKind::Hold,
+            FaultKind::Kill,
+            FaultKind::Power,
+            FaultKind::Sync,
+            FaultKind::Checkpoint,
+            FaultKind::Trap,
         ],
         only: ALL,
         shape: |scene| {
             // Seldom enough that a server that was away for a moment has one to take when the leader's snapshot comes.
             (scene.setup.checkpoint_every, scene.setup.trailing) = (Duration::from_millis(1_000), 1);
             scene.late = Some(Duration::from_millis(400));
-            let registers = scene.the::<Registers>();
+            let registers = scene.the::<RegistersWorkload>();
             (registers.pause, registers.padding) = (Duration::from_millis(5), 0);
         },
         aim: AS_DRAWN,
@@ -302,22 +342,22 @@ pub const SCENARIOS: &[Scenario] = &[
         nodes: None,
         features: &[],
         faults: &[
-            Kind::Power,
-            Kind::Kill,
-            Kind::Sync,
-            Kind::Stuck,
-            Kind::Brownout,
-            Kind::Fsync,
-            Kind::Eio,
-            Kind::Full,
-            Kind::Checkpoint,
-            Kind::Rot,
-            Kind::Misdirect,
-            Kind::Trap,
+            FaultKind::Power,
+            FaultKind::Kill,
+            FaultKind::Sync,
+            FaultKind::Stuck,
+            FaultKind::Brownout,
+            FaultKind::Fsync,
+            FaultKind::Eio,
+            FaultKind::Full,
+            FaultKind::Checkpoint,
+            FaultKind::Rot,
+            FaultKind::Misdirect,
+            FaultKind::Trap,
         ],
         only: ALL,
         shape: |scene| {
-            scene.the::<Registers>().padding = 60_000;
+            scene.the::<RegistersWorkload>().padding = 60_000;
             scene.setup.checkpoint_every = Duration::from_millis(800);
             scene.setup.trailing = 20;
         },
@@ -330,16 +370,16 @@ pub const SCENARIOS: &[Scenario] = &[
         nodes: None,
         features: &[],
         faults: &[
-            Kind::Replace,
-            Kind::Destroy,
-            Kind::Move,
-            Kind::Grow,
-            Kind::Transfer,
-            Kind::Kill,
-            Kind::Power,
-            Kind::Partition,
-            Kind::Rot,
-            Kind::Trap,
+            FaultKind::Replace,
+            FaultKind::Destroy,
+            FaultKind::Move,
+            FaultKind::Grow,
+            FaultKind::Transfer,
+            FaultKind::Kill,
+            FaultKind::Power,
+            FaultKind::Partition,
+            FaultKind::Rot,
+            FaultKind::Trap,
         ],
         only: ALL,
         shape: new_servers,
@@ -352,28 +392,28 @@ pub const SCENARIOS: &[Scenario] = &[
         nodes: None,
         features: &[],
         faults: &[
-            Kind::Power,
-            Kind::Brownout,
-            Kind::Kill,
-            Kind::Restart,
-            Kind::Pause,
-            Kind::Partition,
-            Kind::Hold,
-            Kind::Late,
-            Kind::Loss,
-            Kind::Transfer,
-            Kind::Sync,
-            Kind::Eio,
-            Kind::Full,
-            Kind::Memory,
-            Kind::Restore,
-            Kind::Replace,
-            Kind::Trap,
+            FaultKind::Power,
+            FaultKind::Brownout,
+            FaultKind::Kill,
+            FaultKind::Restart,
+            FaultKind::Pause,
+            FaultKind::Partition,
+            FaultKind::Hold,
+            FaultKind::Late,
+            FaultKind::Loss,
+            FaultKind::Transfer,
+            FaultKind::Sync,
+            FaultKind::Eio,
+            FaultKind::Full,
+            FaultKind::Memory,
+            FaultKind::Restore,
+            FaultKind::Replace,
+            FaultKind::Trap,
         ],
         only: &["registers", "services", "freshness"],
         shape: |scene| {
-            scene.the::<Services>().programs = 4;
-            let registers = scene.the::<Registers>();
+            scene.the::<ServicesWorkload>().programs = 4;
+            let registers = scene.the::<RegistersWorkload>();
             (registers.clients, registers.padding) = (1, 0);
             scene.spare = 0;
         },
@@ -386,29 +426,29 @@ pub const SCENARIOS: &[Scenario] = &[
         nodes: None,
         features: &["agents"],
         faults: &[
-            Kind::Power,
-            Kind::Kill,
-            Kind::Restart,
-            Kind::Pause,
-            Kind::Partition,
-            Kind::Hold,
-            Kind::Loss,
-            Kind::Latency,
-            Kind::Clock,
-            Kind::Move,
-            Kind::Transfer,
-            Kind::Replace,
-            Kind::Leave,
-            Kind::Outage,
-            Kind::Restore,
-            Kind::Trap,
+            FaultKind::Power,
+            FaultKind::Kill,
+            FaultKind::Restart,
+            FaultKind::Pause,
+            FaultKind::Partition,
+            FaultKind::Hold,
+            FaultKind::Loss,
+            FaultKind::Latency,
+            FaultKind::Clock,
+            FaultKind::Move,
+            FaultKind::Transfer,
+            FaultKind::Replace,
+            FaultKind::Leave,
+            FaultKind::Outage,
+            FaultKind::Restore,
+            FaultKind::Trap,
         ],
         only: &["registers", "locks", "services", "members"],
         shape: |scene| {
-            scene.the::<Members>().clients = 1;
-            scene.the::<Services>().programs = 4;
-            scene.the::<Locks>().lockers = 2;
-            let registers = scene.the::<Registers>();
+            scene.the::<MembersWorkload>().clients = 1;
+            scene.the::<ServicesWorkload>().programs = 4;
+            scene.the::<LocksWorkload>().lockers = 2;
+            let registers = scene.the::<RegistersWorkload>();
             (registers.clients, registers.padding) = (3, 0);
             scene.spare = 0;
         },
@@ -423,8 +463,8 @@ pub const SCENARIOS: &[Scenario] = &[
         faults: &[],
         only: &["registers", "members"],
         shape: |scene| {
-            (scene.agents, scene.the::<Members>().clients) = (5, 1);
-            let registers = scene.the::<Registers>();
+            (scene.agents, scene.the::<MembersWorkload>().clients) = (5, 1);
+            let registers = scene.the::<RegistersWorkload>();
             (registers.clients, registers.padding) = (1, 0);
             scene.spare = 0;
         },
@@ -436,10 +476,10 @@ pub const SCENARIOS: &[Scenario] = &[
         about: "many clients write through client agents, whose connections to the servers break before the answers come",
         nodes: Some(3),
         features: &["agents"],
-        faults: &[Kind::Reset, Kind::Kill],
+        faults: &[FaultKind::Reset, FaultKind::Kill],
         only: &["registers"],
         shape: |scene| {
-            let registers = scene.the::<Registers>();
+            let registers = scene.the::<RegistersWorkload>();
             (registers.clients, registers.keys, registers.pairs, registers.machines) = (12, 2, 0, 0);
             (registers.reads, registers.waits, registers.abandons) = (400, 0, 0);
             (registers.pause, registers.padding) = (Duration::from_millis(10), 0);
@@ -453,10 +493,10 @@ pub const SCENARIOS: &[Scenario] = &[
         about: "single links between servers stay broken, so the leader does not hear a server that the others hear",
         nodes: Some(5),
         features: &["gossip"],
-        faults: &[Kind::Partition],
+        faults: &[FaultKind::Partition],
         only: &["registers"],
         shape: |scene| {
-            let registers = scene.the::<Registers>();
+            let registers = scene.the::<RegistersWorkload>();
             (registers.clients, registers.padding) = (2, 0);
             scene.spare = 0;
         },
@@ -468,10 +508,10 @@ pub const SCENARIOS: &[Scenario] = &[
         about: "a node is away until the others have marked it as failed, while a server is down or the leader is cut off",
         nodes: None,
         features: &["agents"],
-        faults: &[Kind::Power, Kind::Kill, Kind::Pause, Kind::Hold, Kind::Partition],
+        faults: &[FaultKind::Power, FaultKind::Kill, FaultKind::Pause, FaultKind::Hold, FaultKind::Partition],
         only: &["registers", "locks", "freshness", "services", "members", "bystanders"],
         shape: |scene| {
-            let registers = scene.the::<Registers>();
+            let registers = scene.the::<RegistersWorkload>();
             (registers.clients, registers.padding) = (2, 0);
             scene.span += Duration::from_secs(10);
         },
@@ -483,7 +523,7 @@ pub const SCENARIOS: &[Scenario] = &[
         about: "a node or all servers are away for a minute or so, or for longer than every timeout of the product",
         nodes: None,
         features: &["agents", "short-timeouts"],
-        faults: &[Kind::Power, Kind::Pause, Kind::Partition, Kind::Freeze],
+        faults: &[FaultKind::Power, FaultKind::Pause, FaultKind::Partition, FaultKind::Freeze],
         only: ALL,
         shape: |scene| {
             let mut rng = Rng::named(scene.seed, "outage/length");
@@ -522,28 +562,28 @@ pub const SCENARIOS: &[Scenario] = &[
         nodes: None,
         features: &["agents", "acl"],
         faults: &[
-            Kind::Power,
-            Kind::Brownout,
-            Kind::Kill,
-            Kind::Restart,
-            Kind::Pause,
-            Kind::Slow,
-            Kind::Late,
-            Kind::Call,
-            Kind::Partition,
-            Kind::Latency,
-            Kind::Reset,
-            Kind::Hold,
-            Kind::Sync,
-            Kind::Stuck,
-            Kind::Full,
-            Kind::Memory,
-            Kind::Clock,
-            Kind::Transfer,
-            Kind::Replace,
-            Kind::Grow,
-            Kind::Restore,
-            Kind::Trap,
+            FaultKind::Power,
+            FaultKind::Brownout,
+            FaultKind::Kill,
+            FaultKind::Restart,
+            FaultKind::Pause,
+            FaultKind::Slow,
+            FaultKind::Late,
+            FaultKind::Call,
+            FaultKind::Partition,
+            FaultKind::Latency,
+            FaultKind::Reset,
+            FaultKind::Hold,
+            FaultKind::Sync,
+            FaultKind::Stuck,
+            FaultKind::Full,
+            FaultKind::Memory,
+            FaultKind::Clock,
+            FaultKind::Transfer,
+            FaultKind::Replace,
+            FaultKind::Grow,
+            FaultKind::Restore,
+            FaultKind::Trap,
         ],
         only: &["generated", "services"],
         shape: model::under_faults,
@@ -581,11 +621,19 @@ pub const SCENARIOS: &[Scenario] = &[
         about: "50 nodes that only gossip die, leave and return, while sites stand still and the network fails",
         nodes: Some(3),
         features: &["gossip"],
-        faults: &[Kind::Partition, Kind::Freeze, Kind::Loss, Kind::Latency, Kind::Pause, Kind::Kill, Kind::Clock],
+        faults: &[
+            FaultKind::Partition,
+            FaultKind::Freeze,
+            FaultKind::Loss,
+            FaultKind::Latency,
+            FaultKind::Pause,
+            FaultKind::Kill,
+            FaultKind::Clock,
+        ],
         only: CROWD,
         shape: |scene| {
             crowd(scene, 50);
-            scene.the::<Crowd>().mortal = true;
+            scene.the::<CrowdWorkload>().mortal = true;
         },
         aim: AS_DRAWN,
         weight: 0,
@@ -613,27 +661,27 @@ pub const SCENARIOS: &[Scenario] = &[
         nodes: Some(3),
         features: &["agents", "acl"],
         faults: &[
-            Kind::Power,
-            Kind::Kill,
-            Kind::Restart,
-            Kind::Pause,
-            Kind::Slow,
-            Kind::Late,
-            Kind::Call,
-            Kind::Partition,
-            Kind::Hold,
-            Kind::Latency,
-            Kind::Reset,
-            Kind::Trickle,
-            Kind::Sync,
-            Kind::Clock,
-            Kind::Transfer,
+            FaultKind::Power,
+            FaultKind::Kill,
+            FaultKind::Restart,
+            FaultKind::Pause,
+            FaultKind::Slow,
+            FaultKind::Late,
+            FaultKind::Call,
+            FaultKind::Partition,
+            FaultKind::Hold,
+            FaultKind::Latency,
+            FaultKind::Reset,
+            FaultKind::Trickle,
+            FaultKind::Sync,
+            FaultKind::Clock,
+            FaultKind::Transfer,
         ],
         only: &["generated", "registers", "rights", "minority"],
         shape: |scene| {
             scene.the::<Rights>().clients = 3;
-            scene.the::<Generated>().pause = 20;
-            let registers = scene.the::<Registers>();
+            scene.the::<GeneratedWorkload>().pause = 20;
+            let registers = scene.the::<RegistersWorkload>();
             (registers.clients, registers.padding) = (1, 0);
             scene.spare = 0;
         },
@@ -645,7 +693,7 @@ pub const SCENARIOS: &[Scenario] = &[
         about: "clients of Consul watch their locks at servers and client agents, which are cut off",
         nodes: Some(3),
         features: &["agents"],
-        faults: &[Kind::Partition, Kind::Pause, Kind::Freeze, Kind::Kill, Kind::Transfer],
+        faults: &[FaultKind::Partition, FaultKind::Pause, FaultKind::Freeze, FaultKind::Kill, FaultKind::Transfer],
         only: &[consul_locks::NAME],
         shape: |scene| {
             let holders = scene.the::<ConsulLocks>();
@@ -663,7 +711,7 @@ pub const SCENARIOS: &[Scenario] = &[
         faults: USUAL,
         only: &["registers"],
         shape: |scene| {
-            let registers = scene.the::<Registers>();
+            let registers = scene.the::<RegistersWorkload>();
             (registers.clients, registers.pause, registers.padding) = (4, Duration::from_millis(2), 0);
             (registers.abandons, registers.hurry) = (1000, Duration::from_secs(1));
             (registers.reads, registers.waits, registers.pairs, registers.machines) = (800, 0, 0, 0);

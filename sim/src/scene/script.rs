@@ -5,10 +5,10 @@
 
 use quorate_model::script::Script;
 
-use super::{Options, small};
+use super::{SceneOptions, small};
 
 /// The seeds take turns, so a sweep with more seeds than scripts plays them all. A run with options has none.
-pub(super) fn draw(seed: u64, options: &Options) -> Option<&'static Script> {
-    let is_default = Options { sabotage: None, ..options.clone() } == Options::of_everything();
+pub(super) fn draw(seed: u64, options: &SceneOptions) -> Option<&'static Script> {
+    let is_default = SceneOptions { sabotage: None, ..options.clone() } == SceneOptions::of_everything();
     (is_default && small::draw(seed, options).is_none()).then(|| &Script::all()[seed as usize % Script::all().len()])
 }

@@ -10,12 +10,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::features::FEATURES;
-use super::{Options, Scene};
-use crate::nemesis::Kind;
+use super::{Scene, SceneOptions};
+use crate::nemesis::FaultKind;
 use crate::rng::Rng;
-use crate::workload::generated::Generated;
-use crate::workload::locks::Locks;
-use crate::workload::registers::Registers;
+use crate::workload::generated::GeneratedWorkload;
+use crate::workload::locks::LocksWorkload;
+use crate::workload::registers::RegistersWorkload;
 
 /// The feature of the seeds that are not short.
 pub const LONG: &str = "long";
@@ -29,7 +29,7 @@ const KINDS: usize = 5;
 const AUDITS_PER_MILLE: u64 = 120;
 
 /// A scenario that is asked for by its name keeps its size.
-pub(super) fn is_short(seed: u64, options: &Options) -> bool {
+pub(super) fn is_short(seed: u64, options: &SceneOptions) -> bool {
     options.scenario.is_none() && FEATURES.iter().any(|feature| feature.name == LONG && !feature.draw(seed, options).0)
 }
 
@@ -41,12 +41,12 @@ pub(super) fn shape(scene: &mut Scene) {
     scene.tick = Duration::from_millis(10);
     scene.audits_isolation = rng.chance(AUDITS_PER_MILLE);
     scene.tampers = rng.chance(AUDITS_PER_MILLE);
-    let registers = scene.the::<Registers>();
+    let registers = scene.the::<RegistersWorkload>();
     registers.clients = registers.clients.div_ceil(2);
     registers.pause *= 2;
-    let locks = scene.the::<Locks>();
+    let locks = scene.the::<LocksWorkload>();
     locks.ttl = locks.ttl.div_ceil(2);
-    let generated = scene.the::<Generated>();
+    let generated = scene.the::<GeneratedWorkload>();
     generated.calm = Duration::from_secs(1);
     generated.awaits_timers = rng.chance(250);
 }
@@ -60,14 +60,14 @@ pub(super) fn plays(name: &str, rng: &mut Rng) -> bool {
 pub(super) fn thin_faults(scene: &mut Scene) {
     let plan = &mut scene.draw.plan;
     if Rng::named(scene.seed, "short/founding").chance(800) {
-        plan.retain(|planned| planned.at > BOOTSTRAPPED || planned.fault.kind == Kind::Grow);
+        plan.retain(|planned| planned.at > BOOTSTRAPPED || planned.fault.kind == FaultKind::Grow);
     }
     let mut kinds = Vec::from_iter(BTreeSet::from_iter(plan.iter().map(|planned| planned.fault.kind)));
     kinds.sort_by_cached_key(|kind| Rng::named(scene.seed, &format!("short/{kind}")).u64());
     if scene.scenario.is_none() {
         kinds.truncate(KINDS);
     }
-    plan.retain(|planned| planned.fault.kind == Kind::Trap || kinds.contains(&planned.fault.kind));
+    plan.retain(|planned| planned.fault.kind == FaultKind::Trap || kinds.contains(&planned.fault.kind));
 }
 
 #[cfg(test)]
@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     fn few_seeds_are_long_and_the_short_ones_have_less_of_everything() {
-        let scenes = (10..1_010).map(|seed| Scene::draw(seed, &Options::of_scripts()));
+        let scenes = (10..1_010).map(|seed| Scene::draw(seed, &SceneOptions::of_scripts()));
         let (short, long): (Vec<Scene>, Vec<Scene>) = scenes.partition(|scene| scene.is_short);
         assert!((5..50).contains(&long.len()), "{}", long.len());
         let mean = |scenes: &[Scene]| scenes.iter().map(|scene| scene.cast().len()).sum::<usize>() / scenes.len();

@@ -27,11 +27,11 @@ use serde_json::Value;
 use self::tables::{TABLES, Table};
 use super::http::{Http, Reply};
 use super::semaphores::Semaphore;
-use super::{About, Calm, Client, Workload, locks, rows};
-use crate::check::{self, Report};
-use crate::node::Setup;
-use crate::record::book::Book;
-use crate::record::evidence::Evidence;
+use super::{CalmCluster, Workload, WorkloadClient, WorkloadInfo, locks, rows};
+use crate::check::{self, CheckReport};
+use crate::node::NodeSetup;
+use crate::record::book::LockHistory;
+use crate::record::evidence::RunEvidence;
 use crate::rng::Rng;
 use crate::world::hold;
 
@@ -50,28 +50,33 @@ enum Disaster {
 
 /// What the seed drew, and what came of it.
 #[derive(Debug, Default)]
-pub struct Backups {
+pub struct BackupsWorkload {
     clients: u32,
     disaster: Disaster,
     /// `backup.retain`
     retain: usize,
     saved: AtomicU64,
     /// The holders of a lock before and after a rebuild.
-    book: Mutex<Book>,
+    book: Mutex<LockHistory>,
 }
 
 #[async_trait]
-impl Workload for Backups {
+impl Workload for BackupsWorkload {
     fn draw(seed: u64) -> Self {
         let mut rng = Rng::named(seed, "backups");
         let disaster = *rng.pick(&[Disaster::None, Disaster::MajorityLost, Disaster::MajorityLost, Disaster::AllLost]);
-        Backups { clients: rng.chance(400).into(), disaster, retain: *rng.pick(&[1, 3]), ..Backups::default() }
+        BackupsWorkload {
+            clients: rng.chance(400).into(),
+            disaster,
+            retain: *rng.pick(&[1, 3]),
+            ..BackupsWorkload::default()
+        }
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "save backups; in calm, restore one and compare every table, and recover from a lost majority, or \
                     rebuild the cluster while a lock is held";
-        About {
+        WorkloadInfo {
             name: "backups",
             letter: "z",
             what,
@@ -88,11 +93,11 @@ impl Workload for Backups {
         "which saves backups, and at the end restores one".into()
     }
 
-    fn configure(&self, setup: &mut Setup) {
+    fn configure(&self, setup: &mut NodeSetup) {
         setup.backups = Some((schedule::INTERVAL, self.retain));
     }
 
-    async fn play(&self, mut client: Client) {
+    async fn play(&self, mut client: WorkloadClient) {
         while client.goes_on() {
             client.pause(2_000, 12_000).await;
             client.switch_server();
@@ -101,7 +106,7 @@ impl Workload for Backups {
         }
     }
 
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         let (mut client, retry) = (calm.client(), calm.retry(TIMEOUT * 2));
         while retry.again(client.put("/v1/kv/backups/ready", Value::Null).await).await? {}
         schedule::audit(calm, self.retain).await?;
@@ -140,7 +145,7 @@ impl Workload for Backups {
         Ok(())
     }
 
-    fn check(&self, seen: &Evidence, report: &mut Report) {
+    fn check(&self, seen: &RunEvidence, report: &mut CheckReport) {
         report.add(locks::CHECKER.0, None, check::locks::check(&hold(&self.book), &seen.restores));
     }
 
@@ -150,7 +155,7 @@ impl Workload for Backups {
 }
 
 /// A backup, and the state in it.
-pub(super) async fn save(client: &mut Client, mode: &str) -> Result<(Bytes, State), String> {
+pub(super) async fn save(client: &mut WorkloadClient, mode: &str) -> Result<(Bytes, State), String> {
     let reply = client.send(Method::GET, &format!("/v1/snapshot{mode}"), "", TIMEOUT).await;
     let Reply::Response { status: 200, body, .. } = reply else { return Err(format!("a backup is answered {reply}")) };
     let archive = archive::read(&mut &body[..]).map_err(|reason| format!("a backup cannot be read: {reason}"));
@@ -159,7 +164,7 @@ pub(super) async fn save(client: &mut Client, mode: &str) -> Result<(Bytes, Stat
 }
 
 /// Restores a backup after all other clients have ended.
-pub(super) async fn restore_into(client: &mut Client, backup: Bytes) -> Result<(), String> {
+pub(super) async fn restore_into(client: &mut WorkloadClient, backup: Bytes) -> Result<(), String> {
     match client.send(Method::PUT, "/v1/snapshot?overwrite", backup, TIMEOUT).await {
         Reply::Response { status: 200, .. } => Ok(()),
         reply => Err(format!("a restore at {} is answered {reply}", client.http.server())),
@@ -168,8 +173,8 @@ pub(super) async fn restore_into(client: &mut Client, backup: Bytes) -> Result<(
 
 /// Restores a backup while a blocking query waits for each table, at any node. All must wake up (R8).
 async fn restore(
-    calm: &Calm,
-    client: &mut Client,
+    calm: &CalmCluster,
+    client: &mut WorkloadClient,
     (backup, state): (Bytes, State),
     tables: &[&Table],
 ) -> Result<(), String> {
@@ -206,7 +211,7 @@ async fn restore(
 }
 
 /// Within this time every node shows these rows.
-async fn compare(calm: &Calm, tables: &[&Table], saved: &[Vec<Value>], time: Duration) -> Result<(), String> {
+async fn compare(calm: &CalmCluster, tables: &[&Table], saved: &[Vec<Value>], time: Duration) -> Result<(), String> {
     let at_nodes = calm.nodes.iter().map(|node| async move {
         let (mut client, retry) = (calm.client_of(*node), calm.retry(time));
         for (table, saved) in tables.iter().zip(saved) {

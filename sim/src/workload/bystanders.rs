@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use quorate_base::probe;
 use serde_json::{Value, json};
 
-use super::{About, Calm, Client, Workload, crowd};
+use super::{CalmCluster, Workload, WorkloadClient, WorkloadInfo, crowd};
 use crate::trace;
 use crate::world::hold;
 
@@ -21,7 +21,7 @@ const TWIN: Duration = Duration::from_secs(5);
 
 /// What came of it.
 #[derive(Debug, Default)]
-pub struct Bystanders {
+pub struct BystandersWorkload {
     /// By the name of the node: the id of its session, and when it was asked for.
     sessions: Mutex<BTreeMap<String, (Value, Duration)>>,
     beside_failure: AtomicBool,
@@ -30,14 +30,14 @@ pub struct Bystanders {
 }
 
 #[async_trait]
-impl Workload for Bystanders {
+impl Workload for BystandersWorkload {
     fn draw(_: u64) -> Self {
-        Bystanders::default()
+        BystandersWorkload::default()
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "watch that nodes which no fault affects stay healthy and keep their sessions";
-        About {
+        WorkloadInfo {
             name: "bystanders",
             letter: "b",
             what,
@@ -54,7 +54,7 @@ impl Workload for Bystanders {
         "which keeps a session on every node".into()
     }
 
-    async fn play(&self, mut client: Client) {
+    async fn play(&self, mut client: WorkloadClient) {
         while client.goes_on() {
             if self.look(&mut client).await.is_err() {
                 client.switch_server();
@@ -63,7 +63,7 @@ impl Workload for Bystanders {
         }
     }
 
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         let (mut client, retry) = (calm.client(), calm.retry(Duration::from_secs(30)));
         while retry.again(self.look(&mut client).await).await? {}
         let hosts =
@@ -88,8 +88,8 @@ impl Workload for Bystanders {
     }
 }
 
-impl Bystanders {
-    async fn look(&self, client: &mut Client) -> Result<(), String> {
+impl BystandersWorkload {
+    async fn look(&self, client: &mut WorkloadClient) -> Result<(), String> {
         let alive: Vec<Value> = client.get("/v1/session/list").await?;
         let critical: Vec<Value> = client.get("/v1/health/state/critical?consistent").await?;
         let failed: Vec<&Value> =

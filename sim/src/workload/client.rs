@@ -12,29 +12,29 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::http::{Http, Reply, Sending, excerpt, mismatch};
-use super::{Shared, Switch};
+use super::{MachineAction, SharedRunState};
 use crate::nemesis::Trap;
-use crate::node::Node;
-use crate::record::player::Player;
+use crate::node::SimNode;
+use crate::record::player::RecordedClient;
 use crate::rng::Rng;
 use crate::world::Machine;
 use crate::world::traps;
 
-/// How long [`Client::call`] waits for a response.
+/// How long [`WorkloadClient::call`] waits for a response.
 const TIMEOUT: Duration = Duration::from_secs(4);
-/// Between two attempts of [`Calm::retry`].
+/// Between two attempts of [`CalmCluster::retry`].
 const AGAIN: Duration = Duration::from_millis(250);
 
 /// A client.
-pub struct Client {
+pub struct WorkloadClient {
     /// Its name.
-    pub player: Player,
+    pub player: RecordedClient,
     /// Time, sockets and tasks. The host is shared with other clients, so a port may be taken.
     pub world: World,
     /// What is wrong with its clock, and what holds it back.
     pub machine: Arc<Machine>,
     /// The run.
-    pub shared: Arc<Shared>,
+    pub shared: Arc<SharedRunState>,
     /// What it chooses by.
     pub rng: Rng,
     /// Its connection, to one server at a time.
@@ -45,20 +45,26 @@ pub struct Client {
     left: u32,
 }
 
-impl Client {
+impl WorkloadClient {
     /// A client of all nodes.
-    pub fn new(player: Player, world: World, machine: Arc<Machine>, shared: Arc<Shared>, rng: Rng) -> Self {
+    pub fn new(
+        player: RecordedClient,
+        world: World,
+        machine: Arc<Machine>,
+        shared: Arc<SharedRunState>,
+        rng: Rng,
+    ) -> Self {
         let nodes = shared.nodes.clone();
         let http = Http::new(&world, nodes[player.number as usize % nodes.len()]);
         let left = shared.most.unwrap_or(u32::MAX);
-        Client { player, world, machine, shared, rng, http, nodes, left }
+        WorkloadClient { player, world, machine, shared, rng, http, nodes, left }
     }
 
     /// One more client with the same name and host, of these nodes.
-    pub fn beside(&self, role: &str, nodes: &[SocketAddr]) -> Client {
-        let Client { player, world, machine, shared, .. } = self;
+    pub fn beside(&self, role: &str, nodes: &[SocketAddr]) -> WorkloadClient {
+        let WorkloadClient { player, world, machine, shared, .. } = self;
         let rng = Rng::named(world.entropy.u64(), role);
-        let mut client = Client::new(*player, world.clone(), machine.clone(), shared.clone(), rng);
+        let mut client = WorkloadClient::new(*player, world.clone(), machine.clone(), shared.clone(), rng);
         client.nodes = nodes.into();
         client.switch_server();
         client
@@ -118,7 +124,7 @@ impl Client {
         }
     }
 
-    /// [`Client::call`] with `PUT`.
+    /// [`WorkloadClient::call`] with `PUT`.
     ///
     /// # Errors
     /// The same.
@@ -145,33 +151,33 @@ impl Client {
 }
 
 /// Calm, for those who audit: nothing goes wrong any more, and all servers agree.
-pub struct Calm {
+pub struct CalmCluster {
     /// The observer's own.
     pub world: World,
     /// The run.
-    pub shared: Arc<Shared>,
+    pub shared: Arc<SharedRunState>,
     /// The nodes that run: the servers of the cluster, and client agents.
     pub nodes: Vec<SocketAddr>,
     machine: Arc<Machine>,
     /// The next client.
-    player: Player,
+    player: RecordedClient,
     clients: AtomicU32,
 }
 
-impl Calm {
+impl CalmCluster {
     /// Calm as the observer finds it.
-    pub fn new(observer: &Client, nodes: Vec<SocketAddr>) -> Self {
-        let Client { player, world, machine, shared, .. } = observer;
+    pub fn new(observer: &WorkloadClient, nodes: Vec<SocketAddr>) -> Self {
+        let WorkloadClient { player, world, machine, shared, .. } = observer;
         let (world, shared, machine) = (world.clone(), shared.clone(), machine.clone());
-        Calm { world, shared, nodes, machine, player: *player, clients: AtomicU32::new(0) }
+        CalmCluster { world, shared, nodes, machine, player: *player, clients: AtomicU32::new(0) }
     }
 
     /// One more client. What it writes is its own.
-    pub fn client(&self) -> Client {
+    pub fn client(&self) -> WorkloadClient {
         let number = self.player.number + self.clients.fetch_add(1, Ordering::Relaxed);
-        let (player, rng) = (Player { number, ..self.player }, Rng::new(self.world.entropy.u64()));
-        let client = Client::new(player, self.world.clone(), self.machine.clone(), self.shared.clone(), rng);
-        let mut client = Client { nodes: self.nodes.clone(), ..client };
+        let (player, rng) = (RecordedClient { number, ..self.player }, Rng::new(self.world.entropy.u64()));
+        let client = WorkloadClient::new(player, self.world.clone(), self.machine.clone(), self.shared.clone(), rng);
+        let mut client = WorkloadClient { nodes: self.nodes.clone(), ..client };
         client.switch_server();
         client
     }
@@ -183,16 +189,18 @@ impl Calm {
     }
 
     /// Switches a node off and on, and waits until its old process can respond to no request.
-    pub(crate) async fn power_cycle(&self, node: &Node) {
+    pub(crate) async fn power_cycle(&self, node: &SimNode) {
         let boots = node.machine.boots();
-        [Switch::Off, Switch::On].into_iter().for_each(|switch| self.shared.machines.switch(node.ip, switch));
+        [MachineAction::Off, MachineAction::On]
+            .into_iter()
+            .for_each(|switch| self.shared.machines.switch(node.ip, switch));
         while node.machine.boots() == boots {
             self.world.sleep(Duration::from_millis(10)).await;
         }
     }
 
     /// One more client, of this node.
-    pub fn client_of(&self, node: SocketAddr) -> Client {
+    pub fn client_of(&self, node: SocketAddr) -> WorkloadClient {
         let mut client = self.client();
         client.http.switch_to(node);
         client
@@ -221,7 +229,7 @@ impl Calm {
     }
 }
 
-/// See [`Calm::retry`].
+/// See [`CalmCluster::retry`].
 pub struct Retry {
     world: World,
     began: Instant,

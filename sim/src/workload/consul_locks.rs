@@ -18,11 +18,11 @@ use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::http::Reply;
-use super::{About, Calm, Client, Switch, Workload};
-use crate::check::{self, Checker, Report};
+use super::{CalmCluster, MachineAction, Workload, WorkloadClient, WorkloadInfo};
+use crate::check::{self, CheckReport, Checker};
 use crate::event;
-use crate::record::book::Claim;
-use crate::record::evidence::Evidence;
+use crate::record::book::LockBelief;
+use crate::record::evidence::RunEvidence;
 use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;
@@ -50,7 +50,7 @@ pub struct ConsulLocks {
     ttl: Duration,
     /// Whether the audit cuts a holder off.
     pub cuts_off: bool,
-    claims: Mutex<Vec<Claim>>,
+    claims: Mutex<Vec<LockBelief>>,
 }
 
 #[async_trait]
@@ -62,10 +62,10 @@ impl Workload for ConsulLocks {
         ConsulLocks { clients, ttl, cuts_off: rng.chance(400), claims: Mutex::default() }
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "hold a lock as Consul's Go client does, until their blocking query shows a loss or fails";
         let verdict = "no client of Consul kept believing in a lost lock";
-        About { name: NAME, letter: "cl", what, verdict, checkers: &[CHECKER] }
+        WorkloadInfo { name: NAME, letter: "cl", what, verdict, checkers: &[CHECKER] }
     }
 
     fn clients(&self) -> u32 {
@@ -77,7 +77,7 @@ impl Workload for ConsulLocks {
         format!("whose sessions have a TTL of {:?}{end}", self.ttl)
     }
 
-    async fn play(&self, mut client: Client) {
+    async fn play(&self, mut client: WorkloadClient) {
         while client.goes_on() {
             client.switch_server();
             if let Ok(session) = Session::create(&mut client, self.ttl).await {
@@ -93,7 +93,7 @@ impl Workload for ConsulLocks {
         }
     }
 
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         if !self.cuts_off {
             return Ok(());
         }
@@ -117,7 +117,7 @@ impl Workload for ConsulLocks {
         Ok(())
     }
 
-    fn check(&self, _: &Evidence, report: &mut Report) {
+    fn check(&self, _: &RunEvidence, report: &mut CheckReport) {
         report.add(CHECKER.0, None, check::consul_locks::check(&hold(&self.claims), STORM_BOUND));
     }
 
@@ -128,7 +128,7 @@ impl Workload for ConsulLocks {
 
 impl ConsulLocks {
     /// Acquires the lock, and holds it for a while.
-    async fn contend(&self, client: &mut Client, session: &Session) {
+    async fn contend(&self, client: &mut WorkloadClient, session: &Session) {
         let fence = loop {
             match session.acquire(client, LOCK).await {
                 Ok(Some(fence)) => break fence,
@@ -138,7 +138,7 @@ impl ConsulLocks {
         };
         let from = trace::now();
         let end = if client.rng.chance(500) { from + client.rng.within(CONSUL_TTL) } else { Duration::MAX };
-        let mut claim = Claim { client: client.player, lock: LOCK.into(), fence, from, until: from };
+        let mut claim = LockBelief { client: client.player, lock: LOCK.into(), fence, from, until: from };
         let pinger = beside(client);
         tokio::select! {
             biased;
@@ -152,7 +152,7 @@ impl ConsulLocks {
 
 /// Extends a claim until `end`, or the end of the storm. It stops earlier if the client stands still or does not reach its
 /// node, because nobody can tell such a client anything.
-async fn extend_while_connected(mut client: Client, claim: &mut Claim, end: Duration) {
+async fn extend_while_connected(mut client: WorkloadClient, claim: &mut LockBelief, end: Duration) {
     let node = client.http.server().ip();
     while client.shared.storms() && claim.until < end {
         client.world.sleep(PING).await;
@@ -169,7 +169,7 @@ async fn extend_while_connected(mut client: Client, claim: &mut Claim, end: Dura
 }
 
 /// Cuts the node of a holder off, while a rival asks the `other` node for the lock.
-async fn cut_off_holder(calm: &Calm, node: SocketAddr, other: SocketAddr) -> Result<(), String> {
+async fn cut_off_holder(calm: &CalmCluster, node: SocketAddr, other: SocketAddr) -> Result<(), String> {
     let (mut holder, mut rival) = (calm.client_of(node), calm.client_of(other));
     let theirs = Session::create_soon(calm, &mut rival, RECOVERY).await?;
     let own = Session::create_soon(calm, &mut holder, CONSUL_TTL).await?;
@@ -179,7 +179,7 @@ async fn cut_off_holder(calm: &Calm, node: SocketAddr, other: SocketAddr) -> Res
         let cut = trace::now() + delay;
         let contest = async {
             calm.world.sleep(delay).await;
-            calm.shared.machines.switch(node.ip(), Switch::Isolate);
+            calm.shared.machines.switch(node.ip(), MachineAction::Isolate);
             theirs.acquire_soon(calm, &mut rival).await
         };
         tokio::select! {
@@ -200,7 +200,7 @@ async fn cut_off_holder(calm: &Calm, node: SocketAddr, other: SocketAddr) -> Res
     // An aftermath of another audit can end the query before the cut.
     if let Some(believed) = believed {
         probe!("a client of Consul gives up its lock at a node that is cut off");
-        calm.shared.machines.switch(node.ip(), Switch::Reconnect);
+        calm.shared.machines.switch(node.ip(), MachineAction::Reconnect);
         calm.shared.disturb(trace::now());
         if believed > BOUND {
             return Err(format!("R8: a blocking query at {node} ends {believed:.1?} after that node was cut off"));
@@ -216,11 +216,11 @@ async fn cut_off_holder(calm: &Calm, node: SocketAddr, other: SocketAddr) -> Res
 }
 
 /// Another connection of a client to its node.
-fn beside(client: &Client) -> Client {
+fn beside(client: &WorkloadClient) -> WorkloadClient {
     client.beside(NAME, &[client.http.server()])
 }
 
-async fn read_voters(client: &mut Client) -> Result<Vec<SocketAddr>, String> {
+async fn read_voters(client: &mut WorkloadClient) -> Result<Vec<SocketAddr>, String> {
     let configuration: Value = client.get("/v1/operator/raft/configuration").await?;
     let voters = configuration["Servers"].as_array().into_iter().flatten().filter(|server| server["Voter"] == true);
     Ok(voters.filter_map(|server| client.shared.node(&server["Node"])).collect())
@@ -234,20 +234,20 @@ struct Session {
 }
 
 impl Session {
-    async fn create(client: &mut Client, ttl: Duration) -> Result<Session, String> {
+    async fn create(client: &mut WorkloadClient, ttl: Duration) -> Result<Session, String> {
         let body = json!({"Name": NAME, "TTL": format!("{}s", ttl.as_secs()), "LockDelay": "1ms"});
         let created = client.put("/v1/session/create", body).await?;
         Ok(Session { id: created["ID"].as_str().unwrap_or_default().into(), ttl })
     }
 
-    async fn create_soon(calm: &Calm, client: &mut Client, ttl: Duration) -> Result<Session, String> {
+    async fn create_soon(calm: &CalmCluster, client: &mut WorkloadClient, ttl: Duration) -> Result<Session, String> {
         let (mut session, retry) = (Session::default(), calm.retry(RECOVERY));
         while retry.again(Session::create(client, ttl).await.map(|created| session = created)).await? {}
         Ok(session)
     }
 
     /// Renews at half the TTL, and a second after a failure. It never ends.
-    async fn keep(&self, mut client: Client) {
+    async fn keep(&self, mut client: WorkloadClient) {
         let (path, mut pause) = (format!("/v1/session/renew/{}", self.id), self.ttl / 2);
         loop {
             client.world.sleep(pause).await;
@@ -257,7 +257,7 @@ impl Session {
     }
 
     /// The fence, if the session has got the lock.
-    async fn acquire(&self, client: &mut Client, lock: &str) -> Result<Option<u64>, String> {
+    async fn acquire(&self, client: &mut WorkloadClient, lock: &str) -> Result<Option<u64>, String> {
         let path = format!("/v1/kv/{lock}?acquire={}&flags={LOCK_FLAGS}", self.id);
         match client.send(Method::PUT, &path, "", TIMEOUT).await {
             Reply::Response { status: 200, fence, body, .. } => {
@@ -267,7 +267,7 @@ impl Session {
         }
     }
 
-    async fn acquire_soon(&self, calm: &Calm, client: &mut Client) -> Result<(), String> {
+    async fn acquire_soon(&self, calm: &CalmCluster, client: &mut WorkloadClient) -> Result<(), String> {
         let retry = calm.retry(RECOVERY);
         let held = |fence: Option<u64>| fence.ok_or(format!("G4: nobody gets {AUDITED_LOCK}"));
         while retry.again(self.acquire(client, AUDITED_LOCK).await.and_then(held)).await? {}
@@ -275,7 +275,7 @@ impl Session {
     }
 
     /// Waits for as long as the holder believes in its lock.
-    async fn monitor(&self, client: &mut Client, lock: &str) {
+    async fn monitor(&self, client: &mut WorkloadClient, lock: &str) {
         let mut path = format!("/v1/kv/{lock}?consistent");
         while let Reply::Response { status: 200, index, body, .. } =
             client.send(Method::GET, &path, "", limits::MAX_QUERY_TIME).await
@@ -285,11 +285,11 @@ impl Session {
         }
     }
 
-    async fn destroy(&self, client: &mut Client) -> Result<Value, String> {
+    async fn destroy(&self, client: &mut WorkloadClient) -> Result<Value, String> {
         client.put(&format!("/v1/session/destroy/{}", self.id), Value::Null).await
     }
 
-    async fn destroy_soon(&self, calm: &Calm, node: SocketAddr) -> Result<(), String> {
+    async fn destroy_soon(&self, calm: &CalmCluster, node: SocketAddr) -> Result<(), String> {
         let (mut client, retry) = (calm.client_of(node), calm.retry(RECOVERY));
         while retry.again(self.destroy(&mut client).await).await? {}
         Ok(())

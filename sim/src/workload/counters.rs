@@ -21,11 +21,11 @@ use quorate::world::Instant;
 use quorate_base::probe;
 
 use super::http::Reply;
-use super::{About, Client, Workload, locks};
-use crate::check::{self, Report};
+use super::{Workload, WorkloadClient, WorkloadInfo, locks};
+use crate::check::{self, CheckReport};
 use crate::event;
-use crate::record::book::{Book, Glimpse, Grant};
-use crate::record::evidence::Evidence;
+use crate::record::book::{LockGrant, LockHistory, QueueObservation};
+use crate::record::evidence::RunEvidence;
 use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;
@@ -42,7 +42,7 @@ const GLIMPSES: u64 = 150;
 
 /// What the seed drew, and what came of it.
 #[derive(Debug)]
-pub struct Counters {
+pub struct CountersWorkload {
     /// Clients.
     pub clients: u32,
     /// Locks, each with its counters.
@@ -50,22 +50,22 @@ pub struct Counters {
     /// Of a thousand holds, in so many the client stands still.
     pub pauses: u64,
     tally: Mutex<Tally>,
-    book: Mutex<Book>,
+    book: Mutex<LockHistory>,
 }
 
 #[async_trait]
-impl Workload for Counters {
+impl Workload for CountersWorkload {
     fn draw(seed: u64) -> Self {
         let mut rng = Rng::named(seed, "counters");
         let clients = if rng.chance(400) { 3 } else { 0 };
         let (tally, book) = (Mutex::default(), Mutex::default());
-        Counters { clients, locks: 1, pauses: rng.between(20, 200), tally, book }
+        CountersWorkload { clients, locks: 1, pauses: rng.between(20, 200), tally, book }
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "increment a counter under a queued lock, once with the fencing token and once without. Sometimes \
                     they pause between the read and the write until their session has expired";
-        About { name: "counters", letter: "i", what, verdict: "", checkers: &[] }
+        WorkloadInfo { name: "counters", letter: "i", what, verdict: "", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -76,7 +76,7 @@ impl Workload for Counters {
         format!("which pause between read and write in {} % of their increments", self.pauses / 10)
     }
 
-    async fn play(&self, mut client: Client) {
+    async fn play(&self, mut client: WorkloadClient) {
         client.switch_server();
         let mut counter = Counter { client, of: self, session: None };
         while counter.client.goes_on() {
@@ -87,7 +87,7 @@ impl Workload for Counters {
         }
     }
 
-    fn check(&self, seen: &Evidence, report: &mut Report) {
+    fn check(&self, seen: &RunEvidence, report: &mut CheckReport) {
         report.add(locks::CHECKER.0, None, check::locks::check(&hold(&self.book), &seen.restores));
     }
 
@@ -126,8 +126,8 @@ impl Tally {
 }
 
 struct Counter<'a> {
-    client: Client,
-    of: &'a Counters,
+    client: WorkloadClient,
+    of: &'a CountersWorkload,
     /// With the time of its last renewal.
     session: Option<(String, Instant)>,
 }
@@ -152,7 +152,7 @@ impl Counter<'_> {
         };
         hold(&self.of.tally).grants += 1;
         let completed = trace::now();
-        let grant = Grant { lock: lock.clone(), session: session.clone(), sent, completed, fence };
+        let grant = LockGrant { lock: lock.clone(), session: session.clone(), sent, completed, fence };
         hold(&self.of.book).grants.push(grant);
         let (fenced, loose) = self.counters(&lock).await?;
         if self.client.rng.chance(self.of.pauses) {
@@ -192,11 +192,11 @@ impl Counter<'_> {
     }
 
     /// Looks who waits for a lock (L11).
-    async fn glimpse(&mut self, lock: &str) -> Option<Glimpse> {
+    async fn glimpse(&mut self, lock: &str) -> Option<QueueObservation> {
         let sent = trace::now();
         let shown: quorate::api::lock::Lock = self.client.get(&format!("/v1/lock/{lock}")).await.ok()?;
         let queue = shown.queue.iter().map(|waiting| waiting.session.to_string()).collect();
-        Some(Glimpse { lock: lock.into(), seen: (sent, trace::now()), queue })
+        Some(QueueObservation { lock: lock.into(), seen: (sent, trace::now()), queue })
     }
 
     /// What both counters say.

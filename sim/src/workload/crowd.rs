@@ -21,10 +21,10 @@ use quorate::{limits, rpc};
 use uuid::Uuid;
 
 use super::http::Reply;
-use super::{About, Calm, Client, Workload};
+use super::{CalmCluster, Workload, WorkloadClient, WorkloadInfo};
 use crate::event;
-use crate::node::{KEY, Setup};
-use crate::record::player::Player;
+use crate::node::{KEY, NodeSetup};
+use crate::record::player::RecordedClient;
 use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;
@@ -42,7 +42,7 @@ const PORTS: u16 = 1_000;
 
 /// What the seed drew, and what came of it.
 #[derive(Debug, Default)]
-pub struct Crowd {
+pub struct CrowdWorkload {
     /// Nodes.
     pub nodes: u32,
     /// Whether they die, leave and return in the storm.
@@ -53,9 +53,9 @@ pub struct Crowd {
 #[derive(Default)]
 struct Seen {
     /// Those that run.
-    running: BTreeMap<Player, Gossip>,
+    running: BTreeMap<RecordedClient, Gossip>,
     /// The one that is to be dead in calm; everybody, once all has been looked at.
-    dead: Option<Player>,
+    dead: Option<RecordedClient>,
     over: bool,
     /// When all knew each other for the first time.
     agreed: Option<Duration>,
@@ -70,19 +70,23 @@ impl std::fmt::Debug for Seen {
 }
 
 #[async_trait]
-impl Workload for Crowd {
+impl Workload for CrowdWorkload {
     fn draw(seed: u64) -> Self {
         let mut rng = Rng::named(seed, "crowd");
-        Crowd { nodes: if rng.chance(300) { rng.between(4, 12) as u32 } else { 0 }, mortal: true, ..Crowd::default() }
+        CrowdWorkload {
+            nodes: if rng.chance(300) { rng.between(4, 12) as u32 } else { 0 },
+            mortal: true,
+            ..CrowdWorkload::default()
+        }
     }
 
-    fn fits(&self, setup: &Setup) -> bool {
+    fn fits(&self, setup: &NodeSetup) -> bool {
         setup.gossip
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "only gossip, as the agents of many hosts do: up to 1,000 nodes on eight hosts";
-        About { name: "crowd", letter: "g", what, verdict: "", checkers: &[] }
+        WorkloadInfo { name: "crowd", letter: "g", what, verdict: "", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -93,7 +97,7 @@ impl Workload for Crowd {
         if self.mortal { "which only gossip, and die, leave and return".into() } else { "which only gossip".into() }
     }
 
-    async fn play(&self, mut client: Client) {
+    async fn play(&self, mut client: WorkloadClient) {
         let player = client.player;
         let mut id = client.world.entropy.uuid();
         loop {
@@ -132,7 +136,7 @@ impl Workload for Crowd {
         }
     }
 
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         if self.nodes == 0 {
             return Ok(());
         }
@@ -171,7 +175,7 @@ impl Workload for Crowd {
     }
 }
 
-impl Crowd {
+impl CrowdWorkload {
     /// Notes when all know each other for the first time.
     fn look(&self, others: usize) {
         let all = self.nodes as usize;
@@ -194,7 +198,7 @@ impl Crowd {
     }
 
     /// The catalog has as many nodes that live, and so many that do not.
-    async fn registered(&self, calm: &Calm, alive: usize, dead: usize) -> Result<(), String> {
+    async fn registered(&self, calm: &CalmCluster, alive: usize, dead: usize) -> Result<(), String> {
         let (mut client, began) = (calm.client(), calm.world.clock.now());
         loop {
             let mut found = [0; 2];
@@ -219,8 +223,8 @@ impl Crowd {
 }
 
 /// Starts a node that only gossips, on the host of a client.
-pub(super) async fn start(client: &Client, name: String, id: Uuid) -> Option<Gossip> {
-    let Client { player, world, shared, .. } = client;
+pub(super) async fn start(client: &WorkloadClient, name: String, id: Uuid) -> Option<Gossip> {
+    let WorkloadClient { player, world, shared, .. } = client;
     let advertise = world.net.interfaces().ok()?.first()?.addr;
     let own =
         Identity { id, name, datacenter: "dc1".into(), server: false, advertise, server_port: 0, version: VERSION };

@@ -35,8 +35,8 @@ use self::procedures::Operator;
 pub use self::procedures::Procedures;
 use self::visitor::Visits;
 use super::http::Reply;
-use super::{About, Calm, Client, Workload, display, dns};
-use crate::node::Setup;
+use super::{CalmCluster, Workload, WorkloadClient, WorkloadInfo, display, dns};
+use crate::node::NodeSetup;
 use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;
@@ -54,7 +54,7 @@ const AT_ONCE: Duration = Duration::from_secs(1);
 
 /// What the seed drew, and what came of it.
 #[derive(Debug)]
-pub struct Datacenters {
+pub struct DatacentersWorkload {
     /// Besides dc1.
     pub others: u32,
     /// What the operator does in calm.
@@ -73,14 +73,14 @@ fn name(nth: u32) -> String {
 }
 
 #[async_trait]
-impl Workload for Datacenters {
+impl Workload for DatacentersWorkload {
     fn draw(seed: u64) -> Self {
         let mut rng = Rng::named(seed, NAME);
         let others = if rng.chance(350) { 2 } else { 1 };
         let mut settings = [Settings::draw(&mut rng), Settings::draw(&mut rng)];
         let procedures = Procedures::draw(&mut rng);
         settings.iter_mut().for_each(|settings| settings.token_replication |= procedures.loses_primary());
-        Datacenters {
+        DatacentersWorkload {
             others,
             procedures,
             settings,
@@ -91,14 +91,20 @@ impl Workload for Datacenters {
         }
     }
 
-    fn fits(&self, setup: &Setup) -> bool {
+    fn fits(&self, setup: &NodeSetup) -> bool {
         setup.federated && !setup.drills
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "are other datacenters, write and lock over the link in both directions, read replicated keys and \
                     tokens, and are promoted or rebuilt";
-        About { name: NAME, letter: "dc", what, verdict: "copies in other datacenters were whole", checkers: &[] }
+        WorkloadInfo {
+            name: NAME,
+            letter: "dc",
+            what,
+            verdict: "copies in other datacenters were whole",
+            checkers: &[],
+        }
     }
 
     /// Each other datacenter with its own clients, and then those of dc1.
@@ -110,7 +116,7 @@ impl Workload for Datacenters {
         format!("on both sides of the links; other datacenters: {}", self.others)
     }
 
-    async fn play(&self, client: Client) {
+    async fn play(&self, client: WorkloadClient) {
         let nth = client.player.nth;
         if nth <= self.others {
             return host::run(self, client, &self.settings[nth as usize - 1]).await;
@@ -129,7 +135,7 @@ impl Workload for Datacenters {
         true
     }
 
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         let others: Vec<String> = (1..=self.others).map(name).collect();
         let all_run =
             || (hold(&self.running).len() == others.len()).then_some(()).ok_or("a datacenter does not start".into());
@@ -156,7 +162,7 @@ impl Workload for Datacenters {
 }
 
 /// Whether all nodes reach a datacenter, and it reaches dc1. No operator helps: `retry_join_wan` must be enough.
-async fn connect(calm: &Calm, datacenter: &str, address: SocketAddr) -> Result<(), String> {
+async fn connect(calm: &CalmCluster, datacenter: &str, address: SocketAddr) -> Result<(), String> {
     let written = calm.client_of(address).put(&format!("/v1/kv/wan/ready?dc={HOME}"), Value::Null).await;
     written.map_err(|error| format!("D1: {datacenter} does not reach {HOME}: {error}"))?;
     for node in &calm.nodes {
@@ -165,16 +171,16 @@ async fn connect(calm: &Calm, datacenter: &str, address: SocketAddr) -> Result<(
     Ok(())
 }
 
-impl Datacenters {
+impl DatacentersWorkload {
     /// Starts or stops another datacenter, and waits for that.
-    async fn switch(&self, calm: &Calm, datacenter: &str, on: bool) -> Result<(), String> {
+    async fn switch(&self, calm: &CalmCluster, datacenter: &str, on: bool) -> Result<(), String> {
         hold(&self.hosts).entry(datacenter.into()).or_default().is_off = !on;
         let late = || format!("{datacenter} does not {}", if on { "start" } else { "stop" });
         calm.until(SOON, || (hold(&self.running).contains_key(datacenter) == on).then_some(()).ok_or_else(late)).await
     }
 
     /// One datacenter after the other stops. A prepared query goes on to the next, by HTTP and by DNS.
-    async fn fail_over(&self, calm: &Calm, running: &BTreeMap<String, SocketAddr>) -> Result<(), String> {
+    async fn fail_over(&self, calm: &CalmCluster, running: &BTreeMap<String, SocketAddr>) -> Result<(), String> {
         let mut client = calm.client();
         for (datacenter, port) in running.keys().zip(1..) {
             let instance = json!({"Service": "far", "Port": port});
@@ -211,7 +217,7 @@ impl Datacenters {
     }
 }
 
-async fn resolves(client: &mut Client, name: &str, port: u16) -> Result<(), String> {
+async fn resolves(client: &mut WorkloadClient, name: &str, port: u16) -> Result<(), String> {
     match dns::ports_of(&client.world, client.http.server(), name, &mut client.rng).await {
         Some(ports) if ports.iter().eq([&port]) => Ok(()),
         other => Err(format!("D1: DNS gives {} for {name}, and not {port}", display::ports(other))),

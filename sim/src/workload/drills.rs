@@ -30,8 +30,8 @@ use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::operator::managed::{Admin, admin_token};
-use super::{About, Calm, Client, Shared, Switch, Workload};
-use crate::node::{Node, Preparation, Setup};
+use super::{CalmCluster, MachineAction, SharedRunState, Workload, WorkloadClient, WorkloadInfo};
+use crate::node::{DataDirPreparation, NodeSetup, SimNode};
 use crate::rng::Rng;
 use crate::trace;
 use crate::world::{Image, hold};
@@ -54,7 +54,7 @@ const AGAIN: Duration = Duration::from_secs(1);
 
 /// What the seed drew, and what came of it.
 #[derive(Default)]
-pub struct Drills {
+pub struct DrillsWorkload {
     /// When the first server's disk is copied, if that copy is to boot at the server's address.
     old_copy_at: Option<Duration>,
     /// When the disk is copied, or the backup saved, for the drill.
@@ -76,7 +76,7 @@ pub struct Drills {
 }
 
 #[async_trait]
-impl Workload for Drills {
+impl Workload for DrillsWorkload {
     fn draw(seed: u64) -> Self {
         let mut rng = Rng::named(seed, NAME);
         // Most copies are of a server that is still alone, or that others are just joining.
@@ -86,12 +86,20 @@ impl Workload for Drills {
         });
         let old_copy_at = rng.chance(600).then_some(old_copy_at);
         let [from_backup, declares, has_hypervisor, meets] = [400, 400, 700, 700].map(|chance| rng.chance(chance));
-        Drills { old_copy_at, drill_at, from_backup, declares, meets, has_hypervisor, ..Drills::default() }
+        DrillsWorkload {
+            old_copy_at,
+            drill_at,
+            from_backup,
+            declares,
+            meets,
+            has_hypervisor,
+            ..DrillsWorkload::default()
+        }
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "copy disks, boot the copies, and run a drill on a spare machine while all servers are down";
-        About { name: NAME, letter: "dr", what, verdict: "all hosts stayed with their cluster", checkers: &[] }
+        WorkloadInfo { name: NAME, letter: "dr", what, verdict: "all hosts stayed with their cluster", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -103,15 +111,15 @@ impl Workload for Drills {
     }
 
     /// The workload `datacenters` would bring another dc2.
-    fn fits(&self, setup: &Setup) -> bool {
+    fn fits(&self, setup: &NodeSetup) -> bool {
         setup.drills && !setup.federated
     }
 
-    fn configure(&self, setup: &mut Setup) {
+    fn configure(&self, setup: &mut NodeSetup) {
         setup.federated = true;
     }
 
-    async fn play(&self, mut client: Client) {
+    async fn play(&self, mut client: WorkloadClient) {
         let shared = client.shared.clone();
         let first = &shared.hosts[0];
         client.http.switch_to(first.http_addr());
@@ -132,7 +140,7 @@ impl Workload for Drills {
         spare::watch(fork).await;
     }
 
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         self.all_show(calm, ORIGINAL).await.map_err(|reason| format!("{reason}, when the faults are over"))?;
         self.has_all_hosts.store(true, Ordering::Relaxed);
         let is_prepared = || self.is_prepared.load(Ordering::Relaxed).then_some(()).ok_or("no drill starts".into());
@@ -144,14 +152,14 @@ impl Workload for Drills {
             self.boot_old_copy(calm, old_copy).await?;
         }
         self.outage(calm).await?;
-        calm.shared.machines.switch(spare(&calm.shared).ip, Switch::Off);
+        calm.shared.machines.switch(spare(&calm.shared).ip, MachineAction::Off);
         if is_replaced {
             self.replace_only_server(calm).await?;
         } else if self.has_hypervisor {
             hypervisor::play(self, calm).await?;
         }
         // Its replicas wait at the servers, which the last audit would take for a leak.
-        calm.shared.machines.switch(far(&calm.shared).ip, Switch::Off);
+        calm.shared.machines.switch(far(&calm.shared).ip, MachineAction::Off);
         Ok(())
     }
 
@@ -160,9 +168,9 @@ impl Workload for Drills {
     }
 }
 
-impl Drills {
+impl DrillsWorkload {
     /// The first server boots from an old copy at its own address, where the other servers reach it.
-    async fn boot_old_copy(&self, calm: &Calm, copy: Image) -> Result<(), String> {
+    async fn boot_old_copy(&self, calm: &CalmCluster, copy: Image) -> Result<(), String> {
         let (first, second) = (&calm.shared.hosts[0], &calm.shared.hosts[1]);
         lock(&mut calm.client_of(second.http_addr()), "lock").await?;
         let own_disk = swap_disk(calm, first, copy, true).await;
@@ -174,13 +182,13 @@ impl Drills {
     }
 
     /// All servers are down for longer than any timeout, and come back.
-    async fn outage(&self, calm: &Calm) -> Result<(), String> {
+    async fn outage(&self, calm: &CalmCluster) -> Result<(), String> {
         let (shared, mut client) = (&calm.shared, calm.client());
         if shared.setup.managed {
             // As if the spare machine had been a server.
             agents(shared).for_each(|agent| agent.edit(&[("retry_join", json!([spare(shared).rpc_addr()]))]));
         }
-        servers(shared).for_each(|server| shared.machines.switch(server.ip, Switch::Off));
+        servers(shared).for_each(|server| shared.machines.switch(server.ip, MachineAction::Off));
         let end = trace::now() + Duration::from_secs(client.rng.between(80, 100));
         while trace::now() < end {
             calm.world.sleep(AGAIN).await;
@@ -199,14 +207,14 @@ impl Drills {
             self.declare_and_take_back(calm).await?;
         }
         for server in servers(shared) {
-            shared.machines.switch(server.ip, Switch::On);
+            shared.machines.switch(server.ip, MachineAction::On);
             client.pause(1, 5_000).await;
         }
         self.all_show(calm, ORIGINAL).await.map_err(|reason| format!("{reason}, after an outage beside a drill"))
     }
 
     /// While the servers are down, all other hosts follow the declared drill. Then the operator ends it, and takes them back.
-    async fn declare_and_take_back(&self, calm: &Calm) -> Result<(), String> {
+    async fn declare_and_take_back(&self, calm: &CalmCluster) -> Result<(), String> {
         let shared = &calm.shared;
         calm.client_of(spare(shared).http_addr()).put(SUCCESSOR, Value::Null).await?;
         self.await_side(calm, followers(shared).collect(), FORK)
@@ -222,10 +230,10 @@ impl Drills {
             rivals::meet(calm).await?;
         }
 
-        shared.machines.switch(spare(shared).ip, Switch::Off);
+        shared.machines.switch(spare(shared).ip, MachineAction::Off);
         for host in followers(shared) {
             if !host.is_server() {
-                host.prepare(Preparation::Unfollow);
+                host.prepare(DataDirPreparation::Unfollow);
                 calm.power_cycle(host).await;
             } else if shared.setup.managed {
                 calm.client_of(host.http_addr()).call(Method::DELETE, &format!("{SUCCESSOR}/dc1"), Value::Null).await?;
@@ -238,7 +246,7 @@ impl Drills {
     }
 
     /// The only server goes on with a copy of its disk, which lacks a lock.
-    async fn replace_only_server(&self, calm: &Calm) -> Result<(), String> {
+    async fn replace_only_server(&self, calm: &CalmCluster) -> Result<(), String> {
         let server = &calm.shared.hosts[0];
         let (copy, mut client) = (server.machine.image(), admin_of(&calm.client(), server));
         lock(&mut client, "lock").await?;
@@ -257,11 +265,11 @@ impl Drills {
     }
 
     /// Soon all nodes and the other datacenter get their responses from this cluster.
-    async fn all_show(&self, calm: &Calm, wanted: &str) -> Result<(), String> {
+    async fn all_show(&self, calm: &CalmCluster, wanted: &str) -> Result<(), String> {
         self.await_side(calm, servers(&calm.shared).chain(followers(&calm.shared)).collect(), wanted).await
     }
 
-    async fn await_side(&self, calm: &Calm, hosts: Vec<&Node>, wanted: &str) -> Result<(), String> {
+    async fn await_side(&self, calm: &CalmCluster, hosts: Vec<&SimNode>, wanted: &str) -> Result<(), String> {
         let retry = calm.retry(SOON);
         for host in hosts {
             let is_wanted = |side: String| if side == wanted { Ok(()) } else { Err(format!("it is with the {side}")) };
@@ -273,30 +281,30 @@ impl Drills {
     }
 }
 
-fn servers(shared: &Shared) -> impl Iterator<Item = &Node> {
+fn servers(shared: &SharedRunState) -> impl Iterator<Item = &SimNode> {
     shared.hosts.iter().filter(|host| host.is_server() && host.enlisted()).map(|host| &**host)
 }
 
 /// The hosts that can follow a fork: the client agents, and the server of dc2.
-fn followers(shared: &Shared) -> impl Iterator<Item = &Node> {
+fn followers(shared: &SharedRunState) -> impl Iterator<Item = &SimNode> {
     agents(shared).chain([far(shared)])
 }
 
-fn agents(shared: &Shared) -> impl Iterator<Item = &Node> {
+fn agents(shared: &SharedRunState) -> impl Iterator<Item = &SimNode> {
     shared.hosts.iter().filter(|host| !host.is_server()).map(|host| &**host)
 }
 
-fn spare(shared: &Shared) -> &Node {
+fn spare(shared: &SharedRunState) -> &SimNode {
     &shared.outsiders[0]
 }
 
 /// The server of dc2.
-fn far(shared: &Shared) -> &Node {
+fn far(shared: &SharedRunState) -> &SimNode {
     &shared.outsiders[1]
 }
 
 /// One more client, of one node. It has the administrator's token, because an early copy knows no other token.
-fn admin_of(client: &Client, node: &Node) -> Client {
+fn admin_of(client: &WorkloadClient, node: &SimNode) -> WorkloadClient {
     let mut admin = client.beside("admin", &[node.http_addr()]);
     if client.shared.setup.managed {
         admin.http.token.clone_from(&hold(&client.shared.secrets).admin);
@@ -304,7 +312,7 @@ fn admin_of(client: &Client, node: &Node) -> Client {
     admin
 }
 
-async fn add_datacenter(client: &Client) {
+async fn add_datacenter(client: &WorkloadClient) {
     let shared = &client.shared;
     let server = far(shared);
     server.edit(&[("datacenter", json!("dc2")), ("replication.prefixes", json!({"dc1/": "dc1"}))]);
@@ -317,26 +325,26 @@ async fn add_datacenter(client: &Client) {
         server.edit(&[("bootstrap", json!(true)), ("retry_join_wan", json!([shared.hosts[0].rpc_addr()]))]);
     }
     server.enlist();
-    shared.machines.switch(server.ip, Switch::On);
+    shared.machines.switch(server.ip, MachineAction::On);
 }
 
 /// The cluster from which a host gets its responses about dc1.
-async fn side(calm: &Calm, host: &Node) -> Result<String, String> {
+async fn side(calm: &CalmCluster, host: &SimNode) -> Result<String, String> {
     calm.client_of(host.http_addr()).get(&format!("{SIDE}?raw&consistent&dc=dc1")).await
 }
 
 /// Restarts a node with another disk, and returns the disk that it had.
-async fn swap_disk(calm: &Calm, node: &Node, disk: Image, is_copy: bool) -> Image {
-    calm.shared.machines.switch(node.ip, Switch::Off);
+async fn swap_disk(calm: &CalmCluster, node: &SimNode, disk: Image, is_copy: bool) -> Image {
+    calm.shared.machines.switch(node.ip, MachineAction::Off);
     calm.world.sleep(AGAIN).await;
     let former = node.machine.image();
     node.insert_disk(disk, is_copy);
-    calm.shared.machines.switch(node.ip, Switch::On);
+    calm.shared.machines.switch(node.ip, MachineAction::On);
     former
 }
 
 /// Acquires the lock with a new session, which never ends by itself.
-async fn lock(client: &mut Client, name: &str) -> Result<(), String> {
+async fn lock(client: &mut WorkloadClient, name: &str) -> Result<(), String> {
     let session = client.put("/v1/session/create", json!({"Checks": [], "LockDelay": "0s"})).await?;
     let id = session["ID"].as_str().unwrap_or_default();
     if client.put(&format!("/v1/kv/drills/{name}?acquire={id}"), Value::Null).await? == true {
@@ -347,7 +355,7 @@ async fn lock(client: &mut Client, name: &str) -> Result<(), String> {
 }
 
 /// Asks a copy that has just been switched on for the lock, again and again.
-async fn grants_no_lock(mut client: Client, time: Duration) {
+async fn grants_no_lock(mut client: WorkloadClient, time: Duration) {
     let began = trace::now();
     while trace::now() < began + time {
         if lock(&mut client, "lock").await.is_ok() && trace::now() < began + time {

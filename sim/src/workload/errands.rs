@@ -9,7 +9,7 @@ use crate::world::hold;
 
 /// What the run and the operator tell each other.
 #[derive(Debug, Default)]
-pub struct Errands {
+pub struct OperatorTasks {
     asked: Mutex<VecDeque<Fault>>,
     done: Mutex<Vec<Fault>>,
     /// What became of the disk that was damaged last: whether its data were lost.
@@ -17,7 +17,7 @@ pub struct Errands {
     busy: AtomicBool,
 }
 
-impl Errands {
+impl OperatorTasks {
     /// Takes on what only the cluster can do to itself; false if that is not this fault.
     pub fn ask(&self, fault: &Fault) -> bool {
         let ours = fault.kind.is_errand();

@@ -1,7 +1,7 @@
 //! Clients of etcd's API, through its JSON gateway: writers, watchers, and a holder of leases (E2 to E4).
 //!
 //! Every revision but that of a restore has an event for a watch of all keys. What any client learns about a revision
-//! goes into one [`Ledger`], which refuses a second opinion. The model judges reads and transactions (E1).
+//! goes into one [`RevisionLedger`], which refuses a second opinion. The model judges reads and transactions (E1).
 //!
 //! - A revision never refers to two different states, even after a restore (E1).
 //! - A watch gets every revision exactly once, complete, and before the progress notification that covers it. A watch
@@ -29,9 +29,9 @@ use quorate::state::State;
 use quorate_base::probe;
 use serde_json::{Value, json};
 
-use self::ledger::{Event, Ledger};
-use super::{About, Calm, Client, Workload};
-use crate::node::{ETCD, Setup};
+use self::ledger::{Event, RevisionLedger};
+use super::{CalmCluster, Workload, WorkloadClient, WorkloadInfo};
+use crate::node::{ETCD, NodeSetup};
 use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;
@@ -49,26 +49,26 @@ pub const CLIENTS: u32 = 5;
 
 /// What the seed drew, and what came of it.
 #[derive(Debug, Default)]
-pub struct Etcd {
+pub struct EtcdWorkload {
     /// None, or one for each role.
     pub clients: u32,
     /// Whether watches speak HTTP/2 as gRPC does, and not HTTP/1.1 as Patroni does.
     is_http2: bool,
-    ledger: Mutex<Ledger>,
+    ledger: Mutex<RevisionLedger>,
     events: AtomicU64,
 }
 
 #[async_trait]
-impl Workload for Etcd {
+impl Workload for EtcdWorkload {
     fn draw(seed: u64) -> Self {
         let clients = if Rng::named(seed, "etcd").chance(400) { CLIENTS } else { 0 };
-        Etcd { clients, is_http2: Rng::named(seed, "etcd-watch").chance(500), ..Etcd::default() }
+        EtcdWorkload { clients, is_http2: Rng::named(seed, "etcd-watch").chance(500), ..EtcdWorkload::default() }
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "write transactions, compact and hold leases through etcd's JSON gateway. Their watches use \
                     HTTP/1.1 or HTTP/2, and resume at any server";
-        About { name: "etcd", letter: "et", what, verdict: "etcd's watches missed no revision", checkers: &[] }
+        WorkloadInfo { name: "etcd", letter: "et", what, verdict: "etcd's watches missed no revision", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -79,11 +79,11 @@ impl Workload for Etcd {
         format!("two write, two watch over HTTP/{}, and one holds leases", if self.is_http2 { "2" } else { "1.1" })
     }
 
-    fn configure(&self, setup: &mut Setup) {
+    fn configure(&self, setup: &mut NodeSetup) {
         setup.etcd = true;
     }
 
-    async fn play(&self, client: Client) {
+    async fn play(&self, client: WorkloadClient) {
         let mut client = of_servers(client);
         match client.player.number % CLIENTS {
             0 => watcher::follow(self, client, None).await,
@@ -101,7 +101,7 @@ impl Workload for Etcd {
     }
 
     /// A watch at every server gets a new revision, and all leases end.
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         let (mut client, retry) = (of_servers(calm.client()), calm.retry(SOON));
         while retry.again(leases_are_over(&mut client).await).await? {}
         for server in client.nodes.clone() {
@@ -117,8 +117,8 @@ impl Workload for Etcd {
     }
 }
 
-impl Etcd {
-    async fn work(&self, mut client: Client) {
+impl EtcdWorkload {
+    async fn work(&self, mut client: WorkloadClient) {
         for round in 0.. {
             if !client.goes_on() {
                 return;
@@ -137,7 +137,7 @@ impl Etcd {
     }
 
     /// Puts and deletes some keys in one transaction.
-    async fn write(&self, client: &mut Client, round: u32) -> Result<(), String> {
+    async fn write(&self, client: &mut WorkloadClient, round: u32) -> Result<(), String> {
         let (value, mut events) = (format!("{}-{round}", client.player), Vec::new());
         for key in KEYS {
             if client.rng.chance(if key == "rare" { 40 } else { 600 }) {
@@ -162,7 +162,7 @@ impl Etcd {
 }
 
 /// Renews a lease a few times, and then looks at its key until it is gone.
-async fn hold_lease(client: &mut Client) -> Result<(), String> {
+async fn hold_lease(client: &mut WorkloadClient) -> Result<(), String> {
     let (ttl, began) = (client.rng.between(2, 4), trace::now());
     let id = call(client, "lease/grant", json!({"TTL": ttl})).await?["ID"].clone();
     // A server's clock can be 1 % fast.
@@ -207,7 +207,7 @@ async fn hold_lease(client: &mut Client) -> Result<(), String> {
     Ok(())
 }
 
-async fn leases_are_over(client: &mut Client) -> Result<(), String> {
+async fn leases_are_over(client: &mut WorkloadClient) -> Result<(), String> {
     let leases = call(client, "lease/leases", json!({})).await?;
     let range = json!({"key": encode(&format!("{LEASED}/")), "range_end": encode(&format!("{LEASED}0"))});
     match (list(&leases["leases"]).count(), number(&call(client, "kv/range", range).await?["count"])) {
@@ -217,18 +217,18 @@ async fn leases_are_over(client: &mut Client) -> Result<(), String> {
 }
 
 /// The same client, of etcd's port on the servers.
-fn of_servers(mut client: Client) -> Client {
+fn of_servers(mut client: WorkloadClient) -> WorkloadClient {
     let servers = client.nodes.iter().filter(|node| !client.shared.is_agent(**node));
     client.nodes = servers.map(|server| SocketAddr::new(server.ip(), ETCD)).collect();
     client.switch_server();
     client
 }
 
-async fn call(client: &mut Client, path: &str, request: Value) -> Result<Value, String> {
+async fn call(client: &mut WorkloadClient, path: &str, request: Value) -> Result<Value, String> {
     client.call(Method::POST, &format!("/v3/{path}"), request).await
 }
 
-fn report(client: &Client, guarantee: &'static str, verdict: Result<(), String>) {
+fn report(client: &WorkloadClient, guarantee: &'static str, verdict: Result<(), String>) {
     if let Err(sentence) = verdict {
         client.shared.contradict(guarantee, format!("{} at {}: {sentence}", client.player, client.http.server()));
     }

@@ -19,9 +19,9 @@ use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::http::Reply;
-use super::{About, Calm, Client, Shared, Workload, dns};
+use super::{CalmCluster, SharedRunState, Workload, WorkloadClient, WorkloadInfo, dns};
 use crate::event;
-use crate::node::Setup;
+use crate::node::NodeSetup;
 use crate::reached;
 use crate::rng::Rng;
 use crate::trace;
@@ -44,7 +44,7 @@ const SETTLED: Duration = Duration::from_secs(15);
 
 /// What the seed drew, and what was written.
 #[derive(Debug, Default)]
-pub struct Freshness {
+pub struct FreshnessWorkload {
     /// Clients. The first one writes.
     pub clients: u32,
     fresh_names: bool,
@@ -67,18 +67,23 @@ enum Mode {
 }
 
 #[async_trait]
-impl Workload for Freshness {
+impl Workload for FreshnessWorkload {
     fn draw(seed: u64) -> Self {
         let mut rng = Rng::named(seed, NAME);
-        Freshness { clients: rng.between(4, 6) as u32, fresh_names: rng.chance(500), seed, ..Freshness::default() }
+        FreshnessWorkload {
+            clients: rng.between(4, 6) as u32,
+            fresh_names: rng.chance(500),
+            seed,
+            ..FreshnessWorkload::default()
+        }
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "read a rising port of a service with consistent, stale, max_stale and cached, and by DNS. Two \
                     send identical blocking queries, which share a client agent's view, and keep waiting through \
                     faults, snapshots and restores";
         let verdict = "stale reads kept their bounds, watches woke up";
-        About { name: NAME, letter: "o", what, verdict, checkers: &[] }
+        WorkloadInfo { name: NAME, letter: "o", what, verdict, checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -89,11 +94,11 @@ impl Workload for Freshness {
         "one writes, and the others read stale, from caches and by DNS".into()
     }
 
-    fn configure(&self, setup: &mut Setup) {
+    fn configure(&self, setup: &mut NodeSetup) {
         setup.names.get_or_insert(self.fresh_names);
     }
 
-    async fn play(&self, mut client: Client) {
+    async fn play(&self, mut client: WorkloadClient) {
         client.switch_server();
         while client.goes_on() {
             if client.player.nth == 1 {
@@ -118,7 +123,7 @@ impl Workload for Freshness {
     }
 
     /// The queries of the storm end after one more change. Then each kind of change wakes a query at every node (S5).
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         let (mut client, retry) = (calm.client(), calm.retry(RECOVERED));
         while retry.again(self.write(&mut client).await).await? {}
         let have_ended = || self.waiting.load(Ordering::Relaxed) == 0;
@@ -164,7 +169,7 @@ impl Mode {
     }
 
     /// How old a response with this `X-Consul-LastContact` and this `Age` of a cache may be.
-    fn age(self, setup: &Setup, contact: Duration, cached: Option<Duration>) -> Duration {
+    fn age(self, setup: &NodeSetup, contact: Duration, cached: Option<Duration>) -> Duration {
         let default = setup.max_stale.unwrap_or_default();
         let age = match self {
             Mode::Consistent => Duration::ZERO,
@@ -177,8 +182,8 @@ impl Mode {
     }
 }
 
-impl Freshness {
-    async fn write(&self, client: &mut Client) -> Result<(), String> {
+impl FreshnessWorkload {
+    async fn write(&self, client: &mut WorkloadClient) -> Result<(), String> {
         let position = hold(&self.writes).len();
         hold(&self.writes).push((trace::now(), None));
         let instance = json!({"Service": NAME, "Port": position + 1});
@@ -188,7 +193,7 @@ impl Freshness {
     }
 
     /// Asks once, and then waits for some changes.
-    async fn follow(&self, client: &mut Client) {
+    async fn follow(&self, client: &mut WorkloadClient) {
         // All waiters draw the same for a while, so that client agents get equal queries, which share a view.
         let mut rng = Rng::named(self.seed, &format!("{NAME}/{}", trace::now().as_secs() / 3));
         let (node, mode) = (*rng.pick(&client.nodes), Mode::draw(&mut rng));
@@ -226,7 +231,7 @@ impl Freshness {
     }
 
     /// Reads by HTTP, after an index and for at most a wait if it `blocks`. Returns the index of the response.
-    async fn read(&self, client: &mut Client, mode: Mode, blocks: Option<(u64, Duration)>) -> Option<u64> {
+    async fn read(&self, client: &mut WorkloadClient, mode: Mode, blocks: Option<(u64, Duration)>) -> Option<u64> {
         let (shared, node, sent) = (client.shared.clone(), client.http.server(), trace::now());
         let (mut path, control) = match mode {
             Mode::Consistent => (format!("{PATH}?consistent"), ""),
@@ -259,7 +264,7 @@ impl Freshness {
         Some(index)
     }
 
-    async fn resolve(&self, client: &mut Client) {
+    async fn resolve(&self, client: &mut WorkloadClient) {
         let (shared, node, sent) = (&client.shared, client.http.server(), trace::now());
         let Some(ports) = dns::ports(&client.world, node, NAME, &mut client.rng).await else { return };
         let is_settled = shared.is_undisturbed_since(sent.saturating_sub(SETTLED));
@@ -272,7 +277,7 @@ impl Freshness {
     }
 
     /// Judges the port in a response that must have all writes which were acknowledged before `as_of`. 0 is none.
-    fn judge(&self, shared: &Shared, as_of: Duration, shown: usize, by: &str) {
+    fn judge(&self, shared: &SharedRunState, as_of: Duration, shown: usize, by: &str) {
         event!("freshness", "{shown} by {by}");
         if shown == 0 && self.may_be_missing.load(Ordering::Relaxed) {
             return;
@@ -292,7 +297,7 @@ impl Freshness {
 }
 
 /// A client of this node, and the index of the service there.
-async fn index_at(calm: &Calm, node: SocketAddr) -> Result<(Client, u64), String> {
+async fn index_at(calm: &CalmCluster, node: SocketAddr) -> Result<(WorkloadClient, u64), String> {
     let (mut client, retry) = (calm.client_of(node), calm.retry(RECOVERED));
     loop {
         match client.send(Method::GET, &format!("{PATH}?consistent"), "", TIMEOUT).await {
@@ -303,7 +308,7 @@ async fn index_at(calm: &Calm, node: SocketAddr) -> Result<(Client, u64), String
 }
 
 /// Whether a blocking query for this index ends soon with a higher one.
-async fn wakes((mut client, index): (Client, u64)) -> Result<(), String> {
+async fn wakes((mut client, index): (WorkloadClient, u64)) -> Result<(), String> {
     match client.send(Method::GET, &format!("{PATH}?index={index}&wait=1m"), "", SOON).await {
         Reply::Response { status: 200, index: newer, .. } if newer > index => Ok(()),
         reply => Err(format!("a query for the index {index} at {} is answered {reply}", client.http.server())),

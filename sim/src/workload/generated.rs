@@ -16,14 +16,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::{join_all, select};
-use quorate_model::{AGENT_SERVICES, Focus, Generator, History, Serial, ZooKeeperClient};
+use quorate_model::{AGENT_SERVICES, ModelHistory, RequestGenerator, RouteFocus, Serial, ZooKeeperClient};
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 
-use super::{About, Calm, Client, Shared, Workload, zookeeper};
-use crate::check::{Report, Verdict, Violation};
-use crate::node::{ETCD, MANAGEMENT, Setup, ZOOKEEPER};
-use crate::record::evidence::Evidence;
+use super::{CalmCluster, SharedRunState, Workload, WorkloadClient, WorkloadInfo, zookeeper};
+use crate::check::{CheckReport, Verdict, Violation};
+use crate::node::{ETCD, MANAGEMENT, NodeSetup, ZOOKEEPER};
+use crate::record::evidence::RunEvidence;
 use crate::rng::Rng;
 use crate::trace;
 
@@ -50,7 +50,7 @@ pub enum Mode {
 
 /// What the seed drew, and what came of it.
 #[derive(Default)]
-pub struct Generated {
+pub struct GeneratedWorkload {
     /// The longest pause of a client, in milliseconds.
     pub pause: u64,
     /// What else happens.
@@ -58,7 +58,7 @@ pub struct Generated {
     /// The clients that use HTTP. Every third one only reads, and waits for changes.
     pub senders: u32,
     /// What half of their requests are about.
-    pub focus: Option<Focus>,
+    pub focus: Option<RouteFocus>,
     /// How long they go on in the calm phase.
     pub calm: Duration,
     /// Whether they wait there until all timers of the storm must have run out.
@@ -73,21 +73,28 @@ pub struct Generated {
     /// Notified when the senders of the storm must give up, and when the history ends.
     abandoned: Notify,
     closed: Notify,
-    run: OnceLock<(quorate_model::Setup, Arc<Generator>, Arc<History>)>,
+    run: OnceLock<(quorate_model::ModelSetup, Arc<RequestGenerator>, Arc<ModelHistory>)>,
     /// What the model knows of the cluster at its end.
-    last_setup: OnceLock<quorate_model::Setup>,
+    last_setup: OnceLock<quorate_model::ModelSetup>,
     situations: OnceLock<BTreeMap<String, u64>>,
 }
 
 #[async_trait]
-impl Workload for Generated {
+impl Workload for GeneratedWorkload {
     fn draw(seed: u64) -> Self {
         let pause = *Rng::named(seed, "generated").pick(&[20, 60, 150]);
-        Generated { pause, senders: 5, calm: Duration::from_secs(5), awaits_timers: true, seed, ..Generated::default() }
+        GeneratedWorkload {
+            pause,
+            senders: 5,
+            calm: Duration::from_secs(5),
+            awaits_timers: true,
+            seed,
+            ..GeneratedWorkload::default()
+        }
     }
 
-    fn about(&self) -> About {
-        About {
+    fn about(&self) -> WorkloadInfo {
+        WorkloadInfo {
             name: "generated",
             letter: "gen",
             what: "send random requests for the whole API, with old ids, indexes and tokens",
@@ -105,20 +112,20 @@ impl Workload for Generated {
         format!("which pause for up to {} ms", self.pause)
     }
 
-    fn configure(&self, setup: &mut Setup) {
+    fn configure(&self, setup: &mut NodeSetup) {
         let has_all_protocols = self.mode != Mode::BesideScripts;
         setup.etcd |= has_all_protocols;
         setup.zookeeper |= has_all_protocols;
     }
 
-    async fn play(&self, client: Client) {
+    async fn play(&self, client: WorkloadClient) {
         if self.mode == Mode::Alone {
             client.world.sleep(AFTERMATH).await;
         }
         match client.player.nth {
             nth if nth <= self.senders => {
                 self.playing.fetch_add(1, Ordering::Relaxed);
-                let sending = self.send(client, nth, &self.idle, Client::goes_on);
+                let sending = self.send(client, nth, &self.idle, WorkloadClient::goes_on);
                 select(pin!(self.abandoned.notified()), Box::pin(sending)).await;
                 self.playing.fetch_sub(1, Ordering::Relaxed);
             }
@@ -133,8 +140,8 @@ impl Workload for Generated {
     }
 
     /// The model ends here, before other audits rebuild the cluster.
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
-        let Shared { hosts, machines, .. } = &*calm.shared;
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
+        let SharedRunState { hosts, machines, .. } = &*calm.shared;
         let has_ended = || self.playing.load(Ordering::Relaxed) == 0;
         if calm.until(GRACE, || has_ended().then_some(()).ok_or_else(String::new)).await.is_err() {
             self.abandoned.notify_waiters();
@@ -144,7 +151,7 @@ impl Workload for Generated {
         hosts[0].history.close();
         self.closed.notify_waiters();
         let unaffected = || hosts.iter().map(|node| (node, machines.unaffected_until(node.ip)));
-        self.last_setup.get_or_init(|| quorate_model::Setup {
+        self.last_setup.get_or_init(|| quorate_model::ModelSetup {
             unaffected_until: unaffected().map(|(node, time)| (node.machine.name.clone(), time)).collect(),
             unaffected_addresses: unaffected().map(|(node, time)| (node.ip, time)).collect(),
             ..known(&calm.shared.setup, self.mode == Mode::Alone)
@@ -162,7 +169,7 @@ impl Workload for Generated {
         Ok(())
     }
 
-    fn check(&self, _: &Evidence, report: &mut Report) {
+    fn check(&self, _: &RunEvidence, report: &mut CheckReport) {
         let Some((setup, _, history)) = self.run.get() else { return };
         let verdict = history.verdict(self.last_setup.get().unwrap_or(setup));
         let wrong = |first: &quorate_model::Violation| {
@@ -185,9 +192,9 @@ impl Workload for Generated {
     }
 }
 
-impl Generated {
+impl GeneratedWorkload {
     /// Where no other audit waits, the clients are first idle until all timers of the storm must have run out.
-    async fn send_in_calm(&self, calm: &Calm) -> Result<(), String> {
+    async fn send_in_calm(&self, calm: &CalmCluster) -> Result<(), String> {
         let quiet =
             if self.mode == Mode::UnderFaults && self.awaits_timers { AFTERMATH + LEASE } else { Duration::ZERO };
         let idle = trace::now()..trace::now() + quiet;
@@ -197,7 +204,7 @@ impl Generated {
         ended.map(drop).ok_or_else(|| format!("after {SOON:?} a generated request has no response"))
     }
 
-    async fn run_serial_models(&self, calm: &Calm) -> Vec<String> {
+    async fn run_serial_models(&self, calm: &CalmCluster) -> Vec<String> {
         let history = &calm.shared.hosts[0].history;
         history.set_serial(true);
         let findings = serial(&calm.client(), true).run(SocketAddr::new(calm.nodes[0].ip(), ZOOKEEPER)).await;
@@ -205,7 +212,7 @@ impl Generated {
         findings
     }
 
-    async fn use_znodes(&self, mut client: Client) {
+    async fn use_znodes(&self, mut client: WorkloadClient) {
         let (_, generator, history) = self.run.get_or_init(|| self.start(&client.shared));
         let mut own = ZooKeeperClient::new(client.world.clone(), generator.clone(), history.clone());
         while client.goes_on() {
@@ -218,7 +225,7 @@ impl Generated {
         }
     }
 
-    async fn lease_sessions(&self, mut client: Client) {
+    async fn lease_sessions(&self, mut client: WorkloadClient) {
         let models = serial(&client, false);
         while client.goes_on() {
             if !self.idle.contains(&trace::now()) {
@@ -228,14 +235,23 @@ impl Generated {
         }
     }
 
-    fn start(&self, Shared { setup, hosts, .. }: &Shared) -> (quorate_model::Setup, Arc<Generator>, Arc<History>) {
+    fn start(
+        &self,
+        SharedRunState { setup, hosts, .. }: &SharedRunState,
+    ) -> (quorate_model::ModelSetup, Arc<RequestGenerator>, Arc<ModelHistory>) {
         let setup = known(setup, self.mode == Mode::Alone);
         let mut rng = Rng::named(self.seed, "generated/operations");
-        let generator = Generator::new(&setup, || rng.u64()).with_focus(self.focus);
+        let generator = RequestGenerator::new(&setup, || rng.u64()).with_focus(self.focus);
         (setup, generator.into(), hosts[0].history.clone())
     }
 
-    async fn send(&self, mut client: Client, nth: u32, idle: &Range<Duration>, goes_on: impl Fn(&mut Client) -> bool) {
+    async fn send(
+        &self,
+        mut client: WorkloadClient,
+        nth: u32,
+        idle: &Range<Duration>,
+        goes_on: impl Fn(&mut WorkloadClient) -> bool,
+    ) {
         let shared = client.shared.clone();
         let (_, generator, history) = self.run.get_or_init(|| self.start(&shared));
         let mut own =
@@ -264,18 +280,18 @@ impl Generated {
     }
 
     /// Lookups meet in a cache or a view only if they come to the same client agent.
-    fn choose_node(&self, client: &mut Client) {
+    fn choose_node(&self, client: &mut WorkloadClient) {
         let agent = client.nodes.iter().copied().find(|node| client.shared.is_agent(*node));
-        match agent.filter(|_| self.focus == Some(Focus::Discovery) && client.rng.chance(600)) {
+        match agent.filter(|_| self.focus == Some(RouteFocus::Discovery) && client.rng.chance(600)) {
             Some(agent) => client.http.switch_to(agent),
             None => client.switch_server(),
         }
     }
 }
 
-fn known(setup: &Setup, alone: bool) -> quorate_model::Setup {
+fn known(setup: &NodeSetup, alone: bool) -> quorate_model::ModelSetup {
     let management = setup.access.then(|| MANAGEMENT.into());
-    quorate_model::Setup {
+    quorate_model::ModelSetup {
         management,
         etcd: setup.etcd,
         discovery_max_stale: setup.max_stale,
@@ -283,12 +299,12 @@ fn known(setup: &Setup, alone: bool) -> quorate_model::Setup {
         alone,
         misconfigured: setup.misconfigured.is_some(),
         max_query_time: setup.timeouts.map(|timeouts| timeouts.max_query_time),
-        ..quorate_model::Setup::default()
+        ..quorate_model::ModelSetup::default()
     }
 }
 
 /// The models that need no log. They use the first server.
-pub fn serial(client: &Client, alone: bool) -> Serial {
+pub fn serial(client: &WorkloadClient, alone: bool) -> Serial {
     let server = client.shared.nodes[0];
     Serial::new(client.world.clone(), known(&client.shared.setup, alone), [server, SocketAddr::new(server.ip(), ETCD)])
 }
@@ -301,13 +317,13 @@ fn guarantee(finding: &str) -> (&'static str, &str) {
 }
 
 /// Reports a finding of a model.
-pub fn contradict(shared: &Shared, finding: &str) {
+pub fn contradict(shared: &SharedRunState, finding: &str) {
     let (invariant, text) = guarantee(finding);
     shared.contradict(invariant, text.into());
 }
 
 /// The token of a service may have lost its permission, and then the catalog does not follow its agent.
-async fn end_services(mut agent: Client) -> Result<(), String> {
+async fn end_services(mut agent: WorkloadClient) -> Result<(), String> {
     for id in BTreeSet::from_iter(AGENT_SERVICES) {
         agent.put("/v1/agent/service/register?replace-existing-checks", json!({"Name": id})).await?;
         agent.put(&format!("/v1/agent/service/deregister/{id}"), Value::Null).await?;
@@ -316,7 +332,7 @@ async fn end_services(mut agent: Client) -> Result<(), String> {
 }
 
 /// Other audits expect that no session is left. Leases run out by themselves.
-async fn end_sessions(mut client: Client) -> Result<(), String> {
+async fn end_sessions(mut client: WorkloadClient) -> Result<(), String> {
     for node in ["gen-a", "gen-b", "gen-c"] {
         client.put("/v1/catalog/deregister", json!({"Node": node})).await?;
         for session in client.get::<Vec<Value>>(&format!("/v1/session/node/{node}")).await? {

@@ -31,13 +31,13 @@ use quorate_base::probe;
 use serde_json::Value;
 
 use super::http::Reply;
-use super::{About, Calm, Client, Workload, display, meddler};
-use crate::check::{self, Checker, Report};
+use super::{CalmCluster, Workload, WorkloadClient, WorkloadInfo, display, meddler};
+use crate::check::{self, CheckReport, Checker};
 use crate::event;
-use crate::record::book::{Book, Claim, FencedWrite};
-use crate::record::evidence::Evidence;
-use crate::record::player::Player;
-use crate::record::timeline::{Ink, Mark, Row};
+use crate::record::book::{FencedWrite, LockBelief, LockHistory};
+use crate::record::evidence::RunEvidence;
+use crate::record::player::RecordedClient;
+use crate::record::timeline::{MarkStyle, TimelineMark, TimelineRow};
 use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;
@@ -55,7 +55,7 @@ const RETRY: Duration = Duration::from_millis(250);
 
 /// What the seed drew, and what came of it.
 #[derive(Debug)]
-pub struct Locks {
+pub struct LocksWorkload {
     /// Clients that take locks.
     pub lockers: u32,
     /// Locks they share.
@@ -64,28 +64,28 @@ pub struct Locks {
     pub ttl: u64,
     /// Whether one more client takes their locks away.
     pub has_meddler: bool,
-    book: Mutex<Book>,
+    book: Mutex<LockHistory>,
 }
 
-/// Who judges a [`Book`].
+/// Who judges a [`LockHistory`].
 pub const CHECKER: Checker = ("locks", "L1, L2, L4, L11: no two holders, fences rise, no waiter is overtaken");
 
-const HELD: Ink = Ink { name: "lock held", color: "#6f42c1" };
+const HELD: MarkStyle = MarkStyle { name: "lock held", color: "#6f42c1" };
 
 #[async_trait]
-impl Workload for Locks {
+impl Workload for LocksWorkload {
     fn draw(seed: u64) -> Self {
         let mut rng = Rng::named(seed, "locks");
         let (lockers, locks, ttl) = (rng.between(2, 4) as u32, rng.between(1, 2), rng.between(1, 4));
-        Locks { lockers, locks, ttl, has_meddler: rng.chance(600), book: Mutex::default() }
+        LocksWorkload { lockers, locks, ttl, has_meddler: rng.chance(600), book: Mutex::default() }
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "take locks with the Rust client and TTLs of 1 s or more, and rely on them as long as their leases \
                     allow, each by its own clock. They send fenced writes and read who holds the lock. Then they \
                     release it, delete its key, or let their session expire. Others renew a session at the last moment. \
                     A person destroys their sessions, and deletes, rolls back and prunes their keys";
-        About { name: "locks", letter: "l", what, verdict: "no lock had two holders", checkers: &[CHECKER] }
+        WorkloadInfo { name: "locks", letter: "l", what, verdict: "no lock had two holders", checkers: &[CHECKER] }
     }
 
     fn clients(&self) -> u32 {
@@ -97,7 +97,7 @@ impl Workload for Locks {
         format!("which contend for locks, with TTLs of up to {} s{meddler}", self.ttl)
     }
 
-    async fn play(&self, mut client: Client) {
+    async fn play(&self, mut client: WorkloadClient) {
         if client.player.nth > self.lockers {
             return meddler::play(client, "lock/").await;
         }
@@ -125,7 +125,7 @@ impl Workload for Locks {
     }
 
     /// Every session ends, whoever made it, and every lock is granted.
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         let mut client = calm.client();
         let began = calm.world.clock.now();
         let late = |what: &str| match calm.world.clock.now().since(began) > FREE {
@@ -181,7 +181,7 @@ impl Workload for Locks {
         Ok(())
     }
 
-    fn check(&self, seen: &Evidence, report: &mut Report) {
+    fn check(&self, seen: &RunEvidence, report: &mut CheckReport) {
         report.add(CHECKER.0, None, check::locks::check(&hold(&self.book), &seen.restores));
     }
 
@@ -191,25 +191,27 @@ impl Workload for Locks {
     }
 
     /// A row for each lock and each of its holders, so that two at once are seen.
-    fn rows(&self, _: &Evidence, _: &Report) -> Vec<Row> {
+    fn rows(&self, _: &RunEvidence, _: &CheckReport) -> Vec<TimelineRow> {
         let book = hold(&self.book);
         let proof = check::locks::conflict(&book);
-        let mut rows: BTreeMap<(String, Player), Vec<Mark>> = BTreeMap::new();
-        for claim @ Claim { client, lock, from, until, .. } in &book.claims {
+        let mut rows: BTreeMap<(String, RecordedClient), Vec<TimelineMark>> = BTreeMap::new();
+        for claim @ LockBelief { client, lock, from, until, .. } in &book.claims {
             let is_proof = proof.as_ref().is_some_and(|(one, other)| [one, other].contains(&claim));
-            let mark = Mark { from: *from, until: *until, ink: HELD, title: claim.to_string(), is_proof };
+            let mark = TimelineMark { from: *from, until: *until, ink: HELD, title: claim.to_string(), is_proof };
             rows.entry((lock.clone(), *client)).or_default().push(mark);
         }
-        rows.into_iter().map(|((lock, client), marks)| Row { name: format!("{lock} {client}"), marks }).collect()
+        rows.into_iter()
+            .map(|((lock, client), marks)| TimelineRow { name: format!("{lock} {client}"), marks })
+            .collect()
     }
 }
 
 /// A client during one hold.
 struct Holder<'a> {
-    client: &'a mut Client,
+    client: &'a mut WorkloadClient,
     world: World,
     http: Http,
-    of: &'a Locks,
+    of: &'a LocksWorkload,
     /// The position of this hold among the claims of the book.
     claim: usize,
     under: Under,
@@ -222,12 +224,18 @@ struct Holder<'a> {
 
 impl<'a> Holder<'a> {
     /// Records the hold at once, because a violation can end the run during it. `None` if the lease has run out already.
-    fn new(client: &'a mut Client, http: Http, of: &'a Locks, guard: &Guard, began: Duration) -> Option<Self> {
+    fn new(
+        client: &'a mut WorkloadClient,
+        http: Http,
+        of: &'a LocksWorkload,
+        guard: &Guard,
+        began: Duration,
+    ) -> Option<Self> {
         let (world, under, deadline) = (client.world.clone(), guard.under()?, guard.until()?);
         let [from, until] = [world.clock.now(), deadline].map(|local| client.machine.drift.true_time(local));
         event!("claim", "{} fence {}", under.lock, under.fence);
         let claims = &mut hold(&of.book).claims;
-        claims.push(Claim { client: client.player, lock: under.lock.clone(), fence: under.fence, from, until });
+        claims.push(LockBelief { client: client.player, lock: under.lock.clone(), fence: under.fence, from, until });
         let (claim, session) = (claims.len() - 1, guard.keeper().session().to_string());
         Some(Holder { client, world, http, of, claim, under, session, began, deadline })
     }
@@ -360,7 +368,7 @@ impl<'a> Holder<'a> {
 
 /// Renews a session without a lock at about its deadline, which the Rust client's keeper never risks. A late response
 /// counts too: a session that could be renewed had not ended. Half of these clients have Consul's habits.
-async fn renew_late(client: &mut Client) -> Option<()> {
+async fn renew_late(client: &mut WorkloadClient) -> Option<()> {
     const TTL: Duration = Duration::from_secs(1);
     let (world, player, began, exact) = (client.world.clone(), client.player, trace::now(), client.rng.chance(500));
     let options =
@@ -392,7 +400,7 @@ async fn renew_late(client: &mut Client) -> Option<()> {
 }
 
 /// A short session ends soon, although a long one lives on (G4).
-async fn ends_in_time(client: &mut Client) -> Result<(), String> {
+async fn ends_in_time(client: &mut WorkloadClient) -> Result<(), String> {
     let (Some(long), Some(short)) = (session(client, "60s").await, session(client, "1s").await) else { return Ok(()) };
     client.world.sleep(Duration::from_secs(2)).await;
     let reply = client.send(Method::GET, &format!("/v1/session/info/{short}"), "", LONG).await;
@@ -406,7 +414,7 @@ async fn ends_in_time(client: &mut Client) -> Result<(), String> {
 }
 
 /// A revoked lock goes to its waiter soon after the lease, and at once if its holder releases it (G4).
-async fn passes_on_in_time(client: &mut Client) -> Result<(), String> {
+async fn passes_on_in_time(client: &mut WorkloadClient) -> Result<(), String> {
     const LOCK: &str = "revoked-lock";
     for (ttl, releases) in [("1s", false), ("60s", true)] {
         let (Some(next), Some(first)) = (session(client, "60s").await, session(client, ttl).await) else {
@@ -431,13 +439,13 @@ async fn passes_on_in_time(client: &mut Client) -> Result<(), String> {
 }
 
 /// Releases a lock and ends its session. The end alone would keep the lock from others for the rest of the lease.
-async fn leave(client: &mut Client, lock: &str, session: &str) {
+async fn leave(client: &mut WorkloadClient, lock: &str, session: &str) {
     client.send(Method::DELETE, &format!("/v1/lock/{lock}?session={session}"), "", LONG).await;
     client.send(Method::PUT, &format!("/v1/session/destroy/{session}"), "", LONG).await;
 }
 
 /// A client gets no more sessions than `limits.sessions_per_client`, whichever nodes it asks.
-async fn limit_holds(client: &mut Client, most: usize) -> Result<(), String> {
+async fn limit_holds(client: &mut WorkloadClient, most: usize) -> Result<(), String> {
     let mut sessions = Vec::new();
     for _ in 0..most + client.nodes.len() {
         client.switch_server();
@@ -450,7 +458,7 @@ async fn limit_holds(client: &mut Client, most: usize) -> Result<(), String> {
 }
 
 /// Makes a session that nobody renews.
-async fn session(client: &mut Client, ttl: &str) -> Option<String> {
+async fn session(client: &mut WorkloadClient, ttl: &str) -> Option<String> {
     let body = format!(r#"{{"TTL": "{ttl}", "LockDelay": "0s"}}"#);
     let reply = client.send(Method::PUT, "/v1/session/create?exact", body, LONG).await;
     let Reply::Response { status: 200, body, .. } = reply else { return None };

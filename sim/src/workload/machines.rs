@@ -11,7 +11,7 @@ use crate::world::hold;
 
 /// When machines lost what they kept, or were given something older, and when their nodes left: what was on them alone is gone then.
 #[derive(Debug, Default)]
-pub struct Machines {
+pub struct MachineHistory {
     lost: Mutex<Moments>,
     left: Mutex<Moments>,
     /// When the catalog last had the node of a lost machine under the name of the one that replaces it.
@@ -26,12 +26,12 @@ pub struct Machines {
     /// `reconnect_timeout`
     reconnect: Option<Duration>,
     /// What audits have asked for, until the run has done it.
-    switched: Mutex<Vec<(IpAddr, Switch)>>,
+    switched: Mutex<Vec<(IpAddr, MachineAction)>>,
 }
 
 /// What an audit can do to a machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Switch {
+pub enum MachineAction {
     /// The machine loses its power.
     Off,
     /// The power comes back, and the node starts.
@@ -50,19 +50,19 @@ pub enum Switch {
     Throttle(Option<u64>),
 }
 
-impl Switch {
+impl MachineAction {
     /// What a report says after the name of the machine.
     pub fn words(self) -> &'static str {
         match self {
-            Switch::Off => "is switched off",
-            Switch::On => "is switched on",
-            Switch::Wipe => "loses its disk",
-            Switch::Pause => "is paused",
-            Switch::Resume => "resumes",
-            Switch::Isolate => "is cut off",
-            Switch::Reconnect => "is connected again",
-            Switch::Throttle(Some(_)) => "gets slow links",
-            Switch::Throttle(None) => "gets fast links again",
+            MachineAction::Off => "is switched off",
+            MachineAction::On => "is switched on",
+            MachineAction::Wipe => "loses its disk",
+            MachineAction::Pause => "is paused",
+            MachineAction::Resume => "resumes",
+            MachineAction::Isolate => "is cut off",
+            MachineAction::Reconnect => "is connected again",
+            MachineAction::Throttle(Some(_)) => "gets slow links",
+            MachineAction::Throttle(None) => "gets fast links again",
         }
     }
 }
@@ -70,10 +70,10 @@ impl Switch {
 /// The last moment at which something happened to each machine; `None` while it goes on.
 type Moments = BTreeMap<IpAddr, Option<Duration>>;
 
-impl Machines {
+impl MachineHistory {
     /// Machines to which nothing has happened. The catalog forgets a failed node after `reconnect`.
     pub fn new(reconnect: Option<Duration>) -> Self {
-        Machines { reconnect, ..Machines::default() }
+        MachineHistory { reconnect, ..MachineHistory::default() }
     }
 
     /// A fault is a cause for this node to be marked as failed. If it is `bridged`, gossip must still reach the node.
@@ -176,12 +176,12 @@ impl Machines {
     }
 
     /// Asks for a change of a machine. The run makes the change in its next step.
-    pub fn switch(&self, machine: IpAddr, switch: Switch) {
+    pub fn switch(&self, machine: IpAddr, switch: MachineAction) {
         hold(&self.switched).push((machine, switch));
     }
 
     /// The changes that were asked for since the last call.
-    pub fn take_switched(&self) -> Vec<(IpAddr, Switch)> {
+    pub fn take_switched(&self) -> Vec<(IpAddr, MachineAction)> {
         std::mem::take(&mut *hold(&self.switched))
     }
 }

@@ -16,7 +16,7 @@ use hyper::Method;
 use serde_json::json;
 
 use super::http::{Reply, mismatch};
-use super::{About, Calm, Client, Shared, Workload};
+use super::{CalmCluster, SharedRunState, Workload, WorkloadClient, WorkloadInfo};
 use crate::record::views::NodeView;
 use crate::rng::Rng;
 use crate::trace;
@@ -37,7 +37,7 @@ const LOAD: usize = 32 << 20;
 
 /// What the seed drew, and what came of it.
 #[derive(Debug, Default)]
-pub struct Majority {
+pub struct MajorityWorkload {
     /// The indexes of the servers that are outside of it.
     pub faulty: BTreeSet<usize>,
     /// From when on it is healthy.
@@ -51,7 +51,7 @@ pub struct Majority {
     repeated: AtomicU64,
 }
 
-impl Majority {
+impl MajorityWorkload {
     /// Lets the clients play. With `small_portions`, a small load fills the log.
     pub fn set(&mut self, nodes: Vec<usize>, faulty: BTreeSet<usize>, from: Duration, small_portions: bool) {
         (self.nodes, self.faulty, self.from) = (nodes, faulty, from);
@@ -67,14 +67,17 @@ impl Majority {
 }
 
 #[async_trait]
-impl Workload for Majority {
+impl Workload for MajorityWorkload {
     fn draw(seed: u64) -> Self {
-        Majority { value_bytes: if Rng::named(seed, NAME).chance(400) { 400_000 } else { 0 }, ..Majority::default() }
+        MajorityWorkload {
+            value_bytes: if Rng::named(seed, NAME).chance(400) { 400_000 } else { 0 },
+            ..MajorityWorkload::default()
+        }
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "write, read and renew at each server of a healthy majority, while faults of the others last";
-        About { name: NAME, letter: "h", what, verdict: "a healthy majority stayed available", checkers: &[] }
+        WorkloadInfo { name: NAME, letter: "h", what, verdict: "a healthy majority stayed available", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -86,14 +89,14 @@ impl Workload for Majority {
         format!("for whom {} must serve after {:.1} s", names.join(", "), self.from.as_secs_f64())
     }
 
-    async fn play(&self, mut client: Client) {
+    async fn play(&self, mut client: WorkloadClient) {
         let own = self.nodes.get(client.player.nth as usize - 1);
         client.http.switch_to(client.shared.nodes[*own.unwrap_or(&self.nodes[0])]);
         client.world.sleep(self.from.saturating_sub(trace::now())).await;
         if own.is_some() { self.probe(client).await } else { self.load(client).await }
     }
 
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         let is_settled = |view: &NodeView| Duration::from_millis(view.time) >= self.from + SETTLED;
         let leads =
             |view: &&NodeView| view.state == "Leader" && is_settled(view) && self.is_healthy(&calm.shared, &view.node);
@@ -113,8 +116,8 @@ impl Workload for Majority {
     }
 }
 
-impl Majority {
-    async fn probe(&self, mut client: Client) {
+impl MajorityWorkload {
+    async fn probe(&self, mut client: WorkloadClient) {
         let key = format!("/v1/kv/majority/{}", client.player);
         let mut session = None;
         while client.goes_on() {
@@ -138,7 +141,7 @@ impl Majority {
     }
 
     /// A comparison that fails fills the log, and leaves the state as small as it is.
-    async fn load(&self, mut client: Client) {
+    async fn load(&self, mut client: WorkloadClient) {
         let value = Bytes::from(vec![b'x'; self.value_bytes]);
         for _ in 0..LOAD / self.value_bytes {
             if !client.goes_on() {
@@ -150,7 +153,7 @@ impl Majority {
     }
 
     /// Repeats a request until it succeeds, or the faults are over.
-    async fn request(&self, client: &mut Client, method: Method, path: &str) {
+    async fn request(&self, client: &mut WorkloadClient, method: Method, path: &str) {
         let (mut began, node) = (trace::now(), client.http.server());
         while client.shared.storms() {
             let sent = trace::now();
@@ -183,19 +186,19 @@ impl Majority {
         }
     }
 
-    fn is_healthy(&self, shared: &Shared, ip: &str) -> bool {
+    fn is_healthy(&self, shared: &SharedRunState, ip: &str) -> bool {
         self.nodes.iter().any(|node_index| shared.hosts[*node_index].ip.to_string() == ip)
     }
 
     /// Bootstrapping a cluster takes all of its first servers. So a fault can come before the majority has heard of
     /// one.
-    fn is_bootstrapped(&self, shared: &Shared) -> bool {
+    fn is_bootstrapped(&self, shared: &SharedRunState) -> bool {
         let has_heard = |view: &NodeView| view.term > 0 && self.is_healthy(shared, &view.node);
         self.faulty.is_empty() || hold(&shared.observations).views.iter().any(has_heard)
     }
 
     /// Whether all servers of the majority have followed one of them since well before a moment.
-    fn has_led(&self, shared: &Shared, moment: Duration) -> bool {
+    fn has_led(&self, shared: &SharedRunState, moment: Duration) -> bool {
         let Some(since) = moment.checked_sub(SETTLED).filter(|since| *since >= self.from) else { return false };
         let is_healthy = |ip: &String| self.is_healthy(shared, ip);
         let observations = hold(&shared.observations);

@@ -11,7 +11,7 @@ use quorate::api::cluster::ClusterStatus;
 use quorate_base::probe;
 use serde_json::{Value, json};
 
-use super::Client;
+use super::WorkloadClient;
 use crate::event;
 use crate::trace;
 
@@ -53,7 +53,7 @@ const ACTIONS: [Action; 13] = [
 ];
 
 /// Meddles with the locks in a folder for as long as the storm lasts. All their sessions must have exact leases.
-pub async fn play(mut client: Client, folder: &str) {
+pub async fn play(mut client: WorkloadClient, folder: &str) {
     let mut earlier = Vec::new();
     // When it has last seen a version that revokes holds. Only a start from a backup can lower that.
     let mut seen = None;
@@ -84,12 +84,12 @@ pub async fn play(mut client: Client, folder: &str) {
 }
 
 /// Whether the cluster keeps the lock of an exact session from others until its lease ends.
-async fn revokes_holds(client: &mut Client) -> bool {
+async fn revokes_holds(client: &mut WorkloadClient) -> bool {
     client.get::<ClusterStatus>("/v1/operator/cluster").await.is_ok_and(|status| status.version >= REVOKES_HOLDS)
 }
 
 /// The locks of a folder. There are none if the server does not respond.
-async fn look(client: &mut Client, folder: &str) -> Vec<Value> {
+async fn look(client: &mut WorkloadClient, folder: &str) -> Vec<Value> {
     let mut keys: Vec<Value> = client.get(&format!("/v1/kv/{folder}?recurse")).await.unwrap_or_default();
     // A lock that was just granted has no flags yet. Written again like that, it would be data that no client locks.
     keys.retain(|row| row["Flags"] != 0 || !value(row).is_null());

@@ -22,9 +22,9 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::http::Reply;
-use super::{About, Calm, Client, Switch, Workload, display};
+use super::{CalmCluster, MachineAction, Workload, WorkloadClient, WorkloadInfo, display};
 use crate::event;
-use crate::node::Setup;
+use crate::node::NodeSetup;
 use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;
@@ -54,7 +54,7 @@ const SERVICE: &str = "mortal";
 
 /// What the seed drew, and what came of it.
 #[derive(Debug, Default)]
-pub struct Members {
+pub struct MembersWorkload {
     /// Clients that look.
     pub clients: u32,
     counts: Mutex<Counts>,
@@ -100,18 +100,18 @@ enum Fate {
 }
 
 #[async_trait]
-impl Workload for Members {
+impl Workload for MembersWorkload {
     fn draw(seed: u64) -> Self {
-        Members { clients: Rng::named(seed, "members").chance(800).into(), ..Members::default() }
+        MembersWorkload { clients: Rng::named(seed, "members").chance(800).into(), ..MembersWorkload::default() }
     }
 
-    fn fits(&self, setup: &Setup) -> bool {
+    fn fits(&self, setup: &NodeSetup) -> bool {
         setup.gossip
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "look at the lists of members; in calm a node dies or leaves, and comes back while another one pauses; then one is cut off";
-        About { name: "members", letter: "m", what, verdict: "all nodes agreed on the members", checkers: &[] }
+        WorkloadInfo { name: "members", letter: "m", what, verdict: "all nodes agreed on the members", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -122,7 +122,7 @@ impl Workload for Members {
         "which compares the member lists".into()
     }
 
-    async fn play(&self, mut client: Client) {
+    async fn play(&self, mut client: WorkloadClient) {
         while client.goes_on() {
             let node = client.rng.below(client.nodes.len() as u64) as usize;
             client.http.switch_to(client.nodes[node]);
@@ -148,7 +148,7 @@ impl Workload for Members {
         }
     }
 
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         if hold(&self.counts).looks == 0 {
             return Ok(());
         }
@@ -198,7 +198,7 @@ impl Workload for Members {
                 hold(&self.counts).pauses += 1;
                 judge.return_in_pause(paused, servers[0]).await?;
             }
-            _ => judge.switch(judge.odd, Switch::On),
+            _ => judge.switch(judge.odd, MachineAction::On),
         }
         judge.wait(Fate::Lives, true, AGREE).await?;
         judge.put(judge.odd, &format!("/v1/agent/service/deregister/{SERVICE}"), String::new()).await?;
@@ -231,7 +231,7 @@ fn name(node_index: usize) -> String {
 
 /// Who looks in calm.
 struct Judge {
-    client: Client,
+    client: WorkloadClient,
     /// All nodes, with their names.
     nodes: Vec<(String, SocketAddr)>,
     /// The one that is not like the others.
@@ -259,7 +259,7 @@ impl Judge {
         (self.odd + 1) % self.nodes.len()
     }
 
-    fn switch(&self, node: usize, switch: Switch) {
+    fn switch(&self, node: usize, switch: MachineAction) {
         self.client.shared.machines.switch(self.nodes[node].1.ip(), switch);
     }
 
@@ -267,7 +267,7 @@ impl Judge {
     async fn kill(&mut self) -> Result<(), String> {
         let session = self.put(self.odd, "/v1/session/create", json!({"TTL": "60s"}).to_string()).await?;
         let id = session["ID"].as_str().unwrap_or_default();
-        self.switch(self.odd, Switch::Off);
+        self.switch(self.odd, MachineAction::Off);
         self.wait(Fate::Died, true, MISSED).await?;
         for verb in ["renew", "destroy"] {
             let response = self.put(self.other(), &format!("/v1/session/{verb}/{id}"), String::new()).await;
@@ -300,12 +300,12 @@ impl Judge {
         let began = trace::now();
         let check = json!({"Name": "pulse", "TTL": format!("{}ms", TTL.as_millis()), "Status": "passing"});
         self.put(paused, "/v1/agent/check/register", check.to_string()).await?;
-        self.switch(paused, Switch::Pause);
+        self.switch(paused, MachineAction::Pause);
         world.sleep(PAUSE - RETURN).await;
-        self.switch(self.odd, Switch::On);
+        self.switch(self.odd, MachineAction::On);
         world.sleep(RETURN).await;
         let listed = self.ask::<Vec<Listed>>(witness, "/v1/agent/members").await;
-        self.switch(paused, Switch::Resume);
+        self.switch(paused, MachineAction::Resume);
         // The agent must first notice its overdue check.
         world.sleep(AGAIN).await;
         let checks: Value = self.ask(paused, "/v1/agent/checks").await?;
@@ -333,9 +333,9 @@ impl Judge {
             sessions.push((name, session["ID"].as_str().unwrap_or_default().to_string()));
         }
         let lasts = ISOLATION.0 + self.client.world.entropy.below(ISOLATION.1 - ISOLATION.0);
-        self.switch(self.odd, Switch::Isolate);
+        self.switch(self.odd, MachineAction::Isolate);
         let during = self.watch_bystanders(Duration::from_millis(lasts)).await;
-        self.switch(self.odd, Switch::Reconnect);
+        self.switch(self.odd, MachineAction::Reconnect);
         during?;
         self.watch_bystanders(MISSED).await?;
         self.wait(Fate::Lives, false, AGREE - MISSED).await?;

@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use hyper::Method;
 use serde_json::{Value, json};
 
-use super::{About, Calm, Client, Workload};
+use super::{CalmCluster, Workload, WorkloadClient, WorkloadInfo};
 use crate::rng::Rng;
 
 const LEAF: &str = "/v1/agent/connect/ca/leaf/shop";
@@ -21,20 +21,20 @@ const SOON: Duration = Duration::from_secs(20);
 
 /// What the seed drew, and what came of it.
 #[derive(Debug, Default)]
-pub struct Mesh {
+pub struct MeshWorkload {
     clients: u32,
     certificates: AtomicU64,
 }
 
 #[async_trait]
-impl Workload for Mesh {
+impl Workload for MeshWorkload {
     fn draw(seed: u64) -> Self {
-        Mesh { clients: Rng::named(seed, "mesh").chance(300).into(), ..Mesh::default() }
+        MeshWorkload { clients: Rng::named(seed, "mesh").chance(300).into(), ..MeshWorkload::default() }
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "change an intention, rotate the root, and ask for certificates";
-        About { name: "mesh", letter: "n", what, verdict: "", checkers: &[] }
+        WorkloadInfo { name: "mesh", letter: "n", what, verdict: "", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -45,7 +45,7 @@ impl Workload for Mesh {
         "which uses the service mesh".into()
     }
 
-    async fn play(&self, mut client: Client) {
+    async fn play(&self, mut client: WorkloadClient) {
         for round in 0.. {
             if !client.goes_on() {
                 return;
@@ -69,7 +69,7 @@ impl Workload for Mesh {
         }
     }
 
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         if self.clients == 0 {
             return Ok(());
         }
@@ -99,14 +99,14 @@ fn action(is_allowed: bool) -> &'static str {
 }
 
 /// For certificates and decisions, a client agent asks its own cache, and so keeps these responses current.
-fn asks_cache(client: &Client, requests: [&str; 2]) {
+fn asks_cache(client: &WorkloadClient, requests: [&str; 2]) {
     for request in requests {
         client.shared.asks_cache(&client.machine.name, client.http.server(), request);
     }
 }
 
 /// Whether a node has a certificate of the active root, and decides by the newest intention.
-async fn follows(client: &mut Client, is_allowed: bool) -> Result<(), String> {
+async fn follows(client: &mut WorkloadClient, is_allowed: bool) -> Result<(), String> {
     let roots: Value = client.get("/v1/connect/ca/roots?consistent").await?;
     let active = roots["Roots"].as_array().into_iter().flatten().find(|root| root["Active"] == true);
     let chain = active.and_then(|root| root["IntermediateCerts"].as_array()).filter(|chain| !chain.is_empty());

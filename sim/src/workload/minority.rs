@@ -17,8 +17,8 @@ use quorate::zookeeper::wire::{ConnectHandshake, opcode};
 use serde_json::{Value, json};
 
 use super::http::Reply;
-use super::{About, Calm, Client, Switch, Workload, dns, rows};
-use crate::node::{Setup, ZOOKEEPER};
+use super::{CalmCluster, MachineAction, Workload, WorkloadClient, WorkloadInfo, dns, rows};
+use crate::node::{NodeSetup, ZOOKEEPER};
 use crate::rng::Rng;
 use crate::trace;
 
@@ -51,24 +51,24 @@ const ACL_READS: [&str; 2] = ["/v1/acl/token/self", "/v1/acl/policies"];
 
 /// What the seed drew, and what came of it.
 #[derive(Debug)]
-pub struct Minority {
+pub struct MinorityWorkload {
     plays: bool,
     failed: AtomicU64,
 }
 
 #[async_trait]
-impl Workload for Minority {
+impl Workload for MinorityWorkload {
     fn draw(seed: u64) -> Self {
-        Minority { plays: Rng::named(seed, "minority").chance(400), failed: AtomicU64::new(0) }
+        MinorityWorkload { plays: Rng::named(seed, "minority").chance(400), failed: AtomicU64::new(0) }
     }
 
-    fn fits(&self, setup: &Setup) -> bool {
+    fn fits(&self, setup: &NodeSetup) -> bool {
         setup.initial_servers > 1
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "ask a server and a client agent in calm, while all other servers stand still";
-        About { name: "minority", letter: "mi", what, verdict: "", checkers: &[] }
+        WorkloadInfo { name: "minority", letter: "mi", what, verdict: "", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -79,9 +79,9 @@ impl Workload for Minority {
         "which asks a server without a majority at the end".into()
     }
 
-    async fn play(&self, _: Client) {}
+    async fn play(&self, _: WorkloadClient) {}
 
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         let mut client = calm.client();
         let configuration: Value = client.get("/v1/operator/raft/configuration").await?;
         let voters = configuration["Servers"].as_array().into_iter().flatten().filter(|server| server["Voter"] == true);
@@ -109,11 +109,11 @@ impl Workload for Minority {
         let changes = join_all((0..writers).map(|_| create_roles(calm.client_of(lone), until + SETTLE)));
         let outage = async {
             calm.world.sleep(WRITING).await;
-            switch(Switch::Pause);
+            switch(MachineAction::Pause);
             calm.world.sleep(SETTLE).await;
             let asked = [&lone].into_iter().chain(agents.first()).map(|node| self.ask(calm, *node, session));
             let (outcomes, pinged) = join(join_all(asked), ping(calm, pinging)).await;
-            switch(Switch::Resume);
+            switch(MachineAction::Resume);
             outcomes.into_iter().chain([pinged]).collect::<Result<(), _>>()
         };
         let (outcome, refused) = join(outage, changes).await;
@@ -137,9 +137,9 @@ impl Workload for Minority {
     }
 }
 
-impl Minority {
+impl MinorityWorkload {
     /// Sends all requests to a node at once.
-    async fn ask(&self, calm: &Calm, node: SocketAddr, session: &str) -> Result<(), String> {
+    async fn ask(&self, calm: &CalmCluster, node: SocketAddr, session: &str) -> Result<(), String> {
         let setup = &calm.shared.setup;
         let lease = if setup.lease_reads { READ_LEASE } else { Duration::ZERO };
         let reads = READS.iter().chain(ACL_READS.iter().filter(|_| setup.access));
@@ -171,7 +171,7 @@ impl Minority {
 }
 
 /// Creates one role after the other. Returns the name of one that is answered as not done.
-async fn create_roles(mut client: Client, until: Duration) -> Option<String> {
+async fn create_roles(mut client: WorkloadClient, until: Duration) -> Option<String> {
     client.pause(0, WRITING.as_millis() as u64).await;
     while trace::now() < until {
         let name = format!("minority-{:x}", client.rng.u64());
@@ -185,7 +185,10 @@ async fn create_roles(mut client: Client, until: Duration) -> Option<String> {
 }
 
 /// A session of ZooKeeper's protocol, if the servers speak it.
-async fn open_session(calm: &Calm, server: SocketAddr) -> Result<Option<zookeeper::ZooKeeperFrameClient>, String> {
+async fn open_session(
+    calm: &CalmCluster,
+    server: SocketAddr,
+) -> Result<Option<zookeeper::ZooKeeperFrameClient>, String> {
     if !calm.shared.setup.zookeeper {
         return Ok(None);
     }
@@ -200,7 +203,7 @@ async fn open_session(calm: &Calm, server: SocketAddr) -> Result<Option<zookeepe
 }
 
 /// The last renewal is too old for any frame (Z4), and the server may still believe that it leads.
-async fn ping(calm: &Calm, session: Option<zookeeper::ZooKeeperFrameClient>) -> Result<(), String> {
+async fn ping(calm: &CalmCluster, session: Option<zookeeper::ZooKeeperFrameClient>) -> Result<(), String> {
     let Some(mut session) = session else { return Ok(()) };
     calm.world.sleep(SESSION / 6).await;
     session.queue(-2, opcode::PING, |out| out);

@@ -16,8 +16,8 @@ use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::http::Reply;
-use super::{About, Calm, Client, Workload};
-use crate::node::{Node, Setup};
+use super::{CalmCluster, Workload, WorkloadClient, WorkloadInfo};
+use crate::node::{NodeSetup, SimNode};
 
 /// The name of the workload, and of its feature.
 pub const NAME: &str = "wrong-configuration";
@@ -41,21 +41,21 @@ const REQUESTS: [(Method, &str, &str); 7] = [
 
 /// The feature draws the server.
 #[derive(Debug)]
-pub struct Misconfigured;
+pub struct MisconfiguredWorkload;
 
 #[async_trait]
-impl Workload for Misconfigured {
+impl Workload for MisconfiguredWorkload {
     fn draw(_: u64) -> Self {
-        Misconfigured
+        MisconfiguredWorkload
     }
 
-    fn fits(&self, setup: &Setup) -> bool {
+    fn fits(&self, setup: &NodeSetup) -> bool {
         setup.access && setup.misconfigured.is_some()
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "take access control out of the file of one server, and ask it without rights";
-        About { name: NAME, letter: "wc", what, verdict: "a wrong file let nobody in", checkers: &[] }
+        WorkloadInfo { name: NAME, letter: "wc", what, verdict: "a wrong file let nobody in", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -66,7 +66,7 @@ impl Workload for Misconfigured {
         "which asks a server whose file lacks access control".into()
     }
 
-    async fn play(&self, mut client: Client) {
+    async fn play(&self, mut client: WorkloadClient) {
         let Some(server) = client.shared.setup.misconfigured.map(|node_index| client.shared.hosts[node_index].clone())
         else {
             return;
@@ -89,7 +89,7 @@ impl Workload for Misconfigured {
         }
     }
 
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         let shared = &calm.shared;
         let drawn =
             shared.setup.misconfigured.map(|node_index| &shared.hosts[node_index]).filter(|host| host.enlisted());
@@ -118,7 +118,7 @@ impl Workload for Misconfigured {
     }
 }
 
-async fn hide_secret(client: &mut Client) -> Result<(), String> {
+async fn hide_secret(client: &mut WorkloadClient) -> Result<(), String> {
     let cluster: Value = client.get(CLUSTER).await?;
     if cluster["ACL"] != "deny" {
         return Err(format!("A6: the cluster does not know its default policy: {cluster}"));
@@ -130,7 +130,7 @@ async fn hide_secret(client: &mut Client) -> Result<(), String> {
 ///
 /// # Errors
 /// The server does not refuse the first one, because it does not serve yet.
-async fn intrude(client: &Client, server: &Node, token: &str) -> Result<(), String> {
+async fn intrude(client: &WorkloadClient, server: &SimNode, token: &str) -> Result<(), String> {
     let requests = REQUESTS.map(|(method, path, body)| async move {
         let mut intruder = client.beside("intruder", &[server.http_addr()]);
         intruder.http.token = token.into();
@@ -150,7 +150,7 @@ async fn intrude(client: &Client, server: &Node, token: &str) -> Result<(), Stri
     }
 }
 
-async fn is_reported(client: &mut Client) -> Result<(), String> {
+async fn is_reported(client: &mut WorkloadClient) -> Result<(), String> {
     let cluster: Value = client.get(CLUSTER).await?;
     let mut conflicts = cluster["SettingConflicts"].as_array().into_iter().flatten();
     let found = conflicts.find(|conflict| conflict["Setting"] == "acl.enabled");

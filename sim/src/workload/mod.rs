@@ -52,52 +52,52 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-pub use client::{Calm, Client};
-pub use machines::Switch;
-pub use shared::{Phase, Shared};
+pub use client::{CalmCluster, WorkloadClient};
+pub use machines::MachineAction;
+pub use shared::{RunPhase, SharedRunState};
 
-use crate::check::{Checker, Report};
-use crate::node::Setup;
-use crate::record::evidence::Evidence;
-use crate::record::timeline::Row;
+use crate::check::{CheckReport, Checker};
+use crate::node::NodeSetup;
+use crate::record::evidence::RunEvidence;
+use crate::record::timeline::TimelineRow;
 
 /// Draws a workload for a seed.
 pub type Drawn = fn(u64) -> Arc<dyn Workload>;
 
 /// All workloads. Their clients are numbered, and their audits run, in this order.
 pub const WORKLOADS: &[Drawn] = &[
-    draw::<generated::Generated>,
-    draw::<quota::Quota>,
-    draw::<registers::Registers>,
-    draw::<locks::Locks>,
-    draw::<watchers::Watchers>,
-    draw::<readers::Readers>,
-    draw::<counters::Counters>,
-    draw::<etcd::imports::Imports>,
-    draw::<tokens::Tokens>,
-    draw::<services::Services>,
-    draw::<freshness::Freshness>,
-    draw::<members::Members>,
-    draw::<crowd::Crowd>,
+    draw::<generated::GeneratedWorkload>,
+    draw::<quota::QuotaWorkload>,
+    draw::<registers::RegistersWorkload>,
+    draw::<locks::LocksWorkload>,
+    draw::<watchers::WatchersWorkload>,
+    draw::<readers::ReadersWorkload>,
+    draw::<counters::CountersWorkload>,
+    draw::<etcd::imports::EtcdImportsWorkload>,
+    draw::<tokens::TokensWorkload>,
+    draw::<services::ServicesWorkload>,
+    draw::<freshness::FreshnessWorkload>,
+    draw::<members::MembersWorkload>,
+    draw::<crowd::CrowdWorkload>,
     draw::<rights::Rights>,
-    draw::<outsiders::Outsiders>,
-    draw::<bystanders::Bystanders>,
-    draw::<minority::Minority>,
-    draw::<semaphores::Semaphores>,
+    draw::<outsiders::OutsidersWorkload>,
+    draw::<bystanders::BystandersWorkload>,
+    draw::<minority::MinorityWorkload>,
+    draw::<semaphores::SemaphoresWorkload>,
     draw::<consul_locks::ConsulLocks>,
-    draw::<misconfigured::Misconfigured>,
-    draw::<backups::Backups>,
-    draw::<mesh::Mesh>,
-    draw::<etcd::Etcd>,
+    draw::<misconfigured::MisconfiguredWorkload>,
+    draw::<backups::BackupsWorkload>,
+    draw::<mesh::MeshWorkload>,
+    draw::<etcd::EtcdWorkload>,
     draw::<etcd::locks::EtcdLocks>,
     draw::<etcd::users::EtcdUsers>,
-    draw::<zookeeper::ZooKeeper>,
-    draw::<datacenters::Datacenters>,
-    draw::<majority::Majority>,
-    draw::<revocations::Revocations>,
-    draw::<drills::Drills>,
-    draw::<processes::Processes>,
-    draw::<witnesses::Witnesses>,
+    draw::<zookeeper::ZooKeeperWorkload>,
+    draw::<datacenters::DatacentersWorkload>,
+    draw::<majority::MajorityWorkload>,
+    draw::<revocations::RevocationsWorkload>,
+    draw::<drills::DrillsWorkload>,
+    draw::<processes::ProcessesWorkload>,
+    draw::<witnesses::WitnessesWorkload>,
 ];
 
 fn draw<W: Workload>(seed: u64) -> Arc<dyn Workload> {
@@ -106,7 +106,7 @@ fn draw<W: Workload>(seed: u64) -> Arc<dyn Workload> {
 
 /// What there is to say about a workload before it is drawn.
 #[derive(Debug, Clone, Copy)]
-pub struct About {
+pub struct WorkloadInfo {
     /// As scenarios name it.
     pub name: &'static str,
     /// What its clients' names begin with: `l` makes `l1`, `l2`.
@@ -128,7 +128,7 @@ pub trait Workload: Any + Send + Sync {
         Self: Sized;
 
     /// What there is to say about it.
-    fn about(&self) -> About;
+    fn about(&self) -> WorkloadInfo;
 
     /// How many clients there are.
     fn clients(&self) -> u32;
@@ -137,22 +137,22 @@ pub trait Workload: Any + Send + Sync {
     fn drawn(&self) -> String;
 
     /// Whether such a cluster has what its clients use.
-    fn fits(&self, _setup: &Setup) -> bool {
+    fn fits(&self, _setup: &NodeSetup) -> bool {
         true
     }
 
     /// Says what its clients need of the servers.
-    fn configure(&self, _setup: &mut Setup) {}
+    fn configure(&self, _setup: &mut NodeSetup) {}
 
-    /// One client, while [`Client::goes_on`]. If it has not ended when all is to be quiet, it is dropped.
-    async fn play(&self, client: Client);
+    /// One client, while [`WorkloadClient::goes_on`]. If it has not ended when all is to be quiet, it is dropped.
+    async fn play(&self, client: WorkloadClient);
 
     /// Whether its clients count time on which something depends: their clocks run up to 1 % fast or slow.
     fn has_clocks(&self) -> bool {
         false
     }
 
-    /// Whether its clients run servers, and so go on after [`Shared::end_clients`].
+    /// Whether its clients run servers, and so go on after [`SharedRunState::end_clients`].
     fn has_servers(&self) -> bool {
         false
     }
@@ -161,12 +161,13 @@ pub trait Workload: Any + Send + Sync {
     ///
     /// # Errors
     /// With what is not so.
-    async fn audit(&self, _calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, _calm: &CalmCluster) -> Result<(), String> {
         Ok(())
     }
 
-    /// Judges the run when it is over. What a single client can tell is said at once, with [`Shared::contradict`].
-    fn check(&self, _seen: &Evidence, _report: &mut Report) {}
+    /// Judges the run when it is over. What a single client can tell is said at once, with
+    /// [`SharedRunState::contradict`].
+    fn check(&self, _seen: &RunEvidence, _report: &mut CheckReport) {}
 
     /// What is counted for the summary of a run and the table of a sweep: the same names in the same order, always.
     fn counts(&self) -> Vec<(&'static str, u64)> {
@@ -174,7 +175,7 @@ pub trait Workload: Any + Send + Sync {
     }
 
     /// Rows of the page's timeline. The report says what proves a violation.
-    fn rows(&self, _seen: &Evidence, _report: &Report) -> Vec<Row> {
+    fn rows(&self, _seen: &RunEvidence, _report: &CheckReport) -> Vec<TimelineRow> {
         Vec::new()
     }
 }
@@ -188,7 +189,7 @@ mod tests {
 
     #[test]
     fn every_workload_and_its_clients_have_names_of_their_own() {
-        let all: Vec<About> = WORKLOADS.iter().map(|draw| draw(1).about()).collect();
+        let all: Vec<WorkloadInfo> = WORKLOADS.iter().map(|draw| draw(1).about()).collect();
         let names: BTreeSet<&str> = all.iter().map(|about| about.name).collect();
         let letters = all.iter().map(|about| about.letter).chain([player::OPERATOR, player::OBSERVER]);
         let letters: BTreeSet<&str> = letters.collect();

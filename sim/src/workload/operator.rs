@@ -21,10 +21,10 @@ use uuid::Uuid;
 use self::managed::Admin;
 use self::restores::Backup;
 use super::http::{Http, Reply};
-use super::{Client, Phase, Shared};
-use crate::nemesis::{Fault, Kind};
-use crate::node::Node;
-use crate::record::player::Player;
+use super::{RunPhase, SharedRunState, WorkloadClient};
+use crate::nemesis::{Fault, FaultKind};
+use crate::node::SimNode;
+use crate::record::player::RecordedClient;
 use crate::rng::Rng;
 
 /// Between two attempts.
@@ -38,9 +38,9 @@ const ATTEMPTS: u32 = 10;
 const HEALTH: &str = "/v1/operator/autopilot/health";
 
 /// Runs errands until the run is over. What was begun in the storm is finished in calm.
-pub async fn run(client: Client, nodes: Vec<Arc<Node>>) {
+pub async fn run(client: WorkloadClient, nodes: Vec<Arc<SimNode>>) {
     let admin = client.shared.setup.managed.then(|| client.beside("admin", &client.nodes));
-    let Client { player, world, shared, mut http, rng, .. } = client;
+    let WorkloadClient { player, world, shared, mut http, rng, .. } = client;
     http.switch_to(shared.nodes[0]);
     let mut operator = Operator { player, world, shared, nodes, http, rng, admin: admin.map(Admin), older: None };
     if let Some(admin) = &mut operator.admin {
@@ -49,7 +49,7 @@ pub async fn run(client: Client, nodes: Vec<Arc<Node>>) {
         operator.shared.errands.set_busy(false);
     }
     loop {
-        let storm = operator.shared.phase() == Phase::Storm;
+        let storm = operator.shared.phase() == RunPhase::Storm;
         let errand = operator.shared.errands.next().filter(|_| storm);
         match errand {
             Some(fault) => {
@@ -63,10 +63,10 @@ pub async fn run(client: Client, nodes: Vec<Arc<Node>>) {
 }
 
 struct Operator {
-    player: Player,
+    player: RecordedClient,
     world: World,
-    shared: Arc<Shared>,
-    nodes: Vec<Arc<Node>>,
+    shared: Arc<SharedRunState>,
+    nodes: Vec<Arc<SimNode>>,
     http: Http,
     rng: Rng,
     /// Its part in a cluster of `init`.
@@ -79,9 +79,9 @@ impl Operator {
     async fn carry_out(&mut self, fault: Fault) {
         let node_index = fault.node_index;
         match fault.kind {
-            Kind::Transfer => self.transfer(fault).await,
-            Kind::Restore => self.turn_back(fault).await,
-            Kind::Join | Kind::Revoke | Kind::Rotate => {
+            FaultKind::Transfer => self.transfer(fault).await,
+            FaultKind::Restore => self.turn_back(fault).await,
+            FaultKind::Join | FaultKind::Revoke | FaultKind::Rotate => {
                 if self.older.is_none() {
                     self.older = self.back_up().await;
                 }
@@ -90,7 +90,7 @@ impl Operator {
                 }
                 self.switch_server();
             }
-            Kind::Replace => {
+            FaultKind::Replace => {
                 let Some(server) = self.expendable(node_index).await else { return };
                 self.shared.machines.give_up(self.nodes[node_index].ip);
                 if self.rng.chance(400) {
@@ -105,13 +105,13 @@ impl Operator {
                     self.remove(&server).await;
                 }
             }
-            Kind::Destroy => {
+            FaultKind::Destroy => {
                 let Some(server) = self.expendable(node_index).await else { return };
                 self.shared.errands.done(fault);
                 self.joined(node_index, Some(server.id)).await;
                 self.remove(&server).await;
             }
-            Kind::Rot | Kind::Misdirect | Kind::Copy | Kind::Rollback => {
+            FaultKind::Rot | FaultKind::Misdirect | FaultKind::Copy | FaultKind::Rollback => {
                 let Some(server) = self.expendable(node_index).await else { return };
                 self.shared.errands.done(fault);
                 // A copy from before the server had data starts as a new server.
@@ -120,7 +120,7 @@ impl Operator {
                     self.remove(&server).await;
                 }
             }
-            Kind::Grow => {
+            FaultKind::Grow => {
                 let spares = Vec::from_iter((0..self.nodes.len()).filter(|node| !self.nodes[*node].enlisted()));
                 if !spares.is_empty() {
                     self.shared.errands.done(fault);
@@ -250,8 +250,8 @@ impl Operator {
 
     /// Goes on with another node that is not on its way out.
     pub fn switch_server(&mut self) {
-        let there = |node: &&Arc<Node>| node.is_member() && !self.shared.machines.lost_since(node.ip, Duration::MAX);
-        let nodes: Vec<&Arc<Node>> = self.nodes.iter().filter(there).collect();
+        let there = |node: &&Arc<SimNode>| node.is_member() && !self.shared.machines.lost_since(node.ip, Duration::MAX);
+        let nodes: Vec<&Arc<SimNode>> = self.nodes.iter().filter(there).collect();
         self.http.switch_to(self.rng.pick(&nodes).http_addr());
     }
 

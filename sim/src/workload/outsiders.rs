@@ -13,7 +13,7 @@ use quorate::http::parameters::{ParameterType, QueryParameterSpec};
 use quorate::http::routes::{self, HttpRoute};
 
 use super::http::Reply;
-use super::{About, Client, Workload};
+use super::{Workload, WorkloadClient, WorkloadInfo};
 use crate::rng::Rng;
 
 /// Streams never end, so this is short.
@@ -36,20 +36,20 @@ static WRITES: [(Method, &str, &str); 4] = [
 
 /// What the seed drew, and what came of it.
 #[derive(Debug, Default)]
-pub struct Outsiders {
+pub struct OutsidersWorkload {
     clients: u32,
     responses: AtomicU64,
 }
 
 #[async_trait]
-impl Workload for Outsiders {
+impl Workload for OutsidersWorkload {
     fn draw(seed: u64) -> Self {
-        Outsiders { clients: Rng::named(seed, "outsiders").chance(600).into(), ..Outsiders::default() }
+        OutsidersWorkload { clients: Rng::named(seed, "outsiders").chance(600).into(), ..OutsidersWorkload::default() }
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "call every route with random parameters, and see and change nothing without rights";
-        About { name: "outsiders", letter: "x", what, verdict: "", checkers: &[] }
+        WorkloadInfo { name: "outsiders", letter: "x", what, verdict: "", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -60,7 +60,7 @@ impl Workload for Outsiders {
         "which calls every route with random parameters".into()
     }
 
-    async fn play(&self, mut client: Client) {
+    async fn play(&self, mut client: WorkloadClient) {
         let reads: Vec<&HttpRoute> =
             routes::all().filter(|route| route.method == Method::GET && !REAL.contains(&route.path)).collect();
         while client.goes_on() {

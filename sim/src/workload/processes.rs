@@ -11,12 +11,12 @@ use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use quorate::client::http::Http;
 
-use super::{About, Calm, Client, Shared, Workload};
-use crate::check::Report;
+use super::{CalmCluster, SharedRunState, Workload, WorkloadClient, WorkloadInfo};
+use crate::check::CheckReport;
 use crate::event;
-use crate::record::evidence::Evidence;
-use crate::record::player::Player;
-use crate::record::timeline::{Ink, Mark, Row};
+use crate::record::evidence::RunEvidence;
+use crate::record::player::RecordedClient;
+use crate::record::timeline::{MarkStyle, TimelineMark, TimelineRow};
 use crate::trace;
 use crate::world::hold;
 
@@ -25,8 +25,8 @@ pub const NAME: &str = "processes";
 /// A violation shows so many notes from the start of the failing round, and so many before its end.
 const SHOWN_NOTES: (usize, usize) = (5, 2);
 
-const NOTE: Ink = Ink { name: "since a note", color: "#6f42c1" };
-const ERROR: Ink = Ink { name: "a round returned an error", color: "#59636e" };
+const NOTE: MarkStyle = MarkStyle { name: "since a note", color: "#6f42c1" };
+const ERROR: MarkStyle = MarkStyle { name: "a round returned an error", color: "#59636e" };
 
 /// The result of one round. An error fails no run, because faults cause errors.
 pub type Outcome = Result<(), Box<dyn std::error::Error + Send + Sync>>;
@@ -55,8 +55,8 @@ impl<P: Program> AnyProgram for P {
 pub struct Process {
     /// A client of a random server. Its world has the clock, the tasks and the random numbers of this process.
     pub client: Http,
-    player: Player,
-    shared: Arc<Shared>,
+    player: RecordedClient,
+    shared: Arc<SharedRunState>,
     notes: Arc<Mutex<Vec<Note>>>,
     /// The notes of this round are at this position or later.
     first_note: usize,
@@ -64,9 +64,9 @@ pub struct Process {
 
 /// Something that a process has said. It lasts until the next note of that process, or the end of the round.
 struct Note {
-    player: Player,
+    player: RecordedClient,
     text: String,
-    ink: Ink,
+    ink: MarkStyle,
     from: Duration,
     until: Option<Duration>,
     is_proof: bool,
@@ -97,7 +97,7 @@ impl Process {
         self.shared.contradict("program", text);
     }
 
-    fn add(&self, text: String, ink: Ink) {
+    fn add(&self, text: String, ink: MarkStyle) {
         event!("note", "{text}");
         self.end_note();
         hold(&self.notes).push(Note {
@@ -119,7 +119,7 @@ impl Process {
 
 /// The program, and what came of it.
 #[derive(Default)]
-pub struct Processes {
+pub struct ProcessesWorkload {
     program: Option<Box<dyn AnyProgram>>,
     count: u32,
     notes: Arc<Mutex<Vec<Note>>>,
@@ -127,7 +127,7 @@ pub struct Processes {
     rounds: Mutex<(u64, u64)>,
 }
 
-impl Processes {
+impl ProcessesWorkload {
     /// Lets processes run this program.
     pub fn set<P: Program>(&mut self) {
         self.program = Some(Box::new(P::default()));
@@ -136,14 +136,14 @@ impl Processes {
 }
 
 #[async_trait]
-impl Workload for Processes {
+impl Workload for ProcessesWorkload {
     fn draw(_: u64) -> Self {
-        Processes::default()
+        ProcessesWorkload::default()
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "run your own code, only with --example";
-        About { name: NAME, letter: "app", what, verdict: "the program kept its own rule", checkers: &[] }
+        WorkloadInfo { name: NAME, letter: "app", what, verdict: "the program kept its own rule", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -154,7 +154,7 @@ impl Workload for Processes {
         "which run the program of the example".into()
     }
 
-    async fn play(&self, mut client: Client) {
+    async fn play(&self, mut client: WorkloadClient) {
         let Some(program) = &self.program else { return };
         while client.goes_on() {
             client.switch_server();
@@ -178,7 +178,7 @@ impl Workload for Processes {
     }
 
     /// A program that never gets to its end has shown nothing.
-    async fn audit(&self, _: &Calm) -> Result<(), String> {
+    async fn audit(&self, _: &CalmCluster) -> Result<(), String> {
         if hold(&self.rounds).0 > 0 {
             return Ok(());
         }
@@ -191,15 +191,20 @@ impl Workload for Processes {
         vec![("successful rounds", succeeded), ("rounds with an error", failed)]
     }
 
-    fn rows(&self, _: &Evidence, _: &Report) -> Vec<Row> {
+    fn rows(&self, _: &RunEvidence, _: &CheckReport) -> Vec<TimelineRow> {
         let notes = hold(&self.notes);
         let end = notes.iter().map(|note| note.until.unwrap_or(note.from)).max().unwrap_or_default();
-        let mut rows: BTreeMap<Player, Vec<Mark>> = BTreeMap::new();
+        let mut rows: BTreeMap<RecordedClient, Vec<TimelineMark>> = BTreeMap::new();
         for Note { player, text, ink, from, until, is_proof } in notes.iter() {
-            let mark =
-                Mark { from: *from, until: until.unwrap_or(end), ink: *ink, title: text.clone(), is_proof: *is_proof };
+            let mark = TimelineMark {
+                from: *from,
+                until: until.unwrap_or(end),
+                ink: *ink,
+                title: text.clone(),
+                is_proof: *is_proof,
+            };
             rows.entry(*player).or_default().push(mark);
         }
-        rows.into_iter().map(|(player, marks)| Row { name: player.to_string(), marks }).collect()
+        rows.into_iter().map(|(player, marks)| TimelineRow { name: player.to_string(), marks }).collect()
     }
 }

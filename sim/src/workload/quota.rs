@@ -12,8 +12,8 @@ use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::semaphores::Semaphore;
-use super::{About, Calm, Client, Workload};
-use crate::node::Setup;
+use super::{CalmCluster, Workload, WorkloadClient, WorkloadInfo};
+use crate::node::NodeSetup;
 use crate::trace;
 
 /// The name of the workload, and of its feature.
@@ -28,24 +28,24 @@ const SOON: Duration = Duration::from_secs(40);
 
 /// What the seed drew.
 #[derive(Debug)]
-pub struct Quota {
+pub struct QuotaWorkload {
     /// Whether it is also full in the storm.
     pub in_storm: bool,
 }
 
 #[async_trait]
-impl Workload for Quota {
+impl Workload for QuotaWorkload {
     fn draw(_: u64) -> Self {
-        Quota { in_storm: true }
+        QuotaWorkload { in_storm: true }
     }
 
-    fn fits(&self, setup: &Setup) -> bool {
+    fn fits(&self, setup: &NodeSetup) -> bool {
         setup.fills_quota
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "fill the storage quota; in calm, lock, register and begin a maintenance at the quota";
-        About { name: NAME, letter: "qu", what, verdict: "a full cluster stayed usable", checkers: &[] }
+        WorkloadInfo { name: NAME, letter: "qu", what, verdict: "a full cluster stayed usable", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -56,7 +56,7 @@ impl Workload for Quota {
         "which fills the storage quota".into()
     }
 
-    async fn play(&self, mut client: Client) {
+    async fn play(&self, mut client: WorkloadClient) {
         client.await_cluster().await;
         client.pause(1_000, 10_000).await;
         if !self.in_storm || !client.goes_on() {
@@ -82,7 +82,7 @@ impl Workload for Quota {
     }
 
     /// It is the first audit, because the storm can leave the quota full.
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         let (mut client, retry) = (calm.client(), calm.retry(SOON));
         let service = format!("/v1/health/service/{NAME}?passing&consistent");
         while retry.again(set_quota(&mut client, 0).await).await? {}
@@ -116,16 +116,16 @@ fn at_quota(reason: String) -> String {
     format!("at the quota, {reason}")
 }
 
-async fn set_quota(client: &mut Client, bytes: usize) -> Result<(), String> {
+async fn set_quota(client: &mut WorkloadClient, bytes: usize) -> Result<(), String> {
     client.put(CLUSTER, json!({"QuotaBytes": bytes})).await.map(drop)
 }
 
-async fn fill(client: &mut Client) -> Result<(), String> {
+async fn fill(client: &mut WorkloadClient) -> Result<(), String> {
     client.put(&format!("/v1/kv/{FILLER}"), json!("x".repeat(QUOTA))).await?;
     set_quota(client, QUOTA).await
 }
 
-async fn add_key(client: &mut Client) -> Result<(), String> {
+async fn add_key(client: &mut WorkloadClient) -> Result<(), String> {
     let path = format!("/v1/kv/quota/{}", client.rng.u64());
     let added = client.put(&path, Value::Null).await;
     if added.as_ref().is_err_and(|reason| reason.contains(QUOTA_EXCEEDED)) {
@@ -134,7 +134,7 @@ async fn add_key(client: &mut Client) -> Result<(), String> {
     added.map(drop)
 }
 
-async fn locks_work(client: &mut Client) -> Result<(), String> {
+async fn locks_work(client: &mut WorkloadClient) -> Result<(), String> {
     // Attempts that have failed can keep their slots.
     Semaphore { prefix: "quota/pool", limit: 10 }.acquire_and_release(client).await?;
     let body = json!({"Name": NAME, "TTL": "10s", "LockDelay": "0s", "NodeChecks": []});

@@ -19,14 +19,14 @@ use quorate::client::stream::follow::{Follower, Step};
 use quorate::client::stream::{Event, WatchOptions};
 use quorate::world::{Instant, World};
 
-use super::registers::Clerk;
-use super::{About, Calm, Client, Shared, Workload, display};
-use crate::check::{self, Checker, Report};
+use super::registers::RegisterClient;
+use super::{CalmCluster, SharedRunState, Workload, WorkloadClient, WorkloadInfo, display};
+use crate::check::{self, CheckReport, Checker};
 use crate::event;
-use crate::record::evidence::Evidence;
+use crate::record::evidence::RunEvidence;
 use crate::record::history::Outcome;
-use crate::record::player::Player;
-use crate::record::tape::{Change, Row, Tape};
+use crate::record::player::RecordedClient;
+use crate::record::tape::{StreamRecording, StreamedChange, StreamedRow};
 use crate::rng::Rng;
 use crate::world::hold;
 
@@ -43,7 +43,7 @@ const KEY: &str = "k0";
 
 /// What the seed drew, and what came of it.
 #[derive(Debug)]
-pub struct Readers {
+pub struct ReadersWorkload {
     /// Clients.
     pub clients: u32,
     tapes: Mutex<Tapes>,
@@ -52,14 +52,20 @@ pub struct Readers {
 const CHECKER: Checker = ("stream", "R5: the event stream has no gap, and tells everybody the same");
 
 #[async_trait]
-impl Workload for Readers {
+impl Workload for ReadersWorkload {
     fn draw(seed: u64) -> Self {
-        Readers { clients: Rng::named(seed, "readers").below(3) as u32, tapes: Mutex::default() }
+        ReadersWorkload { clients: Rng::named(seed, "readers").below(3) as u32, tapes: Mutex::default() }
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "follow the keys under a prefix by the event stream, with the product's own client";
-        About { name: "readers", letter: "r", what, verdict: "the event stream had no gap", checkers: &[CHECKER] }
+        WorkloadInfo {
+            name: "readers",
+            letter: "r",
+            what,
+            verdict: "the event stream had no gap",
+            checkers: &[CHECKER],
+        }
     }
 
     fn clients(&self) -> u32 {
@@ -70,8 +76,8 @@ impl Workload for Readers {
         "each follows a prefix in the event stream".into()
     }
 
-    async fn play(&self, client: Client) {
-        let Client { player, world, shared, mut rng, .. } = client;
+    async fn play(&self, client: WorkloadClient) {
+        let WorkloadClient { player, world, shared, mut rng, .. } = client;
         let prefix = *rng.pick(&["", "k", "k0"]);
         // Readers that have read nothing yet are behind, too.
         hold(&self.tapes).begin(player, prefix, 0);
@@ -93,12 +99,12 @@ impl Workload for Readers {
     }
 
     /// Every reader comes to the end soon.
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         if hold(&self.tapes).tapes.is_empty() {
             return Ok(());
         }
         hold(&self.tapes).at = Some(calm.nodes.clone());
-        let mut clerk = Clerk::new(calm.client());
+        let mut clerk = RegisterClient::new(calm.client());
         clerk.put(KEY).await;
         let Outcome::Read { found: Some(last), .. } = clerk.get(KEY).await else {
             return Err(format!("a read of {KEY} in calm was not answered"));
@@ -112,7 +118,7 @@ impl Workload for Readers {
         .await
     }
 
-    fn check(&self, seen: &Evidence, report: &mut Report) {
+    fn check(&self, seen: &RunEvidence, report: &mut CheckReport) {
         report.add(CHECKER.0, None, check::stream::check(&hold(&self.tapes).tapes, seen.recorder.history()));
     }
 
@@ -127,34 +133,34 @@ impl Workload for Readers {
 #[derive(Debug, Default)]
 struct Tapes {
     /// In the order of their beginnings.
-    tapes: Vec<Tape>,
+    tapes: Vec<StreamRecording>,
     /// In calm, the nodes to read at.
     at: Option<Vec<SocketAddr>>,
     /// The reader's tape that is being written.
-    current: BTreeMap<Player, usize>,
+    current: BTreeMap<RecordedClient, usize>,
 }
 
 impl Tapes {
-    fn begin(&mut self, client: Player, prefix: &str, begin: u64) {
+    fn begin(&mut self, client: RecordedClient, prefix: &str, begin: u64) {
         self.current.insert(client, self.tapes.len());
-        self.tapes.push(Tape { client, prefix: prefix.into(), begin, end: begin, records: Vec::new() });
+        self.tapes.push(StreamRecording { client, prefix: prefix.into(), begin, end: begin, records: Vec::new() });
     }
 
-    fn current(&mut self, client: Player) -> Option<&mut Tape> {
+    fn current(&mut self, client: RecordedClient) -> Option<&mut StreamRecording> {
         self.current.get(&client).map(|position| &mut self.tapes[*position])
     }
 
     /// Readers that have not come to an index.
-    fn behind(&self, index: u64) -> Vec<&Tape> {
+    fn behind(&self, index: u64) -> Vec<&StreamRecording> {
         let current = self.current.values().map(|position| &self.tapes[*position]);
         current.filter(|tape| tape.end < index).collect()
     }
 }
 
 struct Reader<'a> {
-    player: Player,
+    player: RecordedClient,
     prefix: &'static str,
-    shared: &'a Shared,
+    shared: &'a SharedRunState,
     tapes: &'a Mutex<Tapes>,
 }
 
@@ -213,8 +219,8 @@ impl Reader<'_> {
         match event {
             Event::Changes { index, changes } => {
                 event!("stream", "{} {index}: {} changes", self.player, changes.len());
-                let row = |pair: Option<Pair>| pair.map(Row::from);
-                let changes = changes.into_iter().map(|change| Change {
+                let row = |pair: Option<Pair>| pair.map(StreamedRow::from);
+                let changes = changes.into_iter().map(|change| StreamedChange {
                     key: change.key,
                     before: row(change.prev),
                     after: row(change.entry),

@@ -18,15 +18,15 @@ use uuid::Uuid;
 
 pub use self::kind::{Ask, Put};
 use super::http::Reply;
-use super::{About, Calm, Client, Workload, display};
-use crate::check::{self, Checker, Report};
+use super::{CalmCluster, Workload, WorkloadClient, WorkloadInfo, display};
+use crate::check::{self, CheckReport, Checker};
 use crate::event;
 use crate::node::RESPAWN;
-use crate::record::evidence::Evidence;
+use crate::record::evidence::RunEvidence;
 use crate::record::history::{Call, Operation, Outcome};
-use crate::record::player::Player;
-use crate::record::register::{Kind, LIST};
-use crate::record::timeline::{Ink, Mark, Row};
+use crate::record::player::RecordedClient;
+use crate::record::register::{LIST, RegisterKind};
+use crate::record::timeline::{MarkStyle, TimelineMark, TimelineRow};
 use crate::rng::Rng;
 use crate::world::hold;
 
@@ -48,7 +48,7 @@ const ATTEMPTS: u32 = 4;
 
 /// What the seed drew.
 #[derive(Debug, Clone)]
-pub struct Registers {
+pub struct RegistersWorkload {
     /// Clients.
     pub clients: u32,
     /// Keys they share.
@@ -79,7 +79,7 @@ pub struct Registers {
     pub padding: usize,
 }
 
-impl Registers {
+impl RegistersWorkload {
     /// Their names.
     pub fn names(&self) -> Vec<String> {
         let all = |letter, count| (0..count).map(move |number| format!("{letter}{number}"));
@@ -94,15 +94,15 @@ const CHECKERS: &[Checker] = &[
     ("index", "R4: indexes never go back"),
 ];
 
-const READ: Ink = Ink { name: "read", color: "#7fa8c9" };
-const WRITE: Ink = Ink { name: "write", color: "#2f7d4f" };
-const UNKNOWN: Ink = Ink { name: "outcome unknown", color: "#d1242f" };
+const READ: MarkStyle = MarkStyle { name: "read", color: "#7fa8c9" };
+const WRITE: MarkStyle = MarkStyle { name: "write", color: "#2f7d4f" };
+const UNKNOWN: MarkStyle = MarkStyle { name: "outcome unknown", color: "#d1242f" };
 
 #[async_trait]
-impl Workload for Registers {
+impl Workload for RegistersWorkload {
     fn draw(seed: u64) -> Self {
         let mut rng = Rng::named(seed, "mix");
-        Registers {
+        RegistersWorkload {
             clients: rng.between(3, 10) as u32,
             keys: rng.between(1, 6),
             reads: rng.between(200, 700),
@@ -120,12 +120,12 @@ impl Workload for Registers {
         }
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "put, read, compare-and-set and delete registers: keys, pairs of keys in one transaction, and \
                     nodes in the catalog. They list keys, delete all at once, read old revisions, wait for changes, \
                     and close connections early. They retry writes with request ids, even after the response. Some \
                     transactions contain an operation that must fail";
-        About { name: "registers", letter: "c", what, verdict: "", checkers: CHECKERS }
+        WorkloadInfo { name: "registers", letter: "c", what, verdict: "", checkers: CHECKERS }
     }
 
     fn clients(&self) -> u32 {
@@ -133,7 +133,7 @@ impl Workload for Registers {
     }
 
     fn drawn(&self) -> String {
-        let Registers { keys, pairs, machines, reads, deletes, compares, padding, .. } = self;
+        let RegistersWorkload { keys, pairs, machines, reads, deletes, compares, padding, .. } = self;
         let registers = keys + pairs + machines;
         let values = if *padding > 0 { format!("; values of {padding} bytes") } else { String::new() };
         let [reads, deletes, compares] = [reads, deletes, compares].map(|per_mille| per_mille / 10);
@@ -143,9 +143,9 @@ impl Workload for Registers {
         )
     }
 
-    async fn play(&self, client: Client) {
+    async fn play(&self, client: WorkloadClient) {
         let names = client.shared.registers.clone();
-        let mut clerk = Clerk::new(client);
+        let mut clerk = RegisterClient::new(client);
         (clerk.padding, clerk.waits, clerk.doomed) = (self.padding, self.waits, self.doomed);
         clerk.transactions = TRANSACTIONS;
         while clerk.client.goes_on() {
@@ -171,8 +171,8 @@ impl Workload for Registers {
     }
 
     /// Reads every register once through each server: what the run left behind must be what the history says.
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
-        let mut clerk = Clerk::new(calm.client());
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
+        let mut clerk = RegisterClient::new(calm.client());
         for server in &calm.nodes {
             clerk.client.http.switch_to(*server);
             for name in &calm.shared.registers {
@@ -190,14 +190,14 @@ impl Workload for Registers {
         Ok(())
     }
 
-    fn check(&self, seen: &Evidence, report: &mut Report) {
+    fn check(&self, seen: &RunEvidence, report: &mut CheckReport) {
         check::history(seen.recorder.history(), check::linear::BUDGET, report);
     }
 
     /// A row for each client: what it asked, and for how long.
-    fn rows(&self, seen: &Evidence, report: &Report) -> Vec<Row> {
+    fn rows(&self, seen: &RunEvidence, report: &CheckReport) -> Vec<TimelineRow> {
         let proof: Vec<&Operation> = report.violations().flat_map(|(_, violation)| &violation.proof).collect();
-        let mut rows: BTreeMap<Player, Vec<Mark>> = BTreeMap::new();
+        let mut rows: BTreeMap<RecordedClient, Vec<TimelineMark>> = BTreeMap::new();
         for operation in seen.recorder.history().operations() {
             let Operation { client, key, call, start, end, outcome } = operation;
             let ink = match (outcome, call) {
@@ -209,16 +209,16 @@ impl Workload for Registers {
             let until = end.map_or(from, |end| seen.recorder.time_of(end));
             let title = format!("{:.3} s {client}: {call} of {key}: {outcome}", from.as_secs_f64());
             let is_proof = proof.contains(&operation);
-            rows.entry(*client).or_default().push(Mark { from, until, ink, title, is_proof });
+            rows.entry(*client).or_default().push(TimelineMark { from, until, ink, title, is_proof });
         }
-        rows.into_iter().map(|(client, marks)| Row { name: client.to_string(), marks }).collect()
+        rows.into_iter().map(|(client, marks)| TimelineRow { name: client.to_string(), marks }).collect()
     }
 }
 
 /// Reads and writes registers for a client, and records it.
-pub struct Clerk {
+pub struct RegisterClient {
     /// The client.
-    pub client: Client,
+    pub client: WorkloadClient,
     /// Of each register the modify index last seen, which a comparison asks for, and the index to wait after.
     seen: BTreeMap<String, (u64, u64)>,
     /// Names this client in request ids.
@@ -232,14 +232,14 @@ pub struct Clerk {
     past: Option<(String, Outcome)>,
 }
 
-impl Clerk {
+impl RegisterClient {
     /// A clerk who does nothing out of the ordinary.
-    pub fn new(mut client: Client) -> Self {
+    pub fn new(mut client: WorkloadClient) -> Self {
         client.switch_server();
         let incarnation = client.world.entropy.uuid();
         let seen = BTreeMap::new();
         let past = None;
-        Clerk { client, seen, incarnation, writes: 0, padding: 0, waits: 0, doomed: 0, transactions: 0, past }
+        RegisterClient { client, seen, incarnation, writes: 0, padding: 0, waits: 0, doomed: 0, transactions: 0, past }
     }
 
     /// A value that nobody else writes.
@@ -259,12 +259,12 @@ impl Clerk {
         self.operate(name, Call::Get, TIMEOUT).await
     }
 
-    fn choose(&mut self, key: &str, mix: &Registers) -> Call {
+    fn choose(&mut self, key: &str, mix: &RegistersWorkload) -> Call {
         if self.client.rng.chance(mix.reads) {
             return Call::Get;
         }
         let seen = self.seen.get(key).map_or(0, |(modified, _)| *modified);
-        let cas = (Kind::of(key).compares() && self.client.rng.chance(mix.compares)).then_some(seen);
+        let cas = (RegisterKind::of(key).compares() && self.client.rng.chance(mix.compares)).then_some(seen);
         if self.client.rng.chance(mix.deletes) {
             // Deleting only what is not there asks for nothing.
             return Call::Delete { cas: cas.filter(|index| *index > 0) };
@@ -306,13 +306,13 @@ impl Clerk {
 
     /// Deletes all keys at once. In the history that is a deletion of each.
     pub async fn delete_tree(&mut self) {
-        let keys = self.client.shared.registers.iter().filter(|name| Kind::of(name) == Kind::Key);
+        let keys = self.client.shared.registers.iter().filter(|name| RegisterKind::of(name) == RegisterKind::Key);
         let positions: Vec<_> = {
             let mut history = hold(&self.client.shared.history);
             keys.map(|key| history.begin(self.client.player, key, Call::Delete { cas: None })).collect()
         };
         let reply = self.client.http.send(Method::DELETE, "/v1/kv/k?recurse", None, String::new(), TIMEOUT).await;
-        let outcome = Kind::Key.written(&reply);
+        let outcome = RegisterKind::Key.written(&reply);
         event!("outcome", "all keys deleted: {outcome:?}");
         positions.into_iter().for_each(|position| hold(&self.client.shared.history).end(position, outcome));
         if matches!(outcome, Outcome::Unknown | Outcome::Failed) {
@@ -327,7 +327,7 @@ impl Clerk {
         let path = format!("/v1/kv/{key}?at={index}");
         let reply = self.client.http.send(Method::GET, &path, None, String::new(), TIMEOUT).await;
         // The history may have forgotten this index, and a restore clears it.
-        if let Ok(Outcome::Read { found: now, .. }) = Kind::Key.read(&reply)
+        if let Ok(Outcome::Read { found: now, .. }) = RegisterKind::Key.read(&reply)
             && now != found
         {
             let [found, now] = [found, now].map(display::listed);
@@ -337,14 +337,14 @@ impl Clerk {
     }
 
     async fn read(&mut self, key: &str, timeout: Duration) -> Outcome {
-        let kind = Kind::of(key);
+        let kind = RegisterKind::of(key);
         if self.client.rng.chance(PASTS) {
             self.read_the_past().await;
         }
         let mut ask = kind.get(key);
         let (_, seen) = self.seen.get(key).copied().unwrap_or_default();
-        if kind == Kind::Pair && self.client.rng.chance(self.transactions) {
-            ask = Kind::get_in_transaction(key);
+        if kind == RegisterKind::Pair && self.client.rng.chance(self.transactions) {
+            ask = RegisterKind::get_in_transaction(key);
         } else if timeout == TIMEOUT && seen > 0 && self.client.rng.chance(self.waits) {
             ask.path += &format!("&index={seen}&wait={}ms", self.client.rng.between(10, 500));
         }
@@ -357,7 +357,7 @@ impl Clerk {
             Outcome::Failed
         });
         if let Outcome::Read { found, index } = outcome {
-            if kind == Kind::Key && self.past.is_none() {
+            if kind == RegisterKind::Key && self.past.is_none() {
                 self.past = Some((key.into(), outcome));
             }
             self.seen.insert(key.into(), (found.map_or(0, |found| found.modify_index), index));
@@ -366,11 +366,11 @@ impl Clerk {
     }
 
     async fn write(&mut self, key: &str, call: Call, timeout: Duration) -> Outcome {
-        let kind = Kind::of(key);
+        let kind = RegisterKind::of(key);
         let late = self.client.rng.chance(500);
         let (ask, doomed) = match call {
             Call::Put { value, cas } => {
-                let doomed = kind == Kind::Pair && self.client.rng.chance(self.doomed);
+                let doomed = kind == RegisterKind::Pair && self.client.rng.chance(self.doomed);
                 (kind.put(key, Put { value, padding: self.padding, cas, late, doomed }), doomed)
             }
             Call::Delete { cas } => (kind.delete(key, cas, late), false),
@@ -388,7 +388,7 @@ impl Clerk {
         Outcome::Failed
     }
 
-    async fn send(&mut self, kind: Kind, ask: &Ask, timeout: Duration) -> Outcome {
+    async fn send(&mut self, kind: RegisterKind, ask: &Ask, timeout: Duration) -> Outcome {
         // Only a numbered write may be repeated without risk.
         let id = self.client.rng.chance(500).then(|| self.next_id());
         // A client can stand still until the servers have forgotten it. With an early `born`, they refuse its repeat then.
@@ -421,7 +421,7 @@ impl Clerk {
         if maybe_applied { Outcome::Unknown } else { Outcome::Failed }
     }
 
-    async fn send_once(&mut self, kind: Kind, ask: &Ask, id: Option<&str>, timeout: Duration) -> Outcome {
+    async fn send_once(&mut self, kind: RegisterKind, ask: &Ask, id: Option<&str>, timeout: Duration) -> Outcome {
         let reply = self.client.http.send(ask.method.clone(), &ask.path, id, ask.body.clone(), timeout).await;
         kind.written(&reply)
     }

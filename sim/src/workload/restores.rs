@@ -2,19 +2,19 @@
 
 use quorate::state::State;
 
-use super::Shared;
+use super::SharedRunState;
 use crate::record::history::{Call, Outcome};
-use crate::record::player::Player;
-use crate::record::register::Kind;
-use crate::record::restores::{Attempt, Content, Restores};
+use crate::record::player::RecordedClient;
+use crate::record::register::RegisterKind;
+use crate::record::restores::{BackedUpRegisters, RestoreAttempt, RestoreHistory};
 use crate::trace;
 use crate::world::hold;
 
-impl Shared {
+impl SharedRunState {
     /// What a backup holds of each register.
-    pub(super) fn registers_in(&self, backup: &State) -> Content {
+    pub(super) fn registers_in(&self, backup: &State) -> BackedUpRegisters {
         let read = |name: &String| {
-            Kind::of(name).in_backup(name, backup).unwrap_or_else(|sentence| {
+            RegisterKind::of(name).in_backup(name, backup).unwrap_or_else(|sentence| {
                 self.contradict("R1", sentence);
                 None
             })
@@ -23,9 +23,9 @@ impl Shared {
     }
 
     /// A restore is about to be sent, or without a backup a recovery begins. Returns the number of the attempt.
-    pub(super) fn begin_restore(&self, player: Player, backup: Option<State>) -> usize {
+    pub(super) fn begin_restore(&self, player: RecordedClient, backup: Option<State>) -> usize {
         let content = backup.as_ref().map(|backup| self.registers_in(backup)).unwrap_or_default();
-        let attempt = Attempt {
+        let attempt = RestoreAttempt {
             sent: trace::now(),
             ended: None,
             revision: None,
@@ -39,7 +39,7 @@ impl Shared {
         let attempt = restores.attempt(number);
         for (name, found) in &attempt.content {
             let call = match found {
-                Some(found) => Call::Put { value: Restores::name(number, found.value), cas: None },
+                Some(found) => Call::Put { value: RestoreHistory::name(number, found.value), cas: None },
                 None => Call::Delete { cas: None },
             };
             attempt.writes.push(hold(&self.history).begin(player, name, call));

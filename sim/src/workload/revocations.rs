@@ -21,8 +21,8 @@ use serde_json::Value;
 
 use super::http::Reply;
 use super::operator::managed::{Admin, SERVICE, in_raft};
-use super::{About, Calm, Client, Switch, Workload, dns};
-use crate::node::{DATA, Node, Setup};
+use super::{CalmCluster, MachineAction, Workload, WorkloadClient, WorkloadInfo, dns};
+use crate::node::{DATA, NodeSetup, SimNode};
 use crate::trace;
 use crate::world::hold;
 
@@ -45,19 +45,19 @@ const LISTS: [(&str, &str); 4] = [
 
 /// What its client has counted.
 #[derive(Debug, Default)]
-pub struct Revocations {
+pub struct RevocationsWorkload {
     looks: AtomicU64,
 }
 
 #[async_trait]
-impl Workload for Revocations {
+impl Workload for RevocationsWorkload {
     fn draw(_: u64) -> Self {
-        Revocations::default()
+        RevocationsWorkload::default()
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "write secrets after a revocation, and look for them at the revoked host, and for it in answers";
-        About { name: NAME, letter: "rv", what, verdict: "revoked hosts stayed out", checkers: &[] }
+        WorkloadInfo { name: NAME, letter: "rv", what, verdict: "revoked hosts stayed out", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -68,15 +68,15 @@ impl Workload for Revocations {
         "which looks at revoked hosts".into()
     }
 
-    fn fits(&self, setup: &Setup) -> bool {
+    fn fits(&self, setup: &NodeSetup) -> bool {
         setup.managed
     }
 
-    fn configure(&self, setup: &mut Setup) {
+    fn configure(&self, setup: &mut NodeSetup) {
         setup.names.get_or_insert(false);
     }
 
-    async fn play(&self, client: Client) {
+    async fn play(&self, client: WorkloadClient) {
         let mut admin = Admin(client);
         while admin.0.shared.storms() {
             admin.0.pause(500, 1_500).await;
@@ -86,7 +86,7 @@ impl Workload for Revocations {
         }
     }
 
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         let (shared, mut admin) = (&calm.shared, Admin(calm.client()));
         calm.until(SOON, || is_settled(&admin.0).then_some(()).ok_or("the faults do not end".into())).await?;
         let retry = calm.retry(SOON);
@@ -105,7 +105,7 @@ impl Workload for Revocations {
             while retry.again(none_has_returned(&mut admin).await).await? {}
             for (_, key) in admin.gossip_keys().await? {
                 let key = STANDARD.decode(key).map_err(|error| error.to_string())?;
-                let has_key = |node: &Node| holds(node, "", "keyring", &key);
+                let has_key = |node: &SimNode| holds(node, "", "keyring", &key);
                 if let Some(node) =
                     shared.hosts.iter().find(|node| node.enlisted() && has_key(node) == node.is_revoked())
                 {
@@ -122,7 +122,9 @@ impl Workload for Revocations {
             }
             admin.switch_server();
             admin.give_join_token(node).await;
-            [Switch::Off, Switch::Wipe, Switch::On].into_iter().for_each(|it| shared.machines.switch(node.ip, it));
+            [MachineAction::Off, MachineAction::Wipe, MachineAction::On]
+                .into_iter()
+                .for_each(|it| shared.machines.switch(node.ip, it));
             calm.world.sleep(TIMEOUT).await;
             node.set_revoked(false);
             let joined = calm.world.timeout(SOON, admin.register(node_index)).await;
@@ -136,9 +138,9 @@ impl Workload for Revocations {
     }
 }
 
-impl Revocations {
+impl RevocationsWorkload {
     /// Checks A8 for each host whose deadline has passed, with the help of one member.
-    async fn look(&self, client: &mut Client) -> Result<(), String> {
+    async fn look(&self, client: &mut WorkloadClient) -> Result<(), String> {
         let shared = client.shared.clone();
         let revoked = hold(&shared.secrets).revoked.clone();
         for (node_index, at) in revoked.into_iter().filter(|(_, at)| *at + DEADLINE <= trace::now()) {
@@ -154,7 +156,7 @@ impl Revocations {
 }
 
 /// What a revoked host still has.
-async fn find(client: &mut Client, node: &Node, node_index: usize) -> Result<Option<String>, String> {
+async fn find(client: &mut WorkloadClient, node: &SimNode, node_index: usize) -> Result<Option<String>, String> {
     let (name, member) = (&node.machine.name, client.http.server());
     let key = format!("/v1/kv/revoked/{name}");
     client.put(&key, secret(node).into()).await?;
@@ -181,17 +183,17 @@ async fn find(client: &mut Client, node: &Node, node_index: usize) -> Result<Opt
 }
 
 /// Whether the last fault or errand has ended long enough ago.
-fn is_settled(client: &Client) -> bool {
+fn is_settled(client: &WorkloadClient) -> bool {
     client.shared.is_undisturbed_since(trace::now().saturating_sub(DEADLINE))
 }
 
 /// The value that is written only after the revocation of a host.
-fn secret(node: &Node) -> String {
+fn secret(node: &SimNode) -> String {
     format!("kept from {}.", node.machine.name)
 }
 
 /// Whether a file in a directory of a node's data has these bytes. Only names that end with `suffix` count.
-fn holds(node: &Node, dir: &str, suffix: &str, bytes: &[u8]) -> bool {
+fn holds(node: &SimNode, dir: &str, suffix: &str, bytes: &[u8]) -> bool {
     let (disk, dir) = (&node.machine.disk, Path::new(DATA).join(dir));
     let mut files = disk.names_in(&dir).into_iter().filter(|name| name.ends_with(suffix));
     files.any(|name| disk.bytes(&dir.join(name)).windows(bytes.len()).any(|part| part == bytes))

@@ -22,8 +22,8 @@ use serde_json::{Value, json};
 
 use self::grant::Grant;
 use super::http::Reply;
-use super::{About, Calm, Client, Workload};
-use crate::node::Setup;
+use super::{CalmCluster, Workload, WorkloadClient, WorkloadInfo};
+use crate::node::NodeSetup;
 use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;
@@ -53,11 +53,17 @@ impl Workload for Rights {
         Rights { clients: Rng::named(seed, "rights").between(1, 2) as u32, ..Rights::default() }
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "follow the event stream with a token, and revoke its permission by changing the token, its role, \
                     policy or auth method, or by logging out. In calm they also revoke the permissions of blocking \
                     queries, of transactions in flight, and of a write at a paused server";
-        About { name: "rights", letter: "a", what, verdict: "no revoked permission had an effect", checkers: &[] }
+        WorkloadInfo {
+            name: "rights",
+            letter: "a",
+            what,
+            verdict: "no revoked permission had an effect",
+            checkers: &[],
+        }
     }
 
     fn clients(&self) -> u32 {
@@ -68,11 +74,11 @@ impl Workload for Rights {
         "which follow event streams while their rights end".into()
     }
 
-    fn fits(&self, setup: &Setup) -> bool {
+    fn fits(&self, setup: &NodeSetup) -> bool {
         setup.access
     }
 
-    async fn play(&self, mut client: Client) {
+    async fn play(&self, mut client: WorkloadClient) {
         while client.goes_on() {
             client.switch_server();
             if let Ok(grant) = Grant::create(&mut client).await {
@@ -83,7 +89,7 @@ impl Workload for Rights {
         }
     }
 
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         let (mut admin, retry) = (calm.client(), calm.retry(TIMEOUT));
         while retry.again(admin.put("/v1/kv/rights/other", Value::Null).await).await? {}
         for node in calm.nodes.iter().cycle().take(RACES) {
@@ -102,7 +108,7 @@ impl Workload for Rights {
 
 /// A stream shows only keys of its token, and none that was written after the permission has ended. A stream that
 /// begins afterwards shows nothing, also of the past. `None` if a step fails.
-async fn follow(admin: &mut Client, grant: &Grant) -> Option<()> {
+async fn follow(admin: &mut WorkloadClient, grant: &Grant) -> Option<()> {
     let (world, shared) = (admin.world.clone(), admin.shared.clone());
     let (allowed, late) = (format!("{}allowed", grant.prefix), format!("{}late", grant.prefix));
     let mut options = WatchOptions { prefix: ROOT.into(), ..WatchOptions::default() };
@@ -143,7 +149,7 @@ async fn follow(admin: &mut Client, grant: &Grant) -> Option<()> {
 }
 
 /// A client that waits is refused soon after its permission is gone, and so is one that asks again.
-async fn is_refused_soon(admin: &mut Client, mut client: Client) -> Result<(), String> {
+async fn is_refused_soon(admin: &mut WorkloadClient, mut client: WorkloadClient) -> Result<(), String> {
     let (grant, node) = (Grant::create(admin).await?, client.http.server());
     client.http.token = grant.secret.clone();
     let path = format!("/v1/kv/{}first", grant.prefix);

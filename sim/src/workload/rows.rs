@@ -5,7 +5,7 @@ use std::time::Duration;
 use hyper::Method;
 use serde_json::Value;
 
-use super::Client;
+use super::WorkloadClient;
 use super::http::Reply;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -17,7 +17,7 @@ pub const INDEXES: &[&str] = &["CreateIndex", "ModifyIndex", "Hash", "Revision",
 ///
 /// # Errors
 /// What came in their place.
-pub async fn read(client: &mut Client, path: &str) -> Result<Vec<Value>, String> {
+pub async fn read(client: &mut WorkloadClient, path: &str) -> Result<Vec<Value>, String> {
     let mut rows = match client.send(Method::GET, path, "", TIMEOUT).await {
         Reply::Response { status: 200, body, .. } => match serde_json::from_slice(&body).unwrap_or_default() {
             Value::Array(rows) => rows,

@@ -25,11 +25,11 @@ use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::http::Reply;
-use super::{About, Calm, Client, Workload, meddler};
-use crate::check::{self, Checker, Report};
+use super::{CalmCluster, Workload, WorkloadClient, WorkloadInfo, meddler};
+use crate::check::{self, CheckReport, Checker};
 use crate::event;
-use crate::record::book::Claim;
-use crate::record::evidence::Evidence;
+use crate::record::book::LockBelief;
+use crate::record::evidence::RunEvidence;
 use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;
@@ -41,29 +41,34 @@ const FREE: Duration = Duration::from_secs(30);
 
 /// What the seed drew, and what came of it.
 #[derive(Debug)]
-pub struct Semaphores {
+pub struct SemaphoresWorkload {
     contenders: u32,
     /// Whether their sessions have exact leases, and one more client takes their slots away.
     has_meddler: bool,
     semaphore: Semaphore,
-    claims: Mutex<Vec<Claim>>,
+    claims: Mutex<Vec<LockBelief>>,
 }
 
 #[async_trait]
-impl Workload for Semaphores {
+impl Workload for SemaphoresWorkload {
     fn draw(seed: u64) -> Self {
         let mut rng = Rng::named(seed, "semaphores");
         let limit = rng.between(1, 2) as usize;
         let contenders = if rng.chance(600) { limit as u32 + 2 } else { 0 };
         let has_meddler = contenders > 0 && rng.chance(500);
-        Semaphores { contenders, has_meddler, semaphore: Semaphore { prefix: "pool", limit }, claims: Mutex::default() }
+        SemaphoresWorkload {
+            contenders,
+            has_meddler,
+            semaphore: Semaphore { prefix: "pool", limit },
+            claims: Mutex::default(),
+        }
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "share a semaphore as Consul's Go client does, and rely on their slots as long as their leases allow. \
                     If the leases are exact, a person destroys their sessions, and deletes and overwrites their keys";
         let verdict = "no semaphore had too many holders";
-        About { name: "semaphores", letter: "se", what, verdict, checkers: &[CHECKER] }
+        WorkloadInfo { name: "semaphores", letter: "se", what, verdict, checkers: &[CHECKER] }
     }
 
     fn clients(&self) -> u32 {
@@ -75,7 +80,7 @@ impl Workload for Semaphores {
         format!("which contend for a semaphore with a limit of {}{meddler}", self.semaphore.limit)
     }
 
-    async fn play(&self, mut client: Client) {
+    async fn play(&self, mut client: WorkloadClient) {
         if client.player.nth > self.contenders {
             return meddler::play(client, &format!("{}/", self.semaphore.prefix)).await;
         }
@@ -97,13 +102,13 @@ impl Workload for Semaphores {
         true
     }
 
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         let (mut client, retry) = (calm.client(), calm.retry(FREE));
         while retry.again(self.semaphore.acquire_and_release(&mut client).await).await? {}
         Ok(())
     }
 
-    fn check(&self, _: &Evidence, report: &mut Report) {
+    fn check(&self, _: &RunEvidence, report: &mut CheckReport) {
         report.add(CHECKER.0, None, check::semaphores::check(&hold(&self.claims), self.semaphore.limit));
     }
 
@@ -112,9 +117,9 @@ impl Workload for Semaphores {
     }
 }
 
-impl Semaphores {
+impl SemaphoresWorkload {
     /// The life of one session.
-    async fn contend(&self, client: &mut Client) -> Result<(), String> {
+    async fn contend(&self, client: &mut WorkloadClient) -> Result<(), String> {
         let (born, mut lease) = (trace::now(), Lease::create(client, self.has_meddler).await?);
         let fence = self.semaphore.enter(client, &lease.session).await?;
         let mut index = 0;
@@ -148,7 +153,7 @@ impl Semaphores {
     }
 
     /// The same with the Rust client. Its holder does not watch the list, and so learns of a loss only from a renewal.
-    async fn contend_with_library(&self, client: &mut Client) -> Result<(), String> {
+    async fn contend_with_library(&self, client: &mut WorkloadClient) -> Result<(), String> {
         let ttl = Duration::from_millis(client.rng.between(1_000, 3_000));
         let own = semaphore::Semaphore::new(&client.library(), self.semaphore.prefix, self.semaphore.limit);
         let acquired = own.session("pool", ttl).acquire(Some(TIMEOUT)).await.map_err(|error| error.to_string())?;
@@ -167,10 +172,10 @@ impl Semaphores {
     }
 
     /// Records that a client has relied on a slot between two moments of its own clock.
-    fn record(&self, client: &Client, fence: u64, from: Instant, until: Instant) {
+    fn record(&self, client: &WorkloadClient, fence: u64, from: Instant, until: Instant) {
         if from < until {
             let [from, until] = [from, until].map(|moment| client.machine.drift.true_time(moment));
-            let claim = Claim { client: client.player, lock: self.semaphore.prefix.into(), fence, from, until };
+            let claim = LockBelief { client: client.player, lock: self.semaphore.prefix.into(), fence, from, until };
             event!("claim", "{claim}");
             hold(&self.claims).push(claim);
         }
@@ -186,14 +191,14 @@ struct Lease {
 }
 
 impl Lease {
-    async fn create(client: &mut Client, is_exact: bool) -> Result<Lease, String> {
+    async fn create(client: &mut WorkloadClient, is_exact: bool) -> Result<Lease, String> {
         let (ttl, sent) = (Duration::from_millis(client.rng.between(1_000, 3_000)), client.world.clock.now());
         let life = (if is_exact { ttl } else { ttl * 2 }).mul_f64(0.98) - Duration::from_millis(10);
         Ok(Lease { session: create_session(client, ttl, is_exact).await?, life, until: sent + life })
     }
 
     /// Renews it after a quarter of its life. Returns whether it still runs.
-    async fn renew(&mut self, client: &mut Client) -> bool {
+    async fn renew(&mut self, client: &mut WorkloadClient) -> bool {
         let sent = client.world.clock.now();
         if sent < self.until && self.until.since(sent) < self.life * 3 / 4 {
             match client.put(&format!("/v1/session/renew/{}", self.session), Value::Null).await {
@@ -205,7 +210,7 @@ impl Lease {
     }
 }
 
-async fn create_session(client: &mut Client, ttl: Duration, is_exact: bool) -> Result<String, String> {
+async fn create_session(client: &mut WorkloadClient, ttl: Duration, is_exact: bool) -> Result<String, String> {
     let ttl = format!("{}ms", ttl.as_millis());
     let body = json!({"Name": "Consul API Semaphore", "TTL": ttl, "Behavior": "delete", "NodeChecks": []});
     let path = if is_exact { "/v1/session/create?exact" } else { "/v1/session/create" };
@@ -231,7 +236,7 @@ struct Listing {
 
 impl Semaphore {
     /// Asks once, with a new session that lives for a minute. Returns the session if it has got a slot.
-    pub async fn try_acquire(self, client: &mut Client) -> Result<Option<String>, String> {
+    pub async fn try_acquire(self, client: &mut WorkloadClient) -> Result<Option<String>, String> {
         let session = create_session(client, Duration::from_secs(30), false).await?;
         self.enter(client, &session).await?;
         if self.take(client, &session, &mut 0).await? {
@@ -240,13 +245,13 @@ impl Semaphore {
         self.release(client, &session).await.map(|()| None)
     }
 
-    pub async fn acquire_and_release(self, client: &mut Client) -> Result<(), String> {
+    pub async fn acquire_and_release(self, client: &mut WorkloadClient) -> Result<(), String> {
         let session = self.try_acquire(client).await?.ok_or(format!("G4: {} has no free slot", self.prefix))?;
         self.release(client, &session).await
     }
 
     /// Locks the session's own key, and returns the fence.
-    async fn enter(self, client: &mut Client, session: &str) -> Result<u64, String> {
+    async fn enter(self, client: &mut WorkloadClient, session: &str) -> Result<u64, String> {
         let path = format!("/v1/kv/{}/{session}?acquire={session}&flags={SEMAPHORE_FLAGS}", self.prefix);
         match client.send(Method::PUT, &path, "", TIMEOUT).await {
             Reply::Response { status: 200, fence: Some(fence), .. } => Ok(fence),
@@ -255,7 +260,7 @@ impl Semaphore {
     }
 
     /// One round of the recipe, after a change since `index`. Returns whether the session has got a slot.
-    async fn take(self, client: &mut Client, session: &str, index: &mut u64) -> Result<bool, String> {
+    async fn take(self, client: &mut WorkloadClient, session: &str, index: &mut u64) -> Result<bool, String> {
         let (mut listing, newest) = self.list(client, *index).await?;
         listing.holders.retain(|holder, _| listing.alive.contains(holder));
         if listing.holders.len() >= self.limit {
@@ -266,7 +271,7 @@ impl Semaphore {
         self.write(client, &listing).await
     }
 
-    async fn release(self, client: &mut Client, session: &str) -> Result<(), String> {
+    async fn release(self, client: &mut WorkloadClient, session: &str) -> Result<(), String> {
         loop {
             let (mut listing, _) = self.list(client, 0).await?;
             if listing.holders.remove(session).is_none() || self.write(client, &listing).await? {
@@ -278,7 +283,7 @@ impl Semaphore {
     }
 
     /// Also returns the index of the response.
-    async fn list(self, client: &mut Client, index: u64) -> Result<(Listing, u64), String> {
+    async fn list(self, client: &mut WorkloadClient, index: u64) -> Result<(Listing, u64), String> {
         let path = format!("/v1/kv/{}/?recurse&index={index}&wait=500ms", self.prefix);
         let (pairs, index): (Vec<Value>, u64) = match client.send(Method::GET, &path, "", TIMEOUT).await {
             Reply::Response { status: 200 | 404, index, body, .. } => {
@@ -297,7 +302,7 @@ impl Semaphore {
         Ok((listing, index))
     }
 
-    async fn write(self, client: &mut Client, listing: &Listing) -> Result<bool, String> {
+    async fn write(self, client: &mut WorkloadClient, listing: &Listing) -> Result<bool, String> {
         let path = format!("/v1/kv/{}/.lock?cas={}&flags={SEMAPHORE_FLAGS}", self.prefix, listing.modified);
         let written = client.put(&path, json!({"Limit": self.limit, "Holders": listing.holders})).await? == true;
         if !written {

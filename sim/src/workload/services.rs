@@ -1,8 +1,9 @@
 //! Services: programs register with the agent of a server, report how they are, and take themselves back; everybody looks for them.
 //!
 //! A program owns its instances: it does one thing after the other, and gives an instance up once a change of it has no
-//! response. So the [`Ledger`] knows what a reader must be shown (S1, S2), by HTTP from any server and by DNS. In calm
-//! the agents must know what they have acknowledged (S3). The observer compares the catalog and DNS with them (S4).
+//! response. So the [`InstanceLedger`] knows what a reader must be shown (S1, S2), by HTTP from any server and by DNS.
+//! In calm the agents must know what they have acknowledged (S3). The observer compares the catalog and DNS with them
+//! (S4).
 //!
 //! In calm, changing or removing a check, or removing an instance, must wake a blocking query at every node within 3 s
 //! (S5).
@@ -21,11 +22,13 @@ use quorate::state::State;
 use quorate::state::catalog::Status;
 use serde_json::{Value, json};
 
-use self::ledger::{Glimpse, Known, Ledger, Look, ObservedInstances, Shape, Wrong};
+use self::ledger::{
+    AcknowledgedInstance, InstanceLedger, InstanceState, LedgerSnapshot, Look, ObservedInstances, WrongObservation,
+};
 use super::http::{Http, Reply};
-use super::{About, Calm, Client, Shared, Workload, display, dns};
+use super::{CalmCluster, SharedRunState, Workload, WorkloadClient, WorkloadInfo, display, dns};
 use crate::event;
-use crate::node::Setup;
+use crate::node::NodeSetup;
 use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;
@@ -52,14 +55,14 @@ const PORTS_EACH: u16 = 2_000;
 
 /// What the seed drew, and what came of it.
 #[derive(Debug)]
-pub struct Services {
+pub struct ServicesWorkload {
     /// Programs that register.
     pub programs: u32,
     /// Services that they share.
     pub services: u64,
     /// Whether name servers ask the leader before they respond; then names are judged in the storm, too.
     pub fresh_names: bool,
-    ledger: Mutex<Ledger>,
+    ledger: Mutex<InstanceLedger>,
     counts: Mutex<Counts>,
 }
 
@@ -71,10 +74,10 @@ struct Counts {
 }
 
 #[async_trait]
-impl Workload for Services {
+impl Workload for ServicesWorkload {
     fn draw(seed: u64) -> Self {
         let mut rng = Rng::named(seed, "services");
-        Services {
+        ServicesWorkload {
             programs: if rng.chance(500) { rng.between(1, 4) as u32 } else { 0 },
             services: rng.between(1, 2),
             fresh_names: rng.chance(700),
@@ -83,10 +86,16 @@ impl Workload for Services {
         }
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "register services with any agent, report checks, stop reporting, start maintenance, replace \
                     checks, and deregister. After each step they look for services by HTTP and DNS";
-        About { name: "services", letter: "p", what, verdict: "the catalog and DNS followed the agents", checkers: &[] }
+        WorkloadInfo {
+            name: "services",
+            letter: "p",
+            what,
+            verdict: "the catalog and DNS followed the agents",
+            checkers: &[],
+        }
     }
 
     fn clients(&self) -> u32 {
@@ -98,11 +107,11 @@ impl Workload for Services {
         format!("which register and look up services; DNS {names}")
     }
 
-    fn configure(&self, setup: &mut Setup) {
+    fn configure(&self, setup: &mut NodeSetup) {
         setup.names = Some(self.fresh_names);
     }
 
-    async fn play(&self, mut client: Client) {
+    async fn play(&self, mut client: WorkloadClient) {
         let agent = *client.rng.pick(&client.nodes);
         let reader = Http::new(&client.world, agent);
         let mut program = Program { client, of: self, agent, reader, reads: agent, lives: 0 };
@@ -112,7 +121,7 @@ impl Workload for Services {
         }
     }
 
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         if self.clients() == 0 || hold(&self.ledger).entries().next().is_none() {
             return Ok(());
         }
@@ -132,8 +141,8 @@ impl Workload for Services {
 
 /// A program and what it has at the agent of its life.
 struct Program<'a> {
-    client: Client,
-    of: &'a Services,
+    client: WorkloadClient,
+    of: &'a ServicesWorkload,
     /// The agent of its machine.
     agent: SocketAddr,
     /// Its connection for looking around, and where to.
@@ -250,7 +259,7 @@ impl Program<'_> {
                     instance.taken &= soon || !matches!(change, Change::Maintain(_));
                     let heard = soon && instance.taken;
                     event!("program", "{} {change:?} {heard}", instance.id);
-                    let known = Known { shape, since: completed, until: instance.until };
+                    let known = AcknowledgedInstance { shape, since: completed, until: instance.until };
                     hold(&self.of.ledger).settle(port, known, heard);
                     hold(&self.of.counts).changes += 1;
                     return Some(());
@@ -307,9 +316,9 @@ impl Program<'_> {
 }
 
 impl Instance {
-    fn shape(&self) -> Shape {
+    fn shape(&self) -> InstanceState {
         let status = if self.maintained { Status::Critical } else { self.status };
-        Shape { status, version: self.version }
+        InstanceState { status, version: self.version }
     }
 
     /// The request for a change.
@@ -385,14 +394,14 @@ fn instances_in(reply: &Reply) -> Option<ObservedInstances> {
             all.into_iter().find(|status| word(*status) == check.status)
         };
         let version = entry.service.tags.first()?.parse().ok()?;
-        Some(Shape { status: own.filter_map(status).max()?, version })
+        Some(InstanceState { status: own.filter_map(status).max()?, version })
     };
     Some(entries.iter().map(|entry| (entry.service.port, shape(entry))).collect())
 }
 
-impl Services {
+impl ServicesWorkload {
     /// Says what cannot be in a response that has just come.
-    fn judge(&self, shared: &Shared, glimpse: &Glimpse, look: Look, found: &ObservedInstances) {
+    fn judge(&self, shared: &SharedRunState, glimpse: &LedgerSnapshot, look: Look, found: &ObservedInstances) {
         for wrong in hold(&self.ledger).judge(glimpse, look, found, trace::now()) {
             if !shared.machines.is_forgotten_since(wrong.agent, wrong.since) && !is_restored(shared, &wrong) {
                 shared
@@ -402,7 +411,7 @@ impl Services {
     }
 
     /// An agent knows what it has acknowledged.
-    async fn is_kept(&self, auditor: &mut Client) -> Result<(), String> {
+    async fn is_kept(&self, auditor: &mut WorkloadClient) -> Result<(), String> {
         let services: BTreeMap<String, Value> = auditor.get("/v1/agent/services").await?;
         let checks: BTreeMap<String, Check> = auditor.get("/v1/agent/checks").await?;
         let node = auditor.http.server();
@@ -433,7 +442,10 @@ impl Services {
 }
 
 /// Whether a restored backup explains what was found. Its agent has yet to repair the catalog then (S4).
-fn is_restored(shared: &Shared, Wrong { agent, port, since, certain, found, .. }: &Wrong) -> bool {
+fn is_restored(
+    shared: &SharedRunState,
+    WrongObservation { agent, port, since, certain, found, .. }: &WrongObservation,
+) -> bool {
     let Some(node) = shared.hosts.iter().find(|node| node.ip == *agent) else { return false };
     shared.restore_explains(since.saturating_sub(REPAIRED), |backup: &State| {
         let saved = backup.catalog().service(&node.machine.name, &format!("web-{port}"));

@@ -12,48 +12,48 @@ use serde_json::Value;
 use tokio::sync::Notify;
 
 use super::WORKLOADS;
-use super::errands::Errands;
-use super::machines::Machines;
-use crate::node::{Node, Setup};
-use crate::record::evidence::{Alarm, Evidence, Recorder};
+use super::errands::OperatorTasks;
+use super::machines::MachineHistory;
+use crate::node::{NodeSetup, SimNode};
+use crate::record::evidence::{Alarm, HistoryRecorder, RunEvidence};
 use crate::record::player::OBSERVER;
-use crate::record::progress::Progress;
-use crate::record::restores::Restores;
-use crate::record::secrets::Secrets;
+use crate::record::progress::RunProgress;
+use crate::record::restores::RestoreHistory;
+use crate::record::secrets::AcknowledgedSecrets;
 use crate::record::views::Observations;
 use crate::trace;
 use crate::world::hold;
 
 /// What all clients of a run share.
-pub struct Shared {
+pub struct SharedRunState {
     /// Where the nodes serve HTTP.
     pub nodes: Vec<SocketAddr>,
     /// The nodes, in the same order.
-    pub hosts: Vec<Arc<Node>>,
+    pub hosts: Vec<Arc<SimNode>>,
     /// The servers that are not of the cluster. No client turns to them by itself.
-    pub outsiders: Vec<Arc<Node>>,
+    pub outsiders: Vec<Arc<SimNode>>,
     /// How the nodes are set up.
-    pub setup: Setup,
+    pub setup: NodeSetup,
     /// The names of all registers.
     pub registers: Vec<String>,
     /// How many operations each client begins at most.
     pub most: Option<u32>,
     /// What was done to registers, and what came of it.
-    pub history: Mutex<Recorder>,
+    pub history: Mutex<HistoryRecorder>,
     /// What contradicts itself already in what one client saw.
     pub contradictions: Mutex<Vec<Alarm>>,
     /// Restores of backups.
-    pub restores: Mutex<Restores>,
+    pub restores: Mutex<RestoreHistory>,
     /// What the operator has revoked and replaced.
-    pub secrets: Mutex<Secrets>,
+    pub secrets: Mutex<AcknowledgedSecrets>,
     /// What became of the machines of nodes, and what is to become of them.
-    pub machines: Machines,
+    pub machines: MachineHistory,
     /// What the observer saw.
     pub observations: Mutex<Observations>,
     /// What the operator is to do.
-    pub errands: Arc<Errands>,
+    pub errands: Arc<OperatorTasks>,
     /// How far the run is.
-    pub progress: Arc<Progress>,
+    pub progress: Arc<RunProgress>,
     phase: AtomicU8,
     quiet: Notify,
     /// When the last fault so far ends.
@@ -64,7 +64,7 @@ pub struct Shared {
 
 /// Where a run stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Phase {
+pub enum RunPhase {
     /// Clients work, faults happen.
     Storm,
     /// Clients finish what they have begun, nothing goes wrong any more.
@@ -75,19 +75,19 @@ pub enum Phase {
     Over,
 }
 
-impl Shared {
+impl SharedRunState {
     /// The beginning of a run.
     pub fn new(
-        hosts: Vec<Arc<Node>>,
-        outsiders: Vec<Arc<Node>>,
+        hosts: Vec<Arc<SimNode>>,
+        outsiders: Vec<Arc<SimNode>>,
         registers: Vec<String>,
         most: Option<u32>,
-        progress: Arc<Progress>,
+        progress: Arc<RunProgress>,
     ) -> Arc<Self> {
         let setup = hosts[0].setup.clone();
-        Arc::new(Shared {
+        Arc::new(SharedRunState {
             nodes: hosts.iter().map(|node| node.http_addr()).collect(),
-            machines: Machines::new(setup.timeouts.map(|timeouts| timeouts.reconnect)),
+            machines: MachineHistory::new(setup.timeouts.map(|timeouts| timeouts.reconnect)),
             hosts,
             outsiders,
             setup,
@@ -101,7 +101,7 @@ impl Shared {
             observations: Mutex::default(),
             errands: Arc::default(),
             progress,
-            phase: AtomicU8::new(Phase::Storm as u8),
+            phase: AtomicU8::new(RunPhase::Storm as u8),
             quiet: Notify::new(),
             disturbed: Mutex::default(),
         })
@@ -164,24 +164,24 @@ impl Shared {
     }
 
     /// Where the run stands.
-    pub fn phase(&self) -> Phase {
+    pub fn phase(&self) -> RunPhase {
         match self.phase.load(Ordering::Relaxed) {
-            0 => Phase::Storm,
-            1 => Phase::Calm,
-            2 => Phase::Quiet,
-            _ => Phase::Over,
+            0 => RunPhase::Storm,
+            1 => RunPhase::Calm,
+            2 => RunPhase::Quiet,
+            _ => RunPhase::Over,
         }
     }
 
     /// Whether clients are to go on with what they do.
     pub fn storms(&self) -> bool {
-        self.phase() == Phase::Storm
+        self.phase() == RunPhase::Storm
     }
 
     /// The run goes on to this phase.
-    pub fn enter(&self, phase: Phase) {
+    pub fn enter(&self, phase: RunPhase) {
         self.phase.store(phase as u8, Ordering::Relaxed);
-        if phase == Phase::Quiet {
+        if phase == RunPhase::Quiet {
             self.end_clients();
         }
     }
@@ -195,7 +195,7 @@ impl Shared {
     pub async fn until_quiet(&self, has_servers: bool, client: impl Future<Output = ()>) {
         let quiet = async {
             self.quiet.notified().await;
-            while has_servers && self.phase() < Phase::Quiet {
+            while has_servers && self.phase() < RunPhase::Quiet {
                 self.quiet.notified().await;
             }
         };
@@ -207,10 +207,10 @@ impl Shared {
     }
 
     /// Takes out what the run has shown, once it is over.
-    pub fn evidence(&self) -> Evidence {
+    pub fn evidence(&self) -> RunEvidence {
         let mut recorder = std::mem::take(&mut *hold(&self.history));
         let restores = std::mem::take(&mut *hold(&self.restores));
         recorder.rename(&restores);
-        Evidence { recorder, restores }
+        RunEvidence { recorder, restores }
     }
 }

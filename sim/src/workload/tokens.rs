@@ -17,8 +17,8 @@ use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::http::Reply;
-use super::{About, Calm, Client, Workload, display, dns};
-use crate::node::Setup;
+use super::{CalmCluster, Workload, WorkloadClient, WorkloadInfo, display, dns};
+use crate::node::NodeSetup;
 use crate::rng::Rng;
 use crate::trace;
 
@@ -37,20 +37,20 @@ const COMPARED: Duration = Duration::from_secs(12);
 
 /// What the seed drew, and what came of it.
 #[derive(Debug, Default)]
-pub struct Tokens {
+pub struct TokensWorkload {
     clients: u32,
     deployments: AtomicU64,
 }
 
 #[async_trait]
-impl Workload for Tokens {
+impl Workload for TokensWorkload {
     fn draw(seed: u64) -> Self {
-        Tokens { clients: Rng::named(seed, "tokens").chance(600).into(), ..Tokens::default() }
+        TokensWorkload { clients: Rng::named(seed, "tokens").chance(600).into(), ..TokensWorkload::default() }
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "register services at agents with tokens that are too weak, are deleted, or expire";
-        About { name: "tokens", letter: "k", what, verdict: "", checkers: &[] }
+        WorkloadInfo { name: "tokens", letter: "k", what, verdict: "", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -61,15 +61,15 @@ impl Workload for Tokens {
         "which registers services with tokens of their own".into()
     }
 
-    fn fits(&self, setup: &Setup) -> bool {
+    fn fits(&self, setup: &NodeSetup) -> bool {
         setup.access
     }
 
-    fn configure(&self, setup: &mut Setup) {
+    fn configure(&self, setup: &mut NodeSetup) {
         setup.names.get_or_insert(false);
     }
 
-    async fn play(&self, mut client: Client) {
+    async fn play(&self, mut client: WorkloadClient) {
         let expiring = use_expiring_token(client.beside("expiring", &client.nodes));
         let deployments = async {
             for number in 0.. {
@@ -85,7 +85,7 @@ impl Workload for Tokens {
         tokio::join!(deployments, expiring);
     }
 
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         let retry = calm.retry(CONNECTED);
         for host in calm.shared.hosts.iter().filter(|host| host.enlisted()) {
             let mut client = calm.client_of(host.http_addr());
@@ -130,14 +130,14 @@ impl Workload for Tokens {
 }
 
 /// Creates a token; returns its path and its secret.
-async fn create(client: &mut Client, body: Value) -> Result<(String, String), String> {
+async fn create(client: &mut WorkloadClient, body: Value) -> Result<(String, String), String> {
     let token = client.put("/v1/acl/token", body).await?;
     let [accessor, secret] = ["AccessorID", "SecretID"].map(|field| token[field].as_str().unwrap_or_default());
     Ok((format!("/v1/acl/token/{accessor}"), secret.into()))
 }
 
 /// Creates a token with an `ExpirationTTL`, and uses it at any node for as long as all wall clocks are right (A3).
-async fn use_expiring_token(mut client: Client) {
+async fn use_expiring_token(mut client: WorkloadClient) {
     let (shared, life) = (client.shared.clone(), limits::TOKEN_LIFE_MIN);
     client.await_cluster().await;
     let policies = json!([{"Name": "builtin/global-read-only"}]);
@@ -177,7 +177,7 @@ async fn use_expiring_token(mut client: Client) {
 }
 
 /// The life of one instance at the client's node, until a step fails.
-async fn deploy(client: &mut Client, number: u32) -> Result<(), String> {
+async fn deploy(client: &mut WorkloadClient, number: u32) -> Result<(), String> {
     let id = format!("{SERVICE}-{number}");
     let role = client.put("/v1/acl/role", json!({"Name": id, "ServiceIdentities": [{"ServiceName": SERVICE}]})).await?;
     let (token, secret) = create(client, json!({"Roles": [{"Name": id}]})).await?;
@@ -210,7 +210,7 @@ async fn deploy(client: &mut Client, number: u32) -> Result<(), String> {
 }
 
 /// Removes what interrupted deployments have left at an agent.
-async fn clean_up(client: &mut Client) -> Result<(), String> {
+async fn clean_up(client: &mut WorkloadClient) -> Result<(), String> {
     client.get::<Value>("/v1/acl/token/self").await?;
     let services: BTreeMap<String, Value> = client.get("/v1/agent/services").await?;
     for id in services.keys().filter(|id| id.starts_with(SERVICE)) {
@@ -220,7 +220,7 @@ async fn clean_up(client: &mut Client) -> Result<(), String> {
 }
 
 /// Soon every node allows or refuses a request about itself with this token. A cache may first have to be refreshed.
-async fn all_respond(calm: &Calm, secret: &str, allowed: bool) -> Result<(), String> {
+async fn all_respond(calm: &CalmCluster, secret: &str, allowed: bool) -> Result<(), String> {
     let cached = calm.shared.setup.timeouts.map_or(Duration::from_secs(31), |_| Duration::ZERO);
     for node in &calm.nodes {
         // With `async-cache`, only the first request at an agent begins its refresh.
@@ -241,7 +241,7 @@ async fn all_respond(calm: &Calm, secret: &str, allowed: bool) -> Result<(), Str
 }
 
 /// DNS shows the servers while its token may read them, and no longer, also if the agent has a cache (A1).
-async fn dns_follows_its_token(calm: &Calm, node: SocketAddr) -> Result<(), String> {
+async fn dns_follows_its_token(calm: &CalmCluster, node: SocketAddr) -> Result<(), String> {
     let mut client = calm.client_of(node);
     let (path, secret) = create(&mut client, json!({"ServiceIdentities": [{"ServiceName": SERVICE}]})).await?;
     client.put("/v1/agent/token/dns", json!({"Token": secret})).await?;

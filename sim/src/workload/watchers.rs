@@ -11,12 +11,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use super::registers::Clerk;
-use super::{About, Calm, Client, Workload, display};
+use super::registers::RegisterClient;
+use super::{CalmCluster, Workload, WorkloadClient, WorkloadInfo, display};
 use crate::event;
 use crate::record::history::{ObservedRow, Outcome};
-use crate::record::player::Player;
-use crate::record::register::Kind;
+use crate::record::player::RecordedClient;
+use crate::record::register::RegisterKind;
 use crate::rng::Rng;
 use crate::world::hold;
 
@@ -31,7 +31,7 @@ const BURST: u32 = 25;
 
 /// What the seed drew, and what came of it.
 #[derive(Debug)]
-pub struct Watchers {
+pub struct WatchersWorkload {
     /// Clients.
     pub clients: u32,
     watched: Mutex<Watched>,
@@ -43,17 +43,17 @@ struct Watched {
     /// In calm, the nodes to watch at: until then watchers rest.
     at: Option<Vec<SocketAddr>>,
     /// What each saw last in calm, and of what.
-    seen: BTreeMap<Player, (String, Option<Option<ObservedRow>>)>,
+    seen: BTreeMap<RecordedClient, (String, Option<Option<ObservedRow>>)>,
 }
 
 #[async_trait]
-impl Workload for Watchers {
+impl Workload for WatchersWorkload {
     fn draw(seed: u64) -> Self {
-        Watchers { clients: Rng::named(seed, "watchers").between(1, 3) as u32, watched: Mutex::default() }
+        WatchersWorkload { clients: Rng::named(seed, "watchers").between(1, 3) as u32, watched: Mutex::default() }
     }
 
-    fn about(&self) -> About {
-        About {
+    fn about(&self) -> WorkloadInfo {
+        WorkloadInfo {
             name: "watchers",
             letter: "w",
             what: "follow a register with blocking queries",
@@ -70,15 +70,15 @@ impl Workload for Watchers {
         "each follows a register with blocking queries".into()
     }
 
-    async fn play(&self, mut client: Client) {
+    async fn play(&self, mut client: WorkloadClient) {
         let name = client.rng.pick(&client.shared.registers).clone();
         client.switch_server();
         self.follow(client, name).await;
     }
 
     /// Every watcher learns soon of the last of many writes.
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
-        let names: Vec<(Player, String)> =
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
+        let names: Vec<(RecordedClient, String)> =
             hold(&self.watched).seen.iter().map(|(watcher, (name, _))| (*watcher, name.clone())).collect();
         hold(&self.watched).at = Some(calm.nodes.clone());
         calm.until(ASKED, || {
@@ -89,7 +89,7 @@ impl Workload for Watchers {
             })
         })
         .await?;
-        let mut clerk = Clerk::new(calm.client());
+        let mut clerk = RegisterClient::new(calm.client());
         for (watcher, name) in names {
             for _ in 0..BURST {
                 if clerk.client.rng.chance(100) {
@@ -117,10 +117,10 @@ impl Workload for Watchers {
     }
 }
 
-impl Watchers {
+impl WatchersWorkload {
     /// Follows a register until all is quiet.
-    async fn follow(&self, mut client: Client, name: String) {
-        let (kind, player) = (Kind::of(&name), client.player);
+    async fn follow(&self, mut client: WorkloadClient, name: String) {
+        let (kind, player) = (RegisterKind::of(&name), client.player);
         let (mut index, mut rested) = (0, false);
         hold(&self.watched).seen.insert(player, (name.clone(), None));
         loop {

@@ -17,8 +17,8 @@ use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::http::Reply;
-use super::{About, Client, Workload};
-use crate::node::Setup;
+use super::{Workload, WorkloadClient, WorkloadInfo};
+use crate::node::NodeSetup;
 use crate::rng::Rng;
 use crate::trace;
 
@@ -29,20 +29,20 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What the seed drew.
 #[derive(Debug)]
-pub struct Witnesses {
+pub struct WitnessesWorkload {
     /// Between two sessions, in milliseconds.
     longest_pause: u64,
 }
 
 #[async_trait]
-impl Workload for Witnesses {
+impl Workload for WitnessesWorkload {
     fn draw(seed: u64) -> Self {
-        Witnesses { longest_pause: Rng::named(seed, NAME).between(100, 500) }
+        WitnessesWorkload { longest_pause: Rng::named(seed, NAME).between(100, 500) }
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "end a session behind a heavy entry, and renew it as soon as any server shows that it has ended";
-        About { name: NAME, letter: "wi", what, verdict: "", checkers: &[] }
+        WorkloadInfo { name: NAME, letter: "wi", what, verdict: "", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -53,11 +53,11 @@ impl Workload for Witnesses {
         format!("which pause for up to {} ms", self.longest_pause)
     }
 
-    fn fits(&self, setup: &Setup) -> bool {
+    fn fits(&self, setup: &NodeSetup) -> bool {
         setup.initial_servers > 1
     }
 
-    async fn play(&self, client: Client) {
+    async fn play(&self, client: WorkloadClient) {
         let servers = &client.nodes[..client.shared.setup.initial_servers];
         let [readers, renewers] =
             ["reader", "renewer"].map(|role| Vec::from_iter(servers.iter().map(|own| client.beside(role, &[*own]))));
@@ -73,11 +73,11 @@ impl Workload for Witnesses {
 
 /// One client with several connections, which stay open so that a renewal follows the news at once.
 struct Witness {
-    client: Client,
-    pusher: Client,
+    client: WorkloadClient,
+    pusher: WorkloadClient,
     /// These two have a connection for each server.
-    readers: Vec<Client>,
-    renewers: Vec<Client>,
+    readers: Vec<WorkloadClient>,
+    renewers: Vec<WorkloadClient>,
 }
 
 impl Witness {
@@ -126,7 +126,7 @@ impl Witness {
 }
 
 /// Waits until this server's own state lacks a session that it has had.
-async fn await_end(reader: &mut Client, id: &str, created: u64) -> Result<(), ()> {
+async fn await_end(reader: &mut WorkloadClient, id: &str, created: u64) -> Result<(), ()> {
     let path = format!("/v1/session/info/{id}?stale&index={created}&wait=2s");
     match reader.send(Method::GET, &path, "", TIMEOUT).await {
         // A server that has not applied the creation yet has a lower index.

@@ -14,8 +14,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::{About, Calm, Client, Workload};
-use crate::node::{Setup, ZOOKEEPER};
+use super::{CalmCluster, Workload, WorkloadClient, WorkloadInfo};
+use crate::node::{NodeSetup, ZOOKEEPER};
 use crate::rng::Rng;
 
 /// The time in which all sessions have ended in calm.
@@ -26,7 +26,7 @@ pub const RIVALS: u32 = 2;
 
 /// What the seed drew, and what came of it.
 #[derive(Debug, Default)]
-pub struct ZooKeeper {
+pub struct ZooKeeperWorkload {
     /// None, or [`RIVALS`].
     pub clients: u32,
     /// The replies after which a client has relied on the lock.
@@ -36,17 +36,17 @@ pub struct ZooKeeper {
 }
 
 #[async_trait]
-impl Workload for ZooKeeper {
+impl Workload for ZooKeeperWorkload {
     fn draw(seed: u64) -> Self {
-        ZooKeeper {
+        ZooKeeperWorkload {
             clients: if Rng::named(seed, "zookeeper").chance(400) { RIVALS } else { 0 },
-            ..ZooKeeper::default()
+            ..ZooKeeperWorkload::default()
         }
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let (what, verdict) = ("lock with ZooKeeper's protocol", "ZooKeeper's lock had one holder");
-        About { name: "zookeeper", letter: "zk", what, verdict, checkers: &[] }
+        WorkloadInfo { name: "zookeeper", letter: "zk", what, verdict, checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -57,16 +57,16 @@ impl Workload for ZooKeeper {
         "which want an ephemeral node as their lock".into()
     }
 
-    fn configure(&self, setup: &mut Setup) {
+    fn configure(&self, setup: &mut NodeSetup) {
         setup.zookeeper = true;
     }
 
-    async fn play(&self, client: Client) {
+    async fn play(&self, client: WorkloadClient) {
         locker::play(self, client).await;
     }
 
     /// All sessions end.
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         let client = calm.client();
         for server in servers(&client) {
             let retry = calm.retry(SOON);
@@ -80,12 +80,12 @@ impl Workload for ZooKeeper {
     }
 }
 
-pub(super) fn servers(client: &Client) -> Vec<SocketAddr> {
+pub(super) fn servers(client: &WorkloadClient) -> Vec<SocketAddr> {
     let servers = client.nodes.iter().filter(|node| !client.shared.is_agent(**node));
     servers.map(|server| SocketAddr::new(server.ip(), ZOOKEEPER)).collect()
 }
 
-async fn has_no_sessions(client: &Client, server: SocketAddr) -> Result<(), String> {
+async fn has_no_sessions(client: &WorkloadClient, server: SocketAddr) -> Result<(), String> {
     let mut response = String::new();
     let asking = async {
         let mut stream = client.world.net.connect(server).await?;

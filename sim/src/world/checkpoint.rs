@@ -21,13 +21,13 @@ use quorate_testkit::rng::Rng;
 use quorate_testkit::time::Time;
 
 /// What a machine keeps of its checkpoint. It outlives the stores that are opened on it.
-pub struct Platter {
+pub struct CheckpointStorage {
     persisted: Mutex<Persisted>,
-    on_step: fn(Step),
+    on_step: fn(CheckpointStep),
 }
 
 /// A step of a store after which a power loss is most likely to show a bug.
-pub enum Step {
+pub enum CheckpointStep {
     /// An install has begun.
     Installing,
     /// The sync has ended, and the caller does not know its result yet.
@@ -66,11 +66,11 @@ impl Checkpoint {
     }
 }
 
-impl Platter {
+impl CheckpointStorage {
     /// No checkpoint yet. Its stores report their steps to `on_step`.
-    pub fn new(rng: Rng, on_step: fn(Step)) -> Self {
+    pub fn new(rng: Rng, on_step: fn(CheckpointStep)) -> Self {
         let persisted = Persisted { rng, synced: None, process: 0, errors_per_mille: 0, written: 0, fell: None };
-        Platter { persisted: Mutex::new(persisted), on_step }
+        CheckpointStorage { persisted: Mutex::new(persisted), on_step }
     }
 
     /// Opens the store for the process that runs now.
@@ -123,7 +123,7 @@ impl Platter {
 
 /// See the module.
 pub struct SimCheckpoint {
-    platter: Arc<Platter>,
+    platter: Arc<CheckpointStorage>,
     process: u64,
     time: Arc<dyn Time>,
     write_lock: tokio::sync::Mutex<()>,
@@ -153,7 +153,7 @@ impl SimCheckpoint {
         let slow = self.powered()?.rng.chance(200);
         self.rest(if slow { 1_500 } else { 40 }).await?;
         let failed = self.sync(next)?;
-        (self.platter.on_step)(Step::Synced);
+        (self.platter.on_step)(CheckpointStep::Synced);
         // The process may end after the sync and before the caller hears of it.
         self.rest(5).await?;
         if failed { Err(Error::Operator("the disk failed".into())) } else { Ok(()) }
@@ -193,7 +193,7 @@ impl CheckpointStore for SimCheckpoint {
 
     async fn install(&self, meta: Vec<u8>, rows: Box<dyn CheckpointRowSource>) -> Result<()> {
         let _guard = self.write_lock.lock().await;
-        (self.platter.on_step)(Step::Installing);
+        (self.platter.on_step)(CheckpointStep::Installing);
         self.replace(Checkpoint::default(), meta, rows.as_ref()).await
     }
 

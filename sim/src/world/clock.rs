@@ -16,14 +16,14 @@ const MILLION: u64 = 1_000_000;
 
 /// How far the clocks of one machine are off.
 #[derive(Debug, Default)]
-pub struct Drift {
+pub struct ClockDrift {
     /// Parts per million by which it runs fast. Set before the first start and constant: a monotonic clock never goes back.
     rate_ppm: AtomicI64,
     /// Milliseconds by which its wall clock is ahead.
     wall_millis: AtomicI64,
 }
 
-impl Drift {
+impl ClockDrift {
     /// Sets the rate, in parts per million of excess.
     pub fn set_rate(&self, ppm: i64) {
         self.rate_ppm.store(ppm, Ordering::Relaxed);
@@ -75,12 +75,12 @@ fn scale(nanos: u64, by: u64, over: u64, round: u64) -> u64 {
 /// The clocks as a process sees them.
 pub struct SimClock {
     time: Arc<dyn Time>,
-    drift: Arc<Drift>,
+    drift: Arc<ClockDrift>,
 }
 
 impl SimClock {
     /// Clocks over true time.
-    pub fn new(time: Arc<dyn Time>, drift: Arc<Drift>) -> Self {
+    pub fn new(time: Arc<dyn Time>, drift: Arc<ClockDrift>) -> Self {
         SimClock { time, drift }
     }
 }
@@ -113,7 +113,7 @@ mod tests {
     fn a_sleep_never_ends_before_its_deadline() {
         let mut rng = crate::rng::Rng::new(1);
         for _ in 0..10_000 {
-            let drift = Drift::default();
+            let drift = ClockDrift::default();
             drift.set_rate(rng.between(0, 20_000) as i64 - 10_000);
             let mut below = |most: u64| {
                 let magnitude = rng.between(1, most);

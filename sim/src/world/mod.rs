@@ -21,13 +21,13 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use quorate::world::World;
 use quorate_base::probe;
 
-use self::checkpoint::{Platter, Step};
-use self::clock::{Drift, SimClock};
+use self::checkpoint::{CheckpointStep, CheckpointStorage};
+use self::clock::{ClockDrift, SimClock};
 use self::disk::SimDisk;
 use self::entropy::{Limits, SimEntropy};
 use self::fault_points::FaultPoints;
 use self::primitives::Primitives;
-use self::spawn::{Gate, SimSpawn};
+use self::spawn::{SimSpawn, TaskGate};
 use crate::rng::Rng;
 
 pub use quorate_testkit::disk;
@@ -40,11 +40,11 @@ pub struct Machine {
     /// Its files.
     pub disk: SimDisk,
     /// Its checkpoint's rows, which the product keeps in a database of its own and we keep here.
-    pub checkpoint: Arc<Platter>,
+    pub checkpoint: Arc<CheckpointStorage>,
     /// What holds back its tasks.
-    pub gate: Arc<Gate>,
+    pub gate: Arc<TaskGate>,
     /// How its clocks are wrong.
-    pub drift: Arc<Drift>,
+    pub drift: Arc<ClockDrift>,
     /// Of a thousand calls to other nodes, so many fail.
     pub failing_calls: Arc<AtomicU64>,
     /// Those that are turned on.
@@ -67,8 +67,8 @@ impl Machine {
         Arc::new(Machine {
             name: name.into(),
             disk: SimDisk::new(stream("disk")),
-            checkpoint: Arc::new(Platter::new(stream("checkpoint"), report_moment)),
-            gate: Arc::new(Gate::new(name, stream("gate"))),
+            checkpoint: Arc::new(CheckpointStorage::new(stream("checkpoint"), report_moment)),
+            gate: Arc::new(TaskGate::new(name, stream("gate"))),
             drift: Arc::default(),
             failing_calls: Arc::default(),
             fault_points: Arc::default(),
@@ -114,9 +114,9 @@ impl Machine {
 }
 
 /// Lets a fault that waits for this step of a checkpoint strike.
-fn report_moment(step: Step) {
+fn report_moment(step: CheckpointStep) {
     match step {
-        Step::Installing => probe!("a checkpoint store installs a snapshot"),
-        Step::Synced => probe!("a checkpoint is on disk, and its server does not know that yet"),
+        CheckpointStep::Installing => probe!("a checkpoint store installs a snapshot"),
+        CheckpointStep::Synced => probe!("a checkpoint is on disk, and its server does not know that yet"),
     }
 }

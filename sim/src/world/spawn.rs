@@ -1,9 +1,9 @@
 //! Tasks that a machine may hold back: a pause, a slow machine, another order.
 //!
-//! Every task of a machine is polled through its [`Gate`]. Paused, it withholds all polls, and wakes every task when it
-//! opens: what `SIGSTOP` and a long garbage collection do. Slow, it lets time pass before a poll. Late, it lets time pass
-//! before a new task's first poll: what a pool of busy threads does. And it may let a task wait for one more turn, so that
-//! others come first: one thread then shows more of the orders that several would.
+//! Every task of a machine is polled through its [`TaskGate`]. Paused, it withholds all polls, and wakes every task
+//! when it opens: what `SIGSTOP` and a long garbage collection do. Slow, it lets time pass before a poll. Late, it lets
+//! time pass before a new task's first poll: what a pool of busy threads does. And it may let a task wait for one more
+//! turn, so that others come first: one thread then shows more of the orders that several would.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -20,7 +20,7 @@ use crate::rng::Rng;
 use crate::trace;
 
 /// What holds back the tasks of one machine.
-pub struct Gate {
+pub struct TaskGate {
     name: Arc<str>,
     state: Mutex<State>,
     /// Tasks that have begun and not ended.
@@ -49,10 +49,10 @@ enum Ruling {
     After(Duration),
 }
 
-impl Gate {
+impl TaskGate {
     /// An open gate.
     pub fn new(name: &str, rng: Rng) -> Self {
-        Gate {
+        TaskGate {
             name: name.into(),
             state: Mutex::new(State { rng, skip_per_mille: 0, slow: None, late: None, paused: None }),
             tasks: AtomicUsize::new(0),
@@ -137,7 +137,7 @@ impl Gate {
 }
 
 /// A task, counted as long as it lives.
-struct Counted(Arc<Gate>);
+struct Counted(Arc<TaskGate>);
 
 impl Drop for Counted {
     fn drop(&mut self) {
@@ -193,14 +193,14 @@ impl<F: Future> Future for Gated<F> {
 
 /// Tasks of one process.
 pub struct SimSpawn {
-    gate: Arc<Gate>,
+    gate: Arc<TaskGate>,
     time: Arc<dyn Time>,
     run: fn(BoxTask) -> Box<dyn Abort>,
 }
 
 impl SimSpawn {
     /// Tasks behind a gate, run by the engine.
-    pub fn new(gate: Arc<Gate>, time: Arc<dyn Time>, run: fn(BoxTask) -> Box<dyn Abort>) -> Self {
+    pub fn new(gate: Arc<TaskGate>, time: Arc<dyn Time>, run: fn(BoxTask) -> Box<dyn Abort>) -> Self {
         SimSpawn { gate, time, run }
     }
 }
@@ -242,7 +242,7 @@ mod tests {
     }
 
     /// How many of a hundred new tasks are through by now, and a second later.
-    fn begun(gate: &Arc<Gate>) -> (usize, usize) {
+    fn begun(gate: &Arc<TaskGate>) -> (usize, usize) {
         let time = Arc::new(Hand::default());
         let guard = |_| Box::pin(gate.guard(time.clone(), yield_now()));
         let mut tasks: Vec<_> = (0..100).map(guard).collect();
@@ -261,7 +261,7 @@ mod tests {
 
     #[test]
     fn half_of_the_new_tasks_are_late() {
-        let gate = Arc::new(Gate::new("n1", Rng::new(7)));
+        let gate = Arc::new(TaskGate::new("n1", Rng::new(7)));
         assert_eq!(begun(&gate), (100, 100));
         gate.set_late(Some(Duration::from_millis(400)));
         let (before, after) = begun(&gate);
@@ -272,7 +272,7 @@ mod tests {
 
     #[test]
     fn a_task_that_lets_others_go_first_is_not_late_for_that() {
-        let gate = Arc::new(Gate::new("n1", Rng::new(7)));
+        let gate = Arc::new(TaskGate::new("n1", Rng::new(7)));
         gate.set_late(Some(Duration::from_millis(400)));
         gate.set_jitter(900);
         let late = |_: &usize| {

@@ -14,7 +14,7 @@ use crate::reached;
 use crate::trace;
 
 /// A trap, with the probe and the place of the node that has sprung it.
-pub struct Sprung {
+pub struct SprungTrap {
     pub trap: Trap,
     pub probe: &'static CoverageProbe,
     pub node_index: usize,
@@ -24,7 +24,7 @@ pub struct Sprung {
 struct Traps {
     nodes: Vec<Arc<Machine>>,
     set: Vec<Trap>,
-    sprung: Vec<Sprung>,
+    sprung: Vec<SprungTrap>,
 }
 
 thread_local! {
@@ -53,13 +53,13 @@ pub fn observe(probe: &'static CoverageProbe) {
                 nodes.iter().position(|node| node.name == *trace::host() && !node.gate.is_paused())
         {
             nodes[node_index].gate.set_paused(true);
-            sprung.push(Sprung { trap: set.remove(position), probe, node_index });
+            sprung.push(SprungTrap { trap: set.remove(position), probe, node_index });
         }
     });
 }
 
 /// The traps that have sprung since the last call. Their nodes are no longer paused.
-pub fn take_sprung() -> Vec<Sprung> {
+pub fn take_sprung() -> Vec<SprungTrap> {
     TRAPS.with_borrow_mut(|Traps { nodes, sprung, .. }| {
         sprung.iter().for_each(|sprung| nodes[sprung.node_index].gate.set_paused(false));
         std::mem::take(sprung)
@@ -71,14 +71,14 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::nemesis::Kind;
+    use crate::nemesis::FaultKind;
     use crate::world::entropy::Limits;
 
     #[test]
     fn a_trap_stops_the_first_node_that_passes_its_probe_and_no_other() {
         let (wanted, other) = (CoverageProbe::all()[0], CoverageProbe::all()[1]);
         let nodes = Vec::from(["n1", "n2"].map(|name| Machine::new(1, name, Limits::Real)));
-        set(Trap { probes: vec![wanted], effect: Kind::Kill, duration: Duration::ZERO }, nodes.clone());
+        set(Trap { probes: vec![wanted], effect: FaultKind::Kill, duration: Duration::ZERO }, nodes.clone());
         for (host, probe) in [("n1", other), ("c1", wanted), ("n2", wanted), ("n1", wanted), ("n1", wanted)] {
             let _host = trace::on(&host.into());
             observe(probe);

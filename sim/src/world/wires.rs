@@ -15,7 +15,7 @@ use std::time::Duration;
 use quorate::world::{BoxStream, Sleep, Stream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use self::datagrams::Post;
+use self::datagrams::DatagramsInFlight;
 use self::link::Inbound;
 use super::hold;
 use super::primitives::Time;
@@ -25,26 +25,26 @@ use crate::rng::Rng;
 const SIP: usize = 400;
 
 /// The connections of all hosts, and what is wrong with them.
-pub struct Wires {
+pub struct SimConnections {
     servers: BTreeSet<IpAddr>,
     hosts: Mutex<BTreeMap<IpAddr, Host>>,
     /// Those that are held until then.
     thawing: Mutex<Vec<(Duration, Arc<Wire>)>>,
-    post: Mutex<Post>,
+    post: Mutex<DatagramsInFlight>,
 }
 
 /// Which connections of a host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Which {
+pub enum ConnectionFilter {
     /// All of them.
     All,
     /// Those with servers.
     Servers,
 }
 
-impl Which {
+impl ConnectionFilter {
     fn sides(self) -> Range<usize> {
-        if self == Which::All { 0..2 } else { 1..2 }
+        if self == ConnectionFilter::All { 0..2 } else { 1..2 }
     }
 }
 
@@ -73,14 +73,14 @@ struct Wire {
     state: Mutex<(Trouble, Vec<Waker>)>,
 }
 
-impl Wires {
+impl SimConnections {
     /// No connection yet. The servers are at these addresses.
     pub fn new(seed: u64, servers: impl IntoIterator<Item = IpAddr>) -> Self {
-        Wires {
+        SimConnections {
             servers: servers.into_iter().collect(),
             hosts: Mutex::default(),
             thawing: Mutex::default(),
-            post: Mutex::new(Post::new(Rng::named(seed, "datagrams"))),
+            post: Mutex::new(DatagramsInFlight::new(Rng::named(seed, "datagrams"))),
         }
     }
 
@@ -132,7 +132,7 @@ impl Wires {
     }
 
     /// Holds connections of a host, those to come as well.
-    pub fn hold(&self, host: IpAddr, which: Which) {
+    pub fn hold(&self, host: IpAddr, which: ConnectionFilter) {
         self.change(host, which, |trouble| trouble.held = true);
         // Those that an earlier hold was about to let go.
         let hosts = hold(&self.hosts);
@@ -143,7 +143,7 @@ impl Wires {
 
     /// Lets connections go on, one after the other, this far apart: what was sent on one arrives at once. They go in the
     /// order in which they were made, or in another one (see [`Fault::order`](crate::nemesis::Fault::order)).
-    pub fn thaw(&self, host: IpAddr, which: Which, now: Duration, apart: Duration, order: u64) {
+    pub fn thaw(&self, host: IpAddr, which: ConnectionFilter, now: Duration, apart: Duration, order: u64) {
         let mut hosts = hold(&self.hosts);
         let Host { trouble, wires } = hosts.entry(host).or_default();
         trouble[which.sides()].iter_mut().for_each(|trouble| trouble.held = false);
@@ -167,7 +167,7 @@ impl Wires {
 
     /// Makes a host read a few bytes at a time, with a rest after each.
     pub fn trickle(&self, host: IpAddr, rest: Option<Duration>) {
-        self.change(host, Which::All, |trouble| trouble.rest = rest);
+        self.change(host, ConnectionFilter::All, |trouble| trouble.rest = rest);
     }
 
     /// On which side of a host its connections with a peer are.
@@ -182,7 +182,7 @@ impl Wires {
         one != other && (holds(&one, other) || holds(&other, one))
     }
 
-    fn change(&self, host: IpAddr, which: Which, change: impl Fn(&mut Trouble)) {
+    fn change(&self, host: IpAddr, which: ConnectionFilter, change: impl Fn(&mut Trouble)) {
         let mut hosts = hold(&self.hosts);
         let Host { trouble, wires } = hosts.entry(host).or_default();
         trouble[which.sides()].iter_mut().for_each(&change);
@@ -281,7 +281,7 @@ mod tests {
     const CLIENT: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 9));
     const LATER: Duration = Duration::from_millis(20);
 
-    fn connect(wires: &Wires, peer: IpAddr) -> (BoxStream, DuplexStream) {
+    fn connect(wires: &SimConnections, peer: IpAddr) -> (BoxStream, DuplexStream) {
         let (near, far) = tokio::io::duplex(64);
         let time: Arc<dyn Time> = Arc::new(StandingStill);
         (wires.opened(HOST, peer, &time, near), far)
@@ -294,21 +294,21 @@ mod tests {
 
     #[test]
     fn connections_with_servers_are_held_and_others_are_not() {
-        let wires = Wires::new(1, [HOST, SERVER]);
+        let wires = SimConnections::new(1, [HOST, SERVER]);
         let (mut server, mut client) = (connect(&wires, SERVER), connect(&wires, CLIENT));
-        wires.hold(HOST, Which::Servers);
+        wires.hold(HOST, ConnectionFilter::Servers);
         assert_eq!((passes(&mut server), passes(&mut client)), (false, true));
         assert!(!passes(&mut connect(&wires, SERVER)), "one that begins meanwhile is held as well");
-        wires.hold(HOST, Which::All);
+        wires.hold(HOST, ConnectionFilter::All);
         assert!(!passes(&mut client));
     }
 
     #[test]
     fn connections_go_on_one_after_the_other() {
-        let wires = Wires::new(1, [HOST, SERVER]);
+        let wires = SimConnections::new(1, [HOST, SERVER]);
         let (mut one, mut other) = (connect(&wires, SERVER), connect(&wires, SERVER));
-        wires.hold(HOST, Which::All);
-        wires.thaw(HOST, Which::All, LATER, LATER, 0);
+        wires.hold(HOST, ConnectionFilter::All);
+        wires.thaw(HOST, ConnectionFilter::All, LATER, LATER, 0);
         assert_eq!((passes(&mut one), passes(&mut other)), (true, false));
         assert!(passes(&mut connect(&wires, SERVER)), "one that begins now was never held");
         wires.step(LATER);
@@ -320,13 +320,13 @@ mod tests {
     #[test]
     fn connections_that_the_host_opened_go_on_in_any_order_before_the_others() {
         let first = |order| {
-            let wires = Wires::new(1, [HOST, SERVER]);
+            let wires = SimConnections::new(1, [HOST, SERVER]);
             let (near, far) = tokio::io::duplex(64);
             let time: Arc<dyn Time> = Arc::new(StandingStill);
             let mut all = vec![(wires.accepted(HOST, SERVER, &time, near), far)];
             all.extend((0..4).map(|_| connect(&wires, SERVER)));
-            wires.hold(HOST, Which::All);
-            wires.thaw(HOST, Which::All, LATER, LATER, order);
+            wires.hold(HOST, ConnectionFilter::All);
+            wires.thaw(HOST, ConnectionFilter::All, LATER, LATER, order);
             all.iter_mut().position(passes)
         };
         let seen: BTreeSet<_> = (1..50).map(first).collect();
@@ -336,20 +336,20 @@ mod tests {
 
     #[test]
     fn a_connection_that_is_held_again_does_not_go_on_for_the_first_time() {
-        let wires = Wires::new(1, [HOST, SERVER]);
+        let wires = SimConnections::new(1, [HOST, SERVER]);
         let (_one, mut other) = (connect(&wires, SERVER), connect(&wires, SERVER));
-        wires.hold(HOST, Which::All);
-        wires.thaw(HOST, Which::All, LATER, LATER, 0);
-        wires.hold(HOST, Which::Servers);
+        wires.hold(HOST, ConnectionFilter::All);
+        wires.thaw(HOST, ConnectionFilter::All, LATER, LATER, 0);
+        wires.hold(HOST, ConnectionFilter::Servers);
         wires.step(2 * LATER);
         assert!(!passes(&mut other));
-        wires.thaw(HOST, Which::Servers, 2 * LATER, Duration::ZERO, 0);
+        wires.thaw(HOST, ConnectionFilter::Servers, 2 * LATER, Duration::ZERO, 0);
         assert!(passes(&mut other));
     }
 
     #[test]
     fn a_connection_that_was_reset_fails() {
-        let wires = Wires::new(1, [SERVER]);
+        let wires = SimConnections::new(1, [SERVER]);
         let mut server = connect(&wires, SERVER);
         wires.reset(HOST);
         assert!(!passes(&mut server));

@@ -14,15 +14,15 @@ use std::time::{Duration, SystemTime};
 
 use quorate::world::{Abort, BoxTask, Sleep};
 use quorate_sim::node;
-use quorate_sim::run::cluster::Hosts;
+use quorate_sim::run::cluster::HostControl;
 use quorate_sim::run::engine::Engine;
-use quorate_sim::run::stage::Stage;
+use quorate_sim::run::stage::RunStage;
 use quorate_sim::scene::Scene;
 use quorate_sim::trace;
 pub use quorate_sim::workload::processes::{Outcome, Process, Program};
 use quorate_sim::world::Machine;
 use quorate_sim::world::primitives::{Primitives, Time};
-use quorate_sim::world::wires::Wires;
+use quorate_sim::world::wires::SimConnections;
 
 use crate::net::TurmoilNet;
 
@@ -45,7 +45,7 @@ impl Engine for Turmoil {
         det::enter(seed);
     }
 
-    fn run(scene: Scene) -> Result<Stage, String> {
+    fn run(scene: Scene) -> Result<RunStage, String> {
         run(scene)
     }
 
@@ -54,7 +54,7 @@ impl Engine for Turmoil {
     }
 }
 
-fn run(scene: Scene) -> Result<Stage, String> {
+fn run(scene: Scene) -> Result<RunStage, String> {
     let names: Vec<String> = scene.hosts();
     let mut sim = turmoil::Builder::new()
         .rng_seed(scene.seed)
@@ -70,7 +70,7 @@ fn run(scene: Scene) -> Result<Stage, String> {
         .enable_random_order()
         .build();
     let ips: Vec<IpAddr> = names.iter().map(|name| sim.lookup(name.as_str())).collect();
-    let mut stage = Stage::set(scene, &ips);
+    let mut stage = RunStage::set(scene, &ips);
     let wires = stage.cluster.wires();
     for node in stage.nodes.clone() {
         let wires = wires.clone();
@@ -115,7 +115,7 @@ fn run(scene: Scene) -> Result<Stage, String> {
     outcome.unwrap_or(Ok(())).map(|()| stage)
 }
 
-fn primitives(ip: IpAddr, machine: &Machine, wires: &Arc<Wires>) -> Primitives {
+fn primitives(ip: IpAddr, machine: &Machine, wires: &Arc<SimConnections>) -> Primitives {
     let time: Arc<dyn Time> = Arc::new(TokioTime { at: trace::step_time(), then: tokio::time::Instant::now() });
     let net = TurmoilNet::new(ip, &machine.name, wires.clone(), time.clone());
     Primitives { time, net: Arc::new(net), spawn }
@@ -157,7 +157,7 @@ struct TurmoilHosts<'a> {
     sim: turmoil::Sim<'a>,
 }
 
-impl Hosts for TurmoilHosts<'_> {
+impl HostControl for TurmoilHosts<'_> {
     fn crash(&mut self, host: IpAddr) {
         self.sim.crash(host);
     }

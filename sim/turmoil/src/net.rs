@@ -7,7 +7,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use quorate::world::{BoxListener, BoxStream, Interface, Listener, Network, Socket};
 use quorate_sim::world::primitives::Time;
-use quorate_sim::world::wires::Wires;
+use quorate_sim::world::wires::SimConnections;
 use turmoil::net::{TcpListener, TcpStream};
 
 /// The network as one host sees it.
@@ -15,13 +15,13 @@ use turmoil::net::{TcpListener, TcpStream};
 pub struct TurmoilNet {
     ip: IpAddr,
     name: String,
-    wires: Arc<Wires>,
+    wires: Arc<SimConnections>,
     time: Arc<dyn Time>,
 }
 
 impl TurmoilNet {
     /// The network of the host at this address.
-    pub fn new(ip: IpAddr, name: &str, wires: Arc<Wires>, time: Arc<dyn Time>) -> Self {
+    pub fn new(ip: IpAddr, name: &str, wires: Arc<SimConnections>, time: Arc<dyn Time>) -> Self {
         TurmoilNet { ip, name: name.into(), wires, time }
     }
 }

@@ -8,14 +8,14 @@ use std::process::Command;
 use crate::workspace;
 
 /// By the path of a file, with today's line numbers.
-pub struct Changes(BTreeMap<String, Vec<Range<usize>>>);
+pub struct ChangedLines(BTreeMap<String, Vec<Range<usize>>>);
 
-impl Changes {
+impl ChangedLines {
     /// # Errors
     /// If git does not know the commit.
     pub fn since(commit: &str) -> io::Result<Self> {
         let format = ["--unified=0", "--no-prefix", "--no-color", "--no-ext-diff", "--find-renames", "--relative"];
-        let mut changes = Changes::parse(&git(&[&["diff"], &format[..], &["--end-of-options", commit]].concat())?);
+        let mut changes = ChangedLines::parse(&git(&[&["diff"], &format[..], &["--end-of-options", commit]].concat())?);
         for new in git(&["ls-files", "--others", "--exclude-standard"])?.lines() {
             changes.0.entry(new.into()).or_default().push(0..usize::MAX);
         }
@@ -31,7 +31,7 @@ impl Changes {
                 changes.entry(path.into()).or_default().push(lines);
             }
         }
-        Changes(changes)
+        ChangedLines(changes)
     }
 
     /// Whether one of these lines has changed.
@@ -67,8 +67,9 @@ mod tests {
 
     #[test]
     fn only_added_lines_have_changed() {
-        let changes =
-            Changes::parse("+++ a.rs\n@@ -1 +2 @@ f\n+x\n@@ -5,2 +4,0 @@\n@@ -8,0 +6,2 @@\n+++ b.rs\n@@ -9 +9 @@\n");
+        let changes = ChangedLines::parse(
+            "+++ a.rs\n@@ -1 +2 @@ f\n+x\n@@ -5,2 +4,0 @@\n@@ -8,0 +6,2 @@\n+++ b.rs\n@@ -9 +9 @@\n",
+        );
         assert_eq!(Vec::from_iter((1..10).filter(|line| changes.touch("a.rs", &(*line..=*line)))), [2, 6, 7]);
         assert!(changes.touch("b.rs", &(8..=10)) && !changes.touch("c.rs", &(8..=10)));
     }

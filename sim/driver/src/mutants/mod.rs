@@ -15,11 +15,11 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::path::PathBuf;
 
-use self::changes::Changes;
+use self::changes::ChangedLines;
 use self::rules::{Mutation, NAME};
 use crate::engines::ENGINES;
-use crate::patch::Sources;
-use crate::workspace::{self, Profile};
+use crate::patch::SourceTree;
+use crate::workspace::{self, BuildProfile};
 use crate::{copy, hunt, planted, take, take_number};
 
 const HELP: &str = "\
@@ -76,7 +76,7 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
     let count = take_number(&mut arguments, "--count", 200)? as usize;
     let draw = take_number(&mut arguments, "--draw", 1)?;
     let seeds = take_number(&mut arguments, "--seeds", hunt::SEEDS)?;
-    let profile = Profile::take(&mut arguments, Profile::Optimized)?;
+    let profile = BuildProfile::take(&mut arguments, BuildProfile::Optimized)?;
     let [since, within, only] = ["--since", "--in", "--only"].map(|flag| take(&mut arguments, flag));
     let lists = arguments == ["--list"];
     if !arguments.is_empty() && !lists {
@@ -126,7 +126,7 @@ fn wilson_interval(found: usize, all: usize) -> [f64; 2] {
 
 /// The mutants that the options select, and that a simulation can run.
 fn candidates(since: Option<&str>, within: Option<&str>) -> io::Result<Vec<Mutant>> {
-    let changes = since.map(Changes::since).transpose()?;
+    let changes = since.map(ChangedLines::since).transpose()?;
     let mut mutants = all(within.unwrap_or_default())?;
     if mutants.is_empty() {
         return Err(io::Error::other("--in names no file with code: give a part of a path, such as raft/reads.rs"));
@@ -185,7 +185,7 @@ fn choose(mut all: Vec<Mutant>, draw: u64, count: usize) -> Vec<Mutant> {
 
 /// Builds the engine, and returns its directory. The rules know no types, so the mutant next to an error is dropped.
 /// A file remembers it, because the next build would otherwise compile its crate twice again.
-fn build(mutants: &mut Vec<Mutant>, profile: Profile) -> io::Result<PathBuf> {
+fn build(mutants: &mut Vec<Mutant>, profile: BuildProfile) -> io::Result<PathBuf> {
     let file = workspace::target()?.join("mutants/unviable.txt");
     let mut unviable = fs::read_to_string(&file).unwrap_or_default();
     loop {
@@ -208,8 +208,8 @@ fn build(mutants: &mut Vec<Mutant>, profile: Profile) -> io::Result<PathBuf> {
 }
 
 /// The sources with these mutants. They are inserted from the end of each file, so that the positions stay right.
-fn mutate(mutants: &[Mutant]) -> io::Result<Sources> {
-    let (mut sources, mut texts) = (Sources::new(workspace::root()), BTreeMap::new());
+fn mutate(mutants: &[Mutant]) -> io::Result<SourceTree> {
+    let (mut sources, mut texts) = (SourceTree::new(workspace::root()), BTreeMap::new());
     let mut sorted = Vec::from_iter(mutants);
     sorted.sort_by_key(|mutant| mutant.position());
     for Mutant { name, path, mutation } in sorted.into_iter().rev() {

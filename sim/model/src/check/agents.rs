@@ -10,8 +10,8 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::{Checker, WAKE_UP};
-use crate::expected::Expected;
-use crate::history::Exchange;
+use crate::expected::ExpectedResponse;
+use crate::history::RecordedExchange;
 use crate::model::{AGENT_MARK, ANONYMOUS, Agent, Permissions};
 use crate::obligations::{self, Origin};
 use crate::request::HttpResponse;
@@ -21,7 +21,7 @@ use crate::violation::Violation;
 const MAX_STATES: usize = 100;
 
 struct Call<'a> {
-    exchange: &'a Exchange,
+    exchange: &'a RecordedExchange,
     /// Without the rows of other clients. `None` if it may have taken effect or not.
     response: Option<HttpResponse>,
     /// Those that the agent can have used.
@@ -51,8 +51,8 @@ impl Checker<'_> {
         self.verdict.violations.extend(wrong);
     }
 
-    fn call<'a>(&self, exchange: &'a Exchange) -> Call<'a> {
-        let Exchange { request, sent, received, .. } = exchange;
+    fn call<'a>(&self, exchange: &'a RecordedExchange) -> Call<'a> {
+        let RecordedExchange { request, sent, received, .. } = exchange;
         let is_known = |response: &HttpResponse| {
             let body = response.body.to_string();
             // The agent keeps a registration that the cluster refuses, and reports an error.
@@ -129,7 +129,7 @@ fn search(calls: &[Call<'_>], until: Duration) -> Result<(), Violation> {
 }
 
 impl Call<'_> {
-    fn execute(&self, agent: &Agent, permissions: Option<&Permissions>) -> (Expected, Agent) {
+    fn execute(&self, agent: &Agent, permissions: Option<&Permissions>) -> (ExpectedResponse, Agent) {
         let mut agent = agent.clone();
         (agent.execute(&self.exchange.request, permissions), agent)
     }

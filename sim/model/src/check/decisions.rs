@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Checker, DRIFT, SLACK, WAKE_UP};
-use crate::history::Exchange;
-use crate::log::{Entry, Event};
-use crate::model::Moment;
+use crate::history::RecordedExchange;
+use crate::log::{Event, ModelLogEntry};
+use crate::model::ModelMoment;
 use crate::violation::Violation;
 
 impl Checker<'_> {
@@ -27,10 +27,12 @@ impl Checker<'_> {
 
     /// The leader stamps a write after it was sent, and before it is applied. Each one bounds the time of later entries.
     fn check_log_time(&self) -> Result<(), Violation> {
-        let lead = |entry: &Entry, at: Duration, rate: f64| entry.time as f64 / 1e3 - at.as_secs_f64() * rate;
+        let lead = |entry: &ModelLogEntry, at: Duration, rate: f64| entry.time as f64 / 1e3 - at.as_secs_f64() * rate;
         let mut ceiling = f64::INFINITY;
         let mut floor = f64::NEG_INFINITY;
-        for (Moment { entry: previous, .. }, Moment { entry, .. }) in self.moments.iter().zip(&self.moments[1..]) {
+        for (ModelMoment { entry: previous, .. }, ModelMoment { entry, .. }) in
+            self.moments.iter().zip(&self.moments[1..])
+        {
             let check = |seconds: f64, direction: &str| {
                 let sentence = || format!("log time, which measures all expiries, is {seconds:.2} s {direction}");
                 if seconds > SLACK.as_secs_f64() { Err(Violation::new("C5", sentence()).at(entry.at)) } else { Ok(()) }
@@ -53,7 +55,7 @@ impl Checker<'_> {
     }
 
     fn check_deadline(&self, position: usize) -> Result<(), Violation> {
-        let Moment { model, entry } = &self.moments[position];
+        let ModelMoment { model, entry } = &self.moments[position];
         let Some(due) = model.next_due() else { return Ok(()) };
         let left = Duration::from_millis(due.time.saturating_sub(entry.time)).mul_f64(1.0 + DRIFT);
         let overdue = Duration::from_millis(entry.time.saturating_sub(due.time));
@@ -67,7 +69,7 @@ impl Checker<'_> {
     }
 
     fn check_cause(&self, position: usize) -> Result<(), Violation> {
-        let Moment { model, entry } = &self.moments[position];
+        let ModelMoment { model, entry } = &self.moments[position];
         let violation = match &entry.event {
             Event::WaitCancelled { lock, session, .. }
                 if !Arc::ptr_eq(model, &self.moments[position - 1].model)
@@ -89,7 +91,12 @@ impl Checker<'_> {
     }
 }
 
-fn has_given_up(Exchange { request, received, ended, .. }: &Exchange, lock: &str, session: &str, at: Duration) -> bool {
+fn has_given_up(
+    RecordedExchange { request, received, ended, .. }: &RecordedExchange,
+    lock: &str,
+    session: &str,
+    at: Duration,
+) -> bool {
     request.name == lock
         && request.get("session") == Some(session)
         && received.as_ref().is_none_or(|(_, response)| response.is_failure())

@@ -10,9 +10,9 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::{Checker, DRIFT, SLACK, WAKE_UP};
-use crate::history::{Exchange, Renewal, Renewed};
+use crate::history::{RecordedExchange, Renewal, RenewalTarget};
 use crate::log::{Event, Lease};
-use crate::model::Moment;
+use crate::model::ModelMoment;
 use crate::request::number;
 use crate::violation::Violation;
 
@@ -78,7 +78,7 @@ impl Checker<'_> {
     }
 
     /// The creation of a session renews it, too.
-    fn renewal(&self, exchange: &Exchange) -> Option<Renewal> {
+    fn renewal(&self, exchange: &RecordedExchange) -> Option<Renewal> {
         let request = &exchange.request;
         let lease = match request.route {
             "/v1/session/create" => Lease::Consul(self.executed.get(request.tag.as_deref()?)?.first()?.id.clone()),
@@ -88,11 +88,12 @@ impl Checker<'_> {
         };
         let response =
             exchange.received.as_ref().map(|(_, response)| response).filter(|response| !response.is_failure());
-        let outcome = response.map_or(Renewed::Unknown, |response| match number(&response.body["result"]["TTL"]) {
-            0 if request.is_etcd() || response.status != 200 => Renewed::Refused,
-            0 => Renewed::Granted(response.lease.unwrap_or_default().div_f64(1.0 - DRIFT)),
-            ttl => Renewed::Granted(Duration::from_secs(ttl)),
-        });
+        let outcome =
+            response.map_or(RenewalTarget::Unknown, |response| match number(&response.body["result"]["TTL"]) {
+                0 if request.is_etcd() || response.status != 200 => RenewalTarget::Refused,
+                0 => RenewalTarget::Granted(response.lease.unwrap_or_default().div_f64(1.0 - DRIFT)),
+                ttl => RenewalTarget::Granted(Duration::from_secs(ttl)),
+            });
         let time = exchange.sent.at..exchange.ended.unwrap_or(self.record.end);
         Some(Renewal { lease, request: request.to_string(), time, outcome })
     }
@@ -106,7 +107,7 @@ impl Checker<'_> {
         };
         let mut tenures: Vec<Tenure> = Vec::new();
         let mut latest: BTreeMap<Lease, usize> = BTreeMap::new();
-        for (position, Moment { model, entry }) in self.moments.iter().enumerate() {
+        for (position, ModelMoment { model, entry }) in self.moments.iter().enumerate() {
             for (lease, life) in model.leases().chain(entry.zookeeper_sessions.iter().filter_map(with_timeout)) {
                 let is_replaced = matches!(entry.event, Event::Restored(_)) && model.is_condemned(&lease);
                 match latest.get(&lease).filter(|index| tenures[**index].moments.end == position && !is_replaced) {
@@ -177,7 +178,7 @@ impl Checker<'_> {
             entry if entry.term != pair[0].entry.term => Some(pair[0].entry.at..entry.at),
             entry => matches!(entry.event, Event::Restored(_)).then_some(entry.at..entry.at),
         });
-        let renewals = renewals.iter().filter(|renewal| renewal.outcome != Renewed::Refused);
+        let renewals = renewals.iter().filter(|renewal| renewal.outcome != RenewalTarget::Refused);
         // The times in which the leader can have restarted the timer.
         let mut extensions = Vec::from_iter(renewals.map(|renewal| renewal.time.clone()).chain(restarts));
         extensions.push(end..end);

@@ -28,12 +28,12 @@ use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::expected::{Expected, status};
-use crate::history::{Exchange, Instant, Record};
-use crate::log::{Entry, Event, Write};
-use crate::model::{Model, Moment, Outcome, Past};
+use crate::expected::{ExpectedResponse, status};
+use crate::history::{Instant, Record, RecordedExchange};
+use crate::log::{Event, ModelLogEntry, Write};
+use crate::model::{Model, ModelMoment, ModelPast, WriteOutcome};
 use crate::obligations::{self, Origin};
-use crate::request::{HttpResponse, Request, Setup, blames_revocations, number};
+use crate::request::{HttpResponse, ModelSetup, Request, blames_revocations, number};
 use crate::violation::Violation;
 
 /// How soon a blocking query must end, and how far clocks and the engine's steps can be off.
@@ -45,32 +45,32 @@ const DRIFT: f64 = 0.02;
 const HANG: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Default)]
-pub struct Verdict {
+pub struct ModelVerdict {
     /// The earliest first. Later violations can follow from earlier ones.
     pub violations: Vec<Violation>,
     /// How often the model has judged each rare situation, such as `expiry in etcd`.
     pub situations: BTreeMap<String, u64>,
 }
 
-impl Verdict {
+impl ModelVerdict {
     fn count(&mut self, situation: String) {
         *self.situations.entry(situation).or_default() += 1;
     }
 }
 
 struct Checker<'a> {
-    setup: &'a Setup,
+    setup: &'a ModelSetup,
     record: &'a Record,
     /// The attempts of each write, by its tag.
-    attempts: BTreeMap<&'a str, Vec<&'a Exchange>>,
+    attempts: BTreeMap<&'a str, Vec<&'a RecordedExchange>>,
     /// The model after so many entries.
-    moments: Vec<Moment>,
+    moments: Vec<ModelMoment>,
     /// The executions of each write. Only a write whose tag is no number can have several.
     executed: BTreeMap<&'a str, Vec<Execution>>,
     request_ids: BTreeSet<&'a str>,
     /// The time of each acknowledgement of a write, with the newest moment that was acknowledged by then.
     acknowledged: Vec<(Duration, usize)>,
-    verdict: Verdict,
+    verdict: ModelVerdict,
 }
 
 struct Execution {
@@ -79,15 +79,18 @@ struct Execution {
     /// The moment after it.
     position: usize,
     has_changed: bool,
-    outcome: Outcome,
+    outcome: WriteOutcome,
 }
 
-pub fn check(setup: &Setup, record: &Record) -> Verdict {
-    let mut attempts: BTreeMap<&str, Vec<&Exchange>> = BTreeMap::new();
+pub fn check(setup: &ModelSetup, record: &Record) -> ModelVerdict {
+    let mut attempts: BTreeMap<&str, Vec<&RecordedExchange>> = BTreeMap::new();
     for exchange in &record.exchanges {
         exchange.request.tag.iter().for_each(|tag| attempts.entry(tag).or_default().push(exchange));
     }
-    let first = Moment { model: Model::new(setup).into(), entry: Entry { etcd_revision: 1, ..Entry::default() } };
+    let first = ModelMoment {
+        model: Model::new(setup).into(),
+        entry: ModelLogEntry { etcd_revision: 1, ..ModelLogEntry::default() },
+    };
     let (executed, request_ids, acknowledged, verdict) = Default::default();
     let moments = vec![first];
     let mut checker = Checker { setup, record, attempts, moments, executed, request_ids, acknowledged, verdict };
@@ -107,8 +110,8 @@ impl<'a> Checker<'a> {
         self.verdict.violations.push(violation.at(at));
     }
 
-    fn judge(&mut self, exchange: &Exchange) {
-        let Exchange { request, sent, .. } = exchange;
+    fn judge(&mut self, exchange: &RecordedExchange) {
+        let RecordedExchange { request, sent, .. } = exchange;
         let ended = exchange.ended.unwrap_or(self.record.end);
         let verdict = match (&exchange.received, &request.tag) {
             (Some(_), _) if request.is_for_agent() => return,
@@ -134,7 +137,7 @@ impl<'a> Checker<'a> {
     }
 
     /// The route of another request that has changed the permissions of this one while it was under way.
-    fn racing_change(&self, Exchange { request, sent, received, .. }: &Exchange) -> Option<String> {
+    fn racing_change(&self, RecordedExchange { request, sent, received, .. }: &RecordedExchange) -> Option<String> {
         self.setup.management.as_ref().filter(|secret| **secret != request.token)?;
         let window = &self.moments[sent.entries..=received.as_ref()?.0.entries];
         let before = window[0].model.permission_sources(&request.token).0;
@@ -145,7 +148,7 @@ impl<'a> Checker<'a> {
     }
 
     fn index_acknowledgements(&mut self) {
-        let acknowledgement = |exchange: &Exchange| {
+        let acknowledgement = |exchange: &RecordedExchange| {
             let (received, _) = exchange.received.as_ref().filter(|(_, response)| response.status == 200)?;
             Some((received.at, self.executed.get(exchange.request.tag.as_deref()?)?.first()?.position))
         };
@@ -174,7 +177,7 @@ impl<'a> Checker<'a> {
         (self.setup.wait_of(request).unwrap_or_default() * 17 / 16).mul_f64(1.0 + DRIFT)
     }
 
-    fn replay(&mut self, entry: &'a Entry) {
+    fn replay(&mut self, entry: &'a ModelLogEntry) {
         let last = &self.moments[self.moments.len() - 1];
         let (before, previous) = (last.model.clone(), last.entry.revision);
         let mut model = before.clone();
@@ -182,7 +185,7 @@ impl<'a> Checker<'a> {
             let mut next = before.successor(&last.entry, entry);
             match &entry.event {
                 Event::Write(write) => self.execute(&mut next, entry, write),
-                event => next.happen(event, entry, Past(&self.moments)),
+                event => next.happen(event, entry, ModelPast(&self.moments)),
             }
             let has_changed = next.tables != before.tables;
             if has_changed && entry.revision == previous {
@@ -198,10 +201,10 @@ impl<'a> Checker<'a> {
             }
         }
         let model = model.after_delay(entry.time).map_or(model, Arc::new);
-        self.moments.push(Moment { model, entry: entry.clone() });
+        self.moments.push(ModelMoment { model, entry: entry.clone() });
     }
 
-    fn execute(&mut self, model: &mut Model, entry: &Entry, write: &'a Write) {
+    fn execute(&mut self, model: &mut Model, entry: &ModelLogEntry, write: &'a Write) {
         // Other clients have leases and tokens, too.
         let Some(attempts) = self.attempts.get(&*write.tag) else { return };
         let (request, first, position) = (&attempts[0].request, attempts[0].sent.entries, self.moments.len());
@@ -216,7 +219,7 @@ impl<'a> Checker<'a> {
             return;
         }
         let mut wrong = Vec::from_iter(self.authorize(request, write, first).err());
-        let outcome = model.write(request, write, Past(&self.moments));
+        let outcome = model.write(request, write, ModelPast(&self.moments));
         let has_changed = model.tables != self.moments[position - 1].model.tables;
         if has_risen && !has_changed && !Model::may_take_idle_revision(request) {
             wrong.push(
@@ -257,15 +260,15 @@ impl<'a> Checker<'a> {
     }
 
     /// The different models of these moments, each with the moments up to its last one. The newest comes first.
-    fn models(&self, window: RangeInclusive<usize>) -> impl Iterator<Item = (&Model, Past<'_>)> {
+    fn models(&self, window: RangeInclusive<usize>) -> impl Iterator<Item = (&Model, ModelPast<'_>)> {
         let (moments, last) = (&self.moments, *window.end());
         let is_last = move |at: &usize| {
             let (own, next) = (&moments[*at], &moments[last.min(at + 1)]);
             // Other clients move etcd's revisions, too.
-            let bounds = |moment: &Moment| (moment.entry.compacted, moment.entry.etcd_revision);
+            let bounds = |moment: &ModelMoment| (moment.entry.compacted, moment.entry.etcd_revision);
             *at == last || !Arc::ptr_eq(&own.model, &next.model) || bounds(own) != bounds(next)
         };
-        window.rev().filter(is_last).map(move |at| (&*moments[at].model, Past(&moments[..=at])))
+        window.rev().filter(is_last).map(move |at| (&*moments[at].model, ModelPast(&moments[..=at])))
     }
 
     /// One model for each set of permissions that a token has in these moments. The newest comes first.
@@ -285,7 +288,7 @@ impl<'a> Checker<'a> {
     }
 
     /// Whether revocations may have failed this write. No fault excuses those of other clients (R10).
-    fn may_be_revoked(&self, Exchange { request, sent, .. }: &Exchange, received: Instant) -> bool {
+    fn may_be_revoked(&self, RecordedExchange { request, sent, .. }: &RecordedExchange, received: Instant) -> bool {
         let first = &self.moments[sent.entries];
         let mut window = self.models(sent.entries..=received.entries);
         window.any(|(model, _)| {
@@ -317,7 +320,7 @@ impl<'a> Checker<'a> {
 
     fn write(
         &self,
-        exchange: &Exchange,
+        exchange: &RecordedExchange,
         tag: &str,
         received: Instant,
         response: &HttpResponse,
@@ -376,7 +379,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    fn read(&self, exchange: &Exchange, received: Instant, response: &HttpResponse) -> Result<(), Violation> {
+    fn read(&self, exchange: &RecordedExchange, received: Instant, response: &HttpResponse) -> Result<(), Violation> {
         let request = &exchange.request;
         if self.is_excused(request, response) {
             return Ok(());
@@ -401,13 +404,17 @@ impl<'a> Checker<'a> {
         }
         Err(wrong_index.unwrap_or_else(|| {
             let newest = &self.moments[received.entries].model;
-            let expected = newest.read(request, newest, Past(&self.moments[..=received.entries]));
+            let expected = newest.read(request, newest, ModelPast(&self.moments[..=received.entries]));
             Violation::mismatch("no state that this read may see explains its response", request, &expected, response)
         }))
     }
 
     /// The oldest moment that a read may show (R1, R7).
-    fn oldest(&self, Exchange { request, sent, .. }: &Exchange, response: &HttpResponse) -> Result<usize, Violation> {
+    fn oldest(
+        &self,
+        RecordedExchange { request, sent, .. }: &RecordedExchange,
+        response: &HttpResponse,
+    ) -> Result<usize, Violation> {
         let is_default = request.is_lookup() && !["stale", "consistent", "leader"].iter().any(|mode| request.has(mode));
         let bound = request.duration("max_stale").or(self.setup.discovery_max_stale.filter(|_| is_default));
         if request.has("cached") || request.is_serializable() {
@@ -430,7 +437,7 @@ impl<'a> Checker<'a> {
     /// (R4, R8).
     fn index(
         &self,
-        Exchange { request, sent, undisturbed, .. }: &Exchange,
+        RecordedExchange { request, sent, undisturbed, .. }: &RecordedExchange,
         (received, first): (Instant, usize),
         response: &HttpResponse,
         permissions: &Model,
@@ -438,8 +445,8 @@ impl<'a> Checker<'a> {
         let wrong = |guarantee, sentence: &str, expected: String| {
             Err(Violation::new(guarantee, sentence).exchange(request, expected, response))
         };
-        let all = Past(&self.moments[..=received.entries]);
-        let read = |model: &Model| Expected { filtered: false, ..model.read(request, permissions, all) };
+        let all = ModelPast(&self.moments[..=received.entries]);
+        let read = |model: &Model| ExpectedResponse { filtered: false, ..model.read(request, permissions, all) };
         if request.route == "/v3/kv/range" && response.status == 200 {
             return self.etcd_revision(request, (first, received.entries), response, &read);
         }
@@ -499,7 +506,7 @@ impl<'a> Checker<'a> {
         request: &Request,
         (first, last): (usize, usize),
         response: &HttpResponse,
-        read: &dyn Fn(&Model) -> Expected,
+        read: &dyn Fn(&Model) -> ExpectedResponse,
     ) -> Result<(), Violation> {
         let revision = number(&response.body["header"]["revision"]);
         let moment = self.moments[first..=last].iter().find(|moment| moment.entry.etcd_revision == revision);

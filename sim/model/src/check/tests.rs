@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::history::{Renewal, Renewed};
+use crate::history::{Renewal, RenewalTarget};
 use crate::log::Lease;
 
 fn ms(millis: u64) -> Duration {
@@ -16,16 +16,16 @@ fn request(route: &'static str, name: &str, query: &[(&'static str, &str)], body
 }
 
 impl Record {
-    fn append(&mut self, at: u64, event: Event) -> &mut Entry {
+    fn append(&mut self, at: u64, event: Event) -> &mut ModelLogEntry {
         let revision = self.log.len() as u64 + 2;
-        self.log.push(Entry { at: ms(at), time: at, term: 1, revision, event, ..Entry::default() });
+        self.log.push(ModelLogEntry { at: ms(at), time: at, term: 1, revision, event, ..ModelLogEntry::default() });
         self.end = ms(at);
         self.log.last_mut().expect("it was just added")
     }
 
     fn send(&mut self, at: u64, request: Request) {
         let sent = Instant { at: ms(at), entries: self.log.len() };
-        self.exchanges.push(Exchange { request, sent, received: None, ended: Some(ms(at)), undisturbed: true });
+        self.exchanges.push(RecordedExchange { request, sent, received: None, ended: Some(ms(at)), undisturbed: true });
     }
 
     /// Handles the last request.
@@ -59,11 +59,11 @@ impl Record {
             Lease::Etcd(id) => record.write(0, "", request("/v3/lease/grant", "", &[], json!({"ID": id, "TTL": 4}))),
             Lease::ZooKeeper(id) => record.append(0, Event::Other).zookeeper_sessions.push(*id),
         }
-        record.renew(lease, 1_000, Renewed::Granted(ms(4_000)));
+        record.renew(lease, 1_000, RenewalTarget::Granted(ms(4_000)));
         record
     }
 
-    fn renew(&mut self, lease: &Lease, at: u64, outcome: Renewed) {
+    fn renew(&mut self, lease: &Lease, at: u64, outcome: RenewalTarget) {
         self.renewals.push(Renewal { lease: lease.clone(), request: String::new(), time: ms(at)..ms(at), outcome });
     }
 
@@ -79,7 +79,8 @@ impl Record {
 
     /// The guarantees that are violated in a run without faults.
     fn violated(&self) -> String {
-        let setup = Setup { alone: true, unaffected_until: [("n1".into(), ms(5_000))].into(), ..Setup::default() };
+        let setup =
+            ModelSetup { alone: true, unaffected_until: [("n1".into(), ms(5_000))].into(), ..ModelSetup::default() };
         check(&setup, self).violations.iter().map(|violation| violation.guarantee).collect()
     }
 }
@@ -103,13 +104,13 @@ fn a_lease_expires_neither_early_nor_late() {
 #[test]
 fn only_a_fault_or_a_renewal_that_can_have_succeeded_excuses_a_lease_that_lives_on() {
     for (lease, _, late) in leases() {
-        for (outcome, violated) in [(Renewed::Refused, late), (Renewed::Unknown, "")] {
+        for (outcome, violated) in [(RenewalTarget::Refused, late), (RenewalTarget::Unknown, "")] {
             let mut record = Record::with_lease(&lease);
             record.renew(&lease, 4_000, outcome);
             record.end = ms(8_000);
             assert_eq!(record.violated(), violated, "{lease}");
             record.calm.push(ms(5_000)..record.end);
-            assert!(check(&Setup::default(), &record).violations.is_empty(), "{lease}");
+            assert!(check(&ModelSetup::default(), &record).violations.is_empty(), "{lease}");
         }
     }
 }

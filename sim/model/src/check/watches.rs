@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::Checker;
 use crate::expected::ok;
-use crate::history::{Exchange, Instant};
+use crate::history::{Instant, RecordedExchange};
 use crate::log::Event;
 use crate::request::{HttpResponse, list, number};
 use crate::violation::Violation;
@@ -20,11 +20,11 @@ const EVENT_DELAY: Duration = Duration::from_millis(80);
 impl Checker<'_> {
     pub(super) fn watch(
         &self,
-        exchange: &Exchange,
+        exchange: &RecordedExchange,
         received: Instant,
         response: &HttpResponse,
     ) -> Result<(), Violation> {
-        let Exchange { request, sent, .. } = exchange;
+        let RecordedExchange { request, sent, .. } = exchange;
         let wrong = |guarantee, sentence, expected: &dyn std::fmt::Display| {
             Err(Violation::new(guarantee, sentence).exchange(request, expected, response))
         };

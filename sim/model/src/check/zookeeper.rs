@@ -19,10 +19,10 @@ use crate::log::{Event, ZnodeWrite};
 use crate::model::Model;
 use crate::obligations::{self, Origin};
 use crate::violation::Violation;
-use crate::zookeeper::tree::{self, AUTH_FAILED, NO_NODE, NO_WATCHER, QUOTA_EXCEEDED, Tree, Who};
+use crate::zookeeper::tree::{self, AUTH_FAILED, NO_NODE, NO_WATCHER, QUOTA_EXCEEDED, RequestSender, ZnodeTree};
 use crate::zookeeper::watches::{ON_CHILDREN, ON_DATA, Resumed, Watches};
 use crate::zookeeper::wire::{Field, Outcome, explains, text};
-use crate::zookeeper::{self, REAP_INTERVAL, Request, Visit};
+use crate::zookeeper::{self, REAP_INTERVAL, Request, SessionConnection};
 
 /// Without a fault, an event takes no longer from the commit to a client that listens.
 const EVENT_DELAY: Duration = Duration::from_millis(400);
@@ -32,7 +32,7 @@ type Judged<T = ()> = Result<T, Violation>;
 /// What the log has done to the tree.
 struct Replay {
     /// Each tree from its zxid on, with the events of that zxid, and the time.
-    trees: Vec<(i64, Tree, Duration)>,
+    trees: Vec<(i64, ZnodeTree, Duration)>,
     /// The zxid and the reply of each successful write, by the numbers of its visit and its request.
     executed: BTreeMap<(usize, usize), (i64, Outcome)>,
     /// For each visit, its first request that the log has not passed yet.
@@ -40,21 +40,21 @@ struct Replay {
 }
 
 impl Replay {
-    fn newest(&self) -> &Tree {
+    fn newest(&self) -> &ZnodeTree {
         &self.trees[self.trees.len() - 1].1
     }
 
-    fn at(&self, zxid: i64) -> &Tree {
+    fn at(&self, zxid: i64) -> &ZnodeTree {
         &self.trees[self.trees.partition_point(|(own, ..)| *own <= zxid) - 1].1
     }
 
     /// The changes after one zxid, and up to another.
-    fn between(&self, after: i64, last: i64) -> &[(i64, Tree, Duration)] {
+    fn between(&self, after: i64, last: i64) -> &[(i64, ZnodeTree, Duration)] {
         let index = |zxid| self.trees.partition_point(|(own, ..)| *own <= zxid);
         &self.trees[index(after)..index(last.max(after))]
     }
 
-    fn remove(&mut self, from: &Tree, paths: &[String], (zxid, at): (i64, Duration)) {
+    fn remove(&mut self, from: &ZnodeTree, paths: &[String], (zxid, at): (i64, Duration)) {
         let mut tree = from.successor();
         paths.iter().for_each(|path| tree.remove(path, zxid));
         self.trees.push((zxid, tree, at));
@@ -70,9 +70,9 @@ impl Checker<'_> {
         self.verdict.violations.extend(judged.unwrap_or_else(|violation| vec![violation]));
     }
 
-    fn who(&self, visit: &Visit, model: &Model) -> Who {
+    fn who(&self, visit: &SessionConnection, model: &Model) -> RequestSender {
         let digests = visit.login.secrets().map(|(_, digest)| digest).collect();
-        Who {
+        RequestSender {
             session: visit.session,
             digests,
             permissions: visit.login.token.as_ref().map(|it| model.permissions_of(it)),
@@ -80,7 +80,7 @@ impl Checker<'_> {
     }
 
     fn replay_znodes(&self) -> Judged<Replay> {
-        let (trees, cursors) = (vec![(0, Tree::new(), Duration::ZERO)], vec![0; self.record.visits.len()]);
+        let (trees, cursors) = (vec![(0, ZnodeTree::new(), Duration::ZERO)], vec![0; self.record.visits.len()]);
         let mut replay = Replay { trees, executed: BTreeMap::new(), cursors };
         let mut due: BTreeMap<String, Duration> = BTreeMap::new();
         for (position, pair) in self.moments.windows(2).enumerate() {
@@ -121,7 +121,8 @@ impl Checker<'_> {
     fn execute_znodes(&self, replay: &mut Replay, write: &ZnodeWrite, position: usize) -> Judged {
         let visits = &self.record.visits;
         let wrong = |sentence| Violation::new("Z1", sentence).with("write", write.targets.join(", "));
-        let is_sender = |visit: &Visit| (visit.session, visit.generation) == (write.session, write.generation);
+        let is_sender =
+            |visit: &SessionConnection| (visit.session, visit.generation) == (write.session, write.generation);
         let number = visits.iter().position(is_sender).ok_or_else(|| wrong("no connection has sent a write"))?;
         let (visit, who) = (&visits[number], self.who(&visits[number], &self.moments[position].model));
         let is_same = |index: &usize| {
@@ -137,8 +138,9 @@ impl Checker<'_> {
         }
         let index = found.ok_or_else(|| wrong("a write is executed twice, out of order, or without permission"))?;
         let request = &visit.requests[index].1;
-        let is_successor =
-            |other: &&Visit| other.session == visit.session && other.generation > visit.generation && !other.is_expired;
+        let is_successor = |other: &&SessionConnection| {
+            other.session == visit.session && other.generation > visit.generation && !other.is_expired
+        };
         if visits.iter().find(is_successor).is_some_and(|next| next.connected.entries <= position) {
             return Err(wrong("a write takes effect after its client has reconnected"));
         }
@@ -156,7 +158,7 @@ impl Checker<'_> {
     }
 }
 
-impl Visit {
+impl SessionConnection {
     fn reply(&self, index: usize) -> Option<&ReplyFrame> {
         self.frames.iter().map(|(_, frame)| frame).find(|frame| frame.xid == index as i32)
     }
@@ -189,7 +191,7 @@ struct Follower<'a> {
     checker: &'a Checker<'a>,
     replay: &'a Replay,
     number: usize,
-    visit: &'a Visit,
+    visit: &'a SessionConnection,
     /// `None` once the model cannot know them.
     watches: Option<Watches>,
     /// Those of an earlier connection, until a reply shows in which tree the server has set them.
@@ -212,7 +214,7 @@ impl<'a> Follower<'a> {
     fn judge(mut self) -> Judged {
         let visit = self.visit;
         let describe = |violation: Violation, at: &Instant| {
-            let (Visit { session, generation, login, .. }, at) = (visit, at.at);
+            let (SessionConnection { session, generation, login, .. }, at) = (visit, at.at);
             let secrets = Vec::from_iter(login.secrets().map(|(secret, _)| secret)).join(", ");
             violation.with("session", format!("{session:#x}, connection {generation}, logins: {secrets}")).at(at)
         };
@@ -237,7 +239,7 @@ impl<'a> Follower<'a> {
 
     /// A session that has lost a permission exists, but nobody can resume it.
     fn handshake(&self) -> Judged {
-        let Visit { session, generation, login, is_expired, connected, .. } = self.visit;
+        let SessionConnection { session, generation, login, is_expired, connected, .. } = self.visit;
         let exists = self.checker.moments[connected.entries].entry.zookeeper_sessions.contains(session);
         match (generation, is_expired) {
             (0, false) => Err(Violation::new("Z3", "a stranger gets a session")),
@@ -324,14 +326,14 @@ impl<'a> Follower<'a> {
     }
 
     /// The sender with the permissions of each of these moments.
-    fn possible(&self, first: usize, last: Instant) -> Vec<Who> {
+    fn possible(&self, first: usize, last: Instant) -> Vec<RequestSender> {
         let token = self.visit.login.token.as_deref().unwrap_or_default();
         let models = self.checker.with_other_permissions(token, first..=last.entries);
         models.map(|model| self.checker.who(self.visit, model)).collect()
     }
 
     /// `None` for a write that would have succeeded, and is not in the log.
-    fn expected(&self, index: usize, request: &Request, who: &Who, zxid: i64) -> Option<Outcome> {
+    fn expected(&self, index: usize, request: &Request, who: &RequestSender, zxid: i64) -> Option<Outcome> {
         let tree = self.replay.at(zxid);
         Some(match request {
             Request::Write(_) | Request::Multi(_) if request.ops().iter().all(|op| op.opcode == opcode::CHECK) => {
@@ -374,7 +376,7 @@ impl<'a> Follower<'a> {
     }
 
     /// What holds for events whatever the watches are. A missed event has no zxid.
-    fn check_plausible(&self, heard: &[Heard], listeners: &[Who]) -> Judged {
+    fn check_plausible(&self, heard: &[Heard], listeners: &[RequestSender]) -> Judged {
         let live = Vec::from_iter(heard.iter().filter(|(zxid, ..)| *zxid > 0));
         if let Some(pair) = live.windows(2).find(|pair| pair[0].0 > pair[1].0) {
             return Err(wrong_event("events do not come in the order of their changes", pair[1]));
@@ -394,7 +396,7 @@ impl<'a> Follower<'a> {
     }
 
     /// Fires the watches up to a zxid. An event is optional if only some of the `listeners` may hear of it.
-    fn compare_events(&mut self, zxid: i64, listeners: &[Who]) -> Judged {
+    fn compare_events(&mut self, zxid: i64, listeners: &[RequestSender]) -> Judged {
         let (mut heard, changes) = (std::mem::take(&mut self.heard), self.replay.between(self.zxid, zxid));
         self.check_plausible(&heard, listeners)?;
         let (resumed, mut due) = (self.resumed.take(), Vec::new());

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::draw::Draw;
+use super::draw::RandomDraw;
 use crate::choose::Choose;
 
 pub const NAMES: &[&str] = &["own-web", "own-db"];
@@ -13,7 +13,7 @@ pub const SPELLED_IDS: &[&str] = &["own-1", "own-1", "own-2", "own-web", "OWN-1"
 pub const CHECK_IDS: &[&str] = &["own-c1", "own-c2", "service:own-1", "service:own-1:2", "OWN-c1"];
 pub const NOTES: &[&str] = &["a", "b"];
 
-impl Draw<'_> {
+impl RandomDraw<'_> {
     pub fn own_service(&self) -> Value {
         let (id, tags) = (self.pick(IDS), self.subset(30, &["blue", "green"]));
         let mut checks = Vec::from_iter((0..self.below(3)).map(|_| self.own_check()));

@@ -3,7 +3,7 @@
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
-use super::draw::{CHECKS, Draw, INSTANCES, KEYS, LOCKS, NODES, PREFIXES, SERVICES, SPELLED_NODES};
+use super::draw::{CHECKS, INSTANCES, KEYS, LOCKS, NODES, PREFIXES, RandomDraw, SERVICES, SPELLED_NODES};
 use super::memory::name_of;
 use super::types;
 use super::zookeeper::{ZNODE_PREFIXES, ZNODES};
@@ -39,7 +39,7 @@ pub fn base64(text: &str) -> String {
     BASE64_STANDARD.encode(text)
 }
 
-impl Draw<'_> {
+impl RandomDraw<'_> {
     pub fn value(&self) -> &'static str {
         self.pick(&["", "one", "2", "3", "true"])
     }

@@ -3,14 +3,14 @@
 use quorate_node::http::parameters::{COMMON, ParameterType};
 use serde_json::Value;
 
-use super::draw::Draw;
+use super::draw::RandomDraw;
 use crate::choose::Choose;
 use crate::model::{MAX_KEY, MAX_OPERATIONS, MAX_PAGE};
 use crate::obligations::route_of;
 use crate::request::list;
 
 /// Gives a parameter an extreme value of the type that its route declares, or a value that this type does not have.
-pub fn vary_parameter(d: &mut Draw<'_>) {
+pub fn vary_parameter(d: &mut RandomDraw<'_>) {
     let Some(route) = route_of(d.request.method, &d.request.path()) else { return };
     let declared = route.parameters.iter().copied().flatten().filter(|parameter| d.request.has(parameter.name));
     let typed = Vec::from_iter(
@@ -37,7 +37,7 @@ pub fn vary_parameter(d: &mut Draw<'_>) {
     d.request.query.iter_mut().filter(|(name, _)| *name == parameter.name).for_each(|(_, old)| *old = value.into());
 }
 
-pub fn stretch(d: &mut Draw<'_>) {
+pub fn stretch(d: &mut RandomDraw<'_>) {
     let beyond = d.below(2) as usize;
     let repeated = |items: &Value| list(items).iter().cycle().take(MAX_OPERATIONS + beyond).cloned().collect();
     let is_list = d.request.has("recurse") || d.request.has("keys");

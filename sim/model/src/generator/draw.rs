@@ -3,7 +3,7 @@
 use quorate_node::world::Entropy;
 use serde_json::Value;
 
-use super::memory::Memory;
+use super::memory::GeneratorMemory;
 use crate::choose::Choose;
 use crate::request::Request;
 
@@ -21,21 +21,21 @@ pub const SERVICES: &[&str] = &["gen-web", "gen-web", "gen-db", "gen-WEB"];
 pub const INSTANCES: &[&str] = &["gen-i1", "gen-i2"];
 pub const CHECKS: &[&str] = &["gen-c1", "gen-c2", "gen-c3"];
 
-pub struct Draw<'a> {
+pub struct RandomDraw<'a> {
     pub request: Request,
-    pub memory: &'a mut Memory,
+    pub memory: &'a mut GeneratorMemory,
     pub entropy: &'a dyn Entropy,
     /// The secret of the token with all permissions.
     pub management: String,
 }
 
-impl Choose for Draw<'_> {
+impl Choose for RandomDraw<'_> {
     fn below(&self, bound: u64) -> u64 {
         self.entropy.below(bound)
     }
 }
 
-impl Draw<'_> {
+impl RandomDraw<'_> {
     /// Up to so many values.
     pub fn some(&self, most: u64, one: impl Fn(&Self) -> Value) -> Value {
         (0..self.below(most + 1)).map(|_| one(self)).collect()

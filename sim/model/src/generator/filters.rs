@@ -1,7 +1,7 @@
 //! Draws expressions for the parameter `filter`, with every operator. `model/filter.rs` evaluates them.
 
 use self::Kind::{List, Map, Scalar, Text};
-use super::draw::Draw;
+use super::draw::RandomDraw;
 use crate::choose::Choose;
 
 #[derive(Clone, Copy)]
@@ -53,7 +53,7 @@ pub const AGENT_SERVICE: Fields =
     &[("Service", Text, "own-web"), ("Tags", List, "blue"), ("Meta", Map, "version"), ("Port", Scalar, "65535")];
 pub const AGENT_CHECK: Fields = &[("Status", Text, "critical"), ("Notes", Text, "a"), ("ServiceTags", List, "blue")];
 
-impl Draw<'_> {
+impl RandomDraw<'_> {
     /// Adds a filter on these fields, or none.
     pub fn filtered(&mut self, fields: Fields) -> &mut Self {
         let join = |operator: &str, part: &dyn Fn() -> String| {

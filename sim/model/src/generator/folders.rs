@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::bodies::base64;
-use super::draw::{Draw, KEYS};
+use super::draw::{KEYS, RandomDraw};
 use crate::choose::Choose;
 
 /// Only pushes write into the first one, so that its drafts live long enough to be published.
@@ -14,7 +14,7 @@ pub const RULED: &[&str] =
 pub const DRAFTS: &[&str] = &["gen-d1", "gen-d1", "gen-d1", "gen-d2"];
 pub const HOSTS: &[&str] = &["gen-h1", "gen-h2"];
 
-impl Draw<'_> {
+impl RandomDraw<'_> {
     /// Only small folders refuse writes, so that most writes of a run succeed.
     pub fn rule(&mut self) {
         let is_small = self.request.name.len() > "gen-/a".len();

@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use super::draw::Draw;
+use super::draw::RandomDraw;
 use crate::choose::Choose;
 use crate::request::text;
 
@@ -52,7 +52,7 @@ const FAULTS: &[Fault] = &[
     ("/v3/kv/put", "ignore_value", || true.into()),
 ];
 
-pub fn corrupt(d: &mut Draw<'_>) {
+pub fn corrupt(d: &mut RandomDraw<'_>) {
     let request = &d.request;
     // A condition that fails is served before the rest is checked, and a mark must stay in its field.
     let is_plain = request.query.iter().all(|(name, _)| *name == "partial")

@@ -3,7 +3,7 @@
 //! Two independent draws are hardly ever equal. So clients repeat a few popular lookups, and also send them with one other
 //! parameter or token. A cache whose key lacks this part gives one of them the wrong response.
 
-use super::draw::Draw;
+use super::draw::RandomDraw;
 use crate::choose::Choose;
 use crate::request::Request;
 
@@ -12,7 +12,7 @@ const SELECTING: [&str; 5] = ["passing", "tag", "filter", "node-meta", "connect"
 /// How often the popular lookup of a route is replaced, in percent of its uses.
 const TURNOVER: u64 = 2;
 
-impl Draw<'_> {
+impl RandomDraw<'_> {
     /// Replaces the lookup that was drawn with the popular one of its route, or with a neighbor of that.
     pub fn follow_popular_lookup(&mut self) {
         let key = (self.request.route, self.request.has("cached"));

@@ -13,7 +13,7 @@ use crate::request::{HttpResponse, MARK, Request, list, number, text};
 const KEPT: usize = 4;
 
 #[derive(Default)]
-pub struct Memory {
+pub struct GeneratorMemory {
     /// The number of the last request.
     pub writes: u64,
     /// The newest ids of each kind, which is the word after `/v1/` or `/v1/acl/` in their routes.
@@ -52,7 +52,7 @@ pub fn name_of(node: &str, row: &Value) -> String {
     }
 }
 
-impl Memory {
+impl GeneratorMemory {
     pub fn learn(&mut self, request: &Request, response: &HttpResponse, bytes: Bytes) {
         if response.status != 200 {
             return;

@@ -32,13 +32,13 @@ use std::sync::Mutex;
 use bytes::Bytes;
 use quorate_node::world::Entropy;
 
-use self::draw::Draw;
-use self::memory::Memory;
+use self::draw::RandomDraw;
+use self::memory::GeneratorMemory;
 use self::operations::{Kind, OPERATIONS, Operation};
 use crate::choose::Choose;
 use crate::hold;
 use crate::model::ANONYMOUS;
-use crate::request::{HttpResponse, Request, Setup, identity};
+use crate::request::{HttpResponse, ModelSetup, Request, identity};
 use crate::zookeeper::Login;
 use crate::zookeeper::watches::Resumed;
 
@@ -50,7 +50,7 @@ const ESSENTIAL: u64 = 6;
 
 /// The routes that get half of the requests of a run. Requests then meet in states that an even mix seldom builds up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Focus {
+pub enum RouteFocus {
     /// Instances change while many clients send the same few lookups.
     Discovery,
     /// etcd's keys and leases, often with few permissions.
@@ -63,14 +63,14 @@ pub enum Focus {
     Locks,
 }
 
-impl Focus {
+impl RouteFocus {
     fn routes(self) -> &'static [&'static str] {
         match self {
-            Focus::Discovery => &["/v1/catalog/register", "/v1/catalog/service/", "/v1/health/service/"],
-            Focus::Etcd => &["/v3/kv/put", "/v3/kv/txn", "/v3/lease/grant"],
-            Focus::Login => &["/v1/acl/auth-method", "/v1/acl/binding-rule", "/v1/acl/login", "/v1/acl/logout"],
-            Focus::Roles => &["/v1/acl/role", "/v1/acl/token", "/v1/acl/policy"],
-            Focus::Locks => {
+            RouteFocus::Discovery => &["/v1/catalog/register", "/v1/catalog/service/", "/v1/health/service/"],
+            RouteFocus::Etcd => &["/v3/kv/put", "/v3/kv/txn", "/v3/lease/grant"],
+            RouteFocus::Login => &["/v1/acl/auth-method", "/v1/acl/binding-rule", "/v1/acl/login", "/v1/acl/logout"],
+            RouteFocus::Roles => &["/v1/acl/role", "/v1/acl/token", "/v1/acl/policy"],
+            RouteFocus::Locks => {
                 &["/v1/catalog/register", "/v1/session/create", "/v1/session/destroy", "/v1/kv/", "/v1/lock/"]
             }
         }
@@ -78,22 +78,22 @@ impl Focus {
 }
 
 /// All clients of a run share one.
-pub struct Generator {
-    setup: Setup,
+pub struct RequestGenerator {
+    setup: ModelSetup,
     /// One for each of [`OPERATIONS`].
     weights: Vec<u64>,
-    focus: Option<Focus>,
-    memory: Mutex<Memory>,
+    focus: Option<RouteFocus>,
+    memory: Mutex<GeneratorMemory>,
 }
 
-impl Generator {
+impl RequestGenerator {
     /// The method and the route of each operation.
     pub fn routes() -> impl Iterator<Item = String> {
         operations::OPERATIONS.iter().copied().flatten().map(|it| format!("{} {}", it.method, it.route))
     }
 
     /// `random` gives the numbers of the seed.
-    pub fn new(setup: &Setup, mut random: impl FnMut() -> u64) -> Generator {
+    pub fn new(setup: &ModelSetup, mut random: impl FnMut() -> u64) -> RequestGenerator {
         let mut weights = Vec::new();
         for family in OPERATIONS {
             let factor = [1, 1, 2, 5][random() as usize % 4];
@@ -109,12 +109,12 @@ impl Generator {
                 if is_possible && (*weight >= ESSENTIAL || !random().is_multiple_of(5)) { weight * factor } else { 0 }
             }));
         }
-        Generator { setup: setup.clone(), weights, focus: None, memory: Mutex::default() }
+        RequestGenerator { setup: setup.clone(), weights, focus: None, memory: Mutex::default() }
     }
 
     #[must_use]
-    pub fn with_focus(self, focus: Option<Focus>) -> Generator {
-        Generator { focus: focus.filter(|focus| *focus != Focus::Etcd || self.setup.etcd), ..self }
+    pub fn with_focus(self, focus: Option<RouteFocus>) -> RequestGenerator {
+        RequestGenerator { focus: focus.filter(|focus| *focus != RouteFocus::Etcd || self.setup.etcd), ..self }
     }
 
     /// The next request. For a client that `watches`, it is a read that can block.
@@ -153,8 +153,8 @@ impl Generator {
             blocks: operation.kind == Kind::Blocking,
             ..Request::default()
         };
-        let restricted_percent = if self.focus == Some(Focus::Etcd) && request.is_etcd() { 60 } else { 25 };
-        let mut draw = Draw { request, memory, entropy, management };
+        let restricted_percent = if self.focus == Some(RouteFocus::Etcd) && request.is_etcd() { 60 } else { 25 };
+        let mut draw = RandomDraw { request, memory, entropy, management };
         if let Some(secret) = draw.memory.races.next_racer() {
             draw.request.token = secret;
         } else if self.setup.management.is_some() && draw.chance(restricted_percent) {
@@ -169,7 +169,7 @@ impl Generator {
         if draw.request.blocks {
             draw.freshness();
         }
-        if self.focus == Some(Focus::Discovery) && draw.request.is_lookup() {
+        if self.focus == Some(RouteFocus::Discovery) && draw.request.is_lookup() {
             draw.follow_popular_lookup();
         }
         match draw.below(100) {
@@ -195,9 +195,9 @@ impl Generator {
         self.drawing(entropy, |draw| draw.resumed_watches())
     }
 
-    fn drawing<T>(&self, entropy: &dyn Entropy, draw: impl FnOnce(&mut Draw<'_>) -> T) -> T {
+    fn drawing<T>(&self, entropy: &dyn Entropy, draw: impl FnOnce(&mut RandomDraw<'_>) -> T) -> T {
         let management = self.setup.management.clone().unwrap_or_default();
-        draw(&mut Draw { request: Request::default(), memory: &mut hold(&self.memory), entropy, management })
+        draw(&mut RandomDraw { request: Request::default(), memory: &mut hold(&self.memory), entropy, management })
     }
 
     pub fn learn(&self, request: &Request, response: &HttpResponse, bytes: Bytes) {

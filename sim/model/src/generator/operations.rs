@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use self::Kind::{Blocking, Read, Write};
 use super::agent::{CHECK_IDS, IDS, NAMES, NOTES, SPELLED_IDS};
 use super::bodies::{JWT, KINDS, LEASES, MESH, METHODS, POLICIES, QUERIES, ROLES, TOKEN_LIFE, base64};
-use super::draw::{CHECKS, Draw, INSTANCES, KEYS, LOCKS, PREFIXES, SERVICES, SPELLED_NODES};
+use super::draw::{CHECKS, INSTANCES, KEYS, LOCKS, PREFIXES, RandomDraw, SERVICES, SPELLED_NODES};
 use super::filters::{self, Fields};
 use super::folders::{DRAFTS, FOLDERS, HOSTS, RULED};
 use super::memory::name_of;
@@ -28,7 +28,7 @@ pub struct Operation {
     pub kind: Kind,
     pub weight: u64,
     /// Fills in the name, the parameters and the body.
-    pub draw: fn(&mut Draw<'_>),
+    pub draw: fn(&mut RandomDraw<'_>),
 }
 
 /// The rows of a family: method, route, kind, weight, and the statements that draw the request `d`.
@@ -315,7 +315,7 @@ const SNAPSHOT: &[Operation] = family! { d;
     }
 };
 
-fn read_keys(d: &mut Draw<'_>) {
+fn read_keys(d: &mut RandomDraw<'_>) {
     match d.below(5) {
         0 | 1 => d.name(KEYS).maybe(25, "raw", &[""]),
         2 => d.name(PREFIXES).with("recurse", ""),
@@ -332,7 +332,7 @@ fn read_keys(d: &mut Draw<'_>) {
     }
 }
 
-fn put_key(d: &mut Draw<'_>) {
+fn put_key(d: &mut RandomDraw<'_>) {
     d.request.body = if d.chance(30) { d.mark() } else { d.value().into() }.into();
     let session = d.id("session");
     match d.maybe(30, "flags", &["1", "2"]).maybe(15, "expire", &["100ms", "1s"]).below(10) {
@@ -343,26 +343,26 @@ fn put_key(d: &mut Draw<'_>) {
     };
 }
 
-fn with_cas<'a, 'b>(d: &'a mut Draw<'b>) -> &'a mut Draw<'b> {
+fn with_cas<'a, 'b>(d: &'a mut RandomDraw<'b>) -> &'a mut RandomDraw<'b> {
     d.with("cas", d.index(&d.request.name))
 }
 
-fn with_holder<'a, 'b>(d: &'a mut Draw<'b>, parameter: &'static str) -> &'a mut Draw<'b> {
+fn with_holder<'a, 'b>(d: &'a mut RandomDraw<'b>, parameter: &'static str) -> &'a mut RandomDraw<'b> {
     let (session, fence) = d.holder(&d.request.name);
     d.with(parameter, session).maybe(50, "fence", &[&fence.to_string()])
 }
 
-fn maybe_fenced<'a, 'b>(d: &'a mut Draw<'b>) -> &'a mut Draw<'b> {
+fn maybe_fenced<'a, 'b>(d: &'a mut RandomDraw<'b>) -> &'a mut RandomDraw<'b> {
     let lock = d.pick(LOCKS);
     let (_, fence) = d.holder(lock);
     if d.chance(20) { d.with("lock", lock).with("fence", fence) } else { d }
 }
 
-fn of_nodes<'a, 'b>(d: &'a mut Draw<'b>, fields: Fields) -> &'a mut Draw<'b> {
+fn of_nodes<'a, 'b>(d: &'a mut RandomDraw<'b>, fields: Fields) -> &'a mut RandomDraw<'b> {
     d.filtered(fields).maybe(20, "node-meta", &["rack:1", "rack:2"]).maybe(10, "node-meta", &["zone:1"])
 }
 
-fn of_instances<'a, 'b>(d: &'a mut Draw<'b>, fields: Fields) -> &'a mut Draw<'b> {
+fn of_instances<'a, 'b>(d: &'a mut RandomDraw<'b>, fields: Fields) -> &'a mut RandomDraw<'b> {
     of_nodes(d.name(SERVICES), fields).maybe(15, "tag", &["blue"]).maybe(15, "tag", &["green"]).maybe(
         20,
         "cached",
@@ -370,27 +370,27 @@ fn of_instances<'a, 'b>(d: &'a mut Draw<'b>, fields: Fields) -> &'a mut Draw<'b>
     )
 }
 
-fn of_pair<'a, 'b>(d: &'a mut Draw<'b>) -> &'a mut Draw<'b> {
+fn of_pair<'a, 'b>(d: &'a mut RandomDraw<'b>) -> &'a mut RandomDraw<'b> {
     d.as_manager().maybe(100, "source", &["gen-web", "gen-db", "*"]).maybe(100, "destination", MESH)
 }
 
-fn maybe_id<'a, 'b>(d: &'a mut Draw<'b>, kind: &'static str) -> &'a mut Draw<'b> {
+fn maybe_id<'a, 'b>(d: &'a mut RandomDraw<'b>, kind: &'static str) -> &'a mut RandomDraw<'b> {
     let id = d.id(kind);
     d.maybe(25, kind, &[&id])
 }
 
-fn by_id_or_name<'a, 'b>(d: &'a mut Draw<'b>, kind: &str, names: &[&str]) -> &'a mut Draw<'b> {
+fn by_id_or_name<'a, 'b>(d: &'a mut RandomDraw<'b>, kind: &str, names: &[&str]) -> &'a mut RandomDraw<'b> {
     let name = format!("{}{}", if kind == "query" { "" } else { "name/" }, d.pick(names));
     if d.chance(30) { d.name_id(kind) } else { d.name(&[&name]) }
 }
 
-fn set_role(d: &mut Draw<'_>) {
+fn set_role(d: &mut RandomDraw<'_>) {
     d.request.body = d.vary(&types::ROLE, d.links());
     d.request.body["ID"] = d.repeated_id().into();
     d.request.body["Name"] = d.pick(ROLES).into();
 }
 
-fn set_token(d: &mut Draw<'_>) {
+fn set_token(d: &mut RandomDraw<'_>) {
     let mut token = d.vary(&types::TOKEN, d.links());
     token["Roles"] = Value::from_iter(d.chance(45).then(|| d.link("role", ROLES)));
     match d.below(8) {

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 
 use serde_json::Value;
 
-use super::draw::Draw;
+use super::draw::RandomDraw;
 use crate::choose::Choose;
 use crate::request::{Request, text};
 
@@ -44,7 +44,7 @@ impl Repeats {
     }
 }
 
-impl Draw<'_> {
+impl RandomDraw<'_> {
     /// The write that brings back what was just removed, if there is any.
     pub fn revival(&mut self) -> Option<Request> {
         let old = self.memory.repeats.revival.take().filter(|_| self.chance(50))?;

@@ -2,14 +2,14 @@
 
 use serde_json::{Value, json};
 
-use super::draw::Draw;
+use super::draw::RandomDraw;
 use crate::choose::Choose;
 use crate::model::SEMAPHORE_FLAGS;
 
 const PREFIX: &str = "gen-/s/";
 const LIST: &str = "gen-/s/.lock";
 
-impl Draw<'_> {
+impl RandomDraw<'_> {
     /// Locks or releases the key of a contender, or writes the list of holders.
     pub fn write_semaphore(&mut self) {
         let session = self.id("session");

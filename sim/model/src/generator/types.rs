@@ -11,7 +11,7 @@ use quorate_node::api::query::Query;
 use quorate_node::api::register::{Deregistration, NewCheck, NewNode, NewService, Registration};
 use serde_json::Value;
 
-use super::draw::Draw;
+use super::draw::RandomDraw;
 use crate::choose::Choose;
 use crate::fields::Field;
 
@@ -36,7 +36,7 @@ types! {
     QUERY: Query, except ID Name Session Token Template TTL Peer SamenessGroup;
 }
 
-impl Draw<'_> {
+impl RandomDraw<'_> {
     /// Changes some fields of a body. Most bodies stay as they are, so that writes often repeat a row.
     pub fn vary(&self, fields: &[Field], mut body: Value) -> Value {
         if self.chance(25) {

@@ -2,7 +2,7 @@
 
 use quorate_node::zookeeper::wire::opcode;
 
-use super::draw::Draw;
+use super::draw::RandomDraw;
 use crate::choose::Choose;
 use crate::zookeeper::tree::{CONTAINER, EVERYWHERE, Grant, INVALID_ID, MAX_TTL, WITH_TTL, open};
 use crate::zookeeper::watches::{PERSISTENT, RECURSIVE, Resumed};
@@ -17,7 +17,7 @@ const INVALID: &[&str] = &["/gen-/.", "/gen-/a/", "/gen-/\u{1}", "/gen-/a//b"];
 const USERS: [(&str, &str); 2] =
     [("alice:pw", "alice:V55/p2T0OpjQ+low3NVAH4aLvm0="), ("bob:pw", "bob:ikIaKsbtGweaHnb/jKn7OHqbunM=")];
 
-impl Draw<'_> {
+impl RandomDraw<'_> {
     pub fn login(&mut self) -> Login {
         if self.chance(40) {
             self.use_token("token");

@@ -5,8 +5,8 @@
 use serde_json::{Value, json};
 
 use super::permissions::Level;
-use super::{Model, Outcome, Permissions, Table, Tables, at_once, replace, rows};
-use crate::expected::{Expected, Refusable, closed, ok, require, status};
+use super::{Model, ModelTables, Permissions, Table, WriteOutcome, at_once, replace, rows};
+use crate::expected::{ExpectedResponse, Refusable, closed, ok, require, status};
 use crate::log::Write;
 use crate::request::{Request, list, number, text};
 
@@ -25,7 +25,7 @@ fn kind(request: &Request) -> &'static str {
     }
 }
 
-impl Tables {
+impl ModelTables {
     fn of_kind(&self, kind: &str) -> &Table {
         match kind {
             "token" => &self.tokens,
@@ -69,7 +69,7 @@ fn to_api(model: &Model, row: &Value, with_secret: bool) -> Value {
     row
 }
 
-pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<Expected> {
+pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<ExpectedResponse> {
     if request.route == "/v1/acl/token/self" {
         return Ok(ok(to_api(model, model.token_with(&request.token).ok_or(status(403))?, true)).unordered());
     }
@@ -183,7 +183,7 @@ fn bind(model: &Model, method: &str) -> Refusable<Value> {
     Ok(links(&token))
 }
 
-pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<Outcome> {
+pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<WriteOutcome> {
     let (kind, body, tables) = (kind(request), &request.body, &mut model.tables);
     // The configuration has made the first token, and no restore forgets that.
     require(request.route != "/v1/acl/bootstrap", 403)?;

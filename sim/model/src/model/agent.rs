@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::filter::passes;
 use super::{Level, Permissions};
-use crate::expected::{Expected, Refusable, exact, ok, require, status};
+use crate::expected::{ExpectedResponse, Refusable, exact, ok, require, status};
 use crate::request::{Request, list, text};
 
 /// The ids and names of the generated services and checks contain this. They reach the catalog, whose model ignores them.
@@ -26,7 +26,7 @@ pub struct Agent {
 
 impl Agent {
     /// Executes a request. One that is refused changes nothing. `permissions` is `None` for an unknown token.
-    pub fn execute(&mut self, request: &Request, permissions: Option<&Permissions>) -> Expected {
+    pub fn execute(&mut self, request: &Request, permissions: Option<&Permissions>) -> ExpectedResponse {
         let mut next = self.clone();
         let outcome = permissions.ok_or(status(403)).and_then(|permissions| match request.method {
             "GET" => self.read(request, permissions),
@@ -35,7 +35,7 @@ impl Agent {
         outcome.unwrap_or_else(|refusal| refusal)
     }
 
-    fn read(&self, request: &Request, permissions: &Permissions) -> Refusable<Expected> {
+    fn read(&self, request: &Request, permissions: &Permissions) -> Refusable<ExpectedResponse> {
         let sees = |service: &&Value| permissions.allows("service", text(&service["Service"]), Level::Read);
         let visible = || self.services.values().filter(sees);
         match request.route {
@@ -51,13 +51,16 @@ impl Agent {
             "/v1/agent/service/{*id}" => self.service(&request.name, permissions, Level::Read).cloned().map(ok),
             "/v1/agent/health/service/id/{*id}" => {
                 let (rank, health) = self.health(self.service(&request.name, permissions, Level::Read)?);
-                Ok(Expected { status: HEALTH[rank].1, ..ok(health).unordered() })
+                Ok(ExpectedResponse { status: HEALTH[rank].1, ..ok(health).unordered() })
             }
             _ => {
                 permissions.demand("service", &request.name, Level::Read)?;
                 let named = visible().filter(|service| service["Service"] == request.name);
                 let (ranks, all): (Vec<usize>, Vec<Value>) = named.map(|service| self.health(service)).unzip();
-                Ok(Expected { status: ranks.iter().max().map_or(404, |rank| HEALTH[*rank].1), ..ok(all).unordered() })
+                Ok(ExpectedResponse {
+                    status: ranks.iter().max().map_or(404, |rank| HEALTH[*rank].1),
+                    ..ok(all).unordered()
+                })
             }
         }
     }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::permissions::Level;
 use super::{Model, Permissions, rows, upsert};
-use crate::expected::{Expected, Refusable, closed, ok, status};
+use crate::expected::{ExpectedResponse, Refusable, closed, ok, status};
 use crate::log::Write;
 use crate::request::{Request, list, number, text};
 
@@ -64,7 +64,7 @@ pub fn admit(model: &Model, request: &Request, permissions: &Permissions) -> Ref
     Ok(skips.into())
 }
 
-pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<Expected> {
+pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<ExpectedResponse> {
     let (body, name) = (&request.body, text(&request.body["Node"]));
     if request.route == "/v1/catalog/deregister" {
         model.deregister(name, filled(&body["ServiceID"]), filled(&body["CheckID"]));

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::filter::passes;
 use super::permissions::Level;
 use super::{Model, Permissions, array, modify_index, rows, under, upsert};
-use crate::expected::{Expected, Refusable, exact, ok, require, status};
+use crate::expected::{ExpectedResponse, Refusable, exact, ok, require, status};
 use crate::request::{Request, text};
 
 /// The key of the intention that a request names.
@@ -19,7 +19,7 @@ fn target(request: &Request) -> String {
     if body.is_null() { request.name.clone() } else { format!("{}/{}", text(&body["Kind"]), text(&body["Name"])) }
 }
 
-pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<Expected> {
+pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<ExpectedResponse> {
     let (entries, intentions) = (&model.tables.entries, &model.tables.intentions);
     let exact = intentions.get(&pair(request, request.get("source")));
     match (request.route, request.name.split_once('/')) {
@@ -49,7 +49,7 @@ pub fn admit(request: &Request, permissions: &Permissions) -> Refusable<()> {
     target(request).split_once('/').map_or(Ok(()), |(_, name)| permissions.demand("service", name, Level::Write))
 }
 
-pub fn write(model: &mut Model, request: &Request) -> Refusable<Expected> {
+pub fn write(model: &mut Model, request: &Request) -> Refusable<ExpectedResponse> {
     let (entries, intentions) = (&mut model.tables.entries, &mut model.tables.intentions);
     if let Some(source) = request.get("source") {
         let (key, destination) = (pair(request, Some(source)), request.get("destination"));

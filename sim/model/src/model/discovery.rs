@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::catalog::key;
 use super::filter::passes;
 use super::{Model, Permissions, array, rows, under};
-use crate::expected::{Expected, Refusable, exact, ok};
+use crate::expected::{ExpectedResponse, Refusable, exact, ok};
 use crate::request::{Request, list, text};
 
 pub struct Instance<'a> {
@@ -73,7 +73,7 @@ fn has_meta(request: &Request, node: &Value) -> bool {
     request.all("node-meta").filter_map(|pair| pair.split_once(':')).all(|(name, value)| node["Meta"][name] == value)
 }
 
-pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<Expected> {
+pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<ExpectedResponse> {
     let (name, tables) = (&*request.name, &model.tables);
     let selected = |rows: &mut dyn Iterator<Item = Value>| Value::from_iter(rows.filter(|row| passes(request, row)));
     let instances = || {

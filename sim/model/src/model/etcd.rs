@@ -6,8 +6,8 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
 use super::permissions::Level;
-use super::{Model, Past, Permissions, Table};
-use crate::expected::{Expected, Refusable, ok, status};
+use super::{Model, ModelPast, Permissions, Table};
+use crate::expected::{ExpectedResponse, Refusable, ok, status};
 use crate::request::{Request, list, number, text};
 
 const INVALID_ARGUMENT: u64 = 3;
@@ -15,8 +15,8 @@ const NOT_FOUND: u64 = 5;
 const FAILED_PRECONDITION: u64 = 9;
 const OUT_OF_RANGE: u64 = 11;
 
-fn error(code: u64) -> Expected {
-    Expected { status: if code == NOT_FOUND { 404 } else { 400 }, ..ok(json!({"code": code})) }
+fn error(code: u64) -> ExpectedResponse {
+    ExpectedResponse { status: if code == NOT_FOUND { 404 } else { 400 }, ..ok(json!({"code": code})) }
 }
 
 fn decoded(value: &Value) -> String {
@@ -81,7 +81,12 @@ pub fn admit(model: &Model, request: &Request, permissions: &Permissions) -> Ref
     authorize(model, &operation(request), permissions)
 }
 
-pub fn read(model: &Model, request: &Request, permissions: &Permissions, past: Past<'_>) -> Refusable<Expected> {
+pub fn read(
+    model: &Model,
+    request: &Request,
+    permissions: &Permissions,
+    past: ModelPast<'_>,
+) -> Refusable<ExpectedResponse> {
     let (body, tables) = (&request.body, &model.tables);
     match request.route {
         "/v3/lease/keepalive" => {
@@ -104,7 +109,7 @@ pub fn read(model: &Model, request: &Request, permissions: &Permissions, past: P
     }
 }
 
-fn range_at(model: &Model, asked: &Value, past: Past<'_>) -> Refusable<Value> {
+fn range_at(model: &Model, asked: &Value, past: ModelPast<'_>) -> Refusable<Value> {
     let now = past.last();
     match number(&asked["revision"]) {
         0 => Ok(range(model, asked)),
@@ -161,7 +166,7 @@ fn holds(keys: &Table, compare: &Value) -> bool {
     if found.is_empty() { target != "VALUE" && fits(&Value::Null) } else { found.into_iter().all(fits) }
 }
 
-pub fn write(model: &mut Model, request: &Request, past: Past<'_>) -> Refusable<Expected> {
+pub fn write(model: &mut Model, request: &Request, past: ModelPast<'_>) -> Refusable<ExpectedResponse> {
     let (id, before) = (number(&request.body["ID"]), model.tables.etcd_keys.clone());
     let mut response = match request.route {
         "/v3/lease/grant" => match model.tables.leases.insert(id, number(&request.body["TTL"])) {
@@ -229,7 +234,7 @@ fn check_claims(model: &Model, operation: &Value) -> Refusable<()> {
 }
 
 /// As in etcd, the error of a put comes before that of a read.
-fn transact(model: &mut Model, request: &Request, past: Past<'_>) -> Refusable<Value> {
+fn transact(model: &mut Model, request: &Request, past: ModelPast<'_>) -> Refusable<Value> {
     let before = model.tables.etcd_keys.clone();
     let mut failed_read = None;
     let mut read = |model: &Model, asked: &Value| {

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::expected::{Expected, Refusable, require, status};
+use crate::expected::{ExpectedResponse, Refusable, require, status};
 use crate::request::{Request, list, text};
 
 pub const MAX_KEY: usize = 8_192;
@@ -27,7 +27,7 @@ pub fn check(request: &Request) -> Refusable<()> {
         "/v1/txn" if list(body).len() > MAX_OPERATIONS => Err(status(413).or(status(403))),
         "/v1/query" | "/v1/query/{id}" => require(body["Name"] != "" || body["Session"] != "", 500),
         "/v3/kv/txn" if is_too_long(body) || has_duplicates(&body["success"]) || has_duplicates(&body["failure"]) => {
-            Err(Expected { body: Some(json!({"code": 3})), ..status(400) })
+            Err(ExpectedResponse { body: Some(json!({"code": 3})), ..status(400) })
         }
         _ => Ok(()),
     }

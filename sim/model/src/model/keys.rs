@@ -4,14 +4,19 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
 use super::permissions::{Level, prefix_end};
-use super::{Model, Past, Permissions, modify_index, under, upsert};
-use crate::expected::{Expected, Refusable, ok, require, status};
+use super::{Model, ModelPast, Permissions, modify_index, under, upsert};
+use crate::expected::{ExpectedResponse, Refusable, ok, require, status};
 use crate::request::{Request, millis, text};
 
 /// What a write stores: a value in base64, and flags.
 pub type Content<'a> = (&'a str, u64);
 
-pub fn read(now: &Model, request: &Request, permissions: &Permissions, past: Past<'_>) -> Refusable<Expected> {
+pub fn read(
+    now: &Model,
+    request: &Request,
+    permissions: &Permissions,
+    past: ModelPast<'_>,
+) -> Refusable<ExpectedResponse> {
     let (key, at) = (&request.name, request.number("at"));
     let then = at.map(|at| now.keys_at(key, at, past)).transpose()?;
     let (keys, model) = (then.as_ref().unwrap_or(&now.tables.keys), at.map_or(now, |at| past.at_revision(at)));
@@ -35,7 +40,7 @@ pub fn read(now: &Model, request: &Request, permissions: &Permissions, past: Pas
     let limit = request.number("limit").map_or(found.len(), |limit| found.len().min(limit as usize));
     let next = (limit < found.len()).then(|| found[limit - 1].0.into());
     let bodies = found[..limit].iter().map(|(name, row)| if request.has("keys") { json!(name) } else { json!(row) });
-    Ok(Expected { next, ..ok(Value::from_iter(bodies)) })
+    Ok(ExpectedResponse { next, ..ok(Value::from_iter(bodies)) })
 }
 
 pub fn admit(request: &Request, permissions: &Permissions) -> Refusable<()> {
@@ -46,7 +51,7 @@ pub fn admit(request: &Request, permissions: &Permissions) -> Refusable<()> {
     }
 }
 
-pub fn write(model: &mut Model, request: &Request) -> Refusable<Expected> {
+pub fn write(model: &mut Model, request: &Request) -> Refusable<ExpectedResponse> {
     let (key, cas, fence) = (&request.name, request.number("cas"), request.number("fence"));
     let value = BASE64_STANDARD.encode(text(&request.body));
     let content = (&*value, request.number("flags").unwrap_or_default());

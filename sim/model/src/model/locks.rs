@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use super::keys::Content;
 use super::permissions::Level;
-use super::{Model, Outcome, Permissions, array, at_once, replace, rows};
-use crate::expected::{Expected, Refusable, ok, require, status};
+use super::{Model, Permissions, WriteOutcome, array, at_once, replace, rows};
+use crate::expected::{ExpectedResponse, Refusable, ok, require, status};
 use crate::log::Write;
 use crate::request::{Request, list, millis, number, text};
 
@@ -19,7 +19,7 @@ pub struct Waiter {
     pub until: u64,
 }
 
-pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<Expected> {
+pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<ExpectedResponse> {
     let (name, sessions) = (&*request.name, &model.tables.sessions);
     let listed = |wanted: &dyn Fn(&Value) -> bool| {
         ok(array(rows(sessions).filter(|row| wanted(row) && permissions.sees("session", text(&row["Node"])))))
@@ -62,7 +62,7 @@ pub fn admit(model: &Model, request: &Request, permissions: &Permissions) -> Ref
     }
 }
 
-pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<Outcome> {
+pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<WriteOutcome> {
     let (name, session) = (&request.name, request.get("session").unwrap_or_default());
     let done = match (request.method, request.route) {
         (_, "/v1/session/create") => return create_session(model, request, write.id.clone()),
@@ -82,7 +82,7 @@ pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<O
     Ok(at_once(ok(done)))
 }
 
-fn create_session(model: &mut Model, request: &Request, id: String) -> Refusable<Outcome> {
+fn create_session(model: &mut Model, request: &Request, id: String) -> Refusable<WriteOutcome> {
     let asked = &request.body;
     let node = model.node(text(&asked["Node"])).ok_or(status(500))?;
     let mut checks = list(&asked["NodeChecks"]).to_vec();
@@ -106,7 +106,7 @@ fn create_session(model: &mut Model, request: &Request, id: String) -> Refusable
     Ok(Box::new(move |later| Some(if is_alive(later, &id) { ok(json!({"ID": id})) } else { status(504) })))
 }
 
-fn enqueue(model: &mut Model, lock: &str, session: &str, wait: u64) -> Refusable<Outcome> {
+fn enqueue(model: &mut Model, lock: &str, session: &str, wait: u64) -> Refusable<WriteOutcome> {
     let granted = |fence: u64| ok(json!({"Fence": fence})).fenced(Some(fence));
     model.validate_lock(lock)?;
     if model.has_twin(lock, session) {

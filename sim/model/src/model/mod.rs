@@ -32,18 +32,18 @@ pub use self::agent::{AGENT_MARK, Agent};
 pub use self::invalid::{MAX_KEY, MAX_OPERATIONS, MAX_PAGE};
 pub use self::permissions::{ANONYMOUS, Level, Permissions};
 pub use self::semaphores::SEMAPHORE_FLAGS;
-use crate::expected::{Expected, Refusable, status};
-use crate::log::{Entry, Event, Lease, Write};
-use crate::request::{HttpResponse, Request, Setup};
+use crate::expected::{ExpectedResponse, Refusable, status};
+use crate::log::{Event, Lease, ModelLogEntry, Write};
+use crate::request::{HttpResponse, ModelSetup, Request};
 
 /// Rows by their keys. Copies of the model share them.
 type Table = BTreeMap<String, Arc<Value>>;
 
 /// The response to a write. Some are made after the entry, so it depends on a later model. `None` while it is not due.
-pub type Outcome = Box<dyn Fn(&Model) -> Option<Expected>>;
+pub type WriteOutcome = Box<dyn Fn(&Model) -> Option<ExpectedResponse>>;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Tables {
+pub struct ModelTables {
     keys: Table,
     /// The fence of each key that is locked.
     fences: BTreeMap<String, u64>,
@@ -78,9 +78,9 @@ pub struct Tables {
 
 #[derive(Debug, Clone, Default)]
 pub struct Model {
-    pub tables: Tables,
+    pub tables: ModelTables,
     pub timers: folder::Timers,
-    setup: Arc<Setup>,
+    setup: Arc<ModelSetup>,
     /// The cluster version whose rules the current entry follows.
     version: u8,
     /// What the changes of the current entry get: a revision, one of etcd's, and a log time.
@@ -101,7 +101,7 @@ pub struct Model {
 }
 
 /// Something that the leader must end when its time has come.
-pub struct Due<'a> {
+pub struct DueExpiry<'a> {
     /// In log time.
     pub time: u64,
     pub guarantee: &'static str,
@@ -110,17 +110,17 @@ pub struct Due<'a> {
 }
 
 /// The model after an entry.
-pub struct Moment {
+pub struct ModelMoment {
     pub model: Arc<Model>,
-    pub entry: Entry,
+    pub entry: ModelLogEntry,
 }
 
 /// All moments up to one. There is at least the empty model.
 #[derive(Clone, Copy)]
-pub struct Past<'a>(pub &'a [Moment]);
+pub struct ModelPast<'a>(pub &'a [ModelMoment]);
 
-impl<'a> Past<'a> {
-    pub fn last(self) -> &'a Entry {
+impl<'a> ModelPast<'a> {
+    pub fn last(self) -> &'a ModelLogEntry {
         &self.0[self.0.len() - 1].entry
     }
 
@@ -139,12 +139,12 @@ fn family(request: &Request) -> &'static str {
 }
 
 impl Model {
-    pub fn new(setup: &Setup) -> Model {
+    pub fn new(setup: &ModelSetup) -> Model {
         Model { setup: setup.clone().into(), ..Model::default() }
     }
 
     /// A copy for executing the entry that follows `last`. The first change has the revision 2.
-    pub fn successor(&self, last: &Entry, entry: &Entry) -> Model {
+    pub fn successor(&self, last: &ModelLogEntry, entry: &ModelLogEntry) -> Model {
         let (revision, etcd_revision) = (last.revision.max(1) + 1, last.etcd_revision + 1);
         let (time, compacted, (stamp, granted, edited)) = (entry.time, last.compacted, Default::default());
         Model {
@@ -162,7 +162,7 @@ impl Model {
     }
 
     /// Handles a request that changes nothing, with the permissions that its token has in `permissions`.
-    pub fn read(&self, request: &Request, permissions: &Model, past: Past<'_>) -> Expected {
+    pub fn read(&self, request: &Request, permissions: &Model, past: ModelPast<'_>) -> ExpectedResponse {
         let response =
             invalid::check(request).and_then(|()| permissions.permissions(request)).and_then(|permissions| {
                 let expected = match family(request) {
@@ -178,7 +178,7 @@ impl Model {
                     // The log shows what a restore does.
                     _ => Ok(status(200)),
                 }?;
-                Ok(Expected {
+                Ok(ExpectedResponse {
                     filtered: expected.status == 200 && request.blocks && permissions.has_filtered(),
                     ..expected
                 })
@@ -187,12 +187,12 @@ impl Model {
     }
 
     /// Whether a server may respond that it has forgotten an index. A small history keeps at least its revisions.
-    pub fn may_be_forgotten(&self, request: &Request, response: &HttpResponse, past: Past<'_>) -> bool {
+    pub fn may_be_forgotten(&self, request: &Request, response: &HttpResponse, past: ModelPast<'_>) -> bool {
         let is_lost = |at| self.is_beyond_history(at, past) && !self.versions_reach(&request.name, at);
         response.status == 410 && request.number("at").is_some_and(is_lost)
     }
 
-    fn is_beyond_history(&self, revision: u64, past: Past<'_>) -> bool {
+    fn is_beyond_history(&self, revision: u64, past: ModelPast<'_>) -> bool {
         revision < self.tables.epoch || self.may_be_trimmed(revision, past.last().revision, past.last().history_floor)
     }
 
@@ -202,8 +202,8 @@ impl Model {
     }
 
     /// The key, report, wait or lock-delay that ends next. The end of a delay matters only to a queue.
-    pub fn next_due(&self) -> Option<Due<'_>> {
-        let Tables { queues, delays, .. } = &self.tables;
+    pub fn next_due(&self) -> Option<DueExpiry<'_>> {
+        let ModelTables { queues, delays, .. } = &self.tables;
         let keys = self.timers.keys.iter().map(|(key, time)| (*time, "C5", "the key", key));
         let reports = self.timers.reports.iter().map(|(name, time)| (*time, "C5", "the report", name));
         let waits =
@@ -211,7 +211,7 @@ impl Model {
         let delays = delays.iter().filter(|(lock, _)| queues.contains_key(*lock) && !self.is_taken(lock));
         let delays = delays.map(|(lock, time)| (self.all_delayed_until().max(*time), "G4", "the lock-delay of", lock));
         let (time, guarantee, what, name) = keys.chain(reports).chain(waits).chain(delays).min()?;
-        Some(Due { time, guarantee, what, name })
+        Some(DueExpiry { time, guarantee, what, name })
     }
 
     /// The sessions and etcd's leases, each with the time that it lives after a renewal. The lease of a session that has
@@ -259,7 +259,7 @@ impl Model {
 
     /// The response to a write that gets no entry: a refusal, or that of a write which needs no permission and does
     /// nothing (A7).
-    pub fn response_without_entry(&self, request: &Request, past: Past<'_>) -> Option<Expected> {
+    pub fn response_without_entry(&self, request: &Request, past: ModelPast<'_>) -> Option<ExpectedResponse> {
         let resolved = match self.admit(request) {
             Ok(resolved) => resolved,
             Err(refusal) => return Some(refusal),
@@ -282,7 +282,7 @@ impl Model {
     }
 
     /// Executes a write. One that is refused changes nothing.
-    pub fn write(&mut self, request: &Request, write: &Write, past: Past<'_>) -> Outcome {
+    pub fn write(&mut self, request: &Request, write: &Write, past: ModelPast<'_>) -> WriteOutcome {
         let before = self.clone();
         // A write beside all rules has no stamp, also if it revokes a session and so deletes a key with versions.
         if family(request) == "folder" || (family(request) == "kv" && self.names_ruled_key(request)) {
@@ -292,7 +292,7 @@ impl Model {
                 .into_iter()
                 .for_each(|own| self.stamp["Accessor"] = own["AccessorID"].clone());
         }
-        let mut execute = || -> Refusable<Outcome> {
+        let mut execute = || -> Refusable<WriteOutcome> {
             self.validate_values(request)?;
             // The write of one key meets its fence only after the review.
             if family(request) != "kv" {
@@ -308,7 +308,7 @@ impl Model {
         })
     }
 
-    fn execute(&mut self, request: &Request, write: &Write, past: Past<'_>) -> Refusable<Outcome> {
+    fn execute(&mut self, request: &Request, write: &Write, past: ModelPast<'_>) -> Refusable<WriteOutcome> {
         match family(request) {
             "kv" => keys::write(self, request).map(at_once),
             "folder" => folder::write(self, request, write).map(at_once),
@@ -331,7 +331,7 @@ impl Model {
     }
 
     /// Executes an entry that no client has sent. The checker judges whether it had a cause.
-    pub fn happen(&mut self, event: &Event, entry: &Entry, past: Past<'_>) {
+    pub fn happen(&mut self, event: &Event, entry: &ModelLogEntry, past: ModelPast<'_>) {
         match event {
             Event::Expired { lease: Lease::Consul(id), .. } => self.expire_session(id),
             Event::Expired { lease: Lease::Etcd(id), .. } => drop(self.revoke(*id)),
@@ -348,7 +348,7 @@ impl Model {
     }
 }
 
-fn at_once(expected: Expected) -> Outcome {
+fn at_once(expected: ExpectedResponse) -> WriteOutcome {
     Box::new(move |_| Some(expected.clone()))
 }
 

@@ -5,7 +5,7 @@ use std::cell::Cell;
 use serde_json::{Value, json};
 
 use super::{Model, rows};
-use crate::expected::{Expected, Refusable, status};
+use crate::expected::{ExpectedResponse, Refusable, status};
 use crate::request::{Request, list, text};
 
 /// The secret of the token for requests without one.
@@ -28,7 +28,7 @@ struct Rule {
 pub struct Permissions {
     /// `None` for all permissions.
     rules: Option<Vec<Rule>>,
-    refusal: Expected,
+    refusal: ExpectedResponse,
     /// `None` for a request without a token, which is not told what it misses.
     filtered: Option<Cell<bool>>,
 }
@@ -90,7 +90,11 @@ impl Model {
     }
 
     pub(super) fn permissions(&self, request: &Request) -> Refusable<Permissions> {
-        let etcd = |status, code| Expected { status, body: Some(json!({"code": code})), ..Expected::default() };
+        let etcd = |status, code| ExpectedResponse {
+            status,
+            body: Some(json!({"code": code})),
+            ..ExpectedResponse::default()
+        };
         let (unknown, refusal) =
             if request.is_etcd() { (etcd(401, 16), etcd(403, 7)) } else { (status(403), status(403)) };
         let filtered = (request.token != ANONYMOUS).then(|| Cell::new(false));

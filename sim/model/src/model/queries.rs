@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::permissions::Level;
 use super::{Model, Permissions, rows, upsert};
-use crate::expected::{Expected, Refusable, ok, require, status};
+use crate::expected::{ExpectedResponse, Refusable, ok, require, status};
 use crate::log::Write;
 use crate::request::{Request, list, text};
 
@@ -53,7 +53,7 @@ fn has_meta(row: &Value, wanted: &Value) -> bool {
     wanted.as_object().into_iter().flatten().all(|(name, value)| row["Meta"][name] == *value)
 }
 
-pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<Expected> {
+pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<ExpectedResponse> {
     match request.route {
         "/v1/query" => {
             let is_seen = |query: &&Value| match text(&query["Name"]) {
@@ -108,7 +108,7 @@ pub fn admit(model: &Model, request: &Request, permissions: &Permissions) -> Ref
     old.into_iter().chain(new).try_for_each(|query| authorize(query, permissions, Level::Write))
 }
 
-pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<Expected> {
+pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<ExpectedResponse> {
     let (queries, mut query) = (&mut model.tables.queries, request.body.clone());
     require(request.method == "POST" || queries.contains_key(&request.name), 500)?;
     if request.method == "DELETE" {

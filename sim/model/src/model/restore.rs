@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::etcd::is_claim_delay;
 use super::locks::{life, lock_delay};
-use super::{Model, Tables};
+use super::{Model, ModelTables};
 use crate::log::Restore;
 
 /// The name under which all locks are delayed.
@@ -30,8 +30,8 @@ impl Model {
         let Restore { time: then, has_tokens, is_foreign, keeps_access, lock_delay: delay_of_all, .. } = *restore;
         let (own, mut tables) = (self.clone(), backup.tables.clone());
         if !has_tokens || keeps_access {
-            let Tables { tokens, policies, roles, methods, rules, .. } = own.tables.clone();
-            tables = Tables { tokens, policies, roles, methods, rules, ..tables };
+            let ModelTables { tokens, policies, roles, methods, rules, .. } = own.tables.clone();
+            tables = ModelTables { tokens, policies, roles, methods, rules, ..tables };
         }
         if keeps_access {
             tables.intentions = own.tables.intentions.clone();
@@ -45,14 +45,26 @@ impl Model {
             tables.keys.get_mut(key).into_iter().for_each(|row| Arc::make_mut(row)["Session"] = "".into());
         }
         tables.queries.retain(|_, query| query["Session"] == "");
-        let Tables { keys, nodes, services, checks, tokens, policies, roles, methods, rules, queries, entries, .. } =
-            &mut tables;
+        let ModelTables {
+            keys,
+            nodes,
+            services,
+            checks,
+            tokens,
+            policies,
+            roles,
+            methods,
+            rules,
+            queries,
+            entries,
+            ..
+        } = &mut tables;
         let all = [keys, nodes, services, checks, tokens, policies, roles, methods, rules, queries, entries];
         for row in all.into_iter().flat_map(|table| table.values_mut()).map(Arc::make_mut) {
             (row["CreateIndex"], row["ModifyIndex"]) = (self.revision.into(), self.revision.into());
         }
         let (fences, revoked, sessions, queues, delays) = Default::default();
-        self.tables = Tables { fences, revoked, sessions, queues, delays, epoch: self.revision, ..tables };
+        self.tables = ModelTables { fences, revoked, sessions, queues, delays, epoch: self.revision, ..tables };
         self.restore_leases(&own, is_foreign);
         self.restore_folders(backup, then);
         if let Some(duration) = delay_of_all {

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::permissions::{Level, prefix_end};
-use super::{Model, Outcome, Permissions, catalog, modify_index, under};
-use crate::expected::{Expected, Refusable, ok, require, status};
+use super::{Model, Permissions, WriteOutcome, catalog, modify_index, under};
+use crate::expected::{ExpectedResponse, Refusable, ok, require, status};
 use crate::request::{Request, list, number, text};
 
 /// The kind of an operation, its verb, and all its fields.
@@ -21,7 +21,7 @@ fn for_all(request: &Request, mut each: impl FnMut(&Value) -> Refusable<()>) -> 
     let failed = list(&request.body).iter().enumerate().filter(|(_, operation)| each(operation).is_err());
     let errors = Vec::from_iter(failed.map(|(number, _)| json!({"OpIndex": number})));
     let body = Some(json!({"Results": null, "Errors": errors}));
-    if errors.is_empty() { Ok(()) } else { Err(Expected { body, ..status(409) }) }
+    if errors.is_empty() { Ok(()) } else { Err(ExpectedResponse { body, ..status(409) }) }
 }
 
 pub fn admit(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<()> {
@@ -69,14 +69,14 @@ fn authorize(model: &Model, request: &Request, permissions: &Permissions) -> Ref
     })
 }
 
-pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<Expected> {
+pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<ExpectedResponse> {
     admit(model, request, permissions)?;
     request.get("lock").map_or(Ok(()), |lock| permissions.demand("key", lock, Level::Read))?;
     model.check_fence(request)?;
     Ok(to_api(&execute(&mut model.clone(), request, Some(permissions))?, Some(permissions)))
 }
 
-pub fn write(model: &mut Model, request: &Request) -> Refusable<Outcome> {
+pub fn write(model: &mut Model, request: &Request) -> Refusable<WriteOutcome> {
     let (results, request) = (execute(model, request, None)?, request.clone());
     Ok(Box::new(move |later| Some(to_api(&results, later.permissions(&request).ok().as_ref()))))
 }
@@ -84,7 +84,7 @@ pub fn write(model: &mut Model, request: &Request) -> Refusable<Outcome> {
 /// A result, with the node that it belongs to.
 type OperationResult = (Value, String);
 
-fn to_api(results: &[OperationResult], permissions: Option<&Permissions>) -> Expected {
+fn to_api(results: &[OperationResult], permissions: Option<&Permissions>) -> ExpectedResponse {
     let is_seen = |(result, node): &&OperationResult| {
         let (kind, _, row) = parts(result);
         permissions.is_some_and(|permissions| match kind {

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Counts, Item, Origin, all};
+use super::{Counts, Obligation, Origin, all};
 
 /// The obligations that no random request must meet.
 #[derive(Default)]
 pub struct Lists {
     /// `sim/scripted.txt`: a fixed request must reach them.
-    scripted: BTreeSet<Item>,
+    scripted: BTreeSet<Obligation>,
     /// `sim/exceptions.txt`
-    excepted: BTreeSet<Item>,
+    excepted: BTreeSet<Obligation>,
 }
 
 impl Lists {
@@ -27,7 +27,7 @@ impl Lists {
     }
 }
 
-fn parse(text: &str, needs_reasons: bool) -> Result<BTreeSet<Item>, String> {
+fn parse(text: &str, needs_reasons: bool) -> Result<BTreeSet<Obligation>, String> {
     let mut items = BTreeMap::from_iter(all().into_iter().map(|item| (item.to_string(), item)));
     let mut listed = BTreeSet::new();
     for line in text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')) {
@@ -41,7 +41,7 @@ fn parse(text: &str, needs_reasons: bool) -> Result<BTreeSet<Item>, String> {
 pub struct Coverage(Vec<Row>);
 
 struct Row {
-    item: Item,
+    item: Obligation,
     random: u64,
     fixed: u64,
     is_scripted: bool,
@@ -78,12 +78,12 @@ impl Coverage {
     }
 
     /// What no random request has reached, unless the lists allow that.
-    pub fn missing(&self) -> impl Iterator<Item = &Item> {
+    pub fn missing(&self) -> impl Iterator<Item = &Obligation> {
         self.0.iter().filter(|row| row.status() == CoverageStatus::Missing).map(|row| &row.item)
     }
 
     /// What is listed as scripted, although no fixed request has reached it.
-    pub fn unscripted(&self) -> impl Iterator<Item = &Item> {
+    pub fn unscripted(&self) -> impl Iterator<Item = &Obligation> {
         self.0.iter().filter(|row| row.is_scripted && row.fixed == 0).map(|row| &row.item)
     }
 
@@ -125,7 +125,7 @@ impl Coverage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::obligations::Kind;
+    use crate::obligations::ObligationKind;
 
     #[test]
     #[cfg_attr(not(debug_assertions), ignore = "only a build with debug assertions has probes")]
@@ -143,7 +143,7 @@ mod tests {
 
     #[test]
     fn a_fixed_request_meets_no_obligation_and_a_line_excuses_only_its_own_item() {
-        let opcode = |number| Item::new(Kind::Opcode, number);
+        let opcode = |number| Obligation::new(ObligationKind::Opcode, number);
         let mut counts = Counts::from_iter(all().into_iter().map(|item| ((item, Origin::Random), 1)));
         counts.retain(|(item, _), _| ![1, 3, 4, 5, 6].map(opcode).contains(item));
         counts.extend([3, 4].map(|number| ((opcode(number), Origin::Fixed), 1)));

@@ -33,7 +33,7 @@ use quorate_node::zookeeper::requests::zookeeper_opcodes;
 pub use self::coverage::{Coverage, Lists};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
+pub enum ObligationKind {
     Route,
     Parameter,
     /// Of etcd.
@@ -46,35 +46,35 @@ pub enum Kind {
     FaultPoint,
 }
 
-impl fmt::Display for Kind {
+impl fmt::Display for ObligationKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {
-            Kind::Route => "route",
-            Kind::Parameter => "parameter",
-            Kind::Call => "call",
-            Kind::Opcode => "opcode",
-            Kind::Command => "command",
-            Kind::Refusal => "refusal",
-            Kind::Probe => "probe",
-            Kind::FaultPoint => "fault-point",
+            ObligationKind::Route => "route",
+            ObligationKind::Parameter => "parameter",
+            ObligationKind::Call => "call",
+            ObligationKind::Opcode => "opcode",
+            ObligationKind::Command => "command",
+            ObligationKind::Refusal => "refusal",
+            ObligationKind::Probe => "probe",
+            ObligationKind::FaultPoint => "fault-point",
         })
     }
 }
 
 /// One obligation, such as `parameter GET /v1/kv/{*key}?recurse` or `command Txn.Kv.Lock`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Item {
-    pub kind: Kind,
+pub struct Obligation {
+    pub kind: ObligationKind,
     pub name: String,
 }
 
-impl Item {
-    pub fn new(kind: Kind, name: impl ToString) -> Item {
-        Item { kind, name: name.to_string() }
+impl Obligation {
+    pub fn new(kind: ObligationKind, name: impl ToString) -> Obligation {
+        Obligation { kind, name: name.to_string() }
     }
 }
 
-impl fmt::Display for Item {
+impl fmt::Display for Obligation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.kind, self.name)
     }
@@ -89,31 +89,34 @@ pub enum Origin {
     Fixed,
 }
 
-pub type Counts = BTreeMap<(Item, Origin), u64>;
+pub type Counts = BTreeMap<(Obligation, Origin), u64>;
 
 thread_local! {
     static COUNTS: RefCell<Counts> = RefCell::default();
 }
 
-pub fn all() -> BTreeSet<Item> {
+pub fn all() -> BTreeSet<Obligation> {
     let mut all = BTreeSet::from_iter(routes::all().flat_map(|route| of_route(route, |_| true)));
-    all.extend(etcd_calls().map(|call| Item::new(Kind::Call, call)));
-    all.extend(zookeeper_opcodes().map(|opcode| Item::new(Kind::Opcode, opcode)));
-    all.extend(commands::all().iter().map(|name| Item::new(Kind::Command, name)));
-    all.extend(Refusal::NAMES.iter().map(|name| Item::new(Kind::Refusal, name)));
-    all.extend(CoverageProbe::all().iter().map(|probe| Item::new(Kind::Probe, probe.name)));
-    all.extend(FaultPoint::ALL.iter().map(|point| Item::new(Kind::FaultPoint, format!("{point:?}"))));
+    all.extend(etcd_calls().map(|call| Obligation::new(ObligationKind::Call, call)));
+    all.extend(zookeeper_opcodes().map(|opcode| Obligation::new(ObligationKind::Opcode, opcode)));
+    all.extend(commands::all().iter().map(|name| Obligation::new(ObligationKind::Command, name)));
+    all.extend(Refusal::NAMES.iter().map(|name| Obligation::new(ObligationKind::Refusal, name)));
+    all.extend(CoverageProbe::all().iter().map(|probe| Obligation::new(ObligationKind::Probe, probe.name)));
+    all.extend(FaultPoint::ALL.iter().map(|point| Obligation::new(ObligationKind::FaultPoint, format!("{point:?}"))));
     all
 }
 
 /// A route, and some of its parameters. One piece of code reads the shared parameters, so they belong to no route.
-fn of_route(route: &HttpRoute, has: impl Fn(&str) -> bool) -> Vec<Item> {
+fn of_route(route: &HttpRoute, has: impl Fn(&str) -> bool) -> Vec<Obligation> {
     let own = format!("{} {}", route.method, route.path);
-    let mut items = vec![Item::new(Kind::Route, &own)];
+    let mut items = vec![Obligation::new(ObligationKind::Route, &own)];
     for parameter in route.parameters.iter().copied().flatten().chain(COMMON).filter(|it| has(it.name)) {
         let is_shared = [COMMON, FRESH, WAIT].into_iter().flatten().any(|shared| shared.name == parameter.name)
             || UNDER.contains(parameter);
-        items.push(Item::new(Kind::Parameter, format!("{}?{}", if is_shared { "" } else { &own }, parameter.name)));
+        items.push(Obligation::new(
+            ObligationKind::Parameter,
+            format!("{}?{}", if is_shared { "" } else { &own }, parameter.name),
+        ));
     }
     items
 }
@@ -136,7 +139,7 @@ pub fn take() -> Counts {
     COUNTS.take()
 }
 
-fn count(origin: Origin, item: Item) {
+fn count(origin: Origin, item: Obligation) {
     COUNTS.with_borrow_mut(|counts| *counts.entry((item, origin)).or_default() += 1);
 }
 
@@ -147,7 +150,7 @@ pub fn count_request(origin: Origin, method: &str, target: &str, status: u16) {
         return;
     }
     if let Some(call) = etcd_call(path) {
-        count(origin, Item::new(Kind::Call, call));
+        count(origin, Obligation::new(ObligationKind::Call, call));
     } else if let Some(route) = route_of(method, path) {
         let items = of_route(route, |name| query.split('&').any(|pair| pair.split('=').next() == Some(name)));
         items.into_iter().for_each(|item| count(origin, item));
@@ -156,19 +159,22 @@ pub fn count_request(origin: Origin, method: &str, target: &str, status: u16) {
 
 /// A successful reply to a request of ZooKeeper's protocol was judged.
 pub(crate) fn count_opcode(origin: Origin, opcode: i32) {
-    count(origin, Item::new(Kind::Opcode, opcode));
+    count(origin, Obligation::new(ObligationKind::Opcode, opcode));
 }
 
 /// The outcome of a command is judged. If it was refused, only the refusal counts.
 pub(crate) fn count_entry(origin: Origin, command: &Command, refusal: Option<&Refusal>) {
     match refusal {
-        None => commands::of(command).into_iter().for_each(|name| count(origin, Item::new(Kind::Command, name))),
+        None => commands::of(command)
+            .into_iter()
+            .for_each(|name| count(origin, Obligation::new(ObligationKind::Command, name))),
         Some(Refusal::RolledBack(failed)) => {
             failed.iter().for_each(|it| count_entry(origin, command, Some(&it.refusal)))
         }
-        Some(refusal) => {
-            count(origin, Item::new(Kind::Refusal, format!("{refusal:?}").split(' ').next().unwrap_or_default()))
-        }
+        Some(refusal) => count(
+            origin,
+            Obligation::new(ObligationKind::Refusal, format!("{refusal:?}").split(' ').next().unwrap_or_default()),
+        ),
     }
 }
 
@@ -184,7 +190,7 @@ mod tests {
             .keys()
             .map(|(item, _)| item)
             .inspect(|item| assert!(all.contains(item), "{item}"))
-            .map(Item::to_string)
+            .map(Obligation::to_string)
             .collect()
     }
 

@@ -12,12 +12,12 @@ use domain::rdata::ZoneRecordData;
 
 use super::Result;
 use super::nodes::Nodes;
-use super::player::Named;
+use super::player::NamedArguments;
 use crate::host::Host;
 
 const PORT: u16 = 8600;
 
-pub fn ask(nodes: &Rc<Nodes>, host: &Host, name: &str, kind: &str, named: &mut Named) -> Result {
+pub fn ask(nodes: &Rc<Nodes>, host: &Host, name: &str, kind: &str, named: &mut NamedArguments) -> Result {
     let question = question(name, kind, named)?;
     let mut reply = vec![0; 1 << 16];
     if named.take("tcp").is_some() {
@@ -41,7 +41,7 @@ pub fn ask(nodes: &Rc<Nodes>, host: &Host, name: &str, kind: &str, named: &mut N
     show(reply, named.take("count").is_some())
 }
 
-fn question(name: &str, kind: &str, named: &mut Named) -> Result<Vec<u8>> {
+fn question(name: &str, kind: &str, named: &mut NamedArguments) -> Result<Vec<u8>> {
     let mut message = MessageBuilder::new_bytes().question();
     message.header_mut().set_id(4711);
     message.header_mut().set_rd(true);

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::Result;
 use super::notation::Variables;
-use super::player::Named;
+use super::player::NamedArguments;
 
 /// A shorter value of a variable could occur by chance.
 const DISTINCT: usize = 12;
@@ -39,7 +39,7 @@ pub struct Filter {
 }
 
 impl Filter {
-    pub fn with(&self, named: &mut Named) -> Result<Filter> {
+    pub fn with(&self, named: &mut NamedArguments) -> Result<Filter> {
         let [hidden, only] = ["hide", "only"]
             .map(|key| Vec::from_iter(named.take(key).iter().flat_map(|it| it.split(',')).map(String::from)));
         let [lines, mask] = ["lines", "mask"].map(|key| named.take(key).map(|it| Regex::new(&it)).transpose());

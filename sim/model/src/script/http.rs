@@ -31,7 +31,7 @@ const INDEXES: [&str; 8] =
     ["CreateIndex", "ModifyIndex", "Index", "Oldest", "Fence", "Revision", "DraftRevision", "Base"];
 
 /// A node that gets requests.
-pub trait Target {
+pub trait ScriptTarget {
     /// Sends these bytes on a new connection.
     fn send(&self, request: &[u8]) -> io::Result<Box<dyn Read>>;
 
@@ -63,7 +63,7 @@ pub struct HttpRunner<T> {
     fields: serde_json::Map<String, serde_json::Value>,
 }
 
-impl<T: Target> HttpRunner<T> {
+impl<T: ScriptTarget> HttpRunner<T> {
     pub fn new(target: T) -> Self {
         let (last_body, later, streams, ids, fields) = Default::default();
         HttpRunner { target, only_status: false, longest_body: 2000, last_body, base: 0, later, streams, ids, fields }
@@ -299,7 +299,7 @@ impl<T: Target> HttpRunner<T> {
     }
 }
 
-impl<T: Target> goldenscript::Runner for HttpRunner<T> {
+impl<T: ScriptTarget> goldenscript::Runner for HttpRunner<T> {
     type Command = Command;
 
     fn run(&mut self, command: &Command, _: &goldenscript::Context) -> Result {

@@ -18,8 +18,8 @@ use std::path::PathBuf;
 use std::sync::LazyLock;
 use std::{fmt, fs};
 
-pub use self::http::{HttpRunner, Request, Target};
-use self::player::Player;
+pub use self::http::{HttpRunner, Request, ScriptTarget};
+use self::player::ScriptPlayer;
 pub use self::response::Response;
 
 pub type Result<T = String> = std::result::Result<T, Box<dyn std::error::Error>>;
@@ -57,7 +57,7 @@ impl Script {
     /// # Errors
     /// If a command cannot be executed, or gets no response.
     pub fn generate(&self, seed: u64) -> Result {
-        let mut player = Player::new(seed, self.0.starts_with(FOR_DEV_NODE))?;
+        let mut player = ScriptPlayer::new(seed, self.0.starts_with(FOR_DEV_NODE))?;
         Ok(goldenscript::generate(&mut player, &fs::read_to_string(self.path())?)?)
     }
 

@@ -13,7 +13,7 @@ pub type Variables = BTreeMap<String, String>;
 
 /// What the macros of a step stand for.
 #[derive(Clone, Copy)]
-pub struct Scope<'a> {
+pub struct MacroScope<'a> {
     pub variables: &'a Variables,
     /// `<n>`
     pub repetition: usize,
@@ -21,7 +21,7 @@ pub struct Scope<'a> {
     pub item: usize,
 }
 
-impl Scope<'_> {
+impl MacroScope<'_> {
     pub fn expand(self, mut text: &str) -> String {
         let mut out = String::new();
         while let Some(start) = text.find(['<', '#']) {
@@ -41,7 +41,7 @@ impl Scope<'_> {
     fn call(self, text: &str) -> String {
         let repeat = |rest: &str, separator| {
             let (count, text) = rest.split_once(':').expect(VALID);
-            Vec::from_iter((0..count.parse().expect(VALID)).map(|item| Scope { item, ..self }.expand(text)))
+            Vec::from_iter((0..count.parse().expect(VALID)).map(|item| MacroScope { item, ..self }.expand(text)))
                 .join(separator)
         };
         match text.split_once(':').unwrap_or((text, "")) {

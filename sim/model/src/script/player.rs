@@ -21,9 +21,9 @@ use regex::Regex;
 use super::filter::Filter;
 use super::http::Options;
 use super::nodes::{DEV, Nodes};
-use super::notation::{Scope, Variables};
+use super::notation::{MacroScope, Variables};
 use super::provider::{self, Provider};
-use super::{HttpRunner, Request, Response, Result, Target, dns, grpc, zookeeper};
+use super::{HttpRunner, Request, Response, Result, ScriptTarget, dns, grpc, zookeeper};
 use crate::host::Host;
 use crate::obligations;
 
@@ -33,7 +33,7 @@ const START: Duration = Duration::from_secs(8);
 /// After each command, the nodes finish what it has begun.
 const PAUSE: Duration = Duration::from_millis(1);
 
-pub struct Player {
+pub struct ScriptPlayer {
     calls: BTreeMap<String, grpc::Call>,
     sessions: BTreeMap<String, zookeeper::Session>,
     provider: Provider,
@@ -58,7 +58,7 @@ struct Port {
     is_judged: bool,
 }
 
-impl Target for Port {
+impl ScriptTarget for Port {
     fn send(&self, request: &[u8]) -> io::Result<Box<dyn Read>> {
         self.nodes.send(&self.host, self.number, request)
     }
@@ -79,16 +79,16 @@ impl Target for Port {
 }
 
 /// The named arguments that no part has used yet.
-pub struct Named(Vec<(String, String)>);
+pub struct NamedArguments(Vec<(String, String)>);
 
-impl Named {
+impl NamedArguments {
     pub fn take(&mut self, key: &str) -> Option<String> {
         self.0.iter().position(|(own, _)| own == key).map(|position| self.0.remove(position).1)
     }
 }
 
-impl Player {
-    pub fn new(seed: u64, is_plain: bool) -> Result<Player> {
+impl ScriptPlayer {
+    pub fn new(seed: u64, is_plain: bool) -> Result<ScriptPlayer> {
         let nodes = Rc::new(Nodes::new(seed));
         let mut http =
             HttpRunner::new(Port { host: nodes.host(DEV), nodes: nodes.clone(), number: HTTP, is_judged: true });
@@ -100,13 +100,13 @@ impl Player {
             http.longest_body = usize::MAX;
         }
         let (calls, sessions, provider, token, variables, filter, saved) = Default::default();
-        Ok(Player { calls, sessions, provider, http, nodes, is_plain, token, variables, filter, saved })
+        Ok(ScriptPlayer { calls, sessions, provider, http, nodes, is_plain, token, variables, filter, saved })
     }
 
     fn repetition(&mut self, command: &Command, repetition: usize) -> Result {
-        let (mut words, mut named) = (Vec::new(), Named(Vec::new()));
+        let (mut words, mut named) = (Vec::new(), NamedArguments(Vec::new()));
         for (key, value) in command.args.iter().map(split) {
-            let value = Scope { variables: &self.variables, repetition, item: 0 }.expand(&self.http.meant(value)?);
+            let value = MacroScope { variables: &self.variables, repetition, item: 0 }.expand(&self.http.meant(value)?);
             match key {
                 None => words.push(value),
                 Some("times") => {}
@@ -126,7 +126,7 @@ impl Player {
         Ok(filter.apply(&self.http.number_known_ids(output), &self.variables))
     }
 
-    fn execute(&mut self, name: &str, words: &[&str], named: &mut Named) -> Result {
+    fn execute(&mut self, name: &str, words: &[&str], named: &mut NamedArguments) -> Result {
         let (nodes, host) = (self.nodes.clone(), self.http.target.host.clone());
         let token = named.take("token").unwrap_or_else(|| self.token.clone());
         let headers = Vec::from_iter((!token.is_empty()).then(|| format!("Authorization: Bearer {token}")));
@@ -194,7 +194,7 @@ impl Player {
         Ok(String::new())
     }
 
-    fn request(&mut self, name: &str, words: &[&str], named: &mut Named, mut options: Options) -> Result {
+    fn request(&mut self, name: &str, words: &[&str], named: &mut NamedArguments, mut options: Options) -> Result {
         if named.take("etcd").is_some() || words.last().is_some_and(|path| path.starts_with("/v3")) {
             self.http.target.number = grpc::PORT;
         }
@@ -209,7 +209,7 @@ impl Player {
     }
 
     /// Proposes a command as another server could, without the checks of a protocol.
-    fn submit(&self, host: &Host, json: &str, named: &mut Named) -> Result {
+    fn submit(&self, host: &Host, json: &str, named: &mut NamedArguments) -> Result {
         let mut command: state::Command = serde_json::from_str(json)?;
         while let Some(message) = named.take("message") {
             let expire = named.take("expire").map(|seconds| seconds.parse().map(Duration::from_secs)).transpose()?;
@@ -247,7 +247,7 @@ async fn effect_of(host: &Host, settings: &[&str]) -> Result {
     Ok(Vec::from_iter(changed.into_iter().map(str::trim)).join(" "))
 }
 
-impl Runner for Player {
+impl Runner for ScriptPlayer {
     type Command = Command;
 
     fn run(&mut self, command: &Command, context: &Context) -> Result {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{Checked, Serial};
 use crate::choose::Choose;
-use crate::expected::{Expected, Refusable, ok, require, status};
+use crate::expected::{ExpectedResponse, Refusable, ok, require, status};
 use crate::request::{Request, list, text};
 
 pub const NO_ID: &str = "0e0e0e0e-0000-4000-8000-000000000000";
@@ -158,7 +158,7 @@ fn draw_entry(s: &Serial, id: &str) -> ((&'static str, &'static str), Value) {
 }
 
 /// Draws a request, and executes it on the entries. A new intention gets the id `""`.
-fn step(s: &Serial, entries: &mut Entries, token: &Token) -> (String, Value, Refusable<Expected>) {
+fn step(s: &Serial, entries: &mut Entries, token: &Token) -> (String, Value, Refusable<ExpectedResponse>) {
     const ALL: &str = "/v1/connect/intentions";
     let (source, destination, action) = (s.pick(&PEERS), s.pick(&PEERS), s.pick(&["allow", "deny"]));
     let (all, pair) = (entries.intentions(), format!("?source={source}&destination={destination}"));

@@ -31,9 +31,9 @@ use serde_json::{Value, json};
 
 use crate::choose::Choose;
 use crate::connection::Connection;
-use crate::expected::{Expected, status};
+use crate::expected::{ExpectedResponse, status};
 use crate::obligations::{self, Origin};
-use crate::request::{HttpResponse, Request, Setup, text};
+use crate::request::{HttpResponse, ModelSetup, Request, text};
 use crate::violation::Violation;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -45,7 +45,7 @@ type Checked<T = ()> = Result<T, String>;
 
 pub struct Serial {
     world: World,
-    setup: Setup,
+    setup: ModelSetup,
     /// Those of Consul's API and of etcd's.
     addresses: [SocketAddr; 2],
     connection: Connection,
@@ -62,7 +62,7 @@ impl Choose for Serial {
 }
 
 impl Serial {
-    pub fn new(world: World, setup: Setup, addresses: [SocketAddr; 2]) -> Serial {
+    pub fn new(world: World, setup: ModelSetup, addresses: [SocketAddr; 2]) -> Serial {
         let connection = Connection::new(world.clone());
         Serial { world, setup, addresses, connection, indexed: BTreeMap::new(), origin: Origin::Random }
     }
@@ -106,7 +106,7 @@ impl Serial {
     }
 
     /// Returns the body. A response that has changed must also have a higher index (R4).
-    async fn judge(&mut self, request: &Request, expected: &Expected) -> Checked<Value> {
+    async fn judge(&mut self, request: &Request, expected: &ExpectedResponse) -> Checked<Value> {
         let (response, name) = (self.send(request).await, request.to_string());
         if !expected.explains(&response) {
             return Err(
@@ -127,7 +127,7 @@ impl Serial {
         }
     }
 
-    async fn expect(&mut self, line: &str, body: Value, expected: Expected) -> Checked<Value> {
+    async fn expect(&mut self, line: &str, body: Value, expected: ExpectedResponse) -> Checked<Value> {
         self.judge(&self.request(line, body), &expected).await
     }
 

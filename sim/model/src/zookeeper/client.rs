@@ -8,10 +8,10 @@ use quorate_node::world::World;
 use quorate_node::zookeeper::client::ZooKeeperFrameClient;
 use quorate_node::zookeeper::wire::{ConnectHandshake, EVENT};
 
-use super::{Login, Request, TIMEOUT, Visit, wire};
+use super::{Login, Request, SessionConnection, TIMEOUT, wire};
 use crate::choose::Choose;
-use crate::generator::Generator;
-use crate::history::History;
+use crate::generator::RequestGenerator;
+use crate::history::ModelHistory;
 
 /// Long enough to show that events do not wait for a request, and too short for a server to hold them back.
 const LONG_PAUSE: Duration = Duration::from_millis(650);
@@ -21,8 +21,8 @@ const REPLY_TIMEOUT: Duration = Duration::from_millis(1_200);
 
 pub struct ZooKeeperClient {
     world: World,
-    generator: Arc<Generator>,
-    history: Arc<History>,
+    generator: Arc<RequestGenerator>,
+    history: Arc<ModelHistory>,
     session: Option<Session>,
 }
 
@@ -30,7 +30,7 @@ pub struct ZooKeeperClient {
 struct Session {
     hello: ConnectHandshake,
     login: Login,
-    /// See [`Visit::generation`].
+    /// See [`SessionConnection::generation`].
     generation: u64,
     /// The newest one of a reply.
     zxid: u64,
@@ -52,7 +52,7 @@ impl Choose for ZooKeeperClient {
 }
 
 impl ZooKeeperClient {
-    pub fn new(world: World, generator: Arc<Generator>, history: Arc<History>) -> ZooKeeperClient {
+    pub fn new(world: World, generator: Arc<RequestGenerator>, history: Arc<ModelHistory>) -> ZooKeeperClient {
         ZooKeeperClient { world, generator, history, session: None }
     }
 
@@ -120,7 +120,7 @@ impl ZooKeeperClient {
         };
         let (socket, hello) = self.world.timeout(TIMEOUT, connecting).await?.ok()?;
         let is_expired = hello.timeout == 0;
-        let visit = self.history.visited(Visit {
+        let visit = self.history.visited(SessionConnection {
             session: if is_expired { session.hello.session } else { hello.session },
             generation: session.generation,
             login: session.login.clone(),

@@ -1,7 +1,7 @@
 //! ZooKeeper's protocol: what generated clients send, what they record, and the model of the tree.
 //!
-//! The generator draws a [`Request`], and the [`ZooKeeperClient`] records each of its connections as a [`Visit`].
-//! `check/zookeeper.rs` judges the visits against `tree.rs` and `watches.rs`.
+//! The generator draws a [`Request`], and the [`ZooKeeperClient`] records each of its connections as a
+//! [`SessionConnection`]. `check/zookeeper.rs` judges the visits against `tree.rs` and `watches.rs`.
 
 mod client;
 mod display;
@@ -34,7 +34,7 @@ pub struct Login {
 }
 
 /// One connection of a session.
-pub struct Visit {
+pub struct SessionConnection {
     pub session: i64,
     /// The number of the session's connections so far. 0 for a stranger, who must not have got the session.
     pub generation: u64,

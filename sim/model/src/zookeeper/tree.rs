@@ -90,7 +90,7 @@ pub struct Node {
 }
 
 /// Who sends a request.
-pub struct Who {
+pub struct RequestSender {
     pub session: i64,
     pub digests: Vec<String>,
     /// `None` without access control, and `Some(None)` if its token does not exist.
@@ -98,7 +98,7 @@ pub struct Who {
     pub permissions: Option<Option<Permissions>>,
 }
 
-impl Who {
+impl RequestSender {
     pub fn is_unknown(&self) -> bool {
         matches!(self.permissions, Some(None))
     }
@@ -160,21 +160,21 @@ fn split(path: &str) -> (&str, &str) {
 }
 
 #[derive(Debug, Clone)]
-pub struct Tree {
+pub struct ZnodeTree {
     pub nodes: BTreeMap<String, Node>,
     /// Those of the last write.
     pub events: Vec<Event>,
 }
 
-impl Tree {
-    pub fn new() -> Tree {
+impl ZnodeTree {
+    pub fn new() -> ZnodeTree {
         let root = Node { content: Op { acl: open(), ..Op::default() }, ..Node::default() };
-        Tree { nodes: [(String::new(), root)].into(), events: Vec::new() }
+        ZnodeTree { nodes: [(String::new(), root)].into(), events: Vec::new() }
     }
 
     /// A copy for the next write.
-    pub fn successor(&self) -> Tree {
-        Tree { nodes: self.nodes.clone(), events: Vec::new() }
+    pub fn successor(&self) -> ZnodeTree {
+        ZnodeTree { nodes: self.nodes.clone(), events: Vec::new() }
     }
 
     fn children(&self, path: &str) -> impl Iterator<Item = &str> {
@@ -190,12 +190,12 @@ impl Tree {
         [&[Long(node.czxid), Long(node.mzxid), Time, Time][..], &versions, &rest].concat()
     }
 
-    fn find(&self, who: &Who, path: &str, wanted: i32) -> Result<&Node, i32> {
+    fn find(&self, who: &RequestSender, path: &str, wanted: i32) -> Result<&Node, i32> {
         let node = self.nodes.get(path).ok_or(NO_NODE)?;
         require(who.is_listed(&node.content.acl, wanted), NO_AUTH).map(|()| node)
     }
 
-    pub fn read(&self, who: &Who, Read { opcode, path, watches }: &Read) -> Outcome {
+    pub fn read(&self, who: &RequestSender, Read { opcode, path, watches }: &Read) -> Outcome {
         let opcode = *opcode;
         if opcode == opcode::GET_EPHEMERALS {
             let mut own = self.owned_by(|owner| owner == who.session);
@@ -227,7 +227,7 @@ impl Tree {
     }
 
     /// Whether a node is missing, and a client may list its closest ancestor.
-    fn sees_absence(&self, who: &Who, path: &str) -> bool {
+    fn sees_absence(&self, who: &RequestSender, path: &str) -> bool {
         let mut ancestors = std::iter::successors(Some(path), |path| Some(path.rsplit_once('/')?.0));
         ancestors.find(|own| self.nodes.contains_key(*own)).is_some_and(|own| {
             own != path
@@ -236,14 +236,14 @@ impl Tree {
     }
 
     /// The reply to a `multiRead`, which sets no watches.
-    pub fn read_all(&self, who: &Who, reads: &[Read]) -> Vec<Field> {
+    pub fn read_all(&self, who: &RequestSender, reads: &[Read]) -> Vec<Field> {
         let part =
             |read: &Read| self.read(who, &Read { watches: false, ..read.clone() }).map(|it| (read.opcode, 0, it));
         multi(reads.iter().map(|read| part(read).unwrap_or_else(failed)))
     }
 
     /// Executes a write with this zxid. Returns the next tree if it succeeds, and the reply.
-    pub fn transact(&self, who: &Who, request: &Request, zxid: i64) -> (Option<Tree>, Outcome) {
+    pub fn transact(&self, who: &RequestSender, request: &Request, zxid: i64) -> (Option<ZnodeTree>, Outcome) {
         let (mut tree, ops) = (self.successor(), request.ops());
         let mut results = Vec::from_iter(ops.iter().map(|op| tree.write(who, op, zxid)));
         let failure = results.iter().position(Result::is_err);
@@ -259,7 +259,7 @@ impl Tree {
         (failure.is_none().then_some(tree), reply)
     }
 
-    fn write(&mut self, who: &Who, op: &Op, zxid: i64) -> Outcome {
+    fn write(&mut self, who: &RequestSender, op: &Op, zxid: i64) -> Outcome {
         let (path, acl) = (&*op.path, who.admit(op)?);
         let wanted = match op.opcode {
             opcode::DELETE | opcode::CHECK => READ,
@@ -291,7 +291,7 @@ impl Tree {
         Ok(self.stat(path))
     }
 
-    fn create(&mut self, who: &Who, op: Op, zxid: i64) -> Outcome {
+    fn create(&mut self, who: &RequestSender, op: Op, zxid: i64) -> Outcome {
         require(is_valid(split(&op.path).0), BAD_ARGUMENTS)?;
         let parent = self.find(who, split(&op.path).0, CREATE)?;
         let path =

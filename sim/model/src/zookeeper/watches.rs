@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::tree::{CHANGED, CHILDREN, CREATED, DELETED, Event, Tree, open};
+use super::tree::{CHANGED, CHILDREN, CREATED, DELETED, Event, ZnodeTree, open};
 
 /// The kinds of watches, as a request that removes one names them.
 pub const ON_CHILDREN: i32 = 1;
@@ -37,7 +37,7 @@ impl Resumed {
     }
 
     /// The event that such a watch has missed, if its client has seen the changes up to a zxid.
-    pub fn missed(self, path: &str, seen: i64, tree: &Tree) -> Option<Event> {
+    pub fn missed(self, path: &str, seen: i64, tree: &ZnodeTree) -> Option<Event> {
         let node = tree.nodes.get(path);
         let kind = match (self, node) {
             (Resumed::Persistent | Resumed::Recursive, _) => None,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use quorate_model::host::MANAGEMENT;
-use quorate_model::script::notation::{Scope, Variables, jute, protobuf};
+use quorate_model::script::notation::{MacroScope, Variables, jute, protobuf};
 use quorate_node::codec;
 use quorate_node::state::{Command, Origin, migration};
 use quorate_node::world::BoxStream;
@@ -70,7 +70,7 @@ impl<'a> Client<'a> {
     }
 
     pub fn encode(&self, step: &Step, repetition: usize) -> Message {
-        let scope = Scope { variables: &self.variables.borrow(), repetition, item: 0 };
+        let scope = MacroScope { variables: &self.variables.borrow(), repetition, item: 0 };
         let (target, body) = (scope.expand(&step.target), scope.expand(&step.body));
         let fields = || serde_json::from_str::<Value>(if body.is_empty() { "{}" } else { &body }).unwrap();
         match &*step.method {

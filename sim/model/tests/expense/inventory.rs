@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_model::obligations::{self, Kind};
+use quorate_model::obligations::{self, ObligationKind};
 use quorate_node::http::routes::HttpRoute;
 use quorate_node::state::StoredRow;
 
@@ -29,8 +29,10 @@ pub fn operation_of(step: &Step) -> String {
 /// The simulator's obligations that are operations, without the commands within other commands.
 pub fn operations() -> BTreeSet<String> {
     let names = obligations::all().into_iter().filter_map(|item| match item.kind {
-        Kind::Route => Some(item.name),
-        Kind::Call | Kind::Opcode | Kind::Command if !item.name.contains('.') => Some(item.to_string()),
+        ObligationKind::Route => Some(item.name),
+        ObligationKind::Call | ObligationKind::Opcode | ObligationKind::Command if !item.name.contains('.') => {
+            Some(item.to_string())
+        }
         _ => None,
     });
     names.collect()

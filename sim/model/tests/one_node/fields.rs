@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::{Field, Generator, Request, Setup};
+use quorate_model::{Field, ModelSetup, Request, RequestGenerator};
 use quorate_node::api::{acl, folder, intention, login, query, register, session, txn};
 use quorate_testkit::rng::{Rng, SeededEntropy};
 use serde_json::json;
@@ -132,9 +132,10 @@ pub fn missing(requests: &[Request]) -> Vec<String> {
 
 #[test]
 fn each_field_is_generated_wherever_it_can_occur() {
-    let setup = Setup { management: Some(super::MANAGEMENT.into()), etcd: true, alone: true, ..Setup::default() };
+    let setup =
+        ModelSetup { management: Some(super::MANAGEMENT.into()), etcd: true, alone: true, ..ModelSetup::default() };
     let mut unused = Unused::new();
-    let generator = Generator::new(&setup, || 1);
+    let generator = RequestGenerator::new(&setup, || 1);
     let entropy = SeededEntropy::new(Rng::new(1));
     for route in declared().into_keys() {
         for _ in 0..MAX_DRAWS {

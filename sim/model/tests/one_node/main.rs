@@ -23,7 +23,8 @@ use std::time::Duration;
 use futures_util::future::{join_all, join3};
 use quorate_model::host::{DEFAULT_DENY, Host, MANAGEMENT};
 use quorate_model::{
-    Client, Focus, Generator, History, LONG_IDLE, REAP_INTERVAL, Request, Serial, Setup, ZooKeeperClient,
+    Client, LONG_IDLE, ModelHistory, ModelSetup, REAP_INTERVAL, Request, RequestGenerator, RouteFocus, Serial,
+    ZooKeeperClient,
 };
 use quorate_node::config::Flags;
 use quorate_testkit::machine::Site;
@@ -69,7 +70,8 @@ struct Outcome {
 /// Three of four seeds have access control. In the middle of a run the clients are idle, in every sixth for long.
 fn run(seed: u64, is_serial: bool, outcome: &mut Outcome) {
     let management = (!seed.is_multiple_of(4)).then(|| MANAGEMENT.into());
-    let setup = Setup { management, etcd: true, history: u64::from(u32::MAX), alone: true, ..Setup::default() };
+    let setup =
+        ModelSetup { management, etcd: true, history: u64::from(u32::MAX), alone: true, ..ModelSetup::default() };
     let mut hcl = vec![SETTINGS.into(), format!("zookeeper {{ reap_interval = \"{REAP_INTERVAL:?}\" }}")];
     hcl.extend(setup.management.is_some().then(|| DEFAULT_DENY.into()));
 
@@ -77,15 +79,15 @@ fn run(seed: u64, is_serial: bool, outcome: &mut Outcome) {
     let host = Host::with_flags(&site, Ipv4Addr::LOCALHOST.into(), Flags { dev: true, hcl, ..Flags::default() });
     let world = &host.world;
     let clock = world.clock.clone();
-    let history = Arc::new(History::new(move || Duration::from_nanos(clock.now().0)));
+    let history = Arc::new(ModelHistory::new(move || Duration::from_nanos(clock.now().0)));
     // An even mix seldom revokes a hold, or deletes an auth method or a role while one of its tokens is in use.
     let focus = match seed % 4 {
-        0 => Some(Focus::Locks),
-        1 if seed > ALWAYS => Some(Focus::Login),
-        3 if seed > ALWAYS => Some(Focus::Roles),
+        0 => Some(RouteFocus::Locks),
+        1 if seed > ALWAYS => Some(RouteFocus::Login),
+        3 if seed > ALWAYS => Some(RouteFocus::Roles),
         _ => None,
     };
-    let generator = Arc::new(Generator::new(&setup, || world.entropy.u64()).with_focus(focus));
+    let generator = Arc::new(RequestGenerator::new(&setup, || world.entropy.u64()).with_focus(focus));
     let serial = runtime.block_on(world.enter(Box::pin(async {
         host.start(vec![history.clone()]).await.unwrap();
         world.sleep(Duration::from_secs(5)).await;

@@ -2,7 +2,7 @@
 
 use std::env;
 
-use quorate_model::obligations::{self, Coverage, Kind, Lists};
+use quorate_model::obligations::{self, Coverage, Lists, ObligationKind};
 use quorate_model::script::Script;
 
 /// A sweep has another seed, so a script that depends on its seed fails in one of the two.
@@ -23,7 +23,9 @@ fn the_scripts_give_their_output_and_reach_what_is_listed_for_them() {
     }
     if selected.is_empty() {
         let coverage = Coverage::new(&obligations::take(), &Lists::read().unwrap());
-        let missing = coverage.unscripted().filter(|item| ![Kind::Probe, Kind::FaultPoint].contains(&item.kind));
+        let missing = coverage
+            .unscripted()
+            .filter(|item| ![ObligationKind::Probe, ObligationKind::FaultPoint].contains(&item.kind));
         wrong.extend(missing.map(|item| format!("no script reaches the {item}")));
     }
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::join;
-use quorate_model::{Expected, list, ok, status, text};
+use quorate_model::{ExpectedResponse, list, ok, status, text};
 use quorate_testkit::machine::Link;
 use serde_json::{Value, json};
 
@@ -17,7 +17,7 @@ const SETTINGS: &str = "/v1/operator/autopilot/configuration";
 const STABILIZATION: &str = r#"autopilot { server_stabilization_time = "8s" }"#;
 
 /// Exactly these servers. Those with a minus have no vote.
-fn servers(names: &str) -> Expected {
+fn servers(names: &str) -> ExpectedResponse {
     let row = |name: &str| json!({"Node": name.trim_start_matches('-'), "Voter": !name.starts_with('-')});
     ok(json!({"Servers": Value::from_iter(names.split(' ').map(row))})).unordered()
 }
@@ -66,7 +66,7 @@ pub async fn health_of_servers(t: &Testbed) -> Checked {
     let report = |is_healthy: bool, status: &str| {
         let row = |name| json!({"Name": name, "Leader": name == leader, "Healthy": is_healthy || name != other, "SerfStatus": if name == other { status } else { "alive" }});
         let body = json!({"Healthy": is_healthy, "FailureTolerance": u8::from(is_healthy), "Servers": THREE.map(row)});
-        Expected { status: if is_healthy { 200 } else { 429 }, ..ok(body) }
+        ExpectedResponse { status: if is_healthy { 200 } else { 429 }, ..ok(body) }
     };
     let since =
         |report: &Value| Vec::from_iter(list(&report["Servers"]).iter().map(|it| text(&it["StableSince"]).to_string()));

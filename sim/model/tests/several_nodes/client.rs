@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
-use quorate_model::{Connection, Expected, HttpResponse, Request, ok, status, text};
+use quorate_model::{Connection, ExpectedResponse, HttpResponse, Request, ok, status, text};
 use serde_json::{Value, json};
 
 use crate::testbed::{MANAGEMENT, Testbed, ip};
@@ -68,8 +68,9 @@ impl<'a> Client<'a> {
         (self.send(line, body).await, self.testbed.now().since(sent).as_secs_f64())
     }
 
-    fn judge(&self, line: &str, response: HttpResponse, expected: &Expected) -> Checked<Value> {
-        let (node, Expected { status, body, .. }, now) = (self.node, expected, self.testbed.now().0 / 1_000_000);
+    fn judge(&self, line: &str, response: HttpResponse, expected: &ExpectedResponse) -> Checked<Value> {
+        let (node, ExpectedResponse { status, body, .. }, now) =
+            (self.node, expected, self.testbed.now().0 / 1_000_000);
         let (wanted, found) = (body.as_ref().map(Value::to_string).unwrap_or_default(), response.body.to_string());
         let reason = format!(
             "at {now} ms, {node} answers {line} with {} {found:.3000}\n  not {status} {wanted:.900}",
@@ -78,12 +79,12 @@ impl<'a> Client<'a> {
         if expected.explains(&response) { Ok(response.body) } else { Err(reason) }
     }
 
-    pub async fn expect(&self, line: &str, body: Value, expected: Expected) -> Checked<Value> {
+    pub async fn expect(&self, line: &str, body: Value, expected: ExpectedResponse) -> Checked<Value> {
         self.judge(line, self.send(line, body).await, &expected)
     }
 
     /// The response must also come within so many seconds.
-    pub async fn within(&self, seconds: f64, line: &str, body: Value, expected: Expected) -> Checked<Value> {
+    pub async fn within(&self, seconds: f64, line: &str, body: Value, expected: ExpectedResponse) -> Checked<Value> {
         let (response, took) = self.timed(line, body).await;
         ensure!(took <= seconds, "{} takes {took} s for {line}", self.node)?;
         self.judge(line, response, &expected)
@@ -131,7 +132,7 @@ impl<'a> Client<'a> {
     }
 
     /// Repeats a request until it has this response.
-    pub async fn soon(&self, seconds: f64, line: &str, expected: Expected) -> Checked<Value> {
+    pub async fn soon(&self, seconds: f64, line: &str, expected: ExpectedResponse) -> Checked<Value> {
         let deadline = self.testbed.now() + Duration::from_secs_f64(seconds);
         let pause = Duration::from_secs_f64(POLL.max(seconds / 40.0));
         loop {
@@ -146,7 +147,7 @@ impl<'a> Client<'a> {
     }
 
     /// A request has this response all the time.
-    pub async fn stays(&self, seconds: f64, line: &str, expected: Expected) -> Checked {
+    pub async fn stays(&self, seconds: f64, line: &str, expected: ExpectedResponse) -> Checked {
         let end = self.testbed.now() + Duration::from_secs_f64(seconds);
         while self.testbed.now() < end {
             self.expect(line, Value::Null, expected.clone()).await?;

@@ -1,6 +1,6 @@
 //! The leader keeps the nodes of the catalog equal to the members (N1 to N3).
 
-use quorate_model::{Expected, list, ok, status, text};
+use quorate_model::{ExpectedResponse, list, ok, status, text};
 use serde_json::{Value, json};
 
 use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, THREE, Testbed, ip};
@@ -12,7 +12,7 @@ fn health(node: &str) -> String {
     format!("GET /v1/health/node/{node}")
 }
 
-fn is(status: &str) -> Expected {
+fn is(status: &str) -> ExpectedResponse {
     ok(json!([{"CheckID": "serfHealth", "Status": status}]))
 }
 

@@ -7,14 +7,14 @@ use proptest::test_runner::TestRunner;
 use super::brute::{Rule, is_possible};
 use super::store::{Mutation, Plan, mutate, plans, run};
 use super::*;
-use crate::check::{Report, Verdict, index, linear, revision_order};
+use crate::check::{CheckReport, Verdict, index, linear, revision_order};
 
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn a_correct_store_passes(plan in plans(1..=120, 2)) {
-        let mut report = Report::default();
+        let mut report = CheckReport::default();
         crate::check::history(&run(&plan), linear::BUDGET, &mut report);
         prop_assert!(report.is_ok(), "{report}");
         prop_assert_eq!(report.gave_up(), 0);

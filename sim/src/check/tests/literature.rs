@@ -1,7 +1,7 @@
 //! The anomalies that stores were caught with, each beside the history most like it that is correct.
 
 use super::*;
-use crate::check::{Report, Verdict, index, linear, revision_order};
+use crate::check::{CheckReport, Verdict, index, linear, revision_order};
 
 /// Which checkers must find it: revision order, linear, index.
 #[track_caller]
@@ -181,7 +181,7 @@ fn a_violation_is_shown_by_the_few_operations_that_matter() {
 
 #[test]
 fn a_report_shows_columns_and_counts() {
-    let mut bad = Report::default();
+    let mut bad = CheckReport::default();
     crate::check::history(&history([put(1, 2, 7, YES), miss(30, 41, 3)]), linear::BUDGET, &mut bad);
     let shown = "\
 checker             ok  violations  gave up
@@ -207,7 +207,7 @@ revision-order       0           1        0";
 
 #[test]
 fn a_search_without_budget_gives_up() {
-    let mut report = Report::default();
+    let mut report = CheckReport::default();
     crate::check::history(&history([put(1, 2, 1, YES), get(3, 4, 1, 3)]), 1, &mut report);
     assert_eq!((report.gave_up(), report.is_ok()), (1, true));
 }

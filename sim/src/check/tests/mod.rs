@@ -8,12 +8,12 @@ mod nodes;
 mod store;
 
 use crate::record::history::{Call, History, ObservedRow, Operation, Outcome};
-use crate::record::player::Player;
+use crate::record::player::RecordedClient;
 
 /// An operation on one key between two positions; no response came if `end` is 0.
 fn op(start: u64, end: u64, call: Call, outcome: Outcome) -> Operation {
     let end = (end > 0).then_some(end);
-    Operation { client: Player::client(1), key: "k".into(), call, start, end, outcome }
+    Operation { client: RecordedClient::client(1), key: "k".into(), call, start, end, outcome }
 }
 
 /// A put of `value` between two positions.

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use crate::record::history::{Call, History, ObservedRow, Operation, OperationId, Outcome};
-use crate::record::player::Player;
+use crate::record::player::RecordedClient;
 
 /// One request of a plan.
 #[derive(Debug, Clone)]
@@ -123,7 +123,7 @@ pub fn run(plan: &Plan) -> History {
                 value += 1;
                 let key = format!("k{}", request.key);
                 let call = request.call(value, &store, &key);
-                let id = history.invoke(now, Player::client(client as u32), &key, call);
+                let id = history.invoke(now, RecordedClient::client(client as u32), &key, call);
                 open[client] = Some(Open { id, key, call, fate: request.fate, response: None });
             }
             Some(Open { id, response: Some(response), .. }) => history.complete(now, id, response),

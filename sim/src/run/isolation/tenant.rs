@@ -6,13 +6,13 @@ use hyper::Method;
 use quorate_model::text;
 use serde_json::{Value, json};
 
-use crate::workload::Client;
+use crate::workload::WorkloadClient;
 
-/// How long a response may take, as in [`Client::call`].
+/// How long a response may take, as in [`WorkloadClient::call`].
 pub const TIMEOUT: Duration = Duration::from_secs(4);
 
 pub struct Tenant {
-    pub client: Client,
+    pub client: WorkloadClient,
     /// The name of its service, node, znode, role and policy, and of the folder of its keys.
     pub name: String,
     /// These two as the API has returned them. Null without access control.
@@ -22,7 +22,7 @@ pub struct Tenant {
 
 impl Tenant {
     /// An admin may also change permissions and folder rules.
-    pub async fn create(mut client: Client, is_admin: bool) -> Result<Tenant, String> {
+    pub async fn create(mut client: WorkloadClient, is_admin: bool) -> Result<Tenant, String> {
         let name = format!("tenant-{:016x}", client.rng.u64());
         if !client.shared.setup.access {
             return Ok(Tenant { client, name, policy: Value::Null, role: Value::Null });
@@ -48,12 +48,12 @@ impl Tenant {
     }
 }
 
-/// [`Client::call`] with `POST`.
-pub async fn post(client: &mut Client, path: &str, body: Value) -> Result<Value, String> {
+/// [`WorkloadClient::call`] with `POST`.
+pub async fn post(client: &mut WorkloadClient, path: &str, body: Value) -> Result<Value, String> {
     client.call(Method::POST, path, body).await
 }
 
-/// [`Client::call`] with `DELETE`.
-pub async fn delete(client: &mut Client, path: &str) -> Result<(), String> {
+/// [`WorkloadClient::call`] with `DELETE`.
+pub async fn delete(client: &mut WorkloadClient, path: &str) -> Result<(), String> {
     client.call(Method::DELETE, path, Value::Null).await.map(drop)
 }

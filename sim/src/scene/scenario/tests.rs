@@ -1,8 +1,8 @@
 //! The scenarios name only what exists, and plan what they say.
 
 use super::*;
-use crate::nemesis::{Host, Planned};
-use crate::scene::Options;
+use crate::nemesis::{FaultTarget, PlannedFault};
+use crate::scene::SceneOptions;
 use crate::scene::features::Feature;
 use crate::workload::WORKLOADS;
 
@@ -21,18 +21,19 @@ fn every_workload_and_feature_that_a_scenario_names_is_there() {
 fn what_goes_wrong_strikes_whom_there_is_while_the_storm_lasts() {
     for scenario in SCENARIOS {
         for (seed, nodes) in (1..10).flat_map(|seed| (1..=9).map(move |nodes| (seed, nodes))) {
-            let options = Options { scenario: Some(scenario), nodes: Some(nodes), ..Options::of_everything() };
+            let options =
+                SceneOptions { scenario: Some(scenario), nodes: Some(nodes), ..SceneOptions::of_everything() };
             let scene = Scene::draw(seed, &options);
-            let is_there = |host: &Host| match *host {
-                Host::Node(node_index) => node_index < scene.nodes(),
-                Host::Site(node_index) => node_index < scene.sites,
+            let is_there = |host: &FaultTarget| match *host {
+                FaultTarget::Node(node_index) => node_index < scene.nodes(),
+                FaultTarget::Site(node_index) => node_index < scene.sites,
             };
             let mut before = Duration::ZERO;
             for planned in &scene.draw.plan {
-                let Planned { at, until, fault } = planned;
+                let PlannedFault { at, until, fault } = planned;
                 let struck = match fault.kind {
-                    Kind::Trickle | Kind::Freeze => Host::Site(fault.node_index),
-                    _ => Host::Node(fault.node_index),
+                    FaultKind::Trickle | FaultKind::Freeze => FaultTarget::Site(fault.node_index),
+                    _ => FaultTarget::Node(fault.node_index),
                 };
                 assert!(is_there(&struck) && fault.cuts.iter().all(|(a, b)| is_there(a) && is_there(b)), "{planned:?}");
                 assert!(before <= *at && at <= until && *until <= scene.span, "{}: {planned:?}", scenario.name);
@@ -46,8 +47,9 @@ fn what_goes_wrong_strikes_whom_there_is_while_the_storm_lasts() {
 fn two_seeds_in_a_row_upgrade_in_both_orders() {
     let order = |scenario, seed| {
         let span = Some(Duration::from_secs(50));
-        let scene = Scene::draw(seed, &Options { scenario: Some(scenario), span, ..Options::of_everything() });
-        let upgrades = scene.draw.plan.iter().filter(|planned| planned.fault.kind == Kind::Upgrade);
+        let scene =
+            Scene::draw(seed, &SceneOptions { scenario: Some(scenario), span, ..SceneOptions::of_everything() });
+        let upgrades = scene.draw.plan.iter().filter(|planned| planned.fault.kind == FaultKind::Upgrade);
         String::from_iter(upgrades.map(|planned| if planned.fault.node_index < scene.servers() { 's' } else { 'a' }))
     };
     assert_eq!([1, 2].map(|seed| order(&real::UPGRADES, seed)), ["sssa", "asss"]);

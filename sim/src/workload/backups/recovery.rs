@@ -12,11 +12,11 @@ use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::{TIMEOUT, restore_into};
-use crate::record::book::{Book, Claim};
+use crate::record::book::{LockBelief, LockHistory};
 use crate::trace;
 use crate::workload::http::Reply;
 use crate::workload::semaphores::Semaphore;
-use crate::workload::{Calm, Client, Switch, display};
+use crate::workload::{CalmCluster, MachineAction, WorkloadClient, display};
 use crate::world::{hold, traps};
 
 /// How soon the cluster works again.
@@ -27,7 +27,7 @@ const COVERED_LEASE: u64 = 60;
 const SEMAPHORE: Semaphore = Semaphore { prefix: "recovered-pool", limit: 1 };
 
 /// A minority continues with `peers.json`. Returns false if this cluster has too few servers for that.
-pub async fn recover(calm: &Calm) -> Result<bool, String> {
+pub async fn recover(calm: &CalmCluster) -> Result<bool, String> {
     let (shared, mut client) = (&calm.shared, calm.client());
     if shared.setup.initial_servers < 3 {
         return Ok(false);
@@ -42,12 +42,12 @@ pub async fn recover(calm: &Calm) -> Result<bool, String> {
 
     let attempt = shared.begin_restore(client.player, None);
     let servers = || shared.hosts.iter().filter(|host| host.is_server() && host.enlisted());
-    servers().for_each(|host| shared.machines.switch(host.ip, Switch::Off));
+    servers().for_each(|host| shared.machines.switch(host.ip, MachineAction::Off));
     calm.set_trap("recovery");
     for host in survivors {
         client.pause(100, 2_000).await;
         host.recover_with(peers.to_string());
-        shared.machines.switch(host.ip, Switch::On);
+        shared.machines.switch(host.ip, MachineAction::On);
     }
     // It is safe to do it again after a crash.
     if client.rng.chance(400) {
@@ -73,14 +73,14 @@ pub async fn recover(calm: &Calm) -> Result<bool, String> {
         return Err(format!("G2: the fence is {before} before a recovery, and {} after it", display::listed(after)));
     }
     for host in servers().filter(|host| !survives(&host.machine.name)) {
-        [Switch::Wipe, Switch::On].into_iter().for_each(|switch| shared.machines.switch(host.ip, switch));
+        [MachineAction::Wipe, MachineAction::On].into_iter().for_each(|switch| shared.machines.switch(host.ip, switch));
     }
     Ok(true)
 }
 
 /// Rebuilds the cluster from a backup, which lacks a lock that a client still relies on. Nobody may get that lock, although
 /// the operator delays none (L1). Sometimes the cluster is lost again, and the same backup must give higher fences (G2).
-pub async fn rebuild(calm: &Calm, backup: Bytes, book: &Mutex<Book>) -> Result<(), String> {
+pub async fn rebuild(calm: &CalmCluster, backup: Bytes, book: &Mutex<LockHistory>) -> Result<(), String> {
     let mut client = calm.client();
     // The previous release leaves the delay to the operator.
     let is_old = calm.shared.hosts.iter().any(|host| host.is_server() && host.is_old());
@@ -114,7 +114,7 @@ pub async fn rebuild(calm: &Calm, backup: Bytes, book: &Mutex<Book>) -> Result<(
 }
 
 /// The operator knows that no holder is left, and says so as early as possible. Returns the first fence.
-async fn rebuild_without_delay(calm: &Calm, backup: Bytes) -> Result<u64, String> {
+async fn rebuild_without_delay(calm: &CalmCluster, backup: Bytes) -> Result<u64, String> {
     let awaits = calm.client().rng.chance(500);
     replace_servers(calm, awaits).await;
     let mut client = await_bootstrap(calm, awaits).await?;
@@ -128,12 +128,12 @@ async fn rebuild_without_delay(calm: &Calm, backup: Bytes) -> Result<u64, String
     lock(&mut client).await?.ok_or("G1: a rebuild delays locks although an operator has set no delay".into())
 }
 
-async fn end_lock_delay(client: &mut Client) -> Result<(), String> {
+async fn end_lock_delay(client: &mut WorkloadClient) -> Result<(), String> {
     client.put("/v1/operator/cluster", json!({"LockDelay": "0s"})).await.map(drop)
 }
 
 /// Takes the lock, with an exact lease or as Consul's clients do, and never renews it. Returns when the lease ends.
-async fn hold_lock(client: &mut Client, book: &Mutex<Book>) -> Result<Duration, String> {
+async fn hold_lock(client: &mut WorkloadClient, book: &Mutex<LockHistory>) -> Result<Duration, String> {
     let life = client.rng.between(COVERED_LEASE / 4, COVERED_LEASE / 2) * 2;
     let (query, ttl) = if client.rng.chance(500) { ("?exact", life) } else { ("", life / 2) };
     let body = json!({"Node": "backups", "Checks": [], "LockDelay": "0s", "TTL": format!("{ttl}s")});
@@ -141,18 +141,24 @@ async fn hold_lock(client: &mut Client, book: &Mutex<Book>) -> Result<Duration, 
     let until = trace::now() + Duration::from_secs(life).mul_f64(0.975);
     let session = client.put(&format!("/v1/session/create{query}"), body).await?;
     let fence = acquire(client, &session).await?.ok_or("a free lock is not granted")?;
-    hold(book).claims.push(Claim { client: client.player, lock: LOCK.into(), fence, from: trace::now(), until });
+    hold(book).claims.push(LockBelief { client: client.player, lock: LOCK.into(), fence, from: trace::now(), until });
     Ok(until)
 }
 
 /// Asks the new servers for the lock until a moment, and records it if they grant it.
-async fn contend(calm: &Calm, book: &Mutex<Book>, end: Duration) {
+async fn contend(calm: &CalmCluster, book: &Mutex<LockHistory>, end: Duration) {
     let mut client = calm.client().beside("rival", &calm.shared.nodes[..1]);
     while trace::now() < end {
         match lock(&mut client).await {
             Ok(Some(fence)) => {
                 let (from, until) = (trace::now(), trace::now());
-                return hold(book).claims.push(Claim { client: client.player, lock: LOCK.into(), fence, from, until });
+                return hold(book).claims.push(LockBelief {
+                    client: client.player,
+                    lock: LOCK.into(),
+                    fence,
+                    from,
+                    until,
+                });
             }
             Ok(None) => probe!("a rebuilt cluster refuses a lock that a client of the lost one relies on"),
             Err(_) => {}
@@ -162,20 +168,20 @@ async fn contend(calm: &Calm, book: &Mutex<Book>, end: Duration) {
 }
 
 /// All servers are lost, and new ones start. The client agents must follow them without a restart.
-async fn replace_servers(calm: &Calm, awaits: bool) {
+async fn replace_servers(calm: &CalmCluster, awaits: bool) {
     let shared = &calm.shared;
     // Until the restore, they would see an empty cluster.
     shared.end_clients();
     let servers = || shared.hosts.iter().filter(|host| host.is_server() && host.enlisted());
     servers().for_each(|host| host.edit(&[("await_restore", json!(awaits))]));
-    for switch in [Switch::Off, Switch::Wipe, Switch::On] {
+    for switch in [MachineAction::Off, MachineAction::Wipe, MachineAction::On] {
         servers().for_each(|host| shared.machines.switch(host.ip, switch));
         calm.client().pause(100, 5_000).await;
     }
 }
 
 /// Returns a client of the new cluster, once that has a leader.
-async fn await_bootstrap(calm: &Calm, awaits: bool) -> Result<Client, String> {
+async fn await_bootstrap(calm: &CalmCluster, awaits: bool) -> Result<WorkloadClient, String> {
     let (mut client, retry) = (calm.client_of(calm.shared.nodes[0]), calm.retry(TIME));
     if awaits {
         while retry.again(client.get::<Value>("/v1/operator/cluster").await.map(drop)).await? {}
@@ -187,7 +193,7 @@ async fn await_bootstrap(calm: &Calm, awaits: bool) -> Result<Client, String> {
 }
 
 /// No node of a cluster that waits for its data shows an empty catalog, or acknowledges a write.
-async fn refuses_all(calm: &Calm) -> Result<(), String> {
+async fn refuses_all(calm: &CalmCluster) -> Result<(), String> {
     for node in &calm.nodes {
         for (method, target) in [(Method::GET, "/v1/catalog/services?stale"), (Method::PUT, "/v1/kv/recovery")] {
             if let Reply::Response { status: 200, .. } = calm.client_of(*node).send(method, target, "", TIMEOUT).await {
@@ -199,7 +205,7 @@ async fn refuses_all(calm: &Calm) -> Result<(), String> {
 }
 
 /// Tries the lock with a new session, and releases it; the fence if it was granted.
-async fn lock(client: &mut Client) -> Result<Option<u64>, String> {
+async fn lock(client: &mut WorkloadClient) -> Result<Option<u64>, String> {
     let session = client.put("/v1/session/create", json!({"Node": "backups", "Checks": [], "LockDelay": "0s"})).await?;
     let fence = acquire(client, &session).await?;
     let id = session["ID"].as_str().unwrap_or_default();
@@ -207,7 +213,7 @@ async fn lock(client: &mut Client) -> Result<Option<u64>, String> {
 }
 
 /// The fence, if the session gets the lock.
-async fn acquire(client: &mut Client, session: &Value) -> Result<Option<u64>, String> {
+async fn acquire(client: &mut WorkloadClient, session: &Value) -> Result<Option<u64>, String> {
     let id = session["ID"].as_str().unwrap_or_default();
     match client.send(Method::PUT, &format!("{LOCK}?acquire={id}"), "", TIMEOUT).await {
         Reply::Response { status: 200, fence, .. } => Ok(fence),

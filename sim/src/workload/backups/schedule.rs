@@ -7,13 +7,13 @@ use quorate::archive;
 use serde_json::Value;
 
 use super::TIMEOUT;
-use crate::node::{BACKUPS, Node};
-use crate::workload::Calm;
+use crate::node::{BACKUPS, SimNode};
+use crate::workload::CalmCluster;
 
 /// `backup.interval`
 pub const INTERVAL: Duration = Duration::from_secs(3);
 
-pub async fn audit(calm: &Calm, retain: usize) -> Result<(), String> {
+pub async fn audit(calm: &CalmCluster, retain: usize) -> Result<(), String> {
     let written: Value = calm.client().get("/v1/kv/backups/ready").await?;
     let index = written[0]["ModifyIndex"].as_u64().ok_or("a key has no index")?;
     for server in calm.shared.hosts.iter().filter(|node| node.is_server() && node.is_member()) {
@@ -29,7 +29,7 @@ pub async fn audit(calm: &Calm, retain: usize) -> Result<(), String> {
 }
 
 /// `newest` is the file that the server reports.
-fn judge(server: &Node, newest: &str, index: u64, retain: usize) -> Result<(), String> {
+fn judge(server: &SimNode, newest: &str, index: u64, retain: usize) -> Result<(), String> {
     let (disk, directory) = (&server.machine.disk, Path::new(BACKUPS));
     let names = disk.names_in(directory);
     if names.iter().all(|name| name != newest) {

@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use super::SOON;
-use crate::workload::{Calm, Client, rows};
+use crate::workload::{CalmCluster, WorkloadClient, rows};
 
 pub struct Table {
     /// Reads its rows. It has a parameter.
@@ -70,13 +70,13 @@ pub static TABLES: &[Table] = &[
 
 impl Table {
     /// Its rows, but for tokens that expire.
-    pub async fn read(&self, client: &mut Client) -> Result<Vec<Value>, String> {
+    pub async fn read(&self, client: &mut WorkloadClient) -> Result<Vec<Value>, String> {
         let all = rows::read(client, self.path).await?;
         Ok(all.into_iter().filter(|row| row["ExpirationTime"].is_null()).collect())
     }
 
     /// Sends the write with this position, if the table has one, and waits until it shows.
-    pub async fn write(&self, calm: &Calm, client: &mut Client, position: usize) -> Result<(), String> {
+    pub async fn write(&self, calm: &CalmCluster, client: &mut WorkloadClient, position: usize) -> Result<(), String> {
         let Some((path, body)) = self.writes.get(position) else { return Ok(()) };
         let (before, retry) = (self.read(client).await?, calm.retry(SOON));
         client.put(path, serde_json::from_str(body).map_err(|error| error.to_string())?).await?;

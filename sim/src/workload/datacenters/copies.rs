@@ -19,7 +19,7 @@ use super::host::Settings;
 use super::{HOME, SOON};
 use crate::trace;
 use crate::workload::http::Reply;
-use crate::workload::{Calm, Client, display, rows};
+use crate::workload::{CalmCluster, WorkloadClient, display, rows};
 use crate::world::hold;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -65,7 +65,7 @@ pub struct Copies {
 ///
 /// # Errors
 /// The keys are not those of one version.
-pub async fn version(client: &mut Client, source: &str) -> Result<Option<(u64, u64)>, String> {
+pub async fn version(client: &mut WorkloadClient, source: &str) -> Result<Option<(u64, u64)>, String> {
     let rows: Vec<Value> = match client.send(Method::GET, &format!("/v1/kv/{source}/?recurse"), "", TIMEOUT).await {
         Reply::Response { status: 200, body, .. } => {
             serde_json::from_slice(&body).map_err(|error| error.to_string())?
@@ -88,7 +88,7 @@ pub async fn version(client: &mut Client, source: &str) -> Result<Option<(u64, u
 
 /// Whether a list is the same in both datacenters, but for what belongs to each: indexes, local tokens, and secrets,
 /// of which a copy may have only digests.
-async fn compare(source: &mut Client, copy: &mut Client, path: &str) -> Result<(), String> {
+async fn compare(source: &mut WorkloadClient, copy: &mut WorkloadClient, path: &str) -> Result<(), String> {
     let global = |rows: Vec<Value>| Vec::from_iter(rows.into_iter().filter(|row| row["Local"] != true));
     let (original, copied) = (global(rows::read(source, path).await?), global(rows::read(copy, path).await?));
     let what = format!("D3: the copy of {path} at {}", copy.http.server());
@@ -96,7 +96,7 @@ async fn compare(source: &mut Client, copy: &mut Client, path: &str) -> Result<(
 }
 
 /// The moment up to which a server says that its copy is complete.
-async fn complete_until(client: &mut Client, is_of_keys: bool) -> Option<Duration> {
+async fn complete_until(client: &mut WorkloadClient, is_of_keys: bool) -> Option<Duration> {
     let (asked, status) = (trace::now(), client.get::<Value>("/v1/operator/datacenters").await.ok()?);
     let replica = status["Replicas"]
         .as_array()?
@@ -111,7 +111,7 @@ async fn complete_until(client: &mut Client, is_of_keys: bool) -> Option<Duratio
 }
 
 /// Whether a token works here. `None` without a response.
-pub async fn works(client: &mut Client, secret: &str) -> Option<bool> {
+pub async fn works(client: &mut WorkloadClient, secret: &str) -> Option<bool> {
     client.http.token = secret.into();
     let reply = client.send(Method::GET, "/v1/kv/wan/none", "", TIMEOUT).await;
     client.http.token.clear();
@@ -122,7 +122,7 @@ pub async fn works(client: &mut Client, secret: &str) -> Option<bool> {
 }
 
 /// Returns the accessor id and the secret.
-pub async fn create_token(client: &mut Client) -> Result<(String, String), String> {
+pub async fn create_token(client: &mut WorkloadClient) -> Result<(String, String), String> {
     let token = client.put("/v1/acl/token", json!({"Policies": [{"Name": READ_ONLY}]})).await?;
     Ok(["AccessorID", "SecretID"].map(|field| token[field].as_str().unwrap_or_default().to_string()).into())
 }
@@ -133,7 +133,7 @@ impl Copies {
     }
 
     /// Writes the next version, and returns it.
-    async fn advance(&self, client: &mut Client, source: &str) -> Option<u64> {
+    async fn advance(&self, client: &mut WorkloadClient, source: &str) -> Option<u64> {
         let (last, index) = version(client, source).await.ok()?.unwrap_or_default();
         let value = STANDARD.encode(vec![7; *client.rng.pick(&[1, 1, 100, 3_000])]);
         let transaction = json!([
@@ -145,7 +145,7 @@ impl Copies {
         client.put("/v1/txn", transaction).await.ok().map(|_| last + 1)
     }
 
-    pub async fn write(&self, mut client: Client, source: &str) {
+    pub async fn write(&self, mut client: WorkloadClient, source: &str) {
         while client.goes_on() {
             match self.advance(&mut client, source).await {
                 Some(version) => hold(&self.versions).entry(source.into()).or_default().push((trace::now(), version)),
@@ -156,7 +156,7 @@ impl Copies {
     }
 
     /// Reads the copy of a source.
-    pub async fn read(&self, mut client: Client, source: &str) {
+    pub async fn read(&self, mut client: WorkloadClient, source: &str) {
         let mut seen = 0;
         while client.goes_on() {
             client.pause(10, 250).await;
@@ -195,7 +195,7 @@ impl Copies {
     }
 
     /// Creates and deletes tokens in the primary datacenter.
-    pub async fn keep_tokens(&self, mut client: Client) {
+    pub async fn keep_tokens(&self, mut client: WorkloadClient) {
         while client.goes_on() && client.shared.setup.access {
             client.pause(100, 500).await;
             client.switch_server();
@@ -211,7 +211,7 @@ impl Copies {
     }
 
     /// Uses them in a secondary one.
-    pub async fn use_tokens(&self, mut client: Client, settings: &Settings) {
+    pub async fn use_tokens(&self, mut client: WorkloadClient, settings: &Settings) {
         while client.goes_on() && client.shared.setup.access {
             client.pause(50, 300).await;
             let tokens = hold(&self.tokens).clone();
@@ -234,9 +234,9 @@ impl Copies {
     /// A new version reaches the copy, and then it has the keys of its source and no others.
     pub async fn audit(
         &self,
-        calm: &Calm,
-        (source, mut there): (&str, Client),
-        mut here: Client,
+        calm: &CalmCluster,
+        (source, mut there): (&str, WorkloadClient),
+        mut here: WorkloadClient,
     ) -> Result<(), String> {
         self.advance(&mut there, source).await.ok_or(format!("{source} takes no write in calm"))?;
         let (path, retry) = (format!("/v1/kv/{source}/?recurse"), calm.retry(SOON));
@@ -248,7 +248,7 @@ impl Copies {
     }
 
     /// Once a secondary datacenter is up to date, it has the rows of the primary and no others, and follows changes at once.
-    pub async fn audit_tokens(&self, calm: &Calm, mut there: Client) -> Result<(), String> {
+    pub async fn audit_tokens(&self, calm: &CalmCluster, mut there: WorkloadClient) -> Result<(), String> {
         if !calm.shared.setup.access {
             return Ok(());
         }

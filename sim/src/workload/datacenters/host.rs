@@ -12,11 +12,11 @@ use quorate::storage::CheckpointStore;
 use quorate::storage::checkpoint::MemoryCheckpoint;
 use serde_json::{Value, json};
 
-use super::{Datacenters, HOME, name};
+use super::{DatacentersWorkload, HOME, name};
 use crate::event;
-use crate::node::{DATA, Edit, HTTP, KEY, MANAGEMENT, WAN_TIMING, apply_edits};
+use crate::node::{ConfigEdit, DATA, HTTP, KEY, MANAGEMENT, WAN_TIMING, apply_edits};
 use crate::rng::Rng;
-use crate::workload::Client;
+use crate::workload::WorkloadClient;
 use crate::world::hold;
 
 /// Between two looks whether it is to stop.
@@ -45,10 +45,10 @@ pub struct Host {
     pub is_off: bool,
     /// How many disks it has lost. Each disk is a directory, because the server shares its world with clients.
     pub disk: u32,
-    pub edits: Vec<Edit>,
+    pub edits: Vec<ConfigEdit>,
 }
 
-pub async fn run(of: &Datacenters, mut client: Client, settings: &Settings) {
+pub async fn run(of: &DatacentersWorkload, mut client: WorkloadClient, settings: &Settings) {
     let Some(ip) = client.world.net.interfaces().ok().and_then(|all| Some(all.first()?.addr)) else { return };
     let (own, address) = (name(client.player.nth), SocketAddr::new(ip, HTTP));
     let local = |role| client.beside(role, &[address]);
@@ -92,7 +92,7 @@ pub async fn run(of: &Datacenters, mut client: Client, settings: &Settings) {
 }
 
 async fn start(
-    client: &Client,
+    client: &WorkloadClient,
     own: &str,
     address: SocketAddr,
     settings: &Settings,

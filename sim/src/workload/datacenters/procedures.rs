@@ -17,12 +17,12 @@ use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::copies::{create_token, version, works};
-use super::{Datacenters, HOME, SOON, connect};
+use super::{DatacentersWorkload, HOME, SOON, connect};
 use crate::event;
-use crate::node::{Edit, MANAGEMENT, Node};
+use crate::node::{ConfigEdit, MANAGEMENT, SimNode};
 use crate::rng::Rng;
 use crate::workload::backups::{restore_into, save};
-use crate::workload::{Calm, Client, Switch};
+use crate::workload::{CalmCluster, MachineAction, WorkloadClient};
 use crate::world::{hold, traps};
 
 /// The datacenter whose keys dc1 copies.
@@ -72,8 +72,8 @@ impl Procedures {
 }
 
 pub(super) struct Operator<'a> {
-    pub of: &'a Datacenters,
-    pub calm: &'a Calm,
+    pub of: &'a DatacentersWorkload,
+    pub calm: &'a CalmCluster,
     /// The other datacenters.
     pub addresses: &'a BTreeMap<String, SocketAddr>,
 }
@@ -227,7 +227,7 @@ impl Operator<'_> {
     }
 
     /// A client of a server.
-    fn client(&self, datacenter: &str) -> Client {
+    fn client(&self, datacenter: &str) -> WorkloadClient {
         self.calm.client_of(*self.addresses.get(datacenter).unwrap_or(&self.calm.nodes[0]))
     }
 
@@ -295,15 +295,15 @@ impl Operator<'_> {
         copies.audit(calm, (SECOND, self.client(SECOND)), self.client(HOME)).await
     }
 
-    fn servers(&self) -> impl Iterator<Item = &Arc<Node>> {
+    fn servers(&self) -> impl Iterator<Item = &Arc<SimNode>> {
         self.calm.shared.hosts.iter().filter(|host| host.is_server() && host.enlisted())
     }
 
-    fn switch(&self, switch: Switch) {
+    fn switch(&self, switch: MachineAction) {
         self.servers().for_each(|host| self.calm.shared.machines.switch(host.ip, switch));
     }
 
-    async fn restart(&self, datacenter: &str, edits: &[Edit]) -> Result<(), String> {
+    async fn restart(&self, datacenter: &str, edits: &[ConfigEdit]) -> Result<(), String> {
         self.stop(datacenter).await?;
         self.start(datacenter, edits).await
     }
@@ -312,7 +312,7 @@ impl Operator<'_> {
         if datacenter != HOME {
             return self.of.switch(self.calm, datacenter, false).await;
         }
-        self.switch(Switch::Off);
+        self.switch(MachineAction::Off);
         self.calm.client().pause(100, 2_000).await;
         Ok(())
     }
@@ -323,17 +323,17 @@ impl Operator<'_> {
             host.disk += 1;
             return vec![host.name.clone()];
         }
-        self.switch(Switch::Wipe);
+        self.switch(MachineAction::Wipe);
         self.servers().map(|host| host.machine.name.clone()).collect()
     }
 
-    async fn start(&self, datacenter: &str, edits: &[Edit]) -> Result<(), String> {
+    async fn start(&self, datacenter: &str, edits: &[ConfigEdit]) -> Result<(), String> {
         if datacenter != HOME {
             hold(&self.of.hosts).entry(datacenter.into()).or_default().edits.extend_from_slice(edits);
             return self.of.switch(self.calm, datacenter, true).await;
         }
         self.servers().for_each(|host| host.edit(edits));
-        self.switch(Switch::On);
+        self.switch(MachineAction::On);
         Ok(())
     }
 }

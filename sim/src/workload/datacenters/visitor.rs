@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::HOME;
 use crate::trace;
 use crate::workload::http::Reply;
-use crate::workload::{Calm, Client, Shared};
+use crate::workload::{CalmCluster, SharedRunState, WorkloadClient};
 use crate::world::hold;
 
 /// Longer than two hops take to give up.
@@ -31,7 +31,7 @@ struct Write {
 
 impl Write {
     /// Whether dc1 has since restored a backup without it.
-    fn is_undone(&self, shared: &Shared) -> bool {
+    fn is_undone(&self, shared: &SharedRunState) -> bool {
         let lacks_key = |backup: &State| backup.kv().get(self.key.as_bytes()).is_none();
         self.datacenter == HOME && shared.restore_explains(self.sent, lacks_key)
     }
@@ -42,7 +42,7 @@ impl Visits {
         hold(&self.0).iter().filter(|write| write.applied).count() as u64
     }
 
-    pub async fn play(&self, mut client: Client, datacenters: &[String]) {
+    pub async fn play(&self, mut client: WorkloadClient, datacenters: &[String]) {
         for number in 0.. {
             client.pause(10, 200).await;
             if !client.goes_on() {
@@ -74,7 +74,7 @@ impl Visits {
     }
 
     /// A datacenter has the keys whose writes were acknowledged, and no others but those with an unknown outcome.
-    pub async fn audit(&self, calm: &Calm, mut client: Client, datacenter: &str) -> Result<(), String> {
+    pub async fn audit(&self, calm: &CalmCluster, mut client: WorkloadClient, datacenter: &str) -> Result<(), String> {
         let keys: BTreeSet<String> = client.get("/v1/kv/wan/?keys").await?;
         for write @ Write { datacenter: target, key, applied, .. } in hold(&self.0).iter() {
             match (keys.contains(key), *applied && target == datacenter) {
@@ -90,7 +90,7 @@ impl Visits {
 }
 
 /// Two clients at different nodes take turns at a lock of another datacenter (G1 to G3).
-pub async fn lock(calm: &Calm, datacenter: &str) -> Result<(), String> {
+pub async fn lock(calm: &CalmCluster, datacenter: &str) -> Result<(), String> {
     let mut holders = Vec::new();
     for mut client in [calm.client(), calm.client()] {
         let created = client

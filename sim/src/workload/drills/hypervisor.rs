@@ -6,17 +6,17 @@ use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::{
-    AGAIN, Drills, FORK, LOCK_DELAY, ORIGINAL, SIDE, SOON, SUCCESSOR, agents, followers, servers, side, spare,
+    AGAIN, DrillsWorkload, FORK, LOCK_DELAY, ORIGINAL, SIDE, SOON, SUCCESSOR, agents, followers, servers, side, spare,
     two_leaders,
 };
-use crate::node::Node;
+use crate::node::SimNode;
 use crate::trace;
-use crate::workload::{Calm, Client, Switch};
+use crate::workload::{CalmCluster, MachineAction, WorkloadClient};
 
 /// For how long the agents are asked while they must refuse.
 const WATCH: Duration = Duration::from_secs(20);
 
-pub async fn play(drills: &Drills, calm: &Calm) -> Result<(), String> {
+pub async fn play(drills: &DrillsWorkload, calm: &CalmCluster) -> Result<(), String> {
     let Some(witness) = agents(&calm.shared).next() else { return Ok(()) };
     calm.shared.end_clients();
     if let [only] = Vec::from_iter(servers(&calm.shared))[..] {
@@ -27,13 +27,13 @@ pub async fn play(drills: &Drills, calm: &Calm) -> Result<(), String> {
 }
 
 /// A clone of the only server boots on the spare machine, and then the server restarts.
-async fn clone(drills: &Drills, calm: &Calm, server: &Node) -> Result<(), String> {
+async fn clone(drills: &DrillsWorkload, calm: &CalmCluster, server: &SimNode) -> Result<(), String> {
     let (machines, spare) = (&calm.shared.machines, spare(&calm.shared));
     calm.world.sleep(quorate::limits::KNOWN_PAUSE + AGAIN).await;
     spare.insert_disk(server.machine.image(), false);
     spare.undo_edits();
     spare.configure_like(server);
-    machines.switch(spare.ip, Switch::On);
+    machines.switch(spare.ip, MachineAction::On);
     let (mut there, retry) = (calm.client_of(spare.http_addr()), calm.retry(SOON));
     while retry.again(there.put(SIDE, FORK.into()).await).await? {}
     calm.world.sleep(WATCH).await;
@@ -41,28 +41,28 @@ async fn clone(drills: &Drills, calm: &Calm, server: &Node) -> Result<(), String
     calm.client_of(server.http_addr()).put("/v1/kv/drills/after-clone", Value::Null).await?;
     drills.all_show(calm, ORIGINAL).await?;
 
-    machines.switch(server.ip, Switch::Off);
+    machines.switch(server.ip, MachineAction::Off);
     for host in followers(&calm.shared) {
         refuses(calm, host).await.map_err(|reason| format!("{reason}, a clone of its server"))?;
     }
-    machines.switch(spare.ip, Switch::Off);
-    machines.switch(server.ip, Switch::On);
+    machines.switch(spare.ip, MachineAction::Off);
+    machines.switch(server.ip, MachineAction::On);
     probe!("the clone of an only server has run beside it");
     Ok(())
 }
 
 /// All servers go back to a time before a lock was granted, and the operator accepts that.
-async fn roll_back(drills: &Drills, calm: &Calm, witness: &Node) -> Result<(), String> {
+async fn roll_back(drills: &DrillsWorkload, calm: &CalmCluster, witness: &SimNode) -> Result<(), String> {
     let shared = &calm.shared;
     let images = Vec::from_iter(servers(shared).map(|server| (server, server.machine.image())));
     let mut holder = calm.client_of(witness.http_addr());
     let held = fence_of_lock(&mut holder).await?;
     two_leaders::play(calm).await?;
-    servers(shared).for_each(|server| shared.machines.switch(server.ip, Switch::Off));
+    servers(shared).for_each(|server| shared.machines.switch(server.ip, MachineAction::Off));
     calm.world.sleep(AGAIN).await;
     for (server, image) in images {
         server.insert_disk(image, false);
-        shared.machines.switch(server.ip, Switch::On);
+        shared.machines.switch(server.ip, MachineAction::On);
     }
     refuses(calm, witness).await.map_err(|reason| format!("{reason}, although all servers were rolled back"))?;
 
@@ -85,7 +85,7 @@ async fn roll_back(drills: &Drills, calm: &Calm, witness: &Node) -> Result<(), S
     Ok(())
 }
 
-async fn refuses(calm: &Calm, agent: &Node) -> Result<(), String> {
+async fn refuses(calm: &CalmCluster, agent: &SimNode) -> Result<(), String> {
     let end = trace::now() + WATCH;
     while trace::now() < end {
         if let Ok(side) = side(calm, agent).await {
@@ -97,7 +97,7 @@ async fn refuses(calm: &Calm, agent: &Node) -> Result<(), String> {
 }
 
 /// Acquires the lock with a new session, which never ends by itself.
-async fn fence_of_lock(client: &mut Client) -> Result<u64, String> {
+async fn fence_of_lock(client: &mut WorkloadClient) -> Result<u64, String> {
     let session = client.put("/v1/session/create", json!({"Checks": [], "LockDelay": "0s"})).await?;
     let path = format!("/v1/lock/drills/witnessed?session={}&wait=1s", session["ID"].as_str().unwrap_or_default());
     client.put(&path, Value::Null).await?["Fence"].as_u64().ok_or("a granted lock has no fence".into())

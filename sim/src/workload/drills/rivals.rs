@@ -6,22 +6,22 @@ use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::{SOON, SUCCESSOR, agents, lock, servers, side, spare};
-use crate::node::Node;
-use crate::workload::{Calm, Switch};
+use crate::node::SimNode;
+use crate::workload::{CalmCluster, MachineAction};
 
 /// How soon two clusters that both serve have met.
 const MEETING: Duration = Duration::from_secs(15);
 
 /// Switches the servers on, and asks both clusters for one lock.
-pub async fn meet(calm: &Calm) -> Result<(), String> {
+pub async fn meet(calm: &CalmCluster) -> Result<(), String> {
     let shared = &calm.shared;
     shared.end_clients();
-    servers(shared).for_each(|server| shared.machines.switch(server.ip, Switch::On));
+    servers(shared).for_each(|server| shared.machines.switch(server.ip, MachineAction::On));
     let retry = calm.retry(SOON);
     while retry.again(side(calm, &shared.hosts[0]).await).await? {}
     calm.world.sleep(MEETING).await;
 
-    let grants = async |server: &Node| {
+    let grants = async |server: &SimNode| {
         let mut client = calm.client_of(server.http_addr());
         // An operator who takes the delay for that of a restore must not end it.
         let _ = client.put("/v1/operator/cluster", json!({"LockDelay": "0s"})).await;
@@ -36,7 +36,7 @@ pub async fn meet(calm: &Calm) -> Result<(), String> {
 }
 
 /// The successor is off, and the hosts were taken back. Their return ends the yield. Without any, the operator does.
-pub async fn resume(calm: &Calm) -> Result<(), String> {
+pub async fn resume(calm: &CalmCluster) -> Result<(), String> {
     let mut operator = calm.client_of(calm.shared.hosts[0].http_addr());
     if agents(&calm.shared).next().is_none() {
         let _ = operator.put(SUCCESSOR, Value::Null).await;

@@ -9,24 +9,24 @@ use std::time::Duration;
 use quorate_base::probe;
 use serde_json::{Value, json};
 
-use super::{AGAIN, Drills, FORK, LOCK_DELAY, SIDE, admin_of, grants_no_lock, servers, spare};
-use crate::node::{DATA, Node, Preparation};
+use super::{AGAIN, DrillsWorkload, FORK, LOCK_DELAY, SIDE, admin_of, grants_no_lock, servers, spare};
+use crate::node::{DATA, DataDirPreparation, SimNode};
 use crate::trace;
 use crate::workload::backups::{restore_into, save};
 use crate::workload::operator::managed::admin_token;
-use crate::workload::{Client, Switch};
+use crate::workload::{MachineAction, WorkloadClient};
 
 const BACKUP: &str = "drill.snap";
 
 /// A drill that has started.
 pub struct Fork {
-    client: Client,
+    client: WorkloadClient,
     /// No later than the beginning of its delay of all locks.
     began: Duration,
 }
 
 /// Takes the data at the time that the seed drew, and starts the drill some seconds later.
-pub async fn start(drills: &Drills, client: &Client) -> Fork {
+pub async fn start(drills: &DrillsWorkload, client: &WorkloadClient) -> Fork {
     client.world.sleep(drills.drill_at.saturating_sub(trace::now())).await;
     // A successor can call only the hosts that it knows.
     while drills.declares && !drills.has_all_hosts.load(Ordering::Relaxed) {
@@ -51,7 +51,7 @@ pub async fn watch(Fork { mut client, began }: Fork) {
     tokio::join!(mark, grants_no_lock(locker, time));
 }
 
-async fn from_backup(client: &Client) -> Fork {
+async fn from_backup(client: &WorkloadClient) -> Fork {
     let (shared, mut client) = (&client.shared, client.beside("backup", &client.shared.nodes[..1]));
     let backup = loop {
         match save(&mut client, "").await {
@@ -60,7 +60,7 @@ async fn from_backup(client: &Client) -> Fork {
         }
     };
     let spare = spare(shared);
-    spare.prepare(Preparation::Write(BACKUP, backup.to_vec()));
+    spare.prepare(DataDirPreparation::Write(BACKUP, backup.to_vec()));
     spare.edit(&[("init_from", json!(format!("{DATA}/{BACKUP}")))]);
     switch_on(&mut client, spare).await;
     client.http.switch_to(spare.http_addr());
@@ -73,7 +73,7 @@ async fn from_backup(client: &Client) -> Fork {
     Fork { client, began }
 }
 
-async fn from_disk(client: &Client) -> Client {
+async fn from_disk(client: &WorkloadClient) -> WorkloadClient {
     let (shared, spare) = (&client.shared, spare(&client.shared));
     let mut client = client.beside("disk", &shared.nodes[..1]);
     // A server that is just joining has nothing to recover.
@@ -94,17 +94,17 @@ async fn from_disk(client: &Client) -> Client {
 
     client.world.sleep(AGAIN * 3).await;
     if spare.machine.boots() > 1 {
-        shared.machines.switch(spare.ip, Switch::Off);
+        shared.machines.switch(spare.ip, MachineAction::Off);
         spare.recover_with(json!([{"id": id, "address": spare.rpc_addr()}]).to_string());
         client.world.sleep(AGAIN).await;
-        shared.machines.switch(spare.ip, Switch::On);
+        shared.machines.switch(spare.ip, MachineAction::On);
         probe!("a drill recovers the copy of a disk");
     }
     admin_of(&client, spare)
 }
 
-async fn switch_on(client: &mut Client, spare: &Node) {
+async fn switch_on(client: &mut WorkloadClient, spare: &SimNode) {
     client.pause(1, 15_000).await;
     spare.enlist();
-    client.shared.machines.switch(spare.ip, Switch::On);
+    client.shared.machines.switch(spare.ip, MachineAction::On);
 }

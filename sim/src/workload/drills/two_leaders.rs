@@ -8,21 +8,21 @@ use quorate_base::probe;
 use serde_json::Value;
 
 use super::{AGAIN, SOON, servers};
-use crate::node::Node;
-use crate::workload::{Calm, Switch};
+use crate::node::SimNode;
+use crate::workload::{CalmCluster, MachineAction};
 
 const KEY: &str = "/v1/kv/drills/two-leaders";
 /// How soon a server has noticed that it has lost its leader, or has heard a new one.
 const NOTICED: Duration = Duration::from_secs(10);
 
-pub async fn play(calm: &Calm) -> Result<(), String> {
+pub async fn play(calm: &CalmCluster) -> Result<(), String> {
     let machines = &calm.shared.machines;
     let first = membership(calm, &calm.shared.hosts[0]).await?;
     let (leaders, others): (Vec<_>, Vec<_>) = servers(&calm.shared).partition(|server| first.is_led_by(server));
     let (&[leader], &[forgetful, loser], 3) = (&leaders[..], &others[..], first.voters.len()) else { return Ok(()) };
 
     // The first side elects a leader. A write makes the log of the old leader the longer one of the second side.
-    machines.switch(leader.ip, Switch::Isolate);
+    machines.switch(leader.ip, MachineAction::Isolate);
     let mut behind_cut = calm.client_of(leader.http_addr());
     calm.world.sleep(AGAIN / 10).await;
     let image = forgetful.machine.image();
@@ -31,13 +31,13 @@ pub async fn play(calm: &Calm) -> Result<(), String> {
 
     // The second side does the same, after one server has forgotten its vote. The old leader restarts, or it would keep
     // its term.
-    machines.switch(loser.ip, Switch::Isolate);
-    [leader, forgetful].iter().for_each(|server| machines.switch(server.ip, Switch::Off));
+    machines.switch(loser.ip, MachineAction::Isolate);
+    [leader, forgetful].iter().for_each(|server| machines.switch(server.ip, MachineAction::Off));
     calm.world.sleep(NOTICED).await;
     forgetful.insert_disk(image, false);
-    [leader, forgetful, loser].into_iter().for_each(Node::allow_refusal);
-    [leader, forgetful].iter().for_each(|server| machines.switch(server.ip, Switch::On));
-    machines.switch(leader.ip, Switch::Reconnect);
+    [leader, forgetful, loser].into_iter().for_each(SimNode::allow_refusal);
+    [leader, forgetful].iter().for_each(|server| machines.switch(server.ip, MachineAction::On));
+    machines.switch(leader.ip, MachineAction::Reconnect);
     let term = term_of_write(calm, leader).await?;
     let second = membership(calm, leader).await?;
 
@@ -45,14 +45,14 @@ pub async fn play(calm: &Calm) -> Result<(), String> {
     if term == lost_term && second.is_led_by(leader) && second.voters.len() == 3 {
         probe!("one term has two leaders, and each was elected by a majority");
         let boots = loser.machine.boots();
-        machines.switch(loser.ip, Switch::Reconnect);
+        machines.switch(loser.ip, MachineAction::Reconnect);
         calm.world.sleep(NOTICED).await;
         if loser.machine.boots() == boots && membership(calm, loser).await.is_ok() {
             return Err(format!("N8: {} goes on beside a second leader of the term {term}", loser.machine.name));
         }
     }
-    machines.switch(loser.ip, Switch::Off);
-    machines.switch(loser.ip, Switch::Reconnect);
+    machines.switch(loser.ip, MachineAction::Off);
+    machines.switch(loser.ip, MachineAction::Reconnect);
     Ok(())
 }
 
@@ -63,12 +63,12 @@ struct Membership {
 }
 
 impl Membership {
-    fn is_led_by(&self, server: &Node) -> bool {
+    fn is_led_by(&self, server: &SimNode) -> bool {
         self.leader.as_ref() == Some(&server.machine.name)
     }
 }
 
-async fn membership(calm: &Calm, server: &Node) -> Result<Membership, String> {
+async fn membership(calm: &CalmCluster, server: &SimNode) -> Result<Membership, String> {
     let body: Value = calm.client_of(server.http_addr()).get("/v1/operator/raft/configuration?stale").await?;
     let with = |flag: &'static str| {
         let servers = body["Servers"].as_array().into_iter().flatten().filter(move |server| server[flag] == true);
@@ -78,7 +78,7 @@ async fn membership(calm: &Calm, server: &Node) -> Result<Membership, String> {
 }
 
 /// Waits until this server can write, and returns its term.
-async fn term_of_write(calm: &Calm, server: &Node) -> Result<String, String> {
+async fn term_of_write(calm: &CalmCluster, server: &SimNode) -> Result<String, String> {
     let (mut client, retry) = (calm.client_of(server.http_addr()), calm.retry(SOON));
     while retry.again(client.put(KEY, Value::Null).await).await? {}
     let own: Value = client.get("/v1/agent/self").await?;

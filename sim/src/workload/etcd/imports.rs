@@ -18,10 +18,10 @@ use async_trait::async_trait;
 use quorate::state::migration::Protocol;
 
 use self::importer::{Ending, Importer};
-use super::{Etcd, SOON};
-use crate::node::Setup;
+use super::{EtcdWorkload, SOON};
+use crate::node::NodeSetup;
 use crate::rng::Rng;
-use crate::workload::{About, Calm, Client, Workload};
+use crate::workload::{CalmCluster, Workload, WorkloadClient, WorkloadInfo};
 
 /// The name of the workload, and of its scenario.
 pub const NAME: &str = "imports";
@@ -30,7 +30,7 @@ pub const CLIENTS: u32 = 2;
 
 /// What the seed drew, and what came of it.
 #[derive(Debug, Default)]
-pub struct Imports {
+pub struct EtcdImportsWorkload {
     /// None, or [`CLIENTS`].
     pub clients: u32,
     cutovers: AtomicU64,
@@ -38,17 +38,17 @@ pub struct Imports {
 }
 
 #[async_trait]
-impl Workload for Imports {
-    /// An import skips revisions, and the watchers of [`Etcd`] expect an event for each.
+impl Workload for EtcdImportsWorkload {
+    /// An import skips revisions, and the watchers of [`EtcdWorkload`] expect an event for each.
     fn draw(seed: u64) -> Self {
-        let plays = Rng::named(seed, NAME).chance(700) && Etcd::draw(seed).clients() == 0;
-        Imports { clients: if plays { CLIENTS } else { 0 }, ..Imports::default() }
+        let plays = Rng::named(seed, NAME).chance(700) && EtcdWorkload::draw(seed).clients() == 0;
+        EtcdImportsWorkload { clients: if plays { CLIENTS } else { 0 }, ..EtcdImportsWorkload::default() }
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "import from etcd and ZooKeeper, take over after failures, and cut over or cancel. Contenders \
                     lock at the source and at the copy, and some renew at the copy too early";
-        About { name: NAME, letter: "im", what, verdict: "no import gave a lock two holders", checkers: &[] }
+        WorkloadInfo { name: NAME, letter: "im", what, verdict: "no import gave a lock two holders", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -59,12 +59,12 @@ impl Workload for Imports {
         "one imports keys, and one nodes".into()
     }
 
-    fn configure(&self, setup: &mut Setup) {
+    fn configure(&self, setup: &mut NodeSetup) {
         setup.etcd = true;
         setup.zookeeper = true;
     }
 
-    async fn play(&self, mut client: Client) {
+    async fn play(&self, mut client: WorkloadClient) {
         client.await_cluster().await;
         let mut number = 0;
         while client.goes_on() {
@@ -86,7 +86,7 @@ impl Workload for Imports {
     }
 
     /// Every import that the storm has interrupted, or a restore has brought back, can be cancelled.
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         let mut client = calm.client();
         for protocol in [Protocol::Etcd, Protocol::ZooKeeper] {
             let retry = calm.retry(SOON * 2);
@@ -101,7 +101,7 @@ impl Workload for Imports {
     }
 }
 
-async fn cancel_all(client: &mut Client, protocol: Protocol) -> Result<(), String> {
+async fn cancel_all(client: &mut WorkloadClient, protocol: Protocol) -> Result<(), String> {
     for migration in importer::under_way(client, protocol).await? {
         Importer::new(protocol, migration.scope.root).cancel(client).await?;
     }
@@ -109,7 +109,7 @@ async fn cancel_all(client: &mut Client, protocol: Protocol) -> Result<(), Strin
 }
 
 /// Whether to try again after this outcome, at any node. `None` when the storm is over.
-async fn again(outcome: Result<(), String>, client: &mut Client) -> Option<bool> {
+async fn again(outcome: Result<(), String>, client: &mut WorkloadClient) -> Option<bool> {
     if outcome.is_err() {
         client.switch_server();
         client.pause(50, 500).await;

@@ -9,9 +9,9 @@ pub type Event = (String, Option<String>);
 
 /// The events of each known revision.
 #[derive(Debug, Default)]
-pub struct Ledger(BTreeMap<u64, Vec<Event>>);
+pub struct RevisionLedger(BTreeMap<u64, Vec<Event>>);
 
-impl Ledger {
+impl RevisionLedger {
     pub fn newest(&self) -> u64 {
         self.0.last_key_value().map_or(0, |(revision, _)| *revision)
     }
@@ -46,7 +46,7 @@ mod tests {
 
     #[test]
     fn a_revision_has_one_content() {
-        let mut ledger = Ledger::default();
+        let mut ledger = RevisionLedger::default();
         let events = [("a".into(), Some("1".into())), ("b".into(), Some("1".into()))];
         ledger.note(2, events.to_vec()).unwrap();
         ledger.note(3, vec![("b".into(), None)]).unwrap();

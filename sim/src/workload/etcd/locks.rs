@@ -15,13 +15,13 @@ use hyper::Method;
 use quorate_base::probe;
 use serde_json::{Value, json};
 
-use super::stream::Lines;
+use super::stream::StreamMessages;
 use super::{SOON, call, decode, encode, number, of_servers, report, revision};
-use crate::node::Setup;
+use crate::node::NodeSetup;
 use crate::rng::Rng;
 use crate::trace;
 use crate::workload::http::Reply;
-use crate::workload::{About, Calm, Client, Workload};
+use crate::workload::{CalmCluster, Workload, WorkloadClient, WorkloadInfo};
 use crate::world::hold;
 
 const NAME: &str = "mutex";
@@ -58,10 +58,10 @@ impl Workload for EtcdLocks {
         EtcdLocks { clients, ..EtcdLocks::default() }
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "call etcd's Lock and Campaign for one name, and repeat a call that fails or times out (after 10 \
                     ms to 4 s) with the same lease at any server. One observes the election";
-        About { name: "etcd-locks", letter: "el", what, verdict: "etcd's lock had one holder", checkers: &[] }
+        WorkloadInfo { name: "etcd-locks", letter: "el", what, verdict: "etcd's lock had one holder", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -72,11 +72,11 @@ impl Workload for EtcdLocks {
         "one observes, and the others contend".into()
     }
 
-    fn configure(&self, setup: &mut Setup) {
+    fn configure(&self, setup: &mut NodeSetup) {
         setup.etcd = true;
     }
 
-    async fn play(&self, client: Client) {
+    async fn play(&self, client: WorkloadClient) {
         let mut client = of_servers(client);
         while client.goes_on() {
             if client.player.nth == 1 {
@@ -90,7 +90,7 @@ impl Workload for EtcdLocks {
     }
 
     /// Every server grants the lock.
-    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+    async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         let mut client = of_servers(calm.client());
         for server in client.nodes.clone() {
             client.http.switch_to(server);
@@ -107,7 +107,7 @@ impl Workload for EtcdLocks {
 
 impl EtcdLocks {
     /// Acquires the lock with a new lease, holds it for a while, and gives it up in one of four ways.
-    async fn contend(&self, client: &mut Client) -> Option<()> {
+    async fn contend(&self, client: &mut WorkloadClient) -> Option<()> {
         let lease = Arc::new(Lease::grant(client).await.ok()?);
         let renewer = client.beside("renewer", &client.nodes);
         let holding = async {
@@ -132,7 +132,7 @@ impl EtcdLocks {
         call(client, path, request).await.ok().map(drop)
     }
 
-    fn record_holder(&self, client: &Client, lease: &Arc<Lease>) {
+    fn record_holder(&self, client: &WorkloadClient, lease: &Arc<Lease>) {
         if !lease.is_valid() {
             return;
         }
@@ -144,13 +144,13 @@ impl EtcdLocks {
 }
 
 impl Lease {
-    async fn grant(client: &mut Client) -> Result<Lease, String> {
+    async fn grant(client: &mut WorkloadClient) -> Result<Lease, String> {
         let (ttl, requested) = (client.rng.between(2, 4), trace::now());
         let id = call(client, "lease/grant", json!({"TTL": ttl})).await?["ID"].clone();
         Ok(Lease { id, ttl: Duration::from_secs(ttl), requested, renewed: Mutex::new(requested) })
     }
 
-    async fn keep_alive(&self, mut client: Client) {
+    async fn keep_alive(&self, mut client: WorkloadClient) {
         loop {
             client.pause(300, 900).await;
             let sent = trace::now();
@@ -168,7 +168,7 @@ impl Lease {
 }
 
 /// Calls Lock or Campaign until one succeeds, and returns its response.
-async fn acquire(client: &mut Client, lease: &Lease) -> Option<Value> {
+async fn acquire(client: &mut WorkloadClient, lease: &Lease) -> Option<Value> {
     for attempt in 0..ATTEMPTS {
         let (mut path, mut request) = ("/v3/lock/lock", json!({"name": encode(NAME), "lease": lease.id}));
         if client.rng.chance(400) {
@@ -192,7 +192,7 @@ async fn acquire(client: &mut Client, lease: &Lease) -> Option<Value> {
 }
 
 /// Reads the first key of the queue at the revision of a grant, and then a few times at the newest one.
-async fn verify(client: &mut Client, lease: &Lease, grant: &Value) {
+async fn verify(client: &mut WorkloadClient, lease: &Lease, grant: &Value) {
     let own = decode(grant.get("key").unwrap_or(&grant["leader"]["key"]));
     for round in 0..client.rng.between(2, 5) {
         let at = (round == 0).then(|| revision(grant));
@@ -214,9 +214,10 @@ async fn verify(client: &mut Client, lease: &Lease, grant: &Value) {
 }
 
 /// Follows the election for some seconds. Each leader must be news, and must have led at the revision of its message.
-async fn observe(client: &mut Client) -> Option<()> {
+async fn observe(client: &mut WorkloadClient) -> Option<()> {
     let (began, is_http2) = (trace::now(), client.rng.chance(500));
-    let mut lines = Lines::open(client, "election/observe", is_http2, &[json!({"name": encode(NAME)})]).await?;
+    let mut lines =
+        StreamMessages::open(client, "election/observe", is_http2, &[json!({"name": encode(NAME)})]).await?;
     let (mut last, mut leader) = (0, Value::Null);
     while client.shared.storms() {
         let line = client.world.timeout(Duration::from_secs(3), lines.next()).await??;
@@ -235,14 +236,14 @@ async fn observe(client: &mut Client) -> Option<()> {
 }
 
 /// The oldest key of the queue, at a revision or else now. Empty if there is none.
-async fn first_key(client: &mut Client, at: Option<u64>) -> Result<String, String> {
+async fn first_key(client: &mut WorkloadClient, at: Option<u64>) -> Result<String, String> {
     let (key, end) = (encode(&format!("{NAME}/")), encode(&format!("{NAME}0")));
     let range = json!({"key": key, "range_end": end, "revision": at.unwrap_or(0), "limit": 1,
         "sort_order": "ASCEND", "sort_target": "CREATE"});
     Ok(decode(&call(client, "kv/range", range).await?["kvs"][0]["key"]))
 }
 
-async fn lock_once(client: &mut Client) -> Result<(), String> {
+async fn lock_once(client: &mut WorkloadClient) -> Result<(), String> {
     let lease = Lease::grant(client).await?;
     call(client, "lock/lock", json!({"name": encode(NAME), "lease": lease.id})).await?;
     call(client, "lease/revoke", json!({"ID": lease.id})).await.map(drop)

@@ -12,10 +12,10 @@ use hyper_util::rt::TokioIo;
 use quorate::world::World;
 use serde_json::Value;
 
-use crate::workload::Client;
+use crate::workload::WorkloadClient;
 
 /// The messages of one stream.
-pub(super) struct Lines {
+pub(super) struct StreamMessages {
     body: Incoming,
     buffer: Vec<u8>,
 }
@@ -30,8 +30,13 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Tasks {
     }
 }
 
-impl Lines {
-    pub(super) async fn open(client: &Client, path: &str, is_http2: bool, requests: &[Value]) -> Option<Lines> {
+impl StreamMessages {
+    pub(super) async fn open(
+        client: &WorkloadClient,
+        path: &str,
+        is_http2: bool,
+        requests: &[Value],
+    ) -> Option<StreamMessages> {
         let body = Full::new(Bytes::from(String::from_iter(requests.iter().map(Value::to_string))));
         let request = Request::post(format!("{}/v3/{path}", if is_http2 { "http://simulated" } else { "" }));
         let request = request.header("Host", "simulated").header("Grpc-Metadata-Hasleader", "true").body(body).ok()?;
@@ -49,7 +54,7 @@ impl Lines {
             response.ok().filter(|response| response.status() == 200)
         };
         let response = client.world.timeout(Duration::from_secs(2), Box::pin(opening)).await??;
-        Some(Lines { body: response.into_body(), buffer: Vec::new() })
+        Some(StreamMessages { body: response.into_body(), buffer: Vec::new() })
     }
 
     /// `None` at the end of the stream.

@@ -9,11 +9,11 @@ use hyper::Method;
 use serde_json::{Value, json};
 
 use super::{call, encode, of_servers, report};
-use crate::node::Setup;
+use crate::node::NodeSetup;
 use crate::rng::Rng;
 use crate::trace;
 use crate::workload::http::Reply;
-use crate::workload::{About, Client, Workload};
+use crate::workload::{Workload, WorkloadClient, WorkloadInfo};
 
 /// Passwords with their hashes, which have the lowest cost.
 const PASSWORDS: [(&str, &str); 2] = [
@@ -35,9 +35,9 @@ impl Workload for EtcdUsers {
         EtcdUsers { clients: Rng::named(seed, "etcd-users").chance(300).into(), ..EtcdUsers::default() }
     }
 
-    fn about(&self) -> About {
+    fn about(&self) -> WorkloadInfo {
         let what = "log in as users of etcd, whose permissions and passwords change";
-        About { name: "etcd-users", letter: "eu", what, verdict: "", checkers: &[] }
+        WorkloadInfo { name: "etcd-users", letter: "eu", what, verdict: "", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -48,15 +48,15 @@ impl Workload for EtcdUsers {
         "which changes a user at one server, and tries it at another".into()
     }
 
-    fn fits(&self, setup: &Setup) -> bool {
+    fn fits(&self, setup: &NodeSetup) -> bool {
         setup.access
     }
 
-    fn configure(&self, setup: &mut Setup) {
+    fn configure(&self, setup: &mut NodeSetup) {
         setup.etcd = true;
     }
 
-    async fn play(&self, client: Client) {
+    async fn play(&self, client: WorkloadClient) {
         let mut client = of_servers(client);
         let mut number = 0;
         while client.goes_on() {
@@ -75,7 +75,7 @@ impl Workload for EtcdUsers {
 }
 
 impl EtcdUsers {
-    async fn use_user(&self, client: &mut Client, name: &str) -> Result<(), String> {
+    async fn use_user(&self, client: &mut WorkloadClient, name: &str) -> Result<(), String> {
         let began = trace::now();
         let key = encode(name);
         // Each call takes the fields that it knows.
@@ -105,7 +105,7 @@ impl EtcdUsers {
     }
 
     /// Reads or deletes the user's key at any server. The key never exists, so the other clients see no revision.
-    async fn expect(&self, client: &mut Client, token: &str, fields: &Value, wanted: u16, began: Duration) {
+    async fn expect(&self, client: &mut WorkloadClient, token: &str, fields: &Value, wanted: u16, began: Duration) {
         client.switch_server();
         let path = if client.rng.chance(500) { "/v3/kv/range" } else { "/v3/kv/deleterange" };
         client.http.token = token.into();

@@ -6,10 +6,10 @@ use std::time::Duration;
 use quorate_base::probe;
 use serde_json::{Value, json};
 
-use super::stream::Lines;
-use super::{ALL, Etcd, call, decode, encode, list, number, report, revision};
+use super::stream::StreamMessages;
+use super::{ALL, EtcdWorkload, call, decode, encode, list, number, report, revision};
 use crate::trace;
-use crate::workload::Client;
+use crate::workload::WorkloadClient;
 use crate::world::hold;
 
 /// How often a silent watch asks its server whether it has a leader.
@@ -20,14 +20,14 @@ const LEADERLESS: Duration = Duration::from_secs(4);
 const SILENCE: Duration = Duration::from_secs(12);
 
 struct Watcher<'a> {
-    workload: &'a Etcd,
+    workload: &'a EtcdWorkload,
     /// `None` watches all keys.
     key: Option<&'static str>,
     /// It has had all events up to this revision.
     position: u64,
 }
 
-pub(super) async fn follow(workload: &Etcd, mut client: Client, key: Option<&'static str>) {
+pub(super) async fn follow(workload: &EtcdWorkload, mut client: WorkloadClient, key: Option<&'static str>) {
     let mut watcher = Watcher { workload, key, position: 1 };
     while client.goes_on() {
         client.switch_server();
@@ -41,13 +41,13 @@ pub(super) async fn follow(workload: &Etcd, mut client: Client, key: Option<&'st
 }
 
 impl Watcher<'_> {
-    async fn stream(&mut self, client: &mut Client) -> Option<()> {
+    async fn stream(&mut self, client: &mut WorkloadClient) -> Option<()> {
         let (key, end) = self.key.map_or((ALL.into(), ALL), |key| (encode(key), ""));
         let create =
             json!({"key": key, "range_end": end, "start_revision": self.position + 1, "progress_notify": true});
         let requests = [json!({"create_request": create}), json!({"progress_request": {}})];
         let (began, stay) = (trace::now(), Duration::from_secs(*client.rng.pick(&[1, 5, 60])));
-        let mut lines = Lines::open(client, "watch", self.workload.is_http2, &requests).await?;
+        let mut lines = StreamMessages::open(client, "watch", self.workload.is_http2, &requests).await?;
         // How often in a row the server has denied a leader, and its revision when it should have ended the watch.
         let (mut heard, mut denials, mut overdue) = (began, 0, None);
         while client.shared.storms()
@@ -85,7 +85,7 @@ impl Watcher<'_> {
     }
 
     /// Judges a message with events or with progress.
-    fn take(&mut self, client: &Client, message: &Value) {
+    fn take(&mut self, client: &WorkloadClient, message: &Value) {
         let events = Vec::from_iter(list(&message["events"]));
         self.workload.events.fetch_add(events.len() as u64, Ordering::Relaxed);
         if events.is_empty() {
@@ -106,7 +106,7 @@ impl Watcher<'_> {
     }
 
     /// The watch hears of a revision: by its events, or as progress.
-    fn move_to(&mut self, client: &Client, revision: u64, has_events: bool) -> Result<(), String> {
+    fn move_to(&mut self, client: &WorkloadClient, revision: u64, has_events: bool) -> Result<(), String> {
         let (position, covered) = (std::mem::replace(&mut self.position, revision), revision - u64::from(has_events));
         let ledger = hold(&self.workload.ledger);
         // A restore takes one revision without events. It compacts all before, so this one is the next of a watch.
@@ -126,16 +126,16 @@ impl Watcher<'_> {
 }
 
 /// The revision of a server that responds at once that it has no leader.
-async fn revision_without_leader(client: &mut Client) -> Option<u64> {
+async fn revision_without_leader(client: &mut WorkloadClient) -> Option<u64> {
     let asked = trace::now();
     let status = call(client, "maintenance/status", json!({})).await.ok()?;
     (status["leader"].is_null() && trace::now() < asked + POLL).then(|| revision(&status))
 }
 
 /// Whether a new watch gets the event of a write.
-pub(super) async fn sees_a_write(client: &mut Client, is_http2: bool) -> Result<(), String> {
+pub(super) async fn sees_a_write(client: &mut WorkloadClient, is_http2: bool) -> Result<(), String> {
     let (key, server) = (encode("audit"), client.http.server());
-    let mut lines = Lines::open(client, "watch", is_http2, &[json!({"create_request": {"key": key}})])
+    let mut lines = StreamMessages::open(client, "watch", is_http2, &[json!({"create_request": {"key": key}})])
         .await
         .ok_or("no etcd watch opens")?;
     client.world.timeout(LEADERLESS, lines.next()).await.flatten().ok_or("no etcd watch is created")?;

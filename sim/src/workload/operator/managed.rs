@@ -14,11 +14,11 @@ use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::{PAUSE, TIMEOUT};
-use crate::nemesis::{Fault, Kind, Revoked};
-use crate::node::{DATA, MANAGEMENT, Node};
+use crate::nemesis::{Fault, FaultKind, RevokedBehavior};
+use crate::node::{DATA, MANAGEMENT, SimNode};
 use crate::record::secrets::Secret;
 use crate::trace;
-use crate::workload::Client;
+use crate::workload::WorkloadClient;
 use crate::workload::http::Reply;
 use crate::world::hold;
 
@@ -31,7 +31,7 @@ const ROTATION: &str = "/v1/operator/rotation";
 const LEAVING: Duration = Duration::from_secs(3);
 
 /// A client who administers the cluster.
-pub struct Admin(pub Client);
+pub struct Admin(pub WorkloadClient);
 
 impl Admin {
     /// Waits for the first server, creates the token of all other clients, and adds the hosts.
@@ -59,7 +59,7 @@ impl Admin {
 
     pub async fn carry_out(&mut self, fault: Fault) {
         match fault.kind {
-            Kind::Join => {
+            FaultKind::Join => {
                 // Such a rotation would delete the join token.
                 while hold(&self.0.shared.secrets).rotated == Some(true) && self.rotation_has_ended().await.is_err() {
                     self.go_on().await;
@@ -67,7 +67,7 @@ impl Admin {
                 self.start(fault.node_index).await;
                 self.register(fault.node_index).await;
             }
-            Kind::Revoke => self.revoke(fault).await,
+            FaultKind::Revoke => self.revoke(fault).await,
             _ => {
                 let (secrets, compromised) = fault.rotated();
                 if self.rotate(secrets, compromised).await.is_ok() {
@@ -81,11 +81,11 @@ impl Admin {
     async fn start(&mut self, node_index: usize) {
         let shared = self.0.shared.clone();
         self.give_join_token(&shared.hosts[node_index]).await;
-        shared.errands.done(Fault::of(Kind::Join, node_index));
+        shared.errands.done(Fault::of(FaultKind::Join, node_index));
     }
 
     /// Writes a new join token into the configuration of a host.
-    pub async fn give_join_token(&mut self, node: &Node) {
+    pub async fn give_join_token(&mut self, node: &SimNode) {
         let request = json!({"Server": node.is_server(), "Uses": 1, "TTL": "24h"});
         let created = self.insist(Method::PUT, "/v1/operator/join-token", request).await;
         node.edit(&[("init", Value::Null), ("join_token", created["Token"].clone())]);
@@ -114,7 +114,7 @@ impl Admin {
         let token = self.host_tokens(Some(&node.machine.name)).await.unwrap_or_default();
         node.set_revoked(true);
         shared.machines.give_up(node.ip);
-        if fault.revoked() == Revoked::HasLeft {
+        if fault.revoked() == RevokedBehavior::HasLeft {
             self.0.http.switch_to(node.http_addr());
             self.0.send(Method::PUT, "/v1/agent/leave", "", LEAVING).await;
         }
@@ -234,7 +234,7 @@ impl Admin {
 }
 
 /// Waits until a first server has written `admin.env`, and returns the token in it.
-pub async fn admin_token(client: &Client, first: &Node) -> String {
+pub async fn admin_token(client: &WorkloadClient, first: &SimNode) -> String {
     while !first.machine.disk.names_in(Path::new(DATA)).contains(&"admin.env".into()) {
         client.world.sleep(PAUSE).await;
     }
@@ -247,7 +247,7 @@ pub async fn admin_token(client: &Client, first: &Node) -> String {
 ///
 /// # Errors
 /// The request has failed.
-pub async fn in_raft(client: &mut Client, node: &Node) -> Result<bool, String> {
+pub async fn in_raft(client: &mut WorkloadClient, node: &SimNode) -> Result<bool, String> {
     let raft: RaftConfiguration = client.get("/v1/operator/raft/configuration").await?;
     Ok(raft.servers.iter().any(|server| server.node == node.machine.name))
 }

@@ -18,8 +18,8 @@ use uuid::Uuid;
 use super::{Operator, TIMEOUT};
 use crate::event;
 use crate::record::history::{Call, OperationId, Outcome};
-use crate::record::register::Kind;
-use crate::workload::Phase;
+use crate::record::register::RegisterKind;
+use crate::workload::RunPhase;
 use crate::workload::http::Reply;
 use crate::world::hold;
 
@@ -72,10 +72,10 @@ impl Operator {
         let content = self.shared.registers_in(&archive.state);
         for (name, read) in self.shared.registers.iter().zip(reads) {
             let found = content[name];
-            let index = match Kind::of(name) {
-                Kind::Machine => Some(archive.state.index_of(Subject::NodeServices)),
+            let index = match RegisterKind::of(name) {
+                RegisterKind::Machine => Some(archive.state.index_of(Subject::NodeServices)),
                 // Of a key that is missing a backup tells no index.
-                Kind::Key | Kind::Pair => found.map(|row| row.modify_index),
+                RegisterKind::Key | RegisterKind::Pair => found.map(|row| row.modify_index),
             };
             let outcome = index.map_or(Outcome::Failed, |index| Outcome::Read { found, index });
             hold(&self.shared.history).end(read, outcome);
@@ -140,7 +140,7 @@ impl Operator {
                 return Some(epoch);
             }
             let now = self.world.clock.now();
-            if self.shared.phase() != Phase::Storm && now.since(*calm_since.get_or_insert(now)) > LATE {
+            if self.shared.phase() != RunPhase::Storm && now.since(*calm_since.get_or_insert(now)) > LATE {
                 return None;
             }
             self.pause().await;

@@ -18,7 +18,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::record::history::{ObservedRow, Outcome};
-use crate::record::register::Kind;
+use crate::record::register::RegisterKind;
 use crate::workload::http::Reply;
 
 /// A request in the making.
@@ -47,18 +47,20 @@ pub struct Put {
     pub doomed: bool,
 }
 
-impl Kind {
+impl RegisterKind {
     /// Whether its writes may have conditions.
     pub fn compares(self) -> bool {
-        self != Kind::Machine
+        self != RegisterKind::Machine
     }
 
     /// Writes it.
     pub fn put(self, name: &str, put: Put) -> Ask {
         let text = put.value.to_string() + &" ".repeat(put.padding);
         match self {
-            Kind::Key => Ask { method: Method::PUT, path: with_cas(format!("/v1/kv/{name}?"), put.cas), body: text },
-            Kind::Pair => {
+            RegisterKind::Key => {
+                Ask { method: Method::PUT, path: with_cas(format!("/v1/kv/{name}?"), put.cas), body: text }
+            }
+            RegisterKind::Pair => {
                 let value = STANDARD.encode(text);
                 let set = |part| json!({"Verb": "set", "Key": format!("{name}/{part}"), "Value": value});
                 let mut first = set('a');
@@ -74,7 +76,7 @@ impl Kind {
                 parts.extend(put.doomed.then_some(doom));
                 transaction(parts)
             }
-            Kind::Machine => {
+            RegisterKind::Machine => {
                 let body = json!({
                     "Node": name, "Address": "10.9.8.7", "NodeMeta": {"value": put.value.to_string()},
                     "Service": {"ID": "s", "Service": "storm", "Port": port(put.value)},
@@ -87,14 +89,14 @@ impl Kind {
     /// Deletes it; `late` as in [`Put`].
     pub fn delete(self, name: &str, cas: Option<u64>, late: bool) -> Ask {
         match self {
-            Kind::Key => {
+            RegisterKind::Key => {
                 let path = with_cas(format!("/v1/kv/{name}?"), cas);
                 Ask { method: Method::DELETE, path, body: String::new() }
             }
-            Kind::Pair if cas.is_none() && late => {
+            RegisterKind::Pair if cas.is_none() && late => {
                 Ask { method: Method::DELETE, path: format!("/v1/kv/{name}/?recurse"), body: String::new() }
             }
-            Kind::Pair => {
+            RegisterKind::Pair => {
                 let mut first = json!({"Verb": "delete", "Key": format!("{name}/a")});
                 if let Some(index) = cas {
                     first["Verb"] = "delete-cas".into();
@@ -106,7 +108,7 @@ impl Kind {
                 }
                 transaction(parts)
             }
-            Kind::Machine => {
+            RegisterKind::Machine => {
                 let body = json!({"Node": name}).to_string();
                 Ask { method: Method::PUT, path: "/v1/catalog/deregister?".into(), body }
             }
@@ -116,10 +118,10 @@ impl Kind {
     /// Reads it; a wait can be added.
     pub fn get(self, name: &str) -> Ask {
         let path = match self {
-            Kind::Key => format!("/v1/kv/{name}?"),
-            Kind::Pair => format!("/v1/kv/{name}/?recurse"),
+            RegisterKind::Key => format!("/v1/kv/{name}?"),
+            RegisterKind::Pair => format!("/v1/kv/{name}/?recurse"),
             // `discovery_max_stale` may be set.
-            Kind::Machine => format!("/v1/catalog/node/{name}?leader"),
+            RegisterKind::Machine => format!("/v1/catalog/node/{name}?leader"),
         };
         Ask { method: Method::GET, path, body: String::new() }
     }
@@ -136,9 +138,9 @@ impl Kind {
     pub fn read(self, reply: &Reply) -> Result<Outcome, String> {
         let Reply::Response { status, index, body, .. } = reply else { return Ok(Outcome::Failed) };
         let found = match (self, status) {
-            (Kind::Key | Kind::Pair, 404) => None,
-            (Kind::Key, 200) => Some(entry(entries(body).as_slice().first())?),
-            (Kind::Pair, 200) => {
+            (RegisterKind::Key | RegisterKind::Pair, 404) => None,
+            (RegisterKind::Key, 200) => Some(entry(entries(body).as_slice().first())?),
+            (RegisterKind::Pair, 200) => {
                 let entries = entries(body);
                 let [a, b] = &entries[..] else { return Err(format!("half a pair was found: {reply}")) };
                 let (a, b) = (entry(Some(a))?, entry(Some(b))?);
@@ -147,7 +149,7 @@ impl Kind {
                 }
                 Some(a)
             }
-            (Kind::Machine, 200) => machine(body)?,
+            (RegisterKind::Machine, 200) => machine(body)?,
             _ => return Ok(Outcome::Failed),
         };
         // A transaction has no index.
@@ -158,7 +160,7 @@ impl Kind {
     /// What a backup holds.
     ///
     /// # Errors
-    /// As [`Kind::read`].
+    /// As [`RegisterKind::read`].
     pub fn in_backup(self, name: &str, state: &State) -> Result<Option<ObservedRow>, String> {
         let key = |name: &str| {
             let row = state.kv().get(name.as_bytes())?;
@@ -170,12 +172,12 @@ impl Kind {
             Ok::<_, String>(ObservedRow { value, modify_index, create_index })
         };
         match self {
-            Kind::Key => key(name).map(whole).transpose(),
-            Kind::Pair => match (key(&format!("{name}/a")), key(&format!("{name}/b"))) {
+            RegisterKind::Key => key(name).map(whole).transpose(),
+            RegisterKind::Pair => match (key(&format!("{name}/a")), key(&format!("{name}/b"))) {
                 (a, b) if a == b => a.map(whole).transpose(),
                 _ => Err(format!("a backup has {name}/a and {name}/b from different transactions")),
             },
-            Kind::Machine => {
+            RegisterKind::Machine => {
                 let service = state.catalog().service(name, "s");
                 let Some(row) = state.catalog().node(name) else {
                     return service
@@ -196,8 +198,8 @@ impl Kind {
         match (status, &body[..]) {
             (200, b"true") => Outcome::Written { applied: true },
             (200, b"false") => Outcome::Written { applied: false },
-            (200, text) if self == Kind::Pair && text.starts_with(b"{") => Outcome::Written { applied: true },
-            (409, text) if self == Kind::Pair && text.starts_with(b"{") => Outcome::Written { applied: false },
+            (200, text) if self == RegisterKind::Pair && text.starts_with(b"{") => Outcome::Written { applied: true },
+            (409, text) if self == RegisterKind::Pair && text.starts_with(b"{") => Outcome::Written { applied: false },
             (400 | 409 | 413 | 429 | 503, _) => Outcome::Failed,
             // Clients of Consul repeat a write after a 500, so it must mean that nothing was written (R3).
             (500, text) if !text.starts_with(b"Unknown outcome") => Outcome::Failed,
@@ -291,23 +293,27 @@ mod tests {
 
     #[test]
     fn halves_of_pairs_and_machines_are_contradictions() {
-        let pair = |rows: &[String]| Kind::Pair.read(&response(200, 9, &format!("[{}]", rows.join(","))));
+        let pair = |rows: &[String]| RegisterKind::Pair.read(&response(200, 9, &format!("[{}]", rows.join(","))));
         let (a, b, other) = (row("p0/a", "7  ", 5), row("p0/b", "7", 5), row("p0/b", "8", 6));
         let whole = ObservedRow { value: 7, modify_index: 5, create_index: 2 };
         assert_eq!(pair(&[a.clone(), b.clone()]), Ok(Outcome::Read { found: Some(whole), index: 9 }));
         assert!(pair(std::slice::from_ref(&a)).is_err());
         assert!(pair(&[a.clone(), other]).is_err());
-        assert_eq!(Kind::Pair.read(&response(404, 9, "")), Ok(Outcome::Read { found: None, index: 9 }));
+        assert_eq!(RegisterKind::Pair.read(&response(404, 9, "")), Ok(Outcome::Read { found: None, index: 9 }));
         let transaction = format!(r#"{{"Results":[{{"KV":{a}}},{{"KV":{b}}}],"Errors":null}}"#);
-        let read = Kind::Pair.read(&response(200, 0, &transaction));
+        let read = RegisterKind::Pair.read(&response(200, 0, &transaction));
         assert_eq!(read, Ok(Outcome::Read { found: Some(whole), index: 5 }));
 
         let machine = |port: u64| {
             let node = r#"{"Meta":{"value":"7"},"CreateIndex":2,"ModifyIndex":5}"#;
-            Kind::Machine.read(&response(200, 9, &format!(r#"{{"Node":{node},"Services":{{"s":{{"Port":{port}}}}}}}"#)))
+            RegisterKind::Machine.read(&response(
+                200,
+                9,
+                &format!(r#"{{"Node":{node},"Services":{{"s":{{"Port":{port}}}}}}}"#),
+            ))
         };
         assert_eq!(machine(8), Ok(Outcome::Read { found: Some(whole), index: 9 }));
         assert!(machine(9).is_err());
-        assert_eq!(Kind::Machine.read(&response(200, 9, "null")), Ok(Outcome::Read { found: None, index: 9 }));
+        assert_eq!(RegisterKind::Machine.read(&response(200, 9, "null")), Ok(Outcome::Read { found: None, index: 9 }));
     }
 }

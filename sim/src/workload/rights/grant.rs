@@ -5,7 +5,7 @@ use quorate_model::{JWT, PUBLIC_KEY, text};
 use serde_json::{Value, json};
 
 use super::ROOT;
-use crate::workload::Client;
+use crate::workload::WorkloadClient;
 
 const LOGOUT: &str = "/v1/acl/logout";
 
@@ -20,7 +20,7 @@ pub(super) struct Grant {
 
 impl Grant {
     /// The token links its policy or a role with it. It is created directly or by a login.
-    pub async fn create(admin: &mut Client) -> Result<Grant, String> {
+    pub async fn create(admin: &mut WorkloadClient) -> Result<Grant, String> {
         let name = &format!("rights-{:x}", admin.rng.u64());
         let prefix = format!("{ROOT}{name}/");
         admin.put(&format!("/v1/kv/{prefix}first"), Value::Null).await?;
@@ -60,7 +60,7 @@ impl Grant {
         self.revocations.push((Method::DELETE, path, Value::Null));
     }
 
-    pub async fn revoke(&self, admin: &mut Client) -> Result<Value, String> {
+    pub async fn revoke(&self, admin: &mut WorkloadClient) -> Result<Value, String> {
         let (method, path, body) = admin.rng.pick(&self.revocations).clone();
         let token = if path == LOGOUT { &self.secret } else { &admin.http.token }.clone();
         let own = std::mem::replace(&mut admin.http.token, token);
@@ -70,7 +70,7 @@ impl Grant {
     }
 
     /// Keeps the state small. What a fault leaves behind does no harm.
-    pub async fn remove(&self, admin: &mut Client) {
+    pub async fn remove(&self, admin: &mut WorkloadClient) {
         for (method, path, _) in &self.revocations {
             if *method == Method::DELETE {
                 let _ = admin.call(Method::DELETE, path, Value::Null).await;

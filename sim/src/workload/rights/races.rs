@@ -10,11 +10,15 @@ use serde_json::{Value, json};
 
 use super::{Grant, TIMEOUT};
 use crate::workload::http::Reply;
-use crate::workload::{Calm, Client, Switch};
+use crate::workload::{CalmCluster, MachineAction, WorkloadClient};
 
 /// A permission ends while clients use it for transactions at this node. The node may apply a transaction and the
 /// revocation in one step. It must not refuse a transaction that it has applied.
-pub(super) async fn transactions(calm: &Calm, admin: &mut Client, node: SocketAddr) -> Result<(), String> {
+pub(super) async fn transactions(
+    calm: &CalmCluster,
+    admin: &mut WorkloadClient,
+    node: SocketAddr,
+) -> Result<(), String> {
     let grant = &Grant::create(admin).await?;
     let writes = (0..3).map(|writer| async move {
         let (mut client, mut refused) = (calm.client_of(node), Vec::new());
@@ -37,7 +41,7 @@ pub(super) async fn transactions(calm: &Calm, admin: &mut Client, node: SocketAd
 
 /// A follower stands still while a permission ends. A write that comes later reaches it together with that entry, and
 /// must be refused (A1).
-pub(super) async fn lagging_server(calm: &Calm, admin: &mut Client) -> Result<(), String> {
+pub(super) async fn lagging_server(calm: &CalmCluster, admin: &mut WorkloadClient) -> Result<(), String> {
     let RaftConfiguration { servers, .. } = admin.get("/v1/operator/raft/configuration").await?;
     let find = |leads| {
         let server = servers.iter().find(|server| server.leader == leads)?;
@@ -52,11 +56,11 @@ pub(super) async fn lagging_server(calm: &Calm, admin: &mut Client) -> Result<()
     let path = format!("/v1/kv/{}first", grant.prefix);
     client.http.token = grant.secret.clone();
     client.put(&path, Value::Null).await?;
-    calm.shared.machines.switch(follower.ip(), Switch::Pause);
+    calm.shared.machines.switch(follower.ip(), MachineAction::Pause);
     let revoked = grant.revoke(&mut admin).await;
     let resumes = async {
         admin.pause(50, 50).await;
-        calm.shared.machines.switch(follower.ip(), Switch::Resume);
+        calm.shared.machines.switch(follower.ip(), MachineAction::Resume);
     };
     let (reply, ()) = join(client.send(Method::PUT, &path, "", TIMEOUT), resumes).await;
     revoked?;

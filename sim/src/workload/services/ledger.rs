@@ -15,14 +15,14 @@ use quorate::state::catalog::Status;
 
 /// An instance as it was registered and reported last.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Shape {
+pub struct InstanceState {
     /// The worst of its own checks.
     pub status: Status,
     /// Which of its registrations it is.
     pub version: u32,
 }
 
-impl fmt::Display for Shape {
+impl fmt::Display for InstanceState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} in its registration {}", super::word(self.status), self.version)
     }
@@ -30,9 +30,9 @@ impl fmt::Display for Shape {
 
 /// What an agent has acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Known {
+pub struct AcknowledgedInstance {
     /// `None` if the instance was taken back.
-    pub shape: Option<Shape>,
+    pub shape: Option<InstanceState>,
     /// Since when.
     pub since: Duration,
     /// From then on its program may have been silent for too long.
@@ -41,20 +41,20 @@ pub struct Known {
 
 /// One instance.
 #[derive(Debug, Clone)]
-pub struct Entry {
+pub struct InstanceRecord {
     /// The service.
     pub service: String,
     /// Where its agent is.
     pub agent: IpAddr,
     /// What its agent must know; `None` if nobody can say.
-    pub kept: Option<Known>,
+    pub kept: Option<AcknowledgedInstance>,
     /// Whether the cluster has heard of it.
     heard: bool,
     /// Grows with everything that may change it.
     moves: u64,
 }
 
-impl Entry {
+impl InstanceRecord {
     /// Since when its agent has known what it knows, or from a moment on if that is nothing.
     pub fn since(&self, moment: Duration) -> Duration {
         self.kept.map_or(moment, |known| known.since)
@@ -63,12 +63,12 @@ impl Entry {
 
 /// All instances, by port.
 #[derive(Debug, Default)]
-pub struct Ledger {
-    entries: BTreeMap<u16, Entry>,
+pub struct InstanceLedger {
+    entries: BTreeMap<u16, InstanceRecord>,
 }
 
 /// What is certain when a read begins.
-pub struct Glimpse(BTreeMap<u16, (u64, Known)>);
+pub struct LedgerSnapshot(BTreeMap<u16, (u64, AcknowledgedInstance)>);
 
 /// How somebody looks for instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,11 +82,11 @@ pub enum Look {
 }
 
 /// What was found: with the shape, where that is shown.
-pub type ObservedInstances = BTreeMap<u16, Option<Shape>>;
+pub type ObservedInstances = BTreeMap<u16, Option<InstanceState>>;
 
 /// Something that a reader was shown and must not be.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Wrong {
+pub struct WrongObservation {
     /// The promise.
     pub promise: &'static str,
     /// What it is.
@@ -98,14 +98,14 @@ pub struct Wrong {
     /// Which instance it is.
     pub port: u16,
     /// How it should have been found, and how it was.
-    pub certain: Option<Shape>,
-    pub found: Option<Option<Shape>>,
+    pub certain: Option<InstanceState>,
+    pub found: Option<Option<InstanceState>>,
 }
 
-impl Ledger {
+impl InstanceLedger {
     /// A program is about to change an instance.
-    pub fn begin(&mut self, port: u16, service: &str, agent: IpAddr) -> Entry {
-        let new = || Entry { service: service.into(), agent, kept: None, heard: false, moves: 0 };
+    pub fn begin(&mut self, port: u16, service: &str, agent: IpAddr) -> InstanceRecord {
+        let new = || InstanceRecord { service: service.into(), agent, kept: None, heard: false, moves: 0 };
         let entry = self.entries.entry(port).or_insert_with(new);
         let before = entry.clone();
         (entry.kept, entry.heard, entry.moves) = (None, false, entry.moves + 1);
@@ -113,32 +113,38 @@ impl Ledger {
     }
 
     /// The change was never sent.
-    pub fn undo(&mut self, port: u16, before: Entry) {
+    pub fn undo(&mut self, port: u16, before: InstanceRecord) {
         if let Some(entry) = self.entries.get_mut(&port) {
             (entry.kept, entry.heard) = (before.kept, before.heard);
         }
     }
 
     /// The change was acknowledged; `heard` says whether by the cluster, or by the agent alone.
-    pub fn settle(&mut self, port: u16, known: Known, heard: bool) {
+    pub fn settle(&mut self, port: u16, known: AcknowledgedInstance, heard: bool) {
         if let Some(entry) = self.entries.get_mut(&port) {
             (entry.kept, entry.heard) = (Some(known), heard);
         }
     }
 
     /// All instances.
-    pub fn entries(&self) -> impl Iterator<Item = (u16, &Entry)> {
+    pub fn entries(&self) -> impl Iterator<Item = (u16, &InstanceRecord)> {
         self.entries.iter().map(|(port, entry)| (*port, entry))
     }
 
     /// What is certain of a service now.
-    pub fn glimpse(&self, service: &str) -> Glimpse {
+    pub fn glimpse(&self, service: &str) -> LedgerSnapshot {
         let heard = self.entries.iter().filter(|(_, entry)| entry.service == service && entry.heard);
-        Glimpse(heard.filter_map(|(port, entry)| Some((*port, (entry.moves, entry.kept?)))).collect())
+        LedgerSnapshot(heard.filter_map(|(port, entry)| Some((*port, (entry.moves, entry.kept?)))).collect())
     }
 
     /// Looks for what cannot be in a response that has come now, to a request sent after the glimpse.
-    pub fn judge(&self, glimpse: &Glimpse, look: Look, found: &ObservedInstances, now: Duration) -> Vec<Wrong> {
+    pub fn judge(
+        &self,
+        glimpse: &LedgerSnapshot,
+        look: Look,
+        found: &ObservedInstances,
+        now: Duration,
+    ) -> Vec<WrongObservation> {
         let mut wrong = Vec::new();
         for (port, (moves, known)) in &glimpse.0 {
             let Some(entry) = self.entries.get(port).filter(|entry| entry.moves == *moves && now < known.until) else {
@@ -153,7 +159,7 @@ impl Ledger {
                     Look::Names => "DNS",
                 };
                 let sentence = format!("{service} at port {port}, registered at {agent}, {what} by {lookup}");
-                wrong.push(Wrong { promise, sentence, since, agent, port: *port, certain, found });
+                wrong.push(WrongObservation { promise, sentence, since, agent, port: *port, certain, found });
             }
         }
         wrong
@@ -161,7 +167,11 @@ impl Ledger {
 }
 
 /// What is wrong if this is certain and that was found.
-fn fault(certain: Option<Shape>, look: Look, found: Option<Option<Shape>>) -> Option<(&'static str, String)> {
+fn fault(
+    certain: Option<InstanceState>,
+    look: Look,
+    found: Option<Option<InstanceState>>,
+) -> Option<(&'static str, String)> {
     match (certain, found) {
         (None, Some(_)) => Some(("S1", "was taken back, and is found".into())),
         // By its node's checks it may be left out elsewhere.
@@ -186,12 +196,12 @@ mod tests {
 
     const AGENT: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 
-    fn shape(status: Status, version: u32) -> Option<Shape> {
-        Some(Shape { status, version })
+    fn shape(status: Status, version: u32) -> Option<InstanceState> {
+        Some(InstanceState { status, version })
     }
 
-    fn known(shape: Option<Shape>) -> Known {
-        Known { shape, since: Duration::from_secs(1), until: Duration::from_secs(9) }
+    fn known(shape: Option<InstanceState>) -> AcknowledgedInstance {
+        AcknowledgedInstance { shape, since: Duration::from_secs(1), until: Duration::from_secs(9) }
     }
 
     fn at(seconds: u64) -> Duration {
@@ -199,8 +209,12 @@ mod tests {
     }
 
     /// What is wrong if an instance is so and a reader finds that.
-    fn verdict(certain: Option<Shape>, look: Look, found: Option<Option<Shape>>) -> Option<&'static str> {
-        let mut ledger = Ledger::default();
+    fn verdict(
+        certain: Option<InstanceState>,
+        look: Look,
+        found: Option<Option<InstanceState>>,
+    ) -> Option<&'static str> {
+        let mut ledger = InstanceLedger::default();
         ledger.begin(80, "web", AGENT);
         ledger.settle(80, known(certain), true);
         let glimpse = ledger.glimpse("web");
@@ -237,14 +251,15 @@ mod tests {
 
     #[test]
     fn nothing_is_said_of_what_changes_or_may_have_run_out() {
-        let mut ledger = Ledger::default();
+        let mut ledger = InstanceLedger::default();
         ledger.begin(80, "web", AGENT);
         assert!(ledger.glimpse("web").0.is_empty(), "it is being registered");
         ledger.settle(80, known(shape(Passing, 1)), false);
         assert!(ledger.glimpse("web").0.is_empty(), "the cluster has not heard of it");
         ledger.settle(80, known(shape(Passing, 1)), true);
         let glimpse = ledger.glimpse("web");
-        let judge = |ledger: &Ledger, now| ledger.judge(&glimpse, Look::All, &ObservedInstances::new(), at(now)).len();
+        let judge =
+            |ledger: &InstanceLedger, now| ledger.judge(&glimpse, Look::All, &ObservedInstances::new(), at(now)).len();
         assert_eq!((judge(&ledger, 8), judge(&ledger, 9)), (1, 0));
         let before = ledger.begin(80, "web", AGENT);
         assert_eq!(judge(&ledger, 8), 0, "it is being changed");

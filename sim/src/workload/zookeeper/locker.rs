@@ -6,16 +6,16 @@ use quorate::state::zookeeper::{Acl, Code};
 use quorate::zookeeper::wire::opcode;
 use quorate_base::probe;
 
-use super::ZooKeeper;
-use super::session::{Broken, Connected, Connection, Session, report};
+use super::ZooKeeperWorkload;
+use super::session::{BrokenConnection, Connected, Connection, Session, report};
 use crate::trace;
-use crate::workload::Client;
+use crate::workload::WorkloadClient;
 use crate::world::hold;
 
 const LOCK: &str = "/lock";
 const EPHEMERAL: i32 = 1;
 
-pub async fn play(run: &ZooKeeper, mut client: Client) {
+pub async fn play(run: &ZooKeeperWorkload, mut client: WorkloadClient) {
     let (mut session, mut holds) = (Session::new(run), false);
     while client.goes_on() {
         match session.connect(&mut client).await {
@@ -28,17 +28,17 @@ pub async fn play(run: &ZooKeeper, mut client: Client) {
                 }
             }
             Ok(Connected::Expired) => (session, holds) = (Session::new(run), false),
-            Err(Broken) => {}
+            Err(BrokenConnection) => {}
         }
     }
 }
 
 async fn contend(
-    client: &mut Client,
+    client: &mut WorkloadClient,
     session: &mut Session<'_>,
     connection: &mut Connection,
     holds: &mut bool,
-) -> Result<(), Broken> {
+) -> Result<(), BrokenConnection> {
     let (run, number) = (session.run, client.player.number);
     let mut was_taken = false;
     while client.goes_on() {

@@ -6,18 +6,18 @@ use std::time::Duration;
 use quorate::zookeeper::client::{self, ReplyFrame};
 use quorate::zookeeper::wire::{ConnectHandshake, JuteWriter};
 
-use super::{ZooKeeper, servers};
+use super::{ZooKeeperWorkload, servers};
 use crate::trace;
-use crate::workload::Client;
+use crate::workload::WorkloadClient;
 
 /// The shortest timeout that a server grants.
 pub const TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The connection is of no use any more.
-pub struct Broken;
+pub struct BrokenConnection;
 
 pub struct Session<'a> {
-    pub run: &'a ZooKeeper,
+    pub run: &'a ZooKeeperWorkload,
     hello: ConnectHandshake,
     /// That of the last reply.
     zxid: u64,
@@ -38,7 +38,7 @@ pub enum Connected {
 }
 
 impl<'a> Session<'a> {
-    pub fn new(run: &'a ZooKeeper) -> Session<'a> {
+    pub fn new(run: &'a ZooKeeperWorkload) -> Session<'a> {
         let hello = ConnectHandshake {
             timeout: TIMEOUT.as_millis() as i32,
             password: vec![0; 16],
@@ -52,14 +52,14 @@ impl<'a> Session<'a> {
     }
 
     /// Opens or resumes the session at any server.
-    pub async fn connect(&mut self, client: &mut Client) -> Result<Connected, Broken> {
+    pub async fn connect(&mut self, client: &mut WorkloadClient) -> Result<Connected, BrokenConnection> {
         let (server, sent) = (*client.rng.pick(&servers(client)), trace::now());
         let connecting = async {
             client::ZooKeeperFrameClient::connect(client.world.net.connect(server).await?, self.zxid, &self.hello).await
         };
         let Some(Ok((socket, hello))) = client.world.timeout(TIMEOUT / 3, connecting).await else {
             client.pause(20, 200).await;
-            return Err(Broken);
+            return Err(BrokenConnection);
         };
         if hello.timeout == 0 {
             if trace::now() < self.safe_until && !client.shared.restored_since(self.began) {
@@ -79,14 +79,20 @@ impl<'a> Session<'a> {
     }
 
     /// The next reply.
-    pub async fn receive(&mut self, client: &Client, connection: &mut Connection) -> Result<ReplyFrame, Broken> {
+    pub async fn receive(
+        &mut self,
+        client: &WorkloadClient,
+        connection: &mut Connection,
+    ) -> Result<ReplyFrame, BrokenConnection> {
         let receiving = async {
             connection.socket.flush().await?;
             connection.socket.receive().await
         };
-        let Some(Ok(reply)) = client.world.timeout(TIMEOUT * 2 / 3, receiving).await else { return Err(Broken) };
+        let Some(Ok(reply)) = client.world.timeout(TIMEOUT * 2 / 3, receiving).await else {
+            return Err(BrokenConnection);
+        };
         self.zxid = reply.zxid;
-        self.hear(connection.open.pop_front().ok_or(Broken)?);
+        self.hear(connection.open.pop_front().ok_or(BrokenConnection)?);
         Ok(reply)
     }
 }
@@ -98,6 +104,6 @@ impl Connection {
     }
 }
 
-pub fn report(client: &Client, guarantee: &'static str, sentence: String) {
+pub fn report(client: &WorkloadClient, guarantee: &'static str, sentence: String) {
     client.shared.contradict(guarantee, format!("{}: {sentence}", client.player));
 }

@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use quorate::limits::MAX_DATAGRAM;
 use quorate::world::{Sleep, Socket};
 
-use super::Wires;
+use super::SimConnections;
 use super::link::Link;
 use crate::rng::Rng;
 use crate::world::hold;
@@ -30,7 +30,7 @@ const BUFFER: Duration = Duration::from_millis(200);
 const GIVEN: std::ops::RangeInclusive<u16> = 49_152..=65_535;
 
 /// What is under way, and what becomes of it.
-pub(super) struct Post {
+pub(super) struct DatagramsInFlight {
     rng: Rng,
     inboxes: BTreeMap<Endpoint, Arc<Mutex<Inbox>>>,
     /// Who no longer reaches whom.
@@ -62,9 +62,9 @@ struct Letter {
     bytes: Vec<u8>,
 }
 
-impl Post {
+impl DatagramsInFlight {
     pub fn new(rng: Rng) -> Self {
-        Post {
+        DatagramsInFlight {
             rng,
             inboxes: BTreeMap::new(),
             cuts: BTreeSet::new(),
@@ -160,7 +160,7 @@ impl Post {
     }
 }
 
-impl Wires {
+impl SimConnections {
     /// When each copy of a packet arrives, for an engine that moves real packets.
     pub fn arrivals(&self, from: IpAddr, to: IpAddr, bytes: usize, now: Duration) -> Vec<Duration> {
         hold(&self.post).arrivals(from, to, bytes, now)
@@ -230,7 +230,7 @@ impl Wires {
 
 /// A socket.
 struct Bound {
-    wires: Arc<Wires>,
+    wires: Arc<SimConnections>,
     time: Arc<dyn Time>,
     endpoint: Endpoint,
     inbox: Arc<Mutex<Inbox>>,
@@ -302,7 +302,7 @@ mod tests {
     use std::task::Wake;
 
     use super::*;
-    use crate::world::wires::Which;
+    use crate::world::wires::ConnectionFilter;
 
     const ONE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 1));
     const OTHER: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 2));
@@ -310,7 +310,7 @@ mod tests {
 
     /// Two hosts, and time that the test lets pass.
     struct Net {
-        wires: Arc<Wires>,
+        wires: Arc<SimConnections>,
         time: Arc<Hand>,
     }
 
@@ -329,7 +329,7 @@ mod tests {
 
     impl Net {
         fn new() -> Self {
-            let wires = Arc::new(Wires::new(7, [ONE, OTHER]));
+            let wires = Arc::new(SimConnections::new(7, [ONE, OTHER]));
             wires.set_latency(LATE);
             Net { wires, time: Arc::default() }
         }
@@ -426,14 +426,14 @@ mod tests {
         net.wires.calm();
         let (one, other) = (net.socket(ONE, "0.0.0.0:1").unwrap(), net.socket(OTHER, "0.0.0.0:2").unwrap());
         for held in [ONE, OTHER] {
-            net.wires.hold(held, Which::All);
+            net.wires.hold(held, ConnectionFilter::All);
             send(&one, "10.0.0.2:2", 200);
             send(&one, "10.0.0.2:2", 200);
             net.pass(LATE);
             let woken = Arc::new(Woken(AtomicBool::new(false)));
             let waker = Waker::from(woken.clone());
             assert!(other.poll_recv_from(&mut Context::from_waker(&waker), &mut [0]).is_pending());
-            net.wires.thaw(held, Which::All, Duration::ZERO, Duration::ZERO, 0);
+            net.wires.thaw(held, ConnectionFilter::All, Duration::ZERO, Duration::ZERO, 0);
             assert!(woken.0.load(Ordering::Relaxed));
             assert_eq!(received(&other).len(), QUEUE);
         }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::routes::edits;
-use crate::expected::{Expected, Refusable, ok, require, status};
+use crate::expected::{ExpectedResponse, Refusable, ok, require, status};
 use crate::model::permissions::Level;
 use crate::model::{Model, Permissions};
 use crate::request::{number, text};
@@ -71,7 +71,12 @@ impl Model {
         merge(draft["Bases"].get(key)?, &self.published(key), &side(row)).filter(Value::is_object)
     }
 
-    pub(super) fn preview(&self, prefix: &str, draft: &Value, permissions: &Permissions) -> Refusable<Expected> {
+    pub(super) fn preview(
+        &self,
+        prefix: &str,
+        draft: &Value,
+        permissions: &Permissions,
+    ) -> Refusable<ExpectedResponse> {
         require(permissions.allows_some("key", prefix, Level::Read), 403)?;
         let rendered = |(key, row): (&str, &Value)| {
             let merged = self.merged(draft, key, row);

@@ -14,7 +14,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
 pub use self::routes::{admit, read, write};
-use super::{Model, Past, Table, under};
+use super::{Model, ModelPast, Table, under};
 use crate::expected::{Refusable, require};
 use crate::request::{Request, list, number, text};
 
@@ -258,7 +258,7 @@ impl Model {
     }
 
     /// The keys at a revision. Beyond the history only versions can respond, which know neither locks nor indexes.
-    pub(super) fn keys_at(&self, prefix: &str, at: u64, past: Past<'_>) -> Refusable<Table> {
+    pub(super) fn keys_at(&self, prefix: &str, at: u64, past: ModelPast<'_>) -> Refusable<Table> {
         require(at <= past.last().revision.max(1), 400)?;
         let (is_versioned, then) = (self.versions_kept(prefix) > 0, past.at_revision(at));
         if at < self.tables.epoch {

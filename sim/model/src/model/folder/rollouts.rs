@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::routes::edits;
-use crate::expected::{Expected, Refusable, ok, require, status};
+use crate::expected::{ExpectedResponse, Refusable, ok, require, status};
 use crate::model::permissions::Level;
-use crate::model::{Model, Past, Permissions, rows};
+use crate::model::{Model, ModelPast, Permissions, rows};
 use crate::request::{Request, number, text};
 
 const OPT_IN: &str = "Meta.QuorateCanary == yes and ";
@@ -135,7 +135,7 @@ impl Model {
         hosts
     }
 
-    fn hosts(&self, prefix: &str, revision: u64, past: Past<'_>) -> Hosts<'_> {
+    fn hosts(&self, prefix: &str, revision: u64, past: ModelPast<'_>) -> Hosts<'_> {
         // A server that has forgotten its history may not know that nothing has changed.
         let is_unchanged = |folder: &str, since: u64| match self.last_change(prefix.max(folder)) <= since {
             true if since == 0 || self.is_beyond_history(since, past) => None,
@@ -169,7 +169,12 @@ impl Model {
 }
 
 /// `GET /v1/folder/rollout`, with a revision or a draft.
-pub fn read(model: &Model, request: &Request, permissions: &Permissions, past: Past<'_>) -> Refusable<Expected> {
+pub fn read(
+    model: &Model,
+    request: &Request,
+    permissions: &Permissions,
+    past: ModelPast<'_>,
+) -> Refusable<ExpectedResponse> {
     let prefix = &*request.name;
     permissions.demand("key", prefix, Level::Read)?;
     let (revision, mut hosts) = if let Some(revision) = request.number("revision") {

@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 use super::locks::has_lock_flags;
 use super::rollouts::is_unlimited;
 use super::{ADDS_UP_SINCE, protects};
-use crate::expected::{Expected, Refusable, at_least, ok, require, status};
+use crate::expected::{ExpectedResponse, Refusable, at_least, ok, require, status};
 use crate::log::Write;
 use crate::model::permissions::{Level, prefix_end};
-use crate::model::{Model, Past, Permissions, rows, under};
+use crate::model::{Model, ModelPast, Permissions, rows, under};
 use crate::request::{Request, list, number, text};
 
 /// In milliseconds.
@@ -83,7 +83,7 @@ impl Model {
         self.tables.folders.drafts.get(&row_key(request)).map_or(&Value::Null, |draft| draft)
     }
 
-    fn write_edits(&mut self, prefix: &str, change: &Value) -> Expected {
+    fn write_edits(&mut self, prefix: &str, change: &Value) -> ExpectedResponse {
         let (change, skipped) = self.leave_out(change, Model::skips);
         for (key, row) in edits(&change) {
             match row {
@@ -96,7 +96,12 @@ impl Model {
     }
 }
 
-pub fn read(model: &Model, request: &Request, permissions: &Permissions, past: Past<'_>) -> Refusable<Expected> {
+pub fn read(
+    model: &Model,
+    request: &Request,
+    permissions: &Permissions,
+    past: ModelPast<'_>,
+) -> Refusable<ExpectedResponse> {
     // The entry that raises the cluster version has followed the old rules, and reads follow the new ones.
     if model.version != past.last().version {
         return read(&Model { version: past.last().version, ..model.clone() }, request, permissions, past);
@@ -172,7 +177,12 @@ pub fn read(model: &Model, request: &Request, permissions: &Permissions, past: P
     }
 }
 
-fn read_content(model: &Model, request: &Request, permissions: &Permissions, past: Past<'_>) -> Refusable<Expected> {
+fn read_content(
+    model: &Model,
+    request: &Request,
+    permissions: &Permissions,
+    past: ModelPast<'_>,
+) -> Refusable<ExpectedResponse> {
     let (prefix, tables) = (&*request.name, &model.tables);
     let sees = |key: &str| permissions.allows("key", key, Level::Read);
     require(if request.has("host") { sees(prefix) } else { permissions.allows_some("key", prefix, Level::Read) }, 403)?;
@@ -274,7 +284,7 @@ fn validate(model: &Model, change: &Value) -> Refusable<()> {
     list(&change["Set"]).iter().try_for_each(|row| model.validate_value(text(&row["Key"]), text(&row["Value"])))
 }
 
-pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<Expected> {
+pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<ExpectedResponse> {
     let (name, folders) = (row_key(request), &mut model.tables.folders);
     match (request.method, kind(request)) {
         (_, "rule") => set_rule(model, request),
@@ -326,7 +336,7 @@ fn client(model: &Model, request: &Request, write: &Write) -> Value {
     if model.setup.management.is_some() { json!(subject.unwrap_or(&request.token)) } else { json!(write.author) }
 }
 
-fn push(model: &mut Model, request: &Request, write: &Write) -> Refusable<Expected> {
+fn push(model: &mut Model, request: &Request, write: &Write) -> Refusable<ExpectedResponse> {
     let (prefix, body, base) = (&*request.name, &request.body, request.body["Base"].as_u64());
     // A server may also refuse if it has forgotten what happened since the base, or has dropped the parts.
     let may_conflict =
@@ -353,7 +363,7 @@ fn push(model: &mut Model, request: &Request, write: &Write) -> Refusable<Expect
     Ok(ok(json!({"Revision": model.revision, "Skipped": skipped})).unordered())
 }
 
-fn publish(model: &mut Model, request: &Request, write: &Write) -> Refusable<Expected> {
+fn publish(model: &mut Model, request: &Request, write: &Write) -> Refusable<ExpectedResponse> {
     let draft = model.tables.folders.drafts.remove(&row_key(request)).ok_or(status(404))?;
     require(draft["Revision"].as_u64() == request.number("revision"), 409)?;
     match write.is_merge {

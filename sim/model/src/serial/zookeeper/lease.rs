@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use super::session::Session;
 use crate::choose::Choose;
-use crate::history::{History, Renewed};
+use crate::history::{ModelHistory, RenewalTarget};
 use crate::log::Lease;
 use crate::serial::Serial;
 use crate::zookeeper::{Request, TIMEOUT};
 
 impl Serial {
     /// Opens one session, renews it a few times at these servers, and falls silent.
-    pub async fn lease_zookeeper_session(&self, servers: &[SocketAddr], history: &History) {
+    pub async fn lease_zookeeper_session(&self, servers: &[SocketAddr], history: &ModelHistory) {
         let mut session = Session::new();
         for _ in 0..=self.below(4) {
             let sent = history.now();
@@ -21,12 +21,14 @@ impl Serial {
                 None => ("connect", session.connect(self, self.pick(servers)).await),
             };
             let outcome = match is_alive {
-                Some(true) => Renewed::Granted(Duration::from_millis(session.hello.timeout.unsigned_abs().into())),
-                Some(false) => Renewed::Refused,
-                None => Renewed::Unknown,
+                Some(true) => {
+                    RenewalTarget::Granted(Duration::from_millis(session.hello.timeout.unsigned_abs().into()))
+                }
+                Some(false) => RenewalTarget::Refused,
+                None => RenewalTarget::Unknown,
             };
             history.renewed(Lease::ZooKeeper(session.hello.session), request, sent, outcome);
-            if !matches!(outcome, Renewed::Granted(_)) || self.chance(25) {
+            if !matches!(outcome, RenewalTarget::Granted(_)) || self.chance(25) {
                 session.connection = None;
             }
             // Some renewals come too soon to reach the leader, and some race with the expiry.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use quorate_model::{Connection, Generator, Setup, status, text};
+use quorate_model::{Connection, ModelSetup, RequestGenerator, status, text};
 use quorate_node::http::routes;
 use quorate_node::zookeeper::wire::opcode;
 use quorate_testkit::rng::{Rng, SeededEntropy};
@@ -247,12 +247,13 @@ impl Run<'_> {
     }
 
     async fn generated(&mut self) -> Checked {
-        let setup = Setup { management: Some(MANAGEMENT.into()), etcd: true, alone: true, ..Setup::default() };
+        let setup =
+            ModelSetup { management: Some(MANAGEMENT.into()), etcd: true, alone: true, ..ModelSetup::default() };
         // With these numbers, it leaves out no operation.
-        let generator = Generator::new(&setup, || 1);
+        let generator = RequestGenerator::new(&setup, || 1);
         let mut connection = Connection::new(self.t.world.clone());
         let ports = [8500, 2379].map(|port| SocketAddr::new(ip("s1"), port));
-        let mut missing = BTreeSet::from_iter(Generator::routes());
+        let mut missing = BTreeSet::from_iter(RequestGenerator::routes());
         missing.retain(|route| route.contains("/v1/") && !route.contains("/snapshot"));
         for step in 0..GENERATED {
             // Each step has its own seed, so that one different response does not change all later requests.

@@ -9,7 +9,7 @@ use quorate::state::Key;
 use quorate::state::migration::{Action, Change, Migration, Page, Progress, Protocol, Record, Status, Transaction};
 use uuid::Uuid;
 
-use crate::workload::Client;
+use crate::workload::WorkloadClient;
 use crate::workload::http::Reply;
 
 const TIMEOUT: Duration = Duration::from_secs(4);
@@ -27,7 +27,7 @@ pub struct Importer {
     known: Option<Migration>,
 }
 
-pub async fn under_way(client: &mut Client, protocol: Protocol) -> Result<Vec<Migration>, String> {
+pub async fn under_way(client: &mut WorkloadClient, protocol: Protocol) -> Result<Vec<Migration>, String> {
     Ok(client.get::<Status>(route(protocol)).await?.imports)
 }
 
@@ -38,7 +38,7 @@ fn route(protocol: Protocol) -> &'static str {
     }
 }
 
-async fn send(client: &mut Client, method: Method, path: &str, body: Bytes) -> Result<Bytes, String> {
+async fn send(client: &mut WorkloadClient, method: Method, path: &str, body: Bytes) -> Result<Bytes, String> {
     match client.send(method, path, body, TIMEOUT).await {
         Reply::Response { status: 200, body, .. } => Ok(body),
         reply => Err(format!("{path} is answered {reply}")),
@@ -51,7 +51,7 @@ impl Importer {
     }
 
     /// `local` has the subtrees that stay writable.
-    pub async fn begin(&self, client: &mut Client, local: &[String]) -> Result<(), String> {
+    pub async fn begin(&self, client: &mut WorkloadClient, local: &[String]) -> Result<(), String> {
         if self.find(client).await?.is_some() {
             return Ok(());
         }
@@ -62,7 +62,7 @@ impl Importer {
     }
 
     /// Copies the changes that the copy lacks. Each has its position in the source as its revision.
-    pub async fn catch_up(&mut self, client: &mut Client, changes: &[Transaction]) -> Result<(), String> {
+    pub async fn catch_up(&mut self, client: &mut WorkloadClient, changes: &[Transaction]) -> Result<(), String> {
         let Some(mut migration) = self.acquire(client).await? else { return Ok(()) };
         let new = changes.iter().filter(|change| change.revision > migration.progress.position);
         let transactions = Vec::from_iter(new.cloned());
@@ -78,14 +78,14 @@ impl Importer {
     }
 
     /// Ends the import, if it is still under way. The source has stopped after these changes.
-    pub async fn cut_over(&mut self, client: &mut Client, changes: &[Transaction]) -> Result<(), String> {
+    pub async fn cut_over(&mut self, client: &mut WorkloadClient, changes: &[Transaction]) -> Result<(), String> {
         self.catch_up(client, changes).await?;
         let Some(migration) = self.acquire(client).await? else { return Ok(()) };
         self.step(client, migration.importer, Action::Cutover { writes: changes.len() as u64 }).await
     }
 
     /// Deletes the copy and ends the import, if it is still under way.
-    pub async fn cancel(&mut self, client: &mut Client) -> Result<(), String> {
+    pub async fn cancel(&mut self, client: &mut WorkloadClient) -> Result<(), String> {
         self.known = None;
         let Some(migration) = self.acquire(client).await? else { return Ok(()) };
         let names = self.records(client).await?.into_iter().rev().map(|(name, _)| name);
@@ -97,18 +97,18 @@ impl Importer {
     }
 
     /// All that the cluster has under the root. It fits into one page.
-    pub async fn records(&self, client: &mut Client) -> Result<Vec<(Key, Record)>, String> {
+    pub async fn records(&self, client: &mut WorkloadClient) -> Result<Vec<(Key, Record)>, String> {
         let path = format!("{}/records?root={}", route(self.protocol), self.root);
         let body = send(client, Method::GET, &path, Bytes::new()).await?;
         codec::decode::<Page>(&body).map(|page| page.0).map_err(|error| error.to_string())
     }
 
-    async fn find(&self, client: &mut Client) -> Result<Option<Migration>, String> {
+    async fn find(&self, client: &mut WorkloadClient) -> Result<Option<Migration>, String> {
         Ok(under_way(client, self.protocol).await?.into_iter().find(|migration| migration.scope.root == self.root))
     }
 
     /// The import with this importer, unless it has ended.
-    async fn acquire(&mut self, client: &mut Client) -> Result<Option<Migration>, String> {
+    async fn acquire(&mut self, client: &mut WorkloadClient) -> Result<Option<Migration>, String> {
         if self.known.is_some() {
             return Ok(self.known.take());
         }
@@ -119,7 +119,7 @@ impl Importer {
         own.map(Some).ok_or_else(|| "another importer has taken over".into())
     }
 
-    async fn step(&self, client: &mut Client, importer: Uuid, action: Action) -> Result<(), String> {
+    async fn step(&self, client: &mut WorkloadClient, importer: Uuid, action: Action) -> Result<(), String> {
         let change = Change { protocol: self.protocol, root: self.root.clone(), importer, action };
         let body = codec::encode(&change).map_err(|error| error.to_string())?;
         let reply = send(client, Method::PUT, route(self.protocol), body.into()).await?;

@@ -13,7 +13,7 @@ use serde_json::json;
 use super::again;
 use super::importer::{Ending, Importer};
 use crate::trace;
-use crate::workload::Client;
+use crate::workload::WorkloadClient;
 use crate::workload::etcd::{call, encode, number, of_servers};
 use crate::world::hold;
 
@@ -53,7 +53,7 @@ struct Run {
 }
 
 /// `None` if the storm ends first.
-pub async fn import(client: &mut Client, number: u64, ending: Ending) -> Option<()> {
+pub async fn import(client: &mut WorkloadClient, number: u64, ending: Ending) -> Option<()> {
     let began = trace::now();
     let root = format!("imports/{number}/");
     let lock = format!("{root}lock");
@@ -129,7 +129,7 @@ impl Source {
 }
 
 impl Run {
-    async fn migrate(&self, client: &mut Client, mut importer: Importer, ending: Ending) -> Option<()> {
+    async fn migrate(&self, client: &mut WorkloadClient, mut importer: Importer, ending: Ending) -> Option<()> {
         let until = trace::now() + Duration::from_millis(client.rng.between(1_000, 7_000));
         while trace::now() < until {
             let changes = hold(&self.source).changes();
@@ -157,7 +157,7 @@ impl Run {
     }
 
     /// A cutover keeps the data, and a cancellation leaves no key of the source. A contender's own key has no value.
-    async fn check_keys(&self, client: &mut Client, importer: &Importer, ending: Ending) {
+    async fn check_keys(&self, client: &mut WorkloadClient, importer: &Importer, ending: Ending) {
         let Ok(records) = importer.records(client).await else { return };
         let data = hold(&self.source).data.clone();
         let is_copied = |record: &Record| matches!(record, Record::Key { row, .. } if !row.value.is_empty());
@@ -170,7 +170,7 @@ impl Run {
         }
     }
 
-    async fn contend(&self, mut client: Client) {
+    async fn contend(&self, mut client: WorkloadClient) {
         loop {
             client.pause(100, 700).await;
             let mut is_at_copy = self.has_stopped() || client.rng.chance(300);
@@ -197,7 +197,7 @@ impl Run {
     }
 
     /// Tries the lock in the cluster, with any of the comparisons that tell whether a key exists.
-    async fn acquire(&self, client: &mut Client) -> Option<u64> {
+    async fn acquire(&self, client: &mut WorkloadClient) -> Option<u64> {
         let lease = number(&call(client, "lease/grant", json!({"TTL": TTL.as_secs()})).await.ok()?["ID"]);
         let key = encode(&self.lock);
         let (target, field) =
@@ -210,7 +210,7 @@ impl Run {
     }
 
     /// The holder has an acknowledgement of a request that it sent at this time. A server's clock can be 1 % fast.
-    fn rely(&self, client: &Client, lease: u64, sent: Duration) {
+    fn rely(&self, client: &WorkloadClient, lease: u64, sent: Duration) {
         let stage = *hold(&self.stage);
         // A restore can remove the import, and the audit cancels it.
         let is_judged = match stage {
@@ -233,7 +233,7 @@ impl Run {
     }
 }
 
-async fn renew(client: &mut Client, lease: u64) -> bool {
+async fn renew(client: &mut WorkloadClient, lease: u64) -> bool {
     let response = call(client, "lease/keepalive", json!({"ID": lease.to_string()})).await;
     response.is_ok_and(|response| number(&response["result"]["TTL"]) > 0)
 }

@@ -13,15 +13,15 @@ use quorate::zookeeper::wire::{ConnectHandshake, opcode};
 use super::again;
 use super::importer::{Ending, Importer};
 use crate::trace;
-use crate::workload::Client;
+use crate::workload::WorkloadClient;
 use crate::workload::zookeeper::servers;
 
 const TIMEOUT: Duration = Duration::from_secs(4);
 
 /// `None` if the root cannot be created, or the storm ends first.
-pub async fn import(client: &mut Client, number: u64, ending: Ending) -> Option<()> {
+pub async fn import(client: &mut WorkloadClient, number: u64, ending: Ending) -> Option<()> {
     let began = trace::now();
-    let is_judged = move |client: &Client| client.shared.storms() && !client.shared.restored_since(began);
+    let is_judged = move |client: &WorkloadClient| client.shared.storms() && !client.shared.restored_since(began);
     let root = format!("/import-{number}");
     let local = Vec::from_iter(client.rng.chance(500).then(|| format!("{root}/own")));
     create(client, &root, false).await?;
@@ -88,7 +88,7 @@ fn contents(records: Vec<(Key, Record)>, except: &str) -> Vec<(Key, Znode)> {
 }
 
 /// Creates a node in a session of its own. `None` unless that is acknowledged.
-async fn create(client: &mut Client, path: &str, is_ephemeral: bool) -> Option<()> {
+async fn create(client: &mut WorkloadClient, path: &str, is_ephemeral: bool) -> Option<()> {
     let server = *client.rng.pick(&servers(client));
     let world = &client.world;
     let creating = async {
