@@ -143,17 +143,17 @@ fn c6_a_script_gets_the_checks_of_a_service_each_time_they_change() {
     std::fs::write(&script, "echo \"$(cat) $1 $CONSUL_INDEX\"\n").unwrap();
     let script = script.to_str().unwrap();
     let watch = Watch::start(&agent, &["-type=checks", "-service=service_nginx", "sh", script, "argument"]);
-    let told = |count: usize| {
+    let delivered = |count: usize| {
         let line = watch.line(count);
         let (json, rest) = line.split_once("] ").unwrap();
         let checks: Value = serde_json::from_str(&format!("{json}]")).unwrap();
         let index: u64 = rest.strip_prefix("argument ").unwrap().parse().unwrap();
         (checks[0]["Status"].as_str().unwrap().to_owned(), index)
     };
-    let (status, first) = told(1);
+    let (status, first) = delivered(1);
     assert_eq!(status, "passing");
     register(&agent, instance("n1", "service_nginx", "a", "critical"));
-    let (status, second) = told(2);
+    let (status, second) = delivered(2);
     assert_eq!((status.as_str(), second > first), ("critical", true));
     assert_eq!(agent.get("/v1/health/checks/service_nginx").index(), second);
 }
@@ -248,9 +248,9 @@ fn a_result_is_posted_to_a_url() {
         let mut body = vec![0; header("content-length").parse().unwrap()];
         stream.read_exact(&mut body).unwrap();
         write!(stream.get_mut(), "HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: 0\r\n\r\n").unwrap();
-        let told: Value = serde_json::from_slice(&body).unwrap();
+        let delivered: Value = serde_json::from_slice(&body).unwrap();
         let start = head.lines().next().unwrap().to_owned();
-        (start, header("content-type"), header("x-consul-index").parse::<u64>().unwrap(), value_of(&told))
+        (start, header("content-type"), header("x-consul-index").parse::<u64>().unwrap(), value_of(&delivered))
     };
     let json = "application/json".to_string();
     let index = agent.get("/v1/kv/k").index();

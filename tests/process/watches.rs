@@ -30,7 +30,7 @@ impl Configured {
     }
 
     /// The values that a program has got, one for each line.
-    fn told(&self, name: &str) -> Vec<Vec<u8>> {
+    fn delivered(&self, name: &str) -> Vec<Vec<u8>> {
         let text = fs::read_to_string(self.dir.path().join(name)).unwrap_or_default();
         text.lines().map(|line| value_of(&serde_json::from_str(line).unwrap())).collect()
     }
@@ -46,20 +46,20 @@ fn writes(dir: &Path, key: &str, more: &str) -> Value {
 fn each_change_is_told_and_nothing_is_told_again_after_a_reload() {
     let running = Configured::start(|dir, _| json!([writes(dir, "a", "test -n \"$CONSUL_INDEX\"")]));
     let agent = &running.agent;
-    wait_until("what is there at the start", || running.told("a") == [b""]);
+    wait_until("what is there at the start", || running.delivered("a") == [b""]);
     agent.put("/v1/kv/a", "1");
-    wait_until("a change", || running.told("a") == [&b""[..], b"1"]);
+    wait_until("a change", || running.delivered("a") == [&b""[..], b"1"]);
     let dir = running.dir.path();
     running.reload(&json!([writes(dir, "b", "true"), writes(dir, "a", "test -n \"$CONSUL_INDEX\"")]));
-    wait_until("the new watch", || running.told("b") == [b""]);
+    wait_until("the new watch", || running.delivered("b") == [b""]);
     agent.put("/v1/kv/a", "2");
-    wait_until("another change", || running.told("a").last().unwrap() == b"2");
-    assert_eq!(running.told("a"), [&b""[..], b"1", b"2"]);
+    wait_until("another change", || running.delivered("a").last().unwrap() == b"2");
+    assert_eq!(running.delivered("a"), [&b""[..], b"1", b"2"]);
     running.reload(&json!([writes(dir, "b", "true")]));
     agent.put("/v1/kv/a", "3");
     agent.put("/v1/kv/b", "3");
-    wait_until("a change of what is still watched", || running.told("b") == [&b""[..], b"3"]);
-    assert_eq!(running.told("a").len(), 3, "it is not watched any more");
+    wait_until("a change of what is still watched", || running.delivered("b") == [&b""[..], b"3"]);
+    assert_eq!(running.delivered("a").len(), 3, "it is not watched any more");
 }
 
 #[test]
@@ -70,12 +70,12 @@ fn a_program_that_fails_is_told_again_by_a_reload_and_one_that_hangs_is_ended() 
         json!([writes(dir, "f", "echo no room; exit 3"), hangs])
     };
     let running = Configured::start(|dir, _| watches(dir));
-    wait_until("both to be told", || running.told("f").len() == 1 && running.told("h").len() == 1);
+    wait_until("both to be told", || running.delivered("f").len() == 1 && running.delivered("h").len() == 1);
     wait_until("the log to say why it failed", || running.agent.log().contains("no room"));
     running.reload(&watches(running.dir.path()));
-    wait_until("the one that failed to be told again", || running.told("f").len() == 2);
+    wait_until("the one that failed to be told again", || running.delivered("f").len() == 2);
     running.agent.put("/v1/kv/h", "1");
-    wait_until("the one that hung to be told of the next change", || running.told("h").last().unwrap() == b"1");
+    wait_until("the one that hung to be told of the next change", || running.delivered("h").last().unwrap() == b"1");
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn a_changed_watch_begins_when_the_handler_of_the_old_one_has_ended() {
     };
     let running = Configured::start(|dir, _| slow(dir));
     let dir = running.dir.path();
-    wait_until("the first handler", || running.told("a").len() == 1);
+    wait_until("the first handler", || running.delivered("a").len() == 1);
     running.reload(&json!([writes(dir, "a", &format!("echo new >> {}/order", dir.display()))]));
     std::thread::sleep(std::time::Duration::from_millis(300));
     fs::write(dir.join("go"), "").unwrap();

@@ -221,7 +221,7 @@ pub(crate) const REGISTRATION_MEMORY_DIVISORS: [u64; 2] = [16, 4];
 /// A registration takes about this many times the length of its JSON in memory.
 pub(crate) const REGISTRATION_COPIES: usize = 3;
 /// An agent syncs registrations with about this much memory at once.
-pub(crate) const TOLD_BYTES: usize = 4 * MIB;
+pub(crate) const SYNC_BYTES: usize = 4 * MIB;
 /// The file of registrations is written in pieces of about this size.
 pub(crate) const REGISTRATIONS_PIECE: usize = 256 * KIB;
 /// The outputs of all checks that an agent stores for its next start. Further checks begin without an output.
@@ -236,9 +236,9 @@ pub(crate) const REGISTERED_CHECKS: usize = 1_000;
 /// take more memory for one service.
 pub(crate) const COPIED_TAG_BYTES: usize = 8 * MIB;
 /// Changes that an agent writes to the catalog at once. Further ones wait.
-pub const TOLD_AT_ONCE: usize = 64;
+pub const SYNC_CONCURRENCY: usize = 64;
 /// Pause before an agent retries a write to the catalog that failed.
-pub const TELL_AGAIN: Duration = Duration::from_secs(1);
+pub const SYNC_RETRY: Duration = Duration::from_secs(1);
 /// Pause before an agent retries a write to the catalog that was refused.
 pub const REFUSED_AGAIN: Duration = Duration::from_secs(15);
 /// How often an agent compares the catalog with its own services and checks, even if nothing seems to have changed.
@@ -247,7 +247,7 @@ pub const LOOK_INTERVAL: Duration = Duration::from_secs(60);
 pub const LOOK_PAUSE: Duration = Duration::from_secs(1);
 /// How long a registration request waits for the catalog to be updated. After that, the agent responds and continues in
 /// the background.
-pub const TOLD_WAIT: Duration = Duration::from_secs(2);
+pub const SYNC_WAIT: Duration = Duration::from_secs(2);
 /// Space reserved at the end of an agent's file of registrations. About a hundred registrations can be appended before
 /// the file is rewritten.
 pub const REGISTRATIONS_RESERVE: usize = 256 * KIB;

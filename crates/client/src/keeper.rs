@@ -104,10 +104,15 @@ impl Keeper {
             (session, _) = http.session_create(&plain).await?;
         }
         let until = lease.until.unwrap_or(sent + options.ttl);
-        let (tell, standing) = watch::channel(Standing::Held { until, trouble: None });
+        let (status_sender, standing) = watch::channel(Standing::Held { until, trouble: None });
         let leased = lease.until.is_some();
-        let renewer =
-            SessionRenewer { http: http.clone(), session: session.to_string(), ttl: options.ttl, leased, tell };
+        let renewer = SessionRenewer {
+            http: http.clone(),
+            session: session.to_string(),
+            ttl: options.ttl,
+            leased,
+            status_sender,
+        };
         let task = http.world().spawn(renewer.run(sent, until));
         Ok(Keeper { http, session, leased, standing, task })
     }
@@ -193,13 +198,13 @@ struct SessionRenewer {
     session: String,
     ttl: Duration,
     leased: bool,
-    tell: watch::Sender<Standing>,
+    status_sender: watch::Sender<Standing>,
 }
 
 impl SessionRenewer {
     async fn run(self, sent: Instant, until: Instant) {
         let loss = self.renew(sent, until).await;
-        self.tell.send_replace(Standing::Lost(loss));
+        self.status_sender.send_replace(Standing::Lost(loss));
     }
 
     /// Renews the session until it is lost. `sent` and `until` belong to the last successful request.
@@ -222,7 +227,7 @@ impl SessionRenewer {
                 Some(Ok(Some((_, lease)))) if now < until => {
                     let promised = if self.leased { lease.until } else { Some(sent + self.ttl) };
                     until = promised.map_or(until, |promised| promised.max(until));
-                    self.tell.send_replace(Standing::Held { until, trouble: None });
+                    self.status_sender.send_replace(Standing::Held { until, trouble: None });
                     next = sent + 2 * part;
                 }
                 Some(Ok(Some(_))) => return Loss::RanOut("its renewal was answered too late".into()),
@@ -239,11 +244,11 @@ impl SessionRenewer {
     }
 
     fn report_trouble(&self, until: Instant, trouble: String) {
-        self.tell.send_replace(Standing::Held { until, trouble: Some(trouble) });
+        self.status_sender.send_replace(Standing::Held { until, trouble: Some(trouble) });
     }
 
     fn trouble(&self) -> Option<String> {
-        match &*self.tell.borrow() {
+        match &*self.status_sender.borrow() {
             Standing::Held { trouble, .. } => trouble.clone(),
             Standing::Lost(_) => None,
         }

@@ -21,11 +21,11 @@ pub fn check(tapes: &[StreamRecording], history: &History) -> Verdict {
         return Verdict::violation("R5", sentence, []);
     }
     let reads = history.operations().iter().filter(|read| RegisterKind::of(&read.key) == RegisterKind::Key);
-    let untold = reads.filter_map(|read| Some((read, read.found()?))).find_map(|(read, found)| {
-        let sentence = tapes.iter().find_map(|tape| untold(tape, read, &found))?;
+    let undelivered = reads.filter_map(|read| Some((read, read.found()?))).find_map(|(read, found)| {
+        let sentence = tapes.iter().find_map(|tape| undelivered(tape, read, &found))?;
         Some(Verdict::violation("R5", sentence, [read]))
     });
-    untold.unwrap_or(Verdict::Ok)
+    undelivered.unwrap_or(Verdict::Ok)
 }
 
 fn name(tape: &StreamRecording) -> String {
@@ -75,11 +75,11 @@ fn chain(tape: &StreamRecording) -> Option<String> {
 
 /// Where two tapes that cover a revision differ.
 fn agreement(tapes: &[StreamRecording]) -> Option<String> {
-    let mut told: BTreeMap<(u64, &str), (&StreamRecording, &StreamedChange)> = BTreeMap::new();
+    let mut delivered: BTreeMap<(u64, &str), (&StreamRecording, &StreamedChange)> = BTreeMap::new();
     for tape in tapes {
         for (index, changes) in &tape.records {
             for change in changes {
-                let (other, first) = told.entry((*index, &change.key)).or_insert((tape, change));
+                let (other, first) = delivered.entry((*index, &change.key)).or_insert((tape, change));
                 if *first != change {
                     let (one, other) = (name(other), name(tape));
                     return Some(format!("at {index} {one} was told {first}, and {other} {change}"));
@@ -91,7 +91,7 @@ fn agreement(tapes: &[StreamRecording]) -> Option<String> {
         let own =
             tape.records.iter().flat_map(|(index, changes)| changes.iter().map(|change| (*index, change.key.as_str())));
         let own: std::collections::BTreeSet<(u64, &str)> = own.collect();
-        let covered = told.range((tape.begin + 1, "")..(tape.end + 1, ""));
+        let covered = delivered.range((tape.begin + 1, "")..(tape.end + 1, ""));
         let mut missing = covered
             .filter(|((_, key), _)| key.starts_with(&tape.prefix))
             .filter(|(position, _)| !own.contains(position));
@@ -102,7 +102,7 @@ fn agreement(tapes: &[StreamRecording]) -> Option<String> {
 }
 
 /// A read of what a tape covers and does not have.
-fn untold(tape: &StreamRecording, read: &Operation, found: &ObservedRow) -> Option<String> {
+fn undelivered(tape: &StreamRecording, read: &Operation, found: &ObservedRow) -> Option<String> {
     let index = found.modify_index;
     if !read.key.starts_with(&tape.prefix) || index <= tape.begin || index > tape.end {
         return None;

@@ -178,12 +178,12 @@ impl Reader<'_> {
         let options = WatchOptions { prefix: self.prefix.into(), since, prev: true, datacenter: None };
         let mut follower = Follower::new(http, options);
         loop {
-            let told = world.timeout(POLL_INTERVAL, follower.next()).await;
+            let delivered = world.timeout(POLL_INTERVAL, follower.next()).await;
             let news = !settled && !self.shared.storms() && hold(self.tapes).at.is_some();
-            match told {
+            match delivered {
                 None => {}
                 Some(Ok(Step::Record(record))) => {
-                    if let Some(oldest) = self.told(record.event) {
+                    if let Some(oldest) = self.delivered(record.event) {
                         return Some(oldest);
                     }
                     if !settled && rng.chance(20) {
@@ -213,7 +213,7 @@ impl Reader<'_> {
     }
 
     /// Writes down what was told; where to begin anew, if changes are gone.
-    fn told(&self, event: Event) -> Option<u64> {
+    fn delivered(&self, event: Event) -> Option<u64> {
         let mut tapes = hold(self.tapes);
         let tape = tapes.current(self.player)?;
         match event {

@@ -124,8 +124,8 @@ pub async fn run(cx: &mut CliContext, lock: LockArgs) -> anyhow::Result<ExitCode
     let (exit, reason) = {
         let (err, verbose) = (&cx.err, lock.verbose);
         // If standard error is closed, the message is lost.
-        let mut tell = |what: String| drop(verbose.then(|| writeln!(err, "{what}")));
-        match ChildMonitor::begin(cx.world.clone(), &held, job, &mut tell) {
+        let mut log = |what: String| drop(verbose.then(|| writeln!(err, "{what}")));
+        match ChildMonitor::begin(cx.world.clone(), &held, job, &mut log) {
             Ok(attendance) => attendance.attend(&mut signals).await,
             Err(reason) => (None, Some(reason)),
         }

@@ -35,7 +35,7 @@ pub async fn run(
                 // A program that reads our output must get each line at once.
                 cx.stream().flush()?;
             }
-            (Some(handler), Event::Changes { index, .. }) => handler.tell(*index, record.line).await?,
+            (Some(handler), Event::Changes { index, .. }) => handler.deliver(*index, record.line).await?,
             (Some(_), Event::Bookmark { .. } | Event::Gone { .. } | Event::Epoch { .. }) => {}
         }
         match record.event {

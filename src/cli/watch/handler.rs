@@ -91,7 +91,7 @@ impl CliWatchHandler {
     ///
     /// # Errors
     /// If the handler cannot be reached, or fails.
-    pub async fn tell(&self, index: u64, json: Bytes) -> anyhow::Result<()> {
+    pub async fn deliver(&self, index: u64, json: Bytes) -> anyhow::Result<()> {
         let json = Bytes::from([&json[..], b"\n"].concat());
         match self {
             CliWatchHandler::Script(ScriptHandler { program, args, variables }) => {
@@ -129,12 +129,12 @@ mod tests {
             let agent = Scripted::default();
             let handler = |url: &str| CliWatchHandler::Post(Box::new(HttpPostHandler::to(agent.world(), url).unwrap()));
             agent.then_respond(204, "", "");
-            handler("http://127.0.0.1:9000/hook?x=1").tell(7, "[1]".into()).await.unwrap();
+            handler("http://127.0.0.1:9000/hook?x=1").deliver(7, "[1]".into()).await.unwrap();
             agent.then_respond(500, "", "broken");
-            let error = handler("http://[::1]").tell(8, "null".into()).await.unwrap_err();
+            let error = handler("http://[::1]").deliver(8, "null".into()).await.unwrap_err();
             assert_eq!(error.to_string(), "the handler failed: [::1]:80 answered 500: broken");
             assert_eq!(agent.requests(), ["POST /hook?x=1 index=7 [1]\n", "POST / index=8 null\n"]);
-            let error = handler("http://127.0.0.1:9000").tell(9, "null".into()).await.unwrap_err();
+            let error = handler("http://127.0.0.1:9000").deliver(9, "null".into()).await.unwrap_err();
             assert!(format!("{error:#}").contains("no answer within 10s"), "{error:#}");
         });
     }

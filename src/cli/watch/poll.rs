@@ -23,7 +23,7 @@ pub async fn run(
         let next = query.next().await;
         cx.warn_of_hidden_results();
         match (next, handler) {
-            (Ok(update), Some(handler)) => handler.tell(update.index, update.json).await?,
+            (Ok(update), Some(handler)) => handler.deliver(update.index, update.json).await?,
             (Ok(update), None) => {
                 cx.write_json(API_INDENT, &update.result)?;
                 return Ok(ExitCode::SUCCESS);

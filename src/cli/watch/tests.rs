@@ -117,8 +117,8 @@ fn each_event_is_told_once() {
             (200, "X-Consul-Index: 7\r\n", &three),
         ],
     );
-    let told: Vec<&str> = requests.iter().filter_map(|request| request.strip_prefix("POST /h index=")).collect();
-    assert_eq!(told, ["1 []", "9 [{\"ID\":\"1\"}]", "5 [{\"ID\":\"2\"}]", "7 [{\"ID\":\"3\"},{\"ID\":\"4\"}]"]);
+    let delivered: Vec<&str> = requests.iter().filter_map(|request| request.strip_prefix("POST /h index=")).collect();
+    assert_eq!(delivered, ["1 []", "9 [{\"ID\":\"1\"}]", "5 [{\"ID\":\"2\"}]", "7 [{\"ID\":\"3\"},{\"ID\":\"4\"}]"]);
 }
 
 #[test]
@@ -175,7 +175,7 @@ fn a_handler_is_told_of_changes_alone_and_of_each() {
     let ok = || vec![Act::Say(b"HTTP/1.1 204 X\r\n\r\n".to_vec())];
     let (requests, out, _) = events(&["-http-handler=http://127.0.0.1:9000/h"], vec![stream, ok(), ok()]);
     assert_eq!(out, "");
-    let told = [7, 8].map(|index| format!("POST /h index={index} {}", changes(index)));
-    assert_eq!(requests[1..3], told);
+    let delivered = [7, 8].map(|index| format!("POST /h index={index} {}", changes(index)));
+    assert_eq!(requests[1..3], delivered);
     assert_eq!(requests[3], "GET /v1/watch?prefix=&since=8");
 }

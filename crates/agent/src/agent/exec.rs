@@ -230,7 +230,7 @@ impl ResponseSender<'_> {
         let (key, session, world) = (self.key(word, number), &self.call.session, self.http.world());
         let held = PutOptions { when: When::Acquire(session.clone()), ..PutOptions::default() };
         let mut retry =
-            Retry::new(world, "output of a remote command", limits::TELL_AGAIN).within(limits::EXEC_TIMEOUT);
+            Retry::new(world, "output of a remote command", limits::SYNC_RETRY).within(limits::EXEC_TIMEOUT);
         loop {
             let error = match self.http.kv_put(&key, value.clone(), &held).await {
                 Ok(done) => return done,

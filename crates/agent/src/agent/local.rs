@@ -269,7 +269,7 @@ impl LocalState {
             self.unsent.remove(&RegistrationId::Check(check.clone()));
             self.orphans.entry(key.clone()).or_default().insert(check);
         }
-        self.tell(RegistrationId::Service(key), now);
+        self.schedule_sync(RegistrationId::Service(key), now);
         self.follow(now);
         self.sidecar_of(id).map_or(Ok(()), |sidecar| self.deregister(&sidecar, now))
     }
@@ -528,7 +528,7 @@ impl LocalState {
             (own.critical, own.status_changes) = (old.critical, old.status_changes.clone());
         }
         if old.as_ref().is_none_or(|old| old.check != own.check || old.definition.token != own.definition.token) {
-            self.tell(RegistrationId::Check(id.clone()), now);
+            self.schedule_sync(RegistrationId::Check(id.clone()), now);
         }
         if old.as_ref().is_none_or(|old| (&old.definition, old.source) != (&own.definition, own.source)) {
             self.mark_unpersisted(RegistrationId::Check(id.clone()));
@@ -564,7 +564,7 @@ impl LocalState {
         let credential = self.credential(&item);
         self.removed.insert(item.clone(), credential);
         self.forget_check(id);
-        self.tell(item, now);
+        self.schedule_sync(item, now);
     }
 
     fn forget_check(&mut self, id: &str) {
@@ -669,7 +669,7 @@ impl LocalState {
         // The output of a check changes often, and does not matter to clients who look for a service. But the
         // first one says why a new service is down.
         let when = if turned || is_first { now } else { now + self.rules.output_interval };
-        self.tell(RegistrationId::Check(id.into()), when);
+        self.schedule_sync(RegistrationId::Check(id.into()), when);
         if let Some(own) = self.checks.get_mut(id).filter(|_| when == now) {
             own.last_change = self.changes;
         }

@@ -3,10 +3,11 @@
 //! Programs register with the agent of their own machine. The agent runs their checks, stores the registrations on
 //! disk, and writes them to the cluster's catalog. This module does not know HTTP.
 //!
-//! [`local`] holds the services and checks, and decides what to do next. `tell.rs` updates the catalog, `run.rs` runs
-//! the checks, `files.rs` stores the registrations. Start with [`Agent`].
+//! [`local`] holds the services and checks, and decides what to do next. `anti_entropy.rs` updates the catalog,
+//! `run.rs` runs the checks, `files.rs` stores the registrations. Start with [`Agent`].
 
 mod aliased_nodes;
+mod anti_entropy;
 mod calls;
 mod check_method;
 mod coordinate;
@@ -23,7 +24,6 @@ mod run;
 mod servers;
 mod sync_service;
 mod taken;
-mod tell;
 pub mod watches;
 
 #[cfg(test)]
@@ -101,7 +101,7 @@ impl ConfiguredDefinitions {
 
 /// Refuses the id under which the leader registers a server. Both would overwrite each other's service without end.
 fn check_service_id(server: bool, id: &str) -> Result<(), RegistrationError> {
-    if server && id.eq_ignore_ascii_case(tell::CONSUL) {
+    if server && id.eq_ignore_ascii_case(anti_entropy::CONSUL) {
         return Err(RegistrationError::Invalid(format!(
             "on a server, the service id {id:?} belongs to the server itself: give the service another ID; \
              its Name can stay"
@@ -123,7 +123,7 @@ async fn sync_after_first_results(agent: Opaque<AgentInner>, timeout: Duration) 
     while agent.world.clock.now() < deadline && agent.local().awaits_first_results() {
         agent.world.sleep(limits::FIRST_PROBE).await;
     }
-    tell::tell(agent).await;
+    anti_entropy::sync_changes(agent).await;
 }
 
 /// The agent of this node. Cloning it returns another handle.
@@ -159,7 +159,7 @@ struct AgentInner {
     /// The services and checks that the cluster has refused, with the reasons.
     refused: Mutex<SyncRefusals>,
     /// The number of changes that the cluster has received, or that the agent has failed to send.
-    told: watch::Sender<u64>,
+    synced: watch::Sender<u64>,
     /// The user events that are meant for this node.
     events: watch::Sender<UserEvents>,
 }
@@ -232,7 +232,7 @@ impl Agent {
             changes: watch::Sender::new(0),
             service_watches: Mutex::default(),
             refused: Mutex::new(SyncRefusals::new(world.problems())),
-            told: watch::Sender::new(0),
+            synced: watch::Sender::new(0),
             events: watch::Sender::new(UserEvents::default()),
         });
         let mut tasks = vec![
@@ -244,7 +244,7 @@ impl Agent {
         ];
         if let Some(gossip) = gossip {
             tasks.push(world.spawn(events::hear(inner.clone(), gossip.events().follow())));
-            tasks.push(world.spawn(coordinate::tell(inner.clone(), gossip)));
+            tasks.push(world.spawn(coordinate::send_updates(inner.clone(), gossip)));
         }
         Ok(Agent { inner, tasks: Arc::new(tasks), precondition: None })
     }
@@ -291,7 +291,7 @@ impl Agent {
         let retry = self.inner.refused().remove(&item);
         self.change(|local, now| {
             if retry {
-                local.tell(item.clone(), now);
+                local.schedule_sync(item.clone(), now);
             }
             register(local, now)
         })
@@ -438,8 +438,8 @@ impl Agent {
                 "The agent has done it, but cannot store it: {error}. It tries again. A restart before that undoes the change"
             )));
         }
-        let mut told = self.inner.told.subscribe();
-        let _ = self.inner.world.timeout(limits::TOLD_WAIT, told.wait_for(|told| *told >= upto)).await;
+        let mut synced = self.inner.synced.subscribe();
+        let _ = self.inner.world.timeout(limits::SYNC_WAIT, synced.wait_for(|synced| *synced >= upto)).await;
         Ok(done)
     }
 }

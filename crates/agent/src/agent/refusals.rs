@@ -30,7 +30,7 @@ impl SyncRefusals {
     pub fn record(&mut self, item: &RegistrationId, reason: String) -> Duration {
         probe!("the cluster refuses an agent's sync");
         let same = self.items.get(item).filter(|last| last.reason == reason);
-        let mut backoff = same.map_or(Backoff::new(limits::TELL_AGAIN, limits::REFUSED_AGAIN), |last| last.backoff);
+        let mut backoff = same.map_or(Backoff::new(limits::SYNC_RETRY, limits::REFUSED_AGAIN), |last| last.backoff);
         let pause = backoff.advance();
         self.problems.report(ProblemKind::SyncRefused, subject(item), &reason);
         self.items.insert(item.clone(), SyncRefusal { reason, backoff });

@@ -3,16 +3,16 @@
 
 use tokio::sync::watch;
 
-use super::{AgentInner, tell};
+use super::{AgentInner, schedule_sync};
 use crate::opaque::Opaque;
 
 pub(super) async fn run(agent: Opaque<AgentInner>, cluster_changes: Option<watch::Receiver<()>>) {
-    let Some(mut changes) = cluster_changes else { return tell::look(agent).await };
+    let Some(mut changes) = cluster_changes else { return anti_entropy::look(agent).await };
     loop {
         tokio::select! {
             biased;
             Ok(()) = changes.changed() => {}
-            () = tell::look(agent.clone()) => return,
+            () = anti_entropy::look(agent.clone()) => return,
         }
     }
 }

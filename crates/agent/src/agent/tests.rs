@@ -27,10 +27,10 @@ use goldenscript::Command as Line;
 use quorate_testkit::script::{Arguments, split};
 use serde::Deserialize;
 
+use super::anti_entropy;
 use super::files::CheckStates;
 use super::local::{DefinitionSource, DueCheck, LocalState, PersistedDefinition, RegistrationError, RegistrationId};
 use super::probe::ProbeResult;
-use super::tell;
 use crate::api::decode::{self, Unknown};
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::config::CheckRules;
@@ -192,7 +192,7 @@ impl goldenscript::Runner for Runner {
         }
         let items = self.local.unsent(self.now, 100);
         let node = Node { name: "n1".into(), ..Node::default() };
-        for (items, command) in tell::commands(&self.local, &node, items) {
+        for (items, command) in anti_entropy::commands(&self.local, &node, items) {
             items.iter().for_each(|item| self.local.synced(item));
             writeln!(lines, "-> {}", heard(&command))?;
         }
@@ -258,19 +258,19 @@ fn a_service_is_told_with_its_checks_also_among_many() {
             format!(r#"{{"Name": "s{number}", "Checks": [{{"TTL": "1m"}}, {{"TCP": "a:1", "Interval": "10s"}}]}}"#);
         local.register(json(&service).unwrap(), DefinitionSource::Program, false, Instant(0)).unwrap();
     }
-    let mut told = 0;
+    let mut synced = 0;
     while local.next_unsent().is_some() {
         let items = local.unsent(Instant(0), 10);
         assert!(items.len() <= 12);
-        for (covered, _) in tell::commands(&local, &Node::default(), items) {
+        for (covered, _) in anti_entropy::commands(&local, &Node::default(), items) {
             assert!(
                 matches!(covered[..], [RegistrationId::Service(_), RegistrationId::Check(_), RegistrationId::Check(_)]),
                 "{covered:?}"
             );
-            told += 1;
+            synced += 1;
         }
     }
-    assert_eq!(told, 100);
+    assert_eq!(synced, 100);
 }
 
 #[test]

@@ -134,15 +134,15 @@ fn a_backup_that_fails_leaves_the_old_ones_and_no_other_file() {
         let disk = MemoryDisk::default();
         directory(&world, disk.clone()).write(backup(1), WallTime(MORNING), &|| {}).await.unwrap();
         let before = names(&disk).await;
-        for (fault, told) in [
+        for (fault, text) in [
             (Fault::Full, "make room, or lower backup.retain"),
             (Fault::FailedSync, "the sync failed"),
             (Fault::FlippedBit, "was damaged when read back"),
         ] {
             let failed =
                 directory(&world, Faulty(disk.clone(), fault)).write(backup(2), WallTime(MORNING), &|| {}).await;
-            assert!(failed.as_ref().is_err_and(|error| error.to_string().contains(told)), "{told}: {failed:?}");
-            assert_eq!(names(&disk).await, before, "{told}");
+            assert!(failed.as_ref().is_err_and(|error| error.to_string().contains(text)), "{text}: {failed:?}");
+            assert_eq!(names(&disk).await, before, "{text}");
         }
     });
     run.unwrap();

@@ -707,8 +707,8 @@ fn a_schedule_of_backups_is_honoured_or_refused() {
         (true, r#"dir = "/b", retain = 0"#, "backup.retain: 0 is not between 1 and"),
         (true, r#"dir = "/b", interval = "10ms""#, "backup.interval: must be at least 1s"),
     ] {
-        let told = message(read(&format!("server = {server}\nbackup {{ {keys} }}")));
-        assert!(told.contains(refusal), "{told}");
+        let value = message(read(&format!("server = {server}\nbackup {{ {keys} }}")));
+        assert!(value.contains(refusal), "{value}");
     }
     let dev = Flags { dev: true, hcl: vec![r#"backup { dir = "/b" }"#.into()], ..Flags::default() };
     assert!(message(load(&[], &dev)).contains("-dev stores nothing"));

@@ -328,7 +328,7 @@ async fn refresh(
                 probe!("a cached answer outlasts a failed refresh");
                 known.send_replace(CacheEntryState::Cached(response, lost.or(Some(forwarder.now()))));
                 index = 0;
-                limits::TELL_AGAIN
+                limits::SYNC_RETRY
             }
             (CacheEntryState::TooLarge, _) => {
                 known.send_replace(CacheEntryState::TooLarge);

@@ -180,8 +180,8 @@ mod tests {
             assert_eq!(kept.len(), limits::LOG_READER_LINES);
             assert!(kept.last().unwrap().ends_with(&format!("number={}", limits::LOG_READER_LINES - 1)));
             say(0);
-            let told = "[WARN]  agent.telemetry: lines were left out, because they are read too slowly: left_out=7";
-            assert_eq!(lines(&mut reader), [told, "[INFO]  agent.raft: said: number=0"]);
+            let text = "[WARN]  agent.telemetry: lines were left out, because they are read too slowly: left_out=7";
+            assert_eq!(lines(&mut reader), [text, "[INFO]  agent.raft: said: number=0"]);
         });
     }
 

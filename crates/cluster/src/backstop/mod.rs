@@ -33,7 +33,7 @@ pub fn run(world: World, budgets: Arc<ClientBudgets>, store: Option<AuthorizedSt
         tokio::select! {
             biased;
             () = backstop.watch() => {}
-            () = backstop.relocate_when_told() => {}
+            () = backstop.relocate_on_request() => {}
         }
     })
 }
@@ -150,7 +150,7 @@ impl MemoryBackstop {
         format!("{} of {} MiB are in use", used / MIB, limit / MIB)
     }
 
-    async fn relocate_when_told(&self) {
+    async fn relocate_on_request(&self) {
         loop {
             self.relocation.notified().await;
             if let Some(store) = self.store() {

@@ -101,7 +101,7 @@ impl GossipInner {
     }
 
     pub(super) fn exchanged_keys(&self) -> Option<MergeableKeyring> {
-        self.keyring.told().filter(|_| !self.has_roll())
+        self.keyring.shareable_ring().filter(|_| !self.has_roll())
     }
 
     fn check_datacenter(&self, peer: &MemberInfo) -> Result<()> {
@@ -267,8 +267,8 @@ impl GossipInner {
 
 impl GossipInner {
     /// Sends the keys to a member, and returns the keys that it has then.
-    pub(super) async fn tell_keys(&self, member: &GossipMember) -> Result<MergeableKeyring> {
-        let keys = self.keyring.told().ok_or_else(|| Error::Request(OPEN.into()))?;
+    pub(super) async fn send_keys(&self, member: &GossipMember) -> Result<MergeableKeyring> {
+        let keys = self.keyring.shareable_ring().ok_or_else(|| Error::Request(OPEN.into()))?;
         let client = RpcClient::new(&self.world, &self.identity, member.address, Some(member.id));
         read(&client.call(self.area.number(KEYS), write(&keys), limits::EXCHANGE_WAIT).await?)
     }
@@ -332,7 +332,7 @@ impl rpc::RpcService for GossipService {
             }
             KEYS => {
                 inner.keyring.hear(&read(&body)?).await?;
-                Ok(write(&inner.keyring.told().ok_or_else(|| Error::Request(OPEN.into()))?))
+                Ok(write(&inner.keyring.shareable_ring().ok_or_else(|| Error::Request(OPEN.into()))?))
             }
             DESCRIBE => {
                 let description = DescribeResponse {

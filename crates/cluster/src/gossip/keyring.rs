@@ -151,7 +151,7 @@ impl GossipKeyring {
     }
 
     /// The keys to send to another node. `None` while some nodes may communicate without encryption.
-    pub(super) fn told(&self) -> Option<MergeableKeyring> {
+    pub(super) fn shareable_ring(&self) -> Option<MergeableKeyring> {
         let closed = !self.0.accepts_plain && !self.0.connects_plain;
         Some(MergeableKeyring::clone(&self.ring())).filter(|ring| closed && !ring.keys().is_empty())
     }
@@ -161,7 +161,7 @@ impl GossipKeyring {
     /// # Errors
     /// As for [`GossipKeyring::change`].
     pub(super) async fn hear(&self, other: &MergeableKeyring) -> Result<()> {
-        match self.told() {
+        match self.shareable_ring() {
             Some(_) => {
                 let join = |ring: &mut MergeableKeyring| {
                     ring.join(other);

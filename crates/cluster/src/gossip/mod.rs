@@ -647,7 +647,7 @@ impl GossipInner {
                     if let GossipPool::Wan { directory, .. } = &self.area {
                         directory.regroup(&members, &core.swim.identity().datacenter, &self.identity);
                     }
-                    run::tell(known, &members);
+                    run::log_changes(known, &members);
                     *known = Arc::new(members);
                 }
                 has_changed
@@ -675,11 +675,11 @@ impl GossipInner {
                 continue;
             }
             let info = MemberInfo { generation: known.id().generation + 1, gone, ..known.id().clone() };
-            let told = self.act(|swim, output| {
+            let sent = self.act(|swim, output| {
                 swim.apply_many([swim::SwimMember::down(info)].into_iter(), true, &mut *output)?;
                 swim.gossip(output)
             });
-            told.await.map_err(|error| Error::Bug(error.to_string()))?;
+            sent.await.map_err(|error| Error::Bug(error.to_string()))?;
         }
         Ok(!all.is_empty())
     }

@@ -32,7 +32,7 @@ impl Gossip {
     /// some members do not know it yet.
     pub async fn change_keys(&self, step: KeyringOperation, key: &[u8]) -> Result<()> {
         let keyring = &self.inner.keyring;
-        if keyring.told().is_none() {
+        if keyring.shareable_ring().is_none() {
             return Err(Error::Request(super::exchange::OPEN.into()));
         }
         let change = |ring: &mut MergeableKeyring| match step {
@@ -60,14 +60,14 @@ impl Gossip {
         let mut members = Vec::clone(&self.members());
         members.retain(|member| member.life == MemberStatus::Alive);
         let asked = members.into_iter().map(|member| ask(self.inner.clone(), member));
-        stream::iter(asked).buffered(limits::KEYS_TOLD_AT_ONCE).collect().await
+        stream::iter(asked).buffered(limits::KEYRING_CONCURRENCY).collect().await
     }
 }
 
 async fn ask(inner: Opaque<GossipInner>, member: GossipMember) -> (GossipMember, Held) {
     let ring = match member.id == inner.id() {
         true => Ok(MergeableKeyring::clone(&inner.keyring.ring())),
-        false => inner.tell_keys(&member).await,
+        false => inner.send_keys(&member).await,
     };
     let held = |ring: MergeableKeyring| ring.keys().into_iter().map(<[u8]>::to_vec).collect();
     (member, ring.map(held))

@@ -265,7 +265,7 @@ mod tests {
         Install(usize, u8),
         Choose(usize, u8),
         Remove(usize, u8),
-        Tell(usize, usize),
+        Send(usize, usize),
     }
 
     fn step() -> impl Strategy<Value = Step> {
@@ -274,7 +274,7 @@ mod tests {
             (node.clone(), key.clone()).prop_map(|(node, key)| Step::Install(node, key)),
             (node.clone(), key.clone()).prop_map(|(node, key)| Step::Choose(node, key)),
             (node.clone(), key).prop_map(|(node, key)| Step::Remove(node, key)),
-            (node.clone(), node).prop_map(|(from, to)| Step::Tell(from, to)),
+            (node.clone(), node).prop_map(|(from, to)| Step::Send(from, to)),
         ]
     }
 
@@ -290,9 +290,9 @@ mod tests {
                     Step::Install(node, number) => drop(rings[node].install(&key(number))),
                     Step::Choose(node, number) => drop(rings[node].choose(&key(number))),
                     Step::Remove(node, number) => drop(rings[node].remove(&key(number))),
-                    Step::Tell(from, to) => {
-                        let told = rings[from].clone();
-                        rings[to].join(&told);
+                    Step::Send(from, to) => {
+                        let sent = rings[from].clone();
+                        rings[to].join(&sent);
                     }
                 }
                 prop_assert!(rings.iter().all(|ring| !ring.keys().is_empty()));

@@ -98,7 +98,7 @@ pub(super) async fn mend(inner: Opaque<GossipInner>) {
 }
 
 /// Logs the changes of members.
-pub(super) fn tell(before: &[GossipMember], now: &[GossipMember]) {
+pub(super) fn log_changes(before: &[GossipMember], now: &[GossipMember]) {
     let before: BTreeMap<Uuid, MemberStatus> = before.iter().map(|member| (member.id, member.life)).collect();
     for member in now {
         let known = before.get(&member.id).copied();

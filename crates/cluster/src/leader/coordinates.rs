@@ -13,7 +13,7 @@ use crate::world::World;
 /// Coordinates that are not written yet.
 #[derive(Default)]
 pub(super) struct PendingCoordinates {
-    told: Mutex<BTreeMap<String, Coordinate>>,
+    pending: Mutex<BTreeMap<String, Coordinate>>,
     arrived: Notify,
 }
 
@@ -21,31 +21,31 @@ impl PendingCoordinates {
     /// Takes the coordinate of a node. It is lost if this server stops leading before the next write. Agents send it
     /// again.
     pub(super) fn hear(&self, node: String, at: Coordinate) {
-        let mut told = self.told();
-        if told.len() < limits::COORDINATES_WAITING || told.contains_key(&node) {
-            told.insert(node, at);
+        let mut pending = self.pending();
+        if pending.len() < limits::COORDINATES_WAITING || pending.contains_key(&node) {
+            pending.insert(node, at);
             self.arrived.notify_one();
         }
-        debug_assert!(told.len() <= limits::COORDINATES_WAITING, "too many coordinates wait");
+        debug_assert!(pending.len() <= limits::COORDINATES_WAITING, "too many coordinates wait");
     }
 
-    fn told(&self) -> MutexGuard<'_, BTreeMap<String, Coordinate>> {
-        self.told.locked()
+    fn pending(&self) -> MutexGuard<'_, BTreeMap<String, Coordinate>> {
+        self.pending.locked()
     }
 
     /// The next coordinates to write. Leaves out nodes that are not registered, and coordinates that the state already
     /// has.
     fn next(&self, state: &State) -> Vec<(String, Coordinate)> {
-        let (mut told, catalog, mut next) = (self.told(), state.catalog(), Vec::new());
+        let (mut pending, catalog, mut next) = (self.pending(), state.catalog(), Vec::new());
         while next.len() < limits::COORDINATES_AT_ONCE
-            && let Some((node, at)) = told.pop_first()
+            && let Some((node, at)) = pending.pop_first()
         {
             if catalog.node(&node).is_some() && catalog.coordinate(&node).is_none_or(|old| **old != at) {
                 next.push((node, at));
             }
         }
         debug_assert!(
-            next.len() == limits::COORDINATES_AT_ONCE || told.is_empty(),
+            next.len() == limits::COORDINATES_AT_ONCE || pending.is_empty(),
             "an entry has too many coordinates, or leaves some out"
         );
         next
@@ -54,7 +54,7 @@ impl PendingCoordinates {
     /// Writes the coordinates regularly. Runs until the server stops.
     pub(super) async fn write(&self, world: &World, raft: &Raft) {
         loop {
-            while self.told().is_empty() {
+            while self.pending().is_empty() {
                 self.arrived.notified().await;
             }
             world.sleep(limits::COORDINATES_PERIOD).await;
@@ -84,15 +84,15 @@ mod tests {
             let node = Node { name: name.clone(), address: "10.0.0.1".into(), ..Node::default() };
             apply(&mut state, Command::Register(Registration { node, ..Registration::default() }.into()));
         }
-        let tell = || names.iter().for_each(|name| coordinates.hear(name.clone(), Coordinate::default()));
-        tell();
+        let report = || names.iter().for_each(|name| coordinates.hear(name.clone(), Coordinate::default()));
+        report();
         coordinates.hear("ghost".into(), Coordinate::default());
         let first = coordinates.next(&state);
         assert_eq!(first.len(), limits::COORDINATES_AT_ONCE);
         apply(&mut state, Command::Coordinates(first));
         assert_eq!(coordinates.next(&state).len(), 2);
-        tell();
+        report();
         assert_eq!(coordinates.next(&state).len(), 2, "the others have not moved");
-        assert!(coordinates.told().is_empty(), "a node that is not registered has no coordinate");
+        assert!(coordinates.pending().is_empty(), "a node that is not registered has no coordinate");
     }
 }

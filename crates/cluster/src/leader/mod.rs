@@ -20,7 +20,7 @@ mod messages;
 mod queues;
 mod registrar;
 pub(crate) mod requests;
-mod told;
+mod server_responses;
 pub mod versions;
 
 use std::sync::{Arc, OnceLock};

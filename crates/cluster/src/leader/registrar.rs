@@ -437,7 +437,7 @@ mod tests {
         // One more attempt, because the accepted registrations of the same round might have changed the response.
         assert_eq!([rounds(&servers, 1), rounds(&servers, 2), rounds(&servers, 3)], [1, 0, 0]);
         let left = [server(1, "one"), server(3, "two")];
-        let told = [rounds(&left, 4), rounds(&left, 5), rounds(&left, 6)];
-        assert_eq!(told, [1, 1, 0], "the other one goes, and then its name is free");
+        let proposals = [rounds(&left, 4), rounds(&left, 5), rounds(&left, 6)];
+        assert_eq!(proposals, [1, 1, 0], "the other one goes, and then its name is free");
     }
 }

@@ -8,14 +8,14 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 use super::registrar::SERVICE;
-use super::told::Told;
+use super::server_responses::ServerResponses;
 use crate::raft::{Raft, RaftServerInfo};
 use crate::state::Catalog;
 use crate::world::Instant;
 
 /// The responses of the servers.
 #[derive(Debug, Default)]
-pub(super) struct ServerVersions(Told<Option<String>>);
+pub(super) struct ServerVersions(ServerResponses<Option<String>>);
 
 impl ServerVersions {
     /// Asks the servers that are due.

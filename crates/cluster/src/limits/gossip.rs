@@ -70,7 +70,7 @@ pub const CARD_TEXT: usize = 255;
 /// key.
 pub const KEYS: usize = 8;
 /// Members to which a keyring change is sent concurrently.
-pub const KEYS_TOLD_AT_ONCE: usize = 64;
+pub const KEYRING_CONCURRENCY: usize = 64;
 /// UDP counts as blocked if only TCP has answered this many of a node's last 32 probes.
 pub(crate) const TCP_ONLY_PROBES: u32 = 8;
 /// Gossip keys that a node remembers, including removed keys, so that no other node can bring those back.

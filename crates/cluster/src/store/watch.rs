@@ -49,9 +49,9 @@ struct WatchIndexInner {
     next_id: u64,
     recent: RecentChanges,
     /// All changes up to this revision have been published.
-    told: u64,
+    notified: u64,
     /// The same in the revisions of etcd's key space. Waits for its keys count in these.
-    told_etcd: u64,
+    notified_etcd: u64,
     /// The same with the publication that is under way.
     newest_etcd: u64,
     /// Counts the publications.
@@ -186,8 +186,8 @@ impl WatchIndex {
         inner.waiting += 1;
         inner.next_id += 1;
         let id = inner.next_id;
-        let since = inner.told_of(scope.subject()).into();
-        let woken_at_etcd = inner.told_etcd.into();
+        let since = inner.notified_of(scope.subject()).into();
+        let woken_at_etcd = inner.notified_etcd.into();
         let waiter =
             Arc::new(WatchWaiter { changed: Notify::new(), since, first: 0.into(), round: 0.into(), woken_at_etcd });
         let join = |waits: &mut WaitersById| waits.insert(id, waiter.clone()).is_none();
@@ -228,7 +228,7 @@ impl WatchIndex {
         let inner = self.lock();
         let changes = &inner.recent.changes;
         let [start, end] = [from, to].map(|revision| changes.partition_point(|change| change.revision <= revision));
-        let is_known = inner.recent.since <= from && from <= to && to <= inner.told;
+        let is_known = inner.recent.since <= from && from <= to && to <= inner.notified;
         is_known && end - start <= limits::WATCH_SCAN && !changes.range(start..end).any(|change| scope.holds(change))
     }
 
@@ -237,7 +237,7 @@ impl WatchIndex {
         let inner = self.lock();
         let changes = &inner.recent.changes;
         let [start, end] = [from, to].map(|revision| changes.partition_point(|change| change.revision <= revision));
-        (inner.recent.floor(scope) <= from && from <= to && to <= inner.told).then(|| {
+        (inner.recent.floor(scope) <= from && from <= to && to <= inner.notified).then(|| {
             let held = changes.range(start..end).filter(|change| scope.holds(change));
             held.map(|change| (change.key.clone(), change.revision)).collect()
         })
@@ -247,7 +247,7 @@ impl WatchIndex {
     pub(super) fn last_change(&self, scope: &WatchScope, to: u64) -> u64 {
         let inner = self.lock();
         let last = inner.recent.changes.iter().rfind(|change| change.revision <= to && scope.holds(change));
-        if to > inner.told { to } else { last.map_or(inner.recent.floor(scope).min(to), |change| change.revision) }
+        if to > inner.notified { to } else { last.map_or(inner.recent.floor(scope).min(to), |change| change.revision) }
     }
 
     /// The number of waiting reads.
@@ -350,14 +350,14 @@ impl SubjectWaiters {
 }
 
 impl WatchIndexInner {
-    fn told_of(&self, subject: Subject) -> u64 {
-        if subject == Subject::Etcd { self.told_etcd } else { self.told }
+    fn notified_of(&self, subject: Subject) -> u64 {
+        if subject == Subject::Etcd { self.notified_etcd } else { self.notified }
     }
 
     fn wake(&self, change: &Touched) {
         if let Some(waiting) = self.subjects.get(&change.subject.watched()) {
             // A change does not say which of etcd's revisions it has. It is not before the first new one.
-            let revision = if change.subject == Subject::Etcd { self.told_etcd + 1 } else { change.revision };
+            let revision = if change.subject == Subject::Etcd { self.notified_etcd + 1 } else { change.revision };
             waiting.wake(change, revision, self.round, self.newest_etcd);
         }
     }
@@ -373,7 +373,7 @@ impl WatchIndexInner {
     }
 
     fn wake_range(&self, waits: &WaitersById) {
-        waits.values().for_each(|waiter| waiter.hear(self.told_etcd + 1, self.newest_etcd));
+        waits.values().for_each(|waiter| waiter.hear(self.notified_etcd + 1, self.newest_etcd));
     }
 
     /// Checks by brute force that every wait for one of these rows was woken.
@@ -430,7 +430,7 @@ impl WatchIndexInner {
         self.ranges.for_each(&mut |waits| self.wake_range(waits));
         for (subject, waiting) in &self.subjects {
             let waiters = waiting.keys.values().chain(waiting.prefixes.values()).flat_map(BTreeMap::values);
-            waiters.for_each(|waiter| waiter.hear(self.told_of(*subject) + 1, self.newest_etcd));
+            waiters.for_each(|waiter| waiter.hear(self.notified_of(*subject) + 1, self.newest_etcd));
         }
     }
 
@@ -477,7 +477,7 @@ impl StateViewObserver for WatchIndex {
         if cfg!(debug_assertions) {
             inner.assert_woken(touched.unwrap_or_default());
         }
-        (inner.told, inner.told_etcd) = (view.state.revision(), view.state.etcd().revision());
+        (inner.notified, inner.notified_etcd) = (view.state.revision(), view.state.etcd().revision());
     }
 }
 
@@ -485,7 +485,7 @@ impl WatchIndex {
     /// Forgets all changes up to the state that the node starts with.
     pub(super) fn starting_at(&self, StateView { state, .. }: &StateView) {
         let mut inner = self.lock();
-        (inner.recent.since, inner.told, inner.told_etcd) =
+        (inner.recent.since, inner.notified, inner.notified_etcd) =
             (state.revision(), state.revision(), state.etcd().revision());
         inner.recent.forget_services();
     }
@@ -517,7 +517,7 @@ impl WatchRegistration {
     pub(super) fn changed_keys(&self, seen: &mut u64) -> Option<Vec<Key>> {
         let after = self.quiet_after(*seen);
         let inner = self.index.lock();
-        *seen = inner.told;
+        *seen = inner.notified;
         let later = inner.recent.changes.iter().rev().take_while(|change| change.revision > after);
         let keys = later.filter(|change| self.scope.holds(change)).map(|change| change.key.clone());
         (inner.recent.since <= after).then(|| keys.collect())
@@ -526,7 +526,7 @@ impl WatchRegistration {
     /// Two of etcd's revisions: nothing in the scope has changed after the first and up to the second.
     pub(super) fn quiet_etcd_span(&self) -> (u64, u64) {
         let inner = self.index.lock();
-        (self.waiter.woken_at_etcd.load(Relaxed), inner.told_etcd)
+        (self.waiter.woken_at_etcd.load(Relaxed), inner.notified_etcd)
     }
 
     /// Ends the next wait at once.
@@ -538,14 +538,14 @@ impl WatchRegistration {
     /// up to it. So a reader of a quiet scope keeps up with a busy store.
     pub(super) fn quiet_after(&self, seen: u64) -> u64 {
         let inner = self.index.lock();
-        let told = inner.told_of(self.scope.subject());
+        let notified = inner.notified_of(self.scope.subject());
         let (since, first) = (self.waiter.since.load(Relaxed), self.waiter.first.load(Relaxed));
-        self.waiter.since.store(told, Relaxed);
+        self.waiter.since.store(notified, Relaxed);
         self.waiter.first.store(0, Relaxed);
         match first {
             // The wait does not know about changes before it was registered.
             _ if seen < since => seen,
-            0 => seen.max(told),
+            0 => seen.max(notified),
             first => seen.max(first - 1),
         }
     }

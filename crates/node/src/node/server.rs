@@ -175,12 +175,12 @@ pub(super) fn initial_acl(config: &Config, world: &World) -> Option<Change> {
 /// How this server finds others: by gossip, or else at the configured addresses.
 fn discovery(config: &Config, members: Option<watch::Receiver<GossipMembers>>) -> ServerDiscovery {
     let join = &config.join;
-    let told: Vec<String> = join.retry_join.iter().chain(&join.start_join).cloned().collect();
+    let configured: Vec<String> = join.retry_join.iter().chain(&join.start_join).cloned().collect();
     let gossips = members.is_some();
     ServerDiscovery {
         expect: config.bootstrap_expect,
-        rejoin: join.rejoin_after_leave || (gossips && !told.is_empty()),
-        addresses: if gossips { Vec::new() } else { told },
+        rejoin: join.rejoin_after_leave || (gossips && !configured.is_empty()),
+        addresses: if gossips { Vec::new() } else { configured },
         port: config.ports.server.unwrap_or(limits::SERVER_PORT),
         interval: if gossips { limits::HELLO_INTERVAL } else { join.retry_interval },
         most: join.retry_max,

@@ -20,7 +20,7 @@ const AREAS: &[(&str, &[&str])] = &[
             "crates/agent/src/agent/resync.rs",
             "crates/agent/src/agent/servers.rs",
             "crates/agent/src/agent/sync_service.rs",
-            "crates/agent/src/agent/tell.rs",
+            "crates/agent/src/agent/anti_entropy.rs",
         ],
     ),
     ("store", &["crates/cluster/src/store"]),
@@ -95,7 +95,7 @@ mod tests {
     #[test]
     fn lines_are_counted_by_area_and_gaps_are_joined() {
         let lcov = "SF:/t/crates/agent/src/forward/a.rs\nDA:1,5\nDA:2,0\nDA:4,0\nDA:5,10\nDA:9,0\nend_of_record\n\
-                    SF:/t/src/cli/b.rs\nDA:1,0\nend_of_record\nSF:/t/crates/agent/src/agent/tell.rs\nDA:1,1\nend_of_record\n";
+                    SF:/t/src/cli/b.rs\nDA:1,0\nend_of_record\nSF:/t/crates/agent/src/agent/anti_entropy.rs\nDA:1,1\nend_of_record\n";
         let report = lines(lcov, Path::new("/t"));
         let rows: Vec<String> =
             report.lines().map(|row| row.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
@@ -107,7 +107,7 @@ mod tests {
         ] {
             assert!(rows.contains(&row.to_owned()), "{row}: {report}");
         }
-        assert!(!report.contains("b.rs") && !report.contains("tell.rs"), "{report}");
+        assert!(!report.contains("b.rs") && !report.contains("anti_entropy.rs"), "{report}");
     }
 
     #[test]

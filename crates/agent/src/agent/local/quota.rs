@@ -106,7 +106,7 @@ mod tests {
     fn large_services_are_synced_a_few_at_a_time() {
         let (mut local, now) = (LocalState::new("n".into(), Default::default()), Instant(0));
         for number in 0..40 {
-            let service = json!({"Name": format!("s{number}"), "Tags": ["t".repeat(limits::TOLD_BYTES / 50)]});
+            let service = json!({"Name": format!("s{number}"), "Tags": ["t".repeat(limits::SYNC_BYTES / 50)]});
             local.register(from_value(service).unwrap(), DefinitionSource::Program, false, now).unwrap();
         }
         let services =

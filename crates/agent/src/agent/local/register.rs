@@ -95,7 +95,7 @@ impl LocalState {
             gone.for_each(|id| self.drop_check(&id, now));
         }
         if self.services.get(&id).is_none_or(|old| old.service != service || old.definition.token != definition.token) {
-            self.tell(RegistrationId::Service(id.clone()), now);
+            self.schedule_sync(RegistrationId::Service(id.clone()), now);
         }
         if self.services.get(&id).is_some_and(|old| old.service.tags != service.tags) {
             self.new_tags.insert(id.clone());
@@ -105,7 +105,7 @@ impl LocalState {
             let own = self.checks.get_mut(&check).expect("it was found a moment ago");
             if (&own.check.service_name, &own.check.service_tags) != (&service.name, &service.tags) {
                 (own.check.service_name, own.check.service_tags) = (service.name.clone(), service.tags.clone());
-                self.tell(RegistrationId::Check(check), now);
+                self.schedule_sync(RegistrationId::Check(check), now);
             }
         }
         let own = OwnService { service, definition, source };
@@ -119,7 +119,7 @@ impl LocalState {
             if !self.checks.contains_key(&check) {
                 let credential = self.credential(&RegistrationId::Service(id.clone()));
                 self.removed.insert(RegistrationId::Check(check.clone()), credential);
-                self.tell(RegistrationId::Check(check), now);
+                self.schedule_sync(RegistrationId::Check(check), now);
             }
         }
         self.follow(now);

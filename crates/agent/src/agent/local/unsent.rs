@@ -35,7 +35,7 @@ impl UnsyncedQueue {
 
 impl LocalState {
     /// Notes that an item must be sent to the cluster at `when`, or earlier if that is planned already.
-    pub fn tell(&mut self, item: RegistrationId, when: Instant) {
+    pub fn schedule_sync(&mut self, item: RegistrationId, when: Instant) {
         self.unsent.add(item, when);
         self.changes += 1;
     }
@@ -68,7 +68,7 @@ impl LocalState {
     pub(in crate::agent) fn send_deferred(&mut self, now: Instant) {
         for id in std::mem::take(&mut self.deferred) {
             if self.services.contains_key(&id) {
-                self.items_of(&id).for_each(|item| self.tell(item, now));
+                self.items_of(&id).for_each(|item| self.schedule_sync(item, now));
             }
         }
     }
@@ -110,12 +110,12 @@ impl LocalState {
     }
 
     /// Takes the items that are due, about `most` of them. A service comes with its checks, so that nobody sees it
-    /// without them. If sending fails, call [`tell`](Local::tell) again.
+    /// without them. If sending fails, call [`schedule_sync`](Local::tell) again.
     pub fn unsent(&mut self, now: Instant, most: usize) -> Vec<RegistrationId> {
         // Each item is copied several times on its way, so many large ones would double the memory of an agent.
         let (mut taken, mut bytes) = (Vec::new(), 0);
         while taken.len() < most
-            && bytes < crate::limits::TOLD_BYTES
+            && bytes < crate::limits::SYNC_BYTES
             && self.next_unsent().is_some_and(|when| when <= now)
         {
             let Some((_, item)) = self.unsent.order.remove_min() else { break };

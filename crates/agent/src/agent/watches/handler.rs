@@ -76,7 +76,7 @@ impl WatchHandler {
     ///
     /// # Errors
     /// The error, with the end of the handler's output.
-    pub async fn tell(&self, world: &World, update: &WatchResult) -> Result<(), String> {
+    pub async fn deliver(&self, world: &World, update: &WatchResult) -> Result<(), String> {
         let (index, json) = (update.index.to_string(), Bytes::from([&update.json[..], b"\n"].concat()));
         match &self.whom {
             HandlerTarget::Program(words) => self.run(world, words, index, json).await,

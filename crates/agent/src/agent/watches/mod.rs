@@ -138,11 +138,11 @@ impl ConfiguredWatch {
         let consistency = if *stale { Consistency::Stale } else { Consistency::Default };
         let options = ReadOptions { consistency, datacenter: datacenter.clone(), ..ReadOptions::default() };
         let mut query = WatchPoller::new(&http, &self.request, options);
-        let mut untold: Option<WatchResult> = None;
+        let mut undelivered: Option<WatchResult> = None;
         loop {
             let next = tokio::select! {
                 biased;
-                reloaded = reloads.changed() => match (reloaded, untold.take()) {
+                reloaded = reloads.changed() => match (reloaded, undelivered.take()) {
                     (Err(_), _) => return,
                     (Ok(()), None) => continue,
                     (Ok(()), Some(update)) => Ok(update),
@@ -151,11 +151,11 @@ impl ConfiguredWatch {
             };
             match next {
                 Ok(update) => {
-                    let told = self.handler.tell(&world, &update).await;
-                    if let Err(reason) = &told {
+                    let delivered = self.handler.deliver(&world, &update).await;
+                    if let Err(reason) = &delivered {
                         tracing::warn!(watch = kind, index = update.index, why = %reason, "the handler of a watch has failed");
                     }
-                    untold = told.err().map(|_| update);
+                    undelivered = delivered.err().map(|_| update);
                 }
                 Err(failed) => {
                     tracing::warn!(watch = kind, error = %failed.error, again_in = ?failed.pause, "a watch gets no answer");

@@ -142,7 +142,7 @@ mod tests {
     #[test]
     fn a_result_is_told_once_and_an_index_that_goes_back_begins_anew() {
         let mut seen = LastWatchResult::default();
-        for (index, json, told, next) in [
+        for (index, json, delivered, next) in [
             (5, "1", true, 5),
             (5, "1", false, 5),
             (7, "1", false, 7),
@@ -153,7 +153,7 @@ mod tests {
             (2, "3", false, 0),
             (9, "1", true, 9),
         ] {
-            assert_eq!((seen.is_new(index, &json.into()), seen.index), (told, next), "{index} {json}");
+            assert_eq!((seen.is_new(index, &json.into()), seen.index), (delivered, next), "{index} {json}");
         }
     }
 

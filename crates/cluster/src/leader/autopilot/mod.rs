@@ -21,7 +21,7 @@ use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 
 use super::LeaderDutiesInner;
-use super::told::Told;
+use super::server_responses::ServerResponses;
 use crate::api::NO_LEADER;
 use crate::codec::stored;
 use crate::error::{Error, Result};
@@ -80,7 +80,7 @@ impl LastHealthReport {
 #[derive(Default)]
 struct AutopilotState {
     health: ServerHealthTracker,
-    replicas: Told<bool>,
+    replicas: ServerResponses<bool>,
 }
 
 /// Runs autopilot while this server leads. Ends when the node stops.

@@ -148,7 +148,7 @@ pub async fn records(world: &World, dir: &Path) -> Result<StoredProgressRecords>
     let persisted = read(FILE).await?.and_then(|bytes| codec::decode::<DataLossCheckMessage>(&bytes).ok());
     Ok(StoredProgressRecords {
         refused,
-        known: persisted.map(|told| told.members.into_iter().collect()).unwrap_or_default(),
+        known: persisted.map(|message| message.members.into_iter().collect()).unwrap_or_default(),
     })
 }
 
@@ -185,7 +185,7 @@ impl DataLossCheck {
         self.links.cluster.identity().node
     }
 
-    fn tell(&self, state: Option<StateFingerprint>) -> DataLossCheckMessage {
+    fn message(&self, state: Option<StateFingerprint>) -> DataLossCheckMessage {
         let own = self.own().map(|progress| (self.id(), progress));
         expensive_check(|| {
             assert_eq!(own.and_then(|(_, own)| self.lacks(&own)), None, "a server claims more than it has")
@@ -281,7 +281,7 @@ impl DataLossCheck {
         deadline: Duration,
     ) -> Result<Option<StateFingerprint>> {
         let client = self.links.client(peer, member)?;
-        match client.request::<DataLossCheckCall>(&self.tell(state), deadline).await {
+        match client.request::<DataLossCheckCall>(&self.message(state), deadline).await {
             Ok(DataLossCheckMessage { members, state }) => self.take(peer, &members, true).map(|()| state),
             Err(CallError::Rpc(
                 refusal @ RpcError::Refused { peer: at, reason: ConnectionRefusal::WrongCluster { server, .. } },
@@ -353,12 +353,12 @@ impl DataLossCheck {
     /// Stores how far the other servers are.
     async fn persist(&self) {
         let path = self.links.cluster.file(FILE);
-        let told = DataLossCheckMessage {
+        let message = DataLossCheckMessage {
             members: hold(&self.known).iter().map(|(id, known)| (*id, *known)).collect(),
             state: None,
         };
         // The number and the size of the rows are limited, so encoding cannot fail.
-        let bytes = codec::encode(&told).unwrap_or_default();
+        let bytes = codec::encode(&message).unwrap_or_default();
         if let Err(error) = small::replace(&self.links.world, &path, |_| bytes).await {
             tracing::warn!(%error, path = %path.display(), "cannot keep how far the other servers are");
         }
@@ -373,7 +373,7 @@ impl Raft {
         data_loss_check.take(peer, &members, false)?;
         self.notice_followers();
         let asked = state.and_then(|state| data_loss_check.digests.like(&state, &data_loss_check.published.view()));
-        DataLossCheckCall::encode_response(&data_loss_check.tell(asked))
+        DataLossCheckCall::encode_response(&data_loss_check.message(asked))
     }
 
     /// Notes how far the followers are, if this server leads.
@@ -469,9 +469,9 @@ mod tests {
             let leader = server(world.clone(), Uuid::from_u128(1)).await;
             let follower = server(world, Uuid::from_u128(2)).await;
             leader.follows(follower.id(), 0);
-            assert_eq!(follower.take(leader.id(), &leader.tell(None).members, true), Ok(()));
+            assert_eq!(follower.take(leader.id(), &leader.message(None).members, true), Ok(()));
             leader.follows(follower.id(), 9);
-            let error = follower.take(leader.id(), &leader.tell(None).members, true).unwrap_err();
+            let error = follower.take(leader.id(), &leader.message(None).members, true).unwrap_err();
             assert!(error.to_string().contains("0 entries of the log, and had 9"), "{error}");
         })
         .unwrap();

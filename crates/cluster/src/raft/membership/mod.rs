@@ -84,7 +84,7 @@ impl Raft {
         if self.lead().is_ok() {
             self.remove_as_leader(id).await
         } else {
-            self.tell_leader::<call::Remove>(&TargetServer(Some(id))).await
+            self.send_to_leader::<call::Remove>(&TargetServer(Some(id))).await
         }
     }
 
@@ -147,14 +147,14 @@ impl Raft {
             return self.hand_over_as_leader(to).await;
         }
         let before = self.whereabouts();
-        let told = self.tell_leader::<call::HandOver>(&TargetServer(to)).await;
+        let result = self.send_to_leader::<call::HandOver>(&TargetServer(to)).await;
         // The new leader may be known before the old leader responds. Then the transfer has succeeded, too.
         let taken = match self.whereabouts() {
             Some(LeaderLocation::Local) => to.is_none_or(|to| to == self.inner.joining.id),
             Some(LeaderLocation::There(id, _)) => to.is_none_or(|to| to == id),
             None => false,
         };
-        if taken && before != self.whereabouts() { Ok(()) } else { told }
+        if taken && before != self.whereabouts() { Ok(()) } else { result }
     }
 
     /// Transfers the leadership if this server has it, and hears a majority with another voter. If this fails, the
@@ -188,7 +188,7 @@ impl Raft {
         }
     }
 
-    async fn tell_leader<C: TypedCall>(&self, request: &C::Request) -> Result<()> {
+    async fn send_to_leader<C: TypedCall>(&self, request: &C::Request) -> Result<()> {
         match self.whereabouts() {
             Some(LeaderLocation::There(id, member)) => {
                 let response = self.ask_leader::<C>((id, &member), request).await;

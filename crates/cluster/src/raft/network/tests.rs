@@ -66,7 +66,7 @@ pub(in crate::raft) fn request(prev: u64, last: u64) -> Request {
 struct Ends {
     requests: mpsc::Sender<Request>,
     heard: mpsc::UnboundedReceiver<()>,
-    tell: mpsc::UnboundedSender<u64>,
+    release: mpsc::UnboundedSender<u64>,
     responses: mpsc::Receiver<AppendResult<TypeConfig>>,
 }
 
@@ -82,8 +82,8 @@ impl Ends {
 
 fn run(test: impl AsyncFnOnce(Ends)) {
     let piped = async |world: World| {
-        let ((heard, hears), (tell, told)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
-        let follower = Arc::new(Follower { heard, responses: Mutex::new(told) });
+        let ((heard, hears), (release, released)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
+        let follower = Arc::new(Follower { heard, responses: Mutex::new(released) });
         let (node, any) = (Uuid::from_u128(2), SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0));
         let server = serve(&world, any, &RpcIdentity::new(node), follower).await.unwrap();
         let client = RpcClient::new(&world, &RpcIdentity::new(LEADER), server.addr, Some(node));
@@ -91,7 +91,7 @@ fn run(test: impl AsyncFnOnce(Ends)) {
         let (requests, mut asked) = mpsc::channel(8);
         let (response, responses) = mpsc::channel(1);
         let input = futures_util::stream::poll_fn(move |cx| asked.poll_recv(cx));
-        let ends = Ends { requests, heard: hears, tell, responses };
+        let ends = Ends { requests, heard: hears, release, responses };
         let pipe = async {
             let published = Arc::new(ViewPublisher::new(StateView::default(), Vec::new()));
             let contact = LeaderContact::new(&world, LEADER, published);
@@ -119,9 +119,9 @@ fn an_answer_speaks_for_its_own_request_where_the_next_asks_for_more() {
         ends.ask(2, 4).await;
         ends.heard.recv().await;
         ends.heard.recv().await;
-        ends.tell.send(2).unwrap();
+        ends.release.send(2).unwrap();
         assert_eq!(ends.next_response().await, Some(2));
-        ends.tell.send(4).unwrap();
+        ends.release.send(4).unwrap();
         assert_eq!(ends.next_response().await, Some(4));
     });
 }

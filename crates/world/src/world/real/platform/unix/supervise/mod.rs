@@ -82,15 +82,15 @@ pub fn hidden(args: &[OsString]) -> Option<std::process::ExitCode> {
 
 impl Supervised {
     pub fn extend(&self, until: Instant) {
-        self.tell(&protocol::deadline(until));
+        self.send_line(&protocol::deadline(until));
     }
 
     /// Stops the job: first with SIGTERM, and with SIGKILL if it continues.
     pub fn stop(&self) {
-        self.tell(protocol::STOP);
+        self.send_line(protocol::STOP);
     }
 
-    fn tell(&self, message: &str) {
+    fn send_line(&self, message: &str) {
         // If the supervisor does not read this, it still obeys the last deadline. If it is gone, the reading side
         // notices. tokio's `try_write` would send nothing until the runtime has polled the new socket.
         let _ = send(&self.control, message.as_bytes(), os::SEND_QUIETLY);

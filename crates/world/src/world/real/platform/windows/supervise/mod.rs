@@ -105,7 +105,7 @@ async fn relay(
         () = gone => return,
     }
     let (from, mut to) = tokio::io::split(pipe);
-    let tell = async {
+    let send_lines = async {
         loop {
             let SupervisorOrders { until, stop } = *orders.borrow_and_update();
             let lines = protocol::deadline(until) + if stop { protocol::STOP } else { "" };
@@ -125,7 +125,7 @@ async fn relay(
         }
     };
     tokio::select! {
-        () = tell => {}
+        () = send_lines => {}
         () = hear => {}
     }
 }

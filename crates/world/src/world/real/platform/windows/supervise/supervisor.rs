@@ -32,7 +32,7 @@ pub fn supervise(pipe: &OsStr, margins: Margins, program: &Program) -> io::Resul
         let Some(watchdog) = protocol::first_orders(first, margins, RealClock.now()) else { return Ok(()) };
         match command_of(program).and_then(|command| in_job(command).wrap(KillOnDrop).spawn()) {
             Ok(job) => watch(&mut owner, job, watchdog).await?,
-            Err(error) => owner.tell(&format!("failed {error}")).await,
+            Err(error) => owner.send_line(&format!("failed {error}")).await,
         }
         Ok(())
     })
@@ -50,18 +50,18 @@ fn command_of(program: &Program) -> io::Result<Command> {
 
 async fn watch(owner: &mut OwnerPipe, mut job: Box<dyn ChildWrapper>, mut watchdog: Watchdog) -> io::Result<()> {
     let group = job.id().ok_or(io::ErrorKind::InvalidData)?;
-    owner.tell(&format!("started {group}")).await;
+    owner.send_line(&format!("started {group}")).await;
     let mut listens = true;
     let status = loop {
         let next = match watchdog.step(RealClock.now()) {
             Step::Term => {
                 send_break(group);
-                owner.tell("stopping with Ctrl-Break").await;
+                owner.send_line("stopping with Ctrl-Break").await;
                 continue;
             }
             Step::Kill => {
                 job.start_kill()?;
-                owner.tell("stopping by force").await;
+                owner.send_line("stopping by force").await;
                 continue;
             }
             Step::Wait(next) => next,
@@ -82,7 +82,7 @@ async fn watch(owner: &mut OwnerPipe, mut job: Box<dyn ChildWrapper>, mut watchd
     // What the child has left behind would end with this process anyway. This way it ends before the lock is released.
     job.start_kill()?;
     job.wait().await?;
-    owner.tell(&format!("exited {}", status.code().unwrap_or(-1))).await;
+    owner.send_line(&format!("exited {}", status.code().unwrap_or(-1))).await;
     Ok(())
 }
 
@@ -99,7 +99,7 @@ impl OwnerPipe {
         Some(self.words.hear(&bytes[..read]).collect())
     }
 
-    async fn tell(&mut self, line: &str) {
+    async fn send_line(&mut self, line: &str) {
         // The owner may be gone.
         let _ = self.pipe.write_all(format!("{line}\n").as_bytes()).await;
     }

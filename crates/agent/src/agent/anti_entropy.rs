@@ -1,6 +1,6 @@
-//! Keeps the catalog equal to the services and checks of the agent. [`tell`] writes the changes of this node. [`look`]
-//! finds changes that others have made in the catalog. [`commands`] and [`compare`] are the pure functions that they
-//! use.
+//! Keeps the catalog equal to the services and checks of the agent. [`sync_changes`] writes the changes of this node.
+//! [`look`] finds changes that others have made in the catalog. [`commands`] and [`compare`] are the pure functions
+//! that they use.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -169,7 +169,7 @@ fn compare(local: &mut LocalState, node: &Node, server: bool, catalog: &Catalog,
         let checks = checks.map(|check| RegistrationId::Check(check.id.to_ascii_lowercase()));
         differ.extend(services.chain(checks).map(|item| (item, now)));
     }
-    differ.into_iter().for_each(|(item, when)| local.tell(item, when));
+    differ.into_iter().for_each(|(item, when)| local.schedule_sync(item, when));
     local.send_deferred(now);
 }
 
@@ -276,7 +276,7 @@ impl Batch {
 }
 
 /// Sends all changes to the cluster at once, and repeats what fails.
-pub(super) async fn tell(agent: Opaque<AgentInner>) {
+pub(super) async fn schedule_sync(agent: Opaque<AgentInner>) {
     let (mut changes, mut tokens) = (agent.changes.subscribe(), agent.tokens.subscribe());
     // Items that the cluster did not get. Until it has them, callers that wait for their changes keep waiting.
     let mut owed = BTreeSet::new();
@@ -285,7 +285,7 @@ pub(super) async fn tell(agent: Opaque<AgentInner>) {
         let now = agent.world.clock.now();
         let (batches, failures, upto) = {
             let mut local = agent.local();
-            let most = agent.world.entropy.portion(limits::TOLD_AT_ONCE);
+            let most = agent.world.entropy.portion(limits::SYNC_CONCURRENCY);
             let failures = local.unsent_failures(now, most);
             let items = if failures.is_empty() { local.unsent(now, most) } else { failures.clone() };
             items.iter().for_each(|item| local.verify_later(item));
@@ -306,12 +306,12 @@ pub(super) async fn tell(agent: Opaque<AgentInner>) {
         owed.retain(|item| agent.local().is_unsent(item));
         // The services wait for the next attempt, in which these come first again.
         if failures.iter().any(|item| owed.contains(item)) {
-            agent.world.sleep(limits::TELL_AGAIN).await;
-            failures.into_iter().for_each(|item| agent.local().tell(item, Instant(0)));
+            agent.world.sleep(limits::SYNC_RETRY).await;
+            failures.into_iter().for_each(|item| agent.local().schedule_sync(item, Instant(0)));
             continue;
         }
         if let Some(upto) = upto.filter(|_| owed.is_empty()) {
-            agent.told.send_replace(upto);
+            agent.synced.send_replace(upto);
         }
         if upto.is_some() {
             let next = agent.local().next_unsent();
@@ -320,7 +320,7 @@ pub(super) async fn tell(agent: Opaque<AgentInner>) {
                 biased;
                 Ok(()) = tokens.changed() => {
                     let refused = agent.refused().items();
-                    agent.change(|local, now| refused.into_iter().for_each(|item| local.tell(item, now)));
+                    agent.change(|local, now| refused.into_iter().for_each(|item| local.schedule_sync(item, now)));
                 }
                 _ = agent.world.timeout(next, changes.changed()) => {}
             }
@@ -346,7 +346,7 @@ fn settle(agent: &AgentInner, batch: Batch, outcome: Result<(), SyncError>, owed
             probe!("a sync fails, and the agent repeats it");
             tracing::debug!(%error, "cannot send a change to the cluster: the agent tries again");
             owed.extend(items.iter().cloned());
-            limits::TELL_AGAIN
+            limits::SYNC_RETRY
         }
         Err(refusal) => {
             let services = left_out(&agent.local(), &items);
@@ -367,7 +367,7 @@ fn settle(agent: &AgentInner, batch: Batch, outcome: Result<(), SyncError>, owed
         }
     };
     let mut local = agent.local();
-    items.into_iter().for_each(|item| local.tell(item, now + pause));
+    items.into_iter().for_each(|item| local.schedule_sync(item, now + pause));
 }
 
 /// Logs what the catalog has taken. The output of a check is left out, because it can contain secrets.
@@ -463,7 +463,7 @@ pub(super) async fn look(agent: Opaque<AgentInner>) {
                 }
                 Err(SyncError::Denied(_)) => {
                     // The sync of the node has the same token, and logs the refusal.
-                    agent.change(|local, now| local.tell(RegistrationId::Node, now));
+                    agent.change(|local, now| local.schedule_sync(RegistrationId::Node, now));
                     copy = None;
                     limits::REFUSED_AGAIN
                 }

@@ -11,19 +11,19 @@ use crate::world::Instant;
 
 /// The responses of the servers to one request.
 #[derive(Debug)]
-pub(super) struct Told<T> {
-    told: BTreeMap<Uuid, T>,
+pub(super) struct ServerResponses<T> {
+    responses: BTreeMap<Uuid, T>,
     /// When all servers were last asked.
     asked: Option<Instant>,
 }
 
-impl<T> Default for Told<T> {
+impl<T> Default for ServerResponses<T> {
     fn default() -> Self {
-        Told { told: BTreeMap::new(), asked: None }
+        ServerResponses { responses: BTreeMap::new(), asked: None }
     }
 }
 
-impl<T> Told<T> {
+impl<T> ServerResponses<T> {
     /// The live servers that must be asked now.
     pub(super) fn due<'a>(
         &mut self,
@@ -35,18 +35,18 @@ impl<T> Told<T> {
         if all {
             self.asked = Some(now);
         }
-        let asks = |id: &Uuid| alive.contains(id) && (all || !self.told.contains_key(id));
+        let asks = |id: &Uuid| alive.contains(id) && (all || !self.responses.contains_key(id));
         servers.filter(|server| asks(&server.id)).collect()
     }
 
     /// Stores responses, and removes those of servers that are gone.
     pub(super) fn learn(&mut self, responses: Vec<(Uuid, T)>, there: impl Fn(&Uuid) -> bool) {
-        self.told.extend(responses);
-        self.told.retain(|id, _| there(id));
+        self.responses.extend(responses);
+        self.responses.retain(|id, _| there(id));
     }
 
     /// The response of a server.
     pub(super) fn of(&self, id: Uuid) -> Option<&T> {
-        self.told.get(&id)
+        self.responses.get(&id)
     }
 }
