@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
-use quorate_state::state::migration::Protocol;
+use quorate_state::state::migration::MigrationProtocol;
 use quorate_world::tls::Files;
 
 use super::context::CliContext;
@@ -72,7 +72,7 @@ pub async fn run(cx: &mut CliContext, EtcdSubcommand::Import(import): EtcdSubcom
         let password = (cx.var)("ETCDCTL_PASSWORD").context("-etcd-user needs a password in ETCDCTL_PASSWORD")?;
         logins.push(SourceLogin::Password { user, password });
     }
-    let scope = import.flags.scope(Protocol::Etcd, &import.prefix.unwrap_or_default())?;
+    let scope = import.flags.scope(MigrationProtocol::Etcd, &import.prefix.unwrap_or_default())?;
     let endpoint = SourceEndpoint { addresses, has_certificate: files.cert_file.is_some(), logins, scope };
     migration::run::<EtcdSource>(cx, &import.flags, &endpoint).await
 }

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use quorate_state::state::migration::Protocol;
+use quorate_state::state::migration::MigrationProtocol;
 use quorate_state::state::zookeeper::path;
 use quorate_world::tls::Files;
 
@@ -59,7 +59,7 @@ pub async fn run(
     };
     let tls = if files == Files::default() { None } else { Some(migration::tls(cx, &files).await?) };
     let (hosts, root) = import.host.find('/').map_or((&*import.host, path::ROOT), |slash| import.host.split_at(slash));
-    let scope = import.flags.scope(Protocol::ZooKeeper, root)?;
+    let scope = import.flags.scope(MigrationProtocol::ZooKeeper, root)?;
     let mut addresses = Vec::new();
     for host in hosts.split(',') {
         let has_port = host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());

@@ -8,7 +8,7 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
 use quorate_node::zookeeper::wire::{ConnectHandshake, EVENT, JuteReader, JuteWriter, opcode};
-use quorate_state::state::zookeeper::{Acl, Code, EventKind, Grant, Identity};
+use quorate_state::state::zookeeper::{ZnodeAcl, ZnodeAclEntry, ZnodeEventKind, ZooKeeperErrorCode, ZooKeeperIdentity};
 use serde_json::json;
 
 use super::etcd::ACL;
@@ -106,7 +106,7 @@ impl Session {
         self.reply()
     }
 
-    fn create(&mut self, path: &str, acl: &Acl, flags: i32) -> Result<(), i32> {
+    fn create(&mut self, path: &str, acl: &ZnodeAcl, flags: i32) -> Result<(), i32> {
         self.call(opcode::CREATE, |out| out.bytes(path).bytes("v").acl(acl).int(flags)).map(drop)
     }
 
@@ -129,11 +129,11 @@ impl Session {
     }
 }
 
-fn refused(code: Code) -> Result<(), i32> {
+fn refused(code: ZooKeeperErrorCode) -> Result<(), i32> {
     Err(code as i32)
 }
 
-fn event(kind: EventKind, path: &str) -> (i32, String) {
+fn event(kind: ZnodeEventKind, path: &str) -> (i32, String) {
     (kind as i32, path.into())
 }
 
@@ -159,7 +159,7 @@ fn the_largest_request_passes_the_smallest_log_and_a_backup() {
 fn a_streamed_list_of_children_is_one_exact_frame() {
     let server = Server::start(&[]);
     let mut session = server.open();
-    let acl = Acl::from(vec![Grant::everybody(31)]);
+    let acl = ZnodeAcl::from(vec![ZnodeAclEntry::everybody(31)]);
     session.create("/p", &acl, 0).unwrap();
     let names = Vec::from_iter((0..2_100).map(|number| format!("{number:040}")));
     for batch in names.chunks(300) {
@@ -178,7 +178,7 @@ fn a_streamed_list_of_children_is_one_exact_frame() {
 fn a_streamed_multi_read_and_a_list_of_ephemerals_are_exact_frames() {
     let server = Server::start(&[]);
     let mut session = server.open();
-    let acl = Acl::from(vec![Grant::everybody(31)]);
+    let acl = ZnodeAcl::from(vec![ZnodeAclEntry::everybody(31)]);
     let paths = Vec::from_iter((100..170).map(|number| format!("/{number}")));
     paths.iter().for_each(|path| session.create(path, &acl, 1).unwrap());
     for (prefix, expected) in [("/", &paths[..]), ("/16", &paths[60..]), ("/2", &[])] {
@@ -206,7 +206,7 @@ fn a_streamed_multi_read_and_a_list_of_ephemerals_are_exact_frames() {
     let whole = multi_read(1).unwrap();
     let (parts, end) = whole.split_at(whole.len() - 9);
     assert!(multi_read(5).unwrap() == [&parts.repeat(5), end].concat());
-    assert_eq!(multi_read(300).map(drop), refused(Code::Marshalling));
+    assert_eq!(multi_read(300).map(drop), refused(ZooKeeperErrorCode::Marshalling));
 }
 
 #[test]
@@ -215,8 +215,11 @@ fn pipelined_creates_succeed_however_much_their_access_lists_grow() {
     let server = Server::start(&[]);
     let mut session = server.open();
     session.log_in(&format!("{}:password", "u".repeat(900))).unwrap();
-    let grant = |permissions| Grant { permissions, identity: Identity { scheme: "auth".into(), id: String::new() } };
-    let (acl, mut frames) = (Acl::from(Vec::from_iter((1..32).map(grant))), JuteWriter::default());
+    let grant = |permissions| ZnodeAclEntry {
+        permissions,
+        identity: ZooKeeperIdentity { scheme: "auth".into(), id: String::new() },
+    };
+    let (acl, mut frames) = (ZnodeAcl::from(Vec::from_iter((1..32).map(grant))), JuteWriter::default());
     for number in 0..CREATES {
         frames.frame(|out| _ = out.int(7).int(opcode::CREATE).bytes(format!("/{number}")).bytes("").acl(&acl).int(0));
     }
@@ -239,14 +242,14 @@ fn a_frame_that_is_malformed_or_too_large_closes_its_connection_at_once() {
     assert!(server.agent.log().contains("zookeeper.max_request_bytes"));
 
     let mut session = server.open();
-    assert_eq!(session.call(999, |out| out).map(drop), refused(Code::Unimplemented));
+    assert_eq!(session.call(999, |out| out).map(drop), refused(ZooKeeperErrorCode::Unimplemented));
     let largest = vec![b'x'; (1 << 20) - 1 - 21];
     session.call(opcode::SET_DATA, |out| out.bytes("/").bytes(&largest).int(-1)).unwrap();
     let parts = |out: &mut JuteWriter| {
         (0..200).for_each(|_| _ = out.int(opcode::GET_DATA).flag(false).int(-1).bytes("/").flag(false))
     };
     let too_much = session.call(opcode::MULTI_READ, |out| (parts(out), out.int(-1).flag(true).int(-1)).1);
-    assert_eq!(too_much.map(drop), refused(Code::Marshalling));
+    assert_eq!(too_much.map(drop), refused(ZooKeeperErrorCode::Marshalling));
 }
 
 #[test]
@@ -254,14 +257,14 @@ fn a_session_moves_with_its_nodes_and_learns_what_its_watches_have_missed() {
     let server = Server::start(&[]);
     let (mut old, mut other) = (server.open(), server.open());
     for (path, flags) in [("/own", 1), ("/changed", 0), ("/quiet", 0), ("/deleted", 0)] {
-        old.create(path, &Acl::default(), flags).unwrap();
+        old.create(path, &ZnodeAcl::default(), flags).unwrap();
     }
     let wrong = server.connect(0, &ConnectHandshake { password: vec![0; 16], ..old.hello.clone() }).unwrap();
     let ahead = server.connect(old.zxid + 1, &old.hello).unwrap();
     assert_eq!([wrong.hello.timeout, ahead.hello.timeout], [0, 0]);
     old.set("/own").unwrap();
 
-    other.set("/changed").and(other.create("/new", &Acl::default(), 0)).unwrap();
+    other.set("/changed").and(other.create("/new", &ZnodeAcl::default(), 0)).unwrap();
     other.call(opcode::DELETE, |out| out.bytes("/deleted").int(-1)).unwrap();
     let (seen, mut new) = (old.zxid, server.connect(old.zxid, &old.hello).unwrap());
     assert_eq!(old.frame(), None);
@@ -269,7 +272,7 @@ fn a_session_moves_with_its_nodes_and_learns_what_its_watches_have_missed() {
     new.call(opcode::SET_WATCHES, |out| out.unsigned(seen).texts(&data).texts(&["/new"]).texts(&["/", "/quiet"]))
         .unwrap();
     assert_eq!(new.zxid, seen, "another part of the watches can follow");
-    use EventKind::{Changed, Children, Created, Deleted};
+    use ZnodeEventKind::{Changed, Children, Created, Deleted};
     assert_eq!(
         new.events(),
         [event(Changed, "/changed"), event(Deleted, "/deleted"), event(Created, "/new"), event(Children, "/")]
@@ -286,12 +289,12 @@ fn a_session_moves_with_its_nodes_and_learns_what_its_watches_have_missed() {
 fn a_silent_session_expires_and_then_its_container_is_reaped() {
     let server = Server::start(&[r#"-hcl=zookeeper { min_session_timeout = "2s", reap_interval = "100ms" }"#]);
     let mut other = server.open();
-    other.create("/locks", &Acl::default(), 4).unwrap();
+    other.create("/locks", &ZnodeAcl::default(), 4).unwrap();
     let mut silent = server
         .connect(0, &ConnectHandshake { timeout: 1, has_read_only: true, ..ConnectHandshake::default() })
         .unwrap();
     assert_eq!((silent.hello.timeout, silent.hello.has_read_only, other.hello.has_read_only), (2_000, true, false));
-    silent.create("/locks/own", &Acl::default(), 1).unwrap();
+    silent.create("/locks/own", &ZnodeAcl::default(), 1).unwrap();
     wait_until("the container's end", || other.read(opcode::EXISTS, "/locks", false).is_err());
     assert_eq!(silent.frame(), None);
     assert_eq!(server.connect(0, &silent.hello).unwrap().hello.timeout, 0);
@@ -316,27 +319,29 @@ fn the_token_and_the_access_list_must_both_allow_a_request_or_an_event() {
             .unwrap()
     };
     let before = entries();
-    assert!((0..50).all(|_| app.create("/app", &Acl::default(), 0) == refused(Code::NoAuth)));
+    assert!((0..50).all(|_| app.create("/app", &ZnodeAcl::default(), 0) == refused(ZooKeeperErrorCode::NoAuth)));
     app.call(opcode::SET_WATCHES, |out| out.long(0).count(0).texts(&["/app"]).count(0)).unwrap();
     assert!(entries() < before + 50 && server.word("mntr").contains("zk_watch_count\t0\n"), "no right, no cost");
     assert_eq!(app.read(opcode::GET_DATA, "/zookeeper/config", true), Ok(()));
     app.log_in(&format!("quorate:{}", token["SecretID"].as_str().unwrap())).unwrap();
-    app.create("/app", &Acl::default(), 0).unwrap();
+    app.create("/app", &ZnodeAcl::default(), 0).unwrap();
     assert_eq!(
-        [app.create("/other", &Acl::default(), 0), app.read(opcode::EXISTS, "/", false)],
-        [refused(Code::NoAuth); 2]
+        [app.create("/other", &ZnodeAcl::default(), 0), app.read(opcode::EXISTS, "/", false)],
+        [refused(ZooKeeperErrorCode::NoAuth); 2]
     );
     app.call(opcode::ADD_WATCH, |out| out.bytes("/app").int(1)).unwrap();
 
     let mut root = server.open();
     root.log_in("quorate:root").unwrap();
-    let identity = Identity { scheme: "digest".into(), id: "u:Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ=".into() };
-    let private = Acl::from(vec![Grant { permissions: 31, identity }]);
-    for (path, acl) in [("/app/hidden", &Acl::default()), ("/app/private", &private), ("/app/open", &Acl::default())] {
+    let identity = ZooKeeperIdentity { scheme: "digest".into(), id: "u:Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ=".into() };
+    let private = ZnodeAcl::from(vec![ZnodeAclEntry { permissions: 31, identity }]);
+    for (path, acl) in
+        [("/app/hidden", &ZnodeAcl::default()), ("/app/private", &private), ("/app/open", &ZnodeAcl::default())]
+    {
         root.create(path, acl, 0).unwrap();
     }
-    assert_eq!(app.events(), [event(EventKind::Created, "/app/open")]);
-    assert_eq!([app.set("/app/private"), root.set("/app/private")], [refused(Code::NoAuth), Ok(())]);
+    assert_eq!(app.events(), [event(ZnodeEventKind::Created, "/app/open")]);
+    assert_eq!([app.set("/app/private"), root.set("/app/private")], [refused(ZooKeeperErrorCode::NoAuth), Ok(())]);
     let secret = token["SecretID"].as_str().unwrap();
     let shown = |path| {
         request(
@@ -353,8 +358,8 @@ fn the_token_and_the_access_list_must_both_allow_a_request_or_an_event() {
     server.manage("DELETE", &format!("/v1/acl/token/{}", token["AccessorID"].as_str().unwrap()), json!({}));
     app.events();
     root.set("/app/open").unwrap();
-    assert_eq!((app.events(), app.set("/app/open")), (Vec::new(), refused(Code::NoAuth)));
-    assert_eq!((app.log_in("quorate:unknown"), app.frame()), (refused(Code::AuthFailed), None));
+    assert_eq!((app.events(), app.set("/app/open")), (Vec::new(), refused(ZooKeeperErrorCode::NoAuth)));
+    assert_eq!((app.log_in("quorate:unknown"), app.frame()), (refused(ZooKeeperErrorCode::AuthFailed), None));
     assert!(!server.agent.log().contains(secret));
 }
 
@@ -374,21 +379,21 @@ fn a_client_learns_that_a_forbidden_node_is_missing_only_if_a_list_would_tell_it
     let (mut admin, _) = log_in_with_rules(&server, "admin", r#"acl = "write""#);
     let (mut app, _) =
         log_in_with_rules(&server, "app", r#"znode "/" { policy = "read" } znode "/locked" { policy = "read" }"#);
-    let identity = Identity { scheme: "ip".into(), id: "192.0.2.1".into() };
-    admin.create("/other", &Acl::default(), 0).unwrap();
-    admin.create("/locked", &Acl::from(vec![Grant { permissions: 31, identity }]), 0).unwrap();
+    let identity = ZooKeeperIdentity { scheme: "ip".into(), id: "192.0.2.1".into() };
+    admin.create("/other", &ZnodeAcl::default(), 0).unwrap();
+    admin.create("/locked", &ZnodeAcl::from(vec![ZnodeAclEntry { permissions: 31, identity }]), 0).unwrap();
     for (opcode, path, watch, code) in [
-        (opcode::GET_DATA, "/keeper/feature_flags", false, Code::NoNode),
-        (opcode::GET_DATA, "/keeper", true, Code::NoNode),
-        (opcode::EXISTS, "/keeper", false, Code::NoNode),
-        (opcode::EXISTS, "/keeper", true, Code::NoAuth),
-        (opcode::GET_DATA, "/other", false, Code::NoAuth),
-        (opcode::GET_DATA, "/other/missing", false, Code::NoAuth),
-        (opcode::GET_DATA, "/locked/missing", false, Code::NoAuth),
+        (opcode::GET_DATA, "/keeper/feature_flags", false, ZooKeeperErrorCode::NoNode),
+        (opcode::GET_DATA, "/keeper", true, ZooKeeperErrorCode::NoNode),
+        (opcode::EXISTS, "/keeper", false, ZooKeeperErrorCode::NoNode),
+        (opcode::EXISTS, "/keeper", true, ZooKeeperErrorCode::NoAuth),
+        (opcode::GET_DATA, "/other", false, ZooKeeperErrorCode::NoAuth),
+        (opcode::GET_DATA, "/other/missing", false, ZooKeeperErrorCode::NoAuth),
+        (opcode::GET_DATA, "/locked/missing", false, ZooKeeperErrorCode::NoAuth),
     ] {
         assert_eq!(app.read(opcode, path, watch), refused(code), "{path} {watch}");
     }
-    assert_eq!(server.open().read(opcode::GET_DATA, "/keeper", false), refused(Code::NoAuth));
+    assert_eq!(server.open().read(opcode::GET_DATA, "/keeper", false), refused(ZooKeeperErrorCode::NoAuth));
 }
 
 #[test]
@@ -397,14 +402,18 @@ fn the_log_says_whether_the_token_or_the_access_list_has_refused_a_request() {
     let rules = r#"znode_prefix "/app" { policy = "write" }"#;
     let [(mut reader, first), (mut writer, second), (mut creator, third)] =
         ["reader", "writer", "creator"].map(|name| log_in_with_rules(&server, name, rules));
-    let identity = Identity { scheme: "world".into(), id: "anyone".into() };
-    creator.create("/app", &Acl::from(vec![Grant { permissions: 1, identity }]), 0).unwrap();
+    let identity = ZooKeeperIdentity { scheme: "world".into(), id: "anyone".into() };
+    creator.create("/app", &ZnodeAcl::from(vec![ZnodeAclEntry { permissions: 1, identity }]), 0).unwrap();
     for (result, accessor, reason) in [
         (reader.read(opcode::EXISTS, "/", false), first, r#"lacks the right znode:read on "/""#),
         (writer.set("/other"), second, r#"lacks the right znode:write on "/other""#),
-        (creator.create("/app/a", &Acl::default(), 0), third, r#"znode "/app" does not give it the permission Create"#),
+        (
+            creator.create("/app/a", &ZnodeAcl::default(), 0),
+            third,
+            r#"znode "/app" does not give it the permission Create"#,
+        ),
     ] {
-        assert_eq!(result, refused(Code::NoAuth));
+        assert_eq!(result, refused(ZooKeeperErrorCode::NoAuth));
         wait_until(reason, || server.agent.log().lines().any(|line| line.contains(&accessor) && line.contains(reason)));
     }
 }
@@ -413,10 +422,10 @@ fn the_log_says_whether_the_token_or_the_access_list_has_refused_a_request() {
 fn a_restore_closes_connections_and_the_zxid_goes_on() {
     let server = Server::start(&[r#"-hcl=zookeeper { min_session_timeout = "2s", max_session_timeout = "2s" }"#]);
     let mut before = server.open();
-    before.create("/kept", &Acl::default(), 0).and(before.create("/ephemeral", &Acl::default(), 1)).unwrap();
+    before.create("/kept", &ZnodeAcl::default(), 0).and(before.create("/ephemeral", &ZnodeAcl::default(), 1)).unwrap();
     let (later, file) = (before.zxid, tempfile::NamedTempFile::new().unwrap());
     std::fs::write(&file, server.agent.get("/v1/snapshot").body).unwrap();
-    server.open().create("/lost", &Acl::default(), 0).unwrap();
+    server.open().create("/lost", &ZnodeAcl::default(), 0).unwrap();
     let restored = server.agent.run(&["snapshot", "restore", file.path().to_str().unwrap()]);
     assert!(restored.status.success(), "{}", stderr(&restored));
     assert_eq!(before.frame(), None);
@@ -434,7 +443,7 @@ fn a_client_that_does_not_read_delays_nobody_else_and_loses_nothing() {
     other.call(opcode::SET_DATA, |out| out.bytes("/").bytes(vec![0; 500_000]).int(-1)).unwrap();
     (0..100).for_each(|_| greedy.send(opcode::GET_DATA, |out| out.bytes("/").flag(false)));
     for number in 0..2_100 {
-        other.send(opcode::CREATE, |out| out.bytes(format!("/{number}")).data(None).acl(&Acl::default()).int(0));
+        other.send(opcode::CREATE, |out| out.bytes(format!("/{number}")).data(None).acl(&ZnodeAcl::default()).int(0));
     }
     (0..2_100).for_each(|_| drop(other.reply().unwrap()));
     let children = other.call(opcode::GET_CHILDREN, |out| out.bytes("/").flag(false)).unwrap();

@@ -190,10 +190,12 @@ impl ModelLogReader {
                 Event::WaitCancelled { lock: lock.to_string(), session: session.to_string(), asked: *asked }
             }
             (Command::LockPass, _) => Event::TimePassed,
-            (Command::Etcd(change), Ok(Reply::Etcd(Ok(_)))) if let etcd::Change::Expire { timer, term } = **change => {
+            (Command::Etcd(change), Ok(Reply::Etcd(Ok(_))))
+                if let etcd::EtcdChange::Expire { timer, term } = **change =>
+            {
                 Event::Expired { lease: Lease::Etcd(timer.as_u64_pair().1), term }
             }
-            (Command::ZooKeeper(change), _) if let zookeeper::Change::Expire { timer, term } = **change => {
+            (Command::ZooKeeper(change), _) if let zookeeper::ZooKeeperChange::Expire { timer, term } = **change => {
                 Event::Expired { lease: Lease::ZooKeeper(timer.as_u64_pair().1.cast_signed()), term }
             }
             _ if let Some(tag) = tag(&entry) => {
@@ -211,30 +213,30 @@ impl ModelLogReader {
 
     /// Leaves out the writes that only check, and those that a server has refused before the log.
     pub fn znode_writes(&mut self, entry: &state::Entry, response: &Response) -> Vec<ZnodeWrite> {
-        use zookeeper::{Change, Op, Outcome, Request};
-        let (Command::ZooKeeper(change), Ok(Reply::ZooKeeper(Outcome::Written(results)))) =
+        use zookeeper::{ZnodeOp, ZnodeWriteRequest, ZooKeeperChange, ZooKeeperOutcome};
+        let (Command::ZooKeeper(change), Ok(Reply::ZooKeeper(ZooKeeperOutcome::Written(results)))) =
             (&entry.command, &response.reply)
         else {
             return Vec::new();
         };
-        let Change::Write(batch) = &**change else { return Vec::new() };
+        let ZooKeeperChange::Write(batch) = &**change else { return Vec::new() };
         if entry.request.is_some_and(|id| !self.batches.insert(format!("{}/{}", id.incarnation, id.sequence))) {
             return Vec::new();
         }
-        let target = |op: &Op| match op {
+        let target = |op: &ZnodeOp| match op {
             _ if !op.path()?.contains(MARK) => None,
-            Op::Create { path, .. } => Some(format!("create {path}")),
-            Op::Delete { path, version } => Some(format!("delete {path} {version}")),
-            Op::SetData { path, version, .. } => Some(format!("setData {path} {version}")),
-            Op::SetAcl { path, version, .. } => Some(format!("setACL {path} {version}")),
-            Op::Check { path, version } => Some(format!("check {path} {version}")),
-            Op::Refused(_) => None,
+            ZnodeOp::Create { path, .. } => Some(format!("create {path}")),
+            ZnodeOp::Delete { path, version } => Some(format!("delete {path} {version}")),
+            ZnodeOp::SetData { path, version, .. } => Some(format!("setData {path} {version}")),
+            ZnodeOp::SetAcl { path, version, .. } => Some(format!("setACL {path} {version}")),
+            ZnodeOp::Check { path, version } => Some(format!("check {path} {version}")),
+            ZnodeOp::Refused(_) => None,
         };
         let (generation, session) = batch.timer.as_u64_pair();
         let writes = batch.requests.iter().zip(results).filter_map(|(request, written)| {
-            let Request::Ops(ops) = request else { return None };
+            let ZnodeWriteRequest::Ops(ops) = request else { return None };
             let targets = ops.iter().map(target).collect::<Option<Vec<_>>>()?;
-            ops.iter().find(|op| !matches!(op, Op::Check { .. }))?;
+            ops.iter().find(|op| !matches!(op, ZnodeOp::Check { .. }))?;
             let (is_success, zxid) = (written.result.is_ok(), written.zxid.cast_signed());
             Some(ZnodeWrite { session: session.cast_signed(), generation, targets, is_success, zxid })
         });
@@ -259,10 +261,10 @@ impl ModelLogReader {
 
 /// See [`ModelLogEntry::reaped`]. `before` is the zxid before the entry.
 pub fn reaped(entry: &state::Entry, before: i64, state: &State) -> Vec<(String, i64)> {
-    let is_reap = matches!(&entry.command, Command::ZooKeeper(change) if **change == zookeeper::Change::Reap);
+    let is_reap = matches!(&entry.command, Command::ZooKeeper(change) if **change == zookeeper::ZooKeeperChange::Reap);
     let events =
         is_reap.then(|| state.zookeeper().events_after(before.cast_unsigned())).flatten().into_iter().flatten();
-    let deleted = events.filter(|event| event.kind == zookeeper::EventKind::Deleted);
+    let deleted = events.filter(|event| event.kind == zookeeper::ZnodeEventKind::Deleted);
     deleted.map(|event| (event.path.to_string(), event.zxid.cast_signed())).filter(|it| it.0.contains(MARK)).collect()
 }
 
@@ -294,13 +296,13 @@ fn tag(entry: &state::Entry) -> Option<String> {
             _ => None,
         },
         Command::Etcd(change) => match &**change {
-            etcd::Change::Grant { lease, ttl } => Some(format!("grant {lease} {ttl}")),
-            etcd::Change::Revoke(lease) => Some(format!("revoke {lease}")),
-            etcd::Change::Compact(revision) => Some(format!("compact {revision}")),
-            etcd::Change::Txn(txn) => {
+            etcd::EtcdChange::Grant { lease, ttl } => Some(format!("grant {lease} {ttl}")),
+            etcd::EtcdChange::Revoke(lease) => Some(format!("revoke {lease}")),
+            etcd::EtcdChange::Compact(revision) => Some(format!("compact {revision}")),
+            etcd::EtcdChange::Txn(txn) => {
                 let written = txn.operations().filter_map(|operation| match operation {
-                    etcd::Op::Put(put) => put.value.as_deref(),
-                    etcd::Op::Delete { range: etcd::KeyRange { end: etcd::End::Before(end), .. }, .. } => {
+                    etcd::EtcdOp::Put(put) => put.value.as_deref(),
+                    etcd::EtcdOp::Delete { range: etcd::KeyRange { end: etcd::RangeEnd::Before(end), .. }, .. } => {
                         Some(end.as_bytes())
                     }
                     _ => None,

@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 
 use quorate_state::state::Key;
-use quorate_state::state::migration::{Action, Protocol, Record, Scope};
-use quorate_state::state::zookeeper::{Acl, Credentials, Kind, Permission};
+use quorate_state::state::migration::{MigrationAction, MigrationProtocol, MigrationRecord, MigrationScope};
+use quorate_state::state::zookeeper::{ZnodeAcl, ZnodeKind, ZnodePermission, ZooKeeperCredentials};
 use serde_json::json;
 
 use super::source::{ImportSource, RecordsByName, SourceSnapshot};
@@ -15,16 +15,16 @@ use crate::limits;
 
 /// Both sides, checked.
 pub struct ImportPlan {
-    pub scope: Scope,
+    pub scope: MigrationScope,
     pub snapshot: SourceSnapshot,
     pub copy: RecordsByName,
 }
 
 impl ImportPlan {
     /// The step that begins its import.
-    pub fn begin(&self, source: String) -> Action {
-        let leases = BTreeSet::from_iter(self.snapshot.records.values().filter_map(Record::lease));
-        Action::Begin {
+    pub fn begin(&self, source: String) -> MigrationAction {
+        let leases = BTreeSet::from_iter(self.snapshot.records.values().filter_map(MigrationRecord::lease));
+        MigrationAction::Begin {
             source,
             excluded: self.scope.excluded.clone(),
             local: self.scope.local.clone(),
@@ -53,7 +53,7 @@ impl<S: ImportSource> ImportJob<'_, S> {
     }
 
     /// Reads and checks both sides. `begun` is the scope of the migration, if there is one.
-    pub(super) async fn plan(&mut self, begun: Option<Scope>) -> anyhow::Result<ImportPlan> {
+    pub(super) async fn plan(&mut self, begun: Option<MigrationScope>) -> anyhow::Result<ImportPlan> {
         let is_new = begun.is_none();
         let mut scope = begun.unwrap_or_else(|| self.endpoint.scope.clone());
         let snapshot = self.read_source().await?;
@@ -64,7 +64,7 @@ impl<S: ImportSource> ImportJob<'_, S> {
         let mut problems = Vec::new();
         if is_new && let conflicts @ [first, ..] = &separate_local(&mut scope, source, &copy)[..] {
             let count = conflicts.len();
-            let what = if scope.protocol == Protocol::Etcd { "keys of etcd" } else { "nodes of ZooKeeper" };
+            let what = if scope.protocol == MigrationProtocol::Etcd { "keys of etcd" } else { "nodes of ZooKeeper" };
             problems.push(format!(
                 "the cluster has {count} {what} already that conflict with the source, such as {first:?}. Delete them, \
                  or leave them out with -exclude"
@@ -102,9 +102,9 @@ impl<S: ImportSource> ImportJob<'_, S> {
         if self.flags.allow_open {
             return Ok(false);
         }
-        let is_protected = |record: &Record| match record {
-            Record::Node(node) => !node.acl.allows(&Credentials::default(), Permission::Read),
-            Record::Key { .. } => false,
+        let is_protected = |record: &MigrationRecord| match record {
+            MigrationRecord::Node(node) => !node.acl.allows(&ZooKeeperCredentials::default(), ZnodePermission::Read),
+            MigrationRecord::Key { .. } => false,
         };
         // Behind a password alone, the other nodes are open in the source too.
         let guards_all = self.endpoint.has_certificate || self.source.demands_password();
@@ -137,7 +137,7 @@ fn footprint(records: &RecordsByName) -> u64 {
 }
 
 /// Takes the cluster's own data out of a scope, and returns the names for which that is impossible.
-fn separate_local(scope: &mut Scope, source: &RecordsByName, own: &RecordsByName) -> Vec<Key> {
+fn separate_local(scope: &mut MigrationScope, source: &RecordsByName, own: &RecordsByName) -> Vec<Key> {
     let mut conflicts = Vec::new();
     for (name, record) in own {
         let is_parent = scope.shares(name.as_bytes()) && source.get(name).is_some_and(|new| can_replace(record, new));
@@ -152,9 +152,9 @@ fn separate_local(scope: &mut Scope, source: &RecordsByName, own: &RecordsByName
 }
 
 /// The widest directory around a name in which the source has nothing.
-fn local_root(scope: &Scope, source: &RecordsByName, name: &Key) -> Option<String> {
+fn local_root(scope: &MigrationScope, source: &RecordsByName, name: &Key) -> Option<String> {
     let name = name.as_bytes().utf8_chunks().next()?.valid();
-    if scope.protocol == Protocol::ZooKeeper {
+    if scope.protocol == MigrationProtocol::ZooKeeper {
         return (!source.contains_key(name.as_bytes())).then(|| name.into());
     }
     let is_unused = |root: &&str| {
@@ -165,9 +165,9 @@ fn local_root(scope: &Scope, source: &RecordsByName, name: &Key) -> Option<Strin
 }
 
 /// Whether a node loses neither data nor protection.
-fn can_replace(old: &Record, new: &Record) -> bool {
-    let (Record::Node(old), Record::Node(new)) = (old, new) else { return false };
-    old.kind == Kind::Persistent
+fn can_replace(old: &MigrationRecord, new: &MigrationRecord) -> bool {
+    let (MigrationRecord::Node(old), MigrationRecord::Node(new)) = (old, new) else { return false };
+    old.kind == ZnodeKind::Persistent
         && (old.data_length() == 0 || old.data == new.data)
-        && (old.acl == Acl::default() || old.acl == new.acl)
+        && (old.acl == ZnodeAcl::default() || old.acl == new.acl)
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, bail, ensure};
-use quorate_state::state::migration::{Action, Migration, Protocol, Record};
+use quorate_state::state::migration::{Migration, MigrationAction, MigrationProtocol, MigrationRecord};
 use serde_json::{Value, json};
 
 use super::ImportJob;
@@ -107,7 +107,7 @@ impl<S: ImportSource> ImportJob<'_, S> {
              try again",
             migration.progress.ephemerals
         );
-        self.target.change(migration.importer, Action::Cutover { writes: migration.progress.writes }).await?;
+        self.target.change(migration.importer, MigrationAction::Cutover { writes: migration.progress.writes }).await?;
         let source = migration.progress.position.unwrap_or_default();
         let own = self.target.status().await.context("the cutover is done, but then")?.position;
         let text = format!("{0} {1}. The {0} is now {2}", S::POSITION, S::show(source), S::show(own));
@@ -117,10 +117,10 @@ impl<S: ImportSource> ImportJob<'_, S> {
     /// Returns the number of records of the copy, and its content in words.
     async fn summary(&mut self, migration: &Migration) -> anyhow::Result<(usize, String)> {
         let copy = self.read_copy(&migration.scope).await?;
-        let leases = BTreeSet::from_iter(copy.values().filter_map(Record::lease)).len();
+        let leases = BTreeSet::from_iter(copy.values().filter_map(MigrationRecord::lease)).len();
         Ok(match migration.scope.protocol {
-            Protocol::Etcd => (copy.len(), format!("{} keys and {leases} leases", copy.len())),
-            Protocol::ZooKeeper => {
+            MigrationProtocol::Etcd => (copy.len(), format!("{} keys and {leases} leases", copy.len())),
+            MigrationProtocol::ZooKeeper => {
                 let nodes = copy.keys().filter(|path| path.as_bytes() != b"/").count();
                 (nodes, format!("{nodes} nodes"))
             }

@@ -3,7 +3,9 @@
 use anyhow::Context as _;
 use quorate_state::limits::{MIGRATION_BATCH, MIGRATION_BATCH_BYTES};
 use quorate_state::state::Key;
-use quorate_state::state::migration::{Action, Migration, Progress, Record, Transaction};
+use quorate_state::state::migration::{
+    Migration, MigrationAction, MigrationProgress, MigrationRecord, MigrationTransaction,
+};
 use serde_json::json;
 use uuid::Uuid;
 
@@ -27,7 +29,7 @@ impl<S: ImportSource> ImportJob<'_, S> {
         let scope = plan.scope.clone();
         let source = self.source.identity();
         self.target.change(importer, plan.begin(source.clone())).await?;
-        Ok((Migration { scope, source, importer, batches: 0, progress: Progress::default() }, Some(plan)))
+        Ok((Migration { scope, source, importer, batches: 0, progress: MigrationProgress::default() }, Some(plan)))
     }
 
     /// Makes the copy complete.
@@ -90,14 +92,19 @@ impl<S: ImportSource> ImportJob<'_, S> {
     async fn load(&mut self, migration: &mut Migration, plan: ImportPlan) -> anyhow::Result<Option<Key>> {
         let repair = diff::repair(&plan.scope, &plan.snapshot.records, &plan.copy);
         let written = repair.updates.last().map(|(name, _)| name.clone());
-        migration.progress = Progress { position: None, writes: migration.progress.writes + 1, ephemerals: 0 };
+        migration.progress = MigrationProgress { position: None, writes: migration.progress.writes + 1, ephemerals: 0 };
         self.upload(migration, vec![repair], plan.snapshot.position)
             .await
             .context("the copy is not complete. Run the import again to resume it, or delete the copy with -cancel")?;
         Ok(written)
     }
 
-    async fn upload(&mut self, migration: &mut Migration, all: Vec<Transaction>, position: u64) -> anyhow::Result<()> {
+    async fn upload(
+        &mut self,
+        migration: &mut Migration,
+        all: Vec<MigrationTransaction>,
+        position: u64,
+    ) -> anyhow::Result<()> {
         let mut batches = batches(all).into_iter().peekable();
         let bar = self.progress_bar();
         migration.progress.ephemerals = self.source.ephemerals();
@@ -127,25 +134,30 @@ pub async fn cancel(cx: &mut CliContext, target: &ImportTarget) -> anyhow::Resul
     for batch in batches(vec![diff::repair(&migration.scope, &RecordsByName::new(), &copy)]) {
         apply(target, &mut migration, batch).await?;
     }
-    target.change(migration.importer, Action::Cancel).await?;
+    target.change(migration.importer, MigrationAction::Cancel).await?;
     cx.print(&json!({ "Cancelled": true }), |out| writeln!(out, "The import is cancelled, and its copy is deleted"))
 }
 
-async fn apply(target: &ImportTarget, migration: &mut Migration, transactions: Vec<Transaction>) -> anyhow::Result<()> {
-    let action = Action::Apply { batch: migration.batches, transactions, progress: migration.progress };
+async fn apply(
+    target: &ImportTarget,
+    migration: &mut Migration,
+    transactions: Vec<MigrationTransaction>,
+) -> anyhow::Result<()> {
+    let action = MigrationAction::Apply { batch: migration.batches, transactions, progress: migration.progress };
     target.change(migration.importer, action).await?;
     migration.batches += 1;
     Ok(())
 }
 
 /// At least one batch. A transaction is split only if it does not fit into a batch of its own.
-fn batches(transactions: Vec<Transaction>) -> Vec<Vec<Transaction>> {
+fn batches(transactions: Vec<MigrationTransaction>) -> Vec<Vec<MigrationTransaction>> {
     // With this least weight, the bound on bytes also bounds the number of updates.
-    let weight = |(name, record): &(Key, Option<Record>)| {
-        (name.as_bytes().len() + record.as_ref().map_or(0, Record::bytes)).max(MIGRATION_BATCH_BYTES / MIGRATION_BATCH)
+    let weight = |(name, record): &(Key, Option<MigrationRecord>)| {
+        (name.as_bytes().len() + record.as_ref().map_or(0, MigrationRecord::bytes))
+            .max(MIGRATION_BATCH_BYTES / MIGRATION_BATCH)
     };
-    let parts = transactions.into_iter().flat_map(|Transaction { revision, updates }| {
-        pack(updates, weight).into_iter().map(move |updates| Transaction { revision, updates })
+    let parts = transactions.into_iter().flat_map(|MigrationTransaction { revision, updates }| {
+        pack(updates, weight).into_iter().map(move |updates| MigrationTransaction { revision, updates })
     });
     pack(parts, |part| part.updates.iter().map(weight).sum())
 }

@@ -20,7 +20,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use clap::Args;
 use indicatif::ProgressBar;
-use quorate_state::state::migration::{Migration, Protocol, Scope};
+use quorate_state::state::migration::{Migration, MigrationProtocol, MigrationScope};
 use quorate_state::state::zookeeper::path;
 
 use self::source::{ImportSource, RecordsByName, SourceSnapshot};
@@ -71,10 +71,10 @@ pub struct ImportFlags {
 }
 
 impl ImportFlags {
-    pub fn scope(&self, protocol: Protocol, root: &str) -> anyhow::Result<Scope> {
+    pub fn scope(&self, protocol: MigrationProtocol, root: &str) -> anyhow::Result<MigrationScope> {
         for name in self.exclude.iter().map(String::as_str).chain([root]) {
             ensure!(
-                protocol == Protocol::Etcd || path::is_valid(name),
+                protocol == MigrationProtocol::Etcd || path::is_valid(name),
                 "{name:?} is no path of a node, such as /kafka"
             );
         }
@@ -82,7 +82,7 @@ impl ImportFlags {
             let is_inside = name != root && protocol.contains(root.as_bytes(), name.as_bytes());
             ensure!(is_inside, "-exclude={name} is not below {root:?}: give the whole prefix or path");
         }
-        let mut scope = Scope::new(protocol, root, &self.exclude);
+        let mut scope = MigrationScope::new(protocol, root, &self.exclude);
         scope.excluded.sort();
         Ok(scope)
     }
@@ -126,7 +126,7 @@ impl<S: ImportSource> ImportJob<'_, S> {
     /// The migration of this root, if there is one. It must be what the command line says.
     async fn migration(&self) -> anyhow::Result<Option<Migration>> {
         let Some(migration) = self.target.migration().await? else { return Ok(None) };
-        let Migration { source, scope: Scope { root, excluded, .. }, .. } = &migration;
+        let Migration { source, scope: MigrationScope { root, excluded, .. }, .. } = &migration;
         if *source != self.source.identity() || *excluded != self.endpoint.scope.excluded {
             return Err(fatal(format!(
                 "{root:?} is being imported from {source}, excluding {excluded:?}. Name the same source and \
@@ -142,7 +142,7 @@ impl<S: ImportSource> ImportJob<'_, S> {
     }
 
     /// What the cluster has in a scope.
-    async fn read_copy(&mut self, scope: &Scope) -> anyhow::Result<RecordsByName> {
+    async fn read_copy(&mut self, scope: &MigrationScope) -> anyhow::Result<RecordsByName> {
         self.target.records(scope, async || self.source.head().await.map(drop)).await
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anyhow::anyhow;
 use indicatif::ProgressBar;
 use quorate_state::state::Key;
-use quorate_state::state::migration::{Record, Scope, Transaction};
+use quorate_state::state::migration::{MigrationRecord, MigrationScope, MigrationTransaction};
 use quorate_world::tls;
 use quorate_world::tls::{Certificates, Files, Trust};
 
@@ -17,13 +17,13 @@ use crate::limits;
 use crate::world::World;
 
 /// By name. So a node follows its parent.
-pub type RecordsByName = BTreeMap<Key, Record>;
+pub type RecordsByName = BTreeMap<Key, MigrationRecord>;
 
 pub struct SourceEndpoint {
     pub addresses: Vec<Address>,
     pub logins: Vec<SourceLogin>,
     pub has_certificate: bool,
-    pub scope: Scope,
+    pub scope: MigrationScope,
 }
 
 pub enum SourceLogin {
@@ -47,7 +47,7 @@ pub struct SourceSnapshot {
 #[derive(Default)]
 pub struct SourceChanges {
     pub position: u64,
-    pub transactions: Vec<Transaction>,
+    pub transactions: Vec<MigrationTransaction>,
     /// One of the names that clients have written.
     pub written: Option<Key>,
 }

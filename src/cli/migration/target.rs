@@ -5,7 +5,9 @@ use bytes::Bytes;
 use http::{Method, StatusCode};
 use quorate_base::codec;
 use quorate_state::state::Key;
-use quorate_state::state::migration::{Action, Change, Migration, Page, Protocol, Scope, Status};
+use quorate_state::state::migration::{
+    Migration, MigrationAction, MigrationChange, MigrationPage, MigrationProtocol, MigrationScope, MigrationStatus,
+};
 use uuid::Uuid;
 
 use super::fatal;
@@ -15,16 +17,16 @@ use crate::client::path::Path;
 
 pub struct ImportTarget {
     http: Http,
-    protocol: Protocol,
+    protocol: MigrationProtocol,
     root: String,
 }
 
 impl ImportTarget {
-    pub fn new(http: Http, scope: &Scope) -> ImportTarget {
+    pub fn new(http: Http, scope: &MigrationScope) -> ImportTarget {
         ImportTarget { http, protocol: scope.protocol, root: scope.root.clone() }
     }
 
-    pub async fn status(&self) -> anyhow::Result<Status> {
+    pub async fn status(&self) -> anyhow::Result<MigrationStatus> {
         Ok(serde_json::from_slice(&self.send(Request::new(Method::GET, self.route().into())).await?)?)
     }
 
@@ -32,36 +34,36 @@ impl ImportTarget {
         Ok(self.status().await?.imports.into_iter().find(|migration| migration.scope.root == self.root))
     }
 
-    pub async fn change(&self, importer: Uuid, action: Action) -> anyhow::Result<()> {
+    pub async fn change(&self, importer: Uuid, action: MigrationAction) -> anyhow::Result<()> {
         check_done(&self.send(self.step(self.route().into(), importer, action)?).await?)
     }
 
     /// Sends a step that changes nothing, because no migration has this importer. It needs all that a real step needs.
     pub async fn try_write(&self, importer: Uuid) -> anyhow::Result<()> {
-        self.send(self.step(self.route().into(), importer, Action::TakeOver(importer))?).await.map(drop)
+        self.send(self.step(self.route().into(), importer, MigrationAction::TakeOver(importer))?).await.map(drop)
     }
 
     /// Fails if the cluster would refuse to begin an import.
-    pub async fn try_begin(&self, importer: Uuid, begin: Action) -> anyhow::Result<()> {
+    pub async fn try_begin(&self, importer: Uuid, begin: MigrationAction) -> anyhow::Result<()> {
         check_done(&self.send(self.step(format!("{}/check", self.route()), importer, begin)?).await?)
     }
 
     /// Fences the importer of a migration, and returns the migration as that importer has left it.
     pub async fn take_over(&self, migration: &Migration, importer: Uuid) -> anyhow::Result<Migration> {
-        self.change(migration.importer, Action::TakeOver(importer)).await?;
+        self.change(migration.importer, MigrationAction::TakeOver(importer)).await?;
         self.migration().await?.filter(|it| it.importer == importer).context("another importer has taken over")
     }
 
     pub async fn records(
         &self,
-        scope: &Scope,
+        scope: &MigrationScope,
         mut after_page: impl AsyncFnMut() -> anyhow::Result<()>,
     ) -> anyhow::Result<RecordsByName> {
         let first = Path::new(format!("{}/records", self.route())).with("root", Some(&self.root));
         let mut next = first.clone();
         let mut records = RecordsByName::new();
         loop {
-            let Page(page) = codec::decode(&self.send(Request::new(Method::GET, next.into())).await?)?;
+            let MigrationPage(page) = codec::decode(&self.send(Request::new(Method::GET, next.into())).await?)?;
             let Some((last, _)) = page.last() else { return Ok(records) };
             next = first.clone().with_bytes("after", Some(last.as_bytes()));
             records.extend(page.into_iter().filter(|(name, _)| scope.covers(name.as_bytes())));
@@ -73,10 +75,10 @@ impl ImportTarget {
     pub async fn is_open(&self, datacenter: String, name: &Key, is_protected: bool) -> anyhow::Result<bool> {
         let named = |route: &str, parameter| Path::new(route.into()).with_bytes(parameter, Some(name.as_bytes()));
         let path = match self.protocol {
-            Protocol::Etcd => named("/v1/etcd/keys", "key"),
+            MigrationProtocol::Etcd => named("/v1/etcd/keys", "key"),
             // It needs the same permission as a backup, to which no access list applies.
-            Protocol::ZooKeeper if is_protected => Path::new(self.route().into()),
-            Protocol::ZooKeeper => named("/v1/zookeeper/nodes", "path"),
+            MigrationProtocol::ZooKeeper if is_protected => Path::new(self.route().into()),
+            MigrationProtocol::ZooKeeper => named("/v1/zookeeper/nodes", "path"),
         };
         let anonymous = self.http.anonymous()?;
         let reply = anonymous.in_datacenter(Some(datacenter)).send(Request::new(Method::GET, path.into())).await?;
@@ -87,16 +89,17 @@ impl ImportTarget {
         }
     }
 
-    fn step(&self, route: String, importer: Uuid, action: Action) -> anyhow::Result<Request> {
+    fn step(&self, route: String, importer: Uuid, action: MigrationAction) -> anyhow::Result<Request> {
         let body =
-            codec::encode(&Change { protocol: self.protocol, root: self.root.clone(), importer, action })?.into();
+            codec::encode(&MigrationChange { protocol: self.protocol, root: self.root.clone(), importer, action })?
+                .into();
         Ok(Request { body, ..Request::new(Method::PUT, route) })
     }
 
     fn route(&self) -> &'static str {
         match self.protocol {
-            Protocol::Etcd => "/v1/etcd/imports",
-            Protocol::ZooKeeper => "/v1/zookeeper/imports",
+            MigrationProtocol::Etcd => "/v1/etcd/imports",
+            MigrationProtocol::ZooKeeper => "/v1/zookeeper/imports",
         }
     }
 

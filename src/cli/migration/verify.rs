@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, ensure};
 use quorate_state::state::Key;
-use quorate_state::state::migration::{Record, Scope};
-use quorate_state::state::zookeeper::Kind;
+use quorate_state::state::migration::{MigrationRecord, MigrationScope};
+use quorate_state::state::zookeeper::ZnodeKind;
 use serde_json::{Value, json};
 
 use super::source::{ImportSource, RecordsByName};
@@ -30,7 +30,7 @@ impl<S: ImportSource> ImportJob<'_, S> {
     }
 
     /// Prints each difference as text.
-    pub(super) async fn compare(&mut self, scope: &Scope) -> anyhow::Result<ImportComparison> {
+    pub(super) async fn compare(&mut self, scope: &MigrationScope) -> anyhow::Result<ImportComparison> {
         let snapshot = self.read_source().await?;
         for warning in &snapshot.warnings {
             writeln!(self.cx.err, "Warning: {warning}")?;
@@ -124,9 +124,11 @@ impl<S: ImportSource> ImportJob<'_, S> {
     }
 
     /// The copy without its ephemeral nodes.
-    async fn read_lasting(&mut self, scope: &Scope) -> anyhow::Result<RecordsByName> {
+    async fn read_lasting(&mut self, scope: &MigrationScope) -> anyhow::Result<RecordsByName> {
         let mut copy = self.read_copy(scope).await?;
-        copy.retain(|_, record| !matches!(record, Record::Node(node) if matches!(node.kind, Kind::Ephemeral(_))));
+        copy.retain(
+            |_, record| !matches!(record, MigrationRecord::Node(node) if matches!(node.kind, ZnodeKind::Ephemeral(_))),
+        );
         Ok(copy)
     }
 

@@ -10,7 +10,7 @@ use crate::support::importer::Importer;
 fn an_ensemble_moves_beside_another_once_its_clients_have_left() {
     let [source, target] = [(); 2].map(|()| Server::start(&[]));
     let [mut old, mut new] = [&source, &target].map(Server::open);
-    let open = &Acl::default();
+    let open = &ZnodeAcl::default();
     let import =
         Importer { target: &target.agent, protocol: "zookeeper", source: format!("-quiet-period=0s {}", source.port) };
     new.create("/solr", open, 0).unwrap();
@@ -18,10 +18,10 @@ fn an_ensemble_moves_beside_another_once_its_clients_have_left() {
     let mut cancelled = import.follow();
     import.succeeds("-cancel");
     assert_eq!(cancelled.wait(), Some(1));
-    assert_eq!(new.set("/kafka"), Err(Code::NoNode as i32));
+    assert_eq!(new.set("/kafka"), Err(ZooKeeperErrorCode::NoNode as i32));
 
     let mut follower = import.follow();
-    assert_eq!((new.set("/kafka"), new.create("/solr/a", open, 0)), (Err(Code::NoAuth as i32), Ok(())));
+    assert_eq!((new.set("/kafka"), new.create("/solr/a", open, 0)), (Err(ZooKeeperErrorCode::NoAuth as i32), Ok(())));
     old.create("/kafka/n", open, 2).unwrap();
     old.create("/kafka/broker", open, 1).unwrap();
     import.fails("-cutover", "1 ephemeral nodes");
@@ -38,7 +38,7 @@ fn an_ensemble_moves_beside_another_once_its_clients_have_left() {
 fn no_sequence_number_of_the_top_node_repeats_after_the_way_back() {
     let [source, target] = [(); 2].map(|()| Server::start(&[]));
     let [mut old, mut new] = [&source, &target].map(Server::open);
-    let open = &Acl::default();
+    let open = &ZnodeAcl::default();
     let subtree = format!("-quiet-period=0s {}/queue", source.port);
     let import = Importer { target: &target.agent, protocol: "zookeeper", source: subtree };
     old.create("/queue", open, 0).unwrap();
@@ -55,7 +55,7 @@ fn no_sequence_number_of_the_top_node_repeats_after_the_way_back() {
 fn a_node_that_only_some_addresses_may_read_is_not_followed_into_an_open_cluster() {
     let [source, target] = [(); 2].map(|()| Server::start(&[]));
     let [mut old, _] = [&source, &target].map(Server::open);
-    old.create("/secret", &Acl::default(), 0).unwrap();
+    old.create("/secret", &ZnodeAcl::default(), 0).unwrap();
     let import = Importer { target: &target.agent, protocol: "zookeeper", source: source.port.to_string() };
     import.succeeds("-check");
     old.call(opcode::SET_ACL, |out| out.bytes("/secret").int(1).int(31).bytes("ip").bytes("127.0.0.1").int(-1))
@@ -72,10 +72,11 @@ fn no_access_list_stops_the_way_back_or_stays_wider_after_it() {
         protocol: "zookeeper",
         source: format!("-allow-open -quiet-period=0s {}", source.port),
     };
-    let (open, read_only) = (&Acl::default(), &Acl::from(vec![Grant::everybody(1)]));
-    let owner = Grant { permissions: 17, identity: Identity { scheme: "auth".into(), id: String::new() } };
-    let locked = &Acl::from(vec![owner]);
-    let set_acl = |session: &mut Session, path: &str, acl: &Acl| {
+    let (open, read_only) = (&ZnodeAcl::default(), &ZnodeAcl::from(vec![ZnodeAclEntry::everybody(1)]));
+    let owner =
+        ZnodeAclEntry { permissions: 17, identity: ZooKeeperIdentity { scheme: "auth".into(), id: String::new() } };
+    let locked = &ZnodeAcl::from(vec![owner]);
+    let set_acl = |session: &mut Session, path: &str, acl: &ZnodeAcl| {
         session.call(opcode::SET_ACL, |out| out.bytes(path).acl(acl).int(-1)).unwrap();
     };
     let run = |flags: &str, digest: &str| {
@@ -157,7 +158,7 @@ fn a_way_back_that_dies_at_any_write_gives_nobody_else_more_and_can_be_repeated(
     let [source, target] = [(); 2].map(|()| Server::start(&[]));
     let [mut old, mut new] = [&source, &target].map(Server::open);
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let everybody = |permissions| Acl::from(vec![Grant::everybody(permissions)]);
+    let everybody = |permissions| ZnodeAcl::from(vec![ZnodeAclEntry::everybody(permissions)]);
     let list = |session: &mut Session, path: &str| {
         session.call(opcode::GET_ACL, |out| out.bytes(path)).ok().map(|reply| JuteReader(&reply).acl().unwrap())
     };
@@ -177,11 +178,11 @@ fn a_way_back_that_dies_at_any_write_gives_nobody_else_more_and_can_be_repeated(
             let nodes = nodes.map(|(name, permissions)| (format!("{root}{name}"), permissions));
             for (side, session) in [&mut old, &mut new].into_iter().enumerate() {
                 let own = Vec::from_iter(nodes.iter().filter(|(_, permissions)| permissions[side] != 0));
-                own.iter().for_each(|(path, _)| session.create(path, &Acl::default(), 0).unwrap());
+                own.iter().for_each(|(path, _)| session.create(path, &ZnodeAcl::default(), 0).unwrap());
                 if side == 1 {
                     session.set(&format!("{root}/changed")).unwrap();
                     let brief = format!("{root}/new/brief");
-                    session.create(&brief, &Acl::default(), 0).unwrap();
+                    session.create(&brief, &ZnodeAcl::default(), 0).unwrap();
                     session.call(opcode::DELETE, |out| out.bytes(&brief).int(-1)).unwrap();
                 }
                 for (path, permissions) in own {
@@ -203,8 +204,9 @@ fn a_way_back_that_dies_at_any_write_gives_nobody_else_more_and_can_be_repeated(
             for (path, permissions) in &nodes {
                 let Some(acl) = list(&mut old, path) else { continue };
                 for grant in acl.grants().iter().filter(|grant| grant.permissions != 0) {
-                    let is_own = grant.identity.scheme == Identity::DIGEST && grant.identity.id.starts_with(user);
-                    assert!(is_own || permissions.map(Grant::everybody).contains(grant), "{path}: {grant:?}");
+                    let is_own =
+                        grant.identity.scheme == ZooKeeperIdentity::DIGEST && grant.identity.id.starts_with(user);
+                    assert!(is_own || permissions.map(ZnodeAclEntry::everybody).contains(grant), "{path}: {grant:?}");
                     is_widened |= is_own;
                 }
             }

@@ -3,7 +3,7 @@
 use std::net::{SocketAddr, TcpStream};
 
 use quorate_node::zookeeper::wire::{ConnectHandshake, opcode};
-use quorate_state::state::zookeeper::{Acl, Grant};
+use quorate_state::state::zookeeper::{ZnodeAcl, ZnodeAclEntry};
 
 use super::{ACL, Server};
 use crate::support::{Agent, free_port, program_after, request, wait_until};
@@ -15,9 +15,9 @@ const ONLY_CREATE: i32 = 4;
 fn the_words_lead_from_a_lock_to_its_holder() {
     let server = Server::start(&["-hcl=performance { worker_threads = 2 }"]);
     let [mut holder, mut other] = [server.open(), server.open()];
-    holder.create("/lock", &Acl::default(), EPHEMERAL).unwrap();
-    other.create("/hidden", &vec![Grant::everybody(ONLY_CREATE)].into(), 0).unwrap();
-    other.create("/hidden/lock", &Acl::default(), EPHEMERAL).unwrap();
+    holder.create("/lock", &ZnodeAcl::default(), EPHEMERAL).unwrap();
+    other.create("/hidden", &vec![ZnodeAclEntry::everybody(ONLY_CREATE)].into(), 0).unwrap();
+    other.create("/hidden/lock", &ZnodeAcl::default(), EPHEMERAL).unwrap();
     for session in [&mut holder, &mut other] {
         session.read(opcode::EXISTS, "/lock", true).unwrap();
     }

@@ -1,7 +1,7 @@
 //! `zookeeper.users`. `tests/run programs logins` tries SASL and TLS with Java's client.
 
 use quorate_node::zookeeper::wire::opcode;
-use quorate_state::state::zookeeper::{Acl, Code, Grant, Identity};
+use quorate_state::state::zookeeper::{ZnodeAcl, ZnodeAclEntry, ZooKeeperErrorCode, ZooKeeperIdentity};
 
 use super::{ACL, Server, refused};
 use crate::support::{quorate, stderr};
@@ -17,9 +17,9 @@ fn a_superuser_passes_access_lists_until_its_password_changes() {
     configure("old");
     let server = Server::start(&["-config-file", file.to_str().unwrap()]);
     let [mut session, mut other] = [server.open(), server.open()];
-    let identity = Identity { scheme: "sasl".into(), id: "kafka".into() };
-    session.create("/k", &Acl::from(vec![Grant { permissions: 31, identity }]), 0).unwrap();
-    assert_eq!(session.set("/k"), refused(Code::NoAuth));
+    let identity = ZooKeeperIdentity { scheme: "sasl".into(), id: "kafka".into() };
+    session.create("/k", &ZnodeAcl::from(vec![ZnodeAclEntry { permissions: 31, identity }]), 0).unwrap();
+    assert_eq!(session.set("/k"), refused(ZooKeeperErrorCode::NoAuth));
     session.log_in("super:old").unwrap();
     other.log_in("other:pw").unwrap();
     assert_eq!([session.set("/k"), session.read(opcode::GET_DATA, "/k", false)], [Ok(()); 2]);
@@ -29,7 +29,7 @@ fn a_superuser_passes_access_lists_until_its_password_changes() {
     session.send(opcode::GET_DATA, |out| out.bytes("/k").flag(false));
     assert_eq!(session.frame(), None);
     assert_eq!(other.set("/k"), Ok(()));
-    assert_eq!(server.open().log_in("super:old"), refused(Code::AuthFailed));
+    assert_eq!(server.open().log_in("super:old"), refused(ZooKeeperErrorCode::AuthFailed));
     assert_eq!(server.open().log_in("super:new"), Ok(()));
 }
 
@@ -39,24 +39,27 @@ fn one_digest_brings_the_token_of_its_user() {
     let server = Server::start(&[ACL, &format!("-hcl=zookeeper {{ users = [{users}] }}")]);
     let mut session = server.open();
     session.log_in("stranger:pw").unwrap();
-    assert_eq!(session.create("/a", &Acl::default(), 0), refused(Code::NoAuth));
+    assert_eq!(session.create("/a", &ZnodeAcl::default(), 0), refused(ZooKeeperErrorCode::NoAuth));
     session.log_in("a:pw").unwrap();
-    assert_eq!(session.create("/a", &Acl::default(), 0), Ok(()));
-    assert_eq!(server.open().log_in("b:pw"), refused(Code::AuthFailed));
+    assert_eq!(session.create("/a", &ZnodeAcl::default(), 0), Ok(()));
+    assert_eq!(server.open().log_in("b:pw"), refused(ZooKeeperErrorCode::AuthFailed));
     session.send(opcode::SASL, |out| out.bytes("no response"));
-    assert_eq!(session.frame().unwrap()[12..], [Code::AuthFailed as i32, -1].map(i32::to_be_bytes).concat());
+    assert_eq!(
+        session.frame().unwrap()[12..],
+        [ZooKeeperErrorCode::AuthFailed as i32, -1].map(i32::to_be_bytes).concat()
+    );
 }
 
 #[test]
 fn a_refused_login_closes_only_a_session_that_has_never_logged_in() {
     let server = Server::start(&[ACL]);
     let [mut new, mut old] = [server.open(), server.open()];
-    assert_eq!(new.log_in("quorate:unknown"), refused(Code::AuthFailed));
+    assert_eq!(new.log_in("quorate:unknown"), refused(ZooKeeperErrorCode::AuthFailed));
     assert_eq!(server.connect(0, &new.hello).unwrap().hello.timeout, 0);
 
     old.log_in("quorate:root").unwrap();
     for _ in 0..2 {
-        assert_eq!(old.log_in("quorate:unknown"), refused(Code::AuthFailed));
+        assert_eq!(old.log_in("quorate:unknown"), refused(ZooKeeperErrorCode::AuthFailed));
         old = server.connect(0, &old.hello).unwrap();
         assert_ne!(old.hello.timeout, 0);
     }

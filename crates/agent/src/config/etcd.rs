@@ -9,7 +9,7 @@ use super::rules::SettingReader;
 use crate::error::Result;
 use crate::limits;
 use crate::secret::Secret;
-use crate::state::etcd::KeySpace;
+use crate::state::etcd::EtcdKeySpace;
 
 const HISTORY: &str = "etcd.history_bytes";
 const URL: &str = "etcd.advertise_url";
@@ -25,7 +25,7 @@ pub struct Etcd {
     pub certificate_tokens: BTreeMap<String, Secret>,
     /// Where clients reach this server, if not at the address that it listens on.
     pub advertise_url: Option<String>,
-    /// [`KeySpace::HISTORY_WITHIN_QUOTA`] if it is not set.
+    /// [`EtcdKeySpace::HISTORY_WITHIN_QUOTA`] if it is not set.
     pub history_bytes: u64,
     /// The most comparisons of a transaction, and the most operations in each of its branches.
     pub max_txn_ops: usize,
@@ -41,7 +41,7 @@ pub(super) fn read(read: &SettingReader, server: bool, warnings: &mut Vec<String
     let most = limits::MAX_HISTORY_BYTES.cast_signed();
     let history_bytes = match read.value(HISTORY) {
         Some(_) => read.number(HISTORY, most, limits::MIN_ETCD_HISTORY_BYTES, most)?.unsigned_abs(),
-        None => KeySpace::HISTORY_WITHIN_QUOTA,
+        None => EtcdKeySpace::HISTORY_WITHIN_QUOTA,
     };
     // The default is also the least, because locks and other recipes of clients need several operations.
     let [fewest_ops, most_ops] = [limits::MAX_ETCD_OPERATIONS, limits::MAX_ETCD_NESTED_OPERATIONS].map(|it| it as i64);

@@ -15,7 +15,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::table::StreamType;
 use crate::state::State;
-use crate::state::folder::Protection;
+use crate::state::folder::ReplicatedKeyProtection;
 use crate::state::replica::{Cursor, Dataset, Position, ReplicaChange, Staged, Update};
 use crate::store::ReadOptions;
 use crate::world::FaultPoint;
@@ -106,7 +106,7 @@ impl DatasetReplica {
         let row = state.replicas().get(&self.dataset).filter(|row| row.source == self.source);
         let mut cursor = row.ok_or_else(outdated)?.cursor;
         let protections = match &self.dataset {
-            Dataset::Prefix(prefix) => Protection::digest(state.rules().stored_protections(prefix)),
+            Dataset::Prefix(prefix) => ReplicatedKeyProtection::digest(state.rules().stored_protections(prefix)),
             Dataset::Acl | Dataset::Config => 0,
         };
         drop(state);

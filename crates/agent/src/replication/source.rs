@@ -22,7 +22,7 @@ use crate::rpc::call::TypedCall;
 use crate::rpc::{self, StreamReceiver, StreamSender};
 use crate::state::acl::ANONYMOUS;
 use crate::state::enrollment::view::EnrollmentView;
-use crate::state::folder::Protection;
+use crate::state::folder::ReplicatedKeyProtection;
 use crate::state::replica::{Dataset, Item, Position, Record, Update};
 use crate::state::{Digest, Key, State, Subject};
 use crate::store::{KeyStreamEvent, ReadOptions, ReadResult, Store, WatchScope};
@@ -38,7 +38,7 @@ pub struct ReplicationSource {
 type ReplicatedTable<T> = (fn(&State) -> &T, fn(&State, &T) -> Vec<Update>);
 
 /// The protections that a replica must have in a state.
-fn protections_for(subscription: &SubscribeRequest, state: &State) -> BTreeSet<Protection> {
+fn protections_for(subscription: &SubscribeRequest, state: &State) -> BTreeSet<ReplicatedKeyProtection> {
     match &subscription.dataset {
         Dataset::Prefix(prefix) if subscription.extended => state.rules().exported_protections(prefix),
         _ => BTreeSet::new(),
@@ -47,7 +47,7 @@ fn protections_for(subscription: &SubscribeRequest, state: &State) -> BTreeSet<P
 
 /// The protections that a replica has, and the digest of the rules that they were last compared with.
 struct SentProtections {
-    protections: BTreeSet<Protection>,
+    protections: BTreeSet<ReplicatedKeyProtection>,
     rules: Digest,
 }
 
@@ -59,7 +59,13 @@ impl SentProtections {
 
     /// One batch from a revision to a state with other protections. Protections have no history, and must neither follow
     /// the keys that they hide, nor precede the write that has replaced an erased value.
-    fn catch_up(&self, newer: &BTreeSet<Protection>, state: &State, prefix: &Key, since: u64) -> Vec<Update> {
+    fn catch_up(
+        &self,
+        newer: &BTreeSet<ReplicatedKeyProtection>,
+        state: &State,
+        prefix: &Key,
+        since: u64,
+    ) -> Vec<Update> {
         let keys = state.kv().history().after(since).map(|change| &change.key);
         let keys = BTreeSet::from_iter(keys.filter(|key| key.as_bytes().starts_with(prefix.as_bytes())));
         let keys = keys.into_iter().map(|key| Update::of_key(key, state.kv().get(key.as_bytes()).map(|row| &**row)));
@@ -218,7 +224,7 @@ impl ReplicationSource {
             let state = self.newest(subscription).await?;
             let (floor, revision) = (state.kv().history().floor(), state.revision().max(1));
             let protections = protections_for(subscription, &state);
-            if protected.is_none() && Protection::digest(protections.iter()) != subscription.protections {
+            if protected.is_none() && ReplicatedKeyProtection::digest(protections.iter()) != subscription.protections {
                 sent = None;
             }
             probe!(sent.is_some_and(|sent| sent < floor), "a replica is behind the history of its source");

@@ -70,7 +70,7 @@ impl LeasedRow for SessionRow {
     }
 }
 
-impl LeasedRow for etcd::Lease {
+impl LeasedRow for etcd::EtcdLease {
     const SUBJECT: Subject = Subject::EtcdLease;
 
     fn find(state: &State, timer: Uuid) -> Option<Self> {
@@ -86,11 +86,11 @@ impl LeasedRow for etcd::Lease {
     }
 
     fn expire(timer: Uuid, term: u64) -> Command {
-        Command::Etcd(etcd::Change::Expire { timer, term }.into())
+        Command::Etcd(etcd::EtcdChange::Expire { timer, term }.into())
     }
 }
 
-impl LeasedRow for zookeeper::Session {
+impl LeasedRow for zookeeper::ZooKeeperSessionRow {
     const SUBJECT: Subject = Subject::ZooKeeperSession;
 
     fn find(state: &State, timer: Uuid) -> Option<Self> {
@@ -106,7 +106,7 @@ impl LeasedRow for zookeeper::Session {
     }
 
     fn expire(timer: Uuid, term: u64) -> Command {
-        Command::ZooKeeper(zookeeper::Change::Expire { timer, term }.into())
+        Command::ZooKeeper(zookeeper::ZooKeeperChange::Expire { timer, term }.into())
     }
 }
 
@@ -140,7 +140,7 @@ impl Stored for RenewResponse {
     const GROWN: &'static [Grown] = state::GROWN;
 }
 
-stored!(RenewResponse<etcd::Lease>, "answer to the renewal of a lease", version 1);
+stored!(RenewResponse<etcd::EtcdLease>, "answer to the renewal of a lease", version 1);
 
 impl<R: LeasedRow> SessionLessor<R> {
     pub(super) fn new(world: &World) -> Self {
@@ -406,14 +406,14 @@ mod tests {
     fn no_step_of_a_new_leader_or_of_a_restore_grows_with_the_leases() {
         let (mut view, count) = (StateView::default(), 4 * limits::LEASES_AT_ONCE + 1);
         for lease in 1..=count as i64 {
-            let command = Command::Etcd(etcd::Change::Grant { lease, ttl: 60 }.into());
+            let command = Command::Etcd(etcd::EtcdChange::Grant { lease, ttl: 60 }.into());
             let entry = Entry::new(view.state.log_time(), command);
             view.state.apply(1, &entry, &mut Vec::new());
         }
         let view = Arc::new(view);
         let last = view.state.etcd().lease(count as i64).unwrap();
         let run = block_on(async |world| {
-            let lessor = SessionLessor::<etcd::Lease>::new(&world);
+            let lessor = SessionLessor::<etcd::EtcdLease>::new(&world);
             let (election, restore) = (|| lessor.reset(|_| Some(1)), || lessor.published(&view, None));
             for begin in [&election as &dyn Fn(), &restore] {
                 let mut before = visits::total();

@@ -81,8 +81,8 @@ pub struct StateUpdates {
 #[derive(Clone)]
 struct ProtocolLessors {
     sessions: Arc<SessionLessor>,
-    etcd: Arc<SessionLessor<etcd::Lease>>,
-    zookeeper: Arc<SessionLessor<zookeeper::Session>>,
+    etcd: Arc<SessionLessor<etcd::EtcdLease>>,
+    zookeeper: Arc<SessionLessor<zookeeper::ZooKeeperSessionRow>>,
 }
 
 impl ProtocolLessors {

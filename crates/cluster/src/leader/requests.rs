@@ -50,7 +50,7 @@ requests! {
     SessionLeases(sessions: Vec<Uuid>) as Leases => LeasesResponse;
     ServerHealth as Health => ServerHealthResponse;
     UpdateCoordinate(node: String, coordinate: Coordinate) as Coordinate => Ack;
-    RenewEtcd(timer: Uuid) as RenewEtcd => RenewResponse<etcd::Lease>;
+    RenewEtcd(timer: Uuid) as RenewEtcd => RenewResponse<etcd::EtcdLease>;
     EtcdLease(timer: Uuid) as EtcdLease => LeasesResponse;
     RenewZooKeeper(timers: Vec<Uuid>) as RenewZooKeeper => RenewZooKeeperResponse;
 }

@@ -203,7 +203,7 @@ pub(super) async fn trim_histories(raft: Raft) {
 
 /// Lowers the bounds of the histories for a moment. If the leader changes meanwhile, the next one stores its own.
 async fn trim(raft: &Raft, term: u64, missing: u64) -> Result<()> {
-    let keep_etcd = |bytes| Command::Etcd(etcd::Change::KeepHistory(bytes).into());
+    let keep_etcd = |bytes| Command::Etcd(etcd::EtcdChange::KeepHistory(bytes).into());
     let (mut bytes, mut commands) = (0, Vec::new());
     {
         let state = &raft.view().state;

@@ -86,7 +86,7 @@ use uuid::Uuid;
 use crate::budget::ClientHost;
 use crate::error::{Error, Result};
 use crate::opaque::Opaque;
-use crate::state::folder::Stamp;
+use crate::state::folder::AuthorStamp;
 use crate::state::{ClusterChange, Command, Entry, Origin, Response};
 use crate::storage::{CURE, CheckpointStore, Wal};
 use crate::world::{Instant, Task, World};
@@ -544,7 +544,9 @@ impl RaftInner {
     fn encode_entry(&self, clock: LogClock, origin: Origin, command: Command) -> Result<Proposal> {
         let Origin { request, permissions_index, caller } = origin;
         let command = match self.published.view().state.needs_time(&command) {
-            true => command.annotated(Stamp { time: self.world.clock.wall().0, ..Stamp::default() }, None)?,
+            true => {
+                command.annotated(AuthorStamp { time: self.world.clock.wall().0, ..AuthorStamp::default() }, None)?
+            }
             false => command,
         };
         let version = command.first_version();

@@ -6,7 +6,7 @@
 use std::cmp::Ordering;
 
 use crate::state::Key;
-use crate::state::etcd::{End, KeyRange};
+use crate::state::etcd::{KeyRange, RangeEnd};
 
 /// The first key behind a range.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,9 +30,9 @@ pub(super) struct KeyInterval(Key, IntervalEnd);
 impl From<&KeyRange> for KeyInterval {
     fn from(KeyRange { from, end }: &KeyRange) -> KeyInterval {
         let end = match end {
-            End::Single => IntervalEnd::Before([from.as_bytes(), &[0]].concat().as_slice().into()),
-            End::Before(end) => IntervalEnd::Before(end.clone()),
-            End::Open => IntervalEnd::Open,
+            RangeEnd::Single => IntervalEnd::Before([from.as_bytes(), &[0]].concat().as_slice().into()),
+            RangeEnd::Before(end) => IntervalEnd::Before(end.clone()),
+            RangeEnd::Open => IntervalEnd::Open,
         };
         KeyInterval(from.clone(), end)
     }

@@ -21,7 +21,7 @@ use crate::state::acl::{ANONYMOUS, Acl};
 use crate::state::fork::{BackupPosition, ForkView};
 use crate::state::refusal::Refusal;
 use crate::state::restore::{KEEPS_ACCESS_SINCE, RestorePlan, Stage};
-use crate::state::users::Users;
+use crate::state::users::EtcdAuthTables;
 use crate::state::{ClusterChange, Command, Reply, Response, State};
 use crate::world::retry::Retry;
 use crate::{busy, limits};
@@ -237,7 +237,7 @@ impl Store {
     }
 
     /// `None` if no leader responds.
-    async fn newest_credentials(&self) -> Option<(Acl, Users)> {
+    async fn newest_credentials(&self) -> Option<(Acl, EtcdAuthTables)> {
         let view = Box::pin(self.inner.raft.linearizable()).await.ok()?;
         Some((view.state.acl().clone(), view.state.users().clone()))
     }
@@ -289,8 +289,8 @@ impl Store {
 
 /// Compares the tokens and passwords before and after a restore. A token with an expiry that has passed opens nothing, and is not named.
 fn compare(
-    (before, users_before): &(Acl, Users),
-    (after, users_after): &(Acl, Users),
+    (before, users_before): &(Acl, EtcdAuthTables),
+    (after, users_after): &(Acl, EtcdAuthTables),
     caller: Option<Uuid>,
     is_related: bool,
     now: u64,
@@ -308,7 +308,7 @@ fn compare(
             report.revived.push(RevivedToken { accessor_id, description });
         }
     }
-    let hash = |users: &Users, name: &str| Some(users.user(name)?.password.as_ref()?.hash.clone());
+    let hash = |users: &EtcdAuthTables, name: &str| Some(users.user(name)?.password.as_ref()?.hash.clone());
     let is_revived = |name: &&str| hash(users_after, name).is_some_and(|it| Some(it) != hash(users_before, name));
     let users = users_after.user_names().take_while(|_| is_related).filter(is_revived);
     report.revived_users = users.take(limits::REVIVED_TOKENS).map(String::from).collect();

@@ -19,7 +19,7 @@ use quorate_base::probe::expensive_check;
 use super::intervals::{IntervalTree, KeyInterval};
 use crate::error::Result;
 use crate::raft::{CommitDemand, StateView, StateViewObserver};
-use crate::state::etcd::{End, KeyRange};
+use crate::state::etcd::{KeyRange, RangeEnd};
 use crate::state::{Key, Subject, Touched};
 use crate::sync::{Mutex, MutexExt, MutexGuard, Notify};
 use crate::world::ProblemKind;
@@ -171,7 +171,7 @@ impl WatchIndex {
     /// The same for a range of etcd's keys.
     pub(super) fn wait_for_range(self: &Arc<Self>, range: &KeyRange) -> Result<WatchRegistration> {
         match range.end {
-            End::Single => self.wait(WatchScope::Key(Subject::Etcd, range.from.clone())),
+            RangeEnd::Single => self.wait(WatchScope::Key(Subject::Etcd, range.from.clone())),
             _ => self.register(WatchScope::Prefix(Subject::Etcd, Key::default()), Some(Box::new(range.into()))),
         }
     }
@@ -581,9 +581,10 @@ mod tests {
 
     #[test]
     fn a_watch_of_etcd_skips_nothing_from_before_the_start_of_its_server() {
-        use crate::state::etcd::{Change, Import};
+        use crate::state::etcd::{EtcdChange, EtcdImport};
         let (index, mut view) = (Arc::<WatchIndex>::default(), StateView::default());
-        let command = crate::state::Command::Etcd(Change::Import(Import { revision: 8, ..Import::default() }).into());
+        let command =
+            crate::state::Command::Etcd(EtcdChange::Import(EtcdImport { revision: 8, ..EtcdImport::default() }).into());
         let entry = crate::state::Entry::new(view.state.log_time(), command);
         view.state.apply(1, &entry, &mut Vec::new());
         index.starting_at(&view);

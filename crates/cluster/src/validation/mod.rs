@@ -26,7 +26,7 @@ use encoding_rs::Encoding;
 use crate::error::{Error, Result};
 use crate::limits::{INLINE_VALIDATION, MAX_CAUSE};
 use crate::state::Key;
-use crate::state::folder::{FileRule, INVALID_VALUE, Rules};
+use crate::state::folder::{FileRule, FolderRuleTable, INVALID_VALUE};
 
 use cost::ValidationBudget;
 use encoding::DecodedText;
@@ -64,12 +64,12 @@ fn line_at(text: &str, offset: usize) -> usize {
 }
 
 /// Whether a rule demands anything of a value.
-pub(crate) fn is_checked(rules: &Rules, key: &Key, value: &[u8]) -> bool {
+pub(crate) fn is_checked(rules: &FolderRuleTable, key: &Key, value: &[u8]) -> bool {
     ValueRequirement::all(rules, key.as_bytes(), value).next().is_some()
 }
 
 /// Whether [`check`] takes less than the way to another thread.
-pub(crate) fn is_quick(rules: &Rules, values: &[(Key, Bytes)]) -> bool {
+pub(crate) fn is_quick(rules: &FolderRuleTable, values: &[(Key, Bytes)]) -> bool {
     let can_multiply = |(key, value): &(Key, Bytes)| {
         ValueRequirement::all(rules, key.as_bytes(), value).enumerate().any(|(earlier, requirement)| {
             let is_yaml = matches!(requirement.syntax, Some(ValueSyntax::Yaml | ValueSyntax::Yaml11));
@@ -83,12 +83,12 @@ pub(crate) fn is_quick(rules: &Rules, values: &[(Key, Bytes)]) -> bool {
 ///
 /// # Errors
 /// [`Error::Request`] for the first value that breaks its rule.
-pub fn check(rules: &Rules, values: &[(Key, Bytes)]) -> Result<()> {
+pub fn check(rules: &FolderRuleTable, values: &[(Key, Bytes)]) -> Result<()> {
     check_cached(&SchemaCache::default(), rules, values)
 }
 
 /// [`check`] with the schemas that earlier writes have compiled.
-pub(crate) fn check_cached(schemas: &SchemaCache, rules: &Rules, values: &[(Key, Bytes)]) -> Result<()> {
+pub(crate) fn check_cached(schemas: &SchemaCache, rules: &FolderRuleTable, values: &[(Key, Bytes)]) -> Result<()> {
     let mut budget = ValidationBudget::full();
     // The values of a push mostly have one schema, and a lookup compares its whole text.
     let mut last = None::<(&str, Arc<JsonSchema>)>;

@@ -6,7 +6,7 @@ use super::encoding;
 use crate::api::glob;
 use crate::error::{Error, Result};
 use crate::state::Key;
-use crate::state::folder::{AppliedRule, FileRule, Format, Rules};
+use crate::state::folder::{AppliedRule, FileRule, FolderRuleTable, ValueFormat};
 
 /// The formats of a file pattern that name no syntax.
 const AUTO: &str = "auto";
@@ -95,7 +95,11 @@ pub struct ValueRequirement<'a> {
 
 impl<'a> ValueRequirement<'a> {
     /// One for each rule that demands something of the value.
-    pub fn all(rules: &'a Rules, key: &'a [u8], value: &[u8]) -> impl Iterator<Item = ValueRequirement<'a>> + use<'a> {
+    pub fn all(
+        rules: &'a FolderRuleTable,
+        key: &'a [u8],
+        value: &[u8],
+    ) -> impl Iterator<Item = ValueRequirement<'a>> + use<'a> {
         // Consul's page and its clients create such a key for an empty folder.
         let is_marker = value.is_empty() && key.ends_with(b"/");
         rules.applying(key).filter(move |_| !is_marker).filter_map(move |rule| ValueRequirement::of(rule, key))
@@ -108,8 +112,8 @@ impl<'a> ValueRequirement<'a> {
         let by_name = || ValueSyntax::by_file_name(key, applied);
         // Under `auto`, the schema of a pattern would not check the files without a known ending.
         let has_own_schema = file.is_some_and(|file| !file.schema.is_empty());
-        let default = applied.rule.format.filter(|format| *format != Format::Auto || !has_own_schema);
-        let syntax = match file.and_then(|file| filled(&file.format)).or(default.map(Format::name)) {
+        let default = applied.rule.format.filter(|format| *format != ValueFormat::Auto || !has_own_schema);
+        let syntax = match file.and_then(|file| filled(&file.format)).or(default.map(ValueFormat::name)) {
             // Without a format, the schema holds for every key.
             None => schema.map(|_| by_name().filter(|syntax| *syntax != ValueSyntax::Xml).unwrap_or(ValueSyntax::Json)),
             Some(AUTO) => by_name(),

@@ -18,10 +18,10 @@ use crate::limits;
 use crate::secret::Secret;
 use crate::serve::PasswordHasher;
 use crate::state::cursor::{Cursor, role_names, user_names};
-use crate::state::etcd::{End, KeyRange};
+use crate::state::etcd::{KeyRange, RangeEnd};
 use crate::state::refusal::Refusal;
 use crate::state::users::change::NO_PASSWORD;
-use crate::state::users::{self, Change, Invalid, Password, ROOT, User, Users};
+use crate::state::users::{self, EtcdAuthChange, EtcdAuthTables, EtcdPassword, EtcdUser, InvalidAuthChange, ROOT};
 use crate::state::{AclMode, Key, State, Subject};
 use crate::store::etcd::EtcdError;
 use crate::store::{ReadOptions, WriteError};
@@ -75,7 +75,7 @@ async fn is_token(call: &EtcdCall, secret: &str) -> Result<bool, GrpcStatus> {
     Ok(authorized.access().is_on() && !secret.is_empty() && Box::pin(authorized.knows_token(&caller)).await?)
 }
 
-async fn log_in(call: &EtcdCall, name: &str, user: Option<&User>, password: String) -> Result<Secret, GrpcStatus> {
+async fn log_in(call: &EtcdCall, name: &str, user: Option<&EtcdUser>, password: String) -> Result<Secret, GrpcStatus> {
     let address = call.caller.address();
     let attempt = call.service.logins.admit(address, user.map(|_| name), limits::LOGIN_TIMEOUT).await?;
     let is_right = match user.and_then(|user| user.password.as_ref()).filter(|stored| stored.hash.0 != NO_PASSWORD) {
@@ -83,11 +83,11 @@ async fn log_in(call: &EtcdCall, name: &str, user: Option<&User>, password: Stri
         None => false,
     };
     attempt.end(is_right);
-    user.and_then(User::token).filter(|_| is_right).ok_or(status::WRONG_PASSWORD)
+    user.and_then(EtcdUser::token).filter(|_| is_right).ok_or(status::WRONG_PASSWORD)
 }
 
 pub(super) async fn enable(call: &EtcdCall, _: Empty) -> Result<HeaderOnly, GrpcStatus> {
-    let response = write(call, Change::Enable).await?;
+    let response = write(call, EtcdAuthChange::Enable).await?;
     if call.service.context.access.mode() != AclMode::Deny {
         tracing::warn!(
             "auth enable protects only ports.etcd, and the HTTP API still reaches etcd's keys: set acl.enabled and \
@@ -104,7 +104,7 @@ pub(super) async fn disable(call: &EtcdCall, _: Empty) -> Result<HeaderOnly, Grp
         return Err(WriteError::<EtcdError>::Refused(Refusal::AuthenticationRequired).into());
     }
     let salt = call.service.world.entropy.uuid();
-    write(call, Change::DisableAndLogOut(salt)).await
+    write(call, EtcdAuthChange::DisableAndLogOut(salt)).await
 }
 
 pub(super) async fn add_user(call: &EtcdCall, request: UserAddRequest) -> Result<HeaderOnly, GrpcStatus> {
@@ -112,16 +112,16 @@ pub(super) async fn add_user(call: &EtcdCall, request: UserAddRequest) -> Result
         Some(options) if options.no_password => Some(with_new_secret(call, Secret(NO_PASSWORD.into()))),
         _ => stored_password(call, request.password, &request.hashed_password).await?,
     };
-    write(call, Change::AddUser { user: request.name, id: call.service.world.entropy.uuid(), password }).await
+    write(call, EtcdAuthChange::AddUser { user: request.name, id: call.service.world.entropy.uuid(), password }).await
 }
 
 pub(super) async fn change_password(call: &EtcdCall, request: ChangePasswordRequest) -> Result<HeaderOnly, GrpcStatus> {
     let password = stored_password(call, request.password, &request.hashed_password).await?;
-    write(call, Change::SetPassword { user: request.name, password }).await
+    write(call, EtcdAuthChange::SetPassword { user: request.name, password }).await
 }
 
 /// `None` for an empty password, with which nobody can log in.
-async fn stored_password(call: &EtcdCall, password: String, hashed: &str) -> Result<Option<Password>, GrpcStatus> {
+async fn stored_password(call: &EtcdCall, password: String, hashed: &str) -> Result<Option<EtcdPassword>, GrpcStatus> {
     let hash = if !password.is_empty() {
         // A stranger gets no hash computed.
         read(call).await?;
@@ -139,28 +139,28 @@ async fn stored_password(call: &EtcdCall, password: String, hashed: &str) -> Res
     Ok(Some(with_new_secret(call, hash)))
 }
 
-fn with_new_secret(call: &EtcdCall, hash: Secret) -> Password {
-    Password { hash, secret: Secret(call.service.world.entropy.uuid().simple().to_string()) }
+fn with_new_secret(call: &EtcdCall, hash: Secret) -> EtcdPassword {
+    EtcdPassword { hash, secret: Secret(call.service.world.entropy.uuid().simple().to_string()) }
 }
 
 pub(super) async fn delete_user(call: &EtcdCall, request: NameRequest) -> Result<HeaderOnly, GrpcStatus> {
-    write(call, Change::DeleteUser { user: request.name }).await
+    write(call, EtcdAuthChange::DeleteUser { user: request.name }).await
 }
 
 pub(super) async fn grant_role(call: &EtcdCall, request: GrantRoleRequest) -> Result<HeaderOnly, GrpcStatus> {
-    write(call, Change::GrantRole { user: request.user, role: request.role }).await
+    write(call, EtcdAuthChange::GrantRole { user: request.user, role: request.role }).await
 }
 
 pub(super) async fn revoke_role(call: &EtcdCall, request: RevokeRoleRequest) -> Result<HeaderOnly, GrpcStatus> {
-    write(call, Change::RevokeRole { user: request.name, role: request.role }).await
+    write(call, EtcdAuthChange::RevokeRole { user: request.name, role: request.role }).await
 }
 
 pub(super) async fn add_role(call: &EtcdCall, request: NameRequest) -> Result<HeaderOnly, GrpcStatus> {
-    write(call, Change::AddRole { role: request.name }).await
+    write(call, EtcdAuthChange::AddRole { role: request.name }).await
 }
 
 pub(super) async fn delete_role(call: &EtcdCall, request: RoleRequest) -> Result<HeaderOnly, GrpcStatus> {
-    write(call, Change::DeleteRole { role: request.role }).await
+    write(call, EtcdAuthChange::DeleteRole { role: request.role }).await
 }
 
 pub(super) async fn grant_permission(
@@ -170,8 +170,8 @@ pub(super) async fn grant_permission(
     let Permission { perm_type, key, range_end } = request.perm.ok_or(status::NO_PERMISSION)?;
     let kind = usize::try_from(perm_type).ok().and_then(|number| PERMISSION_TYPES.get(number));
     let (reads, writes) = *kind.ok_or(status::INVALID_AUTH_MANAGEMENT)?;
-    let permission = users::Permission { range: KeyRange::new(&key, &range_end), reads, writes };
-    write(call, Change::GrantPermission { role: request.name, permission }).await
+    let permission = users::KeyRangePermission { range: KeyRange::new(&key, &range_end), reads, writes };
+    write(call, EtcdAuthChange::GrantPermission { role: request.name, permission }).await
 }
 
 pub(super) async fn revoke_permission(
@@ -179,7 +179,7 @@ pub(super) async fn revoke_permission(
     request: RevokePermissionRequest,
 ) -> Result<HeaderOnly, GrpcStatus> {
     let range = KeyRange::new(&request.key, &request.range_end);
-    write(call, Change::RevokePermission { role: request.role, range }).await
+    write(call, EtcdAuthChange::RevokePermission { role: request.role, range }).await
 }
 
 pub(super) async fn list_users(call: &EtcdCall, _: Empty) -> Result<ChunkedResponse<UsersResponse>, GrpcStatus> {
@@ -197,9 +197,9 @@ fn names(keys: impl Cursor<Key>) -> RepeatedField {
 }
 
 pub(super) async fn get_user(call: &EtcdCall, NameRequest { name }: NameRequest) -> Result<RolesResponse, GrpcStatus> {
-    let is_own = |users: &Users, own: &User| users.user(&name).is_some_and(|user| user.id == own.id);
+    let is_own = |users: &EtcdAuthTables, own: &EtcdUser| users.user(&name).is_some_and(|user| user.id == own.id);
     let users = call.service.keys.authorized().read_users(&call.caller, &is_own).await?;
-    let roles = users.user(&name).ok_or(Invalid::UserNotFound)?.roles.clone();
+    let roles = users.user(&name).ok_or(InvalidAuthChange::UserNotFound)?.roles.clone();
     Ok(RolesResponse { header: call.service.current_header(), roles })
 }
 
@@ -208,17 +208,17 @@ pub(super) async fn get_role(
     RoleRequest { role }: RoleRequest,
 ) -> Result<PermissionsResponse, GrpcStatus> {
     let users = call.service.keys.authorized().read_users(&call.caller, &|_, own| own.has_role(&role)).await?;
-    let granted = &users.role(&role).ok_or(Invalid::RoleNotFound)?.permissions[..];
-    let everything = [users::Permission { range: KeyRange::prefix(b""), reads: true, writes: true }];
+    let granted = &users.role(&role).ok_or(InvalidAuthChange::RoleNotFound)?.permissions[..];
+    let everything = [users::KeyRangePermission { range: KeyRange::prefix(b""), reads: true, writes: true }];
     let permissions = if role == ROOT { &everything[..] } else { granted };
     Ok(PermissionsResponse { header: call.service.current_header(), perm: permissions.iter().map(encode).collect() })
 }
 
-fn encode(users::Permission { range, reads, writes }: &users::Permission) -> Permission {
+fn encode(users::KeyRangePermission { range, reads, writes }: &users::KeyRangePermission) -> Permission {
     let end: &[u8] = match &range.end {
-        End::Single => &[],
-        End::Before(end) => end.as_bytes(),
-        End::Open => &[0],
+        RangeEnd::Single => &[],
+        RangeEnd::Before(end) => end.as_bytes(),
+        RangeEnd::Open => &[0],
     };
     Permission {
         perm_type: PERMISSION_TYPES.iter().position(|kind| *kind == (*reads, *writes)).unwrap_or(0) as i32,
@@ -228,11 +228,11 @@ fn encode(users::Permission { range, reads, writes }: &users::Permission) -> Per
 }
 
 /// All users and roles, for a caller who may see them.
-async fn read(call: &EtcdCall) -> Result<Users, GrpcStatus> {
+async fn read(call: &EtcdCall) -> Result<EtcdAuthTables, GrpcStatus> {
     Ok(call.service.keys.authorized().read_users(&call.caller, &|_, _| false).await?)
 }
 
-async fn write(call: &EtcdCall, change: Change) -> Result<HeaderOnly, GrpcStatus> {
+async fn write(call: &EtcdCall, change: EtcdAuthChange) -> Result<HeaderOnly, GrpcStatus> {
     Box::pin(call.writer().change_users(change)).await?;
     Ok(HeaderOnly { header: call.service.current_header() })
 }

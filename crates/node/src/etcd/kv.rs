@@ -20,7 +20,8 @@ use crate::limits;
 use crate::state::Key;
 use crate::state::cursor::scanned;
 use crate::state::etcd::{
-    Block, Change, Compare, KeyRange, KeyRow, Op, OpResult, Page, Put, Query, Relation, Scan, Sort, Target, Txn,
+    CompareOperator, CompareTarget, EtcdChange, EtcdKeyRow, EtcdOp, EtcdOpResult, EtcdTxn, KeyRange, PutOp, RangePage,
+    RangeQuery, RangeScan, SortTarget, TxnBlock, TxnCompare,
 };
 use crate::store::ReadConsistency;
 use crate::store::etcd::EtcdTxnResult;
@@ -51,13 +52,13 @@ pub(super) async fn range(
 pub(super) async fn begin_scan(
     call: &EtcdCall,
     request: &RangeRequest,
-) -> Result<Option<(Scan, RangeResponse)>, GrpcStatus> {
+) -> Result<Option<(RangeScan, RangeResponse)>, GrpcStatus> {
     // It would wait until its client has no time left for another server.
     if !request.serializable && call.service.context.diversion().is_some() {
         return Err(status::LAGGING);
     }
     let query = query(request)?;
-    if !Scan::supports(&query) {
+    if !RangeScan::supports(&query) {
         return Ok(None);
     }
     let consistency = if request.serializable { ReadConsistency::Stale } else { ReadConsistency::Default };
@@ -109,12 +110,12 @@ pub(super) async fn txn(call: &EtcdCall, request: TxnRequest) -> Result<ChunkedR
 }
 
 async fn transact(call: &EtcdCall, request: &TxnRequest) -> Result<ChunkedResponse<TxnResponse>, GrpcStatus> {
-    let mut txn = Txn::default();
+    let mut txn = EtcdTxn::default();
     add_block(&mut txn, request, call.service.keys.max_operations())?;
     let consistency = consistency(request);
     let is_keys_only = |own: &RequestOp| own.request_range.as_ref().is_some_and(|range| range.keys_only);
     let has_values = !request.success.iter().chain(&request.failure).all(is_keys_only);
-    let size = |results: &[OpResult]| response_size(results, has_values);
+    let size = |results: &[EtcdOpResult]| response_size(results, has_values);
     let (EtcdTxnResult { revision, results }, permit) =
         call.writer().transact_charged(&call.account, txn, consistency, &size).await?;
     let lists = (encoded_size(&results, has_values) > limits::ETCD_WHOLE_LIST).then(Vec::new);
@@ -127,11 +128,11 @@ async fn transact(call: &EtcdCall, request: &TxnRequest) -> Result<ChunkedRespon
     Ok(ChunkedResponse { head, lists: results.lists.unwrap_or_default(), permit: Some(permit) })
 }
 
-type KeyRows = Vec<(Key, Arc<KeyRow>)>;
+type KeyRows = Vec<(Key, Arc<EtcdKeyRow>)>;
 
 /// The results of a transaction that have no response yet.
 struct RemainingTxnResults {
-    rest: vec::IntoIter<OpResult>,
+    rest: vec::IntoIter<EtcdOpResult>,
     /// The rows of those that have one, if they are sent in chunks.
     lists: Option<Vec<RepeatedField>>,
 }
@@ -139,7 +140,7 @@ struct RemainingTxnResults {
 impl RemainingTxnResults {
     /// The rows for a response, unless they become a list.
     fn rows(&mut self, rows: KeyRows, keys_only: bool) -> Vec<KeyValue> {
-        let message = move |(key, row): &(Key, Arc<KeyRow>)| listed(key, row, keys_only);
+        let message = move |(key, row): &(Key, Arc<EtcdKeyRow>)| listed(key, row, keys_only);
         let Some(lists) = &mut self.lists else { return rows.iter().map(message).collect() };
         let rows = Arc::new(rows);
         lists.push(RepeatedField::new(
@@ -149,27 +150,27 @@ impl RemainingTxnResults {
     }
 }
 
-fn rows_of(result: &OpResult) -> Option<&KeyRows> {
+fn rows_of(result: &EtcdOpResult) -> Option<&KeyRows> {
     match result {
-        OpResult::Range { page: Page { rows, .. }, .. } | OpResult::Delete { old: rows, .. } => Some(rows),
-        OpResult::Put { .. } | OpResult::Txn { .. } => None,
+        EtcdOpResult::Range { page: RangePage { rows, .. }, .. } | EtcdOpResult::Delete { old: rows, .. } => Some(rows),
+        EtcdOpResult::Put { .. } | EtcdOpResult::Txn { .. } => None,
     }
 }
 
 /// The memory of results until they are sent. They point to rows of the state, and only their chunks copy those.
-fn response_size(results: &[OpResult], has_values: bool) -> usize {
+fn response_size(results: &[EtcdOpResult], has_values: bool) -> usize {
     let pointers: usize = results.iter().filter_map(rows_of).map(Vec::capacity).sum();
     results.len() * limits::ETCD_ROW_BYTES
-        + pointers * size_of::<(Key, Arc<KeyRow>)>()
+        + pointers * size_of::<(Key, Arc<EtcdKeyRow>)>()
         + encoded_size(results, has_values)
 }
 
 /// The memory of the messages for their rows, up to that of the chunks which exist at a time.
-fn encoded_size(results: &[OpResult], has_values: bool) -> usize {
-    let value = |row: &KeyRow| if has_values { value_size(row) } else { 0 };
+fn encoded_size(results: &[EtcdOpResult], has_values: bool) -> usize {
+    let value = |row: &EtcdKeyRow| if has_values { value_size(row) } else { 0 };
     let rows = results.iter().filter_map(rows_of).flatten().map(|(key, row)| key_size(key) + value(row));
     let replaced =
-        results.iter().filter_map(|own| if let OpResult::Put { old, .. } = own { old.as_deref() } else { None });
+        results.iter().filter_map(|own| if let EtcdOpResult::Put { old, .. } = own { old.as_deref() } else { None });
     let add = |sum: usize, size: usize| Some(sum + size).filter(|sum| *sum < limits::ETCD_CHUNKED_VALUES);
     rows.chain(replaced.map(value)).try_fold(0, add).unwrap_or(limits::ETCD_CHUNKED_VALUES)
 }
@@ -179,13 +180,13 @@ fn key_size(key: &Key) -> usize {
 }
 
 /// Base64 makes bytes larger by a third.
-fn value_size(row: &KeyRow) -> usize {
+fn value_size(row: &EtcdKeyRow) -> usize {
     row.value.len() / 3 * 4
 }
 
 pub(super) async fn compact(call: &EtcdCall, request: CompactionRequest) -> Result<HeaderOnly, GrpcStatus> {
     let revision = u64::try_from(request.revision).map_err(|_| status::COMPACTED)?;
-    let done = call.writer().write(Change::Compact(revision)).await?;
+    let done = call.writer().write(EtcdChange::Compact(revision)).await?;
     Ok(HeaderOnly { header: call.service.header(done.revision) })
 }
 
@@ -198,30 +199,30 @@ fn consistency(request: &TxnRequest) -> ReadConsistency {
 }
 
 /// Adds a transaction with those nested in it, and returns its number. The decoders have limited the depth.
-fn add_block(txn: &mut Txn, request: &TxnRequest, max_operations: usize) -> Result<u32, GrpcStatus> {
+fn add_block(txn: &mut EtcdTxn, request: &TxnRequest, max_operations: usize) -> Result<u32, GrpcStatus> {
     let (number, TxnRequest { compare, success, failure }) = (txn.0.len(), request);
     let longest = compare.len().max(success.len()).max(failure.len());
     if longest > max_operations || number > limits::MAX_ETCD_NESTED_OPERATIONS {
         return Err(status::TOO_MANY_OPERATIONS);
     }
-    txn.0.push(Block::default());
-    let mut branch = |requests: &[RequestOp]| -> Result<Vec<Op>, GrpcStatus> {
+    txn.0.push(TxnBlock::default());
+    let mut branch = |requests: &[RequestOp]| -> Result<Vec<EtcdOp>, GrpcStatus> {
         requests.iter().map(|request| operation(txn, request, max_operations)).collect()
     };
     let (success, failure) = (branch(success)?, branch(failure)?);
-    txn.0[number] = Block { compare: compare.iter().map(comparison).collect::<Result<_, _>>()?, success, failure };
+    txn.0[number] = TxnBlock { compare: compare.iter().map(comparison).collect::<Result<_, _>>()?, success, failure };
     Ok(number as u32)
 }
 
-fn operation(txn: &mut Txn, request: &RequestOp, max_operations: usize) -> Result<Op, GrpcStatus> {
+fn operation(txn: &mut EtcdTxn, request: &RequestOp, max_operations: usize) -> Result<EtcdOp, GrpcStatus> {
     let RequestOp { request_range, request_put, request_delete_range, request_txn } = request;
     match (request_range, request_put, request_delete_range, request_txn) {
-        (Some(range), None, None, None) => query(range).map(Op::Range),
+        (Some(range), None, None, None) => query(range).map(EtcdOp::Range),
         (None, Some(put), None, None) => match &**put {
             PutRequest { key, .. } if key.is_empty() => Err(status::EMPTY_KEY),
             PutRequest { ignore_value: true, value, .. } if !value.is_empty() => Err(status::VALUE_PROVIDED),
             PutRequest { ignore_lease: true, lease, .. } if *lease != 0 => Err(status::LEASE_PROVIDED),
-            put => Ok(Op::Put(Put {
+            put => Ok(EtcdOp::Put(PutOp {
                 key: Key::from(&put.key[..]),
                 // A slice would keep the whole request in memory.
                 value: (!put.ignore_value).then(|| Bytes::copy_from_slice(&put.value)),
@@ -230,23 +231,26 @@ fn operation(txn: &mut Txn, request: &RequestOp, max_operations: usize) -> Resul
             })),
         },
         (None, None, Some(delete), None) => {
-            Ok(Op::Delete { range: KeyRange::new(&delete.key, &delete.range_end), returns_old: delete.prev_kv })
+            Ok(EtcdOp::Delete { range: KeyRange::new(&delete.key, &delete.range_end), returns_old: delete.prev_kv })
         }
-        (None, None, None, Some(nested)) => add_block(txn, nested, max_operations).map(Op::Txn),
+        (None, None, None, Some(nested)) => add_block(txn, nested, max_operations).map(EtcdOp::Txn),
         // etcd's response to an operation without a request.
         (None, None, None, None) => Err(status::KEY_NOT_FOUND),
         _ => Err(GrpcStatus::new(GrpcCode::InvalidArgument, "an operation of a transaction has only one request")),
     }
 }
 
-fn query(request: &RangeRequest) -> Result<Query, GrpcStatus> {
+fn query(request: &RangeRequest) -> Result<RangeQuery, GrpcStatus> {
     let positive = |number: i64| u64::try_from(number).ok().filter(|number| *number > 0);
     // 0 is no bound.
     let bounds = |least, most: i64| {
         (positive(least).unwrap_or(0), if most == 0 { u64::MAX } else { positive(most).unwrap_or(0) })
     };
-    let sort = named(request.sort_target, [Sort::Key, Sort::Version, Sort::Created, Sort::Modified, Sort::Value]);
-    Ok(Query {
+    let sort = named(
+        request.sort_target,
+        [SortTarget::Key, SortTarget::Version, SortTarget::Created, SortTarget::Modified, SortTarget::Value],
+    );
+    Ok(RangeQuery {
         range: KeyRange::new(&request.key, &request.range_end),
         limit: positive(request.limit),
         revision: positive(request.revision),
@@ -258,18 +262,27 @@ fn query(request: &RangeRequest) -> Result<Query, GrpcStatus> {
     })
 }
 
-fn comparison(request: &messages::Compare) -> Result<Compare, GrpcStatus> {
+fn comparison(request: &messages::Compare) -> Result<TxnCompare, GrpcStatus> {
     let messages::Compare { result, target, key, version, create_revision, mod_revision, value, lease, range_end } =
         request;
-    let relation = named(*result, [Relation::Equal, Relation::Greater, Relation::Less, Relation::NotEqual]);
-    let (created, modified) = (Target::Created(*create_revision), Target::Modified(*mod_revision));
+    let relation = named(
+        *result,
+        [CompareOperator::Equal, CompareOperator::Greater, CompareOperator::Less, CompareOperator::NotEqual],
+    );
+    let (created, modified) = (CompareTarget::Created(*create_revision), CompareTarget::Modified(*mod_revision));
     let target = named(
         *target,
-        [Target::Version(*version), created, modified, Target::Value(value.clone()), Target::Lease(*lease)],
+        [
+            CompareTarget::Version(*version),
+            created,
+            modified,
+            CompareTarget::Value(value.clone()),
+            CompareTarget::Lease(*lease),
+        ],
     );
     let unknown = || GrpcStatus::new(GrpcCode::InvalidArgument, "a comparison has an unknown result or target");
     let (relation, target) = relation.zip(target).ok_or_else(unknown)?;
-    Ok(Compare { range: KeyRange::new(key, range_end), relation, target })
+    Ok(TxnCompare { range: KeyRange::new(key, range_end), relation, target })
 }
 
 /// The variant of an enum with this number.
@@ -281,28 +294,28 @@ fn named<T, const N: usize>(number: i32, variants: [T; N]) -> Option<T> {
 fn response(
     request: &RequestOp,
     txn: Option<&TxnRequest>,
-    result: OpResult,
+    result: EtcdOpResult,
     results: &mut RemainingTxnResults,
 ) -> ResponseOp {
     let header = |revision: u64| Some(ResponseHeader { revision: revision.cast_signed(), ..ResponseHeader::default() });
     let mut done = ResponseOp::default();
     match result {
-        OpResult::Range { revision, page } => {
+        EtcdOpResult::Range { revision, page } => {
             let keys_only = request.request_range.as_ref().is_some_and(|range| range.keys_only);
             let kvs = results.rows(page.rows, keys_only);
             let (more, count) = (page.more, page.count.cast_signed());
             done.response_range = Some(RangeResponse { header: header(revision), kvs, more, count });
         }
-        OpResult::Put { revision, old } => {
+        EtcdOpResult::Put { revision, old } => {
             let prev_kv = request.request_put.as_ref().zip(old).map(|(put, old)| key_value(&put.key, &old));
             done.response_put = Some(PutResponse { header: header(revision), prev_kv });
         }
-        OpResult::Delete { revision, count, old } => {
+        EtcdOpResult::Delete { revision, count, old } => {
             let prev_kvs = results.rows(old, false);
             let (header, deleted) = (header(revision), count.cast_signed());
             done.response_delete_range = Some(DeleteRangeResponse { header, deleted, prev_kvs });
         }
-        OpResult::Txn { succeeded } => {
+        EtcdOpResult::Txn { succeeded } => {
             let branch = txn.into_iter().flat_map(|txn| if succeeded { &txn.success } else { &txn.failure });
             let responses = branch
                 .map_while(|own| Some(response(own, own.request_txn.as_deref(), results.rest.next()?, results)))
@@ -314,18 +327,18 @@ fn response(
 }
 
 /// The memory of the message for a row, and of its bytes.
-pub(super) fn listed_size(key: &Key, row: &KeyRow, keys_only: bool) -> usize {
+pub(super) fn listed_size(key: &Key, row: &EtcdKeyRow, keys_only: bool) -> usize {
     key_size(key) + if keys_only { 0 } else { value_size(row) }
 }
 
-pub(super) fn listed(key: &Key, row: &KeyRow, keys_only: bool) -> KeyValue {
+pub(super) fn listed(key: &Key, row: &EtcdKeyRow, keys_only: bool) -> KeyValue {
     match keys_only {
-        true => key_value(key.as_bytes(), &KeyRow { value: Bytes::new(), ..*row }),
+        true => key_value(key.as_bytes(), &EtcdKeyRow { value: Bytes::new(), ..*row }),
         false => key_value(key.as_bytes(), row),
     }
 }
 
-pub(super) fn key_value(key: &[u8], row: &KeyRow) -> KeyValue {
+pub(super) fn key_value(key: &[u8], row: &EtcdKeyRow) -> KeyValue {
     KeyValue {
         key: Bytes::copy_from_slice(key),
         create_revision: row.create_revision.cast_signed(),

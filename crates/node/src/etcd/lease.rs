@@ -19,7 +19,7 @@ use super::status::{self, GrpcStatus};
 use super::transport::OutgoingMessage;
 use crate::error::Error;
 use crate::limits;
-use crate::state::etcd::Change;
+use crate::state::etcd::EtcdChange;
 use crate::store::etcd::lease::LeaseLeft;
 
 pub(super) async fn grant(
@@ -35,7 +35,7 @@ pub(super) async fn grant(
 }
 
 pub(super) async fn revoke(call: &EtcdCall, LeaseId { id }: LeaseId) -> Result<HeaderOnly, GrpcStatus> {
-    let done = call.writer().write(Change::Revoke(id)).await?;
+    let done = call.writer().write(EtcdChange::Revoke(id)).await?;
     Ok(HeaderOnly { header: call.service.header(done.revision) })
 }
 

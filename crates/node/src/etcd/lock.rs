@@ -9,7 +9,7 @@ use super::status::{self, GrpcStatus};
 use super::{EtcdCall, EtcdService, delay, kv};
 use crate::budget::BudgetResource;
 use crate::limits;
-use crate::state::etcd::Refusal;
+use crate::state::etcd::EtcdRefusal;
 use crate::store::WriteError;
 use crate::store::etcd::{EtcdError, LockCandidate, WaitOutcome};
 
@@ -84,7 +84,7 @@ async fn contend(
             match again {
                 Ok(next) => candidate = next,
                 // The key has ended with its lease, so there is nothing to withdraw.
-                Err(WriteError::Failed(EtcdError::Refused(Refusal::LeaseNotFound))) => {
+                Err(WriteError::Failed(EtcdError::Refused(EtcdRefusal::LeaseNotFound))) => {
                     return drop(responder.send(Ok(None)));
                 }
                 Err(error) => break Err(GrpcStatus::from(error)),

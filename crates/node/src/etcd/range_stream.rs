@@ -16,7 +16,7 @@ use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
 use crate::error::Error;
 use crate::limits;
 use crate::serve::{view, yield_now};
-use crate::state::etcd::Scan;
+use crate::state::etcd::RangeScan;
 
 messages! {
     RangeStreamResponse {
@@ -46,7 +46,7 @@ pub(super) async fn serve(
 
 /// What is not sent yet.
 struct RemainingRange {
-    scan: Scan,
+    scan: RangeScan,
     /// The last response, without its rows.
     last: Option<RangeResponse>,
     keys_only: bool,

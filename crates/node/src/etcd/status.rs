@@ -7,7 +7,7 @@ use http::StatusCode;
 use crate::acl::PermissionDenied;
 use crate::error::Error;
 use crate::limits;
-use crate::state::etcd::{Invalid, Refusal};
+use crate::state::etcd::{EtcdRefusal, InvalidTxn};
 use crate::state::{refusal, users};
 use crate::store::etcd::EtcdError;
 use crate::store::{AccessError, WriteError};
@@ -188,38 +188,40 @@ impl From<EtcdError> for GrpcStatus {
     fn from(error: EtcdError) -> GrpcStatus {
         match error {
             EtcdError::Access(error) => error.into(),
-            EtcdError::Refused(Refusal::KeyNotFound) => KEY_NOT_FOUND,
-            EtcdError::Refused(Refusal::LeaseNotFound) => LEASE_NOT_FOUND,
-            EtcdError::Refused(Refusal::LeaseExists) => LEASE_EXISTS,
-            EtcdError::Refused(Refusal::Compacted) => COMPACTED,
-            EtcdError::Refused(Refusal::FutureRevision) => FUTURE_REVISION,
-            EtcdError::Invalid(Invalid::EmptyKey) => EMPTY_KEY,
-            EtcdError::Invalid(Invalid::TooLarge) => TOO_LARGE,
-            EtcdError::Invalid(Invalid::TooManyOperations) => TOO_MANY_OPERATIONS,
-            EtcdError::Invalid(Invalid::DuplicateKey) => DUPLICATE_KEY,
-            EtcdError::Invalid(Invalid::KeyTooLong) => {
+            EtcdError::Refused(EtcdRefusal::KeyNotFound) => KEY_NOT_FOUND,
+            EtcdError::Refused(EtcdRefusal::LeaseNotFound) => LEASE_NOT_FOUND,
+            EtcdError::Refused(EtcdRefusal::LeaseExists) => LEASE_EXISTS,
+            EtcdError::Refused(EtcdRefusal::Compacted) => COMPACTED,
+            EtcdError::Refused(EtcdRefusal::FutureRevision) => FUTURE_REVISION,
+            EtcdError::Invalid(InvalidTxn::EmptyKey) => EMPTY_KEY,
+            EtcdError::Invalid(InvalidTxn::TooLarge) => TOO_LARGE,
+            EtcdError::Invalid(InvalidTxn::TooManyOperations) => TOO_MANY_OPERATIONS,
+            EtcdError::Invalid(InvalidTxn::DuplicateKey) => DUPLICATE_KEY,
+            EtcdError::Invalid(InvalidTxn::KeyTooLong) => {
                 GrpcStatus::new(GrpcCode::InvalidArgument, format!("a key has at most {} bytes", limits::MAX_ETCD_KEY))
             }
-            EtcdError::Invalid(Invalid::Malformed) => GrpcStatus::new(GrpcCode::Internal, "the transaction is no tree"),
+            EtcdError::Invalid(InvalidTxn::Malformed) => {
+                GrpcStatus::new(GrpcCode::Internal, "the transaction is no tree")
+            }
         }
     }
 }
 
-impl From<users::Invalid> for GrpcStatus {
-    fn from(reason: users::Invalid) -> GrpcStatus {
+impl From<users::InvalidAuthChange> for GrpcStatus {
+    fn from(reason: users::InvalidAuthChange) -> GrpcStatus {
         match reason {
-            users::Invalid::EmptyUserName => NO_TOKEN,
-            users::Invalid::UserExists => USER_EXISTS,
-            users::Invalid::UserNotFound => USER_NOT_FOUND,
-            users::Invalid::EmptyRoleName => EMPTY_ROLE,
-            users::Invalid::RoleExists => ROLE_EXISTS,
-            users::Invalid::RoleNotFound => ROLE_NOT_FOUND,
-            users::Invalid::RoleNotGranted => ROLE_NOT_GRANTED,
-            users::Invalid::PermissionNotGranted => PERMISSION_NOT_GRANTED,
-            users::Invalid::NoRootUser => NO_ROOT_USER,
-            users::Invalid::NoRootRole => NO_ROOT_ROLE,
+            users::InvalidAuthChange::EmptyUserName => NO_TOKEN,
+            users::InvalidAuthChange::UserExists => USER_EXISTS,
+            users::InvalidAuthChange::UserNotFound => USER_NOT_FOUND,
+            users::InvalidAuthChange::EmptyRoleName => EMPTY_ROLE,
+            users::InvalidAuthChange::RoleExists => ROLE_EXISTS,
+            users::InvalidAuthChange::RoleNotFound => ROLE_NOT_FOUND,
+            users::InvalidAuthChange::RoleNotGranted => ROLE_NOT_GRANTED,
+            users::InvalidAuthChange::PermissionNotGranted => PERMISSION_NOT_GRANTED,
+            users::InvalidAuthChange::NoRootUser => NO_ROOT_USER,
+            users::InvalidAuthChange::NoRootRole => NO_ROOT_ROLE,
             // etcd reports a success, and sets no password.
-            users::Invalid::PasswordBarred => GrpcStatus::new(
+            users::InvalidAuthChange::PasswordBarred => GrpcStatus::new(
                 GrpcCode::FailedPrecondition,
                 "the user was added without a password, and cannot get one: delete the user, and add it again",
             ),

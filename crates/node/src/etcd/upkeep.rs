@@ -5,7 +5,7 @@ use tokio::sync::watch;
 use super::{EtcdService, ServingStatus};
 use crate::limits;
 use crate::opaque::Opaque;
-use crate::state::etcd::Change;
+use crate::state::etcd::EtcdChange;
 use crate::state::{Command, State};
 use crate::world::retry::Retry;
 
@@ -16,9 +16,9 @@ pub(super) struct EtcdUpkeepSettings {
 
 impl EtcdUpkeepSettings {
     /// The change that gives the history its configured size, if it has another.
-    fn history_change(&self, state: &State) -> Option<Change> {
+    fn history_change(&self, state: &State) -> Option<EtcdChange> {
         let bytes = self.history_bytes;
-        (state.etcd().history().bounds().bytes != bytes).then_some(Change::KeepHistory(bytes))
+        (state.etcd().history().bounds().bytes != bytes).then_some(EtcdChange::KeepHistory(bytes))
     }
 }
 
@@ -66,7 +66,7 @@ async fn publish(service: &EtcdService, settings: Option<&EtcdUpkeepSettings>) {
             return [None, None];
         }
         let history = settings.filter(|_| store.leads()).and_then(|own| own.history_change(state));
-        [history, service.has_moved(state).then(|| Change::Advertise { server, url: service.url.clone() })]
+        [history, service.has_moved(state).then(|| EtcdChange::Advertise { server, url: service.url.clone() })]
     };
     let mut retry = Retry::new(&service.world, "update of etcd's settings", limits::ETCD_UPKEEP);
     loop {

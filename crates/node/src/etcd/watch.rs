@@ -32,7 +32,7 @@ use crate::budget::{BudgetPermit, BudgetResource};
 use crate::limits;
 use crate::serve::yield_now;
 use crate::state::State;
-use crate::state::etcd::{Event, KeyRange};
+use crate::state::etcd::{EtcdEvent, KeyRange};
 use crate::store::AccessError;
 use crate::store::etcd::watch::EtcdWatchChanges;
 use crate::store::etcd::{EtcdWatch, EtcdWatchBatch};
@@ -378,14 +378,14 @@ impl WatchMultiplexer {
 
 impl EtcdWatchOptions {
     /// `None` if the event is filtered out.
-    fn message(&self, event: &Event) -> Option<messages::Event> {
+    fn message(&self, event: &EtcdEvent) -> Option<messages::Event> {
         (!self.is_filtered[usize::from(event.after.is_none())]).then(|| message(event, self.prev_kv))
     }
 }
 
 impl ActiveWatch {
     /// The events of each message, and whether another fragment follows it.
-    fn to_messages(&self, events: &[Arc<Event>]) -> Vec<(Vec<messages::Event>, bool)> {
+    fn to_messages(&self, events: &[Arc<EtcdEvent>]) -> Vec<(Vec<messages::Event>, bool)> {
         let (mut fragments, mut size) = (Vec::<(Vec<_>, bool)>::new(), 0);
         for event in events.iter().filter_map(|event| self.options.message(event)) {
             let own = if self.options.fragment { event.encoded_len() } else { 0 };
@@ -404,7 +404,7 @@ impl ActiveWatch {
 }
 
 /// A deletion has only its key and its revision.
-fn message(event: &Event, with_old: bool) -> messages::Event {
+fn message(event: &EtcdEvent, with_old: bool) -> messages::Event {
     let key = event.key.as_bytes();
     let deleted = || KeyValue {
         key: Bytes::copy_from_slice(key),

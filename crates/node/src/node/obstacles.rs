@@ -8,7 +8,7 @@ use uuid::Uuid;
 use crate::api::duration::GoDuration;
 use crate::limits;
 use crate::state::enrollment::view::EnrollmentView;
-use crate::state::migration::{Migration, Protocol};
+use crate::state::migration::{Migration, MigrationProtocol};
 use crate::state::obstacles::{Blocked, blocked_locks};
 use crate::state::{Digest, Key, LogTime, STATE_FORMAT, State};
 use crate::world::Instant;
@@ -78,7 +78,7 @@ impl ImporterActivity {
     /// The subjects and causes of `import_stalled`.
     pub fn stalled(&mut self, state: &State, now: Instant) -> Vec<(String, String)> {
         let of = |protocol| state.migration_status(protocol, String::new()).imports;
-        self.update([Protocol::Etcd, Protocol::ZooKeeper].into_iter().flat_map(of), now)
+        self.update([MigrationProtocol::Etcd, MigrationProtocol::ZooKeeper].into_iter().flat_map(of), now)
     }
 
     fn update(&mut self, imports: impl Iterator<Item = Migration>, now: Instant) -> Vec<(String, String)> {
@@ -102,15 +102,17 @@ impl ImporterActivity {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::migration::{Progress, Scope};
+    use crate::state::migration::{MigrationProgress, MigrationScope};
 
     #[test]
     fn an_import_stalls_while_no_importer_writes_a_batch() {
         let (mut importers, mut now) = (ImporterActivity::default(), Instant(0));
         let mut is_stalled_later = |importer, batches| {
             now = now + limits::IMPORTER_SILENCE;
-            let (scope, importer) = (Scope::new(Protocol::Etcd, "/app", &[]), Uuid::from_u128(importer));
-            let import = Migration { scope, source: String::new(), importer, batches, progress: Progress::default() };
+            let (scope, importer) =
+                (MigrationScope::new(MigrationProtocol::Etcd, "/app", &[]), Uuid::from_u128(importer));
+            let import =
+                Migration { scope, source: String::new(), importer, batches, progress: MigrationProgress::default() };
             !importers.update([import].into_iter(), now).is_empty()
         };
         assert!(!is_stalled_later(1, 1));

@@ -17,7 +17,7 @@ use crate::limits;
 use crate::serve::yield_now;
 use crate::state::Key;
 use crate::state::cursor::{Cursor, child_names};
-use crate::state::zookeeper::Code;
+use crate::state::zookeeper::ZooKeeperErrorCode;
 use crate::store::zookeeper::ZnodeReadResult;
 
 #[derive(Clone)]
@@ -48,7 +48,11 @@ pub(super) struct LongReply {
 
 impl LongReply {
     /// The reply to reads. `None` if it is too long.
-    pub async fn to_reads(to: &ReplyTo, zxid: u64, results: Vec<Result<ZnodeReadResult, Code>>) -> Option<LongReply> {
+    pub async fn to_reads(
+        to: &ReplyTo,
+        zxid: u64,
+        results: Vec<Result<ZnodeReadResult, ZooKeeperErrorCode>>,
+    ) -> Option<LongReply> {
         let is_multi = to.opcode == MULTI_READ;
         let opcodes = if is_multi { &to.parts[..] } else { std::slice::from_ref(&to.opcode) };
         let results = Arc::new(Vec::from_iter(opcodes.iter().copied().zip(results)));
@@ -130,7 +134,7 @@ async fn measure(pieces: ReplyPieces, most: usize) -> Option<(usize, usize)> {
 }
 
 /// The same bytes as in [`ReplyTo::read`].
-fn pieces((opcode, result): &(i32, Result<ZnodeReadResult, Code>), is_multi: bool) -> ReplyPieces {
+fn pieces((opcode, result): &(i32, Result<ZnodeReadResult, ZooKeeperErrorCode>), is_multi: bool) -> ReplyPieces {
     let result = match result {
         Ok(result) => result,
         Err(code) => return Box::new(once(ReplyPiece::of(|out| failed(out, *code as i32)))),

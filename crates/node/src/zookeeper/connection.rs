@@ -26,7 +26,7 @@ use crate::limits;
 use crate::opaque::Opaque;
 use crate::serve::{BacklogTrackedStream, ImplicitToken, IncomingConnection, view};
 use crate::state::Quota;
-use crate::state::zookeeper::{Credentials, Handshake, Identity};
+use crate::state::zookeeper::{SessionHandshake, ZooKeeperCredentials, ZooKeeperIdentity};
 use crate::store::zookeeper::{ConnectionLease, ZooKeeperCaller};
 use crate::tls::Names;
 use crate::world::{BoxStream, Instant};
@@ -211,10 +211,11 @@ fn identify(
     let implicit_token = ImplicitToken::new(names.as_ref().and_then(|names| names.common.as_deref()));
     let token = implicit_token.current(&service.context, &service.certificate_tokens);
     let caller = service.context.caller(token, Some(address));
-    let identities =
-        Vec::from_iter(names.map(|names| Identity { scheme: Identity::X509.into(), id: names.distinguished }));
+    let identities = Vec::from_iter(
+        names.map(|names| ZooKeeperIdentity { scheme: ZooKeeperIdentity::X509.into(), id: names.distinguished }),
+    );
     let account = budget.clone().account(service.context.client(&caller));
-    let credentials = Credentials { address: Some(address), identities, is_superuser: false };
+    let credentials = ZooKeeperCredentials { address: Some(address), identities, is_superuser: false };
     (ZooKeeperCaller { caller, credentials, account }, implicit_token)
 }
 
@@ -224,7 +225,7 @@ fn negotiate(
     address: IpAddr,
     zxid: u64,
     mut hello: ConnectHandshake,
-) -> (ConnectHandshake, Handshake, Option<Quota>) {
+) -> (ConnectHandshake, SessionHandshake, Option<Quota>) {
     let (entropy, settings) = (&service.world.entropy, &service.settings);
     let wanted = Duration::from_millis(hello.timeout.max(0).unsigned_abs().into());
     let timeout = wanted.clamp(settings.min_session_timeout, settings.max_session_timeout);
@@ -236,7 +237,7 @@ fn negotiate(
         entropy.fill(&mut hello.password);
     }
     let handshake =
-        Handshake { session: hello.session, password: Sha256::digest(&hello.password).into(), timeout, zxid };
+        SessionHandshake { session: hello.session, password: Sha256::digest(&hello.password).into(), timeout, zxid };
     (hello, handshake, quota)
 }
 

@@ -28,7 +28,7 @@ use crate::context::AuditedRequest;
 use crate::error::Error;
 use crate::limits;
 use crate::serve::{ImplicitToken, view};
-use crate::state::zookeeper::{self, Code, Identity, Op};
+use crate::state::zookeeper::{self, ZnodeOp, ZooKeeperErrorCode, ZooKeeperIdentity};
 use crate::store::Caller;
 use crate::store::zookeeper::{ConnectionLease, ResumedWatches, ZnodeRead, ZnodeReadKind, ZooKeeperSession};
 use crate::world::{BoxStream, Instant, World};
@@ -307,16 +307,18 @@ impl<'a> RequestPipeline<'a> {
         ))
     }
 
-    fn end(&self, mut begun: InFlightRequest, status: Result<(), Code>) {
+    fn end(&self, mut begun: InFlightRequest, status: Result<(), ZooKeeperErrorCode>) {
         let now = self.service.world.clock.now();
         let latency = self.service.counters.reply(&begun.outstanding, now);
         self.output.stats.reply(begun.xid, begun.opcode, now, latency);
         if let Some(audited) = begun.audited.take() {
             audited.end(match status {
                 Ok(()) => 200,
-                Err(Code::NoAuth | Code::AuthFailed) => 403,
-                Err(Code::NoNode) => 404,
-                Err(Code::NodeExists | Code::BadVersion | Code::NotEmpty) => 409,
+                Err(ZooKeeperErrorCode::NoAuth | ZooKeeperErrorCode::AuthFailed) => 403,
+                Err(ZooKeeperErrorCode::NoNode) => 404,
+                Err(ZooKeeperErrorCode::NodeExists | ZooKeeperErrorCode::BadVersion | ZooKeeperErrorCode::NotEmpty) => {
+                    409
+                }
                 Err(_) => 400,
             });
         }
@@ -347,7 +349,7 @@ impl<'a> RequestPipeline<'a> {
         self.output.flush().await?;
         let (mut requests, mut pending, mut bytes) = (Vec::new(), Vec::new(), 0);
         // Each grant to `auth` grows by these.
-        let identities: usize = self.session.client.credentials.identities.iter().map(Identity::bytes).sum();
+        let identities: usize = self.session.client.credentials.identities.iter().map(ZooKeeperIdentity::bytes).sum();
         let most = self.service.world.entropy.portion(limits::ZOOKEEPER_BATCH);
         while let Some(next) =
             self.queue.front().filter(|next| matches!(next.request.body, ZooKeeperRequestBody::Write(_)))
@@ -358,7 +360,7 @@ impl<'a> RequestPipeline<'a> {
                 break;
             }
             let Some((to, ZooKeeperRequestBody::Write(request), begun)) = self.begin() else { break };
-            self.is_over = request == zookeeper::Request::Close;
+            self.is_over = request == zookeeper::ZnodeWriteRequest::Close;
             requests.push(request);
             pending.push((to, begun));
         }
@@ -419,18 +421,18 @@ impl<'a> RequestPipeline<'a> {
             }
             ZooKeeperRequestBody::Auth { scheme, secret } => {
                 let is_accepted = Box::pin(self.authenticate(&scheme, &secret)).await?;
-                self.reply(&to, if is_accepted { Ok(()) } else { Err(Code::AuthFailed) })
+                self.reply(&to, if is_accepted { Ok(()) } else { Err(ZooKeeperErrorCode::AuthFailed) })
             }
             ZooKeeperRequestBody::Sasl(message) => {
                 let next = Box::pin(self.sasl(&message)).await?;
                 to.sasl(&mut self.output.frames, self.promised, next.as_deref());
-                next.map(drop).ok_or(Code::AuthFailed)
+                next.map(drop).ok_or(ZooKeeperErrorCode::AuthFailed)
             }
             ZooKeeperRequestBody::Ping => self.reply(&to, Ok(())),
             ZooKeeperRequestBody::Refused(code) => self.reply(&to, Err(code)),
             ZooKeeperRequestBody::Write(_) => return Err(Error::Bug("a write has left the pipeline".into()).into()),
         };
-        self.is_over = status == Err(Code::AuthFailed);
+        self.is_over = status == Err(ZooKeeperErrorCode::AuthFailed);
         self.end(begun, status);
         if self.is_over {
             Box::pin(self.end_after_refused_login()).await?;
@@ -460,12 +462,16 @@ impl<'a> RequestPipeline<'a> {
         }
     }
 
-    fn reply(&mut self, to: &ReplyTo, status: Result<(), Code>) -> Result<(), Code> {
+    fn reply(&mut self, to: &ReplyTo, status: Result<(), ZooKeeperErrorCode>) -> Result<(), ZooKeeperErrorCode> {
         to.status(&mut self.output.frames, self.promised, status);
         status
     }
 
-    async fn read(&mut self, to: ReplyTo, reads: &[ZnodeRead]) -> Result<Result<(), Code>, ConnectionEndReason> {
+    async fn read(
+        &mut self,
+        to: ReplyTo,
+        reads: &[ZnodeRead],
+    ) -> Result<Result<(), ZooKeeperErrorCode>, ConnectionEndReason> {
         if let [ZnodeRead { query: ZnodeReadKind::Ephemerals, path, .. }] = reads {
             let (zxid, paths) = self.session.ephemerals()?;
             let reply = Box::pin(LongReply::to_paths(&to, zxid, paths, path.trim())).await;
@@ -489,12 +495,12 @@ impl<'a> RequestPipeline<'a> {
         to: &ReplyTo,
         zxid: u64,
         reply: Option<LongReply>,
-    ) -> Result<Result<(), Code>, ConnectionEndReason> {
+    ) -> Result<Result<(), ZooKeeperErrorCode>, ConnectionEndReason> {
         let account = self.session.client.account.clone();
         let size = self.service.world.entropy.portion(limits::ZOOKEEPER_WRITE);
         let chunks = reply.map(|reply| view::evictable(&account, reply.into_chunks(size).map(Ok).boxed()).boxed());
         self.promise(zxid).await?;
-        let Some(mut chunks) = chunks else { return Ok(self.reply(to, Err(Code::Marshalling))) };
+        let Some(mut chunks) = chunks else { return Ok(self.reply(to, Err(ZooKeeperErrorCode::Marshalling))) };
         while let Some(chunk) = chunks.next().await {
             let chunk = chunk?;
             self.output.reserve(&account, chunk.0.len()).await?;
@@ -519,9 +525,9 @@ fn changes_watches(body: &ZooKeeperRequestBody) -> bool {
 
 /// The number of grants to the sender's identities in a write.
 fn auth_grants(body: &ZooKeeperRequestBody) -> usize {
-    let ZooKeeperRequestBody::Write(zookeeper::Request::Ops(ops)) = body else { return 0 };
-    let count = |op: &Op| match op {
-        Op::Create { acl, .. } | Op::SetAcl { acl, .. } => {
+    let ZooKeeperRequestBody::Write(zookeeper::ZnodeWriteRequest::Ops(ops)) = body else { return 0 };
+    let count = |op: &ZnodeOp| match op {
+        ZnodeOp::Create { acl, .. } | ZnodeOp::SetAcl { acl, .. } => {
             acl.grants().iter().filter(|grant| grant.identity.scheme == "auth").count()
         }
         _ => 0,

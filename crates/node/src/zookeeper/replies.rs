@@ -3,7 +3,10 @@
 use super::wire::opcode::*;
 use super::wire::{EVENT, JuteWriter};
 use crate::limits;
-use crate::state::zookeeper::{Applied, Code, Credentials, Event, Failure, Identity, Op, Request, Written};
+use crate::state::zookeeper::{
+    FailedZnodeOp, ZnodeEvent, ZnodeOp, ZnodeOpResult, ZnodeWriteRequest, ZnodeWriteResult, ZooKeeperCredentials,
+    ZooKeeperErrorCode, ZooKeeperIdentity,
+};
 use crate::store::zookeeper::ZnodeReadResult;
 
 /// The state of a client that gets an event.
@@ -27,17 +30,17 @@ impl ReplyTo {
     }
 
     /// A reply without a body.
-    pub fn status(&self, out: &mut JuteWriter, zxid: u64, status: Result<(), Code>) {
+    pub fn status(&self, out: &mut JuteWriter, zxid: u64, status: Result<(), ZooKeeperErrorCode>) {
         out.frame(|out| _ = out.int(self.xid).unsigned(zxid).int(status.map_or_else(|code| code as i32, |()| 0)));
     }
 
     /// Even a refusal has a body. Without one, Java's client would take it for a broken connection, and try again for ever.
     pub fn sasl(&self, out: &mut JuteWriter, zxid: u64, message: Option<&str>) {
-        let error = message.map_or(Code::AuthFailed as i32, |_| 0);
+        let error = message.map_or(ZooKeeperErrorCode::AuthFailed as i32, |_| 0);
         out.frame(|out| _ = out.int(self.xid).unsigned(zxid).int(error).data(message.map(str::as_bytes)));
     }
 
-    pub fn written(&self, out: &mut JuteWriter, Written { zxid, result }: &Written) {
+    pub fn written(&self, out: &mut JuteWriter, ZnodeWriteResult { zxid, result }: &ZnodeWriteResult) {
         match (self.opcode, result) {
             (MULTI, Ok(results)) => self.with(out, *zxid, |out| {
                 for (opcode, result) in self.parts.iter().zip(results) {
@@ -47,7 +50,7 @@ impl ReplyTo {
                 }
                 end(out)
             }),
-            (MULTI, Err(Failure { operation, code })) => self.with(out, *zxid, |out| {
+            (MULTI, Err(FailedZnodeOp { operation, code })) => self.with(out, *zxid, |out| {
                 for position in (0..).take(self.parts.len()) {
                     let errors = [0, *code as i32, RUNTIME_INCONSISTENCY];
                     failed(out, errors[usize::from(position >= *operation) + usize::from(position > *operation)]);
@@ -61,7 +64,7 @@ impl ReplyTo {
         }
     }
 
-    pub fn read(&self, out: &mut JuteWriter, zxid: u64, results: &[Result<ZnodeReadResult, Code>]) {
+    pub fn read(&self, out: &mut JuteWriter, zxid: u64, results: &[Result<ZnodeReadResult, ZooKeeperErrorCode>]) {
         match (self.opcode, results) {
             (MULTI_READ, _) => self.with(out, zxid, |out| {
                 for (opcode, result) in self.parts.iter().zip(results) {
@@ -79,13 +82,20 @@ impl ReplyTo {
         }
     }
 
-    pub fn identities(&self, out: &mut JuteWriter, zxid: u64, Credentials { address, identities, .. }: &Credentials) {
+    pub fn identities(
+        &self,
+        out: &mut JuteWriter,
+        zxid: u64,
+        ZooKeeperCredentials { address, identities, .. }: &ZooKeeperCredentials,
+    ) {
         self.with(out, zxid, |out| {
             out.count(address.iter().count() + identities.len());
-            address.iter().for_each(|address| _ = out.bytes(Identity::IP).bytes(address.to_string()));
-            identities.iter().fold(out, |out, Identity { scheme, id }| {
-                let user =
-                    id.split_once(':').filter(|_| scheme == Identity::DIGEST).map_or(id.as_str(), |(user, _)| user);
+            address.iter().for_each(|address| _ = out.bytes(ZooKeeperIdentity::IP).bytes(address.to_string()));
+            identities.iter().fold(out, |out, ZooKeeperIdentity { scheme, id }| {
+                let user = id
+                    .split_once(':')
+                    .filter(|_| scheme == ZooKeeperIdentity::DIGEST)
+                    .map_or(id.as_str(), |(user, _)| user);
                 out.bytes(scheme).bytes(user)
             })
         });
@@ -93,7 +103,7 @@ impl ReplyTo {
 }
 
 /// As in ZooKeeper, an event that a client has missed while it was away has no zxid.
-pub(super) fn event(out: &mut JuteWriter, event: &Event) {
+pub(super) fn event(out: &mut JuteWriter, event: &ZnodeEvent) {
     let zxid = if event.zxid == 0 { -1 } else { event.zxid.cast_signed() };
     out.frame(|out| {
         _ = out.int(EVENT).long(zxid).int(0).int(event.kind as i32).int(CONNECTED).bytes(event.path.as_bytes())
@@ -101,13 +111,13 @@ pub(super) fn event(out: &mut JuteWriter, event: &Event) {
 }
 
 /// At least the size of their reply. `None` if it is long, and must be sent in chunks.
-pub(super) fn size(results: &[Result<ZnodeReadResult, Code>]) -> Option<usize> {
+pub(super) fn size(results: &[Result<ZnodeReadResult, ZooKeeperErrorCode>]) -> Option<usize> {
     let children =
         |read: &ZnodeReadResult| if let ZnodeReadResult::Children(_, stat) = read { stat.children as usize } else { 0 };
     if results.len() + results.iter().flatten().map(children).sum::<usize>() > limits::ZOOKEEPER_LONG_LIST {
         return None;
     }
-    let size = |result: &Result<ZnodeReadResult, Code>| match result {
+    let size = |result: &Result<ZnodeReadResult, ZooKeeperErrorCode>| match result {
         Ok(ZnodeReadResult::Data(node)) => node.data_length(),
         Ok(ZnodeReadResult::Children(children, _)) => children.after("").map(|(name, _)| 4 + name.len()).sum(),
         Ok(ZnodeReadResult::Acl(acl, _)) => acl.bytes(),
@@ -120,9 +130,9 @@ pub(super) fn size(results: &[Result<ZnodeReadResult, Code>]) -> Option<usize> {
 }
 
 /// At least the size of the reply to a write.
-pub(super) fn written_size(request: &Request) -> usize {
-    let size = |op: &Op| RESULT_BYTES + if let Op::Create { path, .. } = op { path.len() } else { 0 };
-    RESULT_BYTES + if let Request::Ops(ops) = request { ops.iter().map(size).sum() } else { 0 }
+pub(super) fn written_size(request: &ZnodeWriteRequest) -> usize {
+    let size = |op: &ZnodeOp| RESULT_BYTES + if let ZnodeOp::Create { path, .. } = op { path.len() } else { 0 };
+    RESULT_BYTES + if let ZnodeWriteRequest::Ops(ops) = request { ops.iter().map(size).sum() } else { 0 }
 }
 
 pub(super) fn part(out: &mut JuteWriter, opcode: i32, error: i32) -> &mut JuteWriter {
@@ -137,12 +147,12 @@ pub(super) fn end(out: &mut JuteWriter) -> &mut JuteWriter {
     out.int(ERROR).flag(true).int(-1)
 }
 
-fn applied<'a>(out: &'a mut JuteWriter, opcode: i32, result: &Applied) -> &'a mut JuteWriter {
+fn applied<'a>(out: &'a mut JuteWriter, opcode: i32, result: &ZnodeOpResult) -> &'a mut JuteWriter {
     match result {
-        Applied::Created(path, _) if opcode == CREATE => out.bytes(path),
-        Applied::Created(path, stat) => out.bytes(path).stat(stat),
-        Applied::Changed(stat) => out.stat(stat),
-        Applied::Done => out,
+        ZnodeOpResult::Created(path, _) if opcode == CREATE => out.bytes(path),
+        ZnodeOpResult::Created(path, stat) => out.bytes(path).stat(stat),
+        ZnodeOpResult::Changed(stat) => out.stat(stat),
+        ZnodeOpResult::Done => out,
     }
 }
 

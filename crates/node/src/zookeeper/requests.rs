@@ -2,7 +2,7 @@
 
 use super::wire::opcode::*;
 use super::wire::{JuteReader, MalformedFrame};
-use crate::state::zookeeper::{self, Code, Mode, Op};
+use crate::state::zookeeper::{self, CreateMode, ZnodeOp, ZooKeeperErrorCode};
 use crate::store::zookeeper::{ResumedWatches, ZnodeRead, ZnodeReadKind, ZnodeWatchKinds};
 
 /// The longest TTL of a node in ZooKeeper, in milliseconds.
@@ -17,7 +17,7 @@ pub(super) struct ZooKeeperRequest {
 }
 
 pub(super) enum ZooKeeperRequestBody {
-    Write(zookeeper::Request),
+    Write(zookeeper::ZnodeWriteRequest),
     Reads(Vec<ZnodeRead>),
     Sync(String),
     Ping,
@@ -27,7 +27,7 @@ pub(super) enum ZooKeeperRequestBody {
     ResumeWatches(Box<ResumedWatches>),
     AddWatch(String, ZnodeWatchKinds),
     FindWatch(String, ZnodeWatchKinds),
-    Refused(Code),
+    Refused(ZooKeeperErrorCode),
 }
 
 impl ZooKeeperRequest {
@@ -35,13 +35,15 @@ impl ZooKeeperRequest {
         let fields = &mut JuteReader(frame);
         let (xid, opcode, mut parts) = (fields.int()?, fields.int()?, Vec::new());
         let body = match opcode {
-            MULTI => ZooKeeperRequestBody::Write(zookeeper::Request::Ops(multi(fields, &mut parts, operation)?)),
+            MULTI => {
+                ZooKeeperRequestBody::Write(zookeeper::ZnodeWriteRequest::Ops(multi(fields, &mut parts, operation)?))
+            }
             MULTI_READ => ZooKeeperRequestBody::Reads(multi(fields, &mut parts, |opcode, fields| match opcode {
                 // ZooKeeper sets no watches here.
                 GET_DATA | GET_CHILDREN => Ok(read(opcode, fields)?.map(|read| ZnodeRead { watch: false, ..read })),
                 _ => Ok(None),
             })?),
-            CLOSE_SESSION => ZooKeeperRequestBody::Write(zookeeper::Request::Close),
+            CLOSE_SESSION => ZooKeeperRequestBody::Write(zookeeper::ZnodeWriteRequest::Close),
             SYNC => ZooKeeperRequestBody::Sync(fields.text()?),
             PING => ZooKeeperRequestBody::Ping,
             AUTH => {
@@ -53,7 +55,7 @@ impl ZooKeeperRequest {
             ADD_WATCH => match (fields.text()?, fields.int()?) {
                 (path, 0) => ZooKeeperRequestBody::AddWatch(path, ZnodeWatchKinds::PERSISTENT),
                 (path, 1) => ZooKeeperRequestBody::AddWatch(path, ZnodeWatchKinds::RECURSIVE),
-                _ => ZooKeeperRequestBody::Refused(Code::BadArguments),
+                _ => ZooKeeperRequestBody::Refused(ZooKeeperErrorCode::BadArguments),
             },
             CHECK_WATCHES | REMOVE_WATCHES => match (fields.text()?, fields.int()?) {
                 (path, 1) => ZooKeeperRequestBody::FindWatch(path, ZnodeWatchKinds::CHILDREN),
@@ -61,14 +63,14 @@ impl ZooKeeperRequest {
                 (path, 3) => ZooKeeperRequestBody::FindWatch(path, ZnodeWatchKinds::ANY),
                 (path, 4) => ZooKeeperRequestBody::FindWatch(path, ZnodeWatchKinds::PERSISTENT),
                 (path, 5) => ZooKeeperRequestBody::FindWatch(path, ZnodeWatchKinds::RECURSIVE),
-                _ => ZooKeeperRequestBody::Refused(Code::BadArguments),
+                _ => ZooKeeperRequestBody::Refused(ZooKeeperErrorCode::BadArguments),
             },
-            RECONFIG => ZooKeeperRequestBody::Refused(Code::ReconfigDisabled),
+            RECONFIG => ZooKeeperRequestBody::Refused(ZooKeeperErrorCode::ReconfigDisabled),
             SASL => ZooKeeperRequestBody::Sasl(fields.buffer()?.unwrap_or_default().into()),
             _ => match (operation(opcode, fields)?, read(opcode, fields)?) {
-                (Some(op), _) => ZooKeeperRequestBody::Write(zookeeper::Request::Ops(vec![op])),
+                (Some(op), _) => ZooKeeperRequestBody::Write(zookeeper::ZnodeWriteRequest::Ops(vec![op])),
                 (_, Some(read)) => ZooKeeperRequestBody::Reads(vec![read]),
-                _ => ZooKeeperRequestBody::Refused(Code::Unimplemented),
+                _ => ZooKeeperRequestBody::Refused(ZooKeeperErrorCode::Unimplemented),
             },
         };
         Ok(ZooKeeperRequest { xid, opcode, parts, body })
@@ -95,8 +97,8 @@ impl ZooKeeperRequest {
             _ => return None,
         };
         let paths = || match &self.body {
-            ZooKeeperRequestBody::Write(zookeeper::Request::Ops(ops)) => {
-                Vec::from_iter(ops.iter().filter_map(Op::path)).join(" ")
+            ZooKeeperRequestBody::Write(zookeeper::ZnodeWriteRequest::Ops(ops)) => {
+                Vec::from_iter(ops.iter().filter_map(ZnodeOp::path)).join(" ")
             }
             ZooKeeperRequestBody::Reads(reads) => Vec::from_iter(reads.iter().map(|read| read.path.as_str())).join(" "),
             ZooKeeperRequestBody::AddWatch(path, _) => path.clone(),
@@ -110,7 +112,10 @@ impl ZooKeeperRequest {
 pub fn zookeeper_opcodes() -> impl Iterator<Item = i32> {
     (-128..128).filter(|opcode: &i32| {
         let request = ZooKeeperRequest::decode(&[[0; 4], opcode.to_be_bytes()].concat());
-        !matches!(request, Ok(ZooKeeperRequest { body: ZooKeeperRequestBody::Refused(Code::Unimplemented), .. }))
+        !matches!(
+            request,
+            Ok(ZooKeeperRequest { body: ZooKeeperRequestBody::Refused(ZooKeeperErrorCode::Unimplemented), .. })
+        )
     })
 }
 
@@ -132,23 +137,23 @@ fn multi<T>(
 }
 
 /// `None` if the opcode is no write.
-fn operation(opcode: i32, fields: &mut JuteReader<'_>) -> Result<Option<Op>, MalformedFrame> {
+fn operation(opcode: i32, fields: &mut JuteReader<'_>) -> Result<Option<ZnodeOp>, MalformedFrame> {
     Ok(Some(match opcode {
         CREATE | CREATE_WITH_STAT | CREATE_CONTAINER | CREATE_WITH_TTL => {
             let (path, data, acl, flags) = (fields.text()?, fields.data()?, fields.acl()?, fields.int()?);
             let mode = match (flags, if opcode == CREATE_WITH_TTL { fields.long()? } else { -1 }) {
-                (0 | 2, ..0) => Mode::Persistent,
-                (1 | 3, ..0) => Mode::Ephemeral,
-                (4, ..0) => Mode::Container,
-                (5 | 6, ttl @ 1..=MAX_TTL) => Mode::Ttl(ttl.unsigned_abs()),
-                _ => return Ok(Some(Op::Refused(Code::BadArguments))),
+                (0 | 2, ..0) => CreateMode::Persistent,
+                (1 | 3, ..0) => CreateMode::Ephemeral,
+                (4, ..0) => CreateMode::Container,
+                (5 | 6, ttl @ 1..=MAX_TTL) => CreateMode::Ttl(ttl.unsigned_abs()),
+                _ => return Ok(Some(ZnodeOp::Refused(ZooKeeperErrorCode::BadArguments))),
             };
-            Op::Create { path, data, acl, mode, is_sequential: matches!(flags, 2 | 3 | 6) }
+            ZnodeOp::Create { path, data, acl, mode, is_sequential: matches!(flags, 2 | 3 | 6) }
         }
-        DELETE => Op::Delete { path: fields.text()?, version: fields.int()? },
-        SET_DATA => Op::SetData { path: fields.text()?, data: fields.data()?, version: fields.int()? },
-        SET_ACL => Op::SetAcl { path: fields.text()?, acl: fields.acl()?, version: fields.int()? },
-        CHECK => Op::Check { path: fields.text()?, version: fields.int()? },
+        DELETE => ZnodeOp::Delete { path: fields.text()?, version: fields.int()? },
+        SET_DATA => ZnodeOp::SetData { path: fields.text()?, data: fields.data()?, version: fields.int()? },
+        SET_ACL => ZnodeOp::SetAcl { path: fields.text()?, acl: fields.acl()?, version: fields.int()? },
+        CHECK => ZnodeOp::Check { path: fields.text()?, version: fields.int()? },
         _ => return Ok(None),
     }))
 }

@@ -7,7 +7,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use crate::limits;
-use crate::state::zookeeper::{Acl, Grant, Identity, Stat};
+use crate::state::zookeeper::{ZnodeAcl, ZnodeAclEntry, ZnodeStat, ZooKeeperIdentity};
 
 /// The numbers of the requests.
 pub mod opcode {
@@ -111,15 +111,18 @@ impl<'a> JuteReader<'a> {
         (0..self.count()?.unwrap_or(0)).map(|_| item(self)).collect()
     }
 
-    pub fn acl(&mut self) -> Result<Acl, MalformedFrame> {
+    pub fn acl(&mut self) -> Result<ZnodeAcl, MalformedFrame> {
         let grant = |it: &mut Self| {
-            Ok(Grant { permissions: it.int()?, identity: Identity { scheme: it.text()?, id: it.text()? } })
+            Ok(ZnodeAclEntry {
+                permissions: it.int()?,
+                identity: ZooKeeperIdentity { scheme: it.text()?, id: it.text()? },
+            })
         };
-        self.list(grant).map(Acl::from)
+        self.list(grant).map(ZnodeAcl::from)
     }
 
-    pub fn stat(&mut self) -> Result<Stat, MalformedFrame> {
-        Ok(Stat {
+    pub fn stat(&mut self) -> Result<ZnodeStat, MalformedFrame> {
+        Ok(ZnodeStat {
             czxid: self.unsigned()?,
             mzxid: self.unsigned()?,
             ctime: self.unsigned()?,
@@ -190,13 +193,13 @@ impl JuteWriter {
         texts.iter().fold(self.count(texts.len()), JuteWriter::bytes)
     }
 
-    pub fn acl(&mut self, acl: &Acl) -> &mut Self {
-        acl.grants().iter().fold(self.count(acl.grants().len()), |out, Grant { permissions, identity }| {
+    pub fn acl(&mut self, acl: &ZnodeAcl) -> &mut Self {
+        acl.grants().iter().fold(self.count(acl.grants().len()), |out, ZnodeAclEntry { permissions, identity }| {
             out.int(*permissions).bytes(&identity.scheme).bytes(&identity.id)
         })
     }
 
-    pub fn stat(&mut self, stat: &Stat) -> &mut Self {
+    pub fn stat(&mut self, stat: &ZnodeStat) -> &mut Self {
         self.unsigned(stat.czxid).unsigned(stat.mzxid).unsigned(stat.ctime).unsigned(stat.mtime);
         self.int(stat.version).int(stat.cversion).int(stat.aversion).long(stat.ephemeral_owner);
         self.int(stat.data_length.cast_signed()).int(stat.children.cast_signed()).unsigned(stat.pzxid)

@@ -14,7 +14,7 @@ use crate::api::catalog::Mesh;
 use crate::api::config_entry;
 use crate::api::rollout::OPT_IN_FILTER;
 use crate::state::catalog::{Catalog, Check, Node, Service};
-use crate::state::folder::{Commit, Edit, FolderChange};
+use crate::state::folder::{FolderChange, FolderCommit, KeyEdit};
 use crate::state::session::SERF_HEALTH;
 use crate::state::txn::{CatalogVerb, Failure, KvVerb, Operation};
 use crate::state::{Command, Key, Registration, State};
@@ -90,7 +90,7 @@ pub(super) fn on_command(
         Command::Config(change) => permissions.demand(guarding(change.target().0), change.target().1, Write),
         Command::Users(_) => permissions.exercise(|permissions| super::permit_users(state, permissions, Write)),
         Command::Etcd(change) => super::etcd::permit(state.etcd(), permissions, change),
-        Command::Migration(change) if change.protocol == crate::state::migration::Protocol::Etcd => {
+        Command::Migration(change) if change.protocol == crate::state::migration::MigrationProtocol::Etcd => {
             permissions.demand_all(AclResource::EtcdKey, b"", Write)
         }
         Command::Folder(change) => on_folder(state, permissions, change),
@@ -204,7 +204,7 @@ fn on_folder(
     permissions: &CommandAuthorizer<'_>,
     change: &FolderChange,
 ) -> Result<(), PermissionDenied> {
-    let on_edit = |edit: &Edit| permissions.demand(AclResource::Key, edit.key.as_bytes(), Write);
+    let on_edit = |edit: &KeyEdit| permissions.demand(AclResource::Key, edit.key.as_bytes(), Write);
     // A draft belongs to those who may write all its keys.
     let on_draft = |prefix: &Key, name: &str| {
         let mut edits = state.draft(prefix, name).into_iter().flat_map(|draft| state.edits_of(draft)).peekable();
@@ -231,7 +231,7 @@ fn on_folder(
         }
         FolderChange::Merge { name, merged, .. } => on_draft(&merged.prefix, name),
         FolderChange::Stage { edits, .. } => edits.iter().try_for_each(on_edit),
-        FolderChange::Commit(Commit { prefix, edits, draft, .. }) => {
+        FolderChange::Commit(FolderCommit { prefix, edits, draft, .. }) => {
             if edits.is_empty() {
                 permissions.demand(AclResource::Key, prefix.as_bytes(), Write)?;
             }

@@ -5,27 +5,27 @@ use std::collections::BTreeSet;
 use super::AccessLevel::{self, Read, Write};
 use super::authorization::CommandAuthorizer;
 use super::{AclResource, PermissionDenied, Permissions};
-use crate::state::etcd::{Change, KeyRange, KeySpace, Op, Txn};
+use crate::state::etcd::{EtcdChange, EtcdKeySpace, EtcdOp, EtcdTxn, KeyRange};
 
 pub(super) fn permit(
-    keys: &KeySpace,
+    keys: &EtcdKeySpace,
     demands: &CommandAuthorizer<'_>,
-    change: &Change,
+    change: &EtcdChange,
 ) -> Result<(), PermissionDenied> {
     match change {
-        Change::Txn(txn) if txn.only_reads() => permit_txn(keys, demands.permissions, txn),
+        EtcdChange::Txn(txn) if txn.only_reads() => permit_txn(keys, demands.permissions, txn),
         _ => demands.exercise(|permissions| permit_write(keys, permissions, change)),
     }
 }
 
-fn permit_write(keys: &KeySpace, permissions: &Permissions, change: &Change) -> Result<(), PermissionDenied> {
+fn permit_write(keys: &EtcdKeySpace, permissions: &Permissions, change: &EtcdChange) -> Result<(), PermissionDenied> {
     match change {
-        Change::Txn(txn) => permit_txn(keys, permissions, txn),
-        Change::Compact(_) | Change::Import(_) => permissions.demand_range(&KeyRange::prefix(b""), Write),
-        Change::Grant { .. } => permit_empty_lease(permissions, Write),
-        Change::Revoke(lease) => permit_lease(keys, permissions, *lease, Write),
+        EtcdChange::Txn(txn) => permit_txn(keys, permissions, txn),
+        EtcdChange::Compact(_) | EtcdChange::Import(_) => permissions.demand_range(&KeyRange::prefix(b""), Write),
+        EtcdChange::Grant { .. } => permit_empty_lease(permissions, Write),
+        EtcdChange::Revoke(lease) => permit_lease(keys, permissions, *lease, Write),
         // Only servers propose these.
-        Change::Expire { .. } | Change::KeepHistory(_) | Change::Advertise { .. } => {
+        EtcdChange::Expire { .. } | EtcdChange::KeepHistory(_) | EtcdChange::Advertise { .. } => {
             permissions.demand(AclResource::Acl, "", Write)
         }
     }
@@ -35,17 +35,17 @@ fn permit_write(keys: &KeySpace, permissions: &Permissions, change: &Change) -> 
 ///
 /// # Errors
 /// A permission is missing.
-pub fn permit_txn(keys: &KeySpace, permissions: &Permissions, txn: &Txn) -> Result<(), PermissionDenied> {
+pub fn permit_txn(keys: &EtcdKeySpace, permissions: &Permissions, txn: &EtcdTxn) -> Result<(), PermissionDenied> {
     txn.comparisons().try_for_each(|compare| permissions.demand_range(&compare.range, Read))?;
     let mut checked = BTreeSet::from([0]);
     txn.operations().try_for_each(|operation| match operation {
-        Op::Range(query) => permissions.demand_range(&query.range, Read),
+        EtcdOp::Range(query) => permissions.demand_range(&query.range, Read),
         // A user's permission to write does not include reading.
-        Op::Delete { range, returns_old: true } => {
+        EtcdOp::Delete { range, returns_old: true } => {
             permissions.demand_range(range, Write).and(permissions.demand_range(range, Read))
         }
-        Op::Delete { range, .. } => permissions.demand_range(range, Write),
-        Op::Put(put) => {
+        EtcdOp::Delete { range, .. } => permissions.demand_range(range, Write),
+        EtcdOp::Put(put) => {
             permissions.demand(AclResource::EtcdKey, put.key.as_bytes(), Write)?;
             if put.returns_old {
                 permissions.demand(AclResource::EtcdKey, put.key.as_bytes(), Read)?;
@@ -55,7 +55,7 @@ pub fn permit_txn(keys: &KeySpace, permissions: &Permissions, txn: &Txn) -> Resu
                 .filter(|lease| checked.insert(*lease))
                 .map_or(Ok(()), |lease| permit_lease(keys, permissions, lease, Write))
         }
-        Op::Txn(_) => Ok(()),
+        EtcdOp::Txn(_) => Ok(()),
     })
 }
 
@@ -65,7 +65,7 @@ pub fn permit_txn(keys: &KeySpace, permissions: &Permissions, txn: &Txn) -> Resu
 /// # Errors
 /// A permission is missing.
 pub fn permit_lease(
-    keys: &KeySpace,
+    keys: &EtcdKeySpace,
     permissions: &Permissions,
     lease: i64,
     wanted: AccessLevel,

@@ -13,7 +13,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::rules::{ResourceRules, RuleMatch};
 use super::visibility::ReadableNames;
 use super::{AccessLevel, AclResource, AclRules};
-use crate::state::etcd::{End, KeyRange};
+use crate::state::etcd::{KeyRange, RangeEnd};
 
 /// A list of references to [`AclRules`]. The default type is that of a token. Cloning it copies a pointer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -133,7 +133,7 @@ impl<L: RuleLayerList> RuleLayers<L> {
         self.sections(resource).flat_map(|section| {
             let names = section.names.keys().flat_map(|name| [name.clone(), [name, &[0][..]].concat()]);
             let ends = section.beginnings.keys().filter_map(|prefix| match KeyRange::prefix(prefix).end {
-                End::Before(end) => Some(end.as_bytes().to_vec()),
+                RangeEnd::Before(end) => Some(end.as_bytes().to_vec()),
                 _ => None,
             });
             names.chain(section.beginnings.keys().cloned()).chain(ends)

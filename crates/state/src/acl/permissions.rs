@@ -13,7 +13,7 @@ use super::AclRules;
 use super::layers::RuleLayers;
 use super::users::PermittedKeyRanges;
 use super::visibility::ReadableNames;
-use crate::state::etcd::{End, KeyRange};
+use crate::state::etcd::{KeyRange, RangeEnd};
 
 /// What a permission applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -278,7 +278,7 @@ impl Permissions {
     /// The permission is missing for one of them.
     pub fn demand_range(&self, range: &KeyRange, wanted: AccessLevel) -> Result<(), PermissionDenied> {
         let first = self.demand(AclResource::EtcdKey, range.from.as_bytes(), wanted);
-        if range.end == End::Single {
+        if range.end == RangeEnd::Single {
             return first;
         }
         first

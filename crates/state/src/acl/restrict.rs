@@ -12,7 +12,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use super::AccessLevel::Read;
 use super::{AclResource, PermissionDenied, Permissions};
 use crate::state::Key;
-use crate::state::etcd::{End, KeyRange};
+use crate::state::etcd::{KeyRange, RangeEnd};
 use crate::state::txn::{CatalogVerb, KvVerb, Operation};
 
 /// The operations without the reads of what is hidden. `None` if they have no such read.
@@ -52,7 +52,7 @@ fn readable_ranges(permissions: &Permissions, boundaries: &BTreeSet<Key>, prefix
     let whole = KeyRange::prefix(prefix.as_bytes());
     let inner =
         boundaries.range::<Key, _>((Excluded(prefix), Unbounded)).take_while(|key| whole.contains(key.as_bytes()));
-    let ends = inner.clone().cloned().map(End::Before).chain([whole.end.clone()]);
+    let ends = inner.clone().cloned().map(RangeEnd::Before).chain([whole.end.clone()]);
     let ranges = [prefix].into_iter().chain(inner).zip(ends).map(|(from, end)| KeyRange { from: from.clone(), end });
     ranges.filter(|range| permissions.allows(AclResource::Key, range.from.as_bytes(), Read)).collect()
 }

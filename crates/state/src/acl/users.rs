@@ -10,21 +10,21 @@ use std::sync::Arc;
 use super::{
     AccessControl, AccessLevel, AclResource, AclRules, PermissionDenied, Permissions, TokenBearer, UnknownToken,
 };
-use crate::state::etcd::{End, KeyRange};
-use crate::state::users::{ROOT, Role, User};
+use crate::state::etcd::{KeyRange, RangeEnd};
+use crate::state::users::{EtcdRole, EtcdUser, ROOT};
 use crate::state::{Key, State};
 
 /// The ranges of etcd's keys that the roles of a user permit. Rules cannot express them: they have any two ends, they
 /// add up, and writing does not include reading.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct PermittedKeyRanges(Vec<Arc<Role>>);
+pub(super) struct PermittedKeyRanges(Vec<Arc<EtcdRole>>);
 
 impl PermittedKeyRanges {
     /// Whether the permissions together leave no gap in a range.
     pub fn cover(&self, range: &KeyRange, wanted: AccessLevel) -> bool {
         // No key is empty, so etcd's clients begin the range of all keys with a zero byte.
         let mut next = range.from.clone().max("\0".into());
-        if range.end == End::Single {
+        if range.end == RangeEnd::Single {
             return self.permitted(wanted).any(|own| own.contains(next.as_bytes()));
         }
         let overlaps = |own: &&KeyRange| own.contains(next.as_bytes()) || range.contains(own.from.as_bytes());
@@ -55,14 +55,14 @@ impl PermittedKeyRanges {
 
 fn key_after(range: &KeyRange) -> Option<Key> {
     match &range.end {
-        End::Single => Some(Key::from(&[range.from.as_bytes(), &[0]].concat()[..])),
-        End::Before(end) => Some(end.clone()),
-        End::Open => None,
+        RangeEnd::Single => Some(Key::from(&[range.from.as_bytes(), &[0]].concat()[..])),
+        RangeEnd::Before(end) => Some(end.clone()),
+        RangeEnd::Open => None,
     }
 }
 
 impl AccessControl {
-    pub fn user_permissions(&self, state: &State, user: &User) -> Permissions {
+    pub fn user_permissions(&self, state: &State, user: &EtcdUser) -> Permissions {
         let bearer = TokenBearer::Token(user.id);
         let mut rules = self.public_rules(state);
         if !user.has_role(ROOT) {
@@ -120,7 +120,7 @@ mod tests {
     use proptest::sample::select;
 
     use super::*;
-    use crate::state::users::Permission;
+    use crate::state::users::KeyRangePermission;
 
     const KEYS: &[&str] = &["", "\0", "a", "a\0", "ab", "b", "c"];
 
@@ -132,7 +132,7 @@ mod tests {
     proptest! {
         #[test]
         fn a_range_is_covered_if_each_of_its_keys_is(granted in vec((range(), any::<bool>()), 0..8), wanted in range()) {
-            let role = |(range, reads)| Arc::new(Role { permissions: vec![Permission { range, reads, writes: true }] });
+            let role = |(range, reads)| Arc::new(EtcdRole { permissions: vec![KeyRangePermission { range, reads, writes: true }] });
             let ranges = PermittedKeyRanges(granted.iter().cloned().map(role).collect());
             let keys = KEYS.iter().flat_map(|key| [key.to_string(), format!("{key}\0")]);
             let mut inside = keys.filter(|key| wanted.contains(key.as_bytes()));

@@ -88,7 +88,7 @@ impl State {
             Command::Restore { .. } | Command::Replica { .. } => true,
             // The inner command meets the ceilings, and so does each write of a batch.
             Command::Annotated(_) | Command::Fenced { .. } | Command::Conditional { .. } => true,
-            Command::ZooKeeper(change) => matches!(**change, zookeeper::Change::Write(_)),
+            Command::ZooKeeper(change) => matches!(**change, zookeeper::ZooKeeperChange::Write(_)),
             _ => false,
         }
     }

@@ -89,7 +89,7 @@ impl State {
             Command::Config(change) => change.target().0 != crate::api::config_entry::SERVICE_INTENTIONS,
             Command::Etcd(change) => change.may_add(),
             // The writes of clients meet the quota one by one.
-            Command::ZooKeeper(change) => matches!(**change, super::zookeeper::Change::Import(_)),
+            Command::ZooKeeper(change) => matches!(**change, super::zookeeper::ZooKeeperChange::Import(_)),
             Command::Migration(change) => change.records().next().is_some(),
             Command::Folder(change) => self.folder_may_grow(change),
             Command::Txn(operations) => operations.iter().any(|operation| self.operation_counts(operation)),

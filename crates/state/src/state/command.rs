@@ -15,7 +15,7 @@ use super::autopilot::AutopilotConfig;
 use super::catalog::{Check, Node, Service};
 use super::cluster::ClusterChange;
 use super::config::ConfigChange;
-use super::folder::{self, Annotated, FolderChange};
+use super::folder::{self, FolderChange, StampedCommand};
 use super::history::Bounds;
 use super::query::Query;
 use super::quota::Quota;
@@ -239,24 +239,24 @@ pub enum Command {
     /// Changes a config entry or an intention.
     Config(Box<ConfigChange>),
     /// Changes the keys or the leases of etcd's API.
-    Etcd(Box<etcd::Change>),
+    Etcd(Box<etcd::EtcdChange>),
     /// Changes the rule, the keys, a draft or a report of a folder.
     Folder(Box<FolderChange>),
     /// Another command with its author, or with the expiry of its key. See [`Command::annotated`].
-    Annotated(Box<Annotated>),
+    Annotated(Box<StampedCommand>),
     /// Changes the nodes or the sessions of ZooKeeper's protocol.
-    ZooKeeper(Box<zookeeper::Change>),
+    ZooKeeper(Box<zookeeper::ZooKeeperChange>),
     /// Changes the join tokens or the enrolled hosts.
     Enrollment(Box<super::enrollment::Change>),
     /// Changes the users or the roles of etcd's API.
-    Users(Box<super::users::Change>),
+    Users(Box<super::users::EtcdAuthChange>),
     /// Begins, continues or ends an import from etcd or ZooKeeper.
-    Migration(Box<super::migration::Change>),
+    Migration(Box<super::migration::MigrationChange>),
     /// Another command with its author, if a lock is held with a certain fence at this position in the log (G3).
-    Fenced { fence: Fence, inner: Box<Annotated> },
+    Fenced { fence: Fence, inner: Box<StampedCommand> },
     /// Another command with its author, if the objects of this kind still have this index. Otherwise the reply is
     /// [`Reply::PermissionsChanged`], so its server checks it again.
-    Conditional { kind: super::etag::EditableKind, index: u64, inner: Box<Annotated> },
+    Conditional { kind: super::etag::EditableKind, index: u64, inner: Box<StampedCommand> },
 }
 
 impl From<FolderChange> for Command {
@@ -337,9 +337,9 @@ pub enum Reply {
     /// Permissions have changed since they were checked. Nothing was done.
     PermissionsChanged,
     /// The response to [`Command::Etcd`].
-    Etcd(etcd::Outcome),
+    Etcd(etcd::EtcdOutcome),
     /// The response to a change of the keys of a folder.
-    Folder(folder::Outcome),
+    Folder(folder::FolderCommitOutcome),
     /// The response to [`Command::ZooKeeper`].
-    ZooKeeper(zookeeper::Outcome),
+    ZooKeeper(zookeeper::ZooKeeperOutcome),
 }

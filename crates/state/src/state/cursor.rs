@@ -10,11 +10,11 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use super::catalog::ServiceRow;
-use super::etcd::{Event, KeyRow, KeySpace, Lease, Scan};
+use super::etcd::{EtcdEvent, EtcdKeyRow, EtcdKeySpace, EtcdLease, RangeScan};
 use super::history::History;
 use super::table::{Row, Table};
-use super::users::Users;
-use super::zookeeper::{self, Children, Namespace};
+use super::users::EtcdAuthTables;
+use super::zookeeper::{self, ZnodeChildren, ZooKeeperTree};
 use super::{Catalog, Key, KvTable, State};
 use crate::limits::CURSOR_PAGE;
 
@@ -64,24 +64,24 @@ pub fn key_count(table: &KvTable, prefix: &[u8]) -> usize {
     table.rows.count(prefix)
 }
 
-/// [`Namespace::events_after`] without its first events.
+/// [`ZooKeeperTree::events_after`] without its first events.
 pub fn znode_events_after(
-    namespace: &Namespace,
+    namespace: &ZooKeeperTree,
     zxid: u64,
     skipped: usize,
-) -> Option<impl Iterator<Item = &zookeeper::Event>> {
+) -> Option<impl Iterator<Item = &zookeeper::ZnodeEvent>> {
     namespace.events_skipping(zxid, skipped)
 }
 
-pub fn etcd_leases(keys: &KeySpace) -> impl Cursor<Lease> + use<> {
+pub fn etcd_leases(keys: &EtcdKeySpace) -> impl Cursor<EtcdLease> + use<> {
     rows(keys.leases.clone(), Vec::new()).map(|(_, lease)| *lease)
 }
 
-pub fn keys_of_lease(keys: &KeySpace, lease: i64) -> impl Cursor<Key> + use<> {
+pub fn keys_of_lease(keys: &EtcdKeySpace, lease: i64) -> impl Cursor<Key> + use<> {
     members(keys.attached.clone(), lease)
 }
 
-pub fn scanned(mut scan: Scan) -> impl Cursor<(Key, KeyRow)> {
+pub fn scanned(mut scan: RangeScan) -> impl Cursor<(Key, EtcdKeyRow)> {
     pages(move || {
         let mut page = Vec::new();
         scan.advance(&mut |key, row| {
@@ -93,27 +93,27 @@ pub fn scanned(mut scan: Scan) -> impl Cursor<(Key, KeyRow)> {
 }
 
 /// The changes of one revision of etcd's keys. They are complete only above the floor of the history.
-pub fn etcd_changes(history: &History<KeyRow>, revision: u64) -> impl Cursor<Arc<Event>> + use<> {
+pub fn etcd_changes(history: &History<EtcdKeyRow>, revision: u64) -> impl Cursor<Arc<EtcdEvent>> + use<> {
     let history = history.clone();
     let positions = history.position_after(revision.saturating_sub(1))..history.position_after(revision);
     positions.filter_map(move |position| history.get(position).cloned())
 }
 
-pub fn user_names(users: &Users) -> impl Cursor<Key> + use<> {
+pub fn user_names(users: &EtcdAuthTables) -> impl Cursor<Key> + use<> {
     rows(users.users.clone(), Vec::new()).map(|(name, _)| name)
 }
 
-pub fn role_names(users: &Users) -> impl Cursor<Key> + use<> {
+pub fn role_names(users: &EtcdAuthTables) -> impl Cursor<Key> + use<> {
     rows(users.roles.clone(), Vec::new()).map(|(name, _)| name)
 }
 
-pub fn child_names(children: &Children) -> impl Cursor<Key> + use<> {
+pub fn child_names(children: &ZnodeChildren) -> impl Cursor<Key> + use<> {
     let (prefix, length) = (children.prefix.clone(), children.prefix.len());
     rows(children.rows.clone(), prefix).map(move |(key, _)| Key::from(&key.as_bytes()[length..]))
 }
 
 /// The paths of the ephemeral nodes of a session.
-pub fn ephemerals(namespace: &Namespace, session: i64) -> impl Cursor<String> + use<> {
+pub fn ephemerals(namespace: &ZooKeeperTree, session: i64) -> impl Cursor<String> + use<> {
     members(namespace.ephemeral_index().clone(), session).map(|key| zookeeper::path::of(&key))
 }
 
@@ -146,27 +146,27 @@ fn pages<T: Clone + Send + 'static>(mut next: impl FnMut() -> Vec<T> + Clone + S
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::etcd::{Change, KeyRange, Op, Put, Query, Txn};
+    use crate::state::etcd::{EtcdChange, EtcdOp, EtcdTxn, KeyRange, PutOp, RangeQuery};
     use crate::state::{Command, Entry};
 
     #[test]
     fn a_cursor_has_the_rows_of_its_snapshot_across_pages() {
         let mut state = State::default();
-        let apply = |state: &mut State, change: Change| {
+        let apply = |state: &mut State, change: EtcdChange| {
             let command = Command::Etcd(change.into());
             state.apply(1, &Entry::new(state.log_time(), command), &mut Vec::new());
         };
         let count = 2 * CURSOR_PAGE as i64;
         for number in 1..=count {
-            apply(&mut state, Change::Grant { lease: number, ttl: 9 });
+            apply(&mut state, EtcdChange::Grant { lease: number, ttl: 9 });
             let (key, lease) = (number.to_string().as_str().into(), Some(number.min(2)));
-            let put = Put { key, value: Some("v".into()), lease, returns_old: false };
-            apply(&mut state, Change::Txn(Txn::of(Op::Put(put))));
+            let put = PutOp { key, value: Some("v".into()), lease, returns_old: false };
+            apply(&mut state, EtcdChange::Txn(EtcdTxn::of(EtcdOp::Put(put))));
         }
         let keys = state.etcd().clone();
         let (leases, attached) = (etcd_leases(state.etcd()), keys_of_lease(state.etcd(), 2));
-        let all = scanned(Scan::new(keys.snapshot(), Query::all(KeyRange::prefix(b""))));
-        apply(&mut state, Change::Revoke(2));
+        let all = scanned(RangeScan::new(keys.snapshot(), RangeQuery::all(KeyRange::prefix(b""))));
+        apply(&mut state, EtcdChange::Revoke(2));
         assert!(leases.eq(keys.leases()) && attached.clone().eq(keys.keys_of(2).cloned()));
         assert_eq!((all.count(), keys_of_lease(&keys, 1).count()), (count as usize, 1));
         assert!(

@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::acl::{self, Owner, Token};
 use super::config::{ConfigChange, Selector};
-use super::folder::{Annotated, FolderChange, Stamp};
+use super::folder::{AuthorStamp, FolderChange, StampedCommand};
 use super::{Command, Key, State, Subject};
 use crate::api::config_entry::SERVICE_INTENTIONS;
 use crate::api::intention::Intention;
@@ -138,8 +138,8 @@ impl State {
     ///
     /// # Errors
     /// As [`Command::annotated`].
-    pub fn if_unchanged(&self, object: &Editable, command: Command, stamp: Stamp) -> Result<Command, Error> {
-        let (kind, inner) = (object.kind(), Annotated::new(command, stamp, None)?.into());
+    pub fn if_unchanged(&self, object: &Editable, command: Command, stamp: AuthorStamp) -> Result<Command, Error> {
+        let (kind, inner) = (object.kind(), StampedCommand::new(command, stamp, None)?.into());
         Ok(Command::Conditional { kind, index: self.index_of(kind.subject()), inner })
     }
 

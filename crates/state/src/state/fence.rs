@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::folder::{Annotated, Stamp};
+use super::folder::{AuthorStamp, StampedCommand};
 use super::refusal::Result;
 use super::txn::KvVerb;
 use super::{Command, Key, Reply, State, Step};
@@ -37,8 +37,8 @@ impl Fence {
     ///
     /// # Errors
     /// As [`Command::annotated`].
-    pub fn around(&self, command: Command, stamp: Stamp) -> Result<Command, Error> {
-        Ok(Command::Fenced { fence: self.clone(), inner: Annotated::new(command, stamp, None)?.into() })
+    pub fn around(&self, command: Command, stamp: AuthorStamp) -> Result<Command, Error> {
+        Ok(Command::Fenced { fence: self.clone(), inner: StampedCommand::new(command, stamp, None)?.into() })
     }
 }
 
@@ -49,7 +49,12 @@ impl State {
         (current != Some(fence)).then_some(Reply::FencedOff { current })
     }
 
-    pub(super) fn dispatch_fenced(&mut self, fence: &Fence, inner: &Annotated, step: &mut Step<'_>) -> Result<Reply> {
+    pub(super) fn dispatch_fenced(
+        &mut self,
+        fence: &Fence,
+        inner: &StampedCommand,
+        step: &mut Step<'_>,
+    ) -> Result<Reply> {
         match self.fenced_off(&fence.lock, fence.token) {
             Some(reply) => Ok(reply),
             None => self.dispatch_annotated(inner, step),

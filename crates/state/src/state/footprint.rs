@@ -117,19 +117,19 @@ impl Collections for StoredEntry {
     }
 }
 
-impl Collections for users::User {
+impl Collections for users::EtcdUser {
     fn overhead(&self) -> u64 {
         self.roles.len() as u64 * (TEXT + LINK)
     }
 }
 
-impl Collections for users::Role {
+impl Collections for users::EtcdRole {
     fn overhead(&self) -> u64 {
         self.permissions.len() as u64 * 2 * TEXT
     }
 }
 
-impl Collections for zookeeper::Acl {
+impl Collections for zookeeper::ZnodeAcl {
     fn overhead(&self) -> u64 {
         const LIST: u64 = 80;
         const GRANT: u64 = 72;

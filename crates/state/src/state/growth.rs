@@ -43,11 +43,11 @@ impl State {
             Command::Etcd(change) => change.may_add(),
             Command::Folder(change) => self.folder_may_grow(change) || stages_or_reports(change),
             Command::ZooKeeper(change) => match &**change {
-                zookeeper::Change::Write(batch) => batch.growth() > 0,
-                other => matches!(other, zookeeper::Change::Open(..) | zookeeper::Change::Import(_)),
+                zookeeper::ZooKeeperChange::Write(batch) => batch.growth() > 0,
+                other => matches!(other, zookeeper::ZooKeeperChange::Open(..) | zookeeper::ZooKeeperChange::Import(_)),
             },
             Command::Users(change) => {
-                use users::Change::{AddRole, AddUser, GrantPermission, GrantRole};
+                use users::EtcdAuthChange::{AddRole, AddUser, GrantPermission, GrantRole};
                 matches!(**change, AddUser { .. } | AddRole { .. } | GrantRole { .. } | GrantPermission { .. })
             }
             Command::Enrollment(change) => matches!(**change, enrollment::Change::CreateToken { .. }),

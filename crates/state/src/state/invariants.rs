@@ -167,10 +167,10 @@ impl State {
                 });
             }
             Command::Etcd(change) => match **change {
-                etcd::Change::Expire { term: decided, .. } if decided != term => {
+                etcd::EtcdChange::Expire { term: decided, .. } if decided != term => {
                     assert!(self.etcd.leases == before.etcd.leases, "E4: an expiry counts in another term");
                 }
-                etcd::Change::Import(_) => {}
+                etcd::EtcdChange::Import(_) => {}
                 _ => self.assert_etcd_changes(before),
             },
             _ => {}

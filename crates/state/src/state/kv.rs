@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::digest::RowHash;
-use super::folder::Tracking;
+use super::folder::KeyChangeTracking;
 use super::history::{Bounds, History};
 use super::index::OrdSet;
 use super::refusal::{Refusal, Result};
@@ -96,7 +96,7 @@ pub struct KvTable {
     pub(super) rows: Table<KvRow>,
     pub(super) tombstones: Tombstones,
     pub(super) history: History,
-    pub(super) tracking: Arc<Tracking>,
+    pub(super) tracking: Arc<KeyChangeTracking>,
     /// The keys that each session holds. Derived from the rows, not stored.
     held: OrdSet<(Uuid, Key)>,
     /// The newest change of any key. Derived from rows, tombstones and floor, not stored.
@@ -199,7 +199,7 @@ impl KvTable {
         if let Some(old) = old
             && old.holds(value, flags)
         {
-            Tracking::rewritten(&mut self.tracking, key, step);
+            KeyChangeTracking::rewritten(&mut self.tracking, key, step);
             return Ok(true);
         }
         let value = if value.len() <= COPIED_VALUE { Bytes::copy_from_slice(value) } else { value.clone() };
@@ -213,7 +213,7 @@ impl KvTable {
     pub(super) fn adopt(&mut self, key: &Key, step: &mut Step<'_>) {
         if let Some(old) = self.rows.get(key.as_bytes()).filter(|old| old.is_made_by_lock) {
             let row = KvRow { is_made_by_lock: false, ..KvRow::next(Some(old), step) };
-            Tracking::changed(&mut self.tracking, key, Some(&row), step);
+            KeyChangeTracking::changed(&mut self.tracking, key, Some(&row), step);
             self.put(key, row, step);
         }
     }
@@ -366,7 +366,7 @@ impl KvTable {
         }
         let before = self.rows.clone();
         self.rows.remove_prefix(bytes);
-        Tracking::deleted_tree(&mut self.tracking, prefix, &before, step);
+        KeyChangeTracking::deleted_tree(&mut self.tracking, prefix, &before, step);
         self.history.note_deleted_tree(step.revision, bytes, &before);
         if bytes.is_empty() {
             self.tombstones.bury_all(step.revision);
@@ -397,7 +397,7 @@ impl KvTable {
         let (old, new) = (before.as_ref().and_then(|row| row.holder), row.holder);
         if before.as_ref().is_none_or(|before| !before.holds(&row.value, row.flags)) {
             before.iter().for_each(|before| step.broken.note_replaced(key, before));
-            Tracking::changed(&mut self.tracking, key, Some(&row), step);
+            KeyChangeTracking::changed(&mut self.tracking, key, Some(&row), step);
         }
         self.history.note(step.revision, key.clone(), before, Some(row));
         if old.is_some() && new.is_none() {
@@ -435,7 +435,7 @@ impl KvTable {
             step.free(key);
         }
         step.broken.note_replaced(key, &row);
-        Tracking::changed(&mut self.tracking, key, None, step);
+        KeyChangeTracking::changed(&mut self.tracking, key, None, step);
         self.history.note(step.revision, key.clone(), Some(row), None);
     }
 

@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use super::breaches::Breaches;
 use super::catalog::{Check, Node, Status, node_key};
-use super::migration::Record;
+use super::migration::MigrationRecord;
 use super::restore::Stage;
 use super::session::SERF_HEALTH;
 use super::txn::Operation;
@@ -69,7 +69,7 @@ impl LeaseEnds {
             Command::Deregister { node, service: None, check: None } => self.nodes.extend([node_key(node)]),
             Command::Deregister { node, .. } => self.checks.extend([node_key(node)]),
             Command::Etcd(change) => self.add_etcd(change),
-            Command::Migration(change) => self.etcd.extend(change.records().filter_map(Record::lease)),
+            Command::Migration(change) => self.etcd.extend(change.records().filter_map(MigrationRecord::lease)),
             Command::ZooKeeper(change) => self.add_zookeeper(change),
             Command::Restore { stage: Stage::Begin { .. } | Stage::Part { .. } | Stage::Abandon, .. } => {}
             Command::Restore { .. } | Command::Cluster(_) => self.all = true,
@@ -137,27 +137,32 @@ impl LeaseEnds {
         }
     }
 
-    fn add_etcd(&mut self, change: &etcd::Change) {
-        use etcd::Change;
+    fn add_etcd(&mut self, change: &etcd::EtcdChange) {
+        use etcd::EtcdChange;
         match change {
-            Change::Revoke(lease) => self.etcd.extend([*lease]),
-            Change::Expire { timer, .. } => self.ids.extend([*timer]),
-            Change::Import(import) => self.etcd.extend(import.leases.iter().map(|(lease, _)| *lease)),
-            Change::Txn(_)
-            | Change::Compact(_)
-            | Change::Grant { .. }
-            | Change::KeepHistory(_)
-            | Change::Advertise { .. } => {}
+            EtcdChange::Revoke(lease) => self.etcd.extend([*lease]),
+            EtcdChange::Expire { timer, .. } => self.ids.extend([*timer]),
+            EtcdChange::Import(import) => self.etcd.extend(import.leases.iter().map(|(lease, _)| *lease)),
+            EtcdChange::Txn(_)
+            | EtcdChange::Compact(_)
+            | EtcdChange::Grant { .. }
+            | EtcdChange::KeepHistory(_)
+            | EtcdChange::Advertise { .. } => {}
         }
     }
 
-    fn add_zookeeper(&mut self, change: &zookeeper::Change) {
-        use zookeeper::{Change, Request};
+    fn add_zookeeper(&mut self, change: &zookeeper::ZooKeeperChange) {
+        use zookeeper::{ZnodeWriteRequest, ZooKeeperChange};
         match change {
-            Change::Resume(handshake) => self.zookeeper.extend([handshake.session]),
-            Change::Write(batch) if batch.requests.contains(&Request::Close) => self.ids.extend([batch.timer]),
-            Change::Expire { timer, .. } | Change::Condemn(timer) => self.ids.extend([*timer]),
-            Change::Open(..) | Change::Write(_) | Change::Reap | Change::Import(_) => {}
+            ZooKeeperChange::Resume(handshake) => self.zookeeper.extend([handshake.session]),
+            ZooKeeperChange::Write(batch) if batch.requests.contains(&ZnodeWriteRequest::Close) => {
+                self.ids.extend([batch.timer])
+            }
+            ZooKeeperChange::Expire { timer, .. } | ZooKeeperChange::Condemn(timer) => self.ids.extend([*timer]),
+            ZooKeeperChange::Open(..)
+            | ZooKeeperChange::Write(_)
+            | ZooKeeperChange::Reap
+            | ZooKeeperChange::Import(_) => {}
         }
     }
 }

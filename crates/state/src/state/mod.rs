@@ -145,8 +145,8 @@ pub struct State {
     autopilot: Autopilot,
     config: config::ConfigTable,
     replicas: replica::Replicas,
-    etcd: etcd::KeySpace,
-    users: Arc<users::Users>,
+    etcd: etcd::EtcdKeySpace,
+    users: Arc<users::EtcdAuthTables>,
     indexes: Indexes,
     requests: Requests,
     revocations: table::Table<revocations::Revocation>,
@@ -161,8 +161,8 @@ pub struct State {
     sizing: Arc<table::Table<sizing::Sizing>>,
     migrations: Arc<table::Table<migration::Migration>>,
     originals: Arc<table::Table<migration::Original>>,
-    folders: Arc<folder::Folders>,
-    zookeeper: Arc<zookeeper::Namespace>,
+    folders: Arc<folder::FolderTables>,
+    zookeeper: Arc<zookeeper::ZooKeeperTree>,
 }
 
 /// A changed row, for the reads that wait for it.
@@ -199,7 +199,7 @@ struct Step<'a> {
     /// The nodes whose instances are all in `touched`. Otherwise it would grow with checks times instances.
     touched_nodes: BTreeSet<Key>,
     /// For the versions that this command makes.
-    stamp: Option<Arc<folder::Stamp>>,
+    stamp: Option<Arc<folder::AuthorStamp>>,
     /// The first key under a rule with review whose value or expiry this command has changed, also if only for a moment.
     under_review: Option<Key>,
     /// The versions that this command has pushed out, by key.
@@ -491,7 +491,7 @@ impl State {
     }
 
     /// The keys and leases of etcd's API.
-    pub fn etcd(&self) -> &etcd::KeySpace {
+    pub fn etcd(&self) -> &etcd::EtcdKeySpace {
         &self.etcd
     }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::etcd::KeyRow;
+use super::etcd::EtcdKeyRow;
 use super::table::{Row, Table};
 use super::{Key, KvRow, State};
 
@@ -33,7 +33,8 @@ const TABLES: [Step; 7] = [
     },
     |state, portion| {
         let floor = state.etcd.history.floor();
-        let copy = |row: &KeyRow| (row.mod_revision <= floor).then(|| KeyRow { value: copy(&row.value), ..*row });
+        let copy =
+            |row: &EtcdKeyRow| (row.mod_revision <= floor).then(|| EtcdKeyRow { value: copy(&row.value), ..*row });
         state.etcd.rows.relocate(portion, &copy);
     },
     |state, portion| Arc::make_mut(&mut state.zookeeper).relocate(portion),

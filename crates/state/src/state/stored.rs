@@ -164,7 +164,7 @@ pub struct Loader {
     pub(super) state: State,
     /// The changes are linked with the keys when all keys are loaded.
     pub(super) history: BTreeMap<history::Position, Replaced>,
-    pub(super) etcd_history: BTreeMap<history::Position, Replaced<etcd::KeyRow>>,
+    pub(super) etcd_history: BTreeMap<history::Position, Replaced<etcd::EtcdKeyRow>>,
     /// The difference between this version's digest and that of the version that stored the rows, and the digest of the
     /// rows that were taken out.
     pub(super) since: Digest,

@@ -53,7 +53,7 @@ pub enum Subject {
     Report,
     /// The nodes of ZooKeeper's protocol, all with the empty key. Their events say which have changed.
     Znode,
-    /// Its sessions, by their [timer](super::zookeeper::Session::timer).
+    /// Its sessions, by their [timer](super::zookeeper::ZooKeeperSessionRow::timer).
     ZooKeeperSession,
     /// The deletion of many keys, by their prefix. It is a change of [`Subject::Kv`] for each key with this prefix.
     KvTree,

@@ -85,7 +85,7 @@ impl Estimate<'_> {
             {
                 1
             }
-            Command::Users(change) if matches!(**change, super::users::Change::DisableAndLogOut(_)) => {
+            Command::Users(change) if matches!(**change, super::users::EtcdAuthChange::DisableAndLogOut(_)) => {
                 self.sum(self.state.users.user_names().map(|_| 1).chain([1]))
             }
             Command::Users(change) => {
@@ -249,44 +249,44 @@ impl Estimate<'_> {
         }
     }
 
-    fn etcd(&self, change: &etcd::Change) -> usize {
-        use etcd::{Change, End, Op, Query};
+    fn etcd(&self, change: &etcd::EtcdChange) -> usize {
+        use etcd::{EtcdChange, EtcdOp, RangeEnd, RangeQuery};
         let space = &self.state.etcd;
-        let range = |range: &etcd::KeyRange| if range.end == End::Single { 1 } else { space.count_within(range) };
+        let range = |range: &etcd::KeyRange| if range.end == RangeEnd::Single { 1 } else { space.count_within(range) };
         match change {
-            Change::Grant { .. } | Change::Advertise { .. } => 1,
+            EtcdChange::Grant { .. } | EtcdChange::Advertise { .. } => 1,
             _ if !self.is_own
                 && space.history.may_drop_large_revision(space.compacted().saturating_sub(ETCD_COMPACTION_GRACE)) =>
             {
                 UNBOUNDED
             }
-            Change::Txn(txn) => {
+            EtcdChange::Txn(txn) => {
                 let operations = txn.operations().map(|operation| match operation {
-                    Op::Range(Query { revision: Some(_), .. }) => UNBOUNDED,
-                    Op::Range(Query { range: keys, .. }) | Op::Delete { range: keys, .. } => range(keys),
-                    Op::Put(_) | Op::Txn(_) => 1,
+                    EtcdOp::Range(RangeQuery { revision: Some(_), .. }) => UNBOUNDED,
+                    EtcdOp::Range(RangeQuery { range: keys, .. }) | EtcdOp::Delete { range: keys, .. } => range(keys),
+                    EtcdOp::Put(_) | EtcdOp::Txn(_) => 1,
                 });
                 self.sum(operations.chain(txn.comparisons().map(|compare| range(&compare.range))))
             }
-            Change::Revoke(lease) => self.count(space.keys_of(*lease)),
-            Change::Expire { timer, .. } => space.lease_of(*timer).map_or(1, |it| self.count(space.keys_of(it.id))),
+            EtcdChange::Revoke(lease) => self.count(space.keys_of(*lease)),
+            EtcdChange::Expire { timer, .. } => space.lease_of(*timer).map_or(1, |it| self.count(space.keys_of(it.id))),
             _ => self.uncounted(),
         }
     }
 
-    fn zookeeper(&self, change: &zookeeper::Change) -> usize {
-        use zookeeper::{Change, Request};
+    fn zookeeper(&self, change: &zookeeper::ZooKeeperChange) -> usize {
+        use zookeeper::{ZnodeWriteRequest, ZooKeeperChange};
         let namespace = &self.state.zookeeper;
         let close = |timer| namespace.session(timer).map_or(1, |session| self.count(namespace.ephemerals(session.id)));
         match change {
-            Change::Write(batch) => self.sum(batch.requests.iter().map(|request| match request {
-                Request::Ops(operations) => operations.len(),
-                Request::Close => close(batch.timer),
+            ZooKeeperChange::Write(batch) => self.sum(batch.requests.iter().map(|request| match request {
+                ZnodeWriteRequest::Ops(operations) => operations.len(),
+                ZnodeWriteRequest::Close => close(batch.timer),
             })),
-            Change::Expire { timer, .. } => close(*timer),
-            Change::Open(..) | Change::Resume(_) | Change::Condemn(_) => 1,
-            Change::Reap => DUE_ZNODES,
-            Change::Import(_) => self.uncounted(),
+            ZooKeeperChange::Expire { timer, .. } => close(*timer),
+            ZooKeeperChange::Open(..) | ZooKeeperChange::Resume(_) | ZooKeeperChange::Condemn(_) => 1,
+            ZooKeeperChange::Reap => DUE_ZNODES,
+            ZooKeeperChange::Import(_) => self.uncounted(),
         }
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use goldenscript::{Command, Context, Runner};
 use quorate_node::codec;
 use quorate_node::config::Config;
-use quorate_node::state::folder::Stamp;
+use quorate_node::state::folder::AuthorStamp;
 use quorate_node::state::refusal::Refusal;
 use quorate_node::state::txn::Failure;
 use quorate_node::state::{self, Origin, migration};
@@ -202,7 +202,7 @@ impl ScriptPlayer {
             options.body = self.saved.get(&name).ok_or("no such body")?.clone();
         }
         if let Some(json) = named.take("import") {
-            options.body = codec::encode(&serde_json::from_str::<migration::Change>(&json)?)?;
+            options.body = codec::encode(&serde_json::from_str::<migration::MigrationChange>(&json)?)?;
         }
         named.0.drain(..).try_for_each(|(key, value)| options.set(&key, value))?;
         self.http.execute(name, words, &options)
@@ -213,7 +213,7 @@ impl ScriptPlayer {
         let mut command: state::Command = serde_json::from_str(json)?;
         while let Some(message) = named.take("message") {
             let expire = named.take("expire").map(|seconds| seconds.parse().map(Duration::from_secs)).transpose()?;
-            command = command.annotated(Stamp { message, ..Stamp::default() }, expire)?;
+            command = command.annotated(AuthorStamp { message, ..AuthorStamp::default() }, expire)?;
         }
         let request = named.take("request").map(|json| serde_json::from_str(&json)).transpose()?;
         let store = host.store().ok_or("no server runs here")?;

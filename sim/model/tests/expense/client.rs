@@ -88,7 +88,7 @@ impl<'a> Client<'a> {
             }
             method => {
                 let body = match method == "PUT" && step.path().contains("/imports") {
-                    true => codec::encode(&serde_json::from_str::<migration::Change>(&body).unwrap()).unwrap(),
+                    true => codec::encode(&serde_json::from_str::<migration::MigrationChange>(&body).unwrap()).unwrap(),
                     false => body.into_bytes(),
                 };
                 let (port, header) =

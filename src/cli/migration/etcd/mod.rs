@@ -18,8 +18,8 @@ use quorate_node::etcd::messages::{
     PutRequest, RangeRequest, RangeResponse, WatchCreateRequest, WatchResponse,
 };
 use quorate_state::state::Key;
-use quorate_state::state::etcd::KeyRow;
-use quorate_state::state::migration::{Record, Scope, Transaction};
+use quorate_state::state::etcd::EtcdKeyRow;
+use quorate_state::state::migration::{MigrationRecord, MigrationScope, MigrationTransaction};
 
 use self::connection::EtcdSourceConnection;
 use self::pages::{RangePaginator, range};
@@ -35,7 +35,7 @@ const DELETE: i32 = 1;
 pub struct EtcdSource {
     world: World,
     connection: EtcdSourceConnection,
-    scope: Scope,
+    scope: MigrationScope,
     cluster: u64,
     follows: bool,
     /// `None` before the first read, and if the user may not watch. Then each change takes another snapshot.
@@ -157,7 +157,7 @@ impl ImportSource for EtcdSource {
 
     async fn write_back(&mut self, difference: &RecordDiff<'_>) -> anyhow::Result<()> {
         let key = Bytes::copy_from_slice(difference.name.as_bytes());
-        let Some(Record::Key { row, ttl }) = difference.copy else {
+        let Some(MigrationRecord::Key { row, ttl }) = difference.copy else {
             let request = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
             return self.connection.call::<Empty>("KV/DeleteRange", &request).await.map(drop);
         };
@@ -266,21 +266,21 @@ impl EtcdSource {
         let update = (key, if event.kind == DELETE { None } else { Some(self.record(row).await?) });
         match changes.transactions.last_mut().filter(|last| last.revision == revision) {
             Some(last) => last.updates.push(update),
-            None => changes.transactions.push(Transaction { revision, updates: vec![update] }),
+            None => changes.transactions.push(MigrationTransaction { revision, updates: vec![update] }),
         }
         Ok(())
     }
 
-    async fn record(&mut self, row: KeyValue) -> anyhow::Result<Record> {
+    async fn record(&mut self, row: KeyValue) -> anyhow::Result<MigrationRecord> {
         let ttl = if row.lease == 0 { 0 } else { self.ttl(row.lease).await? };
-        let row = KeyRow {
+        let row = EtcdKeyRow {
             value: row.value,
             create_revision: row.create_revision.try_into()?,
             mod_revision: row.mod_revision.try_into()?,
             version: row.version.try_into()?,
             lease: row.lease,
         };
-        Ok(Record::Key { row, ttl })
+        Ok(MigrationRecord::Key { row, ttl })
     }
 
     async fn ttl(&mut self, id: i64) -> anyhow::Result<u64> {

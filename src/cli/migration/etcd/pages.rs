@@ -7,7 +7,7 @@
 use bytes::Bytes;
 use prost::Message;
 use quorate_node::etcd::messages::{RangeRequest, RangeResponse};
-use quorate_state::state::etcd::{End, KeyRange};
+use quorate_state::state::etcd::{KeyRange, RangeEnd};
 
 use crate::limits;
 
@@ -64,8 +64,8 @@ impl RangePaginator {
 pub fn range(prefix: &[u8]) -> (Bytes, Bytes) {
     let unbounded = Bytes::from_static(&[0]);
     match KeyRange::prefix(prefix).end {
-        End::Before(end) => (Bytes::copy_from_slice(prefix), Bytes::copy_from_slice(end.as_bytes())),
-        End::Single | End::Open => (unbounded.clone(), unbounded),
+        RangeEnd::Before(end) => (Bytes::copy_from_slice(prefix), Bytes::copy_from_slice(end.as_bytes())),
+        RangeEnd::Single | RangeEnd::Open => (unbounded.clone(), unbounded),
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate_node::zookeeper::client::{ReplyFrame, ZooKeeperFrameClient};
 use quorate_node::zookeeper::wire::{ConnectHandshake, EVENT, opcode};
-use quorate_state::state::zookeeper::{EventKind, path};
+use quorate_state::state::zookeeper::{ZnodeEventKind, path};
 use tokio::sync::mpsc;
 
 use crate::limits;
@@ -110,7 +110,7 @@ fn note_event(event: &ReplyFrame, changed: &mut BTreeSet<String>) -> io::Result<
     let mut fields = event.fields();
     let kind = fields.int()?;
     let path = fields.int().and_then(|_state| fields.text())?;
-    changed.extend(path::parent(&path).filter(|_| kind != EventKind::Changed as i32).map(str::to_owned));
+    changed.extend(path::parent(&path).filter(|_| kind != ZnodeEventKind::Changed as i32).map(str::to_owned));
     changed.insert(path);
     Ok(())
 }
@@ -140,7 +140,7 @@ mod tests {
         read_frame(&mut far).await;
 
         for _ in 0..10 {
-            out.frame(|out| _ = out.int(EVENT).long(-1).int(0).int(EventKind::Changed as i32).int(3).bytes("/a"));
+            out.frame(|out| _ = out.int(EVENT).long(-1).int(0).int(ZnodeEventKind::Changed as i32).int(3).bytes("/a"));
         }
         for xid in [PING, 7] {
             out.frame(|out| _ = out.int(xid).long(1).int(0));

@@ -15,8 +15,8 @@ use indicatif::ProgressBar;
 use quorate_node::zookeeper::client::ReplyFrame;
 use quorate_node::zookeeper::wire::{JuteReader, opcode};
 use quorate_state::state::Key;
-use quorate_state::state::migration::{Record, Scope, Transaction};
-use quorate_state::state::zookeeper::{Acl, Grant, Identity, Stat, Znode, path};
+use quorate_state::state::migration::{MigrationRecord, MigrationScope, MigrationTransaction};
+use quorate_state::state::zookeeper::{Znode, ZnodeAcl, ZnodeAclEntry, ZnodeStat, ZooKeeperIdentity, path};
 
 use self::session::{LOG_IN, ZooKeeperSourceSession};
 use self::write_back::WriteBack;
@@ -27,17 +27,17 @@ use crate::client::address::Address;
 use crate::limits::{ZOOKEEPER_IMPORT_NAME, ZOOKEEPER_IMPORT_WINDOW as WINDOW};
 use crate::world::World;
 
-type RecordUpdates = Vec<(Key, Option<Record>)>;
+type RecordUpdates = Vec<(Key, Option<MigrationRecord>)>;
 
 pub struct ZooKeeperSource {
     session: ZooKeeperSourceSession,
     /// An ensemble has no id, so its servers stand for it.
     servers: BTreeSet<String>,
-    scope: Scope,
+    scope: MigrationScope,
     has_watch: bool,
     has_snapshot: bool,
     /// The nodes as they were last read. Each but the root has its parent here.
-    stats: BTreeMap<String, Stat>,
+    stats: BTreeMap<String, ZnodeStat>,
     ephemerals: BTreeSet<String>,
     /// The last path that was swept.
     cursor: String,
@@ -103,7 +103,7 @@ impl ImportSource for ZooKeeperSource {
         records.retain(|name, _| self.scope.covers(name.as_bytes()));
         let ancestors = Vec::from_iter(root.match_indices('/').skip(1).map(|(slash, _)| root[..slash].to_owned()));
         for (ancestor, znode) in ancestors.iter().zip(self.read_nodes(&ancestors).await?) {
-            records.extend(znode.map(|(node, _)| (ancestor.as_str().into(), Record::Node(node))));
+            records.extend(znode.map(|(node, _)| (ancestor.as_str().into(), MigrationRecord::Node(node))));
         }
         self.has_snapshot = true;
         Ok(SourceSnapshot { position, records, warnings })
@@ -127,7 +127,8 @@ impl ImportSource for ZooKeeperSource {
         self.refresh(stale, &mut updates, &ProgressBar::hidden()).await?;
         updates.retain(|(name, _)| self.scope.covers(name.as_bytes()));
         let written = updates.last().map(|(name, _)| name.clone());
-        let transactions = Vec::from_iter(written.is_some().then_some(Transaction { revision: None, updates }));
+        let transactions =
+            Vec::from_iter(written.is_some().then_some(MigrationTransaction { revision: None, updates }));
         Ok(Some(SourceChanges { position, transactions, written }))
     }
 
@@ -156,7 +157,8 @@ impl ImportSource for ZooKeeperSource {
     async fn complete_write_back(&mut self, source: &RecordsByName, copy: &RecordsByName) -> anyhow::Result<()> {
         let ZooKeeperSource { session, write_back, .. } = self;
         for (path, node) in nodes(copy) {
-            let before = if let Some(Record::Node(old)) = source.get(path.as_bytes()) { old.created } else { 0 };
+            let before =
+                if let Some(MigrationRecord::Node(old)) = source.get(path.as_bytes()) { old.created } else { 0 };
             if before < node.created {
                 write_back.sequence_number(session, &path, node.created).await.map_err(|it| write_back.explain(it))?;
             }
@@ -196,7 +198,7 @@ impl ZooKeeperSource {
                 let may_lack_children = stat.children > 0 && (is_replaced || !self.has_watch);
                 new_parents.extend(may_lack_children.then(|| (path.clone(), stat)));
                 match stat.ephemeral_owner {
-                    0 => updates.push((path.as_str().into(), Some(Record::Node(node)))),
+                    0 => updates.push((path.as_str().into(), Some(MigrationRecord::Node(node)))),
                     _ => self.ephemerals.extend([path.clone()]),
                 }
                 self.stats.insert(path, stat);
@@ -216,7 +218,7 @@ impl ZooKeeperSource {
         self.unswept -= window.len();
         // A node that has changed can have any size by now.
         let size =
-            |path: &str, known: &Stat| if stale.contains(path) { usize::MAX } else { known.data_length as usize };
+            |path: &str, known: &ZnodeStat| if stale.contains(path) { usize::MAX } else { known.data_length as usize };
         let sizes = Vec::from_iter(window.iter().map(|(path, known)| (path.as_str(), size(path, known))));
         let current = self.session.stats(&sizes).await?;
         let mut incomplete = Vec::new();
@@ -230,8 +232,8 @@ impl ZooKeeperSource {
         Ok(())
     }
 
-    async fn unknown_children(&mut self, parents: &[(String, Stat)]) -> anyhow::Result<Vec<String>> {
-        let size = |stat: &Stat| ZOOKEEPER_IMPORT_NAME.saturating_mul(stat.children as usize);
+    async fn unknown_children(&mut self, parents: &[(String, ZnodeStat)]) -> anyhow::Result<Vec<String>> {
+        let size = |stat: &ZnodeStat| ZOOKEEPER_IMPORT_NAME.saturating_mul(stat.children as usize);
         let sizes = Vec::from_iter(parents.iter().map(|(path, stat)| (path.as_str(), size(stat))));
         let mut unknown = Vec::new();
         for ((parent, _), reply) in parents.iter().zip(self.session.read_all(opcode::GET_CHILDREN, &sizes).await?) {
@@ -263,7 +265,7 @@ impl ZooKeeperSource {
     }
 
     /// The access lists come first, because their Stats tell how large the data are.
-    async fn read_nodes(&mut self, paths: &[String]) -> anyhow::Result<Vec<Option<(Znode, Stat)>>> {
+    async fn read_nodes(&mut self, paths: &[String]) -> anyhow::Result<Vec<Option<(Znode, ZnodeStat)>>> {
         let mut sizes = Vec::from_iter(paths.iter().map(|path| (path.as_str(), 0)));
         let replies = self.session.read_all(opcode::GET_ACL, &sizes).await?;
         let mut lists = Vec::new();
@@ -278,10 +280,12 @@ impl ZooKeeperSource {
     }
 }
 
-fn decode_acl(path: &str, reply: &ReplyFrame) -> anyhow::Result<(Acl, Stat)> {
+fn decode_acl(path: &str, reply: &ReplyFrame) -> anyhow::Result<(ZnodeAcl, ZnodeStat)> {
     let mut fields = reply.fields();
     let acl = fields.acl()?;
-    let is_hidden = |Grant { identity, .. }: &Grant| identity.scheme == Identity::DIGEST && identity.id.ends_with(":x");
+    let is_hidden = |ZnodeAclEntry { identity, .. }: &ZnodeAclEntry| {
+        identity.scheme == ZooKeeperIdentity::DIGEST && identity.id.ends_with(":x")
+    };
     if acl.grants().iter().any(is_hidden) {
         return Err(fatal(format!("the source hides the access list of {path:?}. {LOG_IN}")));
     }
@@ -289,12 +293,12 @@ fn decode_acl(path: &str, reply: &ReplyFrame) -> anyhow::Result<(Acl, Stat)> {
 }
 
 /// Joins data with an access list that was read `before`. `None` if the node of that list has been deleted since.
-fn decode_node(acl: Acl, before: &Stat, reply: &ReplyFrame) -> anyhow::Result<Option<(Znode, Stat)>> {
+fn decode_node(acl: ZnodeAcl, before: &ZnodeStat, reply: &ReplyFrame) -> anyhow::Result<Option<(Znode, ZnodeStat)>> {
     let mut fields = reply.fields();
     let data = fields.data()?.map(Into::into);
     // With this version, a change of the list between the two replies shows later.
-    let stat = Stat { aversion: before.aversion, ..fields.stat()? };
-    let Stat { czxid, mzxid, pzxid, ctime, mtime, version, aversion, .. } = stat;
+    let stat = ZnodeStat { aversion: before.aversion, ..fields.stat()? };
+    let ZnodeStat { czxid, mzxid, pzxid, ctime, mtime, version, aversion, .. } = stat;
     let created = created(&stat);
     let node = Znode { data, acl, czxid, mzxid, pzxid, ctime, mtime, version, aversion, created, ..Znode::default() };
     Ok((czxid == before.czxid).then_some((node, stat)))
@@ -302,32 +306,32 @@ fn decode_node(acl: Acl, before: &Stat, reply: &ReplyFrame) -> anyhow::Result<Op
 
 fn nodes(records: &RecordsByName) -> impl Iterator<Item = (String, &Znode)> {
     records.iter().filter_map(|(name, record)| match record {
-        Record::Node(node) => Some((name.to_string(), node)),
-        Record::Key { .. } => None,
+        MigrationRecord::Node(node) => Some((name.to_string(), node)),
+        MigrationRecord::Key { .. } => None,
     })
 }
 
 /// The next sequence number of a node. `cversion` counts creations and deletions, and wraps around.
-fn created(stat: &Stat) -> u64 {
+fn created(stat: &ZnodeStat) -> u64 {
     (stat.cversion.cast_unsigned().wrapping_add(stat.children) / 2).into()
 }
 
-fn warnings(scope: &Scope, records: &RecordsByName) -> Vec<String> {
+fn warnings(scope: &MigrationScope, records: &RecordsByName) -> Vec<String> {
     let mut warnings = BTreeSet::new();
     for (name, record) in records {
-        let Record::Node(Znode { acl, .. }) = record else { continue };
+        let MigrationRecord::Node(Znode { acl, .. }) = record else { continue };
         let path = name.to_string();
         warnings.extend(write_back::leftover(&path, acl));
         if path::parent(&path) == Some(path::QUOTA) {
             warnings
                 .insert(format!("the quotas below {} are left out. Only the whole cluster has one here", path::QUOTA));
-        } else if !scope.covers(name.as_bytes()) && path != path::CONFIG && *acl != Acl::default() {
+        } else if !scope.covers(name.as_bytes()) && path != path::CONFIG && *acl != ZnodeAcl::default() {
             warnings.insert(format!("the access list of {path} is left out. Set it again with setAcl"));
         }
-        for Grant { identity: Identity { scheme, id }, .. } in acl.grants() {
+        for ZnodeAclEntry { identity: ZooKeeperIdentity { scheme, id }, .. } in acl.grants() {
             warnings.insert(match scheme.as_str() {
-                "world" | Identity::IP | Identity::DIGEST | Identity::X509 => continue,
-                Identity::SASL => {
+                "world" | ZooKeeperIdentity::IP | ZooKeeperIdentity::DIGEST | ZooKeeperIdentity::X509 => continue,
+                ZooKeeperIdentity::SASL => {
                     format!("access lists name the SASL user {id:?}. It must be in zookeeper.users of the servers")
                 }
                 _ => format!(

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context as _, bail, ensure};
 use quorate_node::zookeeper::client::{ReplyFrame, sasl_response};
 use quorate_node::zookeeper::wire::{JuteReader, JuteWriter, MalformedFrame, opcode};
-use quorate_state::state::zookeeper::{Code, Identity, Stat, path};
+use quorate_state::state::zookeeper::{ZnodeStat, ZooKeeperErrorCode, ZooKeeperIdentity, path};
 
 use super::connection::{RequestFrame, ZooKeeperSourceConnection};
 use super::window::PipelineWindow;
@@ -67,7 +67,7 @@ impl ZooKeeperSourceSession {
         for login in logins {
             match login {
                 SourceLogin::Digest(digest) => {
-                    session.queue(opcode::AUTH, |out| out.int(0).bytes(Identity::DIGEST).bytes(digest));
+                    session.queue(opcode::AUTH, |out| out.int(0).bytes(ZooKeeperIdentity::DIGEST).bytes(digest));
                     session.receive("ZOOKEEPER_DIGEST").await?;
                 }
                 SourceLogin::Password { user, password } => {
@@ -81,7 +81,7 @@ impl ZooKeeperSourceSession {
     /// Adds a login that nobody else has, and that ends with the connection.
     pub async fn add_random_digest(&mut self, user: &str) -> anyhow::Result<()> {
         let digest = format!("{user}:{}", self.world.entropy.uuid());
-        let code = self.call(opcode::AUTH, |out| out.int(0).bytes(Identity::DIGEST).bytes(&digest)).await?;
+        let code = self.call(opcode::AUTH, |out| out.int(0).bytes(ZooKeeperIdentity::DIGEST).bytes(&digest)).await?;
         ensure!(code == 0, "the source refuses a temporary login with error {code}. {LOG_IN}");
         Ok(())
     }
@@ -141,7 +141,7 @@ impl ZooKeeperSourceSession {
     ///
     /// A request costs ZooKeeper far more than a lookup, so small nodes share one `multiRead`. That can only return a Stat
     /// together with the data, so each large node gets an `exists`.
-    pub async fn stats(&mut self, nodes: &[(&str, usize)]) -> anyhow::Result<Vec<Option<Stat>>> {
+    pub async fn stats(&mut self, nodes: &[(&str, usize)]) -> anyhow::Result<Vec<Option<ZnodeStat>>> {
         let (batched, single): (Vec<_>, Vec<_>) = nodes.iter().copied().enumerate().partition(|(_, (path, length))| {
             self.has_multi_read
                 && path.len() <= limits::ZOOKEEPER_IMPORT_BATCHED_PATH
@@ -239,7 +239,7 @@ impl ZooKeeperSourceSession {
 }
 
 /// The Stat or the error code of the next `getData` in the reply to a `multiRead`.
-fn next_result(fields: &mut JuteReader<'_>) -> Result<Result<Stat, i32>, MalformedFrame> {
+fn next_result(fields: &mut JuteReader<'_>) -> Result<Result<ZnodeStat, i32>, MalformedFrame> {
     match (fields.int()?, fields.flag()?, fields.int()?) {
         (opcode::GET_DATA, false, _) => fields.buffer().and_then(|_data| fields.stat()).map(Ok),
         (opcode::ERROR, false, _) => fields.int().map(Err),
@@ -257,8 +257,8 @@ pub fn check_code(path: &str, code: i32) -> anyhow::Result<()> {
 fn if_exists<T>(path: &str, result: Result<T, i32>) -> anyhow::Result<Option<T>> {
     match result {
         Ok(value) => Ok(Some(value)),
-        Err(code) if code == Code::NoNode as i32 => Ok(None),
-        Err(code) if code == Code::NoAuth as i32 => {
+        Err(code) if code == ZooKeeperErrorCode::NoNode as i32 => Ok(None),
+        Err(code) if code == ZooKeeperErrorCode::NoAuth as i32 => {
             Err(fatal(format!("the source denies access to {path:?}. {LOG_IN}")))
         }
         Err(code) => bail!("the source answers error {code} for {path:?}"),

@@ -8,8 +8,10 @@
 use std::collections::BTreeMap;
 
 use quorate_node::zookeeper::wire::{JuteWriter, opcode};
-use quorate_state::state::migration::Record;
-use quorate_state::state::zookeeper::{Acl, Code, Credentials, Grant, Identity, Permission, Znode, path};
+use quorate_state::state::migration::MigrationRecord;
+use quorate_state::state::zookeeper::{
+    Znode, ZnodeAcl, ZnodeAclEntry, ZnodePermission, ZooKeeperCredentials, ZooKeeperErrorCode, ZooKeeperIdentity, path,
+};
 
 use super::session::{ZooKeeperSourceSession, check_code};
 use super::{WINDOW, created};
@@ -27,7 +29,7 @@ pub struct WriteBack {
     has_login: bool,
     has_random_login: bool,
     /// The final access lists of the nodes whose lists are widened.
-    widened: BTreeMap<String, Acl>,
+    widened: BTreeMap<String, ZnodeAcl>,
     /// The nodes whose new lists may forbid the writes below them, and whether their data have changed too. The data wait
     /// for the list that protects them.
     postponed: Vec<(String, Znode, bool)>,
@@ -46,13 +48,15 @@ impl WriteBack {
     ) -> anyhow::Result<()> {
         let path = &difference.name.to_string();
         let parent = path::parent(path).unwrap_or(path::ROOT);
-        let Some(Record::Node(new)) = difference.copy else {
+        let Some(MigrationRecord::Node(new)) = difference.copy else {
             let code = self.write(session, parent, opcode::DELETE, |out| out.bytes(path).int(ANY_VERSION)).await?;
-            check_code(path, if code == Code::NoNode as i32 { 0 } else { code })?;
+            check_code(path, if code == ZooKeeperErrorCode::NoNode as i32 { 0 } else { code })?;
             self.widened.remove(path);
             return Ok(());
         };
-        let Some(Record::Node(old)) = difference.source else { return self.create(session, parent, path, new).await };
+        let Some(MigrationRecord::Node(old)) = difference.source else {
+            return self.create(session, parent, path, new).await;
+        };
         let (has_new_data, has_new_list) = (old.data != new.data, old.acl != new.acl);
         if has_new_list && may_forbid_children(new) {
             self.postponed.push((path.clone(), new.clone(), has_new_data));
@@ -129,9 +133,9 @@ impl WriteBack {
             ))
         };
         // A run without a login can count only on these grants to change the list later.
-        let may_unlock = new.acl.grants().iter().any(|Grant { permissions, identity }| {
-            (*permissions & Permission::Admin as i32) != 0
-                && ["world", Identity::IP].contains(&identity.scheme.as_str())
+        let may_unlock = new.acl.grants().iter().any(|ZnodeAclEntry { permissions, identity }| {
+            (*permissions & ZnodePermission::Admin as i32) != 0
+                && ["world", ZooKeeperIdentity::IP].contains(&identity.scheme.as_str())
         });
         let is_widened = may_forbid_children(new) && (self.has_login || !may_unlock);
         if is_widened && !self.has_login {
@@ -142,7 +146,7 @@ impl WriteBack {
             self.write(session, parent, opcode::CREATE, |out| out.bytes(path).data(data).acl(&acl).int(PERSISTENT));
         match create.await? {
             // The source does not take the certificate as a login.
-            code if is_widened && code == Code::InvalidAcl as i32 => return Err(needs_login()),
+            code if is_widened && code == ZooKeeperErrorCode::InvalidAcl as i32 => return Err(needs_login()),
             code => check_code(path, code)?,
         }
         if is_widened {
@@ -172,7 +176,7 @@ impl WriteBack {
         &mut self,
         session: &mut ZooKeeperSourceSession,
         path: &str,
-        acl: &Acl,
+        acl: &ZnodeAcl,
     ) -> anyhow::Result<()> {
         check_code(path, set_acl(session, path, acl).await?)?;
         self.widened.remove(path);
@@ -188,7 +192,7 @@ impl WriteBack {
         fields: impl Fn(&mut JuteWriter) -> &mut JuteWriter,
     ) -> anyhow::Result<i32> {
         let code = session.call(opcode, &fields).await?;
-        if code != Code::NoAuth as i32 {
+        if code != ZooKeeperErrorCode::NoAuth as i32 {
             return Ok(code);
         }
         self.unlock(session, guard, None).await?;
@@ -201,7 +205,7 @@ impl WriteBack {
         &mut self,
         session: &mut ZooKeeperSourceSession,
         path: &str,
-        next: Option<&Acl>,
+        next: Option<&ZnodeAcl>,
     ) -> anyhow::Result<()> {
         session.queue(opcode::GET_ACL, |out| out.bytes(path));
         let acl = session.expect(path).await?.fields().acl()?;
@@ -211,7 +215,7 @@ impl WriteBack {
         }
         let mut grants = acl.grants().to_vec();
         for grant in grants.iter_mut().filter(|grant| next.is_some_and(|next| !next.grants().contains(grant))) {
-            grant.permissions &= !(Permission::Read as i32);
+            grant.permissions &= !(ZnodePermission::Read as i32);
         }
         check_code(path, set_acl(session, path, &widen(&grants.into())).await?)?;
         self.widened.entry(path.into()).or_insert(acl);
@@ -220,38 +224,43 @@ impl WriteBack {
 }
 
 /// A warning for a node whose list an unfinished run has widened.
-pub fn leftover(path: &str, acl: &Acl) -> Option<String> {
+pub fn leftover(path: &str, acl: &ZnodeAcl) -> Option<String> {
     let warning = || format!("an unfinished -copy-back has left a grant in the access list of {path:?}. Repeat it");
     acl.grants().contains(&marker()).then(warning)
 }
 
 /// Shows that a list is widened. It permits nothing.
-fn marker() -> Grant {
-    Grant { permissions: 0, identity: Identity { scheme: Identity::IP.into(), id: "0.0.0.0".into() } }
+fn marker() -> ZnodeAclEntry {
+    ZnodeAclEntry {
+        permissions: 0,
+        identity: ZooKeeperIdentity { scheme: ZooKeeperIdentity::IP.into(), id: "0.0.0.0".into() },
+    }
 }
 
-fn widen(acl: &Acl) -> Acl {
+fn widen(acl: &ZnodeAcl) -> ZnodeAcl {
     // It stands for the logins of the session.
-    let logins =
-        Grant { permissions: ALL_PERMISSIONS, identity: Identity { scheme: "auth".into(), id: String::new() } };
-    Acl::from(Vec::from_iter(acl.grants().iter().cloned().chain([logins, marker()])))
+    let logins = ZnodeAclEntry {
+        permissions: ALL_PERMISSIONS,
+        identity: ZooKeeperIdentity { scheme: "auth".into(), id: String::new() },
+    };
+    ZnodeAcl::from(Vec::from_iter(acl.grants().iter().cloned().chain([logins, marker()])))
 }
 
 /// Whether the importer must write below a node, and its list may forbid that.
 fn may_forbid_children(node: &Znode) -> bool {
-    let everybody_may = |permission| node.acl.allows(&Credentials::default(), permission);
+    let everybody_may = |permission| node.acl.allows(&ZooKeeperCredentials::default(), permission);
     let is_leaf = node.children == 0 && node.created == 0;
-    let is_open = everybody_may(Permission::Create) && everybody_may(Permission::Delete);
+    let is_open = everybody_may(ZnodePermission::Create) && everybody_may(ZnodePermission::Delete);
     !is_leaf && !is_open
 }
 
-async fn set_acl(session: &mut ZooKeeperSourceSession, path: &str, acl: &Acl) -> anyhow::Result<i32> {
+async fn set_acl(session: &mut ZooKeeperSourceSession, path: &str, acl: &ZnodeAcl) -> anyhow::Result<i32> {
     session.call(opcode::SET_ACL, |out| out.bytes(path).acl(acl).int(ANY_VERSION)).await
 }
 
 /// The operations of a `multi`, so nobody ever sees the node.
 fn create_and_delete<'a>(out: &'a mut JuteWriter, path: &str) -> &'a mut JuteWriter {
-    out.int(opcode::CREATE).flag(false).int(-1).bytes(path).data(None).acl(&Acl::default()).int(PERSISTENT);
+    out.int(opcode::CREATE).flag(false).int(-1).bytes(path).data(None).acl(&ZnodeAcl::default()).int(PERSISTENT);
     out.int(opcode::DELETE).flag(false).int(-1).bytes(path).int(ANY_VERSION);
     out.int(-1).flag(true).int(-1)
 }

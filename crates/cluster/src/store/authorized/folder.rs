@@ -5,7 +5,7 @@ use uuid::Uuid;
 use super::{AccessError, AuthorizedWriter};
 use crate::error::Error;
 use crate::limits;
-use crate::state::folder::{Commit, Edit, FolderChange, Outcome};
+use crate::state::folder::{FolderChange, FolderCommit, FolderCommitOutcome, KeyEdit};
 use crate::state::{Command, Entry, Fence, Reply};
 use crate::store::{ReadOptions, WriteError};
 use crate::world::FaultPoint;
@@ -15,7 +15,7 @@ impl AuthorizedWriter<'_> {
     ///
     /// # Errors
     /// As [`AuthorizedWriter::write`].
-    pub async fn commit(&self, commit: Commit) -> Result<Reply, WriteError> {
+    pub async fn commit(&self, commit: FolderCommit) -> Result<Reply, WriteError> {
         self.write_staged(commit, &FolderChange::Commit).await
     }
 
@@ -25,8 +25,8 @@ impl AuthorizedWriter<'_> {
     /// As [`AuthorizedWriter::write`].
     pub async fn write_staged(
         &self,
-        mut commit: Commit,
-        change: &(dyn Fn(Commit) -> FolderChange + Sync),
+        mut commit: FolderCommit,
+        change: &(dyn Fn(FolderCommit) -> FolderChange + Sync),
     ) -> Result<Reply, WriteError> {
         let world = self.store.unchecked().world();
         let mut parts = parts(std::mem::take(&mut commit.edits), world.entropy.portion(limits::PUSH_PART));
@@ -76,7 +76,7 @@ impl AuthorizedWriter<'_> {
     ///
     /// # Errors
     /// The same.
-    pub async fn dry_run(&self, commit: Commit) -> Result<Reply, WriteError> {
+    pub async fn dry_run(&self, commit: FolderCommit) -> Result<Reply, WriteError> {
         let (prefix, command) = (commit.prefix.clone(), Command::from(FolderChange::Commit(commit)));
         self.store.permit(self.caller, &command, true).await?;
         let mut state = self.store.unchecked().look(&ReadOptions::default()).await?.view.state.clone();
@@ -91,9 +91,11 @@ impl AuthorizedWriter<'_> {
             let revision = state.folder_revision(prefix.as_bytes());
             let entry = Entry::new(state.log_time(), command);
             match state.apply(0, &entry, &mut Vec::new()).reply {
-                Ok(Reply::Folder(Outcome::Written(_))) => Ok(Reply::Folder(Outcome::Written(revision))),
-                Ok(Reply::Folder(Outcome::WrittenInPart(_, skipped))) => {
-                    Ok(Reply::Folder(Outcome::WrittenInPart(revision, skipped)))
+                Ok(Reply::Folder(FolderCommitOutcome::Written(_))) => {
+                    Ok(Reply::Folder(FolderCommitOutcome::Written(revision)))
+                }
+                Ok(Reply::Folder(FolderCommitOutcome::WrittenInPart(_, skipped))) => {
+                    Ok(Reply::Folder(FolderCommitOutcome::WrittenInPart(revision, skipped)))
                 }
                 refused => refused,
             }
@@ -103,8 +105,8 @@ impl AuthorizedWriter<'_> {
 }
 
 /// Splits edits into parts of about this size. A larger edit is a part of its own.
-fn parts(edits: Vec<Edit>, most: usize) -> Vec<Vec<Edit>> {
-    let (mut parts, mut size) = (Vec::<Vec<Edit>>::new(), 0);
+fn parts(edits: Vec<KeyEdit>, most: usize) -> Vec<Vec<KeyEdit>> {
+    let (mut parts, mut size) = (Vec::<Vec<KeyEdit>>::new(), 0);
     for edit in edits {
         size += edit.size();
         match parts.last_mut() {

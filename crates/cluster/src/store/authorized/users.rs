@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{AccessError, AuthorizedStore, Caller};
 use crate::acl::{self, AccessLevel, Permissions, UnknownToken};
 use crate::state::State;
-use crate::state::users::{User, Users};
+use crate::state::users::{EtcdAuthTables, EtcdUser};
 use crate::store::ReadOptions;
 
 impl AuthorizedStore {
@@ -25,7 +25,7 @@ impl AuthorizedStore {
     }
 
     /// The user that the caller is, by a login or by a certificate.
-    pub fn user<'a>(&self, caller: &Caller, state: &'a State) -> Option<&'a Arc<User>> {
+    pub fn user<'a>(&self, caller: &Caller, state: &'a State) -> Option<&'a Arc<EtcdUser>> {
         match &caller.common_name {
             _ if !(caller.may_be_user && self.enforces(caller, state)) => None,
             Some(name) => state.users().user(name),
@@ -53,8 +53,8 @@ impl AuthorizedStore {
     pub async fn read_users(
         &self,
         caller: &Caller,
-        is_own: &(dyn Fn(&Users, &User) -> bool + Sync),
-    ) -> Result<Users, AccessError> {
+        is_own: &(dyn Fn(&EtcdAuthTables, &EtcdUser) -> bool + Sync),
+    ) -> Result<EtcdAuthTables, AccessError> {
         let state = &self.look(caller, &ReadOptions::default()).await?.view.state;
         if !self.user(caller, state).is_some_and(|user| is_own(state.users(), user)) {
             acl::permit_users(state, self.authorizer(caller, state)?.permissions(), AccessLevel::Read)?;

@@ -14,7 +14,7 @@ use crate::acl::TokenBearer;
 use crate::error::Error;
 use crate::fair_queue::FairQueue;
 use crate::state::etag::Editable;
-use crate::state::folder::{Commit, FolderChange, KeyWrite, Rules, Stamp};
+use crate::state::folder::{AuthorStamp, FolderChange, FolderCommit, FolderRuleTable, KeyWrite};
 use crate::state::{Command, Fence, Key, State, Subject};
 use crate::store::{ReadOptions, WriteError};
 use crate::{busy, limits, validation};
@@ -164,7 +164,7 @@ impl AuthorizedStore {
             // The rules can have changed since the draft was stored.
             Some(
                 FolderChange::Publish { prefix, name, .. }
-                | FolderChange::Merge { merged: Commit { prefix, .. }, name, .. },
+                | FolderChange::Merge { merged: FolderCommit { prefix, .. }, name, .. },
             ) => {
                 let mut merged = BTreeSet::new();
                 command.key_writes(&mut |write| {
@@ -182,7 +182,7 @@ impl AuthorizedStore {
         if validation::is_quick(rules, &values) {
             return validation::check(rules, &values);
         }
-        let rules = Rules::clone(rules);
+        let rules = FolderRuleTable::clone(rules);
         let schemas = self.0.parsers.schemas.clone();
         self.parse(caller, move || validation::check_cached(&schemas, &rules, &values)).await?
     }
@@ -222,7 +222,7 @@ impl AuthorizedStore {
     }
 
     /// The author comes from the token, or else from the connection.
-    pub fn stamp(&self, caller: &Caller, state: &State, message: &str) -> Stamp {
+    pub fn stamp(&self, caller: &Caller, state: &State, message: &str) -> AuthorStamp {
         let permissions =
             self.0.access.is_on_in(state).then(|| self.0.access.permissions(state, caller.token()).ok()).flatten();
         let accessor = permissions.and_then(|permissions| match permissions.bearer() {
@@ -236,6 +236,6 @@ impl AuthorizedStore {
             (None, Some(address)) => format!("{address} on {}", caller.agent()),
             (None, None) => caller.agent().into(),
         };
-        Stamp { time: self.0.store.world().clock.wall().0, author, accessor, message: message.into() }
+        AuthorStamp { time: self.0.store.world().clock.wall().0, author, accessor, message: message.into() }
     }
 }

@@ -13,7 +13,7 @@ use crate::api::session::NewSession;
 use crate::error::Error;
 use crate::leader::guarded::{self, AuthorizationStamp};
 use crate::leader::requests;
-use crate::state::folder::{Commit, FolderChange};
+use crate::state::folder::{FolderChange, FolderCommit};
 use crate::state::txn::{self, Operation};
 use crate::state::{Command, Fence, IdempotencyKey, Key, Origin, Quota, Reply, Session, State, Subject, etcd};
 use crate::store::{LiveSession, ReadOptions, WriteError, unlogged};
@@ -88,7 +88,7 @@ impl<'a> AuthorizedWriter<'a> {
                 FolderChange::Publish { .. }
                     | FolderChange::Merge { .. }
                     | FolderChange::Discard { .. }
-                    | FolderChange::Commit(Commit { draft: Some(_), .. })
+                    | FolderChange::Commit(FolderCommit { draft: Some(_), .. })
             )
         );
         let command = &match self.fence {
@@ -269,8 +269,9 @@ impl AuthorizedStore {
     /// write all of them, so this caller needs no read index.
     fn depends_on_leased_keys(&self, caller: &Caller, command: &Command) -> bool {
         let Command::Etcd(change) = command else { return false };
-        let etcd::Change::Txn(txn) = &**change else { return false };
-        let attaches = |operation: &etcd::Op| matches!(operation, etcd::Op::Put(put) if put.lease.unwrap_or(0) != 0);
+        let etcd::EtcdChange::Txn(txn) = &**change else { return false };
+        let attaches =
+            |operation: &etcd::EtcdOp| matches!(operation, etcd::EtcdOp::Put(put) if put.lease.unwrap_or(0) != 0);
         let may_write_all = |state: &State| {
             self.authorizer(caller, state)
                 .is_ok_and(|it| it.permissions().allows_all(AclResource::EtcdKey, "", AccessLevel::Write))
@@ -342,7 +343,7 @@ fn needs_newest(state: &State, command: &Command) -> bool {
     match command {
         Command::QuerySet { .. } | Command::QueryDelete { .. } => true,
         Command::SessionDestroy { id } => is_unknown(id),
-        Command::Etcd(change) => matches!(**change, etcd::Change::Revoke(_)),
+        Command::Etcd(change) => matches!(**change, etcd::EtcdChange::Revoke(_)),
         Command::Txn(operations) => {
             operations.iter().any(|it| matches!(it, Operation::SessionDelete(id) if is_unknown(id)))
         }

@@ -2,35 +2,42 @@
 
 use crate::limits;
 use crate::state::cursor::etcd_changes;
-use crate::state::etcd::{Block, End, Executed, KeyRange, KeySpace, Op, OpResult, Query, Scan, Txn};
+use crate::state::etcd::{
+    EtcdKeySpace, EtcdOp, EtcdOpResult, EtcdTxn, ExecutedEtcdChange, KeyRange, RangeEnd, RangeQuery, RangeScan,
+    TxnBlock,
+};
 
-fn count(keys: &KeySpace, range: &KeyRange) -> usize {
-    if range.end == End::Single { 1 } else { Scan::new(keys.snapshot(), Query::all(range.clone())).count as usize }
+fn count(keys: &EtcdKeySpace, range: &KeyRange) -> usize {
+    if range.end == RangeEnd::Single {
+        1
+    } else {
+        RangeScan::new(keys.snapshot(), RangeQuery::all(range.clone())).count as usize
+    }
 }
 
 /// The rows that its comparisons can visit. No budget of a read stops them.
-pub(super) fn compared_rows(keys: &KeySpace, txn: &Txn) -> usize {
+pub(super) fn compared_rows(keys: &EtcdKeySpace, txn: &EtcdTxn) -> usize {
     txn.0.iter().flat_map(|block| &block.compare).map(|compare| count(keys, &compare.range)).sum()
 }
 
 /// The memory that collecting and sorting its rows takes.
-pub(super) fn read_bytes(keys: &KeySpace, txn: &Txn) -> usize {
+pub(super) fn read_bytes(keys: &EtcdKeySpace, txn: &EtcdTxn) -> usize {
     let rows =
         txn.0.iter().flat_map(|block| block.success.iter().chain(&block.failure)).map(|operation| match operation {
-            Op::Range(query) if !query.count_only => count(keys, &query.range),
+            EtcdOp::Range(query) if !query.count_only => count(keys, &query.range),
             _ => 0,
         });
     rows.sum::<usize>().min(keys.read_budget(txn) / limits::ETCD_COLLECTED_ROW) * limits::ETCD_COLLECTED_ROW
 }
 
 /// Whether a transaction is only a deletion that returns its rows. Then its revision in the history has its results.
-fn is_plain_deletion(txn: &Txn) -> bool {
-    let [Block { compare, success, .. }] = &txn.0[..] else { return false };
-    compare.is_empty() && matches!(success[..], [Op::Delete { returns_old: true, .. }])
+fn is_plain_deletion(txn: &EtcdTxn) -> bool {
+    let [TxnBlock { compare, success, .. }] = &txn.0[..] else { return false };
+    compare.is_empty() && matches!(success[..], [EtcdOp::Delete { returns_old: true, .. }])
 }
 
 /// The memory that making the results of an executed transaction again takes. It visits the changes of its revision.
-pub(super) fn evaluation_bytes(keys: &KeySpace, txn: &Txn, executed: &Executed) -> usize {
+pub(super) fn evaluation_bytes(keys: &EtcdKeySpace, txn: &EtcdTxn, executed: &ExecutedEtcdChange) -> usize {
     let changes = if executed.has_changed { etcd_changes(keys.history(), executed.revision).count() } else { 0 };
     let each = if is_plain_deletion(txn) { limits::ETCD_COLLECTED_ROW } else { limits::ETCD_REPEATED_CHANGE };
     read_bytes(keys, txn) + changes * each
@@ -38,39 +45,44 @@ pub(super) fn evaluation_bytes(keys: &KeySpace, txn: &Txn, executed: &Executed) 
 
 /// The results of a plain deletion, without a copy of the table before it. `None` for any other transaction, and if the
 /// history has lost the revision.
-pub(super) fn deletion_results(keys: &KeySpace, txn: &Txn, executed: &Executed) -> Option<Vec<OpResult>> {
+pub(super) fn deletion_results(
+    keys: &EtcdKeySpace,
+    txn: &EtcdTxn,
+    executed: &ExecutedEtcdChange,
+) -> Option<Vec<EtcdOpResult>> {
     let revision = executed.revision;
     let is_known = executed.has_changed && keys.history().floor() < revision && revision <= keys.revision();
     let changes = (is_known && is_plain_deletion(txn)).then(|| etcd_changes(keys.history(), revision))?;
     let mut old = Vec::with_capacity(changes.clone().count());
     old.extend(changes.filter_map(|change| Some((change.key.clone(), change.before.clone()?))));
-    Some(vec![OpResult::Txn { succeeded: true }, OpResult::Delete { revision, count: old.len() as u64, old }])
+    Some(vec![EtcdOpResult::Txn { succeeded: true }, EtcdOpResult::Delete { revision, count: old.len() as u64, old }])
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::etcd::{Change, Put};
+    use crate::state::etcd::{EtcdChange, PutOp};
     use crate::state::{Command, Entry, Reply, State};
 
     #[test]
     fn the_history_has_the_results_of_a_deletion() {
         let mut state = State::default();
         let mut apply = |operation| {
-            let command = Command::Etcd(Change::Txn(Txn::of(operation)).into());
+            let command = Command::Etcd(EtcdChange::Txn(EtcdTxn::of(operation)).into());
             let entry = Entry::new(state.log_time(), command);
             let Ok(Reply::Etcd(Ok(executed))) = state.apply(1, &entry, &mut Vec::new()).reply else {
                 panic!("refused")
             };
             (state.etcd().clone(), executed)
         };
-        let put =
-            |key: &str| Op::Put(Put { key: key.into(), value: Some("v".into()), lease: Some(0), returns_old: false });
-        let deletion = Op::Delete { range: KeyRange::prefix(b"a"), returns_old: true };
+        let put = |key: &str| {
+            EtcdOp::Put(PutOp { key: key.into(), value: Some("v".into()), lease: Some(0), returns_old: false })
+        };
+        let deletion = EtcdOp::Delete { range: KeyRange::prefix(b"a"), returns_old: true };
         let [.., (_, deleted), (keys, written)] =
             [put("a2"), put("b"), put("a1"), deletion.clone(), put("a1")].map(&mut apply);
-        assert_eq!(deletion_results(&keys, &Txn::of(deletion.clone()), &deleted), deleted.results);
-        assert_eq!(evaluation_bytes(&keys, &Txn::of(deletion), &deleted), 2 * limits::ETCD_COLLECTED_ROW);
-        assert_eq!(deletion_results(&keys, &Txn::of(put("a1")), &written), None);
+        assert_eq!(deletion_results(&keys, &EtcdTxn::of(deletion.clone()), &deleted), deleted.results);
+        assert_eq!(evaluation_bytes(&keys, &EtcdTxn::of(deletion), &deleted), 2 * limits::ETCD_COLLECTED_ROW);
+        assert_eq!(deletion_results(&keys, &EtcdTxn::of(put("a1")), &written), None);
     }
 }

@@ -12,14 +12,14 @@ use super::writer::EtcdWriter;
 use super::{EtcdError, EtcdStore, EtcdTxnResult, EtcdWatchBatch};
 use crate::limits;
 use crate::state::Key;
-use crate::state::etcd::{Event, KeyRange, KeyRow, Op, Query, Refusal, Target, Txn};
+use crate::state::etcd::{CompareTarget, EtcdEvent, EtcdKeyRow, EtcdOp, EtcdRefusal, EtcdTxn, KeyRange, RangeQuery};
 use crate::store::{Caller, ReadConsistency, WriteError};
 
 /// The first key of an election.
 #[non_exhaustive]
 pub struct ElectionLeader {
     pub key: Key,
-    pub row: Arc<KeyRow>,
+    pub row: Arc<EtcdKeyRow>,
     /// A revision at which it led with this row.
     pub revision: u64,
 }
@@ -34,7 +34,7 @@ pub struct ElectionObserver {
 
 impl ElectionObserver {
     /// Returns the leader if it has changed.
-    fn move_to(&mut self, revision: u64, leader: Option<(Key, Arc<KeyRow>)>) -> Option<ElectionLeader> {
+    fn move_to(&mut self, revision: u64, leader: Option<(Key, Arc<EtcdKeyRow>)>) -> Option<ElectionLeader> {
         let before = self.leader.take();
         (self.revision, self.leader) = (revision, leader.as_ref().map(|(key, row)| (key.clone(), row.mod_revision)));
         leader.filter(|_| self.leader != before).map(|(key, row)| ElectionLeader { key, row, revision })
@@ -47,7 +47,7 @@ impl EtcdWriter<'_> {
     /// # Errors
     /// As [`EtcdWriter::transact`].
     pub async fn resign(&self, key: &Key, created: i64) -> Result<u64, WriteError<EtcdError>> {
-        Ok(self.transact(deletion(key, Target::Created(created)), ReadConsistency::Default).await?.revision)
+        Ok(self.transact(deletion(key, CompareTarget::Created(created)), ReadConsistency::Default).await?.revision)
     }
 }
 
@@ -79,13 +79,13 @@ impl EtcdStore {
             let range = observer.leader.as_ref().map_or_else(|| observer.queue.clone(), |(key, _)| single(key));
             let event = self.next_event(caller, range, observer.revision).await?;
             let new_leader = match event.as_deref() {
-                Some(Event { key, revision, after: Some(row), .. }) if observer.leader.is_some() => {
+                Some(EtcdEvent { key, revision, after: Some(row), .. }) if observer.leader.is_some() => {
                     observer.move_to(*revision, Some((key.clone(), row.clone())))
                 }
                 event => {
                     match self.read_leader(caller, observer, event.map(|it| it.revision), ReadConsistency::Stale).await
                     {
-                        Err(EtcdError::Refused(Refusal::Compacted)) => {
+                        Err(EtcdError::Refused(EtcdRefusal::Compacted)) => {
                             self.read_leader(caller, observer, None, ReadConsistency::Stale).await?
                         }
                         read => read?,
@@ -106,14 +106,19 @@ impl EtcdStore {
         at: Option<u64>,
         consistency: ReadConsistency,
     ) -> Result<Option<ElectionLeader>, EtcdError> {
-        let txn = Txn::of(Op::Range(Query { revision: at, ..first_of(&observer.queue) }));
+        let txn = EtcdTxn::of(EtcdOp::Range(RangeQuery { revision: at, ..first_of(&observer.queue) }));
         let EtcdTxnResult { revision, results } =
             Box::pin(self.writer(caller).transact(txn, consistency)).await.map_err(WriteError::untyped)?;
         Ok(observer.move_to(at.unwrap_or(revision), first_rows(results).next().flatten()))
     }
 
     /// The first change of a range after a revision. `None` if the history has lost it.
-    async fn next_event(&self, caller: &Caller, range: KeyRange, after: u64) -> Result<Option<Arc<Event>>, EtcdError> {
+    async fn next_event(
+        &self,
+        caller: &Caller,
+        range: KeyRange,
+        after: u64,
+    ) -> Result<Option<Arc<EtcdEvent>>, EtcdError> {
         let (mut watch, _) = Box::pin(self.watch(caller, range, Some(after + 1))).await?;
         let (store, mut wakes) = (self.store(), pin!(watch.wakes()));
         loop {

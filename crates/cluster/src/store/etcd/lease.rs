@@ -11,7 +11,7 @@ use crate::limits;
 use crate::state::Key;
 use crate::state::cursor::{Cursor, etcd_leases, keys_of_lease};
 use crate::state::etcd::migration::check_lease_not_copied;
-use crate::state::etcd::{Change, Lease};
+use crate::state::etcd::{EtcdChange, EtcdLease};
 use crate::store::authorized::attempts_exhausted;
 use crate::store::{Caller, ReadOptions, WriteError};
 
@@ -20,7 +20,7 @@ const NO_LEASE: i64 = 0;
 
 /// A lease, and how long it lives without another renewal.
 pub struct LeaseLeft {
-    pub lease: Lease,
+    pub lease: EtcdLease,
     pub left: Duration,
 }
 
@@ -32,7 +32,7 @@ impl EtcdWriter<'_> {
     pub async fn grant(&self, id: i64, ttl: u64) -> Result<(i64, u64, u64), WriteError<EtcdError>> {
         let drawn = || (self.keys.store().world().entropy.u64() >> 1).max(1).cast_signed();
         let (lease, ttl) = (if id == 0 { drawn() } else { id }, ttl.max(limits::MIN_ETCD_TTL));
-        self.write(Change::Grant { lease, ttl }).await.map(|done| (lease, ttl, done.revision))
+        self.write(EtcdChange::Grant { lease, ttl }).await.map(|done| (lease, ttl, done.revision))
     }
 }
 
@@ -41,7 +41,7 @@ impl EtcdStore {
     ///
     /// # Errors
     /// The caller may not write its keys, only the source of an import can renew it, or there is no leader.
-    pub async fn renew(&self, caller: &Caller, id: i64) -> Result<Option<Lease>, EtcdError> {
+    pub async fn renew(&self, caller: &Caller, id: i64) -> Result<Option<EtcdLease>, EtcdError> {
         let raft = &self.store().inner.raft;
         for attempt in self.authorized.attempts() {
             // This server may not know the lease yet, or know an earlier one with the same id.

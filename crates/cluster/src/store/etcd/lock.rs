@@ -21,7 +21,8 @@ use crate::acl::{AccessLevel, AclResource, Permissions};
 use crate::error::Error;
 use crate::limits;
 use crate::state::etcd::{
-    Block, Change, Compare, KeyRange, KeyRow, Op, OpResult, Put, Query, Refusal, Relation, Sort, Target, Txn,
+    CompareOperator, CompareTarget, EtcdChange, EtcdKeyRow, EtcdOp, EtcdOpResult, EtcdRefusal, EtcdTxn, KeyRange,
+    PutOp, RangeQuery, SortTarget, TxnBlock, TxnCompare,
 };
 use crate::state::{Command, Key, State, Subject};
 use crate::store::{ReadConsistency, WatchScope, WriteError};
@@ -59,8 +60,8 @@ pub(super) fn queue_of(name: &[u8]) -> KeyRange {
 }
 
 /// Reads the holder.
-pub(super) fn first_of(queue: &KeyRange) -> Query {
-    Query { sort: Sort::Created, limit: Some(1), ..Query::all(queue.clone()) }
+pub(super) fn first_of(queue: &KeyRange) -> RangeQuery {
+    RangeQuery { sort: SortTarget::Created, limit: Some(1), ..RangeQuery::all(queue.clone()) }
 }
 
 pub(super) fn single(key: &Key) -> KeyRange {
@@ -68,19 +69,19 @@ pub(super) fn single(key: &Key) -> KeyRange {
 }
 
 /// A transaction with one condition on a key.
-pub(super) fn provided(key: &Key, target: Target, success: Vec<Op>, failure: Vec<Op>) -> Txn {
-    let compare = vec![Compare { range: single(key), relation: Relation::Equal, target }];
-    Txn(vec![Block { compare, success, failure }])
+pub(super) fn provided(key: &Key, target: CompareTarget, success: Vec<EtcdOp>, failure: Vec<EtcdOp>) -> EtcdTxn {
+    let compare = vec![TxnCompare { range: single(key), relation: CompareOperator::Equal, target }];
+    EtcdTxn(vec![TxnBlock { compare, success, failure }])
 }
 
-pub(super) fn deletion(key: &Key, condition: Target) -> Txn {
-    provided(key, condition, vec![Op::Delete { range: single(key), returns_old: false }], Vec::new())
+pub(super) fn deletion(key: &Key, condition: CompareTarget) -> EtcdTxn {
+    provided(key, condition, vec![EtcdOp::Delete { range: single(key), returns_old: false }], Vec::new())
 }
 
 /// The first row of each read.
-pub(super) fn first_rows(results: Vec<OpResult>) -> impl Iterator<Item = Option<(Key, Arc<KeyRow>)>> {
+pub(super) fn first_rows(results: Vec<EtcdOpResult>) -> impl Iterator<Item = Option<(Key, Arc<EtcdKeyRow>)>> {
     results.into_iter().filter_map(|result| match result {
-        OpResult::Range { page, .. } => Some(page.rows.into_iter().next()),
+        EtcdOpResult::Range { page, .. } => Some(page.rows.into_iter().next()),
         _ => None,
     })
 }
@@ -101,12 +102,17 @@ impl EtcdWriter<'_> {
         let (key, queue) = (Key::from(&[name, suffix.as_bytes()].concat()[..]), queue_of(name));
         let epoch = self.keys.store().read_local(State::epoch);
         let first_value = Some(value.clone().unwrap_or_default());
-        let put = Op::Put(Put { key: key.clone(), value: first_value, lease: Some(lease), returns_old: false });
+        let put = EtcdOp::Put(PutOp { key: key.clone(), value: first_value, lease: Some(lease), returns_old: false });
         // A new key is the last, so the length of the queue tells whether it is the first.
-        let count = Op::Range(Query { count_only: true, ..Query::all(queue.clone()) });
-        let txn = provided(&key, Target::Created(0), vec![put, count], vec![Op::Range(Query::all(single(&key)))]);
+        let count = EtcdOp::Range(RangeQuery { count_only: true, ..RangeQuery::all(queue.clone()) });
+        let txn = provided(
+            &key,
+            CompareTarget::Created(0),
+            vec![put, count],
+            vec![EtcdOp::Range(RangeQuery::all(single(&key)))],
+        );
         let EtcdTxnResult { revision, results } = self.transact(txn, ReadConsistency::Default).await?;
-        let Some(OpResult::Range { page, .. }) = results.last() else {
+        let Some(EtcdOpResult::Range { page, .. }) = results.last() else {
             return Err(Error::Bug("a transaction has a result for each operation".into()).into());
         };
         let existing = page.rows.first().map(|(_, row)| row.create_revision);
@@ -123,7 +129,7 @@ impl EtcdWriter<'_> {
         Ok(match self.wait_until_first(candidate).await {
             Ok(Some(revision)) => WaitOutcome::Granted(revision),
             Ok(None) if self.keys.store().read_local(State::epoch) == candidate.epoch => WaitOutcome::Deleted,
-            Ok(None) | Err(WriteError::Failed(EtcdError::Refused(Refusal::LeaseNotFound))) => WaitOutcome::Lost,
+            Ok(None) | Err(WriteError::Failed(EtcdError::Refused(EtcdRefusal::LeaseNotFound))) => WaitOutcome::Lost,
             Err(error) => return Err(error),
         })
     }
@@ -134,10 +140,10 @@ impl EtcdWriter<'_> {
         if *was_first {
             return Ok(Some(*created));
         }
-        let previous = Query { descending: true, created: (0, created - 1), ..first_of(queue) };
+        let previous = RangeQuery { descending: true, created: (0, created - 1), ..first_of(queue) };
         // A client can have created the key together with others. Then the smallest of them is the first.
-        let reads = [Query::all(single(key)), previous].into_iter().chain(is_shared.then(|| first_of(queue)));
-        let txn = Txn(vec![Block { success: reads.map(Op::Range).collect(), ..Block::default() }]);
+        let reads = [RangeQuery::all(single(key)), previous].into_iter().chain(is_shared.then(|| first_of(queue)));
+        let txn = EtcdTxn(vec![TxnBlock { success: reads.map(EtcdOp::Range).collect(), ..TxnBlock::default() }]);
         loop {
             // One linearizable read has the own key and those before it. A server that lags must not grant the lock.
             let EtcdTxnResult { revision, results } = self.transact(txn.clone(), ReadConsistency::Default).await?;
@@ -150,7 +156,7 @@ impl EtcdWriter<'_> {
                 Some(ahead) => self.wait_for_deletion(candidate, ahead).await?,
                 None if *is_shared => {
                     probe!("a repeated call for an etcd lock puts its key again");
-                    let put = Put { key: key.clone(), value: value.clone(), lease: Some(*lease), returns_old: false };
+                    let put = PutOp { key: key.clone(), value: value.clone(), lease: Some(*lease), returns_old: false };
                     return self.put_again(put, *created).await;
                 }
                 None => return Ok(Some(revision)),
@@ -196,15 +202,15 @@ impl EtcdWriter<'_> {
         created: u64,
         value: Option<Bytes>,
     ) -> Result<Option<u64>, WriteError<EtcdError>> {
-        self.put_again(Put { key: key.clone(), value, lease: None, returns_old: false }, created).await
+        self.put_again(PutOp { key: key.clone(), value, lease: None, returns_old: false }, created).await
     }
 
-    async fn put_again(&self, put: Put, created: u64) -> Result<Option<u64>, WriteError<EtcdError>> {
+    async fn put_again(&self, put: PutOp, created: u64) -> Result<Option<u64>, WriteError<EtcdError>> {
         // 0 would match a key that does not exist.
         let created = i64::try_from(created).ok().filter(|created| *created > 0).unwrap_or(-1);
-        let txn = provided(&put.key.clone(), Target::Created(created), vec![Op::Put(put)], Vec::new());
+        let txn = provided(&put.key.clone(), CompareTarget::Created(created), vec![EtcdOp::Put(put)], Vec::new());
         let EtcdTxnResult { revision, results } = self.transact(txn, ReadConsistency::Default).await?;
-        Ok((results.first() == Some(&OpResult::Txn { succeeded: true })).then_some(revision))
+        Ok((results.first() == Some(&EtcdOpResult::Txn { succeeded: true })).then_some(revision))
     }
 }
 
@@ -219,7 +225,7 @@ impl EtcdStore {
             return Ok(());
         }
         probe!("a call for an etcd lock withdraws its key");
-        let txn = deletion(&candidate.key, Target::Modified(candidate.created.cast_signed()));
-        self.store().submit(None, Command::Etcd(Change::Txn(txn).into())).await.map(drop)
+        let txn = deletion(&candidate.key, CompareTarget::Modified(candidate.created.cast_signed()));
+        self.store().submit(None, Command::Etcd(EtcdChange::Txn(txn).into())).await.map(drop)
     }
 }

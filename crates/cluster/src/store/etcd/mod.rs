@@ -21,7 +21,8 @@ use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
 use crate::error::Error;
 use crate::fair_queue::FairQueue;
 use crate::state::etcd::{
-    End, Executed, Invalid, KeyRange, KeySpace, Op, OpResult, Query, Refusal, Scan, Snapshot, Txn,
+    EtcdKeySpace, EtcdOp, EtcdOpResult, EtcdRefusal, EtcdTxn, ExecutedEtcdChange, InvalidTxn, KeyRange,
+    KeySpaceSnapshot, RangeEnd, RangeQuery, RangeScan,
 };
 use crate::{busy, limits};
 
@@ -32,8 +33,8 @@ pub use watch::{EtcdWatch, EtcdWatchBatch};
 /// Why a call has failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum EtcdError {
-    Invalid(Invalid),
-    Refused(Refusal),
+    Invalid(InvalidTxn),
+    Refused(EtcdRefusal),
     Access(AccessError),
 }
 
@@ -48,7 +49,7 @@ pub struct EtcdTxnResult {
     /// The revision after it.
     pub revision: u64,
     /// Its own result, followed by those of its operations.
-    pub results: Vec<OpResult>,
+    pub results: Vec<EtcdOpResult>,
 }
 
 /// A checksum of all keys at one revision.
@@ -56,7 +57,7 @@ pub struct EtcdTxnResult {
 pub struct KeySpaceHash {
     pub hash: u32,
     pub revision: u64,
-    /// As [`KeySpace::compacted`].
+    /// As [`EtcdKeySpace::compacted`].
     pub compacted: u64,
 }
 
@@ -98,7 +99,7 @@ impl EtcdStore {
     }
 
     /// Refuses a transaction that is invalid, or whose comparisons would delay every server.
-    fn check(&self, caller: &Caller, txn: &Txn) -> Result<(), EtcdError> {
+    fn check(&self, caller: &Caller, txn: &EtcdTxn) -> Result<(), EtcdError> {
         txn.check_within(self.max_operations).map_err(EtcdError::Invalid)?;
         self.store().read_local(|state| {
             if !state.etcd().compares_too_much(txn) {
@@ -115,9 +116,9 @@ impl EtcdStore {
     async fn results(
         &self,
         (caller, account): (&Caller, Option<&BudgetAccount>),
-        txn: &Txn,
+        txn: &EtcdTxn,
         consistency: ReadConsistency,
-        executed: Option<&mut Executed>,
+        executed: Option<&mut ExecutedEtcdChange>,
     ) -> Result<ChargedResult<EtcdTxnResult>, EtcdError> {
         let Some(executed) = executed else { return self.read(caller, account, txn, consistency).await };
         let (results, working) = match executed.results.take() {
@@ -141,7 +142,7 @@ impl EtcdStore {
         let keys = view.state.etcd();
         let (revision, compacted) = (revision.unwrap_or(keys.revision()), keys.compacted());
         let digest = match revision {
-            _ if revision > keys.revision() => return Err(EtcdError::Refused(Refusal::FutureRevision)),
+            _ if revision > keys.revision() => return Err(EtcdError::Refused(EtcdRefusal::FutureRevision)),
             _ if revision == keys.revision() => Some(keys.snapshot().digest()),
             _ if revision < compacted => None,
             _ => {
@@ -149,20 +150,24 @@ impl EtcdStore {
                     .await?
             }
         };
-        Ok(KeySpaceHash { hash: digest.ok_or(EtcdError::Refused(Refusal::Compacted))?.0 as u32, revision, compacted })
+        Ok(KeySpaceHash {
+            hash: digest.ok_or(EtcdError::Refused(EtcdRefusal::Compacted))?.0 as u32,
+            revision,
+            compacted,
+        })
     }
 
-    /// Begins a read that [`Scan::supports`], and returns the newest revision with it.
+    /// Begins a read that [`RangeScan::supports`], and returns the newest revision with it.
     ///
     /// # Errors
     /// It is invalid or refused, a permission is missing, or there is no leader for this consistency.
     pub async fn scan(
         &self,
         caller: &Caller,
-        query: Query,
+        query: RangeQuery,
         consistency: ReadConsistency,
-    ) -> Result<(Scan, u64), EtcdError> {
-        let txn = Txn::of(Op::Range(query.clone()));
+    ) -> Result<(RangeScan, u64), EtcdError> {
+        let txn = EtcdTxn::of(EtcdOp::Range(query.clone()));
         txn.check_within(self.max_operations).map_err(EtcdError::Invalid)?;
         let view = self.authorized.look(caller, &ReadOptions { consistency, ..ReadOptions::default() }).await?.view;
         let keys = view.state.etcd();
@@ -172,33 +177,33 @@ impl EtcdStore {
             Some(revision) => Box::pin(self.earlier(caller, keys, &query.range, revision)).await?,
             None => keys.snapshot(),
         };
-        Ok((Scan::new(snapshot, query), newest))
+        Ok((RangeScan::new(snapshot, query), newest))
     }
 
     /// Keys in which a range is as it was at a revision.
     async fn earlier(
         &self,
         caller: &Caller,
-        keys: &KeySpace,
+        keys: &EtcdKeySpace,
         range: &KeyRange,
         revision: u64,
-    ) -> Result<Snapshot, EtcdError> {
+    ) -> Result<KeySpaceSnapshot, EtcdError> {
         keys.check_readable(revision).map_err(EtcdError::Refused)?;
-        if range.end == End::Single && keys.get(&range.from).is_some_and(|row| row.mod_revision <= revision) {
+        if range.end == RangeEnd::Single && keys.get(&range.from).is_some_and(|row| row.mod_revision <= revision) {
             return Ok(keys.snapshot());
         }
         let snapshot = match self.snapshots.get(keys, revision, limits::ETCD_NEAR_PAST) {
             None => self.in_background(caller, keys.clone(), move |_, past| past(revision)).await?,
             near => near,
         };
-        snapshot.ok_or(EtcdError::Refused(Refusal::Compacted))
+        snapshot.ok_or(EtcdError::Refused(EtcdRefusal::Compacted))
     }
 
     async fn read(
         &self,
         caller: &Caller,
         account: Option<&BudgetAccount>,
-        txn: &Txn,
+        txn: &EtcdTxn,
         consistency: ReadConsistency,
     ) -> Result<ChargedResult<EtcdTxnResult>, EtcdError> {
         let view = self.authorized.look(caller, &ReadOptions { consistency, ..ReadOptions::default() }).await?.view;
@@ -206,19 +211,19 @@ impl EtcdStore {
         self.permit(caller, &view.state, |permissions| acl::etcd::permit_txn(keys, permissions, txn))?;
         let near = |revision| self.snapshots.get(keys, revision, limits::ETCD_NEAR_PAST);
         if cost::compared_rows(keys, txn) <= limits::ETCD_INLINE_COMPARED
-            && let Executed { revision, results: Some(results), .. } =
+            && let ExecutedEtcdChange { revision, results: Some(results), .. } =
                 keys.read(txn, limits::MAX_TXN_RESULTS, &near).map_err(EtcdError::Refused)?
         {
             return Ok((EtcdTxnResult { revision, results }, None));
         }
         let (txn, account, revision) = (txn.clone(), account.cloned(), keys.revision());
-        let read = move |keys: &KeySpace, past: &PastSnapshot<'_>| {
+        let read = move |keys: &EtcdKeySpace, past: &PastSnapshot<'_>| {
             let working = account.map(|account| account.charge(BudgetResource::Decoded, cost::read_bytes(keys, &txn)));
             let is_compacted = Cell::new(false);
             let past = |revision| past(revision).or_else(|| (None, is_compacted.set(true)).0);
             match keys.read(&txn, keys.read_budget(&txn), &past).map_err(EtcdError::Refused)?.results {
                 Some(results) => Ok((EtcdTxnResult { revision, results }, working)),
-                None if is_compacted.get() => Err(EtcdError::Refused(Refusal::Compacted)),
+                None if is_compacted.get() => Err(EtcdError::Refused(EtcdRefusal::Compacted)),
                 None => Err(Error::Request(READS_TOO_MUCH.into()).into()),
             }
         };
@@ -230,15 +235,15 @@ impl EtcdStore {
         &self,
         caller: &Caller,
         account: Option<BudgetAccount>,
-        txn: Txn,
-        executed: Executed,
-    ) -> Option<ChargedResult<Vec<OpResult>>> {
+        txn: EtcdTxn,
+        executed: ExecutedEtcdChange,
+    ) -> Option<ChargedResult<Vec<EtcdOpResult>>> {
         let view = self.store().look(&ReadOptions::default()).await.ok()?.view;
-        let evaluate = move |keys: &KeySpace, past: &PastSnapshot<'_>| {
+        let evaluate = move |keys: &EtcdKeySpace, past: &PastSnapshot<'_>| {
             let working =
                 account.map(|own| own.charge(BudgetResource::Decoded, cost::evaluation_bytes(keys, &txn, &executed)));
             let results = cost::deletion_results(keys, &txn, &executed);
-            Some((results.or_else(|| KeySpace::evaluate(&txn, &executed, past))?, working))
+            Some((results.or_else(|| EtcdKeySpace::evaluate(&txn, &executed, past))?, working))
         };
         self.in_background(caller, view.state.etcd().clone(), evaluate).await.ok()?
     }
@@ -247,8 +252,8 @@ impl EtcdStore {
     async fn in_background<T: Send + 'static>(
         &self,
         caller: &Caller,
-        keys: KeySpace,
-        read: impl FnOnce(&KeySpace, &PastSnapshot<'_>) -> T + Send + 'static,
+        keys: EtcdKeySpace,
+        read: impl FnOnce(&EtcdKeySpace, &PastSnapshot<'_>) -> T + Send + 'static,
     ) -> Result<T, Error> {
         let (world, snapshots) = (self.store().world(), self.snapshots.clone());
         let permit = self.long_reads.take(self.authorized.client(caller), world.sleep(limits::LEADER_WAIT)).await;
@@ -283,7 +288,7 @@ fn response_lost() -> Error {
 type ChargedResult<T> = (T, Option<BudgetPermit>);
 
 /// The keys at an earlier revision, if the history reaches back to it.
-type PastSnapshot<'a> = dyn Fn(u64) -> Option<Snapshot> + 'a;
+type PastSnapshot<'a> = dyn Fn(u64) -> Option<KeySpaceSnapshot> + 'a;
 
 impl EtcdStore {
     /// Frees all cached earlier revisions, with the replaced rows that they keep. It can take as long as those are many.

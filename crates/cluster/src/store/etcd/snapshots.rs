@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::limits;
 use crate::lru::Lru;
-use crate::state::etcd::{KeySpace, Snapshot};
+use crate::state::etcd::{EtcdKeySpace, KeySpaceSnapshot};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{Instant, World};
 
@@ -18,7 +18,7 @@ pub(super) struct RevisionSnapshotCache {
 }
 
 struct CachedSnapshot {
-    snapshot: Snapshot,
+    snapshot: KeySpaceSnapshot,
     used: Instant,
 }
 
@@ -28,7 +28,7 @@ impl RevisionSnapshotCache {
     }
 
     /// The keys at a revision. `None` if that would visit more than `most` changes, or the history lacks them.
-    pub fn get(&self, keys: &KeySpace, revision: u64, most: usize) -> Option<Snapshot> {
+    pub fn get(&self, keys: &EtcdKeySpace, revision: u64, most: usize) -> Option<KeySpaceSnapshot> {
         let cached = self.lock().get(&revision).map(|cached| cached.snapshot.clone());
         let snapshot = cached.or_else(|| self.derive(keys, revision, most))?;
         let evicted = self.lock().insert(
@@ -41,7 +41,7 @@ impl RevisionSnapshotCache {
         Some(snapshot)
     }
 
-    fn derive(&self, keys: &KeySpace, revision: u64, most: usize) -> Option<Snapshot> {
+    fn derive(&self, keys: &EtcdKeySpace, revision: u64, most: usize) -> Option<KeySpaceSnapshot> {
         let history = keys.history();
         let (base, snapshot) = {
             let all = self.lock();

@@ -14,7 +14,7 @@ use crate::acl::{AccessLevel, Authorizer};
 use crate::limits;
 use crate::state::State;
 use crate::state::cursor::{Cursor, etcd_changes};
-use crate::state::etcd::{Event, KeyRange, KeyRow, KeySpace};
+use crate::state::etcd::{EtcdEvent, EtcdKeyRow, EtcdKeySpace, KeyRange};
 use crate::state::history::History;
 use crate::store::watch::WatchRegistration;
 use crate::store::{AccessError, Caller, ConfirmWithLeader};
@@ -34,7 +34,7 @@ pub struct EtcdWatch {
 pub enum EtcdWatchBatch {
     Events {
         /// Whole revisions. Can be empty.
-        events: Vec<Arc<Event>>,
+        events: Vec<Arc<EtcdEvent>>,
         /// Whether there are no more in this state.
         is_complete: bool,
     },
@@ -52,7 +52,7 @@ pub enum EtcdWatchChanges {
 /// A revision with too many changes for a [`EtcdWatchBatch`]. It keeps its history in memory.
 pub struct LongRevision {
     pub revision: u64,
-    history: History<KeyRow>,
+    history: History<EtcdKeyRow>,
     range: KeyRange,
     /// The revision whose old rows are gone.
     compacted: u64,
@@ -60,7 +60,7 @@ pub struct LongRevision {
 
 impl LongRevision {
     /// It has `None` for each change of another key, so that its reader can pause between any two changes.
-    pub fn events(self) -> impl Cursor<Option<Arc<Event>>> {
+    pub fn events(self) -> impl Cursor<Option<Arc<EtcdEvent>>> {
         let LongRevision { revision, history, range, compacted } = self;
         etcd_changes(&history, revision)
             .map(move |event| range.contains(event.key.as_bytes()).then(|| visible(&event, compacted)))
@@ -68,8 +68,8 @@ impl LongRevision {
 }
 
 /// As in etcd, the row before the compacted revision is gone. Kubernetes relies on that.
-fn visible(event: &Arc<Event>, compacted: u64) -> Arc<Event> {
-    if event.revision == compacted { Arc::new(Event::clone(event).without_before()) } else { event.clone() }
+fn visible(event: &Arc<EtcdEvent>, compacted: u64) -> Arc<EtcdEvent> {
+    if event.revision == compacted { Arc::new(EtcdEvent::clone(event).without_before()) } else { event.clone() }
 }
 
 impl EtcdStore {
@@ -129,7 +129,7 @@ impl EtcdWatch {
     }
 
     /// Stops at the end of the revision in which it has seen `scan` changes, or before a revision that has more of them.
-    fn advance(&mut self, keys: &KeySpace, scan: usize) -> EtcdWatchChanges {
+    fn advance(&mut self, keys: &EtcdKeySpace, scan: usize) -> EtcdWatchChanges {
         // Only a new watch notices a compaction of what the history still has.
         let compacted = if std::mem::replace(&mut self.has_started, true) { 0 } else { keys.compacted() };
         // So a compaction does not end a watch that has missed nothing.
@@ -172,7 +172,7 @@ impl EtcdWatch {
     }
 
     /// Whatever a step has skipped, it returns what a plain scan of the history finds.
-    fn assert_complete(&self, keys: &KeySpace, delivered: u64, changes: &EtcdWatchChanges) {
+    fn assert_complete(&self, keys: &EtcdKeySpace, delivered: u64, changes: &EtcdWatchChanges) {
         assert!(delivered <= self.position, "E2: a watch goes back");
         let (events, upto) = match changes {
             EtcdWatchChanges::Batch(EtcdWatchBatch::Events { events, .. }) => (&events[..], self.position),
@@ -189,13 +189,18 @@ impl EtcdWatch {
         );
     }
 
-    fn pause(&self, events: Vec<Arc<Event>>) -> EtcdWatchChanges {
+    fn pause(&self, events: Vec<Arc<EtcdEvent>>) -> EtcdWatchChanges {
         self.wait.wake();
         EtcdWatchChanges::Batch(EtcdWatchBatch::Events { events, is_complete: false })
     }
 
     /// The revision at the position is too long for a batch. It comes alone, after the events before it.
-    fn leave_long_revision(&mut self, earlier: Vec<Arc<Event>>, keys: &KeySpace, compacted: u64) -> EtcdWatchChanges {
+    fn leave_long_revision(
+        &mut self,
+        earlier: Vec<Arc<EtcdEvent>>,
+        keys: &EtcdKeySpace,
+        compacted: u64,
+    ) -> EtcdWatchChanges {
         if !earlier.is_empty() {
             self.position -= 1;
             return self.pause(earlier);
@@ -210,7 +215,7 @@ impl EtcdWatch {
 mod tests {
     use super::*;
     use crate::raft::{StateView, StateViewObserver};
-    use crate::state::etcd::{Change, Op, Put, Txn};
+    use crate::state::etcd::{EtcdChange, EtcdOp, EtcdTxn, PutOp};
     use crate::state::{Command, Entry};
     use crate::store::watch::WatchIndex;
 
@@ -223,8 +228,8 @@ mod tests {
         let mut state = State::default();
         let others = std::iter::repeat_n(("other", true), limits::ETCD_WATCH_SCAN);
         for (key, is_published) in [("own", true)].into_iter().chain(others).chain([("own", false)]) {
-            let put = Put { key: key.into(), value: Some("v".into()), lease: Some(0), returns_old: false };
-            let command = Command::Etcd(Change::Txn(Txn::of(Op::Put(put))).into());
+            let put = PutOp { key: key.into(), value: Some("v".into()), lease: Some(0), returns_old: false };
+            let command = Command::Etcd(EtcdChange::Txn(EtcdTxn::of(EtcdOp::Put(put))).into());
             let mut touched = Vec::new();
             state.apply(1, &Entry::new(state.log_time(), command), &mut touched);
             if is_published {
@@ -244,12 +249,12 @@ mod tests {
     fn a_long_revision_comes_alone_and_whole_after_a_bounded_step() {
         let mut state = State::default();
         let put = |key: String| {
-            Op::Put(Put { key: key.as_str().into(), value: Some("v".into()), lease: Some(0), returns_old: false })
+            EtcdOp::Put(PutOp { key: key.as_str().into(), value: Some("v".into()), lease: Some(0), returns_old: false })
         };
-        let deletion = Op::Delete { range: KeyRange::new(b"a", b"c"), returns_old: false };
+        let deletion = EtcdOp::Delete { range: KeyRange::new(b"a", b"c"), returns_old: false };
         let puts = (0..200).map(|number| put(format!("{}{number}", ["a", "b"][number % 2])));
         for operation in puts.chain([deletion, put("a".into())]) {
-            let command = Command::Etcd(Change::Txn(Txn::of(operation)).into());
+            let command = Command::Etcd(EtcdChange::Txn(EtcdTxn::of(operation)).into());
             state.apply(1, &Entry::new(state.log_time(), command), &mut Vec::new());
         }
         let range = KeyRange::prefix(b"a");

@@ -3,7 +3,7 @@
 use super::{EtcdError, EtcdStore, EtcdTxnResult, response_lost};
 use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
 use crate::error::Error;
-use crate::state::etcd::{Change, Executed, OpResult, Txn};
+use crate::state::etcd::{EtcdChange, EtcdOpResult, EtcdTxn, ExecutedEtcdChange};
 use crate::state::{Command, Reply, users};
 use crate::store::{Caller, ReadConsistency, WriteError};
 
@@ -21,7 +21,7 @@ impl EtcdWriter<'_> {
     /// It is invalid, or as [`EtcdWriter::write`].
     pub async fn transact(
         &self,
-        txn: Txn,
+        txn: EtcdTxn,
         consistency: ReadConsistency,
     ) -> Result<EtcdTxnResult, WriteError<EtcdError>> {
         self.keys.check(self.caller, &txn)?;
@@ -37,9 +37,9 @@ impl EtcdWriter<'_> {
     pub async fn transact_charged(
         &self,
         account: &BudgetAccount,
-        txn: Txn,
+        txn: EtcdTxn,
         consistency: ReadConsistency,
-        size: &(dyn Fn(&[OpResult]) -> usize + Sync),
+        size: &(dyn Fn(&[EtcdOpResult]) -> usize + Sync),
     ) -> Result<(EtcdTxnResult, BudgetPermit), WriteError<EtcdError>> {
         self.keys.check(self.caller, &txn)?;
         let (mut executed, mut reserved) = (self.commit(&txn).await?, None);
@@ -57,15 +57,15 @@ impl EtcdWriter<'_> {
     }
 
     /// Writes a transaction to the log, unless it only reads.
-    async fn commit(&self, txn: &Txn) -> Result<Option<Executed>, WriteError<EtcdError>> {
-        if txn.only_reads() { Ok(None) } else { self.write(Change::Txn(txn.clone())).await.map(Some) }
+    async fn commit(&self, txn: &EtcdTxn) -> Result<Option<ExecutedEtcdChange>, WriteError<EtcdError>> {
+        if txn.only_reads() { Ok(None) } else { self.write(EtcdChange::Txn(txn.clone())).await.map(Some) }
     }
 
     /// Writes a change to the log.
     ///
     /// # Errors
     /// As [`AuthorizedWriter::write`](crate::store::authorized::Writer::write).
-    pub async fn write(&self, change: Change) -> Result<Executed, WriteError<EtcdError>> {
+    pub async fn write(&self, change: EtcdChange) -> Result<ExecutedEtcdChange, WriteError<EtcdError>> {
         let written = self.keys.authorized.writer(self.caller).write(Command::Etcd(change.into())).await;
         match written.map_err(WriteError::widen::<EtcdError>)? {
             Reply::Etcd(outcome) => Ok(outcome.map_err(EtcdError::Refused)?),
@@ -77,7 +77,7 @@ impl EtcdWriter<'_> {
     ///
     /// # Errors
     /// As [`EtcdWriter::write`].
-    pub async fn change_users(&self, change: users::Change) -> Result<(), WriteError<EtcdError>> {
+    pub async fn change_users(&self, change: users::EtcdAuthChange) -> Result<(), WriteError<EtcdError>> {
         let written = self.keys.authorized.writer(self.caller).write(Command::Users(change.into())).await;
         match written.map_err(WriteError::widen::<EtcdError>)? {
             Reply::Done(true) => Ok(()),

@@ -13,7 +13,10 @@ use crate::acl::{AccessLevel, AclResource};
 use crate::budget::ClientHost;
 use crate::error::{Error, Result};
 use crate::lru::Lru;
-use crate::state::zookeeper::{Batch, Change, Credentials, Op, Outcome, Request, Session};
+use crate::state::zookeeper::{
+    ZnodeOp, ZnodeWriteBatch, ZnodeWriteRequest, ZooKeeperChange, ZooKeeperCredentials, ZooKeeperOutcome,
+    ZooKeeperSessionRow,
+};
 use crate::state::{Command, Origin, Reply, State};
 use crate::store::{Caller, unlogged};
 use crate::sync::{Mutex, MutexExt};
@@ -40,7 +43,14 @@ impl Default for UnauthenticatedHandshakes {
 
 impl UnauthenticatedHandshakes {
     /// Charges a handshake that would give this row, unless the address has used up its credit.
-    fn try_add(&self, address: Option<IpAddr>, row: &Session, is_new: bool, state: &State, now: Instant) -> bool {
+    fn try_add(
+        &self,
+        address: Option<IpAddr>,
+        row: &ZooKeeperSessionRow,
+        is_new: bool,
+        state: &State,
+        now: Instant,
+    ) -> bool {
         let mut all = self.0.locked();
         let mut debts = all.remove(&address).unwrap_or_default();
         debts.retain(|debt| now < debt.until || state.zookeeper().session(debt.timer).is_some());
@@ -59,24 +69,28 @@ impl UnauthenticatedHandshakes {
 
 impl ZooKeeperStore {
     /// Proposes a handshake. That of a caller without a permission gets no entry if it would fail.
-    pub(super) async fn propose_handshake(&self, caller: &Caller, change: Change) -> Result<Option<Outcome>> {
-        let is_new = matches!(change, Change::Open(..));
+    pub(super) async fn propose_handshake(
+        &self,
+        caller: &Caller,
+        change: ZooKeeperChange,
+    ) -> Result<Option<ZooKeeperOutcome>> {
+        let is_new = matches!(change, ZooKeeperChange::Open(..));
         let command = Command::ZooKeeper(change.into());
         if !self.has_permission(caller) {
             let simulate =
                 |state: &State| outcome(unlogged::simulate(state, Origin::default(), command.clone()).reply?);
             let predicted = match self.store().read_local(simulate)? {
-                connected @ Outcome::Connected(_) => connected,
+                connected @ ZooKeeperOutcome::Connected(_) => connected,
                 _ => simulate(&self.store().inner.raft.linearizable().await?.state)?,
             };
-            let Outcome::Connected(row) = predicted else { return Ok(Some(predicted)) };
+            let ZooKeeperOutcome::Connected(row) = predicted else { return Ok(Some(predicted)) };
             self.wait_for_credit(caller, &row, is_new).await?;
         }
         self.propose(None, &command).await
     }
 
     /// When many clients of one host connect at once, the first ones soon give their credit back.
-    async fn wait_for_credit(&self, caller: &Caller, row: &Session, is_new: bool) -> Result<()> {
+    async fn wait_for_credit(&self, caller: &Caller, row: &ZooKeeperSessionRow, is_new: bool) -> Result<()> {
         let world = self.store().world();
         let deadline = world.clock.now() + row.timeout / 6;
         while !self
@@ -120,38 +134,42 @@ impl ZooKeeperStore {
         &self,
         host: ClientHost,
         origin: Origin,
-        mut batch: Batch,
-    ) -> Result<Option<Outcome>> {
-        let command = |batch| Command::ZooKeeper(Change::Write(batch).into());
+        mut batch: ZnodeWriteBatch,
+    ) -> Result<Option<ZooKeeperOutcome>> {
+        let command = |batch| Command::ZooKeeper(ZooKeeperChange::Write(batch).into());
         if batch.requests.iter().any(writes) {
             return self.propose_for(Some(host), origin, &command(batch)).await;
         }
-        let close = batch.requests.pop_if(|request| *request == Request::Close);
-        let close = close.map(|close| Batch { credentials: Credentials::default(), requests: vec![close], ..batch });
+        let close = batch.requests.pop_if(|request| *request == ZnodeWriteRequest::Close);
+        let close = close.map(|close| ZnodeWriteBatch {
+            credentials: ZooKeeperCredentials::default(),
+            requests: vec![close],
+            ..batch
+        });
         let mut written = Vec::new();
         if !batch.requests.is_empty() {
             let view = Box::pin(self.store().inner.raft.linearizable()).await?;
             match unlogged::respond(&view.state, origin, command(batch))?.reply? {
-                Reply::ZooKeeper(Outcome::Written(results)) => written = results,
+                Reply::ZooKeeper(ZooKeeperOutcome::Written(results)) => written = results,
                 Reply::PermissionsChanged => return Ok(None),
                 ended => return outcome(ended).map(Some),
             }
         }
         if let Some(close) = close {
             match self.propose(None, &command(close)).await? {
-                Some(Outcome::Written(closed)) => written.extend(closed),
+                Some(ZooKeeperOutcome::Written(closed)) => written.extend(closed),
                 ended => return Ok(ended),
             }
         }
-        Ok(Some(Outcome::Written(written)))
+        Ok(Some(ZooKeeperOutcome::Written(written)))
     }
 }
 
-fn writes(request: &Request) -> bool {
-    matches!(request, Request::Ops(ops) if ops.iter().any(|op| !matches!(op, Op::Check { .. } | Op::Refused(_))))
+fn writes(request: &ZnodeWriteRequest) -> bool {
+    matches!(request, ZnodeWriteRequest::Ops(ops) if ops.iter().any(|op| !matches!(op, ZnodeOp::Check { .. } | ZnodeOp::Refused(_))))
 }
 
-fn outcome(reply: Reply) -> Result<Outcome> {
+fn outcome(reply: Reply) -> Result<ZooKeeperOutcome> {
     match reply {
         Reply::ZooKeeper(outcome) => Ok(outcome),
         other => Err(Error::Bug(format!("{other:?} answers a request of ZooKeeper's protocol"))),

@@ -6,7 +6,7 @@ use std::iter::{Peekable, from_fn, successors};
 use super::{ZooKeeperCaller, ZooKeeperStore};
 use crate::acl::{AccessLevel, AclResource};
 use crate::error::Result;
-use crate::state::zookeeper::{Permission, path};
+use crate::state::zookeeper::{ZnodePermission, path};
 use crate::state::{Key, State};
 
 impl ZooKeeperStore {
@@ -41,7 +41,7 @@ impl ZooKeeperStore {
         let Some(nearest) = ancestors[..existing].last().copied() else { return false };
         let node = state.zookeeper().get(nearest);
         permissions.demand(nearest.as_bytes(), AccessLevel::Read).is_ok()
-            && node.is_some_and(|node| permissions.is_listed(&node.acl, &client.credentials, Permission::Read))
+            && node.is_some_and(|node| permissions.is_listed(&node.acl, &client.credentials, ZnodePermission::Read))
     }
 }
 
@@ -66,7 +66,7 @@ impl ZooKeeperStore {
         let may_list = move |parent: &str| {
             let node = state.zookeeper().get(parent);
             permissions.demand(parent.as_bytes(), AccessLevel::Read).is_ok()
-                && node.is_some_and(|node| permissions.is_listed(&node.acl, &client.credentials, Permission::Read))
+                && node.is_some_and(|node| permissions.is_listed(&node.acl, &client.credentials, ZnodePermission::Read))
         };
         Ok(state.zookeeper().ephemerals(session).filter(move |own| path::parent(own).is_some_and(&may_list)))
     }

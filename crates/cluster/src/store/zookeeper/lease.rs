@@ -1,7 +1,8 @@
 //! When a server renews a session, and when it may send a frame to the client (Z3, Z4, G1.10).
 //!
-//! Only bytes from the client, or its reading from a full socket, cause a renewal, after which a session with the timeout T [lives](Session::life) for 7T/6.
-//! A server sends a frame only if a renewal was granted that it asked for
+//! Only bytes from the client, or its reading from a full socket, cause a renewal, after which a session with the
+//! timeout T [lives](ZooKeeperSessionRow::life) for 7T/6. A server sends a frame only if a renewal was granted that it
+//! asked for
 //!
 //! - less than T/6 before it last heard the client. So the whole T follows each request that gets a reply.
 //! - less than T/3 ago, which is the time between two pings. A client gives up 2T/3 after its last frame, whatever that
@@ -22,7 +23,7 @@ use super::ZooKeeperStore;
 use crate::error::Result;
 use crate::leader::{RenewZooKeeperResponse, requests};
 use crate::limits;
-use crate::state::zookeeper::{Change, Session};
+use crate::state::zookeeper::{ZooKeeperChange, ZooKeeperSessionRow};
 use crate::state::{Command, State};
 use crate::store::watch::WatchRegistration;
 use crate::store::{Caller, Store};
@@ -62,7 +63,7 @@ pub enum LeaseLossReason {
 impl ConnectionLease {
     pub(super) fn new(
         store: Arc<ZooKeeperStore>,
-        session: &Session,
+        session: &ZooKeeperSessionRow,
         caller: Caller,
         asked: Instant,
         end: WatchRegistration,
@@ -200,7 +201,7 @@ impl ConnectionLease {
         let has_nodes =
             self.store.store().read_local(|state| state.zookeeper().ephemerals(self.session).next().is_some());
         if has_nodes {
-            self.store.propose(None, &Command::ZooKeeper(Change::Condemn(self.timer).into())).await?;
+            self.store.propose(None, &Command::ZooKeeper(ZooKeeperChange::Condemn(self.timer).into())).await?;
         }
         let client = self.caller.locked().address();
         tracing::warn!(

@@ -24,7 +24,7 @@ use self::watches::ZnodeWatchTable;
 use super::{AccessError, AuthorizedStore, Caller, Store, WatchScope};
 use crate::budget::{BudgetAccount, ClientHost};
 use crate::error::{Error, Result};
-use crate::state::zookeeper::{Change, Credentials, Handshake, Outcome};
+use crate::state::zookeeper::{SessionHandshake, ZooKeeperChange, ZooKeeperCredentials, ZooKeeperOutcome};
 use crate::state::{Command, Key, Origin, Quota, Reply, State, Subject};
 use crate::world::ProblemKind;
 use crate::world::retry::Retry;
@@ -49,7 +49,7 @@ pub struct ZooKeeperStore {
 /// Who is at the other end of a connection.
 pub struct ZooKeeperCaller {
     pub caller: Caller,
-    pub credentials: Credentials,
+    pub credentials: ZooKeeperCredentials,
     /// Pays for its watches.
     pub account: BudgetAccount,
 }
@@ -97,19 +97,19 @@ impl ZooKeeperStore {
     pub async fn connect(
         self: &Arc<Self>,
         client: ZooKeeperCaller,
-        handshake: Handshake,
+        handshake: SessionHandshake,
         quota: Option<Quota>,
     ) -> Result<Option<(ZooKeeperSession, ConnectionLease)>> {
         // The leader begins a lease when it applies the entry, so the entry is the first renewal.
         let asked = self.store().world().clock.now();
-        let change = quota.map_or(Change::Resume(handshake), |quota| Change::Open(handshake, quota));
+        let change = quota.map_or(ZooKeeperChange::Resume(handshake), |quota| ZooKeeperChange::Open(handshake, quota));
         let row = match self.propose_handshake(&client.caller, change).await? {
-            Some(Outcome::Connected(row)) => row,
-            Some(Outcome::Expired) => return Ok(None),
-            Some(Outcome::Delayed) => {
+            Some(ZooKeeperOutcome::Connected(row)) => row,
+            Some(ZooKeeperOutcome::Expired) => return Ok(None),
+            Some(ZooKeeperOutcome::Delayed) => {
                 return Err(Error::Retry("sessions are delayed after a restore or a recovery".into()));
             }
-            Some(Outcome::TooManySessions) => {
+            Some(ZooKeeperOutcome::TooManySessions) => {
                 let reason = "the client has too many sessions (limits.sessions_per_client)";
                 return Err(busy::reported_as(ProblemKind::ConnectionClosed, reason));
             }
@@ -125,7 +125,7 @@ impl ZooKeeperStore {
 
     /// Writes a command once, also across an election, and waits until this server has applied it. `None` if the
     /// permissions of its origin have changed.
-    async fn propose(&self, origin: impl Into<Origin>, command: &Command) -> Result<Option<Outcome>> {
+    async fn propose(&self, origin: impl Into<Origin>, command: &Command) -> Result<Option<ZooKeeperOutcome>> {
         self.propose_for(None, origin.into(), command).await
     }
 
@@ -135,7 +135,7 @@ impl ZooKeeperStore {
         host: Option<ClientHost>,
         origin: Origin,
         command: &Command,
-    ) -> Result<Option<Outcome>> {
+    ) -> Result<Option<ZooKeeperOutcome>> {
         let raft = &self.store().inner.raft;
         let response = raft.propose_repeatable(host, origin, command).await?;
         raft.reach(response.revision).await?;
@@ -157,8 +157,12 @@ pub async fn reap(store: Store, interval: Duration) {
         while let Some(term) = raft.leads_in()
             && raft.log_time(term).is_some_and(|now| raft.view().state.zookeeper().is_reapable(now))
         {
-            match raft.propose_in(term, Command::ZooKeeper(Change::Reap.into())).await.map(|response| response.reply) {
-                Ok(Ok(Reply::ZooKeeper(Outcome::Done { has_more: true, .. }))) => {}
+            match raft
+                .propose_in(term, Command::ZooKeeper(ZooKeeperChange::Reap.into()))
+                .await
+                .map(|response| response.reply)
+            {
+                Ok(Ok(Reply::ZooKeeper(ZooKeeperOutcome::Done { has_more: true, .. }))) => {}
                 Ok(_) => break,
                 Err(error) => retry.fail(error).await,
             }

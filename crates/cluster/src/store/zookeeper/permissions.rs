@@ -4,7 +4,9 @@ use std::borrow::Cow;
 
 use crate::acl::{self, AccessLevel, AclResource, Authorizer, TokenBearer};
 use crate::error::Error;
-use crate::state::zookeeper::{Acl, Code, Credentials, Namespace, Op, Permission, path};
+use crate::state::zookeeper::{
+    ZnodeAcl, ZnodeOp, ZnodePermission, ZooKeeperCredentials, ZooKeeperErrorCode, ZooKeeperTree, path,
+};
 use crate::store::Caller;
 use crate::store::authorized::DenialReporter;
 use crate::world::World;
@@ -28,26 +30,26 @@ pub(super) struct RequiredAccess<'a> {
     path: Cow<'a, str>,
     access: AccessLevel,
     /// The node whose access list applies, if one does.
-    listed: Option<(&'a str, Permission)>,
+    listed: Option<(&'a str, ZnodePermission)>,
 }
 
 impl<'a> RequiredAccess<'a> {
     pub fn to_read(path: &'a str) -> RequiredAccess<'a> {
-        RequiredAccess { path: path.into(), access: AccessLevel::Read, listed: Some((path, Permission::Read)) }
+        RequiredAccess { path: path.into(), access: AccessLevel::Read, listed: Some((path, ZnodePermission::Read)) }
     }
 
     /// `None` if the operation is refused already.
-    pub fn of(op: &'a Op) -> Option<RequiredAccess<'a>> {
+    pub fn of(op: &'a ZnodeOp) -> Option<RequiredAccess<'a>> {
         let (path, node, permission): (Cow<'a, str>, _, _) = match op {
-            Op::Create { path, is_sequential: true, .. } => {
-                (format!("{path}{:010}", 0).into(), path::parent(path), Permission::Create)
+            ZnodeOp::Create { path, is_sequential: true, .. } => {
+                (format!("{path}{:010}", 0).into(), path::parent(path), ZnodePermission::Create)
             }
-            Op::Create { path, .. } => (path.into(), path::parent(path), Permission::Create),
-            Op::Delete { path, .. } => (path.into(), path::parent(path), Permission::Delete),
-            Op::SetData { path, .. } => (path.into(), Some(path.as_str()), Permission::Write),
-            Op::SetAcl { path, .. } => (path.into(), Some(path.as_str()), Permission::Admin),
-            Op::Check { path, .. } => return Some(RequiredAccess::to_read(path)),
-            Op::Refused(_) => return None,
+            ZnodeOp::Create { path, .. } => (path.into(), path::parent(path), ZnodePermission::Create),
+            ZnodeOp::Delete { path, .. } => (path.into(), path::parent(path), ZnodePermission::Delete),
+            ZnodeOp::SetData { path, .. } => (path.into(), Some(path.as_str()), ZnodePermission::Write),
+            ZnodeOp::SetAcl { path, .. } => (path.into(), Some(path.as_str()), ZnodePermission::Admin),
+            ZnodeOp::Check { path, .. } => return Some(RequiredAccess::to_read(path)),
+            ZnodeOp::Refused(_) => return None,
         };
         Some(RequiredAccess { path, access: AccessLevel::Write, listed: node.map(|node| (node, permission)) })
     }
@@ -96,12 +98,12 @@ impl Permissions {
     }
 
     /// Whether a node's access list gives a permission.
-    pub fn is_listed(&self, acl: &Acl, credentials: &Credentials, wanted: Permission) -> bool {
+    pub fn is_listed(&self, acl: &ZnodeAcl, credentials: &ZooKeeperCredentials, wanted: ZnodePermission) -> bool {
         acl.allows(credentials, wanted) || self.is_superuser()
     }
 
     /// Checks the rules of the token.
-    pub(super) fn demand(&self, path: &[u8], wanted: AccessLevel) -> Result<(), Code> {
+    pub(super) fn demand(&self, path: &[u8], wanted: AccessLevel) -> Result<(), ZooKeeperErrorCode> {
         let is_allowed = match &self.token {
             ConnectionToken::Unneeded => true,
             // Every client of Curator reads it, and it is empty.
@@ -109,21 +111,21 @@ impl Permissions {
             ConnectionToken::Known(permissions) => permissions.allows(AclResource::Znode, path, wanted),
             ConnectionToken::Unknown => false,
         };
-        if is_allowed { Ok(()) } else { Err(Code::NoAuth) }
+        if is_allowed { Ok(()) } else { Err(ZooKeeperErrorCode::NoAuth) }
     }
 
     /// The same for an operation. The state checks the access lists.
-    pub(super) fn permit(&self, op: &Op) -> Result<(), Code> {
+    pub(super) fn permit(&self, op: &ZnodeOp) -> Result<(), ZooKeeperErrorCode> {
         RequiredAccess::of(op).map_or(Ok(()), |need| self.demand(need.path.as_bytes(), need.access))
     }
 
-    /// Tells the operator whether the token or an access list has caused a [`Code::NoAuth`]. It names no identity,
-    /// because that of a digest is the hash of a secret.
+    /// Tells the operator whether the token or an access list has caused a [`ZooKeeperErrorCode::NoAuth`]. It names no
+    /// identity, because that of a digest is the hash of a secret.
     pub(super) fn report_denial(
         &self,
         world: &World,
-        (caller, credentials): (&Caller, &Credentials),
-        namespace: &Namespace,
+        (caller, credentials): (&Caller, &ZooKeeperCredentials),
+        namespace: &ZooKeeperTree,
         need: &RequiredAccess<'_>,
     ) {
         const OPERATION: &str = "a request of ZooKeeper";

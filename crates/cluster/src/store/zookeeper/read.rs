@@ -6,7 +6,8 @@ use super::{Permissions, ZnodeWatchKinds};
 use crate::acl::AccessLevel;
 use crate::limits;
 use crate::state::zookeeper::{
-    Acl, Children, Code, Credentials, Event, EventKind, Namespace, Permission, Stat, Znode, path,
+    Znode, ZnodeAcl, ZnodeChildren, ZnodeEvent, ZnodeEventKind, ZnodePermission, ZnodeStat, ZooKeeperCredentials,
+    ZooKeeperErrorCode, ZooKeeperTree, path,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,10 +31,10 @@ pub enum ZnodeReadKind {
 
 /// The response to a [`ZnodeReadKind`]. Only [`ZnodeReadResult::Paths`] takes memory of its own.
 pub enum ZnodeReadResult {
-    Stat(Stat),
+    Stat(ZnodeStat),
     Data(Arc<Znode>),
-    Children(Children, Stat),
-    Acl(Acl, Stat),
+    Children(ZnodeChildren, ZnodeStat),
+    Acl(ZnodeAcl, ZnodeStat),
     Count(usize),
     Paths(Vec<String>),
 }
@@ -53,28 +54,32 @@ pub struct ResumedWatches {
 
 /// One connection's view of one state.
 pub(super) struct ZnodeReader<'a> {
-    pub namespace: &'a Namespace,
+    pub namespace: &'a ZooKeeperTree,
     pub session: i64,
     pub permissions: Permissions,
-    pub credentials: &'a Credentials,
+    pub credentials: &'a ZooKeeperCredentials,
 }
 
 impl ZnodeReader<'_> {
-    pub fn read(&self, ZnodeRead { query, path, watch }: &ZnodeRead) -> Result<ZnodeReadResult, Code> {
-        let find = |permissions: &[Permission]| {
+    pub fn read(&self, ZnodeRead { query, path, watch }: &ZnodeRead) -> Result<ZnodeReadResult, ZooKeeperErrorCode> {
+        let find = |permissions: &[ZnodePermission]| {
             if let Err(denied) = self.permissions.demand(path.as_bytes(), AccessLevel::Read) {
                 // Such a client would wait for an event that it may not get.
                 let awaits_creation = *watch && *query == ZnodeReadKind::Exists;
-                return Err(if !awaits_creation && self.sees_absence(path) { Code::NoNode } else { denied });
+                return Err(if !awaits_creation && self.sees_absence(path) {
+                    ZooKeeperErrorCode::NoNode
+                } else {
+                    denied
+                });
             }
-            let node = self.namespace.get(path).ok_or(Code::NoNode)?;
+            let node = self.namespace.get(path).ok_or(ZooKeeperErrorCode::NoNode)?;
             if permissions.iter().any(|wanted| self.is_listed(&node.acl, *wanted)) {
                 Ok(node)
             } else {
-                Err(Code::NoAuth)
+                Err(ZooKeeperErrorCode::NoAuth)
             }
         };
-        let readable = || find(&[Permission::Read]);
+        let readable = || find(&[ZnodePermission::Read]);
         Ok(match query {
             ZnodeReadKind::Exists => ZnodeReadResult::Stat(readable()?.stat()),
             ZnodeReadKind::Data => ZnodeReadResult::Data(readable()?.clone()),
@@ -82,8 +87,8 @@ impl ZnodeReader<'_> {
             ZnodeReadKind::Descendants => {
                 readable().map(|_| ZnodeReadResult::Count(self.namespace.descendants(path)))?
             }
-            ZnodeReadKind::Acl => match find(&[Permission::Read, Permission::Admin])? {
-                node if self.is_listed(&node.acl, Permission::Admin) => {
+            ZnodeReadKind::Acl => match find(&[ZnodePermission::Read, ZnodePermission::Admin])? {
+                node if self.is_listed(&node.acl, ZnodePermission::Admin) => {
                     ZnodeReadResult::Acl(node.acl.clone(), node.stat())
                 }
                 node => ZnodeReadResult::Acl(node.acl.redacted(), node.stat()),
@@ -102,29 +107,29 @@ impl ZnodeReader<'_> {
         for end in path.match_indices('/').map(|(at, _)| at).filter(|at| *at > 0).chain([path.len()]) {
             if self.namespace.get(&path[..end]).is_none() {
                 return self.permissions.demand(parent.as_bytes(), AccessLevel::Read).is_ok()
-                    && self.namespace.get(parent).is_some_and(|node| self.is_listed(&node.acl, Permission::Read));
+                    && self.namespace.get(parent).is_some_and(|node| self.is_listed(&node.acl, ZnodePermission::Read));
             }
             parent = &path[..end];
         }
         false
     }
 
-    pub fn may_hear(&self, event: &Event) -> bool {
+    pub fn may_hear(&self, event: &ZnodeEvent) -> bool {
         self.permissions.demand(event.path.as_bytes(), AccessLevel::Read).is_ok()
-            && self.is_listed(&event.acl, Permission::Read)
+            && self.is_listed(&event.acl, ZnodePermission::Read)
     }
 
-    fn is_listed(&self, acl: &Acl, wanted: Permission) -> bool {
+    fn is_listed(&self, acl: &ZnodeAcl, wanted: ZnodePermission) -> bool {
         self.permissions.is_listed(acl, self.credentials, wanted)
     }
 }
 
 impl ZnodeRead {
     /// The watch that it sets with this result.
-    pub(super) fn watches(&self, result: &Result<ZnodeReadResult, Code>) -> Option<ZnodeWatchKinds> {
+    pub(super) fn watches(&self, result: &Result<ZnodeReadResult, ZooKeeperErrorCode>) -> Option<ZnodeWatchKinds> {
         match (self.query, result) {
             _ if !self.watch => None,
-            (ZnodeReadKind::Exists, Ok(_) | Err(Code::NoNode)) | (ZnodeReadKind::Data, Ok(_)) => {
+            (ZnodeReadKind::Exists, Ok(_) | Err(ZooKeeperErrorCode::NoNode)) | (ZnodeReadKind::Data, Ok(_)) => {
                 Some(ZnodeWatchKinds::DATA)
             }
             (ZnodeReadKind::Children, Ok(_)) => Some(ZnodeWatchKinds::CHILDREN),
@@ -140,7 +145,7 @@ impl ResumedWatches {
         let is_denied = |path: &mut String| reader.permissions.demand(path.as_bytes(), AccessLevel::Read).is_err();
         let is_unreadable = |path: &mut String| {
             is_denied(path)
-                || reader.namespace.get(path).is_some_and(|node| !reader.is_listed(&node.acl, Permission::Read))
+                || reader.namespace.get(path).is_some_and(|node| !reader.is_listed(&node.acl, ZnodePermission::Read))
         };
         ResumedWatches {
             zxid: self.zxid,
@@ -165,23 +170,23 @@ impl ResumedWatches {
     /// newer zxid would lose the events of its other watches.
     pub(super) fn missed<'a>(
         &'a self,
-        namespace: &'a Namespace,
-    ) -> impl Iterator<Item = (&'a str, ZnodeWatchKinds, Option<Event>)> {
-        let each = move |paths: &'a [String], watches, missed: fn(Option<&Znode>, u64) -> Option<EventKind>| {
+        namespace: &'a ZooKeeperTree,
+    ) -> impl Iterator<Item = (&'a str, ZnodeWatchKinds, Option<ZnodeEvent>)> {
+        let each = move |paths: &'a [String], watches, missed: fn(Option<&Znode>, u64) -> Option<ZnodeEventKind>| {
             paths.iter().map(move |path| {
                 let node = namespace.get(path).map(Arc::as_ref);
                 let acl = || node.map(|node| node.acl.clone()).unwrap_or_default();
-                let event = |kind| Event { zxid: 0, kind, path: path.as_str().into(), acl: acl() };
+                let event = |kind| ZnodeEvent { zxid: 0, kind, path: path.as_str().into(), acl: acl() };
                 (path.as_str(), watches, missed(node, self.zxid).map(event))
             })
         };
         let data = each(&self.data, ZnodeWatchKinds::DATA, |node, seen| {
-            node.map_or(Some(EventKind::Deleted), |node| (node.mzxid > seen).then_some(EventKind::Changed))
+            node.map_or(Some(ZnodeEventKind::Deleted), |node| (node.mzxid > seen).then_some(ZnodeEventKind::Changed))
         });
         let children = each(&self.children, ZnodeWatchKinds::CHILDREN, |node, seen| {
-            node.map_or(Some(EventKind::Deleted), |node| (node.pzxid > seen).then_some(EventKind::Children))
+            node.map_or(Some(ZnodeEventKind::Deleted), |node| (node.pzxid > seen).then_some(ZnodeEventKind::Children))
         });
-        data.chain(each(&self.missing, ZnodeWatchKinds::DATA, |node, _| node.map(|_| EventKind::Created)))
+        data.chain(each(&self.missing, ZnodeWatchKinds::DATA, |node, _| node.map(|_| ZnodeEventKind::Created)))
             .chain(children)
             .chain(each(&self.persistent, ZnodeWatchKinds::PERSISTENT, |_, _| None))
             .chain(each(&self.recursive, ZnodeWatchKinds::RECURSIVE, |_, _| None))

@@ -17,7 +17,10 @@ use crate::acl::AccessLevel;
 use crate::budget::{BudgetPermit, BudgetResource};
 use crate::error::{Error, Result};
 use crate::state::cursor::{Cursor, ephemerals};
-use crate::state::zookeeper::{self, Batch, Code, Credentials, Event, Failure, Op, Outcome, Request, Written};
+use crate::state::zookeeper::{
+    self, FailedZnodeOp, ZnodeEvent, ZnodeOp, ZnodeWriteBatch, ZnodeWriteRequest, ZnodeWriteResult,
+    ZooKeeperCredentials, ZooKeeperErrorCode, ZooKeeperOutcome,
+};
 use crate::state::{Origin, State, Subject};
 use crate::store::{Caller, ReadOptions};
 use crate::world::ProblemKind;
@@ -25,7 +28,7 @@ use crate::{busy, limits};
 
 pub struct ZooKeeperSession {
     store: Arc<ZooKeeperStore>,
-    row: zookeeper::Session,
+    row: zookeeper::ZooKeeperSessionRow,
     pub client: ZooKeeperCaller,
     watcher: ZnodeWatcher,
     /// Watches of an earlier connection that wait for the client's credentials, with their memory.
@@ -50,7 +53,7 @@ impl ZooKeeperSession {
 impl ZooKeeperSession {
     pub(super) fn new(
         store: Arc<ZooKeeperStore>,
-        row: zookeeper::Session,
+        row: zookeeper::ZooKeeperSessionRow,
         client: ZooKeeperCaller,
         watcher: ZnodeWatcher,
     ) -> ZooKeeperSession {
@@ -75,12 +78,12 @@ impl ZooKeeperSession {
     }
 
     /// Executes requests in one entry, and returns a result for each.
-    pub async fn write(&mut self, mut requests: Vec<Request>) -> Result<Vec<Written>> {
+    pub async fn write(&mut self, mut requests: Vec<ZnodeWriteRequest>) -> Result<Vec<ZnodeWriteResult>> {
         resolve_access_lists(&mut requests, &self.client.credentials);
         let written = self.execute(&requests).await?;
         self.report_denial(requests.iter().zip(&written).find_map(|(request, written)| {
             match (request, &written.result) {
-                (Request::Ops(ops), Err(Failure { operation, code: Code::NoAuth })) => {
+                (ZnodeWriteRequest::Ops(ops), Err(FailedZnodeOp { operation, code: ZooKeeperErrorCode::NoAuth })) => {
                     RequiredAccess::of(ops.get(*operation as usize)?)
                 }
                 _ => None,
@@ -89,7 +92,7 @@ impl ZooKeeperSession {
         Ok(written)
     }
 
-    async fn execute(&mut self, requests: &[Request]) -> Result<Vec<Written>> {
+    async fn execute(&mut self, requests: &[ZnodeWriteRequest]) -> Result<Vec<ZnodeWriteResult>> {
         let (store, ZooKeeperCaller { caller, credentials, .. }) = (self.store.store(), &self.client);
         let access = self.store.authorized.access();
         self.wait_for_token(caller).await?;
@@ -103,7 +106,7 @@ impl ZooKeeperSession {
             };
             let mut permitted = requests.to_vec();
             let is_refused = ops(&mut permitted)
-                .filter_map(|op| permissions.permit(op).err().map(|code| *op = Op::Refused(code)))
+                .filter_map(|op| permissions.permit(op).err().map(|code| *op = ZnodeOp::Refused(code)))
                 .count()
                 > 0;
             // Another server may have just added the permission, or turned access control on.
@@ -112,17 +115,24 @@ impl ZooKeeperSession {
                 continue;
             }
             // A client without any permission must not fill the log.
-            if is_newest && let Some(failures) = permitted.iter().map(refusal).collect::<Option<Vec<Failure>>>() {
+            if is_newest && let Some(failures) = permitted.iter().map(refusal).collect::<Option<Vec<FailedZnodeOp>>>() {
                 let zxid = store.read_local(|state| self.reader(state).map(|reader| reader.namespace.zxid()))?;
-                return Ok(failures.into_iter().map(|failure| Written { zxid, result: Err(failure) }).collect());
+                return Ok(failures
+                    .into_iter()
+                    .map(|failure| ZnodeWriteResult { zxid, result: Err(failure) })
+                    .collect());
             }
             let is_superuser = credentials.is_superuser || permissions.is_superuser();
-            let credentials = Credentials { is_superuser, ..credentials.clone() };
-            let batch =
-                Batch { timer: self.row.timer(), time: store.world().clock.wall().0, credentials, requests: permitted };
+            let credentials = ZooKeeperCredentials { is_superuser, ..credentials.clone() };
+            let batch = ZnodeWriteBatch {
+                timer: self.row.timer(),
+                time: store.world().clock.wall().0,
+                credentials,
+                requests: permitted,
+            };
             let origin = Origin::new(None, permissions.accessor, access.may_be_on().then_some(index));
             match self.store.propose_batch(self.client.caller.host(), origin, batch).await? {
-                Some(Outcome::Written(written)) => return Ok(written),
+                Some(ZooKeeperOutcome::Written(written)) => return Ok(written),
                 Some(_) => return Err(ended()),
                 None => is_newest = true,
             }
@@ -131,14 +141,14 @@ impl ZooKeeperSession {
     }
 
     /// Serves reads from the newest state of this server, and returns its zxid.
-    pub fn read(&mut self, reads: &[ZnodeRead]) -> Result<(u64, Vec<Result<ZnodeReadResult, Code>>)> {
+    pub fn read(&mut self, reads: &[ZnodeRead]) -> Result<(u64, Vec<Result<ZnodeReadResult, ZooKeeperErrorCode>>)> {
         let (zxid, results) = self.serve_reads(reads)?;
-        let denied = reads.iter().zip(&results).find(|(_, result)| matches!(result, Err(Code::NoAuth)));
+        let denied = reads.iter().zip(&results).find(|(_, result)| matches!(result, Err(ZooKeeperErrorCode::NoAuth)));
         self.report_denial(denied.map(|(read, _)| RequiredAccess::to_read(&read.path)));
         Ok((zxid, results))
     }
 
-    fn serve_reads(&self, reads: &[ZnodeRead]) -> Result<(u64, Vec<Result<ZnodeReadResult, Code>>)> {
+    fn serve_reads(&self, reads: &[ZnodeRead]) -> Result<(u64, Vec<Result<ZnodeReadResult, ZooKeeperErrorCode>>)> {
         if !reads.iter().any(|read| read.watch) {
             let view = self.store.store().inner.raft.view();
             let reader = self.reader(&view.state)?;
@@ -154,11 +164,11 @@ impl ZooKeeperSession {
     }
 
     /// Sets a watch that stays.
-    pub fn add_watch(&mut self, path: &str, watches: ZnodeWatchKinds) -> Result<(u64, Result<(), Code>)> {
+    pub fn add_watch(&mut self, path: &str, watches: ZnodeWatchKinds) -> Result<(u64, Result<(), ZooKeeperErrorCode>)> {
         let (zxid, status) = self.watching(|reader, table| {
             reader.permissions.demand(path.as_bytes(), AccessLevel::Read).and_then(|()| table.add(path, watches))
         })?;
-        self.report_denial((status == Err(Code::NoAuth)).then(|| RequiredAccess::to_read(path)));
+        self.report_denial((status == Err(ZooKeeperErrorCode::NoAuth)).then(|| RequiredAccess::to_read(path)));
         Ok((zxid, status))
     }
 
@@ -178,7 +188,7 @@ impl ZooKeeperSession {
         path: &str,
         watches: ZnodeWatchKinds,
         remove: bool,
-    ) -> Result<(u64, Result<(), Code>)> {
+    ) -> Result<(u64, Result<(), ZooKeeperErrorCode>)> {
         self.watching(|reader, table| {
             // Whether a watch has fired tells of a change, so a client without the permission finds none.
             let is_found = table.find(path, watches, remove);
@@ -187,7 +197,7 @@ impl ZooKeeperSession {
                 .demand(path.as_bytes(), AccessLevel::Read)
                 .ok()
                 .filter(|()| is_found)
-                .ok_or(Code::NoWatcher)
+                .ok_or(ZooKeeperErrorCode::NoWatcher)
         })
     }
 
@@ -242,7 +252,7 @@ impl ZooKeeperSession {
     }
 
     /// Takes the next events up to a zxid, without those that the client may not read. `None` if there are no more.
-    pub fn events(&mut self, zxid: u64) -> Result<Option<Vec<Event>>> {
+    pub fn events(&mut self, zxid: u64) -> Result<Option<Vec<ZnodeEvent>>> {
         let Some(mut events) = self.watcher.take(zxid)? else { return Ok(None) };
         let view = self.store.store().inner.raft.view();
         let reader = self.reader_after_end(&view.state)?;
@@ -285,26 +295,26 @@ fn ended() -> Error {
 }
 
 /// The result of a request whose first operation is refused, whatever the nodes are.
-fn refusal(request: &Request) -> Option<Failure> {
-    let Request::Ops(ops) = request else { return None };
-    if let Op::Refused(code) = *ops.first()? { Some(Failure { operation: 0, code }) } else { None }
+fn refusal(request: &ZnodeWriteRequest) -> Option<FailedZnodeOp> {
+    let ZnodeWriteRequest::Ops(ops) = request else { return None };
+    if let ZnodeOp::Refused(code) = *ops.first()? { Some(FailedZnodeOp { operation: 0, code }) } else { None }
 }
 
-fn ops(requests: &mut [Request]) -> impl Iterator<Item = &mut Op> {
+fn ops(requests: &mut [ZnodeWriteRequest]) -> impl Iterator<Item = &mut ZnodeOp> {
     requests.iter_mut().flat_map(|request| match request {
-        Request::Ops(ops) => &mut ops[..],
-        Request::Close => &mut [],
+        ZnodeWriteRequest::Ops(ops) => &mut ops[..],
+        ZnodeWriteRequest::Close => &mut [],
     })
 }
 
 /// Checks the access lists that the client has sent, and replaces `auth` in them. That must not overfill the entry.
-fn resolve_access_lists(requests: &mut [Request], credentials: &Credentials) {
+fn resolve_access_lists(requests: &mut [ZnodeWriteRequest], credentials: &ZooKeeperCredentials) {
     let mut remaining = limits::ZOOKEEPER_ACL_GROWTH;
     for op in ops(requests) {
-        let (Op::Create { acl, .. } | Op::SetAcl { acl, .. }) = op else { continue };
+        let (ZnodeOp::Create { acl, .. } | ZnodeOp::SetAcl { acl, .. }) = op else { continue };
         match acl.resolve(credentials, (acl.bytes() + remaining).min(limits::MAX_ZNODE_ACL)) {
             Some(resolved) => (remaining, *acl) = (remaining - resolved.bytes().saturating_sub(acl.bytes()), resolved),
-            None => *op = Op::Refused(Code::InvalidAcl),
+            None => *op = ZnodeOp::Refused(ZooKeeperErrorCode::InvalidAcl),
         }
     }
 }

@@ -20,7 +20,7 @@ use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
 use crate::error::{Error, Result};
 use crate::raft::StateView;
 use crate::state::cursor::znode_events_after;
-use crate::state::zookeeper::{Code, Event, EventKind};
+use crate::state::zookeeper::{ZnodeEvent, ZnodeEventKind, ZooKeeperErrorCode};
 use crate::state::{Key, Subject};
 use crate::store::{Store, WatchScope};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
@@ -43,11 +43,11 @@ impl ZnodeWatchKinds {
     const ONCE: u8 = Self::DATA.0 | Self::CHILDREN.0;
 
     /// Those that an event fires on its own path.
-    fn fired_by(kind: EventKind) -> u8 {
+    fn fired_by(kind: ZnodeEventKind) -> u8 {
         match kind {
-            EventKind::Created | EventKind::Changed => Self::DATA.0 | Self::PERSISTENT.0 | Self::RECURSIVE.0,
-            EventKind::Deleted => Self::ANY.0,
-            EventKind::Children => Self::CHILDREN.0 | Self::PERSISTENT.0,
+            ZnodeEventKind::Created | ZnodeEventKind::Changed => Self::DATA.0 | Self::PERSISTENT.0 | Self::RECURSIVE.0,
+            ZnodeEventKind::Deleted => Self::ANY.0,
+            ZnodeEventKind::Children => Self::CHILDREN.0 | Self::PERSISTENT.0,
         }
     }
 }
@@ -106,7 +106,7 @@ impl PathWatchers {
 struct WatchingConnection {
     session: i64,
     paths: BTreeSet<Key>,
-    events: VecDeque<Event>,
+    events: VecDeque<ZnodeEvent>,
     memory: WatchMemoryCharge,
     ready: Arc<Notify>,
 }
@@ -119,10 +119,10 @@ struct WatchMemoryCharge {
 }
 
 impl WatchMemoryCharge {
-    fn take(&mut self, bytes: usize) -> Result<(), Code> {
+    fn take(&mut self, bytes: usize) -> Result<(), ZooKeeperErrorCode> {
         while self.used + bytes > self.permits.len() * limits::ZOOKEEPER_WATCH_STEP {
             let permit = self.account.acquire_now(BudgetResource::Watches, limits::ZOOKEEPER_WATCH_STEP);
-            self.permits.push(permit.map_err(|_| Code::QuotaExceeded)?);
+            self.permits.push(permit.map_err(|_| ZooKeeperErrorCode::QuotaExceeded)?);
         }
         self.used += bytes;
         Ok(())
@@ -282,7 +282,7 @@ impl ZnodeWatchTableInner {
     fn assert_counted(&self) {
         let (mut len, mut recursive, mut watches) = (0, 0, 0);
         for (id, WatchingConnection { paths, events, memory, .. }) in &self.connections {
-            let mut bytes: usize = events.iter().map(Event::bytes).sum();
+            let mut bytes: usize = events.iter().map(ZnodeEvent::bytes).sum();
             for path in paths {
                 let kinds = self.kinds(*id, path);
                 assert_ne!(kinds, 0, "a connection lists a path that it does not watch");
@@ -301,11 +301,11 @@ impl ZnodeWatchTableInner {
     }
 
     /// Returns the number of connections that get the event.
-    fn fire(&mut self, event: &Event) -> usize {
+    fn fire(&mut self, event: &ZnodeEvent) -> usize {
         let (path, fired) = (event.path.as_bytes(), ZnodeWatchKinds::fired_by(event.kind));
         let watching = |path: &[u8], wanted: u8| self.paths.get(path).into_iter().flat_map(move |own| own.with(wanted));
         let mut ids = Vec::from_iter(watching(path, fired));
-        if self.recursive > 0 && event.kind != EventKind::Children {
+        if self.recursive > 0 && event.kind != ZnodeEventKind::Children {
             let ancestors = (0..path.len()).filter(|end| path[*end] == b'/').map(|end| &path[..end.max(1)]);
             ids.extend(ancestors.flat_map(|ancestor| watching(ancestor, ZnodeWatchKinds::RECURSIVE.0)));
         }
@@ -326,8 +326,8 @@ impl ZnodeWatchTableInner {
         ids.len()
     }
 
-    fn push(&mut self, id: u64, event: Event) -> Result<(), Code> {
-        let connection = self.connections.get_mut(&id).ok_or(Code::QuotaExceeded)?;
+    fn push(&mut self, id: u64, event: ZnodeEvent) -> Result<(), ZooKeeperErrorCode> {
+        let connection = self.connections.get_mut(&id).ok_or(ZooKeeperErrorCode::QuotaExceeded)?;
         connection.memory.take(event.bytes())?;
         connection.events.push_back(event);
         connection.ready.notify_one();
@@ -338,10 +338,10 @@ impl ZnodeWatchTableInner {
         self.paths.get(path).map_or(0, |watchers| watchers.kinds(id))
     }
 
-    fn add(&mut self, id: u64, path: Key, added: u8) -> Result<(), Code> {
+    fn add(&mut self, id: u64, path: Key, added: u8) -> Result<(), ZooKeeperErrorCode> {
         let old = self.kinds(id, &path);
         if old == 0 {
-            let connection = self.connections.get_mut(&id).ok_or(Code::QuotaExceeded)?;
+            let connection = self.connections.get_mut(&id).ok_or(ZooKeeperErrorCode::QuotaExceeded)?;
             let known = self.paths.get_key_value(&path);
             let payer = known.and_then(|(_, watchers)| watchers.oldest());
             let taken_over = if payer.is_none_or(|payer| id < payer) { path_bytes(&path) } else { 0 };
@@ -439,7 +439,7 @@ impl ZnodeWatcher {
 
     /// Takes some of the events up to a zxid of this server. `None` if there are no more. After an empty list, the caller
     /// should let other tasks run.
-    pub fn take(&self, zxid: u64) -> Result<Option<Vec<Event>>> {
+    pub fn take(&self, zxid: u64) -> Result<Option<Vec<ZnodeEvent>>> {
         if !self.has_joined.load(Relaxed) {
             return Ok(None);
         }
@@ -475,7 +475,7 @@ impl Drop for ZnodeWatcher {
 }
 
 impl LockedWatches<'_> {
-    pub fn add(&mut self, path: &str, watches: ZnodeWatchKinds) -> Result<(), Code> {
+    pub fn add(&mut self, path: &str, watches: ZnodeWatchKinds) -> Result<(), ZooKeeperErrorCode> {
         self.inner.add(self.id, path.into(), watches.0)
     }
 
@@ -487,7 +487,7 @@ impl LockedWatches<'_> {
     }
 
     /// Queues an event of the state that the table has reached.
-    pub fn push(&mut self, event: Event) -> Result<(), Code> {
+    pub fn push(&mut self, event: ZnodeEvent) -> Result<(), ZooKeeperErrorCode> {
         self.inner.push(self.id, event)
     }
 }
@@ -526,7 +526,12 @@ mod tests {
             table.add(7, "/".into(), ZnodeWatchKinds::RECURSIVE.0).unwrap();
             table.add(7, "/a/b".into(), ZnodeWatchKinds::DATA.0).unwrap();
             let before = quorate_base::visits::total();
-            table.fire(&Event { zxid: 1, kind: EventKind::Changed, path: "/a/b".into(), acl: Default::default() });
+            table.fire(&ZnodeEvent {
+                zxid: 1,
+                kind: ZnodeEventKind::Changed,
+                path: "/a/b".into(),
+                acl: Default::default(),
+            });
             assert!(quorate_base::visits::total() - before <= 2);
             assert!(table.connections.iter().all(|(id, own)| own.events.len() == usize::from(*id == 7)));
             assert_eq!(table.kinds(7, &"/a/b".into()), ZnodeWatchKinds::CHILDREN.0);

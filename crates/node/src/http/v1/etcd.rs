@@ -15,7 +15,7 @@ use crate::http::server::reply::{self, HttpError};
 use crate::http::server_call::{BodyReuse, seen};
 use crate::http::{HandlerResult, ServerCall};
 use crate::limits;
-use crate::state::etcd::{self, Change, KeyRange, KeyRow, Query};
+use crate::state::etcd::{self, EtcdChange, EtcdKeyRow, KeyRange, RangeQuery};
 use crate::state::{Command, Key, Reply, State, Subject};
 use crate::store::{ReadResult, WatchScope};
 
@@ -63,8 +63,10 @@ async fn keys(call: ServerCall) -> HandlerResult {
         range.from = range.from.max(Key::from(&[after, &[0]].concat()[..]));
     }
     let most = limits::ETCD_LISTED_KEYS as u64;
-    let query =
-        Query { limit: Some(call.query.number("limit")?.map_or(most, |limit| limit.min(most))), ..Query::all(range) };
+    let query = RangeQuery {
+        limit: Some(call.query.number("limit")?.map_or(most, |limit| limit.min(most))),
+        ..RangeQuery::all(range)
+    };
     let authorized = |state: &State, authorizer: &Authorizer| {
         authorizer.permissions().demand_range(&query.range, AccessLevel::Read)?;
         Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(Subject::Etcd) })
@@ -82,8 +84,8 @@ async fn keys(call: ServerCall) -> HandlerResult {
     call.show((response, headers), !is_one, BodyReuse::Watchers, select).await
 }
 
-fn entry(key: &Key, row: &KeyRow, with_value: bool) -> Entry {
-    let KeyRow { create_revision, mod_revision, version, lease, .. } = *row;
+fn entry(key: &Key, row: &EtcdKeyRow, with_value: bool) -> Entry {
+    let EtcdKeyRow { create_revision, mod_revision, version, lease, .. } = *row;
     let (key, size, lease) = (key.as_bytes().into(), row.value.len(), lease_text(lease));
     let value = if with_value { row.value.to_vec() } else { Vec::new() };
     Entry { key, value, size, create_revision, mod_revision, version, lease }
@@ -105,11 +107,11 @@ async fn import(call: ServerCall, body: Body) -> HandlerResult {
     let row = |Entry { key, value, create_revision, mod_revision, version, lease, .. }| {
         Ok((
             Key::from(&key[..]),
-            KeyRow { value: value.into(), create_revision, mod_revision, version, lease: id(&lease)? },
+            EtcdKeyRow { value: value.into(), create_revision, mod_revision, version, lease: id(&lease)? },
         ))
     };
     let rows = keys.into_iter().map(row).collect::<Result<_, HttpError>>()?;
-    match call.write(Command::Etcd(Change::Import(etcd::Import { revision, leases, rows }).into())).await? {
+    match call.write(Command::Etcd(EtcdChange::Import(etcd::EtcdImport { revision, leases, rows }).into())).await? {
         Reply::Etcd(Ok(done)) => {
             Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&done.revision, call.style())))
         }

@@ -15,8 +15,8 @@ use crate::http::server::charging;
 use crate::http::server::reply::{self, HttpError};
 use crate::http::{HandlerResult, ServerCall};
 use crate::state::etcd::KeyRange;
-use crate::state::migration::Protocol::{self, Etcd, ZooKeeper};
-use crate::state::migration::{Action, Change};
+use crate::state::migration::MigrationProtocol::{self, Etcd, ZooKeeper};
+use crate::state::migration::{MigrationAction, MigrationChange};
 use crate::state::{Command, Entry, State};
 use crate::store::ReadOptions;
 use crate::{codec, limits};
@@ -109,14 +109,22 @@ pub static ROUTES: &[HttpRoute] = &[
 ];
 
 /// The records of nodes ignore their access lists, as a backup does.
-fn authorize(authorizer: &Authorizer, protocol: Protocol, access: AccessLevel) -> Result<(), PermissionDenied> {
+fn authorize(
+    authorizer: &Authorizer,
+    protocol: MigrationProtocol,
+    access: AccessLevel,
+) -> Result<(), PermissionDenied> {
     match protocol {
         Etcd => authorizer.permissions().demand_range(&KeyRange::prefix(b""), access),
         ZooKeeper => authorizer.permissions().demand(AclResource::Acl, "", AccessLevel::Write),
     }
 }
 
-async fn read<T>(call: &ServerCall, protocol: Protocol, find: impl FnOnce(&State) -> T) -> Result<T, HttpError> {
+async fn read<T>(
+    call: &ServerCall,
+    protocol: MigrationProtocol,
+    find: impl FnOnce(&State) -> T,
+) -> Result<T, HttpError> {
     let authorized = |state: &State, authorizer: &Authorizer| {
         authorize(authorizer, protocol, AccessLevel::Read)?;
         Ok(find(state))
@@ -125,13 +133,13 @@ async fn read<T>(call: &ServerCall, protocol: Protocol, find: impl FnOnce(&State
     response.value.ok_or_else(|| HttpError::internal("bug: a state is always there"))
 }
 
-async fn status(call: ServerCall, protocol: Protocol) -> HandlerResult {
+async fn status(call: ServerCall, protocol: MigrationProtocol) -> HandlerResult {
     let datacenter = call.context.identity.datacenter.clone();
     let status = read(&call, protocol, |state| state.migration_status(protocol, datacenter)).await?;
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&status, call.style())))
 }
 
-async fn records(call: ServerCall, protocol: Protocol) -> HandlerResult {
+async fn records(call: ServerCall, protocol: MigrationProtocol) -> HandlerResult {
     let root = call.query.text("root").unwrap_or_default();
     let page = read(&call, protocol, |state| state.migration_page(protocol, &root, call.query.bytes("after"))).await?;
     let respond = || match codec::encode(&page) {
@@ -141,20 +149,20 @@ async fn records(call: ServerCall, protocol: Protocol) -> HandlerResult {
     charging::make(&call.account, respond).await
 }
 
-async fn read_change(call: &ServerCall, protocol: Protocol, body: Body) -> Result<Change, HttpError> {
+async fn read_change(call: &ServerCall, protocol: MigrationProtocol, body: Body) -> Result<MigrationChange, HttpError> {
     let limit = BodyLimit::new("Request body", limits::CARRIED_BODY, "send fewer records at once");
     let may = |authorizer: &Authorizer| authorize(authorizer, protocol, AccessLevel::Write);
     let body = call.read_body_if(body, &limit, &may).await?;
     call.demand(&may).await?;
-    codec::decode::<Change>(&body).ok().filter(|change| change.protocol == protocol).ok_or_else(|| {
+    codec::decode::<MigrationChange>(&body).ok().filter(|change| change.protocol == protocol).ok_or_else(|| {
         HttpError::bad_request("The body is no step of such an import: use the import command of the servers' release")
     })
 }
 
 /// Applies the step to a clone of the state, and so finds every refusal that the real step would get.
-async fn check(call: ServerCall, protocol: Protocol, body: Body) -> HandlerResult {
+async fn check(call: ServerCall, protocol: MigrationProtocol, body: Body) -> HandlerResult {
     let change = read_change(&call, protocol, body).await?;
-    if !matches!(change.action, Action::Begin { .. }) {
+    if !matches!(change.action, MigrationAction::Begin { .. }) {
         return Err(HttpError::bad_request("Only the step that begins an import can be tried"));
     }
     let command = Command::Migration(change.into());
@@ -166,7 +174,7 @@ async fn check(call: ServerCall, protocol: Protocol, body: Body) -> HandlerResul
     super::kv::done(response.reply.map_err(Error::from)?)
 }
 
-async fn change(call: ServerCall, protocol: Protocol, body: Body) -> HandlerResult {
+async fn change(call: ServerCall, protocol: MigrationProtocol, body: Body) -> HandlerResult {
     let change = read_change(&call, protocol, body).await?;
     call.store.unchecked().throttle_bulk_write().await;
     super::kv::done(call.write(Command::Migration(change.into())).await?)

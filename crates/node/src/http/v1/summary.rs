@@ -31,7 +31,7 @@ use crate::http::server_call::{AuthorizedState, BodyReuse, no_state, seen, whole
 use crate::http::{HandlerResult, HttpCall, ServerCall, extract};
 use crate::limits;
 use crate::state::catalog::{NodeRow, Status};
-use crate::state::folder::Content;
+use crate::state::folder::KeyVersionContent;
 use crate::state::{Key, KvRow, State, Subject};
 use crate::store::{ReadResponse, ReadResult, WatchScope};
 
@@ -344,8 +344,11 @@ pub async fn versions(call: ServerCall) -> HandlerResult {
         };
         let kept = kept.into_iter().rev().map(|kept| {
             let (index, size) = (kept.revision, kept.value().map_or(0, |value| value.bytes.len()));
-            let exists = kept.content != Content::Deleted;
-            (api::Version { index, modify_index: index, exists, size, session: None }, kept.content == Content::Erased)
+            let exists = kept.content != KeyVersionContent::Deleted;
+            (
+                api::Version { index, modify_index: index, exists, size, session: None },
+                kept.content == KeyVersionContent::Erased,
+            )
         });
         let all = kept.chain(earlier.into_iter().rev().map(|version| (version, false)));
         part.list(all, |(version, erased)| dated(version.clone(), *erased))

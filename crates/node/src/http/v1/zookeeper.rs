@@ -16,7 +16,9 @@ use crate::http::server::reply::{self, HttpError};
 use crate::http::server_call::{BodyReuse, seen};
 use crate::http::{HandlerResult, ServerCall};
 use crate::limits;
-use crate::state::zookeeper::{self, Acl, Change, Credentials, Grant, Identity, Kind, Znode, path};
+use crate::state::zookeeper::{
+    self, Znode, ZnodeAcl, ZnodeAclEntry, ZnodeKind, ZooKeeperChange, ZooKeeperCredentials, ZooKeeperIdentity, path,
+};
 use crate::state::{Command, Reply, State, Subject};
 use crate::store::zookeeper::Permissions;
 use crate::store::{ReadResult, WatchScope};
@@ -80,24 +82,28 @@ async fn nodes(call: ServerCall) -> HandlerResult {
 }
 
 /// A node, and what the client may see of its access list.
-fn readable<'a>(state: &'a State, authorizer: &Authorizer, path: &str) -> Result<Option<(&'a Znode, Acl)>, HttpError> {
+fn readable<'a>(
+    state: &'a State,
+    authorizer: &Authorizer,
+    path: &str,
+) -> Result<Option<(&'a Znode, ZnodeAcl)>, HttpError> {
     authorizer.permissions().demand(AclResource::Znode, path.as_bytes(), AccessLevel::Read)?;
     let Some(node) = state.zookeeper().get(path) else { return Ok(None) };
     let permissions = Permissions::of(Some(authorizer));
-    let is_listed = |wanted| permissions.is_listed(&node.acl, &Credentials::default(), wanted);
-    if !is_listed(zookeeper::Permission::Read) {
+    let is_listed = |wanted| permissions.is_listed(&node.acl, &ZooKeeperCredentials::default(), wanted);
+    if !is_listed(zookeeper::ZnodePermission::Read) {
         let reason = "Permission denied: the access list of this node does not let everybody read it. A token with acl = \"write\" can";
         return Err(HttpError::new(StatusCode::FORBIDDEN, reason));
     }
     Ok(Some((node, if is_listed(Permission::Admin) { node.acl.clone() } else { node.acl.redacted() })))
 }
 
-fn to_api(path: &str, node: &Znode, acl: &Acl) -> Node {
+fn to_api(path: &str, node: &Znode, acl: &ZnodeAcl) -> Node {
     let (kind, session) = match node.kind {
-        Kind::Persistent => ("persistent", String::new()),
-        Kind::Ephemeral(session) => ("ephemeral", format!("{session:#x}")),
-        Kind::Container => ("container", String::new()),
-        Kind::Ttl { .. } => ("ttl", String::new()),
+        ZnodeKind::Persistent => ("persistent", String::new()),
+        ZnodeKind::Ephemeral(session) => ("ephemeral", format!("{session:#x}")),
+        ZnodeKind::Container => ("container", String::new()),
+        ZnodeKind::Ttl { .. } => ("ttl", String::new()),
     };
     Node { kind: kind.into(), session, ..node.stat().describe(path, node.data.as_deref(), acl) }
 }
@@ -110,9 +116,9 @@ async fn import(call: ServerCall, body: Body) -> HandlerResult {
     if nodes.len() > limits::ZOOKEEPER_LISTED_NODES {
         return Err(HttpError::bad_request(format!("Send at most {} nodes at once", limits::ZOOKEEPER_LISTED_NODES)));
     }
-    let import = zookeeper::Import { zxid, nodes: nodes.into_iter().map(imported).collect() };
-    match call.write(Command::ZooKeeper(Change::Import(import).into())).await? {
-        Reply::ZooKeeper(zookeeper::Outcome::Done { zxid, .. }) => {
+    let import = zookeeper::ZnodeImport { zxid, nodes: nodes.into_iter().map(imported).collect() };
+    match call.write(Command::ZooKeeper(ZooKeeperChange::Import(import).into())).await? {
+        Reply::ZooKeeper(zookeeper::ZooKeeperOutcome::Done { zxid, .. }) => {
             Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&zxid, call.style())))
         }
         other => super::kv::done(other),
@@ -136,9 +142,12 @@ fn imported(node: Node) -> (String, Znode) {
         children,
         ..
     } = node;
-    let grant = |api::Grant { scheme, id, permissions }| Grant { permissions, identity: Identity { scheme, id } };
+    let grant = |api::Grant { scheme, id, permissions }| ZnodeAclEntry {
+        permissions,
+        identity: ZooKeeperIdentity { scheme, id },
+    };
     let (data, acl) =
-        ((!is_null).then(|| Bytes::from(value).into()), Acl::from(Vec::from_iter(acl.into_iter().map(grant))));
+        ((!is_null).then(|| Bytes::from(value).into()), ZnodeAcl::from(Vec::from_iter(acl.into_iter().map(grant))));
     // `cversion` counts creations and deletions, and wraps around.
     let created = (cversion.cast_unsigned().wrapping_add(children) / 2).into();
     (path, Znode { data, acl, czxid, mzxid, pzxid, ctime, mtime, version, aversion, created, ..Znode::default() })

@@ -15,19 +15,19 @@ use crate::config::ZooKeeperUser;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::secret::Secret;
-use crate::state::zookeeper::{Identity, Request};
+use crate::state::zookeeper::{ZnodeWriteRequest, ZooKeeperIdentity};
 use crate::zookeeper::sasl::SaslChallenge;
 
 impl RequestPipeline<'_> {
     /// Whether the request `auth` succeeds.
     pub(super) async fn authenticate(&mut self, scheme: &str, secret: &[u8]) -> Result<bool> {
         match scheme {
-            Identity::DIGEST if secret.len() <= limits::ZOOKEEPER_SECRET => {
+            ZooKeeperIdentity::DIGEST if secret.len() <= limits::ZOOKEEPER_SECRET => {
                 self.add_digest(&String::from_utf8_lossy(secret)).await
             }
             // The connection has these already.
-            Identity::IP => Ok(true),
-            Identity::X509 => Ok(self.service.tls.is_some()),
+            ZooKeeperIdentity::IP => Ok(true),
+            ZooKeeperIdentity::X509 => Ok(self.service.tls.is_some()),
             _ => Ok(false),
         }
     }
@@ -43,7 +43,8 @@ impl RequestPipeline<'_> {
         } else {
             true
         };
-        Ok(is_accepted && self.add_identity(Identity::DIGEST, format!("{name}:{}", STANDARD.encode(sha1(text))))?)
+        Ok(is_accepted
+            && self.add_identity(ZooKeeperIdentity::DIGEST, format!("{name}:{}", STANDARD.encode(sha1(text))))?)
     }
 
     /// The next message of the server. `None` if the login has failed.
@@ -57,7 +58,7 @@ impl RequestPipeline<'_> {
             return Ok(None);
         };
         let Some(proof) = self.log_in(response.user(), |own| response.verify(own)).await? else { return Ok(None) };
-        Ok(self.add_identity(Identity::SASL, response.user().into())?.then_some(proof))
+        Ok(self.add_identity(ZooKeeperIdentity::SASL, response.user().into())?.then_some(proof))
     }
 
     /// Fails if a reload has changed a user of this connection, so that the client must log in again (A1).
@@ -79,7 +80,7 @@ impl RequestPipeline<'_> {
         // No user has this name, so only refusals wait here. A timeout just ends the wait.
         drop(self.service.logins.admit(address, Some(ZooKeeperUser::RESERVED_NAME), self.login_timeout()).await);
         self.output.lease.release();
-        self.session.write(vec![Request::Close]).await.map(drop)
+        self.session.write(vec![ZnodeWriteRequest::Close]).await.map(drop)
     }
 
     /// A renewal waits no longer for the token.
@@ -122,7 +123,7 @@ impl RequestPipeline<'_> {
 
     /// `false` if the connection has too many.
     fn add_identity(&mut self, scheme: &str, id: String) -> Result<bool> {
-        let identity = Identity { scheme: scheme.into(), id };
+        let identity = ZooKeeperIdentity { scheme: scheme.into(), id };
         let identities = &mut self.session.client.credentials.identities;
         if !identities.contains(&identity) {
             if identities.len() == limits::ZOOKEEPER_IDENTITIES {

@@ -11,7 +11,7 @@
 
 use std::time::Duration;
 
-use super::{Change, KeySpace, Lease, Op, Put, Refusal, Target, Txn};
+use super::{CompareTarget, EtcdChange, EtcdKeySpace, EtcdLease, EtcdOp, EtcdRefusal, EtcdTxn, PutOp};
 use crate::limits::{ETCD_LOCK_LIFE, MAX_RECOVERY_DELAY};
 use crate::state::lifecycle::Restoring;
 use crate::state::refusal::{self, Result};
@@ -37,18 +37,18 @@ fn queue_suffix(lease: i64) -> String {
     format!("/{}{:x}", if lease < 0 { "-" } else { "" }, lease.unsigned_abs())
 }
 
-impl Txn {
+impl EtcdTxn {
     /// The puts of all branches, if there is any comparison.
-    fn conditional_puts(&self) -> impl Iterator<Item = &Put> {
+    fn conditional_puts(&self) -> impl Iterator<Item = &PutOp> {
         let is_conditional = self.comparisons().next().is_some();
         self.operations().take_while(move |_| is_conditional).filter_map(|operation| match operation {
-            Op::Put(put) => Some(put),
+            EtcdOp::Put(put) => Some(put),
             _ => None,
         })
     }
 }
 
-impl KeySpace {
+impl EtcdKeySpace {
     /// How long the holder of an unknown lock may rely on it, judged by the known leases.
     pub(in crate::state) fn reliance(&self) -> Duration {
         self.leases().map(|lease| lease.life()).filter(|life| *life <= ETCD_LOCK_LIFE).max().unwrap_or_default()
@@ -81,7 +81,7 @@ impl State {
     }
 
     /// A restore grants all other leases anew.
-    pub(super) fn is_condemned_lease(&self, lease: Lease) -> bool {
+    pub(super) fn is_condemned_lease(&self, lease: EtcdLease) -> bool {
         lease.granted < self.epoch
     }
 
@@ -100,13 +100,13 @@ impl State {
         if self.is_claim_delay(key) { Err(refusal::Refusal::ReservedLock) } else { Ok(()) }
     }
 
-    pub(in crate::state) fn change_etcd(&mut self, change: &Change, step: &mut Step<'_>) -> Result<Reply> {
+    pub(in crate::state) fn change_etcd(&mut self, change: &EtcdChange, step: &mut Step<'_>) -> Result<Reply> {
         self.check_etcd_writable(change)?;
         let semantics = self.semantics();
-        if let Change::Txn(txn) = change
+        if let EtcdChange::Txn(txn) = change
             && semantics.protects_etcd_holders()
         {
-            let is_claim = txn.comparisons().any(|compare| !matches!(compare.target, Target::Modified(_)));
+            let is_claim = txn.comparisons().any(|compare| !matches!(compare.target, CompareTarget::Modified(_)));
             for put in txn.conditional_puts() {
                 if let Some(refusal) = self.check_claim(put, is_claim, step.time)? {
                     return Ok(Reply::Etcd(Err(refusal)));
@@ -119,7 +119,7 @@ impl State {
     /// Checks a conditional put, and returns the error of etcd's API if it gets one. A put that is no claim counts as one
     /// if its key was taken from a lease, or is that of a queue. With a lease as short as those of locks, it also waits
     /// while the lost keys are unknown, and so all claims are delayed.
-    fn check_claim(&self, put: &Put, is_claim: bool, now: LogTime) -> Result<Option<Refusal>> {
+    fn check_claim(&self, put: &PutOp, is_claim: bool, now: LogTime) -> Result<Option<EtcdRefusal>> {
         let knows_all_recipes = self.semantics().knows_all_lock_recipes();
         let holder = self.etcd.get(&put.key).map(|row| row.lease);
         let id = put.lease.or(holder).unwrap_or_default();
@@ -131,7 +131,7 @@ impl State {
         let queues = || knows_all_recipes && put.key.as_bytes().ends_with(queue_suffix(id).as_bytes());
         let is_claim = is_claim || is_taken || queues();
         if is_claim && self.is_condemned_lease(lease) {
-            return Ok(Some(Refusal::LeaseNotFound));
+            return Ok(Some(EtcdRefusal::LeaseNotFound));
         }
         let may_lock = is_claim || (knows_all_recipes && lease.life() <= ETCD_LOCK_LIFE);
         let is_delayed = |key: Key| self.delays.holds(&key, now);
@@ -150,7 +150,7 @@ impl State {
         let backup = &at.backup.etcd;
         let knows_all_recipes = self.semantics().knows_all_lock_recipes();
         // A backup from before a cutover gives the lease back to its import, which can delete the keys at any time.
-        let is_copied_again = |lease: Lease| {
+        let is_copied_again = |lease: EtcdLease| {
             knows_all_recipes && at.backup.is_suspended_lease(lease) && !at.own.is_suspended_lease(lease)
         };
         let is_intact = |id| {

@@ -6,13 +6,13 @@ use quorate_base::probe::expensive_check;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{KeyRow, KeySpace, Refusal};
+use super::{EtcdKeyRow, EtcdKeySpace, EtcdRefusal};
 use crate::codec::stored;
 use crate::state::table::{Row, id};
 use crate::state::{Key, Step, Subject};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Lease {
+pub struct EtcdLease {
     pub id: i64,
     /// In seconds.
     pub ttl: u64,
@@ -20,19 +20,19 @@ pub struct Lease {
     pub(super) granted: u64,
 }
 
-impl Lease {
-    pub(in crate::state) fn granted_at(self, revision: u64) -> Lease {
-        Lease { granted: revision, ..self }
+impl EtcdLease {
+    pub(in crate::state) fn granted_at(self, revision: u64) -> EtcdLease {
+        EtcdLease { granted: revision, ..self }
     }
 }
 
-stored!(Lease, "etcd lease", version 1);
+stored!(EtcdLease, "etcd lease", version 1);
 
-impl Row for Lease {
+impl Row for EtcdLease {
     const TABLE: u8 = id::ETCD_LEASES;
 }
 
-impl Lease {
+impl EtcdLease {
     /// The name under which the leader counts its time. Clients can use an id again, and the end of the earlier lease
     /// must not hit the later one.
     pub fn timer(&self) -> Uuid {
@@ -49,17 +49,17 @@ impl Lease {
     }
 }
 
-impl KeySpace {
-    pub fn lease(&self, id: i64) -> Option<Lease> {
+impl EtcdKeySpace {
+    pub fn lease(&self, id: i64) -> Option<EtcdLease> {
         self.leases.get(&id.to_be_bytes()).map(|lease| **lease)
     }
 
     /// The lease with this [timer](Lease::timer).
-    pub fn lease_of(&self, timer: Uuid) -> Option<Lease> {
+    pub fn lease_of(&self, timer: Uuid) -> Option<EtcdLease> {
         self.lease(timer.as_u64_pair().1.cast_signed()).filter(|lease| lease.timer() == timer)
     }
 
-    pub fn leases(&self) -> impl Iterator<Item = Lease> {
+    pub fn leases(&self) -> impl Iterator<Item = EtcdLease> {
         self.leases.prefix(b"", None).map(|(_, lease)| **lease)
     }
 
@@ -77,18 +77,18 @@ impl KeySpace {
         self.attached.range((id, Key::from(from))..).next().filter(|(lease, _)| *lease == id).map(|(_, key)| key)
     }
 
-    pub(super) fn grant(&mut self, id: i64, ttl: u64, step: &mut Step<'_>) -> Result<(), Refusal> {
+    pub(super) fn grant(&mut self, id: i64, ttl: u64, step: &mut Step<'_>) -> Result<(), EtcdRefusal> {
         if self.lease(id).is_some() {
-            return Err(Refusal::LeaseExists);
+            return Err(EtcdRefusal::LeaseExists);
         }
-        let lease = Lease { id, ttl, granted: step.revision };
+        let lease = EtcdLease { id, ttl, granted: step.revision };
         self.leases.insert(Key::from(&id.to_be_bytes()[..]), lease);
         lease.touch(step);
         Ok(())
     }
 
-    pub(super) fn revoke(&mut self, id: i64, step: &mut Step<'_>) -> Result<(), Refusal> {
-        self.leases.remove(&id.to_be_bytes()).ok_or(Refusal::LeaseNotFound)?.touch(step);
+    pub(super) fn revoke(&mut self, id: i64, step: &mut Step<'_>) -> Result<(), EtcdRefusal> {
+        self.leases.remove(&id.to_be_bytes()).ok_or(EtcdRefusal::LeaseNotFound)?.touch(step);
         let keys: Vec<Key> = self.keys_of(id).cloned().collect();
         let deleted = keys.into_iter().map(|key| (key.clone(), self.rows.remove(key.as_bytes()), None)).collect();
         self.commit(deleted, step);
@@ -99,7 +99,7 @@ impl KeySpace {
     }
 
     /// Moves a key from the lease of its old row to that of its new one.
-    pub(super) fn attach(&mut self, key: &Key, before: Option<&KeyRow>, after: Option<&KeyRow>) {
+    pub(super) fn attach(&mut self, key: &Key, before: Option<&EtcdKeyRow>, after: Option<&EtcdKeyRow>) {
         let [before, after] = [before, after].map(|row| row.map(|row| row.lease).filter(|lease| *lease != 0));
         if before != after {
             before.into_iter().for_each(|lease| drop(self.attached.remove(&(lease, key.clone()))));
@@ -108,7 +108,7 @@ impl KeySpace {
     }
 }
 
-impl KeySpace {
+impl EtcdKeySpace {
     pub(in crate::state) fn assert_consistent(&self) {
         let leased = self.rows.prefix(b"", None).map(|(key, row)| (row.lease, key.clone()));
         self.attached.assert_entries(leased.filter(|(lease, _)| *lease != 0));

@@ -8,35 +8,39 @@
 
 use std::sync::Arc;
 
-use super::{Change, Head, KeyRow, KeySpace, Lease, Op, check_imported, check_lease};
+use super::{EtcdChange, EtcdKeyRow, EtcdKeySpace, EtcdLease, EtcdOp, KeySpaceHeader, check_imported, check_lease};
 use crate::limits::MAX_REVISION;
-use crate::state::migration::{Protocol, Record, Scope, Transaction};
+use crate::state::migration::{MigrationProtocol, MigrationRecord, MigrationScope, MigrationTransaction};
 use crate::state::refusal::{Refusal, Result};
 use crate::state::{Key, State, Step};
 
-pub(in crate::state) fn check_migrated(key: &Key, row: &KeyRow, ttl: u64) -> Result<()> {
+pub(in crate::state) fn check_migrated(key: &Key, row: &EtcdKeyRow, ttl: u64) -> Result<()> {
     check_imported(key, row, MAX_REVISION)?;
     if row.lease == 0 { Ok(()) } else { check_lease(row.lease, ttl.max(1)) }
 }
 
-impl KeySpace {
-    pub(in crate::state) fn records(&self, prefix: &str, after: Option<&[u8]>) -> impl Iterator<Item = (Key, Record)> {
+impl EtcdKeySpace {
+    pub(in crate::state) fn records(
+        &self,
+        prefix: &str,
+        after: Option<&[u8]>,
+    ) -> impl Iterator<Item = (Key, MigrationRecord)> {
         self.rows.prefix(prefix.as_bytes(), after).map(|(key, row)| {
             let ttl = self.lease(row.lease).map_or(0, |lease| lease.ttl);
-            (key.clone(), Record::Key { row: KeyRow::clone(row), ttl })
+            (key.clone(), MigrationRecord::Key { row: EtcdKeyRow::clone(row), ttl })
         })
     }
 
     pub(in crate::state) fn apply_migrated(
         &mut self,
-        scope: &Scope,
-        transaction: &Transaction,
+        scope: &MigrationScope,
+        transaction: &MigrationTransaction,
         step: &mut Step<'_>,
     ) -> Result<()> {
         self.raise_revision(transaction.position().saturating_sub(1));
         let mut written = Vec::new();
         for (key, record) in &transaction.updates {
-            let Some(Record::Key { row, ttl }) = record else {
+            let Some(MigrationRecord::Key { row, ttl }) = record else {
                 written.extend(self.rows.remove(key.as_bytes()).map(|old| (key.clone(), Some(old), None)));
                 continue;
             };
@@ -46,7 +50,7 @@ impl KeySpace {
                 Some(_) => self.revision(),
                 None => self.get(key).map_or(0, |old| old.mod_revision).min(self.revision()),
             };
-            let row = Arc::new(KeyRow { mod_revision: row.mod_revision.max(previous + 1), ..row.clone() });
+            let row = Arc::new(EtcdKeyRow { mod_revision: row.mod_revision.max(previous + 1), ..row.clone() });
             written.push((key.clone(), self.rows.insert(key.clone(), row.clone()), Some(row)));
         }
         let former_leases = Vec::from_iter(written.iter().filter_map(|(_, old, _)| Some(old.as_ref()?.lease)));
@@ -61,7 +65,7 @@ impl KeySpace {
     }
 
     /// Starts the leases. One revision is left out, so that no watch of the source can continue here.
-    pub(in crate::state) fn cut_over(&mut self, scope: &Scope, step: &mut Step<'_>) {
+    pub(in crate::state) fn cut_over(&mut self, scope: &MigrationScope, step: &mut Step<'_>) {
         for lease in Vec::from_iter(self.leases().filter(|lease| self.is_lease_within(lease.id, scope))) {
             self.regrant(lease.id, lease.ttl, step);
         }
@@ -70,26 +74,26 @@ impl KeySpace {
 
     pub(in crate::state) fn raise_revision(&mut self, revision: u64) {
         if revision > self.revision() {
-            self.set_head(Head { revision, ..self.head() });
+            self.set_head(KeySpaceHeader { revision, ..self.head() });
         }
     }
 
     pub(in crate::state) fn raise_and_compact(&mut self, revision: u64) {
         let revision = revision.max(self.revision());
-        self.set_head(Head { revision, compacted: revision, ..self.head() });
+        self.set_head(KeySpaceHeader { revision, compacted: revision, ..self.head() });
     }
 
     /// Refuses a lease with keys outside of a scope.
-    pub(in crate::state) fn check_lease_within(&self, lease: i64, scope: &Scope) -> Result<()> {
+    pub(in crate::state) fn check_lease_within(&self, lease: i64, scope: &MigrationScope) -> Result<()> {
         let outside = self.keys_of(lease).next().filter(|key| !scope.covers(key.as_bytes()));
         outside.map_or(Ok(()), |key| Err(Refusal::ImportedLeaseInUse { lease, key: key.clone() }))
     }
 
-    fn is_lease_within(&self, lease: i64, scope: &Scope) -> bool {
+    fn is_lease_within(&self, lease: i64, scope: &MigrationScope) -> bool {
         self.keys_of(lease).next().is_some_and(|key| scope.covers(key.as_bytes()))
     }
 
-    fn adopt_lease(&mut self, id: i64, ttl: u64, scope: &Scope, step: &mut Step<'_>) -> Result<()> {
+    fn adopt_lease(&mut self, id: i64, ttl: u64, scope: &MigrationScope, step: &mut Step<'_>) -> Result<()> {
         self.check_lease_within(id, scope)?;
         let is_current = self.is_lease_within(id, scope) && self.lease(id).is_some_and(|lease| lease.ttl == ttl);
         if id != 0 && !is_current {
@@ -100,7 +104,7 @@ impl KeySpace {
 
     /// Gives a lease a new timer, which no expiry under way can hit.
     fn regrant(&mut self, id: i64, ttl: u64, step: &mut Step<'_>) {
-        let lease = Lease { id, ttl, granted: step.revision };
+        let lease = EtcdLease { id, ttl, granted: step.revision };
         if let Some(old) = self.leases.insert(Key::from(&id.to_be_bytes()[..]), lease) {
             old.touch(step);
         }
@@ -108,28 +112,33 @@ impl KeySpace {
     }
 
     /// Whether a change can alter the keys or the leases of a scope, in any of its branches.
-    fn touches(&self, change: &Change, scope: &Scope) -> bool {
+    fn touches(&self, change: &EtcdChange, scope: &MigrationScope) -> bool {
         let puts = |key: &Key, lease| scope.covers(key.as_bytes()) || self.is_lease_within(lease, scope);
         match change {
-            Change::Txn(txn) => txn.operations().any(|operation| match operation {
-                Op::Put(put) => puts(&put.key, put.lease.unwrap_or_default()),
-                Op::Delete { range, .. } => self.rows.within(range).any(|(key, _)| scope.covers(key.as_bytes())),
-                Op::Range(_) | Op::Txn(_) => false,
+            EtcdChange::Txn(txn) => txn.operations().any(|operation| match operation {
+                EtcdOp::Put(put) => puts(&put.key, put.lease.unwrap_or_default()),
+                EtcdOp::Delete { range, .. } => self.rows.within(range).any(|(key, _)| scope.covers(key.as_bytes())),
+                EtcdOp::Range(_) | EtcdOp::Txn(_) => false,
             }),
-            Change::Revoke(lease) => self.is_lease_within(*lease, scope),
-            Change::Expire { timer, .. } => self.lease_of(*timer).is_some_and(|it| self.is_lease_within(it.id, scope)),
-            Change::Import(import) => import.rows.iter().any(|(key, row)| puts(key, row.lease)),
-            Change::Compact(_) | Change::Grant { .. } | Change::KeepHistory(_) | Change::Advertise { .. } => false,
+            EtcdChange::Revoke(lease) => self.is_lease_within(*lease, scope),
+            EtcdChange::Expire { timer, .. } => {
+                self.lease_of(*timer).is_some_and(|it| self.is_lease_within(it.id, scope))
+            }
+            EtcdChange::Import(import) => import.rows.iter().any(|(key, row)| puts(key, row.lease)),
+            EtcdChange::Compact(_)
+            | EtcdChange::Grant { .. }
+            | EtcdChange::KeepHistory(_)
+            | EtcdChange::Advertise { .. } => false,
         }
     }
 }
 
 impl State {
-    pub(super) fn check_etcd_writable(&self, change: &Change) -> Result<()> {
-        self.check_not_migrating(Protocol::Etcd, |scope| self.etcd.touches(change, scope))
+    pub(super) fn check_etcd_writable(&self, change: &EtcdChange) -> Result<()> {
+        self.check_not_migrating(MigrationProtocol::Etcd, |scope| self.etcd.touches(change, scope))
     }
 
-    pub(super) fn is_suspended_lease(&self, lease: Lease) -> bool {
+    pub(super) fn is_suspended_lease(&self, lease: EtcdLease) -> bool {
         check_lease_not_copied(self, lease.id).is_err()
     }
 
@@ -150,5 +159,5 @@ impl State {
 /// # Errors
 /// [`Refusal::ReadOnlyImport`] if the lease belongs to the copy of an import.
 pub fn check_lease_not_copied(state: &State, id: i64) -> Result<(), Refusal> {
-    state.check_not_migrating(Protocol::Etcd, |scope| state.etcd.is_lease_within(id, scope))
+    state.check_not_migrating(MigrationProtocol::Etcd, |scope| state.etcd.is_lease_within(id, scope))
 }

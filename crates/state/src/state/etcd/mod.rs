@@ -3,7 +3,7 @@
 //! It has its own revision, which rises by one with each change of its keys. So Kubernetes compacts only its own
 //! history, and no rule about Consul's keys reads its Secrets. While nobody uses it, it has no rows.
 //!
-//! Start at [`Change`]. `txn.rs` has what a client can ask for, `execute.rs` does it, and `range.rs` reads.
+//! Start at [`EtcdChange`]. `txn.rs` has what a client can ask for, `execute.rs` does it, and `range.rs` reads.
 
 mod claims;
 mod execute;
@@ -37,16 +37,16 @@ use crate::limits::{
 use crate::state::index::OrdSet;
 use crate::state::refusal::{self, InvalidEtcdKey, Result};
 
-pub use execute::{Executed, OpResult};
-pub use lease::Lease;
+pub use execute::{EtcdOpResult, ExecutedEtcdChange};
+pub use lease::EtcdLease;
 pub(super) use migration::check_migrated;
-pub use range::{End, KeyRange, Page, Query, Snapshot, Sort};
-pub use scan::Scan;
-pub use txn::{Block, Compare, Invalid, Op, Put, Relation, Target, Txn};
+pub use range::{KeyRange, KeySpaceSnapshot, RangeEnd, RangePage, RangeQuery, SortTarget};
+pub use scan::RangeScan;
+pub use txn::{CompareOperator, CompareTarget, EtcdOp, EtcdTxn, InvalidTxn, PutOp, TxnBlock, TxnCompare};
 
 /// The row of a key.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeyRow {
+pub struct EtcdKeyRow {
     pub value: Bytes,
     pub create_revision: u64,
     pub mod_revision: u64,
@@ -56,9 +56,9 @@ pub struct KeyRow {
     pub lease: i64,
 }
 
-stored!(KeyRow, "etcd key", version 1);
+stored!(EtcdKeyRow, "etcd key", version 1);
 
-impl Row for KeyRow {
+impl Row for EtcdKeyRow {
     const TABLE: u8 = id::ETCD_KEYS;
 
     fn fields(&self, hash: &mut RowHash) -> bool {
@@ -69,7 +69,7 @@ impl Row for KeyRow {
     }
 }
 
-impl Recorded for KeyRow {
+impl Recorded for EtcdKeyRow {
     const HISTORY: u8 = id::ETCD_HISTORY;
 
     fn value(&self) -> &[u8] {
@@ -78,11 +78,11 @@ impl Recorded for KeyRow {
 }
 
 /// A change of a key.
-pub type Event = history::Change<KeyRow>;
+pub type EtcdEvent = history::Change<EtcdKeyRow>;
 
 /// What belongs to no key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Head {
+pub(super) struct KeySpaceHeader {
     revision: u64,
     /// The oldest revision that clients can ask for. The history can reach further back.
     compacted: u64,
@@ -91,21 +91,21 @@ pub(super) struct Head {
     history_bytes: u64,
 }
 
-impl Default for Head {
+impl Default for KeySpaceHeader {
     fn default() -> Self {
-        Head { revision: 1, compacted: 0, floor: 0, history_bytes: ETCD_HISTORY_BYTES }
+        KeySpaceHeader { revision: 1, compacted: 0, floor: 0, history_bytes: ETCD_HISTORY_BYTES }
     }
 }
 
-impl Head {
+impl KeySpaceHeader {
     fn frame(self) -> Frame {
         Frame { floor: self.floor, bounds: Bounds { revisions: u64::MAX, bytes: self.history_bytes } }
     }
 }
 
-stored!(Head, "etcd revision", version 1);
+stored!(KeySpaceHeader, "etcd revision", version 1);
 
-impl Row for Head {
+impl Row for KeySpaceHeader {
     const TABLE: u8 = id::ETCD_HEAD;
 
     fn fields(&self, hash: &mut RowHash) -> bool {
@@ -116,19 +116,19 @@ impl Row for Head {
 
 /// The URL at which a server speaks etcd's protocol.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Endpoint(String);
+pub(super) struct EtcdEndpoint(String);
 
-stored!(Endpoint, "etcd endpoint", version 1);
+stored!(EtcdEndpoint, "etcd endpoint", version 1);
 
-impl Row for Endpoint {
+impl Row for EtcdEndpoint {
     const TABLE: u8 = id::ETCD_ENDPOINTS;
 }
 
 /// All changes of the key space. Add new ones at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Change {
+pub enum EtcdChange {
     /// A put and a deletion are transactions of one operation.
-    Txn(Txn),
+    Txn(EtcdTxn),
     /// Gives up the revisions before this one.
     Compact(u64),
     /// Creates a lease with a TTL in seconds.
@@ -138,7 +138,7 @@ pub enum Change {
     /// The same for a lease that has run out. It counts only in the term of the leader that decided it.
     Expire { timer: Uuid, term: u64 },
     /// Adds keys of another store.
-    Import(Import),
+    Import(EtcdImport),
     /// Sets the size of the history in bytes.
     KeepHistory(u64),
     /// Says where a server speaks etcd's protocol, or that it does not.
@@ -147,20 +147,20 @@ pub enum Change {
 
 /// Keys of another store, with the revisions and versions that they have there.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Import {
+pub struct EtcdImport {
     /// The revision of that store. Ours rises above it, and all before is compacted.
     pub revision: u64,
     /// Ids with their TTLs. A lease that exists stays as it is.
     pub leases: Vec<(i64, u64)>,
-    pub rows: Vec<(Key, KeyRow)>,
+    pub rows: Vec<(Key, EtcdKeyRow)>,
 }
 
-impl Change {
+impl EtcdChange {
     /// Whether it can make the stored data larger.
     pub(super) fn may_add(&self) -> bool {
         match self {
-            Change::Txn(txn) => txn.operations().any(|operation| matches!(operation, Op::Put(_))),
-            Change::Grant { .. } | Change::Import(_) => true,
+            EtcdChange::Txn(txn) => txn.operations().any(|operation| matches!(operation, EtcdOp::Put(_))),
+            EtcdChange::Grant { .. } | EtcdChange::Import(_) => true,
             _ => false,
         }
     }
@@ -168,7 +168,7 @@ impl Change {
 
 /// Why a valid request cannot be done in this state. Nothing was changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Refusal {
+pub enum EtcdRefusal {
     KeyNotFound,
     LeaseNotFound,
     LeaseExists,
@@ -176,30 +176,30 @@ pub enum Refusal {
     FutureRevision,
 }
 
-/// The result of a [`Change`].
-pub type Outcome = Result<Executed, Refusal>;
+/// The result of a [`EtcdChange`].
+pub type EtcdOutcome = Result<ExecutedEtcdChange, EtcdRefusal>;
 
 /// The keys and leases. Cloning is O(1).
 #[derive(Debug, Clone, PartialEq)]
-pub struct KeySpace {
-    pub(super) head: Table<Head>,
-    pub(super) rows: Table<KeyRow>,
-    pub(super) history: History<KeyRow>,
-    pub(super) leases: Table<Lease>,
-    pub(super) endpoints: Table<Endpoint>,
+pub struct EtcdKeySpace {
+    pub(super) head: Table<KeySpaceHeader>,
+    pub(super) rows: Table<EtcdKeyRow>,
+    pub(super) history: History<EtcdKeyRow>,
+    pub(super) leases: Table<EtcdLease>,
+    pub(super) endpoints: Table<EtcdEndpoint>,
     /// The keys of each lease. Derived from the rows, not stored.
     pub(super) attached: OrdSet<(i64, Key)>,
 }
 
-impl Default for KeySpace {
+impl Default for EtcdKeySpace {
     fn default() -> Self {
         let (head, rows, leases, endpoints, attached) = Default::default();
-        let history = History::beginning(0, Head::default().frame().bounds);
-        KeySpace { head, rows, history, leases, endpoints, attached }
+        let history = History::beginning(0, KeySpaceHeader::default().frame().bounds);
+        EtcdKeySpace { head, rows, history, leases, endpoints, attached }
     }
 }
 
-impl KeySpace {
+impl EtcdKeySpace {
     /// 1 before the first change.
     pub fn revision(&self) -> u64 {
         self.head().revision
@@ -210,11 +210,11 @@ impl KeySpace {
         self.head().compacted
     }
 
-    pub fn history(&self) -> &History<KeyRow> {
+    pub fn history(&self) -> &History<EtcdKeyRow> {
         &self.history
     }
 
-    pub fn get(&self, key: &Key) -> Option<&Arc<KeyRow>> {
+    pub fn get(&self, key: &Key) -> Option<&Arc<EtcdKeyRow>> {
         self.rows.get(key.as_bytes())
     }
 
@@ -237,17 +237,21 @@ impl KeySpace {
     }
 
     /// The keys as they are.
-    pub fn snapshot(&self) -> Snapshot {
-        Snapshot(self.rows.clone())
+    pub fn snapshot(&self) -> KeySpaceSnapshot {
+        KeySpaceSnapshot(self.rows.clone())
     }
 
     /// The keys as they were, if the history reaches back that far. The cost grows with the changes since.
-    pub fn snapshot_at(&self, revision: u64) -> Option<Snapshot> {
+    pub fn snapshot_at(&self, revision: u64) -> Option<KeySpaceSnapshot> {
         self.snapshot_from((self.revision(), self.snapshot()), revision)
     }
 
     /// The same from the keys at another revision. The cost grows with the changes between the two.
-    pub fn snapshot_from(&self, (base, Snapshot(mut rows)): (u64, Snapshot), revision: u64) -> Option<Snapshot> {
+    pub fn snapshot_from(
+        &self,
+        (base, KeySpaceSnapshot(mut rows)): (u64, KeySpaceSnapshot),
+        revision: u64,
+    ) -> Option<KeySpaceSnapshot> {
         let known = self.history.floor()..=self.revision();
         if !known.contains(&base) || !known.contains(&revision) {
             return None;
@@ -267,50 +271,55 @@ impl KeySpace {
                 None => rows.remove(key.as_bytes()),
             };
         }
-        Some(Snapshot(rows))
+        Some(KeySpaceSnapshot(rows))
     }
 
-    fn head(&self) -> Head {
-        self.head.get(b"").map_or_else(Head::default, |head| **head)
+    fn head(&self) -> KeySpaceHeader {
+        self.head.get(b"").map_or_else(KeySpaceHeader::default, |head| **head)
     }
 
-    pub(super) fn change(&mut self, change: &Change, semantics: Semantics, step: &mut Step<'_>) -> Result<Outcome> {
+    pub(super) fn change(
+        &mut self,
+        change: &EtcdChange,
+        semantics: Semantics,
+        step: &mut Step<'_>,
+    ) -> Result<EtcdOutcome> {
         let done = match change {
-            Change::Txn(txn) => {
+            EtcdChange::Txn(txn) => {
                 // Servers can differ in `etcd.max_txn_ops`, so only the one that is asked applies it.
                 txn.check_shape(semantics.max_etcd_operations())
                     .map_err(|reason| refusal::Refusal::InvalidEtcdTxn { reason })?;
                 return Ok(self.transact(txn, step));
             }
-            Change::Compact(revision) => self.compact(*revision),
-            Change::Grant { lease, ttl } => {
+            EtcdChange::Compact(revision) => self.compact(*revision),
+            EtcdChange::Grant { lease, ttl } => {
                 check_lease(*lease, *ttl)?;
                 self.grant(*lease, *ttl, step)
             }
-            Change::Revoke(lease) => self.revoke(*lease, step),
-            Change::Expire { timer, term } => match self.lease_of(*timer).filter(|_| *term == step.term) {
+            EtcdChange::Revoke(lease) => self.revoke(*lease, step),
+            EtcdChange::Expire { timer, term } => match self.lease_of(*timer).filter(|_| *term == step.term) {
                 Some(lease) => self.revoke(lease.id, step),
-                None => Err(Refusal::LeaseNotFound),
+                None => Err(EtcdRefusal::LeaseNotFound),
             },
-            Change::Import(import) => self.import(import, semantics, step).map(Ok)?,
-            Change::KeepHistory(bytes) => {
-                let head = Head { history_bytes: *bytes, ..self.head() };
+            EtcdChange::Import(import) => self.import(import, semantics, step).map(Ok)?,
+            EtcdChange::KeepHistory(bytes) => {
+                let head = KeySpaceHeader { history_bytes: *bytes, ..self.head() };
                 self.history.bind(head.frame().bounds);
                 self.set_head(head);
                 Ok(())
             }
-            Change::Advertise { server, url } => self.advertise(*server, url.as_deref()).map(Ok)?,
+            EtcdChange::Advertise { server, url } => self.advertise(*server, url.as_deref()).map(Ok)?,
         };
-        Ok(done.map(|()| Executed { revision: self.revision(), has_changed: false, results: None }))
+        Ok(done.map(|()| ExecutedEtcdChange { revision: self.revision(), has_changed: false, results: None }))
     }
 
-    fn compact(&mut self, revision: u64) -> Result<(), Refusal> {
+    fn compact(&mut self, revision: u64) -> Result<(), EtcdRefusal> {
         let head = self.head();
         match revision {
-            _ if revision > head.revision => Err(Refusal::FutureRevision),
-            _ if revision <= head.compacted => Err(Refusal::Compacted),
+            _ if revision > head.revision => Err(EtcdRefusal::FutureRevision),
+            _ if revision <= head.compacted => Err(EtcdRefusal::Compacted),
             compacted => {
-                self.set_head(Head { compacted, ..head });
+                self.set_head(KeySpaceHeader { compacted, ..head });
                 Ok(())
             }
         }
@@ -321,14 +330,14 @@ impl KeySpace {
             Some(url) if url.len() > MAX_ETCD_URL => {
                 return Err(refusal::Refusal::EtcdUrlTooLong);
             }
-            Some(url) => self.endpoints.insert(Key::from(&server.as_bytes()[..]), Endpoint(url.into())),
+            Some(url) => self.endpoints.insert(Key::from(&server.as_bytes()[..]), EtcdEndpoint(url.into())),
             None => self.endpoints.remove(server.as_bytes()),
         };
         Ok(())
     }
 
     /// Records changes that the rows have already, as the next revision.
-    fn commit(&mut self, written: Vec<execute::Written>, step: &mut Step<'_>) {
+    fn commit(&mut self, written: Vec<execute::WrittenKey>, step: &mut Step<'_>) {
         if written.is_empty() {
             return;
         }
@@ -338,15 +347,15 @@ impl KeySpace {
             self.history.note(head.revision + 1, key.clone(), before, after);
             step.touch(Subject::Etcd, key);
         }
-        self.set_head(Head { revision: head.revision + 1, ..head });
+        self.set_head(KeySpaceHeader { revision: head.revision + 1, ..head });
     }
 
     /// Stores the head, and brings it into line with the history: what a full history loses counts as compacted.
-    fn set_head(&mut self, head: Head) {
+    fn set_head(&mut self, head: KeySpaceHeader) {
         self.history.forget(head.compacted.saturating_sub(ETCD_COMPACTION_GRACE), DUE_ETCD_CHANGES);
         let floor = self.history.floor();
         let compacted = if floor > 0 { head.compacted.max(floor + 1) } else { head.compacted };
-        self.head.insert(Key::from(""), Head { floor, compacted, ..head });
+        self.head.insert(Key::from(""), KeySpaceHeader { floor, compacted, ..head });
     }
 
     /// Goes on above a revision, without a history. One revision is left out, so that no watch can continue.
@@ -354,12 +363,12 @@ impl KeySpace {
         let head = self.head();
         let revision = head.revision.max(revision) + 2;
         self.history = History::beginning(revision - 1, self.history.bounds());
-        self.set_head(Head { revision, ..head });
+        self.set_head(KeySpaceHeader { revision, ..head });
     }
 
     fn import(
         &mut self,
-        Import { revision, leases, rows }: &Import,
+        EtcdImport { revision, leases, rows }: &EtcdImport,
         semantics: Semantics,
         step: &mut Step<'_>,
     ) -> Result<()> {
@@ -399,7 +408,7 @@ impl KeySpace {
         }
     }
 
-    pub(super) fn adopt_keys(&mut self, backup: &KeySpace) {
+    pub(super) fn adopt_keys(&mut self, backup: &EtcdKeySpace) {
         self.rows = backup.rows.clone();
         self.attached = backup.attached.clone();
     }
@@ -411,14 +420,14 @@ impl KeySpace {
         }
     }
 
-    pub(super) fn load(&mut self, key: Key, row: KeyRow) {
+    pub(super) fn load(&mut self, key: Key, row: EtcdKeyRow) {
         let row = Arc::new(row);
         let before = self.rows.insert(key.clone(), row.clone());
         self.attach(&key, before.as_deref(), Some(&row));
     }
 
     /// Call it when the head and all keys are loaded.
-    pub(super) fn load_history(&mut self, stored: BTreeMap<Position, Replaced<KeyRow>>) {
+    pub(super) fn load_history(&mut self, stored: BTreeMap<Position, Replaced<EtcdKeyRow>>) {
         self.history = History::load(self.head().frame(), stored, &self.rows);
     }
 
@@ -432,7 +441,7 @@ impl KeySpace {
 }
 
 /// Checks a key of another store, which has reached this revision.
-fn check_imported(key: &Key, row: &KeyRow, revision: u64) -> Result<()> {
+fn check_imported(key: &Key, row: &EtcdKeyRow, revision: u64) -> Result<()> {
     let is_ordered = (1..=row.mod_revision).contains(&row.create_revision) && row.mod_revision <= revision;
     let reason = match key.as_bytes().len() {
         length if length == 0 || length > MAX_ETCD_KEY => InvalidEtcdKey::Length,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::KeyRow;
+use super::EtcdKeyRow;
 use crate::limits::ETCD_ROW_OVERHEAD;
 use crate::state::Key;
 use crate::state::digest::Digest;
@@ -14,11 +14,11 @@ use crate::state::table::Table;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyRange {
     pub from: Key,
-    pub end: End,
+    pub end: RangeEnd,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum End {
+pub enum RangeEnd {
     /// The range has only its first key.
     Single,
     Before(Key),
@@ -29,9 +29,9 @@ impl KeyRange {
     /// A range as the protocol writes it: an empty end means one key, and a zero byte means no end.
     pub fn new(from: &[u8], end: &[u8]) -> KeyRange {
         let end = match end {
-            [] => End::Single,
-            [0] => End::Open,
-            end => End::Before(end.into()),
+            [] => RangeEnd::Single,
+            [0] => RangeEnd::Open,
+            end => RangeEnd::Before(end.into()),
         };
         KeyRange { from: from.into(), end }
     }
@@ -40,22 +40,22 @@ impl KeyRange {
     pub fn prefix(prefix: &[u8]) -> KeyRange {
         let last = prefix.iter().rposition(|byte| *byte < u8::MAX);
         let end = last.map(|last| Key::from(&[&prefix[..last], &[prefix[last] + 1]].concat()[..]));
-        KeyRange { from: prefix.into(), end: end.map_or(End::Open, End::Before) }
+        KeyRange { from: prefix.into(), end: end.map_or(RangeEnd::Open, RangeEnd::Before) }
     }
 
     pub fn contains(&self, key: &[u8]) -> bool {
         let from = self.from.as_bytes();
         match &self.end {
-            End::Single => key == from,
-            End::Before(end) => from <= key && key < end.as_bytes(),
-            End::Open => from <= key,
+            RangeEnd::Single => key == from,
+            RangeEnd::Before(end) => from <= key && key < end.as_bytes(),
+            RangeEnd::Open => from <= key,
         }
     }
 
     /// A prefix of all its keys.
     pub fn common_prefix(&self) -> &[u8] {
         let from = self.from.as_bytes();
-        let End::Before(end) = &self.end else { return if self.end == End::Single { from } else { b"" } };
+        let RangeEnd::Before(end) = &self.end else { return if self.end == RangeEnd::Single { from } else { b"" } };
         let shared = from.iter().zip(end.as_bytes()).take_while(|(one, other)| one == other).count();
         let longer = from.get(..=shared).filter(|longer| KeyRange::prefix(longer).end == self.end);
         longer.unwrap_or(&from[..shared])
@@ -64,13 +64,13 @@ impl KeyRange {
 
 /// A read of a range.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Query {
+pub struct RangeQuery {
     pub range: KeyRange,
     /// The most rows. `None` for all.
     pub limit: Option<u64>,
     /// `None` for the newest.
     pub revision: Option<u64>,
-    pub sort: Sort,
+    pub sort: SortTarget,
     pub descending: bool,
     pub count_only: bool,
     /// The lowest and the highest mod revision of a row.
@@ -79,21 +79,21 @@ pub struct Query {
     pub created: (u64, u64),
 }
 
-impl Query {
+impl RangeQuery {
     /// All rows of a range, in the order of their keys.
-    pub fn all(range: KeyRange) -> Query {
-        let (sort, modified, created) = (Sort::Key, (0, u64::MAX), (0, u64::MAX));
-        Query { range, limit: None, revision: None, sort, descending: false, count_only: false, modified, created }
+    pub fn all(range: KeyRange) -> RangeQuery {
+        let (sort, modified, created) = (SortTarget::Key, (0, u64::MAX), (0, u64::MAX));
+        RangeQuery { range, limit: None, revision: None, sort, descending: false, count_only: false, modified, created }
     }
 
-    fn selects(&self, row: &KeyRow) -> bool {
+    fn selects(&self, row: &EtcdKeyRow) -> bool {
         let within = |(least, most), revision| (least..=most).contains(&revision);
         within(self.modified, row.mod_revision) && within(self.created, row.create_revision)
     }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Sort {
+pub enum SortTarget {
     Key,
     Version,
     Created,
@@ -101,24 +101,24 @@ pub enum Sort {
     Value,
 }
 
-impl Sort {
+impl SortTarget {
     fn compare(self, (key, row): &RowRef<'_>, (other_key, other): &RowRef<'_>) -> Ordering {
         match self {
-            Sort::Key => key.cmp(other_key),
-            Sort::Version => row.version.cmp(&other.version),
-            Sort::Created => row.create_revision.cmp(&other.create_revision),
-            Sort::Modified => row.mod_revision.cmp(&other.mod_revision),
-            Sort::Value => row.value.cmp(&other.value),
+            SortTarget::Key => key.cmp(other_key),
+            SortTarget::Version => row.version.cmp(&other.version),
+            SortTarget::Created => row.create_revision.cmp(&other.create_revision),
+            SortTarget::Modified => row.mod_revision.cmp(&other.mod_revision),
+            SortTarget::Value => row.value.cmp(&other.value),
         }
     }
 }
 
-type RowRef<'a> = (&'a Key, &'a Arc<KeyRow>);
+type RowRef<'a> = (&'a Key, &'a Arc<EtcdKeyRow>);
 
-/// The response to a [`Query`].
+/// The response to a [`RangeQuery`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Page {
-    pub rows: Vec<(Key, Arc<KeyRow>)>,
+pub struct RangePage {
+    pub rows: Vec<(Key, Arc<EtcdKeyRow>)>,
     /// Whether the limit has cut the rows.
     pub more: bool,
     /// The number of keys in the range, whatever the limit and the filters are.
@@ -126,23 +126,23 @@ pub struct Page {
 }
 
 /// The bytes that reads may still visit.
-pub(super) struct Budget {
+pub(super) struct RangeReadBudget {
     bytes: usize,
     /// The end of the budget decides the result of an entry. So every release must visit the same rows.
     is_in_log: bool,
 }
 
-impl Budget {
-    pub fn of(bytes: usize) -> Budget {
-        Budget { bytes, is_in_log: false }
+impl RangeReadBudget {
+    pub fn of(bytes: usize) -> RangeReadBudget {
+        RangeReadBudget { bytes, is_in_log: false }
     }
 
-    pub fn in_log(bytes: usize) -> Budget {
-        Budget { bytes, is_in_log: true }
+    pub fn in_log(bytes: usize) -> RangeReadBudget {
+        RangeReadBudget { bytes, is_in_log: true }
     }
 
     /// `None` once it is used up.
-    pub fn spend(&mut self, key: &Key, row: &KeyRow) -> Option<()> {
+    pub fn spend(&mut self, key: &Key, row: &EtcdKeyRow) -> Option<()> {
         let left = self.bytes.checked_sub(ETCD_ROW_OVERHEAD + key.as_bytes().len() + row.value.len());
         self.bytes = left.unwrap_or(0);
         left.map(drop)
@@ -151,12 +151,12 @@ impl Budget {
 
 /// All keys at one revision. Cloning is O(1).
 #[derive(Debug, Clone)]
-pub struct Snapshot(pub(super) Table<KeyRow>);
+pub struct KeySpaceSnapshot(pub(super) Table<EtcdKeyRow>);
 
-impl Snapshot {
+impl KeySpaceSnapshot {
     /// Reads these keys, whatever revision the query names.
-    pub fn read(&self, query: &Query) -> Page {
-        self.0.read(query, &mut Budget::of(usize::MAX)).unwrap_or_default()
+    pub fn read(&self, query: &RangeQuery) -> RangePage {
+        self.0.read(query, &mut RangeReadBudget::of(usize::MAX)).unwrap_or_default()
     }
 
     /// The same on every server that has these keys, with these values, revisions and leases.
@@ -165,11 +165,11 @@ impl Snapshot {
     }
 }
 
-impl Table<KeyRow> {
+impl Table<EtcdKeyRow> {
     pub(super) fn within<'a>(&'a self, range: &'a KeyRange) -> impl Iterator<Item = RowRef<'a>> {
         let from = range.from.as_bytes();
         let (one, many) = match range.end {
-            End::Single => (self.get(from).map(|row| (&range.from, row)), None),
+            RangeEnd::Single => (self.get(from).map(|row| (&range.from, row)), None),
             _ => (None, Some(self.starting_at(from).take_while(|(key, _)| range.contains(key.as_bytes())))),
         };
         one.into_iter().chain(many.into_iter().flatten())
@@ -178,16 +178,16 @@ impl Table<KeyRow> {
     pub(super) fn count_within(&self, range: &KeyRange) -> usize {
         let from = range.from.as_bytes();
         match &range.end {
-            End::Single => self.get(from).into_iter().count(),
-            End::Before(end) => self.count_from(from).saturating_sub(self.count_from(end.as_bytes())),
-            End::Open => self.count_from(from),
+            RangeEnd::Single => self.get(from).into_iter().count(),
+            RangeEnd::Before(end) => self.count_from(from).saturating_sub(self.count_from(end.as_bytes())),
+            RangeEnd::Open => self.count_from(from),
         }
     }
 
     /// The end of its range that a descending query with a limit needs, with one more key to show that others follow.
-    fn last_keys(&self, query: &Query) -> Option<KeyRange> {
+    fn last_keys(&self, query: &RangeQuery) -> Option<KeyRange> {
         let has_filter = [query.modified, query.created].iter().any(|(least, most)| *least > 0 || *most < u64::MAX);
-        if query.sort != Sort::Key || !query.descending || has_filter {
+        if query.sort != SortTarget::Key || !query.descending || has_filter {
             return None;
         }
         let needed = usize::try_from(query.limit?).ok()?.checked_add(1)?;
@@ -197,13 +197,13 @@ impl Table<KeyRow> {
     }
 
     /// Filters, then sorts, then limits. `None` if that takes more than the budget.
-    pub(super) fn read(&self, query: &Query, budget: &mut Budget) -> Option<Page> {
+    pub(super) fn read(&self, query: &RangeQuery, budget: &mut RangeReadBudget) -> Option<RangePage> {
         let count = self.count_within(&query.range) as u64;
         if query.count_only {
-            return Some(Page { count, ..Page::default() });
+            return Some(RangePage { count, ..RangePage::default() });
         }
         let limit = query.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
-        let is_sorted = query.sort == Sort::Key && !query.descending;
+        let is_sorted = query.sort == SortTarget::Key && !query.descending;
         let mut matching = Vec::new();
         let last_keys = if budget.is_in_log { None } else { self.last_keys(query) };
         for (key, row) in self.within(last_keys.as_ref().unwrap_or(&query.range)) {
@@ -220,6 +220,6 @@ impl Table<KeyRow> {
         }
         let more = matching.len() > limit;
         let rows = matching.into_iter().take(limit).map(|(key, row)| (key.clone(), row.clone())).collect();
-        Some(Page { rows, more, count })
+        Some(RangePage { rows, more, count })
     }
 }

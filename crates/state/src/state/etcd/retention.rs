@@ -3,15 +3,15 @@
 //! The history takes what the data leave of the quota, but the quota does not count it. So a cluster that nobody compacts
 //! loses its oldest revisions, and refuses no write because of them.
 
-use super::KeySpace;
+use super::EtcdKeySpace;
 use crate::limits::{
     DEFAULT_QUOTA, ETCD_HISTORY_MEMORY_DIVISOR, ETCD_HISTORY_RESERVE, ETCD_HISTORY_RESERVE_DIVISOR,
     EVICTED_ETCD_CHANGES, MAX_ENTRY,
 };
 use crate::state::State;
 
-impl KeySpace {
-    /// The size in [`Change::KeepHistory`](super::Change::KeepHistory) for a history that only the quota bounds.
+impl EtcdKeySpace {
+    /// The size in [`EtcdChange::KeepHistory`](super::Change::KeepHistory) for a history that only the quota bounds.
     pub const HISTORY_WITHIN_QUOTA: u64 = u64::MAX;
 
     /// Returns the number of its changes.
@@ -45,7 +45,7 @@ impl State {
         let history = &self.etcd.history;
         let (least, most) = ETCD_HISTORY_RESERVE.into_inner();
         if history.bytes() <= least
-            || history.bounds().bytes != KeySpace::HISTORY_WITHIN_QUOTA
+            || history.bounds().bytes != EtcdKeySpace::HISTORY_WITHIN_QUOTA
             || !self.semantics().quota_bounds_etcd_history()
         {
             return None;

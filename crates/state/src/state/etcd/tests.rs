@@ -17,31 +17,32 @@ fn run(state: &mut State, command: Command) -> crate::state::refusal::Result<Rep
     state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new()).reply
 }
 
-fn apply(state: &mut State, change: Change) -> Outcome {
+fn apply(state: &mut State, change: EtcdChange) -> EtcdOutcome {
     match run(state, Command::Etcd(change.into())) {
         Ok(Reply::Etcd(outcome)) => outcome,
         other => panic!("{other:?}"),
     }
 }
 
-fn put(key: &[u8], value: &[u8], lease: i64) -> Op {
-    Op::Put(Put { key: key.into(), value: Some(value.to_vec().into()), lease: Some(lease), returns_old: true })
+fn put(key: &[u8], value: &[u8], lease: i64) -> EtcdOp {
+    EtcdOp::Put(PutOp { key: key.into(), value: Some(value.to_vec().into()), lease: Some(lease), returns_old: true })
 }
 
-fn write(state: &mut State, operation: Op) -> Executed {
-    apply(state, Change::Txn(Txn::of(operation))).unwrap()
+fn write(state: &mut State, operation: EtcdOp) -> ExecutedEtcdChange {
+    apply(state, EtcdChange::Txn(EtcdTxn::of(operation))).unwrap()
 }
 
-fn read(state: &State, query: Query) -> Result<Page, Refusal> {
+fn read(state: &State, query: RangeQuery) -> Result<RangePage, EtcdRefusal> {
     let etcd = state.etcd();
-    match etcd.read(&Txn::of(Op::Range(query)), usize::MAX, &|at| etcd.snapshot_at(at))?.results.unwrap().pop() {
-        Some(OpResult::Range { page, .. }) => Ok(page),
+    match etcd.read(&EtcdTxn::of(EtcdOp::Range(query)), usize::MAX, &|at| etcd.snapshot_at(at))?.results.unwrap().pop()
+    {
+        Some(EtcdOpResult::Range { page, .. }) => Ok(page),
         other => panic!("{other:?}"),
     }
 }
 
-fn at(revision: u64) -> Query {
-    Query { revision: Some(revision), ..Query::all(KeyRange::new(b"\0", b"\0")) }
+fn at(revision: u64) -> RangeQuery {
+    RangeQuery { revision: Some(revision), ..RangeQuery::all(KeyRange::new(b"\0", b"\0")) }
 }
 
 fn reloaded(state: &State) -> State {
@@ -58,62 +59,62 @@ fn range() -> impl Strategy<Value = KeyRange> {
     (key(), prop_oneof![Just(Vec::new()), key()]).prop_map(|(from, end)| KeyRange::new(&from, &end))
 }
 
-fn change() -> impl Strategy<Value = Change> {
+fn change() -> impl Strategy<Value = EtcdChange> {
     let operation = prop_oneof![
         4 => (key(), key(), 0..3i64).prop_map(|(key, value, lease)| put(&key, &value, lease)),
-        1 => range().prop_map(|range| Op::Delete { range, returns_old: true }),
-        1 => range().prop_map(|range| Op::Range(Query::all(range))),
+        1 => range().prop_map(|range| EtcdOp::Delete { range, returns_old: true }),
+        1 => range().prop_map(|range| EtcdOp::Range(RangeQuery::all(range))),
     ];
-    let txn = vec(operation, 1..4).prop_map(|success| Txn(vec![Block { success, ..Block::default() }]));
+    let txn = vec(operation, 1..4).prop_map(|success| EtcdTxn(vec![TxnBlock { success, ..TxnBlock::default() }]));
     prop_oneof![
-        8 => txn.prop_map(Change::Txn),
-        2 => (1..3i64).prop_map(|lease| Change::Grant { lease, ttl: 5 }),
-        1 => (1..3i64).prop_map(Change::Revoke),
-        1 => (0..20u64).prop_map(Change::Compact),
+        8 => txn.prop_map(EtcdChange::Txn),
+        2 => (1..3i64).prop_map(|lease| EtcdChange::Grant { lease, ttl: 5 }),
+        1 => (1..3i64).prop_map(EtcdChange::Revoke),
+        1 => (0..20u64).prop_map(EtcdChange::Compact),
     ]
 }
 
 #[derive(Default)]
 struct Model {
     /// The keys at each revision from 1 on.
-    past: Vec<BTreeMap<Key, KeyRow>>,
+    past: Vec<BTreeMap<Key, EtcdKeyRow>>,
     leases: Vec<i64>,
     compacted: u64,
 }
 
 impl Model {
-    fn apply(&mut self, change: &Change) -> Result<u64, Refusal> {
+    fn apply(&mut self, change: &EtcdChange) -> Result<u64, EtcdRefusal> {
         let (mut keys, revision) = (self.past.last().unwrap().clone(), self.past.len() as u64);
         // A put takes a revision even if its key is deleted again.
         let mut has_put = false;
         match change {
-            Change::Txn(txn) => {
+            EtcdChange::Txn(txn) => {
                 for operation in txn.operations() {
                     match operation {
-                        Op::Put(Put { key, value: Some(value), lease: Some(lease), .. }) => {
+                        EtcdOp::Put(PutOp { key, value: Some(value), lease: Some(lease), .. }) => {
                             if *lease != 0 && !self.leases.contains(lease) {
-                                return Err(Refusal::LeaseNotFound);
+                                return Err(EtcdRefusal::LeaseNotFound);
                             }
-                            let new = KeyRow { create_revision: revision + 1, ..KeyRow::default() };
+                            let new = EtcdKeyRow { create_revision: revision + 1, ..EtcdKeyRow::default() };
                             let row = keys.entry(key.clone()).or_insert(new);
                             (row.value, row.lease, row.mod_revision) = (value.clone(), *lease, revision + 1);
                             row.version += 1;
                             has_put = true;
                         }
-                        Op::Delete { range, .. } => keys.retain(|key, _| !range.contains(key.as_bytes())),
+                        EtcdOp::Delete { range, .. } => keys.retain(|key, _| !range.contains(key.as_bytes())),
                         _ => {}
                     }
                 }
             }
-            Change::Grant { lease, .. } if self.leases.contains(lease) => return Err(Refusal::LeaseExists),
-            Change::Grant { lease, .. } => self.leases.push(*lease),
-            Change::Revoke(lease) => {
-                self.leases.remove(self.leases.iter().position(|own| own == lease).ok_or(Refusal::LeaseNotFound)?);
+            EtcdChange::Grant { lease, .. } if self.leases.contains(lease) => return Err(EtcdRefusal::LeaseExists),
+            EtcdChange::Grant { lease, .. } => self.leases.push(*lease),
+            EtcdChange::Revoke(lease) => {
+                self.leases.remove(self.leases.iter().position(|own| own == lease).ok_or(EtcdRefusal::LeaseNotFound)?);
                 keys.retain(|_, row| row.lease != *lease);
             }
-            Change::Compact(future) if *future > revision => return Err(Refusal::FutureRevision),
-            Change::Compact(old) if *old <= self.compacted => return Err(Refusal::Compacted),
-            Change::Compact(compacted) => self.compacted = *compacted,
+            EtcdChange::Compact(future) if *future > revision => return Err(EtcdRefusal::FutureRevision),
+            EtcdChange::Compact(old) if *old <= self.compacted => return Err(EtcdRefusal::Compacted),
+            EtcdChange::Compact(compacted) => self.compacted = *compacted,
             other => unreachable!("{other:?}"),
         }
         self.past.extend((has_put || self.past.last() != Some(&keys)).then_some(keys));
@@ -130,8 +131,8 @@ proptest! {
         for change in changes {
             let outcome = apply(&mut state, change.clone());
             prop_assert_eq!(outcome.clone().map(|executed| executed.revision), model.apply(&change));
-            if let (Change::Txn(txn), Ok(executed)) = (&change, outcome) {
-                prop_assert_eq!(KeySpace::evaluate(txn, &executed, &|at| state.etcd().snapshot_at(at)), executed.results);
+            if let (EtcdChange::Txn(txn), Ok(executed)) = (&change, outcome) {
+                prop_assert_eq!(EtcdKeySpace::evaluate(txn, &executed, &|at| state.etcd().snapshot_at(at)), executed.results);
             }
         }
         let state = reloaded(&state);
@@ -140,13 +141,13 @@ proptest! {
             let all = Vec::from_iter(all.map(|(key, row)| (key.clone(), Arc::new(row.clone()))));
             prop_assert!(all.iter().all(|(key, _)| key.as_bytes().starts_with(range.common_prefix())));
             let count = all.len() as u64;
-            let page = Page { rows: all.into_iter().take(limit as usize).collect(), more: count > limit, count };
+            let page = RangePage { rows: all.into_iter().take(limit as usize).collect(), more: count > limit, count };
             let then = state.etcd().snapshot_at(revision).unwrap();
             for base in (1..=state.etcd().revision()).step_by(5) {
                 let derived = state.etcd().snapshot_from((base, state.etcd().snapshot_at(base).unwrap()), revision);
                 prop_assert_eq!(derived.unwrap().digest(), then.digest());
             }
-            let mut scan = Scan::new(then, Query { limit: Some(limit), ..Query::all(range.clone()) });
+            let mut scan = RangeScan::new(then, RangeQuery { limit: Some(limit), ..RangeQuery::all(range.clone()) });
             let mut rows = Vec::new();
             while !scan.is_finished() {
                 scan.advance(&mut |key, row| {
@@ -154,9 +155,9 @@ proptest! {
                     rows.len() % 2 == 0
                 });
             }
-            prop_assert_eq!(&Page { rows, more: scan.more, count: scan.count }, &page);
-            let found = read(&state, Query { range: range.clone(), limit: Some(limit), ..at(revision) });
-            prop_assert_eq!(found, if revision < model.compacted { Err(Refusal::Compacted) } else { Ok(page) });
+            prop_assert_eq!(&RangePage { rows, more: scan.more, count: scan.count }, &page);
+            let found = read(&state, RangeQuery { range: range.clone(), limit: Some(limit), ..at(revision) });
+            prop_assert_eq!(found, if revision < model.compacted { Err(EtcdRefusal::Compacted) } else { Ok(page) });
         }
     }
 }
@@ -167,13 +168,15 @@ fn a_large_answer_is_not_in_the_log_and_is_built_from_the_history() {
     for key in [b"a", b"b", b"c"] {
         write(&mut state, put(key, &[7; 1 << 20], 0));
     }
-    let success = vec![Op::Delete { range: KeyRange::new(b"a", b"d"), returns_old: true }, put(b"d", b"", 0)];
-    let txn = Txn(vec![Block { success, ..Block::default() }]);
-    let executed = apply(&mut state, Change::Txn(txn.clone())).unwrap();
+    let success = vec![EtcdOp::Delete { range: KeyRange::new(b"a", b"d"), returns_old: true }, put(b"d", b"", 0)];
+    let txn = EtcdTxn(vec![TxnBlock { success, ..TxnBlock::default() }]);
+    let executed = apply(&mut state, EtcdChange::Txn(txn.clone())).unwrap();
     assert_eq!((executed.revision, &executed.results, state.etcd().key_count()), (5, &None, 1));
     write(&mut state, put(b"a", b"later", 0));
-    let results = KeySpace::evaluate(&txn, &executed, &|at| state.etcd().snapshot_at(at)).unwrap();
-    assert!(matches!(&results[1], OpResult::Delete { revision: 5, count: 3, old } if old[0].1.value.len() == 1 << 20));
+    let results = EtcdKeySpace::evaluate(&txn, &executed, &|at| state.etcd().snapshot_at(at)).unwrap();
+    assert!(
+        matches!(&results[1], EtcdOpResult::Delete { revision: 5, count: 3, old } if old[0].1.value.len() == 1 << 20)
+    );
 }
 
 #[test]
@@ -183,9 +186,9 @@ fn a_full_history_counts_as_a_compaction_and_a_compaction_frees_the_history() {
         write(&mut state, put(b"a", b"", 0));
     }
     let newest = state.etcd().revision();
-    apply(&mut state, Change::Compact(newest - 50)).unwrap();
+    apply(&mut state, EtcdChange::Compact(newest - 50)).unwrap();
     assert_eq!(state.etcd().history().len() as u64, ETCD_COMPACTION_GRACE + 50);
-    apply(&mut state, Change::KeepHistory(4_000)).unwrap();
+    apply(&mut state, EtcdChange::KeepHistory(4_000)).unwrap();
     let state = reloaded(&state);
     assert_eq!((state.etcd().history().len(), state.etcd().compacted()), (5, newest - 4));
     assert_eq!([newest - 5, newest - 4].map(|revision| read(&state, at(revision)).is_ok()), [false, true]);
@@ -197,7 +200,7 @@ fn the_history_takes_the_free_quota_and_yields_to_the_data_of_any_protocol() {
     run(&mut state, Command::Cluster(ClusterChange::Upgrade { version: 10, new: true })).unwrap();
     let quota = ClusterChange::Configure { enforce_agent_tokens: None, lock_delay: None, quota: Some(24 << 20) };
     run(&mut state, Command::Cluster(quota)).unwrap();
-    apply(&mut state, Change::KeepHistory(KeySpace::HISTORY_WITHIN_QUOTA)).unwrap();
+    apply(&mut state, EtcdChange::KeepHistory(EtcdKeySpace::HISTORY_WITHIN_QUOTA)).unwrap();
     let value = Bytes::from(vec![7; 1 << 20]);
     let mebibytes = |state: &State| state.etcd().history().bytes() >> 20;
     for written in 1..=26 {
@@ -224,7 +227,7 @@ fn the_history_fits_into_the_smallest_server_with_any_quota() {
         ] {
             run(&mut state, Command::Cluster(change)).unwrap();
         }
-        apply(&mut state, Change::KeepHistory(KeySpace::HISTORY_WITHIN_QUOTA)).unwrap();
+        apply(&mut state, EtcdChange::KeepHistory(EtcdKeySpace::HISTORY_WITHIN_QUOTA)).unwrap();
         let value = vec![7; 1 << 20];
         for _ in 0..26 {
             write(&mut state, put(b"a", &value, 0));
@@ -236,15 +239,15 @@ fn the_history_fits_into_the_smallest_server_with_any_quota() {
 #[test]
 fn an_expiry_hits_neither_a_later_lease_with_the_same_id_nor_a_later_term() {
     let mut state = state();
-    let grant = Change::Grant { lease: 7, ttl: 5 };
+    let grant = EtcdChange::Grant { lease: 7, ttl: 5 };
     apply(&mut state, grant.clone()).unwrap();
     let earlier = state.etcd().lease(7).unwrap().timer();
-    apply(&mut state, Change::Revoke(7)).unwrap();
+    apply(&mut state, EtcdChange::Revoke(7)).unwrap();
     apply(&mut state, grant).unwrap();
     write(&mut state, put(b"a", b"", 7));
     let timer = state.etcd().lease(7).unwrap().timer();
     for (timer, term, keys) in [(earlier, 1, 1), (timer, 0, 1), (timer, 1, 0)] {
-        let _ = apply(&mut state, Change::Expire { timer, term });
+        let _ = apply(&mut state, EtcdChange::Expire { timer, term });
         assert_eq!(state.etcd().key_count(), keys);
     }
 }
@@ -252,7 +255,7 @@ fn an_expiry_hits_neither_a_later_lease_with_the_same_id_nor_a_later_term() {
 #[test]
 fn a_restore_keeps_keys_and_leases_and_no_watch_can_continue_across_it() {
     let mut state = state();
-    apply(&mut state, Change::Grant { lease: 7, ttl: 5 }).unwrap();
+    apply(&mut state, EtcdChange::Grant { lease: 7, ttl: 5 }).unwrap();
     write(&mut state, put(b"a", b"saved", 7));
     let (saved, mut stages) = (read(&state, at(2)).unwrap(), vec![Stage::Begin { foreign: false }]);
     state.backup().pack(&mut |rows| stages.push(Stage::Part { number: 0, rows }));
@@ -264,21 +267,21 @@ fn a_restore_keeps_keys_and_leases_and_no_watch_can_continue_across_it() {
     let etcd = state.etcd();
     assert!(etcd.compacted() > last + 1 && etcd.compacted() == etcd.revision());
     assert_eq!(read(&state, at(etcd.revision())), Ok(saved));
-    apply(&mut state, Change::Revoke(7)).unwrap();
+    apply(&mut state, EtcdChange::Revoke(7)).unwrap();
     assert_eq!(state.etcd().key_count(), 0);
 }
 
 /// Whether a lease may try for a key at a second of log time, or else why not.
 fn claim(state: &State, key: &str, lease: i64, second: u64) -> Result<bool> {
-    put_if(state, Some(Target::Version(0)), key, lease, second)
+    put_if(state, Some(CompareTarget::Version(0)), key, lease, second)
 }
 
 /// The same with any comparison of the key, or none.
-fn put_if(state: &State, target: Option<Target>, key: &str, lease: i64, second: u64) -> Result<bool> {
+fn put_if(state: &State, target: Option<CompareTarget>, key: &str, lease: i64, second: u64) -> Result<bool> {
     let range = KeyRange::new(key.as_bytes(), b"");
-    let compare = Vec::from_iter(target.map(|target| Compare { range, relation: Relation::Equal, target }));
-    let txn = Txn(vec![Block { compare, success: vec![put(key.as_bytes(), b"", lease)], failure: Vec::new() }]);
-    let entry = Entry::new(LogTime(second * 1_000), Command::Etcd(Change::Txn(txn).into()));
+    let compare = Vec::from_iter(target.map(|target| TxnCompare { range, relation: CompareOperator::Equal, target }));
+    let txn = EtcdTxn(vec![TxnBlock { compare, success: vec![put(key.as_bytes(), b"", lease)], failure: Vec::new() }]);
+    let entry = Entry::new(LogTime(second * 1_000), Command::Etcd(EtcdChange::Txn(txn).into()));
     state.clone().apply(1, &entry, &mut Vec::new()).reply.map(|reply| matches!(reply, Reply::Etcd(Ok(_))))
 }
 
@@ -289,13 +292,13 @@ fn restored_locks(version: u8) -> State {
     let mut state = state();
     state.upgrade(version, false);
     for (lease, ttl) in [(1, 90), (2, 5), (3, 3_600)] {
-        apply(&mut state, Change::Grant { lease, ttl }).unwrap();
+        apply(&mut state, EtcdChange::Grant { lease, ttl }).unwrap();
     }
     write(&mut state, put(b"a/1", b"", 1));
     write(&mut state, put(b"b/2", b"", 2));
     let mut stages = vec![Stage::Begin { foreign: false }];
     state.backup().pack(&mut |rows| stages.push(Stage::Part { number: 0, rows }));
-    write(&mut state, Op::Delete { range: KeyRange::prefix(b"b/"), returns_old: false });
+    write(&mut state, EtcdOp::Delete { range: KeyRange::prefix(b"b/"), returns_old: false });
     write(&mut state, put(b"b/3", b"", 3));
     for stage in stages.into_iter().chain([Stage::Seal { parts: 1 }, Stage::Switch]) {
         assert_eq!(run(&mut state, Command::Restore { id: Uuid::nil(), stage }), Ok(Reply::Done(true)));
@@ -324,7 +327,7 @@ fn a_restore_condemns_only_the_leases_whose_keys_it_changes() {
 fn restored_key(version: u8) -> State {
     let mut state = state();
     state.upgrade(version, false);
-    apply(&mut state, Change::Grant { lease: 1, ttl: 60 }).unwrap();
+    apply(&mut state, EtcdChange::Grant { lease: 1, ttl: 60 }).unwrap();
     write(&mut state, put(b"job/kept", b"", 1));
     let mut stages = vec![Stage::Begin { foreign: false }];
     state.backup().pack(&mut |rows| stages.push(Stage::Part { number: 0, rows }));
@@ -332,20 +335,22 @@ fn restored_key(version: u8) -> State {
     for stage in stages.into_iter().chain([Stage::Seal { parts: 1 }, Stage::Switch]) {
         assert_eq!(run(&mut state, Command::Restore { id: Uuid::nil(), stage }), Ok(Reply::Done(true)));
     }
-    apply(&mut state, Change::Grant { lease: 2, ttl: 60 }).unwrap();
+    apply(&mut state, EtcdChange::Grant { lease: 2, ttl: 60 }).unwrap();
     reloaded(&state)
 }
 
 #[test]
 fn no_comparison_gives_a_rival_a_key_that_a_restore_has_taken_from_a_lease() {
     let state = &restored_key(STATE_FORMAT);
-    for target in [Target::Version(0), Target::Created(0), Target::Modified(0), Target::Lease(0)] {
+    for target in
+        [CompareTarget::Version(0), CompareTarget::Created(0), CompareTarget::Modified(0), CompareTarget::Lease(0)]
+    {
         for lease in [0, 2] {
             let outcomes = [59, 60].map(|second| put_if(state, Some(target.clone()), "job/lock", lease, second));
             assert_eq!(outcomes, [DELAYED, Ok(true)], "{target:?} with the lease {lease}");
         }
     }
-    let by_revision = |state: &State, key, lease| put_if(state, Some(Target::Modified(0)), key, lease, 0);
+    let by_revision = |state: &State, key, lease| put_if(state, Some(CompareTarget::Modified(0)), key, lease, 0);
     assert_eq!([1, 9].map(|lease| by_revision(state, "job/lock", lease)), [Ok(false), Ok(false)]);
     assert_eq!(by_revision(state, "job/2", 2), DELAYED, "it would queue beside the holder");
     // Kubernetes writes like this, and a service registers itself again.
@@ -362,9 +367,9 @@ fn a_recovery_delays_every_conditional_put_with_a_lease_that_is_short_enough_for
     let mut state = restored_key(STATE_FORMAT);
     state.recover().unwrap();
     for (lease, ttl) in [(3, 600), (4, 601)] {
-        apply(&mut state, Change::Grant { lease, ttl }).unwrap();
+        apply(&mut state, EtcdChange::Grant { lease, ttl }).unwrap();
     }
-    let outcomes = [3, 4, 0].map(|lease| put_if(&state, Some(Target::Modified(0)), "unknown", lease, 0));
+    let outcomes = [3, 4, 0].map(|lease| put_if(&state, Some(CompareTarget::Modified(0)), "unknown", lease, 0));
     assert_eq!(outcomes, [DELAYED, Ok(true), Ok(true)]);
 }
 
@@ -379,7 +384,7 @@ fn a_restore_at_version_9_condemns_and_delays_nothing() {
 fn a_long_lease_delays_only_its_own_locks_in_a_recovery_until_the_operator_ends_that() {
     let mut state = restored_locks(10);
     state.recover().unwrap();
-    apply(&mut state, Change::Grant { lease: 4, ttl: 5 }).unwrap();
+    apply(&mut state, EtcdChange::Grant { lease: 4, ttl: 5 }).unwrap();
     assert_eq!(renewable(&state), [4]);
     assert_eq!([89, 90].map(|second| claim(&state, "c/4", 4, second)), [DELAYED, Ok(true)]);
     assert_eq!(claim(&state, "b/4", 4, 90), DELAYED);
@@ -391,9 +396,11 @@ fn a_long_lease_delays_only_its_own_locks_in_a_recovery_until_the_operator_ends_
 
 #[test]
 fn a_transaction_whose_blocks_form_no_tree_is_refused() {
-    let block = |success| Block { success, ..Block::default() };
-    for blocks in [vec![], vec![block(vec![Op::Txn(0)])], vec![block(vec![Op::Txn(1), Op::Txn(1)]), block(vec![])]] {
-        assert!(run(&mut state(), Command::Etcd(Change::Txn(Txn(blocks)).into())).is_err());
+    let block = |success| TxnBlock { success, ..TxnBlock::default() };
+    for blocks in
+        [vec![], vec![block(vec![EtcdOp::Txn(0)])], vec![block(vec![EtcdOp::Txn(1), EtcdOp::Txn(1)]), block(vec![])]]
+    {
+        assert!(run(&mut state(), Command::Etcd(EtcdChange::Txn(EtcdTxn(blocks)).into())).is_err());
     }
 }
 
@@ -401,7 +408,7 @@ fn a_transaction_whose_blocks_form_no_tree_is_refused() {
 fn a_long_transaction_is_refused_before_format_9() {
     let puts = |count: usize| {
         let success = (0..count).map(|number| put(&number.to_be_bytes(), b"", 0)).collect();
-        Command::Etcd(Change::Txn(Txn(vec![Block { success, ..Block::default() }])).into())
+        Command::Etcd(EtcdChange::Txn(EtcdTxn(vec![TxnBlock { success, ..TxnBlock::default() }])).into())
     };
     let mut state = state();
     assert!(run(&mut state, puts(129)).is_err());
@@ -414,11 +421,11 @@ fn a_long_transaction_is_refused_before_format_9() {
 #[test]
 fn a_higher_limit_of_operations_allows_no_deeper_transaction() {
     let chain = |depth: u32| {
-        let nesting = (1..=depth).map(|next| Block { success: vec![Op::Txn(next)], ..Block::default() });
-        Txn(nesting.chain([Block::default()]).collect())
+        let nesting = (1..=depth).map(|next| TxnBlock { success: vec![EtcdOp::Txn(next)], ..TxnBlock::default() });
+        EtcdTxn(nesting.chain([TxnBlock::default()]).collect())
     };
     assert_eq!(chain(128).check(), Ok(()));
-    assert_eq!(chain(129).check_within(4096), Err(Invalid::TooManyOperations));
+    assert_eq!(chain(129).check_within(4096), Err(InvalidTxn::TooManyOperations));
 }
 
 #[test]
@@ -427,10 +434,10 @@ fn a_branch_cannot_put_a_key_and_delete_it_unless_the_deletion_has_no_end() {
         [("b", "", true), ("a", "", false), ("a", "b", false), ("a", "c", true), ("c", "e", true), ("c", "\0", false)]
     {
         let range = KeyRange::new(from.as_bytes(), end.as_bytes());
-        let mut success = vec![put(b"b", b"", 0), put(b"d", b"", 0), Op::Delete { range, returns_old: false }];
+        let mut success = vec![put(b"b", b"", 0), put(b"d", b"", 0), EtcdOp::Delete { range, returns_old: false }];
         for _ in 0..2 {
-            let checked = Txn(vec![Block { success: success.clone(), ..Block::default() }]).check();
-            assert_eq!(checked.err(), collides.then_some(Invalid::DuplicateKey), "{success:?}");
+            let checked = EtcdTxn(vec![TxnBlock { success: success.clone(), ..TxnBlock::default() }]).check();
+            assert_eq!(checked.err(), collides.then_some(InvalidTxn::DuplicateKey), "{success:?}");
             success.reverse();
         }
     }
@@ -438,31 +445,38 @@ fn a_branch_cannot_put_a_key_and_delete_it_unless_the_deletion_has_no_end() {
 
 #[test]
 fn only_a_nested_deletion_may_follow_a_nested_put_of_its_key() {
-    let (put, delete) = (put(b"k", b"", 0), Op::Delete { range: KeyRange::new(b"k", b""), returns_old: false });
-    let block = |success| Block { success, ..Block::default() };
+    let (put, delete) = (put(b"k", b"", 0), EtcdOp::Delete { range: KeyRange::new(b"k", b""), returns_old: false });
+    let block = |success| TxnBlock { success, ..TxnBlock::default() };
     for (branch, nested, is_accepted) in [
-        ([Op::Txn(1), Op::Txn(2)], vec![&put, &delete], true),
-        ([Op::Txn(1), Op::Txn(2)], vec![&delete, &put], false),
-        ([Op::Txn(1), Op::Txn(2)], vec![&put, &put], false),
-        ([put.clone(), Op::Txn(1)], vec![&delete], false),
-        ([Op::Txn(1), delete.clone()], vec![&put], false),
+        ([EtcdOp::Txn(1), EtcdOp::Txn(2)], vec![&put, &delete], true),
+        ([EtcdOp::Txn(1), EtcdOp::Txn(2)], vec![&delete, &put], false),
+        ([EtcdOp::Txn(1), EtcdOp::Txn(2)], vec![&put, &put], false),
+        ([put.clone(), EtcdOp::Txn(1)], vec![&delete], false),
+        ([EtcdOp::Txn(1), delete.clone()], vec![&put], false),
     ] {
         let nested = nested.into_iter().map(|operation| block(vec![operation.clone()]));
-        let txn = Txn([block(branch.into())].into_iter().chain(nested).collect());
-        assert_eq!(txn.check().err(), (!is_accepted).then_some(Invalid::DuplicateKey), "{txn:?}");
+        let txn = EtcdTxn([block(branch.into())].into_iter().chain(nested).collect());
+        assert_eq!(txn.check().err(), (!is_accepted).then_some(InvalidTxn::DuplicateKey), "{txn:?}");
     }
 }
 
 #[test]
 fn the_stored_bytes_stay_the_same() {
     let mut state = state();
-    let success =
-        vec![put(b"a", b"1", 7), Op::Range(at(1)), Op::Delete { range: KeyRange::prefix(b"b"), returns_old: false }];
-    let compare = vec![Compare { range: KeyRange::new(b"a", b""), relation: Relation::Less, target: Target::Lease(9) }];
+    let success = vec![
+        put(b"a", b"1", 7),
+        EtcdOp::Range(at(1)),
+        EtcdOp::Delete { range: KeyRange::prefix(b"b"), returns_old: false },
+    ];
+    let compare = vec![TxnCompare {
+        range: KeyRange::new(b"a", b""),
+        relation: CompareOperator::Less,
+        target: CompareTarget::Lease(9),
+    }];
     let changes = [
-        Change::Grant { lease: 7, ttl: 5 },
-        Change::Txn(Txn(vec![Block { compare, success, failure: Vec::new() }])),
-        Change::Advertise { server: Uuid::nil(), url: Some("u".into()) },
+        EtcdChange::Grant { lease: 7, ttl: 5 },
+        EtcdChange::Txn(EtcdTxn(vec![TxnBlock { compare, success, failure: Vec::new() }])),
+        EtcdChange::Advertise { server: Uuid::nil(), url: Some("u".into()) },
     ];
     let mut bytes = Vec::new();
     for change in changes {
@@ -497,13 +511,13 @@ fn the_last_keys_of_a_range_cost_what_they_return() {
     for number in 0..=u8::MAX {
         write(&mut state, put(&[b'a' + number / 128, number], b"", 0));
     }
-    let all = |range| Query { descending: true, ..Query::all(range) };
+    let all = |range| RangeQuery { descending: true, ..RangeQuery::all(range) };
     for range in [KeyRange::prefix(b"a"), KeyRange::new(b"a\x70", b"\0"), KeyRange::new(b"a\x01", b"a\x03")] {
         let (expected, etcd) = (read(&state, all(range.clone())).unwrap(), state.etcd());
-        let last = Txn::of(Op::Range(Query { limit: Some(2), ..all(range) }));
+        let last = EtcdTxn::of(EtcdOp::Range(RangeQuery { limit: Some(2), ..all(range) }));
         let three_rows = 3 * (crate::limits::ETCD_ROW_OVERHEAD + 2);
-        let page = Page { rows: expected.rows[..2].to_vec(), more: expected.count > 2, count: expected.count };
+        let page = RangePage { rows: expected.rows[..2].to_vec(), more: expected.count > 2, count: expected.count };
         let results = etcd.read(&last, three_rows, &|_| None).unwrap().results.unwrap();
-        assert_eq!(results.last(), Some(&OpResult::Range { revision: etcd.revision(), page }));
+        assert_eq!(results.last(), Some(&EtcdOpResult::Range { revision: etcd.revision(), page }));
     }
 }

@@ -1,6 +1,6 @@
 //! Changes of a whole folder: pushes, rollbacks and drafts (C2, C4).
 //!
-//! A change is a list of [`Edit`]s. What does not fit into one entry is staged first, as an upload. One entry then
+//! A change is a list of [`KeyEdit`]s. What does not fit into one entry is staged first, as an upload. One entry then
 //! commits it: it writes all keys in one revision, or stores them as a draft, which a later entry publishes. Each of
 //! them skips the keys of locks (`locks.rs`).
 
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::merge::Base;
-use super::{Outcome, Stamp, Value, check_name, count, escaped, row, row_key};
+use super::{AuthorStamp, FlaggedValue, FolderCommitOutcome, check_name, count, escaped, row, row_key};
 use crate::limits::{
     DRAFTS_PER_CLIENT, FILTER_TEXT, MAX_DRAFTS, MAX_UPLOADS, MAX_VALUE_CEILING, UPLOAD_TIMEOUT, UPLOADS_PER_CLIENT,
 };
@@ -24,14 +24,14 @@ use crate::state::{Key, LogTime, State, Step, Subject};
 
 /// Writes a key, or deletes it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Edit {
+pub struct KeyEdit {
     pub key: Key,
-    pub value: Option<Value>,
+    pub value: Option<FlaggedValue>,
 }
 
-row!(Edit, DRAFT_KEYS, "key of a draft");
+row!(KeyEdit, DRAFT_KEYS, "key of a draft");
 
-impl Edit {
+impl KeyEdit {
     /// At least its encoded size in bytes.
     pub fn size(&self) -> usize {
         self.key.as_bytes().len() + self.value.as_ref().map_or(0, |value| value.bytes.len()) + 32
@@ -39,13 +39,13 @@ impl Edit {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Commit {
+pub struct FolderCommit {
     pub prefix: Key,
     /// Nothing is done if the folder has changed after this revision.
     pub base: Option<u64>,
     /// The upload whose edits come first, with the number of its parts.
     pub upload: Option<(Uuid, u32)>,
-    pub edits: Vec<Edit>,
+    pub edits: Vec<KeyEdit>,
     /// Stores the change, in place of a draft of that name.
     pub draft: Option<NewDraft>,
 }
@@ -60,7 +60,7 @@ pub struct NewDraft {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Draft {
+pub struct FolderDraft {
     pub prefix: Key,
     pub name: String,
     /// The revision that stored it.
@@ -72,40 +72,40 @@ pub struct Draft {
     /// The number of keys that the folder had then. If it has as many, and none is newer, nothing has changed.
     base_keys: u64,
     pub canary: String,
-    pub stamp: Stamp,
+    pub stamp: AuthorStamp,
     /// The clients that have stored it, or the drafts that it has replaced.
     authors: Vec<String>,
 }
 
-row!(Draft, DRAFTS, "draft");
+row!(FolderDraft, DRAFTS, "draft");
 
-impl Draft {
+impl FolderDraft {
     /// A restore gives all keys its revision. A draft that could be published before still can.
-    pub(super) fn restored(&self, at: &Restoring<'_>) -> Option<Draft> {
-        Some(Draft { base: if at.backup.is_base_of(self) { at.revision } else { self.base }, ..self.clone() })
+    pub(super) fn restored(&self, at: &Restoring<'_>) -> Option<FolderDraft> {
+        Some(FolderDraft { base: if at.backup.is_base_of(self) { at.revision } else { self.base }, ..self.clone() })
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(super) struct Drafts {
+pub(super) struct DraftTables {
     /// By prefix and name.
-    pub heads: Table<Draft>,
+    pub heads: Table<FolderDraft>,
     /// By the id of the draft and the key.
-    pub edits: Table<Edit>,
+    pub edits: Table<KeyEdit>,
     /// The same.
     pub bases: Table<Base>,
     /// The number of drafts by their last author. Derived from the rows, not stored.
     counts: OrdMap<Option<String>, usize>,
 }
 
-impl Drafts {
-    pub fn load(&mut self, key: Key, draft: Draft) {
+impl DraftTables {
+    pub fn load(&mut self, key: Key, draft: FolderDraft) {
         self.remove_head(&key);
         *self.counts.entry(draft.authors.first().cloned()).or_default() += 1;
         self.heads.insert(key, draft);
     }
 
-    fn remove_head(&mut self, key: &Key) -> Option<Arc<Draft>> {
+    fn remove_head(&mut self, key: &Key) -> Option<Arc<FolderDraft>> {
         self.heads.remove(key.as_bytes()).inspect(|draft| self.counts.decrement(&draft.authors.first().cloned()))
     }
 }
@@ -117,7 +117,7 @@ pub(super) fn edit_key(draft: u64, key: &Key) -> Key {
 /// A part of an upload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::state) struct Part {
-    pub edits: Vec<Edit>,
+    pub edits: Vec<KeyEdit>,
     pub bytes: u64,
     client: String,
     /// The upload is dropped at this moment.
@@ -127,13 +127,13 @@ pub(in crate::state) struct Part {
 row!(Part, UPLOADS, "part of a push");
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(super) struct Uploads {
+pub(super) struct DraftUploads {
     /// By upload and number. Parts are large and their bytes are bounded, so they are few.
     pub parts: Table<Part>,
 }
 
-impl Uploads {
-    pub fn edits(&self, upload: Uuid) -> impl Iterator<Item = &Edit> {
+impl DraftUploads {
+    pub fn edits(&self, upload: Uuid) -> impl Iterator<Item = &KeyEdit> {
         self.parts.prefix(upload.as_bytes(), None).flat_map(|(_, part)| &part.edits)
     }
 
@@ -164,27 +164,27 @@ impl Uploads {
 }
 
 impl State {
-    pub fn draft(&self, prefix: &Key, name: &str) -> Option<&Draft> {
+    pub fn draft(&self, prefix: &Key, name: &str) -> Option<&FolderDraft> {
         self.folders.drafts.heads.get(row_key(prefix.as_bytes(), name.as_bytes()).as_bytes()).map(|draft| &**draft)
     }
 
     /// The drafts of all folders under a prefix.
-    pub fn drafts<'a>(&'a self, prefix: &[u8]) -> impl Iterator<Item = &'a Draft> + use<'a> {
+    pub fn drafts<'a>(&'a self, prefix: &[u8]) -> impl Iterator<Item = &'a FolderDraft> + use<'a> {
         self.folders.drafts.heads.prefix(&escaped(prefix), None).map(|(_, draft)| &**draft)
     }
 
     /// The place of a client among the authors of a draft. Whoever has stored it last is at 0.
-    pub fn author_position(&self, draft: &Draft, stamp: &Stamp) -> Option<usize> {
+    pub fn author_position(&self, draft: &FolderDraft, stamp: &AuthorStamp) -> Option<usize> {
         let principal = self.principal(stamp);
         draft.authors.iter().position(|author| *author == principal)
     }
 
     /// The edits of a draft, by key.
-    pub fn edits_of<'a>(&'a self, draft: &Draft) -> impl Iterator<Item = &'a Edit> + use<'a> {
+    pub fn edits_of<'a>(&'a self, draft: &FolderDraft) -> impl Iterator<Item = &'a KeyEdit> + use<'a> {
         self.folders.drafts.edits.prefix(&draft.id.to_be_bytes(), None).map(|(_, edit)| &**edit)
     }
 
-    pub(super) fn is_base_of(&self, draft: &Draft) -> bool {
+    pub(super) fn is_base_of(&self, draft: &FolderDraft) -> bool {
         let (rows, prefix) = (&self.kv.rows, draft.prefix.as_bytes());
         rows.newest(prefix).unwrap_or(0) <= draft.base && count(rows, prefix) as u64 == draft.base_keys
     }
@@ -195,7 +195,7 @@ impl State {
 
     /// The positions of the drafts whose base is older than one of the keys of `part` in their folder.
     pub(in crate::state) fn drafts_outdated_by(&self, part: &State) -> impl Iterator<Item = u32> {
-        let is_outdated = |draft: &Draft| part.kv.rows.newest(draft.prefix.as_bytes()) > Some(draft.base);
+        let is_outdated = |draft: &FolderDraft| part.kv.rows.newest(draft.prefix.as_bytes()) > Some(draft.base);
         let drafts = (0..).zip(self.folders.drafts.heads.prefix(b"", None));
         drafts.filter_map(move |(position, (_, draft))| is_outdated(draft).then_some(position))
     }
@@ -204,16 +204,16 @@ impl State {
     pub(in crate::state) fn rebase_drafts(&mut self, revision: u64, is_outdated: impl Fn(u32) -> bool) {
         let heads = self.folders.drafts.heads.clone();
         for (position, (key, draft)) in (0..).zip(heads.prefix(b"", None)) {
-            let rebased = Draft { base: revision, ..Draft::clone(draft) };
+            let rebased = FolderDraft { base: revision, ..FolderDraft::clone(draft) };
             if !is_outdated(position) && self.is_base_of(&rebased) {
                 self.folders_mut().drafts.load(key.clone(), rebased);
             }
         }
     }
 
-    pub(super) fn stage(&mut self, upload: Uuid, part: u32, edits: &[Edit], step: &mut Step<'_>) -> Result<()> {
+    pub(super) fn stage(&mut self, upload: Uuid, part: u32, edits: &[KeyEdit], step: &mut Step<'_>) -> Result<()> {
         let (client, parts) = (step.stamp.clone().unwrap_or_default().client(), &self.folders.uploads.parts);
-        let bytes = edits.iter().map(Edit::size).sum::<usize>() as u64;
+        let bytes = edits.iter().map(KeyEdit::size).sum::<usize>() as u64;
         let staged = || parts.prefix(b"", None).map(|(_, part)| part);
         let own: u64 = staged().filter(|part| part.client == client).map(|part| part.bytes).sum();
         if own + bytes > UPLOADS_PER_CLIENT || staged().map(|part| part.bytes).sum::<u64>() + bytes > MAX_UPLOADS {
@@ -236,15 +236,15 @@ impl State {
         Ok(staged)
     }
 
-    pub(super) fn commit(&mut self, commit: &Commit, step: &mut Step<'_>) -> Result<Outcome> {
-        let Commit { prefix, base, upload, edits, draft } = commit;
+    pub(super) fn commit(&mut self, commit: &FolderCommit, step: &mut Step<'_>) -> Result<FolderCommitOutcome> {
+        let FolderCommit { prefix, base, upload, edits, draft } = commit;
         check_length(prefix)?;
         let staged = self.take_upload(*upload)?;
         if let Some(base) = base.filter(|base| !self.is_unchanged(prefix.as_bytes(), *base)) {
             return Err(self.outdated(prefix, base));
         }
         let edits = Vec::from_iter(staged.iter().flat_map(|part| &part.edits).chain(edits));
-        for Edit { key, value } in edits.iter().copied() {
+        for KeyEdit { key, value } in edits.iter().copied() {
             check_key(key)?;
             self.check_own_key(key)?;
             if !key.as_bytes().starts_with(prefix.as_bytes()) {
@@ -271,11 +271,16 @@ impl State {
         Refusal::FolderChanged { prefix: prefix.clone(), base, current: self.folder_revision(prefix.as_bytes()) }
     }
 
-    fn write_edits(&mut self, prefix: &Key, mut edits: Vec<&Edit>, step: &mut Step<'_>) -> Result<Outcome> {
+    fn write_edits(
+        &mut self,
+        prefix: &Key,
+        mut edits: Vec<&KeyEdit>,
+        step: &mut Step<'_>,
+    ) -> Result<FolderCommitOutcome> {
         let skipped = self.leave_out(&mut edits, State::skips);
-        for Edit { key, value } in edits {
+        for KeyEdit { key, value } in edits {
             match value {
-                Some(Value { bytes, flags }) => self.kv.set(key, bytes, *flags, None, step)?,
+                Some(FlaggedValue { bytes, flags }) => self.kv.set(key, bytes, *flags, None, step)?,
                 None => self.kv.delete(key, None, step)?,
             };
             // A former holder may have left the same value, and the hosts must get it now.
@@ -288,9 +293,9 @@ impl State {
         &mut self,
         prefix: &Key,
         new: &NewDraft,
-        mut edits: Vec<&Edit>,
+        mut edits: Vec<&KeyEdit>,
         step: &mut Step<'_>,
-    ) -> Result<Outcome> {
+    ) -> Result<FolderCommitOutcome> {
         check_name(Entity::Draft, &new.name)?;
         if new.canary.len() > FILTER_TEXT {
             return Err(Refusal::CanaryFilterTooLong);
@@ -299,14 +304,14 @@ impl State {
         if new.cas.is_some_and(|cas| cas != current) {
             return Err(Refusal::DraftChanged { name: new.name.clone() });
         }
-        let stamp = Stamp::clone(&step.stamp.clone().unwrap_or_default());
+        let stamp = AuthorStamp::clone(&step.stamp.clone().unwrap_or_default());
         let mut authors = self.draft(prefix, &new.name).map_or(Vec::new(), |old| old.authors.clone());
         let principal = self.principal(&stamp);
         authors.retain(|author| *author != principal);
         authors.insert(0, principal);
         authors.truncate(DRAFTS_PER_CLIENT);
         self.discard(prefix, &new.name, step);
-        let Drafts { heads, counts, .. } = &self.folders.drafts;
+        let DraftTables { heads, counts, .. } = &self.folders.drafts;
         let own = counts.get(&authors.first().cloned()).copied().unwrap_or(0);
         if heads.len() >= MAX_DRAFTS || own >= DRAFTS_PER_CLIENT {
             return Err(Refusal::TooManyDrafts);
@@ -317,11 +322,12 @@ impl State {
         let base = self.folder_revision(prefix.as_bytes()).max(self.kv.rows.newest(prefix.as_bytes()).unwrap_or(0));
         let base_keys = count(&self.kv.rows, prefix.as_bytes()) as u64;
         let NewDraft { name, canary, .. } = new.clone();
-        let draft = Draft { prefix: prefix.clone(), name, id, revision: id, base, base_keys, canary, stamp, authors };
+        let draft =
+            FolderDraft { prefix: prefix.clone(), name, id, revision: id, base, base_keys, canary, stamp, authors };
         let drafts = &mut self.folders_mut().drafts;
         drafts.load(row_key(prefix.as_bytes(), new.name.as_bytes()), draft);
         for &edit in &edits {
-            drafts.edits.insert(edit_key(id, &edit.key), Edit::clone(edit));
+            drafts.edits.insert(edit_key(id, &edit.key), KeyEdit::clone(edit));
         }
         self.store_bases(id, &edits);
         step.touch(Subject::Folder, prefix.clone());
@@ -329,7 +335,7 @@ impl State {
     }
 
     /// The draft with a name, which must have this revision.
-    pub(super) fn reviewed(&self, prefix: &Key, name: &str, revision: u64) -> Result<Option<Draft>> {
+    pub(super) fn reviewed(&self, prefix: &Key, name: &str, revision: u64) -> Result<Option<FolderDraft>> {
         let Some(draft) = self.draft(prefix, name).cloned() else { return Ok(None) };
         if draft.revision != revision {
             return Err(Refusal::DraftNotAsReviewed { name: name.into(), current: draft.revision, revision });
@@ -337,8 +343,14 @@ impl State {
         Ok(Some(draft))
     }
 
-    pub(super) fn publish(&mut self, prefix: &Key, name: &str, revision: u64, step: &mut Step<'_>) -> Result<Outcome> {
-        let Some(draft) = self.reviewed(prefix, name, revision)? else { return Ok(Outcome::NoDraft) };
+    pub(super) fn publish(
+        &mut self,
+        prefix: &Key,
+        name: &str,
+        revision: u64,
+        step: &mut Step<'_>,
+    ) -> Result<FolderCommitOutcome> {
+        let Some(draft) = self.reviewed(prefix, name, revision)? else { return Ok(FolderCommitOutcome::NoDraft) };
         let has_same_files =
             || self.semantics().folders_spare_locks() && self.is_unchanged(prefix.as_bytes(), draft.base.max(draft.id));
         if !self.is_base_of(&draft) && !has_same_files() {
@@ -349,12 +361,17 @@ impl State {
     }
 
     /// Writes these edits in place of a draft, if the client may publish it.
-    pub(super) fn write_draft(&mut self, draft: &Draft, edits: &[Edit], step: &mut Step<'_>) -> Result<Outcome> {
-        let Draft { prefix, name, .. } = draft;
+    pub(super) fn write_draft(
+        &mut self,
+        draft: &FolderDraft,
+        edits: &[KeyEdit],
+        step: &mut Step<'_>,
+    ) -> Result<FolderCommitOutcome> {
+        let FolderDraft { prefix, name, .. } = draft;
         let publisher = step.stamp.clone().unwrap_or_default();
         let is_own = self.author_position(draft, &publisher).is_some();
         if is_own && edits.iter().any(|edit| self.check_unreviewed(&edit.key).is_err()) {
-            return Ok(Outcome::OwnDraft);
+            return Ok(FolderCommitOutcome::OwnDraft);
         }
         edits.iter().try_for_each(|edit| self.may_publish(publisher.accessor, &edit.key))?;
         edits.iter().try_for_each(|edit| self.check_own_key(&edit.key))?;
@@ -363,7 +380,7 @@ impl State {
         let note = if is_own { String::new() } else { format!("(draft {name}, published by {by})") };
         let parts = [&draft.stamp.message, &publisher.message, &note];
         let message = Vec::from_iter(parts.into_iter().map(String::as_str).filter(|part| !part.is_empty())).join(" ");
-        step.stamp = Some(Stamp { time: publisher.time, message, ..draft.stamp.clone() }.into());
+        step.stamp = Some(AuthorStamp { time: publisher.time, message, ..draft.stamp.clone() }.into());
         self.discard(prefix, name, step);
         self.write_edits(prefix, edits.iter().collect(), step)
     }
@@ -380,7 +397,7 @@ impl State {
 
     /// Discards the drafts that have these keys. The rest of a draft would be a change that nobody has written.
     pub(super) fn erase_drafts(&mut self, keys: &[(Key, u64)], step: &mut Step<'_>) {
-        let Drafts { heads, edits, .. } = self.folders.drafts.clone();
+        let DraftTables { heads, edits, .. } = self.folders.drafts.clone();
         let found = keys.iter().filter(|(key, id)| edits.get(edit_key(*id, key).as_bytes()).is_some());
         let ids = BTreeSet::from_iter(found.map(|(_, id)| *id));
         for (_, draft) in heads.prefix(b"", None).filter(|(_, draft)| ids.contains(&draft.id)) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Tracking, row};
+use super::{KeyChangeTracking, row};
 use crate::limits::{DUE_KEYS, EXPIRY_TICK};
 use crate::state::index::OrdSet;
 use crate::state::lifecycle::Restoring;
@@ -27,22 +27,22 @@ impl Expiry {
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(super) struct Expiries {
+pub(super) struct KeyExpiryTable {
     pub rows: Table<Expiry>,
     /// Derived from the rows, not stored.
     by_end: OrdSet<(LogTime, Key)>,
 }
 
-impl Expiries {
+impl KeyExpiryTable {
     pub fn load(&mut self, key: Key, expiry: Expiry) {
         self.by_end.insert((expiry.until, key.clone()));
         self.rows.insert(key, expiry);
     }
 }
 
-impl Tracking {
+impl KeyChangeTracking {
     /// Removes the expiry of a key. Returns whether it had one.
-    pub(super) fn clear_expiry(this: &mut Arc<Tracking>, key: &Key) -> bool {
+    pub(super) fn clear_expiry(this: &mut Arc<KeyChangeTracking>, key: &Key) -> bool {
         let Some(until) = this.expiries.rows.get(key.as_bytes()).map(|expiry| expiry.until) else { return false };
         let expiries = &mut Arc::make_mut(this).expiries;
         expiries.rows.remove(key.as_bytes());
@@ -58,7 +58,7 @@ impl State {
 
     pub(super) fn set_expiry(&mut self, key: &Key, life: Duration, step: &mut Step<'_>) {
         if self.kv.get(key.as_bytes()).is_some() {
-            Tracking::clear_expiry(&mut self.kv.tracking, key);
+            KeyChangeTracking::clear_expiry(&mut self.kv.tracking, key);
             self.wake_at(step.time + life.min(EXPIRY_TICK), step);
             self.tracking_mut().expiries.load(key.clone(), Expiry { until: step.time + life });
         }
@@ -68,7 +68,7 @@ impl State {
     pub(in crate::state) fn keep_keys(&mut self, prefix: &Key) {
         let expiring = self.kv.tracking.expiries.rows.prefix(prefix.as_bytes(), None);
         for key in Vec::from_iter(expiring.map(|(key, _)| key.clone())) {
-            Tracking::clear_expiry(&mut self.kv.tracking, &key);
+            KeyChangeTracking::clear_expiry(&mut self.kv.tracking, &key);
         }
     }
 
@@ -82,7 +82,7 @@ impl State {
         // A revision grants a lock only once, so the next waiter needs the next entry.
         let due = due.filter(|(_, key)| !(step.granted.contains(key) && self.queues.waited_for(key)));
         for key in Vec::from_iter(due.take(DUE_KEYS).map(|(_, key)| key.clone())) {
-            Tracking::clear_expiry(&mut self.kv.tracking, &key);
+            KeyChangeTracking::clear_expiry(&mut self.kv.tracking, &key);
             // A key that has become a copy ends when its source says so.
             if self.kv.get(key.as_bytes()).is_some() && self.check_own_key(&key).is_ok() {
                 self.kv.take(&key, step);

@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Report, ReportRow, row_key, split};
+use super::{ReportRow, RolloutReport, row_key, split};
 use crate::limits::{INCIDENTS_PER_CLIENT, MAX_INCIDENTS};
 use crate::state::index::{OrdMap, OrdSet};
 use crate::state::table::{Row, Table, id};
@@ -29,7 +29,7 @@ impl Row for Incident {
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(super) struct Incidents {
+pub(super) struct RolloutIncidentTable {
     /// By prefix, host and kind.
     pub rows: Table<Incident>,
     // Derived from the rows, not stored.
@@ -43,12 +43,12 @@ fn dropout_key(prefix: &Key, host: &str) -> Key {
 }
 
 /// Only its revision identifies a draft, because a host can follow several folders at once.
-fn failure_key(prefix: &Key, host: &str, report: &Report) -> Key {
+fn failure_key(prefix: &Key, host: &str, report: &RolloutReport) -> Key {
     let draft = if report.draft.is_empty() { String::new() } else { format!("{} {}", report.revision, report.draft) };
     row_key(prefix.as_bytes(), format!("{host}\0\0{draft}").as_bytes())
 }
 
-impl Incidents {
+impl RolloutIncidentTable {
     pub fn load(&mut self, key: Key, row: Incident) {
         self.by_client.entry(row.last.client.clone()).or_default().insert((row.revision, key.clone()));
         self.by_age.insert((row.revision, key.clone()));
@@ -81,7 +81,7 @@ impl Incidents {
 impl State {
     /// Follows a report that differs from the host's last one.
     pub(super) fn track_report(&mut self, prefix: &Key, host: &str, row: &ReportRow, step: &mut Step<'_>) {
-        let Report { revision, draft, error } = &row.report;
+        let RolloutReport { revision, draft, error } = &row.report;
         if !draft.is_empty() && !error.is_empty() {
             for key in self.failures_of_former_drafts(prefix, host) {
                 self.folders_mut().incidents.remove(&key, step);
@@ -102,14 +102,14 @@ impl State {
 
     fn failures_of_former_drafts(&self, prefix: &Key, host: &str) -> Vec<Key> {
         let runs_draft = self.runs_draft(prefix);
-        let is_former = |report: &Report| !report.draft.is_empty() && !runs_draft(report);
+        let is_former = |report: &RolloutReport| !report.draft.is_empty() && !runs_draft(report);
         let failures = self.folders.incidents.rows.under(dropout_key(prefix, host)).filter(|(_, row)| !row.is_dropout);
         failures.filter(|(_, row)| is_former(&row.last.report)).map(|(key, _)| key.clone()).collect()
     }
 
     /// Follows the end of a report. A host that leaves with nothing to apply leaves no trace.
     pub(super) fn track_departure(&mut self, prefix: &Key, host: &str, last: &ReportRow, step: &mut Step<'_>) {
-        let Report { revision, draft, error } = &last.report;
+        let RolloutReport { revision, draft, error } = &last.report;
         let is_current = draft.is_empty() && error.is_empty() && *revision >= self.folder_revision(prefix.as_bytes());
         if !is_current || self.drafts_around(prefix.as_bytes()).next().is_some() {
             self.record_incident(prefix, host, true, last, step);

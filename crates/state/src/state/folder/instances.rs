@@ -4,7 +4,7 @@
 //! from neither, another host has the name too, and this one reports under an alias: `NAME#INSTANCE`. A host without a
 //! last report takes the name over, because it may have been rebuilt. If the other one lives, its next report finds out.
 
-use super::{Report, ReportRow, check_name, row_key};
+use super::{ReportRow, RolloutReport, check_name, row_key};
 use crate::limits::MAX_NAME;
 use crate::state::refusal::{Entity, Result};
 use crate::state::{Key, State, Step};
@@ -29,7 +29,7 @@ impl State {
         prefix: &Key,
         host: &str,
         (instance, previous): (u64, Option<u64>),
-        report: Option<&Report>,
+        report: Option<&RolloutReport>,
         step: &mut Step<'_>,
     ) -> Result<()> {
         check_name(Entity::Host, host)?;

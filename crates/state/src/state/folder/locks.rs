@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Edit, Outcome};
+use super::{FolderCommitOutcome, KeyEdit};
 use crate::limits::SKIPPED_NAMES;
 use crate::state::history::Change;
 use crate::state::{Key, KvRow, State};
@@ -27,16 +27,20 @@ impl KvRow {
 
 /// The keys of the edits that a change has left out.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Skipped {
+pub struct SkippedKeys {
     /// At most `SKIPPED_NAMES` bytes.
     pub keys: Vec<Key>,
     /// The number of further keys.
     pub more: u64,
 }
 
-impl Skipped {
-    pub(super) fn outcome(self, revision: u64) -> Outcome {
-        if self.keys.is_empty() { Outcome::Written(revision) } else { Outcome::WrittenInPart(revision, self) }
+impl SkippedKeys {
+    pub(super) fn outcome(self, revision: u64) -> FolderCommitOutcome {
+        if self.keys.is_empty() {
+            FolderCommitOutcome::Written(revision)
+        } else {
+            FolderCommitOutcome::WrittenInPart(revision, self)
+        }
     }
 }
 
@@ -59,32 +63,32 @@ impl State {
     }
 
     /// Whether a change of a folder would leave out this edit now.
-    pub fn skips(&self, edit: &Edit) -> bool {
+    pub fn skips(&self, edit: &KeyEdit) -> bool {
         let has_flags = self.kv.get(edit.key.as_bytes()).is_some_and(|row| is_lock_flags(row.flags));
         self.semantics().folders_spare_locks()
             && (has_flags || edit.sets_lock_flags() || self.is_lock_in_use(&edit.key))
     }
 
     /// Whether a draft would not even store this edit. It keeps that of a locked file, which may be free by its review.
-    pub fn skips_in_draft(&self, edit: &Edit) -> bool {
+    pub fn skips_in_draft(&self, edit: &KeyEdit) -> bool {
         let is_lock_key = self.kv.get(edit.key.as_bytes()).is_some_and(|row| row.belongs_to_lock());
         (is_lock_key || edit.sets_lock_flags()) && self.skips(edit)
     }
 
     /// Whether a change would have to leave out a new value of a file, and so would apply only in part.
-    pub fn meets_locked_file(&self, edit: &Edit) -> bool {
+    pub fn meets_locked_file(&self, edit: &KeyEdit) -> bool {
         edit.value.is_some() && self.is_file(&edit.key) && self.skips(edit) && self.would_change(edit)
     }
 
     /// Whether writing an edit would change its key. Even the same value turns a key that a lock has created into a file.
-    pub fn would_change(&self, edit: &Edit) -> bool {
+    pub fn would_change(&self, edit: &KeyEdit) -> bool {
         edit.value != self.published(&edit.key)
             || self.kv.get(edit.key.as_bytes()).is_some_and(|row| row.is_made_by_lock)
     }
 
     /// Removes the edits that are to be skipped, and returns those of them that would have changed their keys.
-    pub(super) fn leave_out(&self, edits: &mut Vec<&Edit>, skips: fn(&State, &Edit) -> bool) -> Skipped {
-        let mut skipped = Skipped::default();
+    pub(super) fn leave_out(&self, edits: &mut Vec<&KeyEdit>, skips: fn(&State, &KeyEdit) -> bool) -> SkippedKeys {
+        let mut skipped = SkippedKeys::default();
         let mut size = 0;
         for edit in edits.extract_if(.., |edit| skips(self, edit)) {
             if !self.would_change(edit) {
@@ -101,7 +105,7 @@ impl State {
     }
 }
 
-impl Edit {
+impl KeyEdit {
     fn sets_lock_flags(&self) -> bool {
         self.value.as_ref().is_some_and(|value| is_lock_flags(value.flags))
     }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::drafts::edit_key;
-use super::{Commit, Draft, Edit, Outcome, Value, row_key};
+use super::{FlaggedValue, FolderCommit, FolderCommitOutcome, FolderDraft, KeyEdit, row_key};
 use crate::codec::stored;
 use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{Row, id};
@@ -17,7 +17,7 @@ use crate::state::{Key, State, Step, Subject};
 
 /// `None` if the key did not exist.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::state) struct Base(Option<Value>);
+pub(in crate::state) struct Base(Option<FlaggedValue>);
 
 stored!(Base, "base of a draft", version 10);
 
@@ -27,17 +27,17 @@ impl Row for Base {
 
 impl State {
     /// The value and the flags that a key has now.
-    pub fn published(&self, key: &Key) -> Option<Value> {
-        self.kv.get(key.as_bytes()).map(|row| Value { bytes: row.value.clone(), flags: row.flags })
+    pub fn published(&self, key: &Key) -> Option<FlaggedValue> {
+        self.kv.get(key.as_bytes()).map(|row| FlaggedValue { bytes: row.value.clone(), flags: row.flags })
     }
 
     /// The value that a key had when a draft was stored, if it had one that is still known.
-    pub fn base_of(&self, draft: &Draft, key: &Key) -> Option<&Value> {
+    pub fn base_of(&self, draft: &FolderDraft, key: &Key) -> Option<&FlaggedValue> {
         self.folders.drafts.bases.get(edit_key(draft.id, key).as_bytes())?.0.as_ref()
     }
 
     /// Whether writing an edit of a draft as it is could undo a later change of its key.
-    pub fn has_diverged(&self, draft: &Draft, Edit { key, value }: &Edit) -> bool {
+    pub fn has_diverged(&self, draft: &FolderDraft, KeyEdit { key, value }: &KeyEdit) -> bool {
         let published = self.published(key);
         let is_at_base = match self.folders.drafts.bases.get(edit_key(draft.id, key).as_bytes()) {
             Some(base) => base.0 == published,
@@ -53,7 +53,7 @@ impl State {
     }
 
     /// Whether the versions of a file show that no more than its lock has changed since a draft was stored.
-    fn was_only_locked(&self, key: &Key, draft: &Draft) -> bool {
+    fn was_only_locked(&self, key: &Key, draft: &FolderDraft) -> bool {
         let newest = self.versions().rows.newest(row_key(key.as_bytes(), b"").as_bytes());
         self.semantics().folders_spare_locks()
             && self.is_file(key)
@@ -62,9 +62,9 @@ impl State {
     }
 
     /// A deletion cannot be merged, and must take no room at the quota, so it has no base.
-    pub(super) fn store_bases(&mut self, draft: u64, edits: &[&Edit]) {
+    pub(super) fn store_bases(&mut self, draft: u64, edits: &[&KeyEdit]) {
         if self.semantics().stores_draft_bases() {
-            for Edit { key, .. } in edits.iter().filter(|edit| edit.value.is_some()) {
+            for KeyEdit { key, .. } in edits.iter().filter(|edit| edit.value.is_some()) {
                 let base = Base(self.published(key));
                 self.folders_mut().drafts.bases.insert(edit_key(draft, key), base);
             }
@@ -79,15 +79,23 @@ impl State {
     }
 
     /// Executes [`FolderChange::Merge`](super::FolderChange::Merge).
-    pub(super) fn merge(&mut self, name: &str, revision: u64, merged: &Commit, step: &mut Step<'_>) -> Result<Outcome> {
+    pub(super) fn merge(
+        &mut self,
+        name: &str,
+        revision: u64,
+        merged: &FolderCommit,
+        step: &mut Step<'_>,
+    ) -> Result<FolderCommitOutcome> {
         let staged = self.take_upload(merged.upload)?;
-        let Some(draft) = self.reviewed(&merged.prefix, name, revision)? else { return Ok(Outcome::NoDraft) };
+        let Some(draft) = self.reviewed(&merged.prefix, name, revision)? else {
+            return Ok(FolderCommitOutcome::NoDraft);
+        };
         let results = staged.iter().flat_map(|part| &part.edits).chain(&merged.edits);
         let results = BTreeMap::from_iter(results.map(|edit| (&edit.key, edit)));
-        let resolve = |edit: &Edit| match results.get(&edit.key) {
+        let resolve = |edit: &KeyEdit| match results.get(&edit.key) {
             // It is not written, so it cannot conflict.
             _ if self.skips(edit) => Ok(edit.clone()),
-            Some(result) if self.exists_since(&edit.key, merged.base.unwrap_or(0)) => Ok(Edit::clone(result)),
+            Some(result) if self.exists_since(&edit.key, merged.base.unwrap_or(0)) => Ok(KeyEdit::clone(result)),
             None if !self.has_diverged(&draft, edit) => Ok(edit.clone()),
             _ => Err(Refusal::DraftNotMerged { name: name.into(), key: edit.key.clone() }),
         };

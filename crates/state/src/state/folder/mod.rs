@@ -1,8 +1,8 @@
 //! Folders: what the keys under a prefix can have beside their values (C1 to C6).
 //!
-//! A [`Rule`] says what a folder keeps and demands. Versions and expiries follow every change of a key, so they live in
-//! the table of keys (`Tracking`). Drafts and reports only refer to keys (`Folders`). Nothing here parses a value:
-//! the store validates before the log.
+//! A [`FolderRule`] says what a folder keeps and demands. Versions and expiries follow every change of a key, so they
+//! live in the table of keys (`KeyChangeTracking`). Drafts and reports only refer to keys (`FolderTables`). Nothing
+//! here parses a value: the store validates before the log.
 //!
 //! Start at [`FolderChange`]. `revision.rs` has the reads of a whole folder, and `locks.rs` the keys that are none of its
 //! files.
@@ -35,20 +35,20 @@ use super::{Key, KvRow, LogTime, Reply, State, Step};
 use crate::limits::{DRAFTS_BEYOND_QUOTA, MAX_DRAFTS, MAX_NAME, MAX_REPORTS, MAX_UPLOADS, UPLOADS_PER_CLIENT};
 use crate::state::refusal::{Entity, Refusal, Result};
 
-pub use drafts::{Commit, Draft, Edit, NewDraft};
+pub use drafts::{FolderCommit, FolderDraft, KeyEdit, NewDraft};
 pub(super) use incidents::Incident;
-pub use locks::Skipped;
-pub use protection::Protection;
-pub use reports::{Report, ReportRow};
+pub use locks::SkippedKeys;
+pub use protection::ReplicatedKeyProtection;
+pub use reports::{ReportRow, RolloutReport};
 pub use review::{KeyWrite, REVIEW_REQUIRED};
-pub use revision::Unreachable;
+pub use revision::RevisionUnavailable;
 pub use rollouts::ExpectedHost;
 pub use rule_log::RuleChange;
 pub(super) use rules::RuleRow;
-pub use rules::{AppliedRule, FileRule, Format, INVALID_VALUE, Rule, RuleExtension, Rules};
-pub use stamp::{Annotated, Stamp};
+pub use rules::{AppliedRule, FileRule, FolderRule, FolderRuleTable, INVALID_VALUE, RuleExtension, ValueFormat};
+pub use stamp::{AuthorStamp, StampedCommand};
 pub(super) use versions::Displaced;
-pub use versions::{Content, Erasure, Value, Version, Versions};
+pub use versions::{FlaggedValue, KeyVersionContent, KeyVersionRow, KeyVersionTable, VersionErasure};
 
 /// Add new changes at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,20 +56,20 @@ pub enum FolderChange {
     /// Sets the rule of a prefix, or removes it.
     SetRule {
         prefix: Key,
-        rule: Option<Rule>,
+        rule: Option<FolderRule>,
     },
     /// Stages a part of a change that is too large for one entry. The parts count from 0.
     Stage {
         upload: Uuid,
         part: u32,
-        edits: Vec<Edit>,
+        edits: Vec<KeyEdit>,
     },
     /// Drops the staged parts.
     Abandon {
         upload: Uuid,
     },
     /// Writes a change as one revision, or stores it as a draft.
-    Commit(Commit),
+    Commit(FolderCommit),
     /// Writes a draft as one revision, if it is still the one of this revision.
     Publish {
         prefix: Key,
@@ -84,18 +84,18 @@ pub enum FolderChange {
     Erase {
         prefix: Key,
         recurse: bool,
-        erasure: Erasure,
+        erasure: VersionErasure,
     },
     /// Stores what a host has applied, or removes its report.
     Report {
         prefix: Key,
         host: String,
-        report: Option<Report>,
+        report: Option<RolloutReport>,
     },
     /// Sets a rule that has more settings than [`FolderChange::SetRule`] can carry.
     SetExtendedRule {
         prefix: Key,
-        rule: Rule,
+        rule: FolderRule,
         extension: RuleExtension,
     },
     /// Removes the report of a host, and all that rollouts remember of it.
@@ -108,7 +108,7 @@ pub enum FolderChange {
         name: String,
         revision: u64,
         /// The results for the keys that [have diverged](State::has_diverged), as they were at its base.
-        merged: Commit,
+        merged: FolderCommit,
     },
     /// Carries an erasure to the copies of these keys in other datacenters, and to the bases of drafts.
     EraseCopies {
@@ -124,13 +124,13 @@ pub enum FolderChange {
         instance: u64,
         /// The instance of the host's last report, if the host knows one.
         previous: Option<u64>,
-        report: Option<Report>,
+        report: Option<RolloutReport>,
     },
 }
 
 impl FolderChange {
     /// The rule that it sets, with its file patterns.
-    pub fn new_rule(&self) -> Option<(&Rule, &[FileRule])> {
+    pub fn new_rule(&self) -> Option<(&FolderRule, &[FileRule])> {
         match self {
             FolderChange::SetRule { rule: Some(rule), .. } => Some((rule, &[])),
             FolderChange::SetExtendedRule { rule, extension, .. } => Some((rule, &extension.files)),
@@ -141,11 +141,11 @@ impl FolderChange {
 
 /// The response to a commit and to publishing.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outcome {
+pub enum FolderCommitOutcome {
     /// The revision of the folder, or of the stored draft.
     Written(u64),
     /// The same for a change that has left the keys of locks alone.
-    WrittenInPart(u64, Skipped),
+    WrittenInPart(u64, SkippedKeys),
     /// The draft needs a review, and the client is one of its authors.
     OwnDraft,
     NoDraft,
@@ -153,17 +153,17 @@ pub enum Outcome {
 
 /// What follows each change of a key.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(super) struct Tracking {
-    pub rules: Rules,
-    pub versions: Versions,
-    expiries: expiry::Expiries,
+pub(super) struct KeyChangeTracking {
+    pub rules: FolderRuleTable,
+    pub versions: KeyVersionTable,
+    expiries: expiry::KeyExpiryTable,
     trims: Table<trims::Trim>,
 }
 
-impl Tracking {
+impl KeyChangeTracking {
     /// Notes that a key has another value or other flags, or is deleted.
-    pub fn changed(this: &mut Arc<Tracking>, key: &Key, row: Option<&KvRow>, step: &mut Step<'_>) {
-        Tracking::clear_expiry(this, key);
+    pub fn changed(this: &mut Arc<KeyChangeTracking>, key: &Key, row: Option<&KvRow>, step: &mut Step<'_>) {
+        KeyChangeTracking::clear_expiry(this, key);
         this.note_change(key, step);
         let most = this.rules.versions_of(key.as_bytes());
         if most > 0 {
@@ -172,19 +172,19 @@ impl Tracking {
     }
 
     /// Notes that the rows with a prefix are deleted. Without a rule, only those with an expiry matter.
-    pub fn deleted_tree(this: &mut Arc<Tracking>, prefix: &Key, rows: &Table<KvRow>, step: &mut Step<'_>) {
+    pub fn deleted_tree(this: &mut Arc<KeyChangeTracking>, prefix: &Key, rows: &Table<KvRow>, step: &mut Step<'_>) {
         if KeyWrite::DeleteTree(prefix).has_rule(&this.rules) {
-            rows.under(prefix.clone()).for_each(|(key, _)| Tracking::changed(this, key, None, step));
+            rows.under(prefix.clone()).for_each(|(key, _)| KeyChangeTracking::changed(this, key, None, step));
         } else {
             let expiries = this.expiries.rows.clone();
             let expiring = expiries.under(prefix.clone()).filter(|(key, _)| rows.get(key.as_bytes()).is_some());
-            expiring.for_each(|(key, _)| Tracking::changed(this, key, None, step));
+            expiring.for_each(|(key, _)| KeyChangeTracking::changed(this, key, None, step));
         }
     }
 
     /// Notes that a write has left a key as it was. That still ends its expiry.
-    pub fn rewritten(this: &mut Arc<Tracking>, key: &Key, step: &mut Step<'_>) {
-        if Tracking::clear_expiry(this, key) {
+    pub fn rewritten(this: &mut Arc<KeyChangeTracking>, key: &Key, step: &mut Step<'_>) {
+        if KeyChangeTracking::clear_expiry(this, key) {
             this.note_change(key, step);
         }
     }
@@ -197,15 +197,15 @@ impl Tracking {
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(super) struct Folders {
+pub(super) struct FolderTables {
     rule_log: rule_log::RuleLog,
-    drafts: drafts::Drafts,
-    uploads: drafts::Uploads,
-    reports: reports::Reports,
-    incidents: incidents::Incidents,
+    drafts: drafts::DraftTables,
+    uploads: drafts::DraftUploads,
+    reports: reports::RolloutReportTable,
+    incidents: incidents::RolloutIncidentTable,
 }
 
-impl Folders {
+impl FolderTables {
     pub(super) fn is_full_of_drafts(&self) -> bool {
         self.drafts.heads.len() >= MAX_DRAFTS
     }
@@ -221,19 +221,19 @@ impl Folders {
 }
 
 impl State {
-    pub fn rules(&self) -> &Rules {
+    pub fn rules(&self) -> &FolderRuleTable {
         &self.kv.tracking.rules
     }
 
-    pub fn versions(&self) -> &Versions {
+    pub fn versions(&self) -> &KeyVersionTable {
         &self.kv.tracking.versions
     }
 
-    fn tracking_mut(&mut self) -> &mut Tracking {
+    fn tracking_mut(&mut self) -> &mut KeyChangeTracking {
         Arc::make_mut(&mut self.kv.tracking)
     }
 
-    fn folders_mut(&mut self) -> &mut Folders {
+    fn folders_mut(&mut self) -> &mut FolderTables {
         Arc::make_mut(&mut self.folders)
     }
 
@@ -281,7 +281,7 @@ impl State {
 
     /// Whether the quota can refuse a change. It accepts one that only deletes, as a draft while drafts are small.
     pub(super) fn folder_may_grow(&self, change: &FolderChange) -> bool {
-        let writes = |edit: &Edit| edit.value.is_some();
+        let writes = |edit: &KeyEdit| edit.value.is_some();
         match change {
             FolderChange::SetRule { rule, .. } => rule.is_some(),
             FolderChange::SetExtendedRule { .. } => true,
@@ -291,7 +291,7 @@ impl State {
                 is_full || commit.edits.iter().any(writes) || staged.any(writes)
             }
             FolderChange::Publish { prefix, name, .. }
-            | FolderChange::Merge { merged: Commit { prefix, .. }, name, .. } => {
+            | FolderChange::Merge { merged: FolderCommit { prefix, .. }, name, .. } => {
                 self.draft(prefix, name).is_some_and(|draft| self.edits_of(draft).any(writes))
             }
             _ => false,
@@ -300,7 +300,7 @@ impl State {
 
     /// When [`State::pass_folders`] has something to do.
     pub(super) fn folders_due(&self) -> Option<LogTime> {
-        let Folders { uploads, reports, .. } = &*self.folders;
+        let FolderTables { uploads, reports, .. } = &*self.folders;
         [self.next_expiry(), self.next_trim(), uploads.next_end(), reports.next_end()].into_iter().flatten().min()
     }
 

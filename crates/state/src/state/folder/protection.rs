@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::rules::longest_prefix;
-use super::{Erasure, Rules};
+use super::{FolderRuleTable, VersionErasure};
 use crate::codec::stored;
 use crate::limits::MAX_ERASURES;
 use crate::state::index::OrdMap;
@@ -24,16 +24,16 @@ const SECRECY: u8 = b's';
 const ERASURE: u8 = b'e';
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Protection {
+pub enum ReplicatedKeyProtection {
     /// The one with the longest prefix applies to a key.
     Secrecy { prefix: Key, is_secret: bool },
     /// The revision is that of the source, and tells one erasure of a key from the next.
     Erasure { revision: u64, key: Key },
 }
 
-stored!(Protection, "protection of keys", version 10);
+stored!(ReplicatedKeyProtection, "protection of keys", version 10);
 
-impl Row for Protection {
+impl Row for ReplicatedKeyProtection {
     const TABLE: u8 = id::PROTECTIONS;
 }
 
@@ -41,19 +41,20 @@ fn row_key(kind: u8, key: &Key) -> Key {
     Key::from(&[&[kind], key.as_bytes()].concat()[..])
 }
 
-impl Protection {
+impl ReplicatedKeyProtection {
     /// The key or the prefix that it is about.
     pub(in crate::state) fn key(&self) -> &Key {
-        let (Protection::Secrecy { prefix: key, .. } | Protection::Erasure { key, .. }) = self;
+        let (ReplicatedKeyProtection::Secrecy { prefix: key, .. } | ReplicatedKeyProtection::Erasure { key, .. }) =
+            self;
         key
     }
 
     fn row_key(&self) -> Key {
-        row_key(if matches!(self, Protection::Secrecy { .. }) { SECRECY } else { ERASURE }, self.key())
+        row_key(if matches!(self, ReplicatedKeyProtection::Secrecy { .. }) { SECRECY } else { ERASURE }, self.key())
     }
 
     /// The digest of a set. That of the empty one is 0.
-    pub fn digest<'a>(all: impl Iterator<Item = &'a Protection>) -> u128 {
+    pub fn digest<'a>(all: impl Iterator<Item = &'a ReplicatedKeyProtection>) -> u128 {
         let mut digest = Digest::default();
         all.for_each(|protection| digest.add(row_digest(protection.key(), protection)));
         digest.0
@@ -61,15 +62,15 @@ impl Protection {
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(super) struct Protections {
-    pub rows: Table<Protection>,
+pub(super) struct KeyProtectionTable {
+    pub rows: Table<ReplicatedKeyProtection>,
     /// The secrecy in a map that finds a predecessor. Not stored.
     secrecy: OrdMap<Key, bool>,
 }
 
-impl Protections {
-    pub fn load(&mut self, key: Key, protection: Protection) {
-        if let Protection::Secrecy { prefix, is_secret } = &protection {
+impl KeyProtectionTable {
+    pub fn load(&mut self, key: Key, protection: ReplicatedKeyProtection) {
+        if let ReplicatedKeyProtection::Secrecy { prefix, is_secret } = &protection {
             self.secrecy.insert(prefix.clone(), *is_secret);
         }
         self.rows.insert(key, protection);
@@ -79,21 +80,24 @@ impl Protections {
         longest_prefix(&self.secrecy, key).is_some_and(|(_, is_secret)| *is_secret)
     }
 
-    fn remove(&mut self, protection: &Protection) {
-        if let Protection::Secrecy { prefix, .. } = protection {
+    fn remove(&mut self, protection: &ReplicatedKeyProtection) {
+        if let ReplicatedKeyProtection::Secrecy { prefix, .. } = protection {
             self.secrecy.remove(prefix);
         }
         self.rows.remove(protection.row_key().as_bytes());
     }
 
-    fn under<'a>(&'a self, kind: u8, prefix: &Key) -> impl Iterator<Item = &'a Protection> + use<'a> {
+    fn under<'a>(&'a self, kind: u8, prefix: &Key) -> impl Iterator<Item = &'a ReplicatedKeyProtection> + use<'a> {
         self.rows.under(row_key(kind, prefix)).map(|(_, protection)| &**protection)
     }
 }
 
-impl Rules {
+impl FolderRuleTable {
     /// The protections that are stored for the keys with a prefix.
-    pub fn stored_protections<'a>(&'a self, prefix: &Key) -> impl Iterator<Item = &'a Protection> + use<'a> {
+    pub fn stored_protections<'a>(
+        &'a self,
+        prefix: &Key,
+    ) -> impl Iterator<Item = &'a ReplicatedKeyProtection> + use<'a> {
         self.protections.under(SECRECY, prefix).chain(self.protections.under(ERASURE, prefix))
     }
 
@@ -103,14 +107,15 @@ impl Rules {
     }
 
     /// The protections that a copy of a prefix must store.
-    pub fn exported_protections(&self, copied: &Key) -> BTreeSet<Protection> {
+    pub fn exported_protections(&self, copied: &Key) -> BTreeSet<ReplicatedKeyProtection> {
         let ruled = self.under(copied.as_bytes()).map(|(prefix, _)| prefix);
-        let prefixes = ruled.chain(self.protections.under(SECRECY, copied).map(Protection::key)).chain([copied]);
+        let prefixes =
+            ruled.chain(self.protections.under(SECRECY, copied).map(ReplicatedKeyProtection::key)).chain([copied]);
         let boundaries = prefixes.filter_map(|prefix| {
             let is_secret = self.is_secret(prefix.as_bytes());
             let outer = prefix.as_bytes().split_last().filter(|_| prefix != copied);
             let is_boundary = is_secret != outer.is_some_and(|(_, outer)| self.is_secret(outer));
-            is_boundary.then(|| Protection::Secrecy { prefix: prefix.clone(), is_secret })
+            is_boundary.then(|| ReplicatedKeyProtection::Secrecy { prefix: prefix.clone(), is_secret })
         });
         boundaries.chain(self.protections.under(ERASURE, copied).cloned()).collect()
     }
@@ -133,7 +138,7 @@ impl State {
     pub(super) fn record_erasures(&mut self, keys: &[Key], step: &mut Step<'_>) {
         for key in keys {
             if self.check_own_key(key).is_ok() {
-                let erasure = Protection::Erasure { revision: step.revision, key: key.clone() };
+                let erasure = ReplicatedKeyProtection::Erasure { revision: step.revision, key: key.clone() };
                 self.tracking_mut().rules.protections.load(erasure.row_key(), erasure);
             }
             step.touch(Subject::Folder, key.clone());
@@ -158,24 +163,24 @@ impl State {
     /// Applies the protections of a batch. Its keys are written already, so the values that they replace are old.
     pub(in crate::state) fn copy_protections(
         &mut self,
-        removed: &[&Protection],
-        added: &[&Protection],
+        removed: &[&ReplicatedKeyProtection],
+        added: &[&ReplicatedKeyProtection],
         step: &mut Step<'_>,
     ) {
         removed.iter().for_each(|old| self.tracking_mut().rules.protections.remove(old));
         added.iter().for_each(|&new| self.tracking_mut().rules.protections.load(new.row_key(), new.clone()));
         for changed in removed.iter().chain(added) {
             step.touch(Subject::Folder, changed.key().clone());
-            if let Protection::Secrecy { prefix, .. } = changed {
+            if let ReplicatedKeyProtection::Secrecy { prefix, .. } = changed {
                 step.touch(Subject::Revoked, rule_key(prefix.as_bytes()));
             }
         }
-        let erased = added.iter().filter(|new| matches!(new, Protection::Erasure { .. }));
+        let erased = added.iter().filter(|new| matches!(new, ReplicatedKeyProtection::Erasure { .. }));
         let erased = BTreeSet::from_iter(erased.map(|erasure| erasure.key()));
         if erased.is_empty() {
             return;
         }
-        let mut erasure = Erasure::default();
+        let mut erasure = VersionErasure::default();
         for &key in &erased {
             erasure.versions.extend(self.versions().of(key.as_bytes()).map(|version| (key.clone(), version.revision)));
         }

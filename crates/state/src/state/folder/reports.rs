@@ -13,7 +13,7 @@ use crate::state::table::{Row, Table, id};
 use crate::state::{Key, LogTime, State, Step, Subject};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Report {
+pub struct RolloutReport {
     /// That of the folder, or of the draft.
     pub revision: u64,
     pub draft: String,
@@ -21,15 +21,15 @@ pub struct Report {
     pub error: String,
 }
 
-impl Report {
-    pub(super) fn shortened(&self) -> Report {
-        Report { error: self.error[..self.error.floor_char_boundary(MAX_NAME)].into(), ..self.clone() }
+impl RolloutReport {
+    pub(super) fn shortened(&self) -> RolloutReport {
+        RolloutReport { error: self.error[..self.error.floor_char_boundary(MAX_NAME)].into(), ..self.clone() }
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportRow {
-    pub report: Report,
+    pub report: RolloutReport,
     /// When it was last sent, in milliseconds since 1970.
     pub time: u64,
     pub(super) client: String,
@@ -44,7 +44,7 @@ impl Row for ReportRow {
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(super) struct Reports {
+pub(super) struct RolloutReportTable {
     /// By prefix and host.
     pub rows: Table<ReportRow>,
     // Derived from the rows, not stored.
@@ -52,7 +52,7 @@ pub(super) struct Reports {
     counts: OrdMap<String, usize>,
 }
 
-impl Reports {
+impl RolloutReportTable {
     pub fn load(&mut self, key: Key, row: ReportRow) {
         self.by_end.insert((row.until, key.clone()));
         *self.counts.entry(row.client.clone()).or_default() += 1;
@@ -101,13 +101,13 @@ impl State {
         prefix: &Key,
         host: &str,
         instance: u64,
-        report: Option<&Report>,
+        report: Option<&RolloutReport>,
         step: &mut Step<'_>,
     ) -> Result<()> {
         check_length(prefix)?;
         check_name(Entity::Host, host)?;
         let (key, until) = (row_key(prefix.as_bytes(), host.as_bytes()), step.time + REPORT_TTL);
-        if let Some(Report { revision, .. }) = report {
+        if let Some(RolloutReport { revision, .. }) = report {
             // The host would count as up to date in every rollout until then.
             let newest = self.revision().max(1);
             if *revision > newest {
@@ -118,7 +118,7 @@ impl State {
         }
         // A refusal would hide that the host has failed.
         let shortened =
-            report.filter(|_| self.takes_only_short_rows(&self.folders.reports.rows)).map(Report::shortened);
+            report.filter(|_| self.takes_only_short_rows(&self.folders.reports.rows)).map(RolloutReport::shortened);
         let Some(report) = shortened.as_ref().or(report) else {
             self.end_report(&key, step);
             return Ok(());

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use uuid::Uuid;
 
-use super::{AppliedRule, Edit, FolderChange, Format, Rules};
+use super::{AppliedRule, FolderChange, FolderRuleTable, KeyEdit, ValueFormat};
 use crate::state::refusal::{Refusal, Result};
 use crate::state::session::Behavior;
 use crate::state::txn::{KvVerb, Operation};
@@ -24,7 +24,7 @@ pub enum KeyWrite<'a> {
 
 impl KeyWrite<'_> {
     /// Whether it can concern a key with a rule.
-    pub fn has_rule(self, rules: &Rules) -> bool {
+    pub fn has_rule(self, rules: &FolderRuleTable) -> bool {
         let (KeyWrite::Set(key, _) | KeyWrite::Lock(key, _) | KeyWrite::Delete(key) | KeyWrite::DeleteTree(key)) = self;
         rules.of(key.as_bytes()).is_some()
             || (matches!(self, KeyWrite::DeleteTree(_)) && rules.under(key.as_bytes()).next().is_some())
@@ -34,7 +34,7 @@ impl KeyWrite<'_> {
 impl Command {
     /// Visits the writes of the keys that the command names.
     pub fn key_writes<'a>(&'a self, visit: &mut dyn FnMut(KeyWrite<'a>)) {
-        let edit = |edit: &'a Edit| match &edit.value {
+        let edit = |edit: &'a KeyEdit| match &edit.value {
             Some(value) => KeyWrite::Set(&edit.key, &value.bytes),
             None => KeyWrite::Delete(&edit.key),
         };
@@ -85,7 +85,7 @@ impl Command {
     }
 
     /// Whether it names a key with a rule.
-    pub fn has_rule(&self, rules: &Rules) -> bool {
+    pub fn has_rule(&self, rules: &FolderRuleTable) -> bool {
         let mut found = false;
         if !rules.is_empty() {
             self.key_writes(&mut |write| found = found || write.has_rule(rules));
@@ -146,11 +146,11 @@ impl State {
     fn check_empty_value(&self, key: &Key) -> Result<()> {
         let refuses = |applied: &AppliedRule<'_>| {
             let has_schema = !applied.rule.schema.is_empty();
-            let needs_value = |format: Format| format == Format::Json || has_schema;
+            let needs_value = |format: ValueFormat| format == ValueFormat::Json || has_schema;
             let file = applied.file(key.as_bytes()).filter(|_| !key.as_bytes().ends_with(b"/"));
             match file.map_or("", |file| file.format.as_str()) {
                 "" => applied.rule.format_of(key.as_bytes(), b"").is_some_and(needs_value),
-                "auto" => Format::by_ending(key.as_bytes()).is_some_and(needs_value),
+                "auto" => ValueFormat::by_ending(key.as_bytes()).is_some_and(needs_value),
                 "none" => false,
                 "json" | "jsonc" | "xml" => true,
                 _ => has_schema,

@@ -6,13 +6,13 @@
 use std::collections::BTreeSet;
 
 use super::locks::is_lock_flags;
-use super::{Content, Version, escaped, split};
+use super::{KeyVersionContent, KeyVersionRow, escaped, split};
 use crate::state::table::Table;
 use crate::state::{Key, KvRow, KvTable, State};
 
 /// Why the keys of a revision are not known any more.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Unreachable {
+pub enum RevisionUnavailable {
     /// No rule kept versions then, and the history does not reach back so far.
     Unversioned,
     /// This key has had more versions since than it keeps.
@@ -96,12 +96,12 @@ impl State {
     ///
     /// # Errors
     /// If neither the history nor the versions have them.
-    pub fn keys_at(&self, prefix: &[u8], recurse: bool, revision: u64) -> Result<KvTable, Unreachable> {
+    pub fn keys_at(&self, prefix: &[u8], recurse: bool, revision: u64) -> Result<KvTable, RevisionUnavailable> {
         if revision >= self.kv.history().floor() || self.folder_index(prefix) <= revision {
             return Ok(self.kv.as_of(revision, prefix));
         }
         if self.rules().versioned_since(prefix).is_none_or(|since| since > revision) {
-            return Err(Unreachable::Unversioned);
+            return Err(RevisionUnavailable::Unversioned);
         }
         let mut rows = Table::default();
         let current = self.kv.prefix(prefix).take_while(|(key, _)| recurse || key.as_bytes() == prefix);
@@ -109,21 +109,21 @@ impl State {
             if row.modify_index <= revision {
                 rows.insert(key.clone(), row.clone());
             } else if !recurse {
-                return Err(Unreachable::Unversioned);
+                return Err(RevisionUnavailable::Unversioned);
             }
         }
         let mut versions =
             self.versions().under(prefix).take_while(|(key, _)| recurse || key.as_bytes() == prefix).peekable();
         while let Some((key, oldest)) = versions.next() {
-            let mut then: Option<&Version> = Some(oldest).filter(|version| version.revision <= revision);
+            let mut then: Option<&KeyVersionRow> = Some(oldest).filter(|version| version.revision <= revision);
             while let Some((_, version)) = versions.next_if(|(next, _)| *next == key) {
                 then = Some(version).filter(|version| version.revision <= revision).or(then);
             }
             match then.map(|version| (version.revision, &version.content)) {
-                None if !oldest.is_first => return Err(Unreachable::Dropped(key)),
-                Some((_, Content::Erased)) => return Err(Unreachable::Erased(key)),
-                None | Some((_, Content::Deleted)) => {}
-                Some((modify_index, Content::Value(value))) => {
+                None if !oldest.is_first => return Err(RevisionUnavailable::Dropped(key)),
+                Some((_, KeyVersionContent::Erased)) => return Err(RevisionUnavailable::Erased(key)),
+                None | Some((_, KeyVersionContent::Deleted)) => {}
+                Some((modify_index, KeyVersionContent::Value(value))) => {
                     let (value, flags, create_index) = (value.bytes.clone(), value.flags, oldest.revision);
                     rows.insert(key, KvRow { value, flags, create_index, modify_index, ..KvRow::default() });
                 }

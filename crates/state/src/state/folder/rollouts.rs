@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::iter;
 
 use super::incidents::Incident;
-use super::{Draft, Report, ReportRow, escaped, row_key, split};
+use super::{FolderDraft, ReportRow, RolloutReport, escaped, row_key, split};
 use crate::api::rollout::HostState;
 use crate::state::table::{Row, Table};
 use crate::state::{Key, State};
@@ -49,20 +49,20 @@ fn folders_around<'a, R: Row>(table: &'a Table<R>, prefix: &[u8]) -> impl Iterat
 }
 
 /// The state of a host that has reported on the revision.
-fn result(report: &Report) -> HostState {
+fn result(report: &RolloutReport) -> HostState {
     if report.error.is_empty() { HostState::Applied } else { HostState::Failed }
 }
 
 impl State {
     /// The drafts of the folders that overlap a prefix.
-    pub fn drafts_around<'a>(&'a self, prefix: &[u8]) -> impl Iterator<Item = &'a Draft> + use<'a> {
+    pub fn drafts_around<'a>(&'a self, prefix: &[u8]) -> impl Iterator<Item = &'a FolderDraft> + use<'a> {
         let heads = &self.folders.drafts.heads;
         let rows = folders_around(heads, prefix).flat_map(|folder| heads.under(row_key(folder.as_bytes(), b"")));
         rows.map(|(_, draft)| &**draft)
     }
 
     /// Whether a draft belongs to this folder, or changes one of its keys.
-    pub fn draft_affects(&self, draft: &Draft, folder: &Key) -> bool {
+    pub fn draft_affects(&self, draft: &FolderDraft, folder: &Key) -> bool {
         let edits = [&draft.id.to_be_bytes(), folder.as_bytes()].concat();
         draft.prefix == *folder || self.folders.drafts.edits.count(&edits) > 0
     }
@@ -74,11 +74,11 @@ impl State {
     }
 
     /// The canaries of a draft: those that have reported on it, and those that its filter `selects` by their names.
-    pub fn draft_rollout(&self, draft: &Draft, selects: &dyn Fn(&str) -> bool) -> Vec<ExpectedHost<'_>> {
-        let has_draft = |report: &Report| report.draft == draft.name && report.revision == draft.revision;
+    pub fn draft_rollout(&self, draft: &FolderDraft, selects: &dyn Fn(&str) -> bool) -> Vec<ExpectedHost<'_>> {
+        let has_draft = |report: &RolloutReport| report.draft == draft.name && report.revision == draft.revision;
         let hosts = |folder: Key| {
             let runs_draft = self.runs_draft(&folder);
-            let state = |host: &str, report: &Report| match &*report.draft {
+            let state = |host: &str, report: &RolloutReport| match &*report.draft {
                 _ if has_draft(report) => Some(result(report)),
                 name if (name != draft.name || runs_draft(report)) && !selects(host) => None,
                 // A host takes the newest draft that selects it.
@@ -108,7 +108,7 @@ impl State {
     }
 
     /// Whether a report on a folder is about a stored draft. Drafts of overlapping folders can have the same name.
-    pub(super) fn runs_draft<'a>(&'a self, folder: &Key) -> impl Fn(&Report) -> bool + use<'a> {
+    pub(super) fn runs_draft<'a>(&'a self, folder: &Key) -> impl Fn(&RolloutReport) -> bool + use<'a> {
         let drafts = self.drafts_around(folder.as_bytes()).filter(|draft| self.draft_affects(draft, folder));
         let names = BTreeMap::from_iter(drafts.map(|draft| (draft.revision, &draft.name)));
         move |report| names.get(&report.revision).is_some_and(|name| **name == report.draft)
@@ -130,14 +130,14 @@ impl State {
         let sufficient = older.get(older.partition_point(|own| !self.is_unchanged(shared, *own))).unwrap_or(&revision);
 
         let runs_draft = self.runs_draft(folder);
-        let state = |_: &str, report: &Report| match &*report.draft {
+        let state = |_: &str, report: &RolloutReport| match &*report.draft {
             "" if report.revision >= *sufficient => Some(result(report)),
             _ if runs_draft(report) => Some(HostState::Canary),
             _ => Some(HostState::Behind),
         };
         // While the revision is the newest one, the last report of a host is the whole truth.
         let is_past = !self.is_unchanged(shared, revision);
-        let is_failure = |report: &Report| is_past && report.draft.is_empty() && report.revision == revision;
+        let is_failure = |report: &RolloutReport| is_past && report.draft.is_empty() && report.revision == revision;
         self.expected_hosts(folder, revision, &state, &is_failure)
     }
 
@@ -147,8 +147,8 @@ impl State {
         &self,
         folder: &Key,
         revision: u64,
-        state: &dyn Fn(&str, &Report) -> Option<HostState>,
-        is_failure: &dyn Fn(&Report) -> bool,
+        state: &dyn Fn(&str, &RolloutReport) -> Option<HostState>,
+        is_failure: &dyn Fn(&RolloutReport) -> bool,
     ) -> Vec<ExpectedHost<'_>> {
         let mut hosts = BTreeMap::new();
         for (host, row) in self.reports(folder.as_bytes()) {

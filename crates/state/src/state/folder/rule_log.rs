@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use super::{AppliedRule, Stamp, escaped, row_key, split};
+use super::{AppliedRule, AuthorStamp, escaped, row_key, split};
 use crate::codec::{self, stored};
 use crate::limits::{CHANGES_PER_RULE, MAX_RULE_CHANGES};
 use crate::state::index::OrdSet;
@@ -13,7 +13,7 @@ use crate::state::{Key, State, Step};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RuleChange {
     pub revision: u64,
-    pub stamp: Stamp,
+    pub stamp: AuthorStamp,
     /// The settings of the rule. Empty for no rule.
     pub before: Vec<String>,
     pub after: Vec<String>,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::protection::Protections;
+use super::protection::KeyProtectionTable;
 use super::rule_log;
 use crate::api::glob;
 use crate::limits::{MAX_FILE_RULES, MAX_NAME, MAX_RULES, MAX_SCHEMA, MAX_VERSION_GAPS, MAX_VERSIONS};
@@ -23,7 +23,7 @@ pub const INVALID_VALUE: &str = "Invalid value";
 
 /// Add new formats at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Format {
+pub enum ValueFormat {
     /// By the ending of the key.
     Auto,
     Json,
@@ -33,55 +33,61 @@ pub enum Format {
     Csv,
 }
 
-impl Format {
-    pub const ALL: [Format; 6] =
-        [Format::Auto, Format::Json, Format::Yaml, Format::Toml, Format::Properties, Format::Csv];
+impl ValueFormat {
+    pub const ALL: [ValueFormat; 6] = [
+        ValueFormat::Auto,
+        ValueFormat::Json,
+        ValueFormat::Yaml,
+        ValueFormat::Toml,
+        ValueFormat::Properties,
+        ValueFormat::Csv,
+    ];
 
     pub fn name(self) -> &'static str {
         crate::api::folder::FORMATS[self as usize]
     }
 
-    pub(super) fn by_ending(key: &[u8]) -> Option<Format> {
+    pub(super) fn by_ending(key: &[u8]) -> Option<ValueFormat> {
         let ending = &key[key.iter().rposition(|byte| *byte == b'.')? + 1..];
-        let known = Format::ALL[1..].iter().map(|format| (format.name(), *format));
+        let known = ValueFormat::ALL[1..].iter().map(|format| (format.name(), *format));
         known
-            .chain([("yml", Format::Yaml)])
+            .chain([("yml", ValueFormat::Yaml)])
             .find(|(name, _)| ending.eq_ignore_ascii_case(name.as_bytes()))
             .map(|it| it.1)
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Rule {
+pub struct FolderRule {
     /// The versions that each key keeps, with the current one.
     pub versions: u32,
-    pub format: Option<Format>,
+    pub format: Option<ValueFormat>,
     /// A JSON Schema, or empty.
     pub schema: String,
     pub secret: bool,
     pub review: bool,
 }
 
-impl Rule {
+impl FolderRule {
     /// Whether it has a protection. A publisher needs a review.
     pub fn protects(&self) -> bool {
         self.secret || self.review
     }
 
-    /// The format that a value must have, if any. Never [`Format::Auto`].
-    pub fn format_of(&self, key: &[u8], value: &[u8]) -> Option<Format> {
+    /// The format that a value must have, if any. Never [`ValueFormat::Auto`].
+    pub fn format_of(&self, key: &[u8], value: &[u8]) -> Option<ValueFormat> {
         match self.format {
             // Consul's page and its clients create such a key for an empty folder.
             _ if value.is_empty() && key.ends_with(b"/") => None,
             None if self.schema.is_empty() => None,
-            None => Format::by_ending(key).or(Some(Format::Json)),
-            Some(Format::Auto) => Format::by_ending(key),
+            None => ValueFormat::by_ending(key).or(Some(ValueFormat::Json)),
+            Some(ValueFormat::Auto) => ValueFormat::by_ending(key),
             named => named,
         }
     }
 }
 
-/// The settings of a rule beyond those of [`Rule`].
+/// The settings of a rule beyond those of [`FolderRule`].
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct RuleExtension {
     /// Whether the rule also holds below rules with longer prefixes.
@@ -102,7 +108,7 @@ pub struct FileRule {
 }
 
 impl RuleExtension {
-    fn check(&self, rule: &Rule) -> Result<()> {
+    fn check(&self, rule: &FolderRule) -> Result<()> {
         let schemas = rule.schema.len() + self.files.iter().map(|file| file.schema.len()).sum::<usize>();
         if rule.versions > MAX_VERSIONS || schemas > MAX_SCHEMA {
             return Err(Refusal::RuleTooLarge);
@@ -124,9 +130,9 @@ impl RuleExtension {
 #[derive(Debug, Clone, Copy)]
 pub struct AppliedRule<'a> {
     pub prefix: &'a Key,
-    pub rule: &'a Rule,
+    pub rule: &'a FolderRule,
     pub extension: &'a RuleExtension,
-    /// Whether [`Format::Auto`] knew XML and JSON with comments when it was set.
+    /// Whether [`ValueFormat::Auto`] knew XML and JSON with comments when it was set.
     pub knows_all_endings: bool,
     /// Whether protections added up when it was set.
     pub adds_up: bool,
@@ -153,7 +159,7 @@ impl<'a> AppliedRule<'a> {
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(in crate::state) struct RuleRow {
-    rule: Rule,
+    rule: FolderRule,
     /// Every change from this revision on has made a version.
     since: u64,
     /// Longer prefixes that have had a rule of their own. For their keys, that holds only from these later revisions on.
@@ -198,11 +204,11 @@ impl Row for RuleRow {
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Rules {
+pub struct FolderRuleTable {
     pub(super) rows: Table<RuleRow>,
     /// The same rows in a map that finds a predecessor. Not stored.
     sorted: OrdMap<Key, Arc<RuleRow>>,
-    pub(super) protections: Protections,
+    pub(super) protections: KeyProtectionTable,
 }
 
 /// The entry with the longest prefix of a key.
@@ -217,18 +223,18 @@ pub(super) fn longest_prefix<'a, T: Clone>(map: &'a OrdMap<Key, T>, mut key: &[u
     }
 }
 
-impl Rules {
+impl FolderRuleTable {
     pub fn is_empty(&self) -> bool {
         self.sorted.is_empty()
     }
 
-    /// The innermost rule of a key, with its prefix. [`Rules::applying`] also has the inherited ones.
-    pub fn of(&self, key: &[u8]) -> Option<(&Key, &Rule)> {
+    /// The innermost rule of a key, with its prefix. [`FolderRuleTable::applying`] also has the inherited ones.
+    pub fn of(&self, key: &[u8]) -> Option<(&Key, &FolderRule)> {
         self.row_of(key).map(|(prefix, row)| (prefix, &row.rule))
     }
 
     /// The rules whose prefixes begin with this one.
-    pub fn under<'a>(&'a self, prefix: &[u8]) -> impl Iterator<Item = (&'a Key, &'a Rule)> + use<'a> {
+    pub fn under<'a>(&'a self, prefix: &[u8]) -> impl Iterator<Item = (&'a Key, &'a FolderRule)> + use<'a> {
         self.rows.prefix(prefix, None).map(|(prefix, row)| (prefix, &row.rule))
     }
 
@@ -281,7 +287,7 @@ impl Rules {
     }
 
     /// Adds the protections of other rules to these. A new rule takes its remaining settings from the one that its keys had.
-    fn add_protections(&mut self, other: &Rules) {
+    fn add_protections(&mut self, other: &FolderRuleTable) {
         for protected in other.sorted.iter().map(AppliedRule::of).filter(|it| it.rule.protects()) {
             let prefix = protected.prefix;
             let mut row = match self.row_of(prefix.as_bytes()) {
@@ -324,15 +330,15 @@ impl Rules {
 }
 
 impl State {
-    /// See [`Rules::add_protections`].
-    pub(in crate::state) fn add_protections(&mut self, other: &Rules) {
+    /// See [`FolderRuleTable::add_protections`].
+    pub(in crate::state) fn add_protections(&mut self, other: &FolderRuleTable) {
         self.tracking_mut().rules.add_protections(other);
     }
 
     pub(super) fn set_rule(
         &mut self,
         prefix: &Key,
-        rule: Option<(&Rule, &RuleExtension)>,
+        rule: Option<(&FolderRule, &RuleExtension)>,
         step: &mut Step<'_>,
     ) -> Result<()> {
         check_length(prefix)?;

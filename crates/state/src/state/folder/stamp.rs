@@ -16,7 +16,7 @@ use crate::state::refusal::{Diagnostic, Refusal, Result};
 use crate::state::{Command, Entry, LogTime, Reply, State, Step};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Stamp {
+pub struct AuthorStamp {
     /// In milliseconds since 1970. 0 if it is not known.
     pub time: u64,
     /// The subject or the description of the token, or the address of the client. Empty for the servers.
@@ -25,9 +25,9 @@ pub struct Stamp {
     pub message: String,
 }
 
-row!(Stamp, STAMPS, "author of a revision");
+row!(AuthorStamp, STAMPS, "author of a revision");
 
-impl Stamp {
+impl AuthorStamp {
     /// Tells clients apart.
     pub(super) fn client(&self) -> String {
         self.accessor.map_or_else(|| self.author.clone(), |accessor| accessor.to_string())
@@ -36,22 +36,26 @@ impl Stamp {
 
 /// A command with its stamp.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Annotated {
-    stamp: Arc<Stamp>,
+pub struct StampedCommand {
+    stamp: Arc<AuthorStamp>,
     /// The key that the command writes is deleted after this time.
     pub(in crate::state) expire: Option<Duration>,
     /// An encoded entry with the command, so that no input can make the decoder recurse.
     entry: Bytes,
 }
 
-impl Annotated {
-    pub(in crate::state) fn new(command: Command, stamp: Stamp, expire: Option<Duration>) -> Result<Annotated, Error> {
+impl StampedCommand {
+    pub(in crate::state) fn new(
+        command: Command,
+        stamp: AuthorStamp,
+        expire: Option<Duration>,
+    ) -> Result<StampedCommand, Error> {
         let entry = Entry::new(LogTime(0), command);
         let entry = codec::encode(&entry).map_err(|error| Error::TooLarge(error.to_string()))?.into();
-        Ok(Annotated { stamp: stamp.into(), expire, entry })
+        Ok(StampedCommand { stamp: stamp.into(), expire, entry })
     }
 
-    pub fn stamp(&self) -> &Stamp {
+    pub fn stamp(&self) -> &AuthorStamp {
         &self.stamp
     }
 
@@ -66,7 +70,7 @@ impl Annotated {
 
 impl Command {
     /// The inner command with its stamp, if this command wraps one.
-    pub fn annotation(&self) -> Option<&Annotated> {
+    pub fn annotation(&self) -> Option<&StampedCommand> {
         match self {
             Command::Annotated(inner) | Command::Fenced { inner, .. } | Command::Conditional { inner, .. } => {
                 Some(inner)
@@ -87,14 +91,14 @@ impl Command {
     ///
     /// # Errors
     /// [`Error::TooLarge`] if it does not fit into an entry.
-    pub fn annotated(self, stamp: Stamp, expire: Option<Duration>) -> Result<Command, Error> {
-        Ok(Command::Annotated(Annotated::new(self, stamp, expire)?.into()))
+    pub fn annotated(self, stamp: AuthorStamp, expire: Option<Duration>) -> Result<Command, Error> {
+        Ok(Command::Annotated(StampedCommand::new(self, stamp, expire)?.into()))
     }
 }
 
 impl State {
     /// Tells people apart. The token of the stamp must still exist.
-    pub(super) fn principal(&self, stamp: &Stamp) -> String {
+    pub(super) fn principal(&self, stamp: &AuthorStamp) -> String {
         stamp.accessor.map_or_else(|| stamp.client(), |accessor| self.acl().principal(accessor).to_string())
     }
 
@@ -112,8 +116,12 @@ impl State {
         ends_keys && !self.rules().is_empty()
     }
 
-    pub(in crate::state) fn dispatch_annotated(&mut self, annotated: &Annotated, step: &mut Step<'_>) -> Result<Reply> {
-        let Annotated { stamp, expire, .. } = annotated;
+    pub(in crate::state) fn dispatch_annotated(
+        &mut self,
+        annotated: &StampedCommand,
+        step: &mut Step<'_>,
+    ) -> Result<Reply> {
+        let StampedCommand { stamp, expire, .. } = annotated;
         if !self.semantics().has_folders() || step.stamp.is_some() {
             return Err(Refusal::AnnotationNotAllowed);
         }

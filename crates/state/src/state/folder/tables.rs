@@ -6,7 +6,7 @@ use super::incidents::Incident;
 use super::merge::Base;
 use super::rules::RuleRow;
 use super::trims::Trim;
-use super::{Draft, Edit, Protection, ReportRow, RuleChange, Stamp, Version};
+use super::{AuthorStamp, FolderDraft, KeyEdit, KeyVersionRow, ReplicatedKeyProtection, ReportRow, RuleChange};
 use crate::state::State;
 use crate::state::declared::Rows;
 use crate::state::lifecycle::{
@@ -45,7 +45,7 @@ pub(in crate::state) static RULE_CHANGES: Rows<RuleChange> = Rows {
     },
 };
 
-pub(in crate::state) static VERSIONS: Rows<Version> = Rows {
+pub(in crate::state) static VERSIONS: Rows<KeyVersionRow> = Rows {
     name: "versions of keys",
     kind: "Version",
     of: |state| &state.kv.tracking.versions.rows,
@@ -61,7 +61,7 @@ pub(in crate::state) static VERSIONS: Rows<Version> = Rows {
     },
 };
 
-pub(in crate::state) static STAMPS: Rows<Stamp> = Rows {
+pub(in crate::state) static STAMPS: Rows<AuthorStamp> = Rows {
     name: "authors and messages of versions",
     kind: "Version",
     of: |state| &state.kv.tracking.versions.stamps,
@@ -93,14 +93,14 @@ pub(in crate::state) static EXPIRIES: Rows<Expiry> = Rows {
     },
 };
 
-pub(in crate::state) static DRAFTS: Rows<Draft> = Rows {
+pub(in crate::state) static DRAFTS: Rows<FolderDraft> = Rows {
     name: "drafts",
     kind: "Draft",
     of: |state| &state.folders.drafts.heads,
     load: |state, key, row| state.folders_mut().drafts.load(key, row),
     lifecycle: Lifecycle {
         backup: Backup::Saved,
-        restore: Restore::Replace(Draft::restored),
+        restore: Restore::Replace(FolderDraft::restored),
         rebuild: Rebuild::Nobody,
         import: Import::Skipped,
         replication: Replication::Local,
@@ -109,7 +109,7 @@ pub(in crate::state) static DRAFTS: Rows<Draft> = Rows {
     },
 };
 
-pub(in crate::state) static DRAFT_KEYS: Rows<Edit> = Rows {
+pub(in crate::state) static DRAFT_KEYS: Rows<KeyEdit> = Rows {
     name: "keys of drafts",
     kind: "Draft",
     of: |state| &state.folders.drafts.edits,
@@ -141,7 +141,7 @@ pub(in crate::state) static DRAFT_BASES: Rows<Base> = Rows {
     },
 };
 
-pub(in crate::state) static PROTECTIONS: Rows<Protection> = Rows {
+pub(in crate::state) static PROTECTIONS: Rows<ReplicatedKeyProtection> = Rows {
     name: "secrecy and erasures for copies",
     kind: "FolderRule",
     of: |state| &state.kv.tracking.rules.protections.rows,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Tracking, escaped, row_key, split};
+use super::{KeyChangeTracking, escaped, row_key, split};
 use crate::codec::stored;
 use crate::limits::DUE_VERSIONS;
 use crate::state::refusal::{Refusal, Result};
@@ -49,7 +49,7 @@ impl State {
             return;
         };
         step.touch(Subject::Folder, prefix.clone());
-        let Tracking { rules, versions, trims, .. } = Arc::make_mut(&mut self.kv.tracking);
+        let KeyChangeTracking { rules, versions, trims, .. } = Arc::make_mut(&mut self.kv.tracking);
         let folder = escaped(prefix.as_bytes());
         let mut work = 0;
         while work < DUE_VERSIONS {

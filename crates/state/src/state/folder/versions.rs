@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Stamp, Tracking, count, escaped, number_of, row_key, split};
+use super::{AuthorStamp, KeyChangeTracking, count, escaped, number_of, row_key, split};
 use crate::codec::stored;
 use crate::limits::VERSIONS_AT_ONCE;
 use crate::state::digest::RowHash;
@@ -20,36 +20,36 @@ use crate::state::{Key, KvRow, State, Step, Subject};
 
 /// What a client writes into a key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Value {
+pub struct FlaggedValue {
     pub bytes: Bytes,
     pub flags: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Content {
-    Value(Value),
+pub enum KeyVersionContent {
+    Value(FlaggedValue),
     Deleted,
     /// The key had a value, which an operator has removed.
     Erased,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Version {
+pub struct KeyVersionRow {
     pub revision: u64,
-    pub content: Content,
+    pub content: KeyVersionContent,
     /// Whether the key had no version before. If the oldest version is not the first, earlier ones were dropped.
     pub(super) is_first: bool,
 }
 
-stored!(Version, "version of a key", version 9);
+stored!(KeyVersionRow, "version of a key", version 9);
 
-impl Row for Version {
+impl Row for KeyVersionRow {
     const TABLE: u8 = table::id::VERSIONS;
 
     fn fields(&self, hash: &mut RowHash) -> bool {
         let value = self.value();
         hash.option(value.map(|value| &value.bytes[..]));
-        hash.number(value.map_or(u64::from(self.content == Content::Erased), |value| value.flags));
+        hash.number(value.map_or(u64::from(self.content == KeyVersionContent::Erased), |value| value.flags));
         hash.number(self.revision);
         hash.number(self.is_first.into());
         true
@@ -60,18 +60,18 @@ impl Row for Version {
     }
 }
 
-impl Version {
-    pub fn value(&self) -> Option<&Value> {
+impl KeyVersionRow {
+    pub fn value(&self) -> Option<&FlaggedValue> {
         match &self.content {
-            Content::Value(value) => Some(value),
-            Content::Deleted | Content::Erased => None,
+            KeyVersionContent::Value(value) => Some(value),
+            KeyVersionContent::Deleted | KeyVersionContent::Erased => None,
         }
     }
 }
 
 /// Old values to remove. It names them by revision, so that they do not get into the log again.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Erasure {
+pub struct VersionErasure {
     pub versions: Vec<(Key, u64)>,
     /// Keys of drafts, with the [`id`](super::Draft::id) of the draft.
     pub drafts: Vec<(Key, u64)>,
@@ -80,26 +80,27 @@ pub struct Erasure {
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Versions {
+pub struct KeyVersionTable {
     /// By key and revision.
-    pub(super) rows: Table<Version>,
+    pub(super) rows: Table<KeyVersionRow>,
     /// By revision, for as long as it has a version.
-    pub(super) stamps: Table<Stamp>,
+    pub(super) stamps: Table<AuthorStamp>,
     /// Derived from the rows, not stored.
     by_revision: OrdSet<(u64, Key)>,
 }
 
-impl Versions {
+impl KeyVersionTable {
     pub(in crate::state) fn relocate(&mut self, portion: Portion<'_>) {
         self.rows.relocate(portion, &|version| {
-            let value = version.value().map(|value| Value { bytes: relocation::copy(&value.bytes), ..*value })?;
-            Some(Version { content: Content::Value(value), ..*version })
+            let value =
+                version.value().map(|value| FlaggedValue { bytes: relocation::copy(&value.bytes), ..*value })?;
+            Some(KeyVersionRow { content: KeyVersionContent::Value(value), ..*version })
         });
     }
 }
 
 /// Versions that a key has lost, with their stamps.
-pub(in crate::state) type Displaced = Vec<(Version, Option<Arc<Stamp>>)>;
+pub(in crate::state) type Displaced = Vec<(KeyVersionRow, Option<Arc<AuthorStamp>>)>;
 
 /// Whether the versions of a key take it for one that exists.
 pub(super) fn is_versioned(rows: &Table<KvRow>, key: &Key, step: &Step<'_>) -> bool {
@@ -110,22 +111,22 @@ fn version_key(key: &[u8], revision: u64) -> Key {
     row_key(key, &revision.to_be_bytes())
 }
 
-impl Versions {
+impl KeyVersionTable {
     /// The versions of a key, oldest first.
-    pub fn of<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = &'a Version> + use<'a> {
+    pub fn of<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = &'a KeyVersionRow> + use<'a> {
         self.rows.under(row_key(key, b"")).map(|(_, version)| &**version)
     }
 
     /// The versions of all keys with a prefix, by key and then oldest first.
-    pub fn under<'a>(&'a self, prefix: &[u8]) -> impl Iterator<Item = (Key, &'a Version)> + use<'a> {
+    pub fn under<'a>(&'a self, prefix: &[u8]) -> impl Iterator<Item = (Key, &'a KeyVersionRow)> + use<'a> {
         self.rows.prefix(&escaped(prefix), None).map(|(key, version)| (split(key).0, &**version))
     }
 
-    pub fn get(&self, key: &[u8], revision: u64) -> Option<&Version> {
+    pub fn get(&self, key: &[u8], revision: u64) -> Option<&KeyVersionRow> {
         self.rows.get(version_key(key, revision).as_bytes()).map(|version| &**version)
     }
 
-    pub fn stamp(&self, revision: u64) -> Option<&Stamp> {
+    pub fn stamp(&self, revision: u64) -> Option<&AuthorStamp> {
         self.stamps.get(&revision.to_be_bytes()).map(|stamp| &**stamp)
     }
 
@@ -156,23 +157,29 @@ impl Versions {
         if step.spares_locks && row.is_none() && !self.ends_with_value(key) {
             return;
         }
-        let value = row.map(|row| Value { bytes: row.value.clone(), flags: row.flags });
+        let value = row.map(|row| FlaggedValue { bytes: row.value.clone(), flags: row.flags });
         // A transaction can change a key twice. Only the last change is a version, and may push out another.
         for (version, stamp) in step.displaced.remove(key).into_iter().flatten() {
             self.insert(key, version, stamp);
         }
         let is_first = self.of(key.as_bytes()).next().is_none_or(|it| it.revision == revision && it.is_first);
-        let version = Version { revision, content: value.map_or(Content::Deleted, Content::Value), is_first };
+        let version = KeyVersionRow {
+            revision,
+            content: value.map_or(KeyVersionContent::Deleted, KeyVersionContent::Value),
+            is_first,
+        };
         self.insert(key, version, step.stamp.clone());
         step.displaced.insert(key.clone(), self.trim(key, most, row.is_some()));
     }
 
     fn ends_with_value(&self, key: &Key) -> bool {
         let newest = self.rows.newest(row_key(key.as_bytes(), b"").as_bytes());
-        newest.and_then(|revision| self.get(key.as_bytes(), revision)).is_some_and(|it| it.content != Content::Deleted)
+        newest
+            .and_then(|revision| self.get(key.as_bytes(), revision))
+            .is_some_and(|it| it.content != KeyVersionContent::Deleted)
     }
 
-    fn insert(&mut self, key: &Key, version: Version, stamp: Option<Arc<Stamp>>) {
+    fn insert(&mut self, key: &Key, version: KeyVersionRow, stamp: Option<Arc<AuthorStamp>>) {
         let revision = version.revision;
         self.load(version_key(key.as_bytes(), revision), version);
         if let Some(stamp) = stamp.filter(|_| self.stamp(revision).is_none()) {
@@ -184,9 +191,9 @@ impl Versions {
     pub(super) fn trim(&mut self, key: &Key, most: u32, exists: bool) -> Displaced {
         let most = most as usize + usize::from(!exists && most > 0);
         let excess = count(&self.rows, row_key(key.as_bytes(), b"").as_bytes()).saturating_sub(most);
-        let stamped = |it: &Version| (it.clone(), self.stamps.get(&it.revision.to_be_bytes()).cloned());
+        let stamped = |it: &KeyVersionRow| (it.clone(), self.stamps.get(&it.revision.to_be_bytes()).cloned());
         let displaced = Vec::from_iter(self.of(key.as_bytes()).take(excess).map(stamped));
-        for &(Version { revision, .. }, _) in &displaced {
+        for &(KeyVersionRow { revision, .. }, _) in &displaced {
             self.rows.remove(version_key(key.as_bytes(), revision).as_bytes());
             self.by_revision.remove(&(revision, key.clone()));
             if self.between(revision, revision.saturating_add(1)).next().is_none() {
@@ -196,7 +203,7 @@ impl Versions {
         displaced
     }
 
-    pub(super) fn load(&mut self, key: Key, version: Version) {
+    pub(super) fn load(&mut self, key: Key, version: KeyVersionRow) {
         let (name, revision) = split(&key);
         self.by_revision.insert((number_of(revision), name));
         self.rows.insert(key, version);
@@ -214,7 +221,7 @@ impl State {
         step: &mut Step<'_>,
     ) -> Result<()> {
         let (rows, bytes) = (&self.kv.rows, prefix.as_bytes());
-        let Tracking { rules, versions, trims, .. } = Arc::make_mut(&mut self.kv.tracking);
+        let KeyChangeTracking { rules, versions, trims, .. } = Arc::make_mut(&mut self.kv.tracking);
         let most = rules.versions_of(bytes);
         // The keys under a longer prefix with a rule stay as they are.
         let inner = |key: &Key| Some(rules.of(key.as_bytes())?.0.as_bytes()).filter(|own| own.len() > bytes.len());
@@ -263,18 +270,18 @@ impl State {
     pub(in crate::state) fn record_unrestored(&mut self, backup: &State, step: &mut Step<'_>) {
         for (_, key) in backup.kv.holds() {
             if self.kv.get(key.as_bytes()).is_none() {
-                Tracking::changed(&mut self.kv.tracking, key, None, step);
+                KeyChangeTracking::changed(&mut self.kv.tracking, key, None, step);
             }
         }
     }
 
-    pub(super) fn erase(&mut self, erasure: &Erasure, step: &mut Step<'_>) {
+    pub(super) fn erase(&mut self, erasure: &VersionErasure, step: &mut Step<'_>) {
         let versions = &mut self.tracking_mut().versions;
         for (key, revision) in &erasure.versions {
             let (row, all) = (version_key(key.as_bytes(), *revision), row_key(key.as_bytes(), b""));
             let is_old = versions.rows.newest(all.as_bytes()).is_some_and(|newest| newest > *revision);
             if let Some(version) = versions.rows.get(row.as_bytes()).filter(|it| is_old && it.value().is_some()) {
-                let erased = Version { content: Content::Erased, ..Version::clone(version) };
+                let erased = KeyVersionRow { content: KeyVersionContent::Erased, ..KeyVersionRow::clone(version) };
                 versions.rows.insert(row, erased);
             }
         }

@@ -46,19 +46,19 @@ enum StoredReply {
     Queued(u64),
     Query(Uuid),
     PermissionsChanged,
-    Etcd(etcd::Outcome),
+    Etcd(etcd::EtcdOutcome),
     Folder(StoredOutcome),
-    ZooKeeper(zookeeper::Outcome),
+    ZooKeeper(zookeeper::ZooKeeperOutcome),
 }
 
-/// A [`folder::Outcome`], or the sentence of a conflict. Add new outcomes at the end.
+/// A [`folder::FolderCommitOutcome`], or the sentence of a conflict. Add new outcomes at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 enum StoredOutcome {
     Written(u64),
     Conflict(String),
     OwnDraft,
     NoDraft,
-    WrittenInPart(u64, folder::Skipped),
+    WrittenInPart(u64, folder::SkippedKeys),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -121,12 +121,14 @@ impl From<Reply> for StoredReply {
             Reply::Query(id) => StoredReply::Query(id),
             Reply::PermissionsChanged => StoredReply::PermissionsChanged,
             Reply::Etcd(outcome) => StoredReply::Etcd(outcome),
-            Reply::Folder(folder::Outcome::Written(revision)) => StoredReply::Folder(StoredOutcome::Written(revision)),
-            Reply::Folder(folder::Outcome::WrittenInPart(revision, skipped)) => {
+            Reply::Folder(folder::FolderCommitOutcome::Written(revision)) => {
+                StoredReply::Folder(StoredOutcome::Written(revision))
+            }
+            Reply::Folder(folder::FolderCommitOutcome::WrittenInPart(revision, skipped)) => {
                 StoredReply::Folder(StoredOutcome::WrittenInPart(revision, skipped))
             }
-            Reply::Folder(folder::Outcome::OwnDraft) => StoredReply::Folder(StoredOutcome::OwnDraft),
-            Reply::Folder(folder::Outcome::NoDraft) => StoredReply::Folder(StoredOutcome::NoDraft),
+            Reply::Folder(folder::FolderCommitOutcome::OwnDraft) => StoredReply::Folder(StoredOutcome::OwnDraft),
+            Reply::Folder(folder::FolderCommitOutcome::NoDraft) => StoredReply::Folder(StoredOutcome::NoDraft),
             Reply::ZooKeeper(outcome) => StoredReply::ZooKeeper(outcome),
         }
     }
@@ -156,13 +158,13 @@ impl StoredReply {
             StoredReply::PermissionsChanged => Ok(Reply::PermissionsChanged),
             StoredReply::Etcd(outcome) => Ok(Reply::Etcd(outcome)),
             StoredReply::Folder(StoredOutcome::Written(revision)) => {
-                Ok(Reply::Folder(folder::Outcome::Written(revision)))
+                Ok(Reply::Folder(folder::FolderCommitOutcome::Written(revision)))
             }
             StoredReply::Folder(StoredOutcome::WrittenInPart(revision, skipped)) => {
-                Ok(Reply::Folder(folder::Outcome::WrittenInPart(revision, skipped)))
+                Ok(Reply::Folder(folder::FolderCommitOutcome::WrittenInPart(revision, skipped)))
             }
-            StoredReply::Folder(StoredOutcome::OwnDraft) => Ok(Reply::Folder(folder::Outcome::OwnDraft)),
-            StoredReply::Folder(StoredOutcome::NoDraft) => Ok(Reply::Folder(folder::Outcome::NoDraft)),
+            StoredReply::Folder(StoredOutcome::OwnDraft) => Ok(Reply::Folder(folder::FolderCommitOutcome::OwnDraft)),
+            StoredReply::Folder(StoredOutcome::NoDraft) => Ok(Reply::Folder(folder::FolderCommitOutcome::NoDraft)),
             StoredReply::ZooKeeper(outcome) => Ok(Reply::ZooKeeper(outcome)),
             StoredReply::Refused(sentence) => Err(read_sentence(sentence)),
             StoredReply::Folder(StoredOutcome::Conflict(sentence)) => Err(Refusal::LegacyConflict(sentence)),

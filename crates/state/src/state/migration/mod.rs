@@ -3,8 +3,8 @@
 //! A [`Migration`] makes its scope read-only for clients. Its position changes in the same entry as the data, so an importer
 //! can resume after any crash. Only the importer that has begun last can write, and each of its batches counts once.
 //!
-//! Start at [`Action`]. `etcd/migration.rs` and `zookeeper/migration.rs` write the records into their key spaces, and
-//! `originals.rs` has what a cancellation puts back.
+//! Start at [`MigrationAction`]. `etcd/migration.rs` and `zookeeper/migration.rs` write the records into their key
+//! spaces, and `originals.rs` has what a cancellation puts back.
 
 mod originals;
 mod record;
@@ -27,14 +27,14 @@ use crate::codec::stored;
 use crate::limits::{MAX_MIGRATION_BYTES, MAX_MIGRATIONS, MIGRATION_BATCH, MIGRATION_BATCH_BYTES};
 
 pub(super) use originals::{ORIGINALS, Original};
-pub use record::{Page, Record, Transaction};
-pub use scope::{Protocol, Scope};
+pub use record::{MigrationPage, MigrationRecord, MigrationTransaction};
+pub use scope::{MigrationProtocol, MigrationScope};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Migration {
     /// What is copied.
-    pub scope: Scope,
+    pub scope: MigrationScope,
     /// Identifies the cluster that is copied.
     pub source: String,
     /// Nil after a restore.
@@ -42,12 +42,12 @@ pub struct Migration {
     /// The number of batches of this importer so far.
     pub batches: u64,
     /// How far the copy is.
-    pub progress: Progress,
+    pub progress: MigrationProgress,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Progress {
+pub struct MigrationProgress {
     /// The copy has all changes up to this revision or zxid of the source. `None` while it is incomplete.
     pub position: Option<u64>,
     /// Rises whenever a client of the source may have written. The end of a lease does not count.
@@ -75,7 +75,7 @@ pub(super) static MIGRATIONS: Rows<Migration> = Rows {
     lifecycle: Lifecycle {
         backup: Backup::Saved,
         restore: Restore::Replace(|row, _| {
-            let progress = Progress { position: None, ..row.progress };
+            let progress = MigrationProgress { position: None, ..row.progress };
             Some(Migration { importer: Uuid::nil(), progress, ..row.clone() })
         }),
         rebuild: Rebuild::Nobody,
@@ -88,41 +88,42 @@ pub(super) static MIGRATIONS: Rows<Migration> = Rows {
 
 /// A change of the migration with this root. The reply is `false` if its sender has not seen the current migration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Change {
-    pub protocol: Protocol,
+pub struct MigrationChange {
+    pub protocol: MigrationProtocol,
     pub root: String,
     /// The current importer, or the first one.
     pub importer: Uuid,
-    pub action: Action,
+    pub action: MigrationAction,
 }
 
-stored!(Change, "step of an import", version 10);
+stored!(MigrationChange, "step of an import", version 10);
 
 /// Add new ones at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Action {
+pub enum MigrationAction {
     /// The scope must have no data, and these leases must not be in use.
     Begin { source: String, excluded: Vec<String>, local: Vec<String>, leases: Vec<i64> },
     /// Hands the migration to this importer, and so fences the current one.
     TakeOver(Uuid),
     /// The batch with this number, from 0.
-    Apply { batch: u64, transactions: Vec<Transaction>, progress: Progress },
-    /// Makes a complete copy writable, if [`Progress::writes`] still has this value.
+    Apply { batch: u64, transactions: Vec<MigrationTransaction>, progress: MigrationProgress },
+    /// Makes a complete copy writable, if [`MigrationProgress::writes`] still has this value.
     Cutover { writes: u64 },
     /// Ends a migration whose records are deleted, and puts back the nodes that it has overwritten.
     Cancel,
 }
 
-impl Change {
+impl MigrationChange {
     /// The records that it writes.
-    pub(super) fn records(&self) -> impl Iterator<Item = &Record> {
-        let transactions = if let Action::Apply { transactions, .. } = &self.action { &transactions[..] } else { &[] };
+    pub(super) fn records(&self) -> impl Iterator<Item = &MigrationRecord> {
+        let transactions =
+            if let MigrationAction::Apply { transactions, .. } = &self.action { &transactions[..] } else { &[] };
         transactions.iter().flat_map(|it| &it.updates).filter_map(|(_, record)| record.as_ref())
     }
 
     /// See [`State::work`]. `None` for the rare changes that may visit a whole table.
     pub(super) fn work(&self) -> Option<usize> {
-        let Action::Apply { transactions, .. } = &self.action else { return None };
+        let MigrationAction::Apply { transactions, .. } = &self.action else { return None };
         Some(transactions.iter().map(|transaction| transaction.updates.len()).sum())
     }
 }
@@ -130,7 +131,7 @@ impl Change {
 /// What an importer needs to know of a cluster.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Status {
+pub struct MigrationStatus {
     pub datacenter: String,
     /// The revision or the zxid of the key space.
     pub position: u64,
@@ -143,41 +144,47 @@ pub struct Status {
 }
 
 impl State {
-    pub fn migration_status(&self, protocol: Protocol, datacenter: String) -> Status {
+    pub fn migration_status(&self, protocol: MigrationProtocol, datacenter: String) -> MigrationStatus {
         let position = match protocol {
-            Protocol::Etcd => self.etcd.revision(),
-            Protocol::ZooKeeper => self.zookeeper.zxid(),
+            MigrationProtocol::Etcd => self.etcd.revision(),
+            MigrationProtocol::ZooKeeper => self.zookeeper.zxid(),
         };
         let free_bytes = self.storage_quota().map(|quota| quota.saturating_sub(self.stored_bytes()));
         let ended = self.migrations.prefix(&[CUT_OVER], None).map(|(_, row)| row);
         let cutovers = ended.filter(|row| row.scope.protocol == protocol).map(|row| row.importer).collect();
-        Status { datacenter, position, free_bytes, imports: self.migrations(protocol).cloned().collect(), cutovers }
+        MigrationStatus {
+            datacenter,
+            position,
+            free_bytes,
+            imports: self.migrations(protocol).cloned().collect(),
+            cutovers,
+        }
     }
 
     /// The next records under a root, after the one with this name.
-    pub fn migration_page(&self, protocol: Protocol, root: &str, after: Option<&[u8]>) -> Page {
+    pub fn migration_page(&self, protocol: MigrationProtocol, root: &str, after: Option<&[u8]>) -> MigrationPage {
         let mut bytes = 0;
-        let fits = |(name, record): &(Key, Record)| {
+        let fits = |(name, record): &(Key, MigrationRecord)| {
             let is_first = bytes == 0;
             bytes += name.as_bytes().len() + record.bytes();
             is_first || bytes <= MIGRATION_BATCH_BYTES
         };
-        Page(self.records_under(protocol, root, after).take(MIGRATION_BATCH).take_while(fits).collect())
+        MigrationPage(self.records_under(protocol, root, after).take(MIGRATION_BATCH).take_while(fits).collect())
     }
 
     fn records_under<'a>(
         &'a self,
-        protocol: Protocol,
+        protocol: MigrationProtocol,
         root: &'a str,
         after: Option<&'a [u8]>,
-    ) -> Box<dyn Iterator<Item = (Key, Record)> + 'a> {
+    ) -> Box<dyn Iterator<Item = (Key, MigrationRecord)> + 'a> {
         match protocol {
-            Protocol::Etcd => Box::new(self.etcd.records(root, after)),
-            Protocol::ZooKeeper => Box::new(self.zookeeper.records(root, after)),
+            MigrationProtocol::Etcd => Box::new(self.etcd.records(root, after)),
+            MigrationProtocol::ZooKeeper => Box::new(self.zookeeper.records(root, after)),
         }
     }
 
-    pub(super) fn migrations(&self, protocol: Protocol) -> impl Iterator<Item = &Migration> {
+    pub(super) fn migrations(&self, protocol: MigrationProtocol) -> impl Iterator<Item = &Migration> {
         self.migrations.prefix(&[protocol as u8], None).map(|(_, row)| &**row)
     }
 
@@ -186,7 +193,11 @@ impl State {
     }
 
     /// Refuses a write that touches the scope of a migration.
-    pub(super) fn check_not_migrating(&self, protocol: Protocol, touches: impl Fn(&Scope) -> bool) -> Result<()> {
+    pub(super) fn check_not_migrating(
+        &self,
+        protocol: MigrationProtocol,
+        touches: impl Fn(&MigrationScope) -> bool,
+    ) -> Result<()> {
         if self.migrations.len() == 0 {
             return Ok(());
         }
@@ -195,37 +206,42 @@ impl State {
     }
 
     /// A refusal can leave changes behind, so the caller must undo them.
-    pub(super) fn change_migration(&mut self, change: &Change, step: &mut Step<'_>) -> Result<Reply> {
+    pub(super) fn change_migration(&mut self, change: &MigrationChange, step: &mut Step<'_>) -> Result<Reply> {
         let key = Key::from(&[&[change.protocol as u8], change.root.as_bytes()].concat()[..]);
         let current = self.migrations.get(key.as_bytes()).map(|row| Migration::clone(row));
         let next = match (&change.action, current) {
-            (Action::Begin { source, excluded, local, leases }, None) => {
-                let scope = Scope { local: local.clone(), ..Scope::new(change.protocol, &change.root, excluded) };
+            (MigrationAction::Begin { source, excluded, local, leases }, None) => {
+                let scope = MigrationScope {
+                    local: local.clone(),
+                    ..MigrationScope::new(change.protocol, &change.root, excluded)
+                };
                 self.check_vacant(&scope, source, leases)?;
                 self.save_shared_nodes(&scope, step)?;
-                let progress = Progress::default();
+                let progress = MigrationProgress::default();
                 Some(Migration { scope, source: source.clone(), importer: change.importer, batches: 0, progress })
             }
             (_, Some(row)) if row.importer != change.importer => return Ok(Reply::Done(false)),
-            (Action::TakeOver(importer), Some(row)) => Some(Migration { importer: *importer, batches: 0, ..row }),
-            (Action::Apply { batch, transactions, progress }, Some(row)) if *batch == row.batches => {
+            (MigrationAction::TakeOver(importer), Some(row)) => {
+                Some(Migration { importer: *importer, batches: 0, ..row })
+            }
+            (MigrationAction::Apply { batch, transactions, progress }, Some(row)) if *batch == row.batches => {
                 transactions.iter().try_for_each(|transaction| self.apply_migrated(&row.scope, transaction, step))?;
                 progress.position.into_iter().try_for_each(|position| self.advance_copy(&row, position, step))?;
                 Some(Migration { batches: batch + 1, progress: *progress, ..row })
             }
-            (Action::Cutover { writes }, Some(row))
+            (MigrationAction::Cutover { writes }, Some(row))
                 if row.progress.writes == *writes && row.progress.position.is_some() =>
             {
                 match row.scope.protocol {
-                    Protocol::Etcd => self.etcd.cut_over(&row.scope, step),
-                    Protocol::ZooKeeper => Arc::make_mut(&mut self.zookeeper).cut_over(step),
+                    MigrationProtocol::Etcd => self.etcd.cut_over(&row.scope, step),
+                    MigrationProtocol::ZooKeeper => Arc::make_mut(&mut self.zookeeper).cut_over(step),
                 }
                 probe!("the state makes an imported copy writable");
                 self.take_originals(&row.scope);
                 self.record_cutover(row);
                 None
             }
-            (Action::Cancel, Some(row)) => {
+            (MigrationAction::Cancel, Some(row)) => {
                 self.check_empty(&row.scope)?;
                 probe!("the state ends a cancelled import");
                 self.restore_originals(&row.scope, step);
@@ -233,7 +249,7 @@ impl State {
             }
             _ => return Ok(Reply::Done(false)),
         };
-        probe!(matches!(change.action, Action::TakeOver(_)), "another importer takes an import over");
+        probe!(matches!(change.action, MigrationAction::TakeOver(_)), "another importer takes an import over");
         let table = Arc::make_mut(&mut self.migrations);
         match next {
             Some(row) => table.insert(key, row),
@@ -254,7 +270,7 @@ impl State {
         }
     }
 
-    fn check_vacant(&self, scope: &Scope, source: &str, leases: &[i64]) -> Result<()> {
+    fn check_vacant(&self, scope: &MigrationScope, source: &str, leases: &[i64]) -> Result<()> {
         let bytes = source.len() + scope.root.len() + scope.exceptions().map(|root| root.len() + 1).sum::<usize>();
         if self.migrations_under_way() >= MAX_MIGRATIONS || bytes > MAX_MIGRATION_BYTES {
             return Err(Refusal::TooManyImports);
@@ -267,13 +283,18 @@ impl State {
         self.check_empty(scope)
     }
 
-    fn check_empty(&self, scope: &Scope) -> Result<()> {
+    fn check_empty(&self, scope: &MigrationScope) -> Result<()> {
         let mut names = self.records_under(scope.protocol, &scope.root, None).map(|(name, _)| name);
         let existing = names.find(|name| scope.covers(name.as_bytes()) && !scope.shares(name.as_bytes()));
         existing.map_or(Ok(()), |name| Err(Refusal::ImportConflict { name }))
     }
 
-    fn apply_migrated(&mut self, scope: &Scope, transaction: &Transaction, step: &mut Step<'_>) -> Result<()> {
+    fn apply_migrated(
+        &mut self,
+        scope: &MigrationScope,
+        transaction: &MigrationTransaction,
+        step: &mut Step<'_>,
+    ) -> Result<()> {
         for (name, record) in &transaction.updates {
             let is_inside = scope.covers(name.as_bytes()) || (record.is_some() && scope.is_below(name.as_bytes()));
             if !is_inside || record.as_ref().is_some_and(|record| record.protocol() != scope.protocol) {
@@ -283,12 +304,12 @@ impl State {
         }
         scope.protocol.check_position(transaction.position())?;
         match scope.protocol {
-            Protocol::Etcd => {
+            MigrationProtocol::Etcd => {
                 let mut leases = transaction.updates.iter().filter_map(|(_, record)| record.as_ref()?.lease());
                 leases.try_for_each(|lease| self.check_lease_not_idle(lease))?;
                 self.etcd.apply_migrated(scope, transaction, step)
             }
-            Protocol::ZooKeeper => self.apply_migrated_nodes(scope, transaction, step),
+            MigrationProtocol::ZooKeeper => self.apply_migrated_nodes(scope, transaction, step),
         }
     }
 
@@ -297,9 +318,9 @@ impl State {
         before.scope.protocol.check_position(position)?;
         match before.scope.protocol {
             // The earlier revisions show a partial copy.
-            Protocol::Etcd if before.progress.position.is_none() => self.etcd.raise_and_compact(position),
-            Protocol::Etcd => self.etcd.raise_revision(position),
-            Protocol::ZooKeeper => Arc::make_mut(&mut self.zookeeper).raise_zxid(position, step),
+            MigrationProtocol::Etcd if before.progress.position.is_none() => self.etcd.raise_and_compact(position),
+            MigrationProtocol::Etcd => self.etcd.raise_revision(position),
+            MigrationProtocol::ZooKeeper => Arc::make_mut(&mut self.zookeeper).raise_zxid(position, step),
         }
         Ok(())
     }

@@ -8,14 +8,14 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_128;
 
-use super::{Protocol, Record, Scope, Transaction};
+use super::{MigrationProtocol, MigrationRecord, MigrationScope, MigrationTransaction};
 use crate::codec::stored;
 use crate::state::declared::Rows;
 use crate::state::footprint::Collections;
 use crate::state::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore};
 use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{Row, id};
-use crate::state::zookeeper::{Kind, Znode};
+use crate::state::zookeeper::{Znode, ZnodeKind};
 use crate::state::{Key, State, Step};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,21 +48,21 @@ pub(in crate::state) static ORIGINALS: Rows<Original> = Rows {
 };
 
 /// It begins with the hash of the root, because a root can be as long as all of its ancestors' paths.
-fn key(scope: &Scope, path: &[u8]) -> Vec<u8> {
+fn key(scope: &MigrationScope, path: &[u8]) -> Vec<u8> {
     [&XxHash3_128::oneshot(scope.root.as_bytes()).to_be_bytes()[..], path].concat()
 }
 
 impl State {
-    fn saves_originals(&self, scope: &Scope) -> bool {
-        scope.protocol == Protocol::ZooKeeper && self.semantics().import_saves_originals()
+    fn saves_originals(&self, scope: &MigrationScope) -> bool {
+        scope.protocol == MigrationProtocol::ZooKeeper && self.semantics().import_saves_originals()
     }
 
-    fn save_original(&mut self, scope: &Scope, path: &Key, node: Znode) {
+    fn save_original(&mut self, scope: &MigrationScope, path: &Key, node: Znode) {
         Arc::make_mut(&mut self.originals).insert(Key::from(&key(scope, path.as_bytes())[..]), Original(node));
     }
 
     /// Saves the nodes of a vacant scope. A node that can end by itself is refused, because it could not be put back.
-    pub(super) fn save_shared_nodes(&mut self, scope: &Scope, step: &mut Step<'_>) -> Result<()> {
+    pub(super) fn save_shared_nodes(&mut self, scope: &MigrationScope, step: &mut Step<'_>) -> Result<()> {
         if !self.saves_originals(scope) {
             return Ok(());
         }
@@ -71,7 +71,9 @@ impl State {
         let records = self.zookeeper.records(&scope.root, None);
         for (name, record) in Vec::from_iter(records.filter(|(name, _)| scope.covers(name.as_bytes()))) {
             match record {
-                Record::Node(node) if node.kind == Kind::Persistent => self.save_original(scope, &name, node),
+                MigrationRecord::Node(node) if node.kind == ZnodeKind::Persistent => {
+                    self.save_original(scope, &name, node)
+                }
                 _ => return Err(Refusal::ImportConflict { name }),
             }
         }
@@ -81,8 +83,8 @@ impl State {
     /// Writes a transaction of the source. If it deletes a node that this cluster had, that one is put back.
     pub(super) fn apply_migrated_nodes(
         &mut self,
-        scope: &Scope,
-        transaction: &Transaction,
+        scope: &MigrationScope,
+        transaction: &MigrationTransaction,
         step: &mut Step<'_>,
     ) -> Result<()> {
         let names = transaction.updates.iter().map(|(name, _)| name);
@@ -100,7 +102,7 @@ impl State {
     }
 
     /// Removes the rows of an import, and returns them with their paths. A node follows its parent.
-    pub(super) fn take_originals(&mut self, scope: &Scope) -> Vec<(String, Znode)> {
+    pub(super) fn take_originals(&mut self, scope: &MigrationScope) -> Vec<(String, Znode)> {
         if !self.saves_originals(scope) {
             return Vec::new();
         }
@@ -115,13 +117,13 @@ impl State {
     }
 
     /// Puts back the shared nodes, and deletes the ancestors that nothing but this import has needed.
-    pub(super) fn restore_originals(&mut self, scope: &Scope, step: &mut Step<'_>) {
+    pub(super) fn restore_originals(&mut self, scope: &MigrationScope, step: &mut Step<'_>) {
         for (path, node) in self.take_originals(scope).into_iter().rev() {
             let name = path.as_bytes();
-            let needs = |other: &Scope| other != scope && (other.covers(name) || other.is_below(name));
+            let needs = |other: &MigrationScope| other != scope && (other.covers(name) || other.is_below(name));
             if scope.covers(name) {
                 Arc::make_mut(&mut self.zookeeper).put_back(&path, &node, step);
-            } else if !self.migrations(Protocol::ZooKeeper).any(|other| needs(&other.scope)) {
+            } else if !self.migrations(MigrationProtocol::ZooKeeper).any(|other| needs(&other.scope)) {
                 Arc::make_mut(&mut self.zookeeper).remove_if_unused(&path, &node, step);
             }
         }

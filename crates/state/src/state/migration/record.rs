@@ -2,47 +2,47 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Protocol;
+use super::MigrationProtocol;
 use crate::codec::stored;
 use crate::state::Key;
-use crate::state::etcd::{self, KeyRow};
+use crate::state::etcd::{self, EtcdKeyRow};
 use crate::state::formats::Semantics;
 use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{Row, Table};
 use crate::state::zookeeper::{self, Znode};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Record {
+pub enum MigrationRecord {
     /// With the TTL of its lease in seconds, or 0 if it has none or that has just ended.
-    Key { row: KeyRow, ttl: u64 },
+    Key { row: EtcdKeyRow, ttl: u64 },
     /// Its kind and its number of children are not copied.
     Node(Znode),
 }
 
 /// Updates that take one revision or zxid in the copy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Transaction {
+pub struct MigrationTransaction {
     /// The revision of the source whose events these are. `None` if they are differences between two states.
     pub revision: Option<u64>,
     /// `None` deletes. A node is created after its parent, and deleted before it.
-    pub updates: Vec<(Key, Option<Record>)>,
+    pub updates: Vec<(Key, Option<MigrationRecord>)>,
 }
 
 /// A part of a listing. The last one is empty.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Page(pub Vec<(Key, Record)>);
+pub struct MigrationPage(pub Vec<(Key, MigrationRecord)>);
 
-stored!(Page, "page of records", version 10);
+stored!(MigrationPage, "page of records", version 10);
 
-impl Transaction {
+impl MigrationTransaction {
     /// The highest revision or zxid in it.
     pub(in crate::state) fn position(&self) -> u64 {
         let records = self.updates.iter().filter_map(|(_, record)| record.as_ref());
-        records.map(Record::position).chain(self.revision).max().unwrap_or_default()
+        records.map(MigrationRecord::position).chain(self.revision).max().unwrap_or_default()
     }
 }
 
-impl Record {
+impl MigrationRecord {
     /// # Errors
     /// No cluster can store it under this name.
     pub fn check(&self, name: &Key) -> Result<(), Refusal> {
@@ -51,16 +51,16 @@ impl Record {
 
     pub(super) fn check_by(&self, name: &Key, semantics: Semantics) -> Result<(), Refusal> {
         match self {
-            Record::Key { row, ttl } => etcd::check_migrated(name, row, *ttl),
-            Record::Node(node) => zookeeper::check_migrated(name, node, semantics),
+            MigrationRecord::Key { row, ttl } => etcd::check_migrated(name, row, *ttl),
+            MigrationRecord::Node(node) => zookeeper::check_migrated(name, node, semantics),
         }
     }
 
     /// The size of its content.
     pub fn bytes(&self) -> usize {
         match self {
-            Record::Key { row, .. } => row.value.len(),
-            Record::Node(node) => node.data_length() + node.acl.bytes(),
+            MigrationRecord::Key { row, .. } => row.value.len(),
+            MigrationRecord::Node(node) => node.data_length() + node.acl.bytes(),
         }
     }
 
@@ -72,26 +72,26 @@ impl Record {
             table.footprint() + table.rounding()
         }
         match self {
-            Record::Key { row, .. } => of(name, row),
-            Record::Node(node) => of(name, node),
+            MigrationRecord::Key { row, .. } => of(name, row),
+            MigrationRecord::Node(node) => of(name, node),
         }
     }
 
     pub fn lease(&self) -> Option<i64> {
-        if let Record::Key { row, .. } = self { Some(row.lease).filter(|lease| *lease != 0) } else { None }
+        if let MigrationRecord::Key { row, .. } = self { Some(row.lease).filter(|lease| *lease != 0) } else { None }
     }
 
-    pub(super) fn protocol(&self) -> Protocol {
+    pub(super) fn protocol(&self) -> MigrationProtocol {
         match self {
-            Record::Key { .. } => Protocol::Etcd,
-            Record::Node(_) => Protocol::ZooKeeper,
+            MigrationRecord::Key { .. } => MigrationProtocol::Etcd,
+            MigrationRecord::Node(_) => MigrationProtocol::ZooKeeper,
         }
     }
 
     fn position(&self) -> u64 {
         match self {
-            Record::Key { row, .. } => row.mod_revision,
-            Record::Node(node) => node.czxid.max(node.mzxid).max(node.pzxid),
+            MigrationRecord::Key { row, .. } => row.mod_revision,
+            MigrationRecord::Node(node) => node.czxid.max(node.mzxid).max(node.pzxid),
         }
     }
 }

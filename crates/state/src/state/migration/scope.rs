@@ -8,22 +8,22 @@ use crate::state::zookeeper::path;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Protocol {
+pub enum MigrationProtocol {
     Etcd,
     ZooKeeper,
 }
 
-impl Protocol {
+impl MigrationProtocol {
     /// Whether a name is a root, or under it.
     pub fn contains(self, root: &[u8], name: &[u8]) -> bool {
         let is_subtree = |rest: &[u8]| rest.is_empty() || rest.starts_with(b"/") || root.ends_with(b"/");
-        name.strip_prefix(root).is_some_and(|rest| self == Protocol::Etcd || is_subtree(rest))
+        name.strip_prefix(root).is_some_and(|rest| self == MigrationProtocol::Etcd || is_subtree(rest))
     }
 
     pub(super) fn check_position(self, position: u64) -> Result<()> {
         match self {
-            Protocol::Etcd if position >= MAX_REVISION => Err(Refusal::EtcdRevisionTooHigh),
-            Protocol::ZooKeeper if position >= MAX_IMPORTED_ZXID => Err(Refusal::ZxidTooHigh),
+            MigrationProtocol::Etcd if position >= MAX_REVISION => Err(Refusal::EtcdRevisionTooHigh),
+            MigrationProtocol::ZooKeeper if position >= MAX_IMPORTED_ZXID => Err(Refusal::ZxidTooHigh),
             _ => Ok(()),
         }
     }
@@ -31,9 +31,9 @@ impl Protocol {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Scope {
+pub struct MigrationScope {
     /// The kind of the source.
-    pub protocol: Protocol,
+    pub protocol: MigrationProtocol,
     /// The prefix, or the path of the subtree.
     pub root: String,
     /// The roots that the operator has left out.
@@ -42,9 +42,9 @@ pub struct Scope {
     pub local: Vec<String>,
 }
 
-impl Scope {
-    pub fn new(protocol: Protocol, root: &str, excluded: &[String]) -> Scope {
-        Scope { protocol, root: root.into(), excluded: excluded.into(), local: Vec::new() }
+impl MigrationScope {
+    pub fn new(protocol: MigrationProtocol, root: &str, excluded: &[String]) -> MigrationScope {
+        MigrationScope { protocol, root: root.into(), excluded: excluded.into(), local: Vec::new() }
     }
 
     /// Whether the source decides about a name.
@@ -53,10 +53,10 @@ impl Scope {
             path::SYSTEM[1..].iter().any(|system| system.as_bytes() == name)
                 || self.protocol.contains(path::QUOTA.as_bytes(), name)
         };
-        self.contains(name) && !(self.protocol == Protocol::ZooKeeper && is_system())
+        self.contains(name) && !(self.protocol == MigrationProtocol::ZooKeeper && is_system())
     }
 
-    /// [`Scope::covers`], but with the nodes that every ZooKeeper has.
+    /// [`MigrationScope::covers`], but with the nodes that every ZooKeeper has.
     pub fn contains(&self, name: &[u8]) -> bool {
         let is_under = |root: &String| self.protocol.contains(root.as_bytes(), name);
         is_under(&self.root) && !self.exceptions().any(is_under)
@@ -65,16 +65,16 @@ impl Scope {
     /// Whether a covered node may exist before the migration: the root, and the ancestors of what is left out.
     pub fn shares(&self, name: &[u8]) -> bool {
         let mut roots = self.exceptions().chain([&self.root]);
-        self.protocol == Protocol::ZooKeeper && roots.any(|root| self.protocol.contains(name, root.as_bytes()))
+        self.protocol == MigrationProtocol::ZooKeeper && roots.any(|root| self.protocol.contains(name, root.as_bytes()))
     }
 
     /// Whether a node is an ancestor of the root. Such a node is copied only if it is missing.
     pub fn is_below(&self, name: &[u8]) -> bool {
         let root = self.root.as_bytes();
-        self.protocol == Protocol::ZooKeeper && name != root && self.protocol.contains(name, root)
+        self.protocol == MigrationProtocol::ZooKeeper && name != root && self.protocol.contains(name, root)
     }
 
-    pub fn overlaps(&self, other: &Scope) -> bool {
+    pub fn overlaps(&self, other: &MigrationScope) -> bool {
         self.contains(other.root.as_bytes()) || other.contains(self.root.as_bytes())
     }
 

@@ -2,33 +2,40 @@
 
 use super::*;
 use crate::codec;
-use crate::state::etcd::{self, KeyRow};
+use crate::state::etcd::{self, EtcdKeyRow};
 use crate::state::restore::Stage;
 use crate::state::{Command, Entry, Response, STATE_FORMAT, SessionStatus};
 
 const FIRST: Uuid = Uuid::from_u128(1);
 const SECOND: Uuid = Uuid::from_u128(2);
 
-pub(in crate::state) fn begin(protocol: Protocol, root: &str) -> Command {
-    let action = Action::Begin { source: "source".into(), excluded: Vec::new(), local: Vec::new(), leases: Vec::new() };
-    Command::Migration(Change { protocol, root: root.into(), importer: FIRST, action }.into())
+pub(in crate::state) fn begin(protocol: MigrationProtocol, root: &str) -> Command {
+    let action =
+        MigrationAction::Begin { source: "source".into(), excluded: Vec::new(), local: Vec::new(), leases: Vec::new() };
+    Command::Migration(MigrationChange { protocol, root: root.into(), importer: FIRST, action }.into())
 }
 
-fn step(importer: Uuid, action: Action) -> Command {
-    Command::Migration(Change { protocol: Protocol::Etcd, root: "a/".into(), importer, action }.into())
+fn step(importer: Uuid, action: MigrationAction) -> Command {
+    Command::Migration(
+        MigrationChange { protocol: MigrationProtocol::Etcd, root: "a/".into(), importer, action }.into(),
+    )
 }
 
 /// The event of a put with the lease 7.
-fn event(batch: u64, key: &str, revision: u64) -> Action {
-    let row = KeyRow { create_revision: 2, mod_revision: revision, version: 1, lease: 7, ..KeyRow::default() };
-    let updates = vec![(key.into(), Some(Record::Key { row, ttl: 5 }))];
-    let progress = Progress { position: Some(revision), writes: revision, ephemerals: 0 };
-    Action::Apply { batch, transactions: vec![Transaction { revision: Some(revision), updates }], progress }
+fn event(batch: u64, key: &str, revision: u64) -> MigrationAction {
+    let row = EtcdKeyRow { create_revision: 2, mod_revision: revision, version: 1, lease: 7, ..EtcdKeyRow::default() };
+    let updates = vec![(key.into(), Some(MigrationRecord::Key { row, ttl: 5 }))];
+    let progress = MigrationProgress { position: Some(revision), writes: revision, ephemerals: 0 };
+    MigrationAction::Apply {
+        batch,
+        transactions: vec![MigrationTransaction { revision: Some(revision), updates }],
+        progress,
+    }
 }
 
 fn put(key: &str, lease: i64) -> Command {
-    let put = etcd::Put { key: key.into(), value: Some("v".into()), lease: Some(lease), returns_old: false };
-    Command::Etcd(etcd::Change::Txn(etcd::Txn::of(etcd::Op::Put(put))).into())
+    let put = etcd::PutOp { key: key.into(), value: Some("v".into()), lease: Some(lease), returns_old: false };
+    Command::Etcd(etcd::EtcdChange::Txn(etcd::EtcdTxn::of(etcd::EtcdOp::Put(put))).into())
 }
 
 /// Whether it was done.
@@ -40,7 +47,7 @@ fn run(state: &mut State, command: Command) -> Result<bool> {
 fn following() -> State {
     let mut state = State::default();
     state.upgrade(STATE_FORMAT, true);
-    assert_eq!(run(&mut state, begin(Protocol::Etcd, "a/")), Ok(true));
+    assert_eq!(run(&mut state, begin(MigrationProtocol::Etcd, "a/")), Ok(true));
     assert_eq!(run(&mut state, step(FIRST, event(0, "a/1", 10))), Ok(true));
     state
 }
@@ -49,11 +56,11 @@ fn following() -> State {
 fn a_batch_counts_once_and_only_from_the_last_importer() {
     let state = &mut following();
     assert_eq!(run(state, step(FIRST, event(0, "a/1", 10))), Ok(false));
-    assert_eq!(run(state, step(FIRST, Action::TakeOver(SECOND))), Ok(true));
+    assert_eq!(run(state, step(FIRST, MigrationAction::TakeOver(SECOND))), Ok(true));
     assert_eq!(run(state, step(FIRST, event(0, "a/2", 11))), Ok(false));
     assert_eq!(run(state, step(SECOND, event(0, "a/2", 11))), Ok(true));
-    assert_eq!(run(state, step(SECOND, Action::Cutover { writes: 10 })), Ok(false));
-    assert_eq!(run(state, step(SECOND, Action::Cutover { writes: 11 })), Ok(true));
+    assert_eq!(run(state, step(SECOND, MigrationAction::Cutover { writes: 10 })), Ok(false));
+    assert_eq!(run(state, step(SECOND, MigrationAction::Cutover { writes: 11 })), Ok(true));
     assert_eq!(run(state, step(SECOND, event(1, "a/3", 12))), Ok(false));
     assert_eq!((state.etcd.key_count(), state.etcd.revision()), (2, 13));
 }
@@ -63,20 +70,20 @@ fn the_latest_cutovers_are_recorded_and_do_not_count_as_imports() {
     let state = &mut State::default();
     state.upgrade(STATE_FORMAT, true);
     let importers = Vec::from_iter((0..MAX_MIGRATIONS as u128 + 2).map(Uuid::from_u128));
-    let progress = Progress { position: Some(1), ..Progress::default() };
+    let progress = MigrationProgress { position: Some(1), ..MigrationProgress::default() };
     for importer in &importers {
         for command in [
-            begin(Protocol::Etcd, "a/"),
-            step(FIRST, Action::Cancel),
-            begin(Protocol::Etcd, "a/"),
-            step(FIRST, Action::TakeOver(*importer)),
-            step(*importer, Action::Apply { batch: 0, transactions: Vec::new(), progress }),
-            step(*importer, Action::Cutover { writes: 0 }),
+            begin(MigrationProtocol::Etcd, "a/"),
+            step(FIRST, MigrationAction::Cancel),
+            begin(MigrationProtocol::Etcd, "a/"),
+            step(FIRST, MigrationAction::TakeOver(*importer)),
+            step(*importer, MigrationAction::Apply { batch: 0, transactions: Vec::new(), progress }),
+            step(*importer, MigrationAction::Cutover { writes: 0 }),
         ] {
             assert_eq!(run(state, command), Ok(true));
         }
     }
-    assert_eq!(state.migration_status(Protocol::Etcd, String::new()).cutovers, importers[2..]);
+    assert_eq!(state.migration_status(MigrationProtocol::Etcd, String::new()).cutovers, importers[2..]);
 }
 
 #[test]
@@ -84,11 +91,11 @@ fn a_lease_of_the_copy_runs_only_after_the_cutover() {
     let state = &mut following();
     let timer = |state: &State| state.etcd.lease(7).unwrap().timer();
     assert_eq!(state.etcd_standing(timer(state)), SessionStatus::Endless);
-    let ends = [etcd::Change::Revoke(7), etcd::Change::Expire { timer: timer(state), term: 1 }];
+    let ends = [etcd::EtcdChange::Revoke(7), etcd::EtcdChange::Expire { timer: timer(state), term: 1 }];
     for command in ends.map(|change| Command::Etcd(change.into())).into_iter().chain([put("b", 7)]) {
         assert_eq!(run(state, command), Err(Refusal::ReadOnlyImport { root: "a/".into() }));
     }
-    assert_eq!(run(state, step(FIRST, Action::Cutover { writes: 10 })), Ok(true));
+    assert_eq!(run(state, step(FIRST, MigrationAction::Cutover { writes: 10 })), Ok(true));
     assert!(matches!(state.etcd_standing(timer(state)), SessionStatus::Renewable(_)));
 }
 
@@ -98,22 +105,27 @@ fn a_restored_copy_is_read_only_and_has_no_cutover_until_it_is_compared() {
     run(state, Command::Restore { id: Uuid::max(), stage: Stage::Again }).unwrap();
     assert!(run(state, put("a/1", 0)).is_err());
     assert_eq!(run(state, step(FIRST, event(1, "a/2", 11))), Ok(false));
-    assert_eq!(run(state, step(Uuid::nil(), Action::Cutover { writes: 10 })), Ok(false));
+    assert_eq!(run(state, step(Uuid::nil(), MigrationAction::Cutover { writes: 10 })), Ok(false));
 }
 
 #[test]
 fn a_migration_touches_nothing_of_others() {
     let state = &mut following();
     assert_eq!(run(state, put("b", 0)), Ok(true));
-    assert_eq!(run(state, begin(Protocol::Etcd, "a")), Err(Refusal::ImportsOverlap { root: "a/".into() }));
-    assert_eq!(run(state, begin(Protocol::Etcd, "b")), Err(Refusal::ImportConflict { name: "b".into() }));
+    assert_eq!(run(state, begin(MigrationProtocol::Etcd, "a")), Err(Refusal::ImportsOverlap { root: "a/".into() }));
+    assert_eq!(run(state, begin(MigrationProtocol::Etcd, "b")), Err(Refusal::ImportConflict { name: "b".into() }));
     assert_eq!(run(state, step(FIRST, event(1, "b", 11))), Err(Refusal::ImportConflict { name: "b".into() }));
-    assert_eq!(run(state, step(FIRST, Action::Cancel)), Err(Refusal::ImportConflict { name: "a/1".into() }));
-    assert_eq!(run(state, begin(Protocol::Etcd, "c/")), Ok(true));
-    let other = Change { protocol: Protocol::Etcd, root: "c/".into(), importer: FIRST, action: event(0, "c/1", 5) };
+    assert_eq!(run(state, step(FIRST, MigrationAction::Cancel)), Err(Refusal::ImportConflict { name: "a/1".into() }));
+    assert_eq!(run(state, begin(MigrationProtocol::Etcd, "c/")), Ok(true));
+    let other = MigrationChange {
+        protocol: MigrationProtocol::Etcd,
+        root: "c/".into(),
+        importer: FIRST,
+        action: event(0, "c/1", 5),
+    };
     let in_use = Refusal::ImportedLeaseInUse { lease: 7, key: "a/1".into() };
     assert_eq!(run(state, Command::Migration(other.into())), Err(in_use));
-    let many = (0..MAX_MIGRATIONS).map(|number| run(state, begin(Protocol::Etcd, &format!("{number}/"))));
+    let many = (0..MAX_MIGRATIONS).map(|number| run(state, begin(MigrationProtocol::Etcd, &format!("{number}/"))));
     assert_eq!(many.filter(|done| *done == Err(Refusal::TooManyImports)).count(), 2);
 }
 
@@ -134,7 +146,7 @@ fn the_refusals_have_pinned_bytes() {
 }
 
 fn grant(lease: i64) -> Command {
-    Command::Etcd(etcd::Change::Grant { lease, ttl: 5 }.into())
+    Command::Etcd(etcd::EtcdChange::Grant { lease, ttl: 5 }.into())
 }
 
 #[test]
@@ -144,9 +156,10 @@ fn an_import_adopts_no_lease_that_a_client_has_just_granted() {
         let state = &mut State::default();
         state.upgrade(version, true);
         run(state, grant(7)).unwrap();
-        let checked = Action::Begin { source: String::new(), excluded: vec![], local: vec![], leases: vec![7] };
+        let checked =
+            MigrationAction::Begin { source: String::new(), excluded: vec![], local: vec![], leases: vec![7] };
         assert_eq!(run(&mut state.clone(), step(FIRST, checked)), expected);
-        run(state, begin(Protocol::Etcd, "a/")).unwrap();
+        run(state, begin(MigrationProtocol::Etcd, "a/")).unwrap();
         assert_eq!(run(state, step(FIRST, event(0, "a/1", 10))), expected);
         assert_eq!(run(state, put("own", 7)).is_ok(), expected.is_err());
     }
@@ -156,11 +169,11 @@ fn an_import_adopts_no_lease_that_a_client_has_just_granted() {
 fn an_import_goes_on_with_a_lease_whose_last_key_a_restore_has_taken() {
     let state = &mut State::default();
     state.upgrade(STATE_FORMAT, true);
-    run(state, begin(Protocol::Etcd, "a/")).unwrap();
+    run(state, begin(MigrationProtocol::Etcd, "a/")).unwrap();
     run(state, step(FIRST, event(0, "a/7", 10))).unwrap();
     run(state, Command::Restore { id: Uuid::max(), stage: Stage::Again }).unwrap();
     assert_eq!((state.etcd.key_count(), state.etcd.lease_count()), (0, 1));
-    assert_eq!(run(state, step(Uuid::nil(), Action::TakeOver(SECOND))), Ok(true));
+    assert_eq!(run(state, step(Uuid::nil(), MigrationAction::TakeOver(SECOND))), Ok(true));
     assert_eq!(run(state, step(SECOND, event(0, "a/7", 10))), Ok(true));
 }
 
@@ -169,18 +182,23 @@ fn a_backup_from_before_the_cutover_and_a_cancellation_free_no_lock() {
     let state = &mut following();
     let mut stages = vec![Stage::Begin { foreign: false }];
     state.backup().pack(&mut |rows| stages.push(Stage::Part { number: 0, rows }));
-    run(state, step(FIRST, Action::Cutover { writes: 10 })).unwrap();
+    run(state, step(FIRST, MigrationAction::Cutover { writes: 10 })).unwrap();
     for stage in stages.into_iter().chain([Stage::Seal { parts: 1 }, Stage::Switch]) {
         assert_eq!(run(state, Command::Restore { id: Uuid::max(), stage }), Ok(true));
     }
-    let transactions = vec![Transaction { revision: None, updates: vec![("a/1".into(), None)] }];
-    let delete = Action::Apply { batch: 1, transactions, progress: Progress::default() };
-    for command in [step(Uuid::nil(), delete), step(Uuid::nil(), Action::Cancel), grant(8)] {
+    let transactions = vec![MigrationTransaction { revision: None, updates: vec![("a/1".into(), None)] }];
+    let delete = MigrationAction::Apply { batch: 1, transactions, progress: MigrationProgress::default() };
+    for command in [step(Uuid::nil(), delete), step(Uuid::nil(), MigrationAction::Cancel), grant(8)] {
         assert_eq!(run(state, command), Ok(true));
     }
-    let put = etcd::Put { key: "a/1".into(), value: Some("v".into()), lease: Some(8), returns_old: false };
+    let put = etcd::PutOp { key: "a/1".into(), value: Some("v".into()), lease: Some(8), returns_old: false };
     let range = etcd::KeyRange::new(b"a/1", b"");
-    let compare = vec![etcd::Compare { range, relation: etcd::Relation::Equal, target: etcd::Target::Modified(0) }];
-    let txn = etcd::Txn(vec![etcd::Block { compare, success: vec![etcd::Op::Put(put)], failure: Vec::new() }]);
-    assert_eq!(run(state, Command::Etcd(etcd::Change::Txn(txn).into())), Err(Refusal::EtcdClaimDelayed));
+    let compare = vec![etcd::TxnCompare {
+        range,
+        relation: etcd::CompareOperator::Equal,
+        target: etcd::CompareTarget::Modified(0),
+    }];
+    let txn =
+        etcd::EtcdTxn(vec![etcd::TxnBlock { compare, success: vec![etcd::EtcdOp::Put(put)], failure: Vec::new() }]);
+    assert_eq!(run(state, Command::Etcd(etcd::EtcdChange::Txn(txn).into())), Err(Refusal::EtcdClaimDelayed));
 }

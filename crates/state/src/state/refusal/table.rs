@@ -19,7 +19,7 @@ use crate::limits::{
     MAX_SESSION_TTL, MAX_TAG_BYTES, MAX_TAGS, MAX_TXN_OPERATIONS, MAX_TXN_RESULTS, MAX_VALUE_CEILING, MAX_VERSIONS,
     MAX_WAITERS, MAX_ZOOKEEPER_TIMEOUT, OPEN_REQUESTS, REPORTS_PER_CLIENT, VERSIONS_AT_ONCE,
 };
-use crate::state::etcd::Invalid;
+use crate::state::etcd::InvalidTxn;
 use crate::state::folder::{INVALID_VALUE, REVIEW_REQUIRED};
 use crate::state::replica::{Dataset, READ_ONLY_COPY};
 use crate::state::txn::READS_TOO_MUCH;
@@ -266,7 +266,7 @@ refusals! {
     207 TooManyJoinTokens => "a cluster has at most {} valid join tokens: revoke some", crate::limits::MAX_JOIN_TOKENS;
 
     // etcd's key space. What its clients meet in normal use is an `etcd::Outcome`.
-    132 InvalidEtcdTxn { reason: Invalid } => "the transaction is invalid: {reason:?}";
+    132 InvalidEtcdTxn { reason: InvalidTxn } => "the transaction is invalid: {reason:?}";
     133 EtcdUrlTooLong => "a URL has at most {MAX_ETCD_URL} bytes";
     134 InvalidEtcdLease => "a lease has an id other than 0, and a TTL of 1 to {MAX_ETCD_TTL} s";
     135 EtcdRevisionTooHigh => "the revision must be below {MAX_REVISION}";
@@ -275,7 +275,7 @@ refusals! {
     179 ReservedLock => "a key that begins with %00etcd%00 cannot be locked: choose another key";
 
     // etcd's users and roles.
-    242 InvalidUserChange { reason: crate::state::users::Invalid } => "cannot change the users or roles: {reason:?}";
+    242 InvalidUserChange { reason: crate::state::users::InvalidAuthChange } => "cannot change the users or roles: {reason:?}";
     243 UserTooLarge => "a user has a name of at most {MAX_NAME} bytes, and at most {MAX_ACL_LINKS} roles";
     244 RoleTooLarge =>
         "a role has a name of at most {MAX_NAME} bytes, and at most {MAX_ROLE_PERMISSIONS} permissions with \

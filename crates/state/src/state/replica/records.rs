@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::Dataset;
 use crate::state::acl::{Acl, Extension, Grants, Identity, Owner, Policy, Role, Token, TokenRow, hashed_secret, id_of};
 use crate::state::config::{ConfigTable, StoredEntry};
-use crate::state::folder::Protection;
+use crate::state::folder::ReplicatedKeyProtection;
 use crate::state::lifecycle::{Records, Replication};
 use crate::state::refusal::{Refusal, Result};
 use crate::state::tables::TABLES;
@@ -30,7 +30,7 @@ pub enum Item {
     Config(String, String),
     /// By the accessor of its token.
     Identity(Uuid),
-    Protection(Protection),
+    Protection(ReplicatedKeyProtection),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,7 +51,7 @@ pub enum Record {
     Extension(Owner, Box<Extension>),
     Config(Box<StoredEntry>),
     Identity(Uuid, Box<Identity>),
-    Protection(Protection),
+    Protection(ReplicatedKeyProtection),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use crate::limits::{
     INCIDENTS_PER_CLIENT, MAX_KEY, MAX_NAME, MAX_REPORT_ERROR, MAX_VALUE_CEILING, MIN_QUOTA_MARGIN,
     TRANSIENT_TABLE_BYTES,
 };
-use crate::state::folder::{FolderChange, Report, Stamp};
+use crate::state::folder::{AuthorStamp, FolderChange, RolloutReport};
 use crate::state::txn::{CatalogVerb, KvVerb, Operation};
 
 const A: Uuid = Uuid::from_u128(0xa);
@@ -59,23 +59,31 @@ fn a_table_at_its_ceiling_only_shrinks_and_stops_no_other() {
 
 #[test]
 fn at_the_ceiling_an_ephemeral_node_gets_the_error_of_its_protocol() {
-    use zookeeper::{Batch, Change, Code, Handshake, Import, Mode, Op, Outcome, Request, Znode};
-    let command = |change: Change| Command::ZooKeeper(change.into());
+    use zookeeper::{
+        CreateMode, SessionHandshake, Znode, ZnodeImport, ZnodeOp, ZnodeWriteBatch, ZnodeWriteRequest, ZooKeeperChange,
+        ZooKeeperErrorCode, ZooKeeperOutcome,
+    };
+    let command = |change: ZooKeeperChange| Command::ZooKeeper(change.into());
     let mut state = overfilled(|number, value| {
         let node = Znode { data: Some(bytes::Bytes::from(value.to_owned()).into()), ..Znode::default() };
-        command(Change::Import(Import { zxid: 1, nodes: vec![(format!("/{number}"), node)] }))
+        command(ZooKeeperChange::Import(ZnodeImport { zxid: 1, nodes: vec![(format!("/{number}"), node)] }))
     });
-    let handshake = Handshake { session: 1, password: [0; 32], timeout: Duration::from_secs(9), zxid: 0 };
-    apply(&mut state, command(Change::Open(handshake, Quota { client: String::new(), sessions: 1 }))).unwrap();
+    let handshake = SessionHandshake { session: 1, password: [0; 32], timeout: Duration::from_secs(9), zxid: 0 };
+    apply(&mut state, command(ZooKeeperChange::Open(handshake, Quota { client: String::new(), sessions: 1 }))).unwrap();
     let timer = state.zookeeper().sessions().next().unwrap().timer();
-    for (version, expected) in [(9, None), (10, Some(Code::QuotaExceeded))] {
+    for (version, expected) in [(9, None), (10, Some(ZooKeeperErrorCode::QuotaExceeded))] {
         state.upgrade(version, false);
         let acl = Default::default();
-        let create = Op::Create { path: "/e".into(), data: None, acl, mode: Mode::Ephemeral, is_sequential: true };
-        let batch =
-            Batch { timer, time: 0, credentials: Default::default(), requests: vec![Request::Ops(vec![create])] };
-        let reply = apply(&mut state, command(Change::Write(batch)));
-        let Ok(Reply::ZooKeeper(Outcome::Written(written))) = reply else { panic!("{reply:?}") };
+        let create =
+            ZnodeOp::Create { path: "/e".into(), data: None, acl, mode: CreateMode::Ephemeral, is_sequential: true };
+        let batch = ZnodeWriteBatch {
+            timer,
+            time: 0,
+            credentials: Default::default(),
+            requests: vec![ZnodeWriteRequest::Ops(vec![create])],
+        };
+        let reply = apply(&mut state, command(ZooKeeperChange::Write(batch)));
+        let Ok(Reply::ZooKeeper(ZooKeeperOutcome::Written(written))) = reply else { panic!("{reply:?}") };
         assert_eq!(written[0].result.as_ref().err().map(|failure| failure.code), expected);
     }
 }
@@ -83,7 +91,7 @@ fn at_the_ceiling_an_ephemeral_node_gets_the_error_of_its_protocol() {
 #[test]
 fn long_keys_fill_neither_the_tombstones_nor_the_reports() {
     let report = |prefix: &str| {
-        let report = Some(Report { error: "e".repeat(MAX_REPORT_ERROR), ..Report::default() });
+        let report = Some(RolloutReport { error: "e".repeat(MAX_REPORT_ERROR), ..RolloutReport::default() });
         Command::from(FolderChange::Report { prefix: prefix.into(), host: "h".into(), report })
     };
     let mut state = released();
@@ -104,9 +112,13 @@ fn long_keys_fill_neither_the_tombstones_nor_the_reports() {
 #[test]
 fn a_flood_of_dropouts_displaces_only_those_of_its_own_client() {
     let drop_out = |state: &mut State, client: &str, host: usize| {
-        for report in [Some(Report::default()), None] {
+        for report in [Some(RolloutReport::default()), None] {
             let report = Command::from(FolderChange::Report { prefix: client.into(), host: host.to_string(), report });
-            apply(state, report.annotated(Stamp { author: client.into(), ..Stamp::default() }, None).unwrap()).unwrap();
+            apply(
+                state,
+                report.annotated(AuthorStamp { author: client.into(), ..AuthorStamp::default() }, None).unwrap(),
+            )
+            .unwrap();
         }
     };
     let mut state = released();

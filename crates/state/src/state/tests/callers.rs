@@ -5,7 +5,7 @@ use crate::codec;
 use crate::limits::MAX_REVOCATIONS;
 use crate::secret::Secret;
 use crate::state::acl::{Change, Grants, Policy, Role, Token};
-use crate::state::folder::{Commit, Edit, FolderChange, Rule};
+use crate::state::folder::{FolderChange, FolderCommit, FolderRule, KeyEdit};
 
 const TOKEN: Uuid = Uuid::from_u128(10);
 const POLICY: Uuid = Uuid::from_u128(11);
@@ -34,7 +34,7 @@ fn token(accessor: Uuid, new: bool, grants: Grants) -> Command {
 }
 
 fn rule(prefix: &str, exists: bool) -> Command {
-    FolderChange::SetRule { prefix: prefix.into(), rule: exists.then(Rule::default) }.into()
+    FolderChange::SetRule { prefix: prefix.into(), rule: exists.then(FolderRule::default) }.into()
 }
 
 fn apply_all(state: &mut State, commands: impl IntoIterator<Item = Command>) {
@@ -117,9 +117,10 @@ fn a_revocation_that_is_not_remembered_concerns_everybody() {
 fn a_rule_drops_only_the_uploads_with_its_keys() {
     for (version, prefix, is_lost) in [(STATE_FORMAT, "b/", false), (STATE_FORMAT, "a/", true), (9, "b/", true)] {
         let mut state = cluster(version);
-        let edits = vec![Edit { key: "a/k".into(), value: None }];
+        let edits = vec![KeyEdit { key: "a/k".into(), value: None }];
         apply_all(&mut state, [FolderChange::Stage { upload: OTHER, part: 0, edits }.into(), rule(prefix, true)]);
-        let commit = Commit { prefix: "".into(), base: None, upload: Some((OTHER, 1)), edits: Vec::new(), draft: None };
+        let commit =
+            FolderCommit { prefix: "".into(), base: None, upload: Some((OTHER, 1)), edits: Vec::new(), draft: None };
         let reply = state.apply(1, &entry(FolderChange::Commit(commit).into()), &mut Vec::new()).reply;
         assert_eq!(reply.err(), is_lost.then_some(Refusal::UploadLost), "{version} {prefix}");
     }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::limits::{MAX_VERSION_GAPS, VERSIONS_AT_ONCE};
-use crate::state::folder::{FolderChange, Rule};
+use crate::state::folder::{FolderChange, FolderRule};
 
 fn apply(state: &mut State, command: Command) -> String {
     match state.apply(1, &entry(command), &mut Vec::new()).reply {
@@ -12,7 +12,7 @@ fn apply(state: &mut State, command: Command) -> String {
 }
 
 fn rule(prefix: &str, versions: Option<u32>) -> Command {
-    let rule = versions.map(|versions| Rule { versions, ..Rule::default() });
+    let rule = versions.map(|versions| FolderRule { versions, ..FolderRule::default() });
     FolderChange::SetRule { prefix: prefix.into(), rule }.into()
 }
 

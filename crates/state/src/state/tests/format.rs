@@ -110,8 +110,8 @@ fn rows_keep_their_format() {
         "0d5328ddde01762a0101100102030405060708090a0b0c0d0e0f100402fb2c0101",
     );
     check(row, "0188ce35e401762a0101100102030405060708090a0b0c0d0e0f100402fb2c01");
-    let skipped = crate::state::folder::Skipped { keys: vec!["k".into()], more: 2 };
-    let in_part = Reply::Folder(crate::state::folder::Outcome::WrittenInPart(7, skipped));
+    let skipped = crate::state::folder::SkippedKeys { keys: vec!["k".into()], more: 2 };
+    let in_part = Reply::Folder(crate::state::folder::FolderCommitOutcome::WrittenInPart(7, skipped));
     check(Response { revision: 7, reply: Ok(in_part) }.encode(), "0329660d19070c040701016b02");
     check(
         crate::state::queue::Waiter { session: id(), until: LogTime(300), asked: 7 },
@@ -481,21 +481,26 @@ fn facts_and_lineages_keep_their_format() {
 
 #[test]
 fn folders_keep_their_format() {
-    use crate::state::folder::{Commit, Edit, Erasure, FolderChange, Format, NewDraft, Report, Rule, Stamp, Value};
+    use crate::state::folder::{
+        AuthorStamp, FlaggedValue, FolderChange, FolderCommit, FolderRule, KeyEdit, NewDraft, RolloutReport,
+        ValueFormat, VersionErasure,
+    };
     let (prefix, name) = (|| Key::from("a"), || "d".to_owned());
-    let edits = || vec![Edit { key: prefix(), value: Some(Value { bytes: "v".into(), flags: 7 }) }];
-    let rule = Rule { versions: 2, format: Some(Format::Csv), schema: "{}".into(), secret: true, review: false };
+    let edits = || vec![KeyEdit { key: prefix(), value: Some(FlaggedValue { bytes: "v".into(), flags: 7 }) }];
+    let rule =
+        FolderRule { versions: 2, format: Some(ValueFormat::Csv), schema: "{}".into(), secret: true, review: false };
     let draft = Some(NewDraft { name: name(), canary: "c".into(), cas: Some(0) });
-    let erasure = Erasure { versions: vec![(prefix(), 1)], drafts: vec![(prefix(), 2)], history: 1 };
-    let report = Some(Report { revision: 3, draft: name(), error: "e".into() });
-    let stamp = Stamp { time: 7, author: "w".into(), accessor: Some(id()), message: "m".into() };
+    let erasure = VersionErasure { versions: vec![(prefix(), 1)], drafts: vec![(prefix(), 2)], history: 1 };
+    let report = Some(RolloutReport { revision: 3, draft: name(), error: "e".into() });
+    let stamp = AuthorStamp { time: 7, author: "w".into(), accessor: Some(id()), message: "m".into() };
     let commands = [
         FolderChange::SetRule { prefix: prefix(), rule: Some(rule) }.into(),
         set("a", "v").annotated(stamp, Some(std::time::Duration::from_secs(7))).unwrap(),
         FolderChange::Abandon { upload: id() }.into(),
         FolderChange::Stage { upload: id(), part: 0, edits: edits() }.into(),
         FolderChange::Discard { prefix: prefix(), name: name() }.into(),
-        FolderChange::Commit(Commit { prefix: prefix(), base: Some(3), upload: None, edits: edits(), draft }).into(),
+        FolderChange::Commit(FolderCommit { prefix: prefix(), base: Some(3), upload: None, edits: edits(), draft })
+            .into(),
         FolderChange::Publish { prefix: prefix(), name: name(), revision: 1 }.into(),
         FolderChange::Erase { prefix: prefix(), recurse: true, erasure }.into(),
         FolderChange::Report { prefix: prefix(), host: "h".into(), report }.into(),
@@ -525,15 +530,17 @@ fn folders_keep_their_format() {
 
 #[test]
 fn merges_and_extended_rules_keep_their_format() {
-    use crate::state::folder::{Commit, Edit, FileRule, FolderChange, NewDraft, Rule, RuleExtension, Value};
+    use crate::state::folder::{
+        FileRule, FlaggedValue, FolderChange, FolderCommit, FolderRule, KeyEdit, NewDraft, RuleExtension,
+    };
     let files = vec![FileRule { pattern: "p".into(), format: "f".into(), encoding: "e".into(), schema: "s".into() }];
     let extension = RuleExtension { inherit: true, publisher: String::new(), files };
-    let edits = vec![Edit { key: "a".into(), value: Some(Value { bytes: "v".into(), flags: 7 }) }];
-    let merged = Commit { prefix: "a".into(), base: None, upload: None, edits, draft: None };
+    let edits = vec![KeyEdit { key: "a".into(), value: Some(FlaggedValue { bytes: "v".into(), flags: 7 }) }];
+    let merged = FolderCommit { prefix: "a".into(), base: None, upload: None, edits, draft: None };
     let draft = Some(NewDraft { name: "d".into(), canary: String::new(), cas: None });
     let changes = [
-        FolderChange::SetExtendedRule { prefix: "a".into(), rule: Rule::default(), extension },
-        FolderChange::Commit(Commit { draft, ..merged.clone() }),
+        FolderChange::SetExtendedRule { prefix: "a".into(), rule: FolderRule::default(), extension },
+        FolderChange::Commit(FolderCommit { draft, ..merged.clone() }),
         FolderChange::Merge { name: "d".into(), revision: 1, merged },
         FolderChange::EraseCopies { keys: vec!["a".into()], bases: vec![("a".into(), 1)] },
     ];
@@ -558,24 +565,40 @@ fn merges_and_extended_rules_keep_their_format() {
 
 #[test]
 fn zookeepers_key_space_keeps_its_format() {
-    use crate::state::zookeeper::{Acl, Batch, Change, Code, Credentials, Grant, Handshake, Import, Mode, Op, Request};
-    let handshake = Handshake { session: 5, password: [1; 32], timeout: Duration::from_secs(4), zxid: 0 };
-    let (timer, path, acl) = (Uuid::from_u64_pair(2, 5), || "/a".to_owned(), Acl::from(vec![Grant::everybody(23)]));
+    use crate::state::zookeeper::{
+        CreateMode, SessionHandshake, ZnodeAcl, ZnodeAclEntry, ZnodeImport, ZnodeOp, ZnodeWriteBatch,
+        ZnodeWriteRequest, ZooKeeperChange, ZooKeeperCredentials, ZooKeeperErrorCode,
+    };
+    let handshake = SessionHandshake { session: 5, password: [1; 32], timeout: Duration::from_secs(4), zxid: 0 };
+    let (timer, path, acl) =
+        (Uuid::from_u64_pair(2, 5), || "/a".to_owned(), ZnodeAcl::from(vec![ZnodeAclEntry::everybody(23)]));
     let ops = vec![
-        Op::Create { path: path(), data: None, acl: Acl::default(), mode: Mode::Ttl(7), is_sequential: false },
-        Op::SetData { path: path(), data: Some("v".into()), version: 0 },
-        Op::SetAcl { path: path(), acl, version: -1 },
-        Op::Check { path: path(), version: 1 },
+        ZnodeOp::Create {
+            path: path(),
+            data: None,
+            acl: ZnodeAcl::default(),
+            mode: CreateMode::Ttl(7),
+            is_sequential: false,
+        },
+        ZnodeOp::SetData { path: path(), data: Some("v".into()), version: 0 },
+        ZnodeOp::SetAcl { path: path(), acl, version: -1 },
+        ZnodeOp::Check { path: path(), version: 1 },
     ];
-    let refused = vec![Op::Refused(Code::QuotaExceeded), Op::Delete { path: path(), version: -1 }];
-    let credentials = Credentials { address: Some([10, 0, 0, 1].into()), ..Credentials::default() };
+    let refused =
+        vec![ZnodeOp::Refused(ZooKeeperErrorCode::QuotaExceeded), ZnodeOp::Delete { path: path(), version: -1 }];
+    let credentials = ZooKeeperCredentials { address: Some([10, 0, 0, 1].into()), ..ZooKeeperCredentials::default() };
     let changes = [
-        Change::Open(handshake, Quota { client: "c".into(), sessions: 1 }),
-        Change::Resume(handshake),
-        Change::Write(Batch { timer, time: 7, credentials, requests: vec![Request::Ops(ops), Request::Ops(refused)] }),
-        Change::Expire { timer, term: 9 },
-        Change::Reap,
-        Change::Import(Import { zxid: 3, nodes: Vec::new() }),
+        ZooKeeperChange::Open(handshake, Quota { client: "c".into(), sessions: 1 }),
+        ZooKeeperChange::Resume(handshake),
+        ZooKeeperChange::Write(ZnodeWriteBatch {
+            timer,
+            time: 7,
+            credentials,
+            requests: vec![ZnodeWriteRequest::Ops(ops), ZnodeWriteRequest::Ops(refused)],
+        }),
+        ZooKeeperChange::Expire { timer, term: 9 },
+        ZooKeeperChange::Reap,
+        ZooKeeperChange::Import(ZnodeImport { zxid: 3, nodes: Vec::new() }),
     ];
     let mut state = State::default();
     state.upgrade(9, true);
@@ -605,8 +628,8 @@ fn zookeepers_key_space_keeps_its_format() {
 
 #[test]
 fn reports_of_instances_keep_their_bytes() {
-    use crate::state::folder::{FolderChange, Report};
-    let report = Some(Report { revision: 1, draft: "d".into(), error: "e".into() });
+    use crate::state::folder::{FolderChange, RolloutReport};
+    let report = Some(RolloutReport { revision: 1, draft: "d".into(), error: "e".into() });
     let change =
         FolderChange::InstanceReport { prefix: "a".into(), host: "h".into(), instance: 7, previous: Some(6), report };
     let entry = entry(change.into());
@@ -629,10 +652,10 @@ fn reports_of_instances_keep_their_bytes() {
 
 #[test]
 fn rollouts_keep_their_bytes() {
-    use crate::state::folder::{FolderChange, Report};
+    use crate::state::folder::{FolderChange, RolloutReport};
     let mut state = State::default();
     state.upgrade(10, true);
-    for report in [Some(Report { revision: 1, draft: "d".into(), error: "e".into() }), None] {
+    for report in [Some(RolloutReport { revision: 1, draft: "d".into(), error: "e".into() }), None] {
         let report = FolderChange::Report { prefix: "a".into(), host: "h".into(), report };
         state.apply(1, &entry(report.into()), &mut Vec::new());
     }

@@ -33,12 +33,17 @@ fn locked() -> State {
 #[test]
 fn the_estimate_counts_the_rows_that_a_command_does_not_name() {
     let mut state = locked();
-    let etcd = |change: etcd::Change| Command::Etcd(change.into());
-    let txn = |operation| etcd(etcd::Change::Txn(etcd::Txn::of(operation)));
+    let etcd = |change: etcd::EtcdChange| Command::Etcd(change.into());
+    let txn = |operation| etcd(etcd::EtcdChange::Txn(etcd::EtcdTxn::of(operation)));
     let put = |key: &str| {
-        txn(etcd::Op::Put(etcd::Put { key: key.into(), value: Some("v".into()), lease: Some(7), returns_old: false }))
+        txn(etcd::EtcdOp::Put(etcd::PutOp {
+            key: key.into(),
+            value: Some("v".into()),
+            lease: Some(7),
+            returns_old: false,
+        }))
     };
-    apply(&mut state, etcd(etcd::Change::Grant { lease: 7, ttl: 60 }));
+    apply(&mut state, etcd(etcd::EtcdChange::Grant { lease: 7, ttl: 60 }));
     (0..MANY).for_each(|number| drop(apply(&mut state, put(&format!("a/{number}")))));
     for heavy in [
         delete_tree("a/"),
@@ -46,12 +51,12 @@ fn the_estimate_counts_the_rows_that_a_command_does_not_name() {
         Command::Txn(vec![Operation::Kv { key: "a".into(), verb: KvVerb::DeleteTree }]),
         Command::SessionDestroy { id: SESSION },
         Command::Deregister { node: "N".into(), service: None, check: None },
-        etcd(etcd::Change::Revoke(7)),
-        txn(etcd::Op::Delete { range: etcd::KeyRange::prefix(b"a/"), returns_old: false }),
+        etcd(etcd::EtcdChange::Revoke(7)),
+        txn(etcd::EtcdOp::Delete { range: etcd::KeyRange::prefix(b"a/"), returns_old: false }),
     ] {
         assert_eq!(state.work(&entry(heavy.clone()), MANY), MANY, "{heavy:?}");
     }
-    for light in [set("a/1", "w"), delete_tree("b"), register("n"), put("a/1"), etcd(etcd::Change::Revoke(8))] {
+    for light in [set("a/1", "w"), delete_tree("b"), register("n"), put("a/1"), etcd(etcd::EtcdChange::Revoke(8))] {
         assert_eq!(state.work(&entry(light.clone()), MANY), 1, "{light:?}");
     }
 }

@@ -12,7 +12,9 @@ use crate::state::acl::{AuthMethod, BindingRule, Change, Extension, Identity, Id
 use crate::state::catalog::{Check, Node, Service};
 use crate::state::config::{ConfigChange, StoredEntry};
 use crate::state::declared::{Decisions, Declared, RestoreKind};
-use crate::state::folder::{Commit, Edit, FolderChange, NewDraft, Report, Rule, Stamp, Value};
+use crate::state::folder::{
+    AuthorStamp, FlaggedValue, FolderChange, FolderCommit, FolderRule, KeyEdit, NewDraft, RolloutReport,
+};
 use crate::state::fork::ForkChange;
 use crate::state::lifecycle::{AtQuota, Backup, Import, Promotion, Replication};
 use crate::state::replica::{Ancestor, Dataset, Lineage, Position, ReplicaChange, Source, Staged, Update};
@@ -106,7 +108,7 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         server_stabilization_time: Duration::ZERO,
     };
     let (acl, etcd) =
-        (|change: Change| Command::Acl(change.into()), |change: etcd::Change| Command::Etcd(change.into()));
+        (|change: Change| Command::Acl(change.into()), |change: etcd::EtcdChange| Command::Etcd(change.into()));
     let token = |number| Change::SetToken {
         accessor: uuid(mark, number),
         new: true,
@@ -116,25 +118,36 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
     let (id, new) = (uuid(mark, 0), true);
     let query = Query { name: name.clone(), template: false, session: None, definition: "{}".into() };
     let defaults = StoredEntry { kind: "service-defaults".into(), name: name.clone(), fields: "{}".into() };
-    let put =
-        etcd::Op::Put(etcd::Put { key: mark.into(), value: Some("v".into()), lease: Some(0), returns_old: false });
+    let put = etcd::EtcdOp::Put(etcd::PutOp {
+        key: mark.into(),
+        value: Some("v".into()),
+        lease: Some(0),
+        returns_old: false,
+    });
     let (prefix, ruled) = (Key::from(format!("{mark}/ruled/").as_str()), format!("{mark}/ruled/key"));
     let stamped = |command: Command, expire| {
-        command.annotated(Stamp { author: mark.into(), ..Stamp::default() }, expire).unwrap()
+        command.annotated(AuthorStamp { author: mark.into(), ..AuthorStamp::default() }, expire).unwrap()
     };
-    let edits = vec![Edit { key: ruled.as_str().into(), value: Some(Value { bytes: "v".into(), flags: 0 }) }];
+    let edits = vec![KeyEdit { key: ruled.as_str().into(), value: Some(FlaggedValue { bytes: "v".into(), flags: 0 }) }];
     let draft = |name: &str| {
         let draft = Some(NewDraft { name: name.into(), canary: String::new(), cas: None });
-        FolderChange::Commit(Commit { prefix: prefix.clone(), base: None, upload: None, edits: edits.clone(), draft })
-            .into()
+        FolderChange::Commit(FolderCommit {
+            prefix: prefix.clone(),
+            base: None,
+            upload: None,
+            edits: edits.clone(),
+            draft,
+        })
+        .into()
     };
-    let rule = Some(Rule { versions: 9, ..Rule::default() });
-    let handshake = zookeeper::Handshake { session: 1, password: [0; 32], timeout: Duration::from_secs(9), zxid: 0 };
-    let open = zookeeper::Change::Open(handshake, Quota { client: name.clone(), sessions: 1 });
-    let znodes = zookeeper::Import { zxid: 1, nodes: vec![(format!("/{mark}"), Default::default())] };
-    let users = |change: users::Change| Command::Users(change.into());
+    let rule = Some(FolderRule { versions: 9, ..FolderRule::default() });
+    let handshake =
+        zookeeper::SessionHandshake { session: 1, password: [0; 32], timeout: Duration::from_secs(9), zxid: 0 };
+    let open = zookeeper::ZooKeeperChange::Open(handshake, Quota { client: name.clone(), sessions: 1 });
+    let znodes = zookeeper::ZnodeImport { zxid: 1, nodes: vec![(format!("/{mark}"), Default::default())] };
+    let users = |change: users::EtcdAuthChange| Command::Users(change.into());
     let add_user = |user: &str, number| {
-        users(users::Change::AddUser { user: user.into(), id: uuid(mark, number), password: None })
+        users(users::EtcdAuthChange::AddUser { user: user.into(), id: uuid(mark, number), password: None })
     };
     let mut backup = empty();
     must(&mut backup, set(mark, "staged"));
@@ -143,10 +156,10 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
     let [host_key, roll] = enrollment::tests::roll_commands(mark);
     vec![
         (id::ZOOKEEPER_SESSIONS, Command::ZooKeeper(open.into())),
-        (id::ZNODES, Command::ZooKeeper(zookeeper::Change::Import(znodes).into())),
-        (id::RULE_CHANGES, FolderChange::SetRule { prefix: prefix.clone(), rule: Some(Rule::default()) }.into()),
-        (id::MIGRATIONS, migration::tests::begin(migration::Protocol::Etcd, &format!("imported/{mark}"))),
-        (id::ORIGINALS, migration::tests::begin(migration::Protocol::ZooKeeper, &format!("/{mark}"))),
+        (id::ZNODES, Command::ZooKeeper(zookeeper::ZooKeeperChange::Import(znodes).into())),
+        (id::RULE_CHANGES, FolderChange::SetRule { prefix: prefix.clone(), rule: Some(FolderRule::default()) }.into()),
+        (id::MIGRATIONS, migration::tests::begin(migration::MigrationProtocol::Etcd, &format!("imported/{mark}"))),
+        (id::ORIGINALS, migration::tests::begin(migration::MigrationProtocol::ZooKeeper, &format!("/{mark}"))),
         (id::RULES, FolderChange::SetRule { prefix: prefix.clone(), rule }.into()),
         (id::VERSIONS, set(&ruled, "1")),
         (id::STAMPS, stamped(set(&ruled, "2"), None)),
@@ -161,11 +174,14 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
             FolderChange::Report {
                 prefix: prefix.clone(),
                 host: "failed".into(),
-                report: Some(Report { error: name.clone(), ..Report::default() }),
+                report: Some(RolloutReport { error: name.clone(), ..RolloutReport::default() }),
             }
             .into(),
         ),
-        (id::REPORTS, FolderChange::Report { prefix, host: name.clone(), report: Some(Report::default()) }.into()),
+        (
+            id::REPORTS,
+            FolderChange::Report { prefix, host: name.clone(), report: Some(RolloutReport::default()) }.into(),
+        ),
         (id::CLUSTER_METADATA, Command::Cluster(ClusterChange::RaiseAcl(AclMode::Allow))),
         (id::KV, set(mark, "v")),
         (id::KV, set(&format!("{mark}/deleted"), "v")),
@@ -240,12 +256,12 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         (id::CONFIG_ENTRIES, Command::Config(ConfigChange::Set { entry: defaults, cas: None }.into())),
         (id::USERS, add_user(mark, 4)),
         (id::USERS, add_user(users::ROOT, 5)),
-        (id::USERS, users(users::Change::GrantRole { user: users::ROOT.into(), role: users::ROOT.into() })),
-        (id::USER_ROLES, users(users::Change::AddRole { role: name.clone() })),
-        (id::AUTHENTICATION, users(users::Change::Enable)),
-        (id::ETCD_KEYS, etcd(etcd::Change::Txn(etcd::Txn::of(put)))),
-        (id::ETCD_LEASES, etcd(etcd::Change::Grant { lease: i64::from_be_bytes(bytes), ttl: 9 })),
-        (id::ETCD_ENDPOINTS, etcd(etcd::Change::Advertise { server: id, url: Some(name) })),
+        (id::USERS, users(users::EtcdAuthChange::GrantRole { user: users::ROOT.into(), role: users::ROOT.into() })),
+        (id::USER_ROLES, users(users::EtcdAuthChange::AddRole { role: name.clone() })),
+        (id::AUTHENTICATION, users(users::EtcdAuthChange::Enable)),
+        (id::ETCD_KEYS, etcd(etcd::EtcdChange::Txn(etcd::EtcdTxn::of(put)))),
+        (id::ETCD_LEASES, etcd(etcd::EtcdChange::Grant { lease: i64::from_be_bytes(bytes), ttl: 9 })),
+        (id::ETCD_ENDPOINTS, etcd(etcd::EtcdChange::Advertise { server: id, url: Some(name) })),
         (id::PARTS, Command::Restore { id, stage: Stage::Begin { foreign: false } }),
         (id::RESTORE_PLAN, Command::Cluster(ClusterChange::PlanRestore(RestorePlan::new(id, &backup, 0)))),
         (

@@ -125,7 +125,7 @@ fn the_switch_copies_no_policy_and_no_lease() {
             &mut backup,
             Command::Acl(acl::Change::SetPolicy { id: Uuid::from_u128(100 + number), new: true, policy }.into()),
         );
-        must(&mut backup, Command::Etcd(etcd::Change::Grant { lease: number as i64, ttl: 60 }.into()));
+        must(&mut backup, Command::Etcd(etcd::EtcdChange::Grant { lease: number as i64, ttl: 60 }.into()));
     }
     let token = acl::Token { secret: crate::secret::Secret("secret".into()), ..Default::default() };
     must(&mut backup, Command::Acl(acl::Change::SetToken { accessor: ID, new: true, token, life: None }.into()));

@@ -6,39 +6,39 @@ use crate::codec;
 use crate::limits::{MAX_NAME, MAX_ROLE_BYTES};
 use crate::secret::Secret;
 use crate::state::etcd::KeyRange;
-use crate::state::users::{Change, Password, Permission, ROOT};
+use crate::state::users::{EtcdAuthChange, EtcdPassword, KeyRangePermission, ROOT};
 
 const SHOP: Uuid = Uuid::from_u128(10);
 const ADMIN: Uuid = Uuid::from_u128(11);
 
-fn changed(mut state: State, changes: impl IntoIterator<Item = Change>) -> State {
+fn changed(mut state: State, changes: impl IntoIterator<Item = EtcdAuthChange>) -> State {
     changes.into_iter().for_each(|change| must(&mut state, Command::Users(change.into())));
     state
 }
 
-fn grant(role: &str, prefix: &[u8]) -> Change {
-    let permission = Permission { range: KeyRange::prefix(prefix), reads: false, writes: true };
-    Change::GrantPermission { role: role.into(), permission }
+fn grant(role: &str, prefix: &[u8]) -> EtcdAuthChange {
+    let permission = KeyRangePermission { range: KeyRange::prefix(prefix), reads: false, writes: true };
+    EtcdAuthChange::GrantPermission { role: role.into(), permission }
 }
 
 /// Adds a user with a role of the same name.
-fn add(name: &str, id: Uuid) -> [Change; 4] {
-    let password = Some(Password { hash: Secret("h".into()), secret: Secret("s".into()) });
+fn add(name: &str, id: Uuid) -> [EtcdAuthChange; 4] {
+    let password = Some(EtcdPassword { hash: Secret("h".into()), secret: Secret("s".into()) });
     [
-        Change::AddUser { user: name.into(), id, password },
-        Change::AddRole { role: name.into() },
-        Change::GrantRole { user: name.into(), role: name.into() },
+        EtcdAuthChange::AddUser { user: name.into(), id, password },
+        EtcdAuthChange::AddRole { role: name.into() },
+        EtcdAuthChange::GrantRole { user: name.into(), role: name.into() },
         grant(name, b"k"),
     ]
 }
 
-fn revocations(name: &str) -> [Change; 5] {
+fn revocations(name: &str) -> [EtcdAuthChange; 5] {
     [
-        Change::SetPassword { user: name.into(), password: None },
-        Change::DeleteUser { user: name.into() },
-        Change::RevokeRole { user: name.into(), role: name.into() },
-        Change::DeleteRole { role: name.into() },
-        Change::RevokePermission { role: name.into(), range: KeyRange::prefix(b"k") },
+        EtcdAuthChange::SetPassword { user: name.into(), password: None },
+        EtcdAuthChange::DeleteUser { user: name.into() },
+        EtcdAuthChange::RevokeRole { user: name.into(), role: name.into() },
+        EtcdAuthChange::DeleteRole { role: name.into() },
+        EtcdAuthChange::RevokePermission { role: name.into(), range: KeyRange::prefix(b"k") },
     ]
 }
 
@@ -46,7 +46,7 @@ fn revocations(name: &str) -> [Change; 5] {
 fn a_change_refuses_the_writes_under_way_of_the_users_that_it_concerns() {
     let state = changed(empty(), [add("shop", SHOP), add(ROOT, ADMIN)].concat());
     let write = Entry { permissions_index: Some(state.index_of(Subject::Revoked)), ..entry(set("k", "")) };
-    let is_outdated = |change: &Change, token| {
+    let is_outdated = |change: &EtcdAuthChange, token| {
         let mut state = changed(state.clone(), [change.clone()]);
         assert!(state == load(rows(&state)).unwrap(), "{change:?}");
         let caller = Some(EntryCaller { token, fingerprint: None });
@@ -55,15 +55,15 @@ fn a_change_refuses_the_writes_under_way_of_the_users_that_it_concerns() {
     for change in revocations("shop") {
         assert!(is_outdated(&change, Some(SHOP)) && !is_outdated(&change, Some(ADMIN)), "{change:?}");
     }
-    assert!(is_outdated(&Change::Enable, None));
+    assert!(is_outdated(&EtcdAuthChange::Enable, None));
 }
 
 #[test]
 fn disabling_replaces_the_tokens_only_if_authentication_was_on() {
     let token = |state: &State| state.users().user(ROOT).unwrap().token().unwrap();
-    let (state, disable) = (changed(empty(), add(ROOT, ADMIN)), Change::DisableAndLogOut(SHOP));
+    let (state, disable) = (changed(empty(), add(ROOT, ADMIN)), EtcdAuthChange::DisableAndLogOut(SHOP));
     assert_eq!(token(&changed(state.clone(), [disable.clone()])), token(&state));
-    let after = changed(state.clone(), [Change::Enable, disable.clone(), Change::Enable]);
+    let after = changed(state.clone(), [EtcdAuthChange::Enable, disable.clone(), EtcdAuthChange::Enable]);
     assert!(after.users().by_token(&token(&state).0).is_none() && after.users().by_token(&token(&after).0).is_some());
     assert!(after == load(rows(&after)).unwrap());
     let encoded = codec::hex(&codec::encode(&entry(Command::Users(disable.into()))).unwrap());
@@ -72,24 +72,25 @@ fn disabling_replaces_the_tokens_only_if_authentication_was_on() {
 
 #[test]
 fn a_restore_neither_disables_authentication_nor_leaves_it_without_root() {
-    let own = changed(changed(empty(), add(ROOT, ADMIN)), [Change::Enable]);
+    let own = changed(changed(empty(), add(ROOT, ADMIN)), [EtcdAuthChange::Enable]);
     let state = restored(own.clone(), &changed(empty(), add("shop", SHOP)));
     assert_eq!(state.users(), own.users());
 }
 
 #[test]
 fn changes_rows_and_refusals_keep_their_format() {
-    let mut state = changed(changed(empty(), add(ROOT, ADMIN)), [Change::Enable]);
+    let mut state = changed(changed(empty(), add(ROOT, ADMIN)), [EtcdAuthChange::Enable]);
     must(&mut state, Command::Cluster(ClusterChange::RaiseAcl(AclMode::Deny)));
-    let changes = add("a", SHOP).into_iter().chain(revocations("a")).chain([Change::Enable, Change::Disable]);
+    let changes =
+        add("a", SHOP).into_iter().chain(revocations("a")).chain([EtcdAuthChange::Enable, EtcdAuthChange::Disable]);
     let entries = changes.map(|change| codec::encode(&entry(Command::Users(change.into()))).unwrap());
     let is_own = |row: &StoredRow| (table::id::USERS..=table::id::AUTHENTICATION).contains(&row.table);
     let stored = rows(&state).into_iter().filter(is_own).map(|row| row.row.unwrap());
     let refused = [
-        Change::DeleteUser { user: ROOT.into() },
-        Change::AddUser { user: "u".repeat(MAX_NAME + 1), id: SHOP, password: None },
+        EtcdAuthChange::DeleteUser { user: ROOT.into() },
+        EtcdAuthChange::AddUser { user: "u".repeat(MAX_NAME + 1), id: SHOP, password: None },
         grant(ROOT, &vec![1; MAX_ROLE_BYTES]),
-        Change::Disable,
+        EtcdAuthChange::Disable,
     ];
     let refusals = refused.map(|change| {
         let response = state.apply(1, &entry(Command::Users(change.into())), &mut Vec::new());

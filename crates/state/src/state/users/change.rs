@@ -5,11 +5,11 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-use super::{Enabled, Password, Permission, ROOT, Role, User, Users};
+use super::{AuthEnabledRow, EtcdAuthTables, EtcdPassword, EtcdRole, EtcdUser, KeyRangePermission, ROOT};
 use crate::codec;
 use crate::limits::{MAX_ACL_LINKS, MAX_NAME, MAX_ROLE_BYTES, MAX_ROLE_PERMISSIONS};
 use crate::secret::Secret;
-use crate::state::etcd::{End, KeyRange};
+use crate::state::etcd::{KeyRange, RangeEnd};
 use crate::state::refusal::Refusal;
 use crate::state::session::key_of;
 use crate::state::{AclMode, Key, Reply, State, Step, Subject};
@@ -19,17 +19,17 @@ pub const NO_PASSWORD: &str = "!";
 
 /// Add new changes at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Change {
+pub enum EtcdAuthChange {
     Enable,
     Disable,
     AddUser {
         user: String,
         id: Uuid,
-        password: Option<Password>,
+        password: Option<EtcdPassword>,
     },
     SetPassword {
         user: String,
-        password: Option<Password>,
+        password: Option<EtcdPassword>,
     },
     DeleteUser {
         user: String,
@@ -50,19 +50,19 @@ pub enum Change {
     },
     GrantPermission {
         role: String,
-        permission: Permission,
+        permission: KeyRangePermission,
     },
     RevokePermission {
         role: String,
         range: KeyRange,
     },
-    /// [`Change::Disable`] that also replaces the token of every user, by means of this random number.
+    /// [`EtcdAuthChange::Disable`] that also replaces the token of every user, by means of this random number.
     DisableAndLogOut(Uuid),
 }
 
-/// Why a [`Change`] is refused. Add new reasons at the end.
+/// Why a [`EtcdAuthChange`] is refused. Add new reasons at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Invalid {
+pub enum InvalidAuthChange {
     EmptyUserName,
     UserExists,
     UserNotFound,
@@ -80,107 +80,114 @@ pub enum Invalid {
     PasswordBarred,
 }
 
-impl From<Invalid> for Refusal {
-    fn from(reason: Invalid) -> Refusal {
+impl From<InvalidAuthChange> for Refusal {
+    fn from(reason: InvalidAuthChange) -> Refusal {
         Refusal::InvalidUserChange { reason }
     }
 }
 
-impl Change {
+impl EtcdAuthChange {
     /// The role whose members it concerns.
     pub(in crate::state) fn changed_role(&self) -> Option<&str> {
         match self {
-            Change::DeleteRole { role }
-            | Change::GrantPermission { role, .. }
-            | Change::RevokePermission { role, .. } => Some(role),
+            EtcdAuthChange::DeleteRole { role }
+            | EtcdAuthChange::GrantPermission { role, .. }
+            | EtcdAuthChange::RevokePermission { role, .. } => Some(role),
             _ => None,
         }
     }
 
     fn removes_root(&self) -> bool {
         match self {
-            Change::DeleteUser { user: name } | Change::DeleteRole { role: name } => name == ROOT,
-            Change::RevokeRole { user, role } => user == ROOT && role == ROOT,
+            EtcdAuthChange::DeleteUser { user: name } | EtcdAuthChange::DeleteRole { role: name } => name == ROOT,
+            EtcdAuthChange::RevokeRole { user, role } => user == ROOT && role == ROOT,
             _ => false,
         }
     }
 }
 
 impl State {
-    pub(in crate::state) fn change_users(&mut self, change: &Change, step: &mut Step<'_>) -> Result<Reply, Refusal> {
-        let disables = matches!(change, Change::Disable | Change::DisableAndLogOut(_));
+    pub(in crate::state) fn change_users(
+        &mut self,
+        change: &EtcdAuthChange,
+        step: &mut Step<'_>,
+    ) -> Result<Reply, Refusal> {
+        let disables = matches!(change, EtcdAuthChange::Disable | EtcdAuthChange::DisableAndLogOut(_));
         require(!disables || self.acl_mode() != AclMode::Deny, Refusal::AuthenticationRequired)?;
-        if let Change::SetPassword { user, .. } = change
+        if let EtcdAuthChange::SetPassword { user, .. } = change
             && self.semantics().bars_passwords()
         {
             let old = self.users.user(user).and_then(|user| user.password.as_ref());
-            require(old.is_none_or(|old| old.hash.0 != NO_PASSWORD), Invalid::PasswordBarred)?;
+            require(old.is_none_or(|old| old.hash.0 != NO_PASSWORD), InvalidAuthChange::PasswordBarred)?;
         }
-        require(!(change.removes_root() && self.users.is_enabled()), Invalid::RootRequired)?;
+        require(!(change.removes_root() && self.users.is_enabled()), InvalidAuthChange::RootRequired)?;
         self.users_mut().change(change, step)?;
         step.touch(Subject::Acl, key_of(Uuid::nil()));
         Ok(Reply::Done(true))
     }
 }
 
-impl Users {
+impl EtcdAuthTables {
     /// A refusal comes before the first write.
-    fn change(&mut self, change: &Change, step: &mut Step<'_>) -> Result<(), Refusal> {
+    fn change(&mut self, change: &EtcdAuthChange, step: &mut Step<'_>) -> Result<(), Refusal> {
         match change {
-            Change::Enable => {
-                require(self.user(ROOT).ok_or(Invalid::NoRootUser)?.has_role(ROOT), Invalid::NoRootRole)?;
-                self.enabled.insert(Key::default(), Enabled);
+            EtcdAuthChange::Enable => {
+                require(
+                    self.user(ROOT).ok_or(InvalidAuthChange::NoRootUser)?.has_role(ROOT),
+                    InvalidAuthChange::NoRootRole,
+                )?;
+                self.enabled.insert(Key::default(), AuthEnabledRow);
                 step.touch(Subject::Revoked, Key::default());
             }
-            Change::Disable => drop(self.enabled.remove(b"")),
-            Change::DisableAndLogOut(salt) => {
+            EtcdAuthChange::Disable => drop(self.enabled.remove(b"")),
+            EtcdAuthChange::DisableAndLogOut(salt) => {
                 if self.enabled.remove(b"").is_some() {
                     self.log_out_all(*salt, step);
                 }
             }
-            Change::AddUser { user, id, password } => {
-                require(!user.is_empty(), Invalid::EmptyUserName)?;
-                require(self.user(user).is_none() && self.by_id(*id).is_none(), Invalid::UserExists)?;
-                self.put_user(user, User { id: *id, password: password.clone(), roles: Vec::new() }, step)?;
+            EtcdAuthChange::AddUser { user, id, password } => {
+                require(!user.is_empty(), InvalidAuthChange::EmptyUserName)?;
+                require(self.user(user).is_none() && self.by_id(*id).is_none(), InvalidAuthChange::UserExists)?;
+                self.put_user(user, EtcdUser { id: *id, password: password.clone(), roles: Vec::new() }, step)?;
             }
-            Change::SetPassword { user, password } => {
-                self.put_user(user, User { password: password.clone(), ..self.existing_user(user)? }, step)?;
+            EtcdAuthChange::SetPassword { user, password } => {
+                self.put_user(user, EtcdUser { password: password.clone(), ..self.existing_user(user)? }, step)?;
             }
-            Change::DeleteUser { user } => {
-                let old = self.remove_user(&user.as_str().into()).ok_or(Invalid::UserNotFound)?;
+            EtcdAuthChange::DeleteUser { user } => {
+                let old = self.remove_user(&user.as_str().into()).ok_or(InvalidAuthChange::UserNotFound)?;
                 step.touch(Subject::Revoked, key_of(old.id));
             }
-            Change::GrantRole { user, role } => {
+            EtcdAuthChange::GrantRole { user, role } => {
                 let mut row = self.existing_user(user)?;
-                require(role == ROOT || self.role(role).is_some(), Invalid::RoleNotFound)?;
+                require(role == ROOT || self.role(role).is_some(), InvalidAuthChange::RoleNotFound)?;
                 if let Err(position) = row.roles.binary_search(role) {
                     row.roles.insert(position, role.clone());
                 }
                 self.put_user(user, row, step)?;
             }
-            Change::RevokeRole { user, role } => self.revoke_role(user, role, step)?,
-            Change::AddRole { role } => {
-                require(!role.is_empty(), Invalid::EmptyRoleName)?;
-                require(self.role(role).is_none(), Invalid::RoleExists)?;
-                self.put_role(role, Role::default(), step)?;
+            EtcdAuthChange::RevokeRole { user, role } => self.revoke_role(user, role, step)?,
+            EtcdAuthChange::AddRole { role } => {
+                require(!role.is_empty(), InvalidAuthChange::EmptyRoleName)?;
+                require(self.role(role).is_none(), InvalidAuthChange::RoleExists)?;
+                self.put_role(role, EtcdRole::default(), step)?;
             }
-            Change::DeleteRole { role } => {
-                self.roles.remove(role.as_bytes()).ok_or(Invalid::RoleNotFound)?;
+            EtcdAuthChange::DeleteRole { role } => {
+                self.roles.remove(role.as_bytes()).ok_or(InvalidAuthChange::RoleNotFound)?;
                 self.clone().members(role).try_for_each(|user| self.revoke_role(user, role, step))?;
             }
-            Change::GrantPermission { role, permission } => {
+            EtcdAuthChange::GrantPermission { role, permission } => {
                 let range = &permission.range;
-                require(range.contains(range.from.as_bytes()), Invalid::EmptyRange)?;
+                require(range.contains(range.from.as_bytes()), InvalidAuthChange::EmptyRange)?;
                 let mut row = self.existing_role(role)?;
                 row.permissions.retain(|old| old.range != *range);
                 let position = row.permissions.partition_point(|old| old.range.from <= range.from);
                 row.permissions.insert(position, permission.clone());
                 self.put_role(role, row, step)?;
             }
-            Change::RevokePermission { role, range } => {
+            EtcdAuthChange::RevokePermission { role, range } => {
                 let mut row = self.existing_role(role)?;
                 let position = row.permissions.iter().position(|old| old.range == *range);
-                row.permissions.remove(position.ok_or(Invalid::PermissionNotGranted)?);
+                row.permissions.remove(position.ok_or(InvalidAuthChange::PermissionNotGranted)?);
                 self.put_role(role, row, step)?;
             }
         }
@@ -190,30 +197,30 @@ impl Users {
     fn log_out_all(&mut self, salt: Uuid, step: &mut Step<'_>) {
         let before = self.users.clone();
         for (name, user) in before.prefix(b"", None) {
-            let Some(Password { hash, secret }) = &user.password else { continue };
+            let Some(EtcdPassword { hash, secret }) = &user.password else { continue };
             let digest = Sha256::new().chain_update(salt.as_bytes()).chain_update(&secret.0).finalize();
-            let password = Some(Password { hash: hash.clone(), secret: Secret(codec::hex(&digest[..16])) });
+            let password = Some(EtcdPassword { hash: hash.clone(), secret: Secret(codec::hex(&digest[..16])) });
             step.touch(Subject::Revoked, key_of(user.id));
-            self.users.insert(name.clone(), User { password, ..User::clone(user) });
+            self.users.insert(name.clone(), EtcdUser { password, ..EtcdUser::clone(user) });
         }
     }
 
     fn revoke_role(&mut self, user: &str, role: &str, step: &mut Step<'_>) -> Result<(), Refusal> {
         let mut row = self.existing_user(user)?;
-        require(row.has_role(role), Invalid::RoleNotGranted)?;
+        require(row.has_role(role), InvalidAuthChange::RoleNotGranted)?;
         row.roles.retain(|own| own != role);
         self.put_user(user, row, step)
     }
 
-    fn existing_user(&self, name: &str) -> Result<User, Invalid> {
-        self.user(name).map(|row| User::clone(row)).ok_or(Invalid::UserNotFound)
+    fn existing_user(&self, name: &str) -> Result<EtcdUser, InvalidAuthChange> {
+        self.user(name).map(|row| EtcdUser::clone(row)).ok_or(InvalidAuthChange::UserNotFound)
     }
 
-    fn existing_role(&self, name: &str) -> Result<Role, Invalid> {
-        self.role(name).map(|row| Role::clone(row)).ok_or(Invalid::RoleNotFound)
+    fn existing_role(&self, name: &str) -> Result<EtcdRole, InvalidAuthChange> {
+        self.role(name).map(|row| EtcdRole::clone(row)).ok_or(InvalidAuthChange::RoleNotFound)
     }
 
-    fn put_user(&mut self, name: &str, user: User, step: &mut Step<'_>) -> Result<(), Refusal> {
+    fn put_user(&mut self, name: &str, user: EtcdUser, step: &mut Step<'_>) -> Result<(), Refusal> {
         let password = user.password.as_ref().map_or(0, |it| it.hash.0.len() + it.secret.0.len());
         require(name.len().max(password) <= MAX_NAME && user.roles.len() <= MAX_ACL_LINKS, Refusal::UserTooLarge)?;
         step.touch(Subject::Revoked, key_of(user.id));
@@ -221,9 +228,9 @@ impl Users {
         Ok(())
     }
 
-    fn put_role(&mut self, name: &str, role: Role, step: &mut Step<'_>) -> Result<(), Refusal> {
-        let bytes = |Permission { range, .. }: &Permission| {
-            range.from.as_bytes().len() + if let End::Before(end) = &range.end { end.as_bytes().len() } else { 0 }
+    fn put_role(&mut self, name: &str, role: EtcdRole, step: &mut Step<'_>) -> Result<(), Refusal> {
+        let bytes = |KeyRangePermission { range, .. }: &KeyRangePermission| {
+            range.from.as_bytes().len() + if let RangeEnd::Before(end) = &range.end { end.as_bytes().len() } else { 0 }
         };
         let fits = name.len() <= MAX_NAME
             && role.permissions.len() <= MAX_ROLE_PERMISSIONS

@@ -3,7 +3,7 @@
 //! The state never sees a password. A server hashes it before it proposes a change, and verifies a login by itself. The
 //! login returns the user's [token](User::token), which `crate::acl` resolves like any other, so it needs no entry.
 //!
-//! Start at [`Change`].
+//! Start at [`EtcdAuthChange`].
 
 pub mod change;
 pub(super) mod tables;
@@ -20,24 +20,24 @@ use super::table::Table;
 use super::{Key, State};
 use crate::secret::Secret;
 
-pub use self::change::{Change, Invalid};
+pub use self::change::{EtcdAuthChange, InvalidAuthChange};
 
 /// The name of the role that may do everything, and of a user who has it while authentication is enabled.
 pub const ROOT: &str = "root";
 
 /// Its key is the name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct User {
+pub struct EtcdUser {
     /// Stands where a token has its accessor id.
     pub id: Uuid,
     /// `None` for an empty one, with which nobody can log in.
-    pub password: Option<Password>,
+    pub password: Option<EtcdPassword>,
     /// Their names, sorted.
     pub roles: Vec<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Password {
+pub struct EtcdPassword {
     pub hash: Secret,
     /// Drawn anew with each password, so a change ends all logins.
     pub secret: Secret,
@@ -45,13 +45,13 @@ pub struct Password {
 
 /// Its key is the name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Role {
+pub struct EtcdRole {
     /// Sorted by their first keys. No two have the same range.
-    pub permissions: Vec<Permission>,
+    pub permissions: Vec<KeyRangePermission>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Permission {
+pub struct KeyRangePermission {
     pub range: KeyRange,
     pub reads: bool,
     /// Unlike a rule of a policy, this does not include reading.
@@ -60,21 +60,21 @@ pub struct Permission {
 
 /// The row that exists while authentication is enabled.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Enabled;
+pub(super) struct AuthEnabledRow;
 
 /// Cloning is O(1).
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Users {
-    pub(super) users: Table<User>,
-    pub(super) roles: Table<Role>,
-    enabled: Table<Enabled>,
+pub struct EtcdAuthTables {
+    pub(super) users: Table<EtcdUser>,
+    pub(super) roles: Table<EtcdRole>,
+    enabled: Table<AuthEnabledRow>,
     // Derived from the rows, not stored.
     names: OrdMap<Uuid, Key>,
     /// Pairs of role and user.
     members: OrdSet<(Key, Key)>,
 }
 
-impl User {
+impl EtcdUser {
     /// What a client sends after its login.
     pub fn token(&self) -> Option<Secret> {
         Some(Secret(format!("{}.{}", self.id.simple(), self.password.as_ref()?.secret.0)))
@@ -85,16 +85,16 @@ impl User {
     }
 }
 
-impl Users {
+impl EtcdAuthTables {
     pub fn is_enabled(&self) -> bool {
         self.enabled.len() > 0
     }
 
-    pub fn user(&self, name: &str) -> Option<&Arc<User>> {
+    pub fn user(&self, name: &str) -> Option<&Arc<EtcdUser>> {
         self.users.get(name.as_bytes())
     }
 
-    pub fn role(&self, name: &str) -> Option<&Arc<Role>> {
+    pub fn role(&self, name: &str) -> Option<&Arc<EtcdRole>> {
         self.roles.get(name.as_bytes())
     }
 
@@ -103,12 +103,12 @@ impl Users {
     }
 
     /// The user with this id, and the name.
-    pub fn by_id(&self, id: Uuid) -> Option<(&str, &Arc<User>)> {
+    pub fn by_id(&self, id: Uuid) -> Option<(&str, &Arc<EtcdUser>)> {
         let name = name_of(self.names.get(&id)?);
         Some((name, self.user(name)?))
     }
 
-    pub fn by_token(&self, token: &str) -> Option<&Arc<User>> {
+    pub fn by_token(&self, token: &str) -> Option<&Arc<EtcdUser>> {
         let (id, secret) = token.split_once('.')?;
         let (_, user) = self.by_id(Uuid::try_parse(id).ok()?)?;
         // The time that a comparison of hashes takes reveals nothing about the secret.
@@ -120,7 +120,7 @@ impl Users {
         self.members.group(role.into()).map(name_of)
     }
 
-    fn load_user(&mut self, name: Key, user: User) {
+    fn load_user(&mut self, name: Key, user: EtcdUser) {
         self.remove_user(&name);
         self.names.insert(user.id, name.clone());
         for role in &user.roles {
@@ -129,7 +129,7 @@ impl Users {
         self.users.insert(name, user);
     }
 
-    fn remove_user(&mut self, name: &Key) -> Option<Arc<User>> {
+    fn remove_user(&mut self, name: &Key) -> Option<Arc<EtcdUser>> {
         let old = self.users.remove(name.as_bytes())?;
         self.names.remove(&old.id);
         for role in &old.roles {
@@ -145,11 +145,11 @@ fn name_of(key: &Key) -> &str {
 
 impl State {
     /// The users and roles of etcd's API.
-    pub fn users(&self) -> &Users {
+    pub fn users(&self) -> &EtcdAuthTables {
         &self.users
     }
 
-    fn users_mut(&mut self) -> &mut Users {
+    fn users_mut(&mut self) -> &mut EtcdAuthTables {
         Arc::make_mut(&mut self.users)
     }
 }

@@ -1,6 +1,6 @@
 //! The declarations of the tables of users, for the list in `state/tables.rs`.
 
-use super::{Enabled, Role, User};
+use super::{AuthEnabledRow, EtcdRole, EtcdUser};
 use crate::codec::stored;
 use crate::state::Key;
 use crate::state::declared::Rows;
@@ -10,13 +10,13 @@ use crate::state::lifecycle::{
 };
 use crate::state::table::{Row, id};
 
-stored!(User, "user", version 10);
+stored!(EtcdUser, "user", version 10);
 
-stored!(Role, "role of users", version 10);
+stored!(EtcdRole, "role of users", version 10);
 
-stored!(Enabled, "enabled authentication", version 10);
+stored!(AuthEnabledRow, "enabled authentication", version 10);
 
-impl Row for User {
+impl Row for EtcdUser {
     const TABLE: u8 = id::USERS;
 
     fn overhead(&self) -> u64 {
@@ -24,7 +24,7 @@ impl Row for User {
     }
 }
 
-impl Row for Role {
+impl Row for EtcdRole {
     const TABLE: u8 = id::USER_ROLES;
 
     fn overhead(&self) -> u64 {
@@ -32,7 +32,7 @@ impl Row for Role {
     }
 }
 
-impl Row for Enabled {
+impl Row for AuthEnabledRow {
     const TABLE: u8 = id::AUTHENTICATION;
 }
 
@@ -48,7 +48,7 @@ const fn lifecycle<R>(restore: Restore<R>) -> Lifecycle<R> {
     }
 }
 
-pub(in crate::state) static USERS: Rows<User> = Rows {
+pub(in crate::state) static USERS: Rows<EtcdUser> = Rows {
     name: "etcd's users",
     kind: "EtcdUser",
     of: |state| &state.users.users,
@@ -56,7 +56,7 @@ pub(in crate::state) static USERS: Rows<User> = Rows {
     lifecycle: lifecycle(Restore::ReplaceUnless(keeps_users, |row, _| Some(row.clone()))),
 };
 
-pub(in crate::state) static ROLES: Rows<Role> = Rows {
+pub(in crate::state) static ROLES: Rows<EtcdRole> = Rows {
     name: "etcd's roles",
     kind: "EtcdRole",
     of: |state| &state.users.roles,
@@ -65,14 +65,14 @@ pub(in crate::state) static ROLES: Rows<Role> = Rows {
 };
 
 /// No restore disables it.
-pub(in crate::state) static AUTHENTICATION: Rows<Enabled> = Rows {
+pub(in crate::state) static AUTHENTICATION: Rows<AuthEnabledRow> = Rows {
     name: "etcd's `auth enable`",
     kind: "EtcdAuth",
     of: |state| &state.users.enabled,
     load: |state, key, row| drop(state.users_mut().enabled.insert(key, row)),
     lifecycle: lifecycle(Restore::Merge(|state, at| {
         if at.own.users.is_enabled() || at.backup.users.is_enabled() {
-            state.users_mut().enabled.insert(Key::default(), Enabled);
+            state.users_mut().enabled.insert(Key::default(), AuthEnabledRow);
         }
     })),
 };

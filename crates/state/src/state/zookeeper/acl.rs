@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::digest::RowHash;
 
-/// A bit of [`Grant::permissions`]. Creating and deleting are permissions of the parent.
+/// A bit of [`ZnodeAclEntry::permissions`]. Creating and deleting are permissions of the parent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Permission {
+pub enum ZnodePermission {
     Read = 1,
     Write = 2,
     Create = 4,
@@ -19,42 +19,42 @@ pub enum Permission {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Identity {
+pub struct ZooKeeperIdentity {
     /// `world`, `ip`, `digest`, `sasl` or `x509`. In a request also `auth`, for the identities of its sender.
     pub scheme: String,
     pub id: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Grant {
+pub struct ZnodeAclEntry {
     pub permissions: i32,
-    pub identity: Identity,
+    pub identity: ZooKeeperIdentity,
 }
 
 /// The default gives everybody all permissions, and takes no memory.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Acl(Option<Arc<List>>);
+pub struct ZnodeAcl(Option<Arc<ZnodeAclEntries>>);
 
 /// Grants, with what each request for their node would have to compute.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<Grant>", into = "Vec<Grant>")]
-struct List {
+struct ZnodeAclEntries {
     hash: u64,
     bytes: usize,
-    grants: Vec<Grant>,
+    grants: Vec<ZnodeAclEntry>,
     /// Those with the scheme `ip`, as permissions and network.
     networks: Vec<(i32, IpNet)>,
 }
 
-impl From<Vec<Grant>> for List {
-    fn from(grants: Vec<Grant>) -> List {
+impl From<Vec<ZnodeAclEntry>> for ZnodeAclEntries {
+    fn from(grants: Vec<ZnodeAclEntry>) -> ZnodeAclEntries {
         let mut hash = RowHash::new(0, b"");
-        for Grant { permissions, identity } in &grants {
+        for ZnodeAclEntry { permissions, identity } in &grants {
             hash.number(permissions.cast_unsigned().into());
             [&identity.scheme, &identity.id].into_iter().for_each(|text| hash.bytes(text.as_bytes()));
         }
         let networks = grants.iter().filter_map(|grant| Some((grant.permissions, grant.identity.network()?))).collect();
-        List {
+        ZnodeAclEntries {
             hash: hash.finish().0 as u64,
             bytes: grants.iter().map(|grant| grant.identity.bytes()).sum(),
             grants,
@@ -63,31 +63,31 @@ impl From<Vec<Grant>> for List {
     }
 }
 
-impl From<List> for Vec<Grant> {
-    fn from(list: List) -> Vec<Grant> {
+impl From<ZnodeAclEntries> for Vec<ZnodeAclEntry> {
+    fn from(list: ZnodeAclEntries) -> Vec<ZnodeAclEntry> {
         list.grants
     }
 }
 
 /// Who a connection is.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Credentials {
+pub struct ZooKeeperCredentials {
     pub address: Option<IpAddr>,
     /// Its digests, its users of SASL and its certificate.
-    pub identities: Vec<Identity>,
+    pub identities: Vec<ZooKeeperIdentity>,
     /// Access lists do not apply to it.
     pub is_superuser: bool,
 }
 
-static OPEN: LazyLock<[Grant; 1]> = LazyLock::new(|| [Grant::everybody(31)]);
+static OPEN: LazyLock<[ZnodeAclEntry; 1]> = LazyLock::new(|| [ZnodeAclEntry::everybody(31)]);
 
-impl Grant {
-    pub fn everybody(permissions: i32) -> Grant {
-        Grant { permissions, identity: Identity { scheme: "world".into(), id: "anyone".into() } }
+impl ZnodeAclEntry {
+    pub fn everybody(permissions: i32) -> ZnodeAclEntry {
+        ZnodeAclEntry { permissions, identity: ZooKeeperIdentity { scheme: "world".into(), id: "anyone".into() } }
     }
 }
 
-impl Identity {
+impl ZooKeeperIdentity {
     pub const DIGEST: &str = "digest";
     pub const X509: &str = "x509";
     pub const SASL: &str = "sasl";
@@ -115,14 +115,14 @@ impl Identity {
     }
 }
 
-impl From<Vec<Grant>> for Acl {
-    fn from(grants: Vec<Grant>) -> Acl {
-        Acl((grants != *OPEN).then(|| Arc::new(grants.into())))
+impl From<Vec<ZnodeAclEntry>> for ZnodeAcl {
+    fn from(grants: Vec<ZnodeAclEntry>) -> ZnodeAcl {
+        ZnodeAcl((grants != *OPEN).then(|| Arc::new(grants.into())))
     }
 }
 
-impl Acl {
-    pub fn grants(&self) -> &[Grant] {
+impl ZnodeAcl {
+    pub fn grants(&self) -> &[ZnodeAclEntry] {
         self.0.as_ref().map_or(&*OPEN, |list| &list.grants)
     }
 
@@ -139,10 +139,11 @@ impl Acl {
         self.0.iter().for_each(|list| hash.hashed(list.hash, list.bytes));
     }
 
-    pub fn allows(&self, credentials: &Credentials, wanted: Permission) -> bool {
+    pub fn allows(&self, credentials: &ZooKeeperCredentials, wanted: ZnodePermission) -> bool {
         let Some(list) = self.0.as_ref().filter(|_| !credentials.is_superuser) else { return true };
         let gives = |permissions: i32| permissions & wanted as i32 != 0;
-        let is_named = |identity: &Identity| identity.scheme == "world" || credentials.identities.contains(identity);
+        let is_named =
+            |identity: &ZooKeeperIdentity| identity.scheme == "world" || credentials.identities.contains(identity);
         let is_inside = |network: &IpNet| credentials.address.is_some_and(|own| network.contains(&own));
         list.grants.iter().any(|grant| gives(grant.permissions) && is_named(&grant.identity))
             || list.networks.iter().any(|(permissions, network)| gives(*permissions) && is_inside(network))
@@ -150,10 +151,10 @@ impl Acl {
 
     /// The list to store for one that a client has sent: without repeats, and with its identities in place of `auth`.
     /// `None` if it is invalid, or larger than `most` bytes.
-    pub fn resolve(&self, credentials: &Credentials, most: usize) -> Option<Acl> {
-        let Some(sent) = &self.0 else { return Some(Acl::default()) };
+    pub fn resolve(&self, credentials: &ZooKeeperCredentials, most: usize) -> Option<ZnodeAcl> {
+        let Some(sent) = &self.0 else { return Some(ZnodeAcl::default()) };
         let (mut seen, mut grants, mut bytes) = (std::collections::BTreeSet::new(), Vec::new(), 0);
-        for Grant { permissions, identity } in sent.grants.iter().filter(|grant| seen.insert(*grant)) {
+        for ZnodeAclEntry { permissions, identity } in sent.grants.iter().filter(|grant| seen.insert(*grant)) {
             let identities = match identity.scheme.as_str() {
                 "auth" if !credentials.identities.is_empty() => &credentials.identities[..],
                 _ if identity.is_valid() => std::slice::from_ref(identity),
@@ -161,7 +162,7 @@ impl Acl {
             };
             for identity in identities {
                 bytes += identity.bytes();
-                grants.push(Grant { permissions: *permissions, identity: identity.clone() });
+                grants.push(ZnodeAclEntry { permissions: *permissions, identity: identity.clone() });
             }
             if bytes > most {
                 return None;
@@ -171,10 +172,10 @@ impl Acl {
     }
 
     /// The same without the hashes of passwords.
-    pub fn redacted(&self) -> Acl {
-        let redact = |grant: &Grant| {
+    pub fn redacted(&self) -> ZnodeAcl {
+        let redact = |grant: &ZnodeAclEntry| {
             let mut grant = grant.clone();
-            if grant.identity.scheme == Identity::DIGEST {
+            if grant.identity.scheme == ZooKeeperIdentity::DIGEST {
                 grant.identity.id = format!("{}:x", grant.identity.id.split(':').next().unwrap_or_default());
             }
             grant

@@ -8,13 +8,13 @@ use std::cmp::Ordering::{Greater, Less};
 
 use imbl::Vector;
 
-use super::Acl;
+use super::ZnodeAcl;
 use crate::limits::{MAX_ENTRY, RECENT_ZNODE_EVENT_BYTES, ZNODE_EVENT_BYTES, ZNODE_EVENT_GRACE, ZNODE_EVENT_OVERHEAD};
 use crate::state::{Key, LogTime};
 
 /// The numbers are those of the protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum EventKind {
+pub enum ZnodeEventKind {
     Created = 1,
     Deleted = 2,
     Changed = 3,
@@ -22,15 +22,15 @@ pub enum EventKind {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Event {
+pub struct ZnodeEvent {
     pub zxid: u64,
-    pub kind: EventKind,
+    pub kind: ZnodeEventKind,
     pub path: Key,
     /// Who may hear of it.
-    pub acl: Acl,
+    pub acl: ZnodeAcl,
 }
 
-impl Event {
+impl ZnodeEvent {
     /// The memory that it can keep in use.
     pub fn bytes(&self) -> usize {
         ZNODE_EVENT_OVERHEAD + self.path.as_bytes().len() + self.acl.bytes()
@@ -38,9 +38,9 @@ impl Event {
 }
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct Events {
+pub(super) struct RecentZnodeEvents {
     /// Each with its time, and with what it counts.
-    events: Vector<(Event, LogTime, usize)>,
+    events: Vector<(ZnodeEvent, LogTime, usize)>,
     /// It has every event after this zxid.
     floor: u64,
     bytes: usize,
@@ -50,14 +50,14 @@ pub(super) struct Events {
     pub memory: Option<u64>,
 }
 
-impl Events {
-    pub fn after_zxid(floor: u64) -> Events {
-        Events { floor, ..Events::default() }
+impl RecentZnodeEvents {
+    pub fn after_zxid(floor: u64) -> RecentZnodeEvents {
+        RecentZnodeEvents { floor, ..RecentZnodeEvents::default() }
     }
 
-    pub fn after(&self, zxid: u64, skipped: usize) -> Option<impl Iterator<Item = &Event>> {
+    pub fn after(&self, zxid: u64, skipped: usize) -> Option<impl Iterator<Item = &ZnodeEvent>> {
         let search = || {
-            let order = |(event, ..): &(Event, _, _)| if event.zxid <= zxid { Less } else { Greater };
+            let order = |(event, ..): &(ZnodeEvent, _, _)| if event.zxid <= zxid { Less } else { Greater };
             self.events.binary_search_by(order).unwrap_or_else(|start| start)
         };
         // Most readers are only a few events behind.
@@ -68,12 +68,12 @@ impl Events {
     }
 
     /// Counts a new access list, which events can keep in memory. It counts once, however many events share it.
-    pub fn charge(&mut self, acl: &Acl) {
+    pub fn charge(&mut self, acl: &ZnodeAcl) {
         self.charged = (self.charged + acl.bytes()).min(MAX_ENTRY);
     }
 
     /// Adds the events of one write. They stay at least until the next one, however many there are.
-    pub fn extend(&mut self, events: impl Iterator<Item = Event>, now: LogTime) {
+    pub fn extend(&mut self, events: impl Iterator<Item = ZnodeEvent>, now: LogTime) {
         let spare = self.memory.map_or(usize::MAX, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
         let recent = spare.clamp(ZNODE_EVENT_BYTES, RECENT_ZNODE_EVENT_BYTES);
         while let Some((oldest, time, bytes)) = self.events.front()

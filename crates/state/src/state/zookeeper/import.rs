@@ -2,21 +2,21 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::write::{Writer, check_size};
-use super::{Head, Kind, Outcome, Znode, path};
+use super::write::{ZnodeWriter, check_size};
+use super::{Znode, ZnodeKind, ZnodeTreeHeader, ZooKeeperOutcome, path};
 use crate::limits::{MAX_IMPORTED_ZXID, MAX_VALUE_CEILING};
 use crate::state::refusal::{InvalidZnode, Refusal, Result};
 use crate::state::{Reply, State, Step};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Import {
+pub struct ZnodeImport {
     /// That of the source. Ours rises above it.
     pub zxid: u64,
     /// Each after its parent. They become persistent, and count only the children that follow.
     pub nodes: Vec<(String, Znode)>,
 }
 
-impl Import {
+impl ZnodeImport {
     pub(super) fn apply(&self, state: &mut State, step: &mut Step<'_>) -> Result<Reply> {
         if self.zxid >= MAX_IMPORTED_ZXID {
             return Err(Refusal::ZxidTooHigh);
@@ -24,7 +24,7 @@ impl Import {
         let longest = state.semantics().max_znode_path();
         let namespace = state.zookeeper_mut();
         namespace.nodes.initialize();
-        namespace.set_head(Head { zxid: namespace.zxid().max(self.zxid), ..namespace.head() });
+        namespace.set_head(ZnodeTreeHeader { zxid: namespace.zxid().max(self.zxid), ..namespace.head() });
         step.touch(crate::state::Subject::Znode, "".into());
         namespace.write(step, |writer| {
             for (path, node) in &self.nodes {
@@ -32,18 +32,18 @@ impl Import {
                 self.add(writer, path, node, longest).map_err(refuse)?;
             }
             writer.commit();
-            Ok(Reply::ZooKeeper(Outcome::Done { zxid: writer.zxid(), has_more: false }))
+            Ok(Reply::ZooKeeper(ZooKeeperOutcome::Done { zxid: writer.zxid(), has_more: false }))
         })
     }
 
-    fn add(&self, writer: &mut Writer<'_>, path: &str, node: &Znode, longest: usize) -> Result<(), InvalidZnode> {
+    fn add(&self, writer: &mut ZnodeWriter<'_>, path: &str, node: &Znode, longest: usize) -> Result<(), InvalidZnode> {
         let parent = path::parent(path).filter(|_| path::is_valid_up_to(path, longest)).ok_or(InvalidZnode::Path)?;
         let parent = Znode::clone(writer.get(parent).ok_or(InvalidZnode::NoParent)?);
         check_size(node, MAX_VALUE_CEILING).map_err(|_| InvalidZnode::TooLarge)?;
         if node.czxid.max(node.mzxid).max(node.pzxid) > self.zxid || node.created >= MAX_IMPORTED_ZXID {
             return Err(InvalidZnode::NewerThanZxid);
         }
-        let node = Znode { kind: Kind::Persistent, children: 0, ..node.clone() };
+        let node = Znode { kind: ZnodeKind::Persistent, children: 0, ..node.clone() };
         match () {
             // Its sequential names must not repeat.
             () if path == path::ROOT => writer.overwrite(

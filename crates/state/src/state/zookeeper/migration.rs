@@ -2,11 +2,14 @@
 
 use std::borrow::Cow;
 
-use super::write::{Writer, check_size};
-use super::{Change, Code, Head, Kind, Namespace, Op, Request, Znode, path};
+use super::write::{ZnodeWriter, check_size};
+use super::{
+    Znode, ZnodeKind, ZnodeOp, ZnodeTreeHeader, ZnodeWriteRequest, ZooKeeperChange, ZooKeeperErrorCode, ZooKeeperTree,
+    path,
+};
 use crate::limits::{MAX_IMPORTED_ZXID, MAX_MIGRATED_ZNODE};
 use crate::state::formats::Semantics;
-use crate::state::migration::{Protocol, Record, Scope, Transaction};
+use crate::state::migration::{MigrationProtocol, MigrationRecord, MigrationScope, MigrationTransaction};
 use crate::state::refusal::{InvalidZnode, Refusal, Result};
 use crate::state::{Key, State, Step, Subject};
 
@@ -21,22 +24,28 @@ pub(in crate::state) fn check_migrated(name: &Key, node: &Znode, semantics: Sema
     Err(Refusal::ZnodeImport { path, reason })
 }
 
-impl Namespace {
+impl ZooKeeperTree {
     /// A subtree in the order of its table: the root, its children, and the deeper nodes.
-    pub(in crate::state) fn records(&self, root: &str, after: Option<&[u8]>) -> impl Iterator<Item = (Key, Record)> {
+    pub(in crate::state) fn records(
+        &self,
+        root: &str,
+        after: Option<&[u8]>,
+    ) -> impl Iterator<Item = (Key, MigrationRecord)> {
         let after = after.and_then(|name| path::key(&String::from_utf8_lossy(name)));
         let top = self.get(root).filter(|_| after.is_none()).map(|node| (root.to_owned(), node));
         let ranges =
             [0, b'/'].map(|byte| self.nodes.rows.prefix(&path::below(root, byte), after.as_ref().map(Key::as_bytes)));
         let below = ranges.into_iter().flatten().map(|(key, node)| (path::of(key), node));
-        top.into_iter().chain(below).map(|(path, node)| (path.as_str().into(), Record::Node(Znode::clone(node))))
+        top.into_iter()
+            .chain(below)
+            .map(|(path, node)| (path.as_str().into(), MigrationRecord::Node(Znode::clone(node))))
     }
 
     /// `original` gives the node that this cluster had at a path before the migration.
     pub(in crate::state) fn apply_migrated(
         &mut self,
-        scope: &Scope,
-        transaction: &Transaction,
+        scope: &MigrationScope,
+        transaction: &MigrationTransaction,
         original: &dyn Fn(&str) -> Option<Znode>,
         step: &mut Step<'_>,
     ) -> Result<()> {
@@ -45,7 +54,7 @@ impl Namespace {
             for (name, record) in &transaction.updates {
                 let path = name.to_string();
                 match record {
-                    Some(Record::Node(node)) => {
+                    Some(MigrationRecord::Node(node)) => {
                         put(writer, scope, &path, node).map_err(|reason| Refusal::ZnodeImport { path, reason })?;
                     }
                     _ => match original(&path) {
@@ -80,13 +89,13 @@ impl Namespace {
 
     pub(in crate::state) fn raise_zxid(&mut self, zxid: u64, step: &mut Step<'_>) {
         self.nodes.initialize();
-        self.set_head(Head { zxid: zxid.max(self.zxid()), ..self.head() });
+        self.set_head(ZnodeTreeHeader { zxid: zxid.max(self.zxid()), ..self.head() });
         step.touch(Subject::Znode, Key::default());
     }
 }
 
-fn put(writer: &mut Writer<'_>, scope: &Scope, path: &str, node: &Znode) -> Result<(), InvalidZnode> {
-    let mut node = Znode { kind: Kind::Persistent, children: 0, ..node.clone() };
+fn put(writer: &mut ZnodeWriter<'_>, scope: &MigrationScope, path: &str, node: &Znode) -> Result<(), InvalidZnode> {
+    let mut node = Znode { kind: ZnodeKind::Persistent, children: 0, ..node.clone() };
     let Some(old) = writer.get(path).cloned() else { return create(writer, scope, path, node) };
     if scope.is_below(path.as_bytes()) {
         return Ok(());
@@ -106,7 +115,7 @@ fn put(writer: &mut Writer<'_>, scope: &Scope, path: &str, node: &Znode) -> Resu
 }
 
 /// The counters of the children stay, because clients may have added some, and no sequence number may repeat.
-fn put_back(writer: &mut Writer<'_>, path: &str, original: &Znode) {
+fn put_back(writer: &mut ZnodeWriter<'_>, path: &str, original: &Znode) {
     let Some(copy) = writer.get(path).cloned() else { return };
     let node = Znode { children: copy.children, created: copy.created, pzxid: copy.pzxid, ..original.clone() };
     if (node.mzxid, &node.data) != (copy.mzxid, &copy.data) {
@@ -116,7 +125,7 @@ fn put_back(writer: &mut Writer<'_>, path: &str, original: &Znode) {
     }
 }
 
-fn create(writer: &mut Writer<'_>, scope: &Scope, path: &str, node: Znode) -> Result<(), InvalidZnode> {
+fn create(writer: &mut ZnodeWriter<'_>, scope: &MigrationScope, path: &str, node: Znode) -> Result<(), InvalidZnode> {
     let parent_path = path::parent(path).ok_or(InvalidZnode::Path)?;
     let mut parent = Znode::clone(writer.get(parent_path).ok_or(InvalidZnode::NoParent)?);
     if parent.owner().is_some() {
@@ -132,7 +141,7 @@ fn create(writer: &mut Writer<'_>, scope: &Scope, path: &str, node: Znode) -> Re
 }
 
 /// A node with children stays, because these are outside of the scope.
-fn delete(writer: &mut Writer<'_>, scope: &Scope, path: &str) {
+fn delete(writer: &mut ZnodeWriter<'_>, scope: &MigrationScope, path: &str) {
     let is_leaf = writer.get(path).is_some_and(|node| node.children == 0);
     let Some(parent_path) = path::parent(path).filter(|_| is_leaf) else { return };
     let copied_parent = writer.get(parent_path).filter(|_| scope.covers(parent_path.as_bytes())).cloned();
@@ -145,26 +154,29 @@ fn delete(writer: &mut Writer<'_>, scope: &Scope, path: &str) {
 
 impl State {
     /// The change, with each operation refused that would write to a copy. A refusal of the entry would end the connection.
-    pub(super) fn without_writes_to_copies<'a>(&self, change: &'a Change) -> Result<Cow<'a, Change>> {
-        let check = |path: &str| self.check_not_migrating(Protocol::ZooKeeper, |scope| scope.covers(path.as_bytes()));
-        let is_refused = |op: &Op| match op {
-            Op::Check { .. } => false,
-            Op::Create { path, is_sequential: true, .. } => {
+    pub(super) fn without_writes_to_copies<'a>(&self, change: &'a ZooKeeperChange) -> Result<Cow<'a, ZooKeeperChange>> {
+        let check =
+            |path: &str| self.check_not_migrating(MigrationProtocol::ZooKeeper, |scope| scope.covers(path.as_bytes()));
+        let is_refused = |op: &ZnodeOp| match op {
+            ZnodeOp::Check { .. } => false,
+            ZnodeOp::Create { path, is_sequential: true, .. } => {
                 let parent = path::parent(path).and_then(|parent| self.zookeeper.get(parent));
                 check(&format!("{path}{:010}", parent.map_or(0, |parent| parent.created))).is_err()
             }
             _ => op.path().is_some_and(|path| check(path).is_err()),
         };
         match change {
-            Change::Write(batch) if self.migrations(Protocol::ZooKeeper).next().is_some() => {
+            ZooKeeperChange::Write(batch) if self.migrations(MigrationProtocol::ZooKeeper).next().is_some() => {
                 let mut batch = batch.clone();
                 for request in &mut batch.requests {
-                    let Request::Ops(ops) = request else { continue };
-                    ops.iter_mut().filter(|op| is_refused(op)).for_each(|op| *op = Op::Refused(Code::NoAuth));
+                    let ZnodeWriteRequest::Ops(ops) = request else { continue };
+                    ops.iter_mut()
+                        .filter(|op| is_refused(op))
+                        .for_each(|op| *op = ZnodeOp::Refused(ZooKeeperErrorCode::NoAuth));
                 }
-                return Ok(Cow::Owned(Change::Write(batch)));
+                return Ok(Cow::Owned(ZooKeeperChange::Write(batch)));
             }
-            Change::Import(import) => import.nodes.iter().try_for_each(|(path, _)| check(path))?,
+            ZooKeeperChange::Import(import) => import.nodes.iter().try_for_each(|(path, _)| check(path))?,
             _ => {}
         }
         Ok(Cow::Borrowed(change))

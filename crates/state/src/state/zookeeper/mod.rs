@@ -10,7 +10,7 @@
 //! child changes its parent, so each new child would add a copy of the parent's data. The only history is a list of
 //! recent watch events in memory.
 //!
-//! Start at [`Change`]. `write.rs` has what a client can do to nodes, and `session.rs` who may do it.
+//! Start at [`ZooKeeperChange`]. `write.rs` has what a client can do to nodes, and `session.rs` who may do it.
 
 mod acl;
 mod events;
@@ -31,10 +31,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use self::events::Events;
-use self::nodes::Nodes;
-use self::session::Sessions;
-use self::write::{Space, Writer};
+use self::events::RecentZnodeEvents;
+use self::nodes::ZnodeTable;
+use self::session::ZooKeeperSessionTable;
+use self::write::{QuotaFullness, ZnodeWriter};
 use super::digest::RowHash;
 use super::formats::Semantics;
 use super::lifecycle::Restoring;
@@ -45,23 +45,26 @@ use crate::codec::stored;
 use crate::limits::{DUE_ZNODES, MAX_ZXID};
 use crate::state::refusal::Result;
 
-pub use acl::{Acl, Credentials, Grant, Identity, Permission};
-pub use events::{Event, EventKind};
-pub use import::Import;
+pub use acl::{ZnodeAcl, ZnodeAclEntry, ZnodePermission, ZooKeeperCredentials, ZooKeeperIdentity};
+pub use events::{ZnodeEvent, ZnodeEventKind};
+pub use import::ZnodeImport;
 pub(super) use migration::check_migrated;
-pub use node::{Data, Kind, Stat, Znode};
-pub use nodes::Children;
-pub use session::{Handshake, Session};
-pub use write::{Applied, Batch, Code, Failure, Mode, Op, Request, Written};
+pub use node::{Znode, ZnodeData, ZnodeKind, ZnodeStat};
+pub use nodes::ZnodeChildren;
+pub use session::{SessionHandshake, ZooKeeperSessionRow};
+pub use write::{
+    CreateMode, FailedZnodeOp, ZnodeOp, ZnodeOpResult, ZnodeWriteBatch, ZnodeWriteRequest, ZnodeWriteResult,
+    ZooKeeperErrorCode,
+};
 
 /// All changes of the key space. Add new ones at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Change {
+pub enum ZooKeeperChange {
     /// Creates a session.
-    Open(Handshake, Quota),
+    Open(SessionHandshake, Quota),
     /// Gives a session to a new connection. The writes of the earlier one do not count any more.
-    Resume(Handshake),
-    Write(Batch),
+    Resume(SessionHandshake),
+    Write(ZnodeWriteBatch),
     /// Ends a session whose lease has run out. It counts only in the term of the leader that decided it.
     Expire {
         timer: Uuid,
@@ -69,22 +72,22 @@ pub enum Change {
     },
     /// Deletes empty containers, and nodes whose TTL is over.
     Reap,
-    Import(Import),
+    Import(ZnodeImport),
     /// Lets nobody resume the session with this timer, so that its lease runs out (G1.10).
     Condemn(Uuid),
 }
 
-/// The result of a [`Change`].
+/// The result of a [`ZooKeeperChange`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Outcome {
-    Connected(Session),
+pub enum ZooKeeperOutcome {
+    Connected(ZooKeeperSessionRow),
     /// The session does not exist, or belongs to another connection. Nothing was changed.
     Expired,
     /// No session can be opened yet, because clients may still rely on those from before a restore (G1.8).
     Delayed,
     TooManySessions,
     /// A result for each request of the batch.
-    Written(Vec<Written>),
+    Written(Vec<ZnodeWriteResult>),
     /// The zxid after the change, and whether the same change would find more to do.
     Done {
         zxid: u64,
@@ -94,15 +97,15 @@ pub enum Outcome {
 
 /// What belongs to no node and no session.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Head {
+pub(super) struct ZnodeTreeHeader {
     zxid: u64,
     /// The first moment at which a session can be opened.
     closed_until: LogTime,
 }
 
-stored!(Head, "zxid", version 1);
+stored!(ZnodeTreeHeader, "zxid", version 1);
 
-impl Row for Head {
+impl Row for ZnodeTreeHeader {
     const TABLE: u8 = id::ZXID;
 
     fn fields(&self, hash: &mut RowHash) -> bool {
@@ -113,23 +116,23 @@ impl Row for Head {
 
 /// The nodes and sessions. Cloning is O(1).
 #[derive(Debug, Clone, Default)]
-pub struct Namespace {
-    head: Table<Head>,
-    nodes: Nodes,
-    sessions: Sessions,
-    events: Events,
+pub struct ZooKeeperTree {
+    head: Table<ZnodeTreeHeader>,
+    nodes: ZnodeTable,
+    sessions: ZooKeeperSessionTable,
+    events: RecentZnodeEvents,
 }
 
 /// The events belong to one server.
-impl PartialEq for Namespace {
+impl PartialEq for ZooKeeperTree {
     fn eq(&self, other: &Self) -> bool {
         (&self.head, &self.nodes, &self.sessions) == (&other.head, &other.nodes, &other.sessions)
     }
 }
 
-impl Namespace {
+impl ZooKeeperTree {
     pub(super) fn relocate(&mut self, portion: super::relocation::Portion<'_>) {
-        let copy = |data: &Data| super::relocation::copy(data).into();
+        let copy = |data: &ZnodeData| super::relocation::copy(data).into();
         self.nodes.rows.relocate(portion, &|node| Some(Znode { data: node.data.as_ref().map(copy), ..node.clone() }));
     }
 
@@ -143,7 +146,7 @@ impl Namespace {
         self.nodes.get(path)
     }
 
-    pub fn children(&self, path: &str) -> Children {
+    pub fn children(&self, path: &str) -> ZnodeChildren {
         self.nodes.children(path)
     }
 
@@ -158,15 +161,15 @@ impl Namespace {
     }
 
     /// The session with this [timer](Session::timer).
-    pub fn session(&self, timer: Uuid) -> Option<&Arc<Session>> {
+    pub fn session(&self, timer: Uuid) -> Option<&Arc<ZooKeeperSessionRow>> {
         self.sessions.of_timer(timer)
     }
 
-    pub fn sessions(&self) -> impl Iterator<Item = &Arc<Session>> {
+    pub fn sessions(&self) -> impl Iterator<Item = &Arc<ZooKeeperSessionRow>> {
         self.sessions.rows.prefix(b"", None).map(|(_, session)| session)
     }
 
-    pub(super) fn session_rows(&self) -> &Table<Session> {
+    pub(super) fn session_rows(&self) -> &Table<ZooKeeperSessionRow> {
         &self.sessions.rows
     }
 
@@ -175,27 +178,27 @@ impl Namespace {
     }
 
     /// The events of the writes after a zxid, in order. `None` if some of them are forgotten.
-    pub fn events_after(&self, zxid: u64) -> Option<impl Iterator<Item = &Event>> {
+    pub fn events_after(&self, zxid: u64) -> Option<impl Iterator<Item = &ZnodeEvent>> {
         self.events_skipping(zxid, 0)
     }
 
-    pub(super) fn events_skipping(&self, zxid: u64, skipped: usize) -> Option<impl Iterator<Item = &Event>> {
+    pub(super) fn events_skipping(&self, zxid: u64, skipped: usize) -> Option<impl Iterator<Item = &ZnodeEvent>> {
         self.events.after(zxid, skipped)
     }
 
-    /// Whether [`Change::Reap`] would delete a node at this time.
+    /// Whether [`ZooKeeperChange::Reap`] would delete a node at this time.
     pub fn is_reapable(&self, now: LogTime) -> bool {
         self.nodes.due(now).next().is_some()
     }
 
     /// Whether it has more than the nodes with which every ZooKeeper begins.
     pub(super) fn has_own_nodes(&self) -> bool {
-        self.nodes.rows.len() > 0 && self.descendants(path::ROOT) > Namespace::default().descendants(path::ROOT)
+        self.nodes.rows.len() > 0 && self.descendants(path::ROOT) > ZooKeeperTree::default().descendants(path::ROOT)
     }
 
-    pub fn counts(&self) -> Counts {
-        let Nodes { rows, ephemeral, .. } = &self.nodes;
-        Counts {
+    pub fn counts(&self) -> ZooKeeperCounts {
+        let ZnodeTable { rows, ephemeral, .. } = &self.nodes;
+        ZooKeeperCounts {
             nodes: rows.len(),
             ephemeral: ephemeral.len(),
             sessions: self.sessions.rows.len(),
@@ -206,37 +209,37 @@ impl Namespace {
     /// How long clients may rely on the sessions of this state, or on those that a restore has ended before.
     pub(super) fn reliance(&self, now: LogTime, semantics: Semantics) -> Duration {
         let closed = Duration::from_millis(self.head().closed_until.0.saturating_sub(now.0));
-        let life = |session: &Arc<Session>| {
+        let life = |session: &Arc<ZooKeeperSessionRow>| {
             if semantics.relies_on_zookeeper_session_life() { session.life() } else { session.timeout }
         };
         self.sessions().map(life).fold(closed, Duration::max)
     }
 
-    fn head(&self) -> Head {
-        self.head.get(b"").map_or_else(Head::default, |head| **head)
+    fn head(&self) -> ZnodeTreeHeader {
+        self.head.get(b"").map_or_else(ZnodeTreeHeader::default, |head| **head)
     }
 
-    fn set_head(&mut self, head: Head) {
+    fn set_head(&mut self, head: ZnodeTreeHeader) {
         self.head.insert(Key::from(""), head);
     }
 
     /// Runs writes, and stores the zxid that they have reached.
-    fn write<T>(&mut self, step: &mut Step<'_>, writes: impl FnOnce(&mut Writer<'_>) -> T) -> T {
+    fn write<T>(&mut self, step: &mut Step<'_>, writes: impl FnOnce(&mut ZnodeWriter<'_>) -> T) -> T {
         let head = self.head();
-        let mut writer = Writer::new(&mut self.nodes, &mut self.events, head.zxid, step.time);
+        let mut writer = ZnodeWriter::new(&mut self.nodes, &mut self.events, head.zxid, step.time);
         let result = writes(&mut writer);
         let zxid = writer.zxid();
         if zxid != head.zxid {
-            self.set_head(Head { zxid, ..head });
+            self.set_head(ZnodeTreeHeader { zxid, ..head });
             step.touch(Subject::Znode, Key::from(""));
         }
         result
     }
 
-    fn reap(&mut self, step: &mut Step<'_>) -> Outcome {
+    fn reap(&mut self, step: &mut Step<'_>) -> ZooKeeperOutcome {
         let due = Vec::from_iter(self.nodes.due(step.time).take(DUE_ZNODES).map(path::of));
         self.write(step, |writer| due.iter().for_each(|path| writer.remove_all([path.as_str()])));
-        Outcome::Done { zxid: self.zxid(), has_more: due.len() == DUE_ZNODES }
+        ZooKeeperOutcome::Done { zxid: self.zxid(), has_more: due.len() == DUE_ZNODES }
     }
 
     /// Continues above the zxids of both states, without the ephemeral nodes of the backup.
@@ -247,20 +250,20 @@ impl Namespace {
         let closed_until =
             at.now + own.reliance(at.own.log_time, semantics).max(backup.reliance(at.backup.log_time, semantics));
         let ephemeral = Vec::from_iter(self.nodes.ephemeral.iter().map(|(_, key)| path::of(key)));
-        Writer::new(&mut self.nodes, &mut self.events, zxid - 1, at.now)
+        ZnodeWriter::new(&mut self.nodes, &mut self.events, zxid - 1, at.now)
             .remove_all(ephemeral.iter().map(String::as_str));
-        self.load_head(Head { zxid, closed_until });
+        self.load_head(ZnodeTreeHeader { zxid, closed_until });
     }
 
-    fn load_head(&mut self, head: Head) {
-        self.events = Events::after_zxid(head.zxid);
+    fn load_head(&mut self, head: ZnodeTreeHeader) {
+        self.events = RecentZnodeEvents::after_zxid(head.zxid);
         self.set_head(head);
     }
 }
 
 /// The size of the key space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Counts {
+pub struct ZooKeeperCounts {
     pub nodes: usize,
     pub ephemeral: usize,
     pub sessions: usize,
@@ -270,7 +273,7 @@ pub struct Counts {
 
 impl State {
     /// The nodes and sessions of ZooKeeper's protocol.
-    pub fn zookeeper(&self) -> &Namespace {
+    pub fn zookeeper(&self) -> &ZooKeeperTree {
         &self.zookeeper
     }
 
@@ -284,18 +287,23 @@ impl State {
         self.zookeeper.head().closed_until
     }
 
-    fn zookeeper_mut(&mut self) -> &mut Namespace {
+    fn zookeeper_mut(&mut self) -> &mut ZooKeeperTree {
         Arc::make_mut(&mut self.zookeeper)
     }
 
-    pub(super) fn change_zookeeper(&mut self, change: &Change, step: &mut Step<'_>) -> Result<Reply> {
+    pub(super) fn change_zookeeper(&mut self, change: &ZooKeeperChange, step: &mut Step<'_>) -> Result<Reply> {
         let change = &*self.without_writes_to_copies(change)?;
         let is_delayed = self.delays_zookeeper();
-        let space = match self.storage_quota().map_or(Space::Free, |quota| Space::of(self.stored_bytes(), quota)) {
-            _ if matches!(change, Change::Write(batch) if !self.has_capacity_for_data(batch.growth())) => {
-                Space::Exhausted
+        let space = match self
+            .storage_quota()
+            .map_or(QuotaFullness::Free, |quota| QuotaFullness::of(self.stored_bytes(), quota))
+        {
+            _ if matches!(change, ZooKeeperChange::Write(batch) if !self.has_capacity_for_data(batch.growth())) => {
+                QuotaFullness::Exhausted
             }
-            Space::Full if self.tables_at_ceiling().iter().any(|table| table.id() == id::ZNODES) => Space::Exhausted,
+            QuotaFullness::Full if self.tables_at_ceiling().iter().any(|table| table.id() == id::ZNODES) => {
+                QuotaFullness::Exhausted
+            }
             space => space,
         };
         let semantics = self.semantics();
@@ -303,17 +311,21 @@ impl State {
         let namespace = self.zookeeper_mut();
         namespace.events.memory = event_memory;
         Ok(Reply::ZooKeeper(match change {
-            Change::Open(..) if is_delayed => Outcome::Delayed,
-            Change::Open(handshake, quota) => namespace.open(handshake, quota, step)?,
-            Change::Resume(handshake) => namespace.resume(handshake, step)?,
-            Change::Write(batch) => namespace.execute(batch, space, semantics, step)?,
-            Change::Expire { timer, term } => match namespace.session(*timer).filter(|_| *term == step.term) {
-                Some(session) => Outcome::Done { zxid: namespace.close(&session.clone(), step), has_more: false },
-                None => Outcome::Expired,
+            ZooKeeperChange::Open(..) if is_delayed => ZooKeeperOutcome::Delayed,
+            ZooKeeperChange::Open(handshake, quota) => namespace.open(handshake, quota, step)?,
+            ZooKeeperChange::Resume(handshake) => namespace.resume(handshake, step)?,
+            ZooKeeperChange::Write(batch) => namespace.execute(batch, space, semantics, step)?,
+            ZooKeeperChange::Expire { timer, term } => match namespace.session(*timer).filter(|_| *term == step.term) {
+                Some(session) => {
+                    ZooKeeperOutcome::Done { zxid: namespace.close(&session.clone(), step), has_more: false }
+                }
+                None => ZooKeeperOutcome::Expired,
             },
-            Change::Condemn(timer) => namespace.condemn(*timer),
-            Change::Reap => namespace.reap(step),
-            Change::Import(import) => return self.all_or_nothing(step, |state, step| import.apply(state, step)),
+            ZooKeeperChange::Condemn(timer) => namespace.condemn(*timer),
+            ZooKeeperChange::Reap => namespace.reap(step),
+            ZooKeeperChange::Import(import) => {
+                return self.all_or_nothing(step, |state, step| import.apply(state, step));
+            }
         }))
     }
 }

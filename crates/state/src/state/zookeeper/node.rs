@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_128;
 
-use super::{Acl, Grant, Identity};
+use super::{ZnodeAcl, ZnodeAclEntry, ZooKeeperIdentity};
 use crate::api::zookeeper as api;
 use crate::codec::stored;
 use crate::state::LogTime;
@@ -19,9 +19,9 @@ use crate::state::table::{Row, id};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Znode {
     /// Null is not the same as empty.
-    pub data: Option<Data>,
-    pub acl: Acl,
-    pub kind: Kind,
+    pub data: Option<ZnodeData>,
+    pub acl: ZnodeAcl,
+    pub kind: ZnodeKind,
     pub czxid: u64,
     pub mzxid: u64,
     /// The last write that created or deleted a child.
@@ -39,24 +39,24 @@ pub struct Znode {
 /// The data of a node with its hash. Each child changes the row of its parent, which must not cost the parent's size.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Bytes", into = "Bytes")]
-pub struct Data {
+pub struct ZnodeData {
     hash: u64,
     bytes: Bytes,
 }
 
-impl From<Bytes> for Data {
-    fn from(bytes: Bytes) -> Data {
-        Data { hash: XxHash3_128::oneshot(&bytes) as u64, bytes }
+impl From<Bytes> for ZnodeData {
+    fn from(bytes: Bytes) -> ZnodeData {
+        ZnodeData { hash: XxHash3_128::oneshot(&bytes) as u64, bytes }
     }
 }
 
-impl From<Data> for Bytes {
-    fn from(data: Data) -> Bytes {
+impl From<ZnodeData> for Bytes {
+    fn from(data: ZnodeData) -> Bytes {
         data.bytes
     }
 }
 
-impl Deref for Data {
+impl Deref for ZnodeData {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
@@ -65,7 +65,7 @@ impl Deref for Data {
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Kind {
+pub enum ZnodeKind {
     #[default]
     Persistent,
     /// It ends with the session that has this id.
@@ -77,7 +77,7 @@ pub enum Kind {
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Stat {
+pub struct ZnodeStat {
     pub czxid: u64,
     pub mzxid: u64,
     pub ctime: u64,
@@ -103,10 +103,10 @@ impl Row for Znode {
     fn fields(&self, hash: &mut RowHash) -> bool {
         let pair = |high: u32, low: u32| u64::from(high) << 32 | u64::from(low);
         let (kind, numbers) = match self.kind {
-            Kind::Persistent => (0, [None, None]),
-            Kind::Ephemeral(session) => (1, [Some(session.cast_unsigned()), None]),
-            Kind::Container => (2, [None, None]),
-            Kind::Ttl { millis, until } => (3, [Some(millis), Some(until.0)]),
+            ZnodeKind::Persistent => (0, [None, None]),
+            ZnodeKind::Ephemeral(session) => (1, [Some(session.cast_unsigned()), None]),
+            ZnodeKind::Container => (2, [None, None]),
+            ZnodeKind::Ttl { millis, until } => (3, [Some(millis), Some(until.0)]),
         };
         let versions = pair(self.version.cast_unsigned(), self.aversion.cast_unsigned());
         hash.hashed(self.data.as_ref().map_or(0, |data| data.hash), self.data_length());
@@ -119,11 +119,15 @@ impl Row for Znode {
     }
 }
 
-impl Stat {
+impl ZnodeStat {
     /// A node with this Stat, as the HTTP API has it. A Stat does not tell its kind.
-    pub fn describe(self, path: &str, data: Option<&[u8]>, acl: &Acl) -> api::Node {
-        let Stat { czxid, mzxid, pzxid, ctime, mtime, version, cversion, aversion, children, .. } = self;
-        let grant = |Grant { permissions, identity: Identity { scheme, id } }| api::Grant { scheme, id, permissions };
+    pub fn describe(self, path: &str, data: Option<&[u8]>, acl: &ZnodeAcl) -> api::Node {
+        let ZnodeStat { czxid, mzxid, pzxid, ctime, mtime, version, cversion, aversion, children, .. } = self;
+        let grant = |ZnodeAclEntry { permissions, identity: ZooKeeperIdentity { scheme, id } }| api::Grant {
+            scheme,
+            id,
+            permissions,
+        };
         let (path, value, is_null) = (path.into(), data.unwrap_or_default().into(), data.is_none());
         let (acl, (kind, session)) = (acl.grants().iter().cloned().map(grant).collect(), Default::default());
         api::Node {
@@ -147,12 +151,24 @@ impl Stat {
 }
 
 impl Znode {
-    pub fn stat(&self) -> Stat {
+    pub fn stat(&self) -> ZnodeStat {
         let Znode { czxid, mzxid, pzxid, ctime, mtime, version, aversion, children, .. } = *self;
         // Creations and deletions. It wraps around, as in ZooKeeper.
         let cversion = (self.created as i32).wrapping_mul(2).wrapping_sub(children.cast_signed());
         let (ephemeral_owner, data_length) = (self.owner().unwrap_or(0), self.data_length() as u32);
-        Stat { czxid, mzxid, ctime, mtime, version, cversion, aversion, ephemeral_owner, data_length, children, pzxid }
+        ZnodeStat {
+            czxid,
+            mzxid,
+            ctime,
+            mtime,
+            version,
+            cversion,
+            aversion,
+            ephemeral_owner,
+            data_length,
+            children,
+            pzxid,
+        }
     }
 
     pub fn data_length(&self) -> usize {
@@ -160,7 +176,7 @@ impl Znode {
     }
 
     pub(super) fn owner(&self) -> Option<i64> {
-        if let Kind::Ephemeral(session) = self.kind { Some(session) } else { None }
+        if let ZnodeKind::Ephemeral(session) = self.kind { Some(session) } else { None }
     }
 
     /// From when on it can be reaped.
@@ -168,8 +184,8 @@ impl Znode {
         match self.kind {
             _ if self.children > 0 => None,
             // Recipes create the container first, and then its child.
-            Kind::Container if self.created > 0 => Some(LogTime(0)),
-            Kind::Ttl { until, .. } => Some(until),
+            ZnodeKind::Container if self.created > 0 => Some(LogTime(0)),
+            ZnodeKind::Ttl { until, .. } => Some(until),
             _ => None,
         }
     }
@@ -177,7 +193,7 @@ impl Znode {
     /// It keeps its Stat, and the time that it had left in the backup.
     pub(super) fn restored(&self, at: &Restoring<'_>) -> Option<Znode> {
         let mut node = self.clone();
-        if let Kind::Ttl { until, .. } = &mut node.kind {
+        if let ZnodeKind::Ttl { until, .. } = &mut node.kind {
             *until = at.now + Duration::from_millis(until.0.saturating_sub(at.backup.log_time.0));
         }
         Some(node)

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{Acl, Grant, Permission, Znode, path};
+use super::{Znode, ZnodeAcl, ZnodeAclEntry, ZnodePermission, path};
 use crate::state::index::OrdSet;
 use crate::state::table::Table;
 use crate::state::{Key, LogTime};
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(super) struct Nodes {
+pub(super) struct ZnodeTable {
     pub rows: Table<Znode>,
     /// The nodes of each session. Derived from the rows like `reapable`, not stored.
     pub ephemeral: OrdSet<(i64, Key)>,
@@ -20,12 +20,12 @@ pub(super) struct Nodes {
 
 /// The children of a node at one moment. Taking it costs nothing, however many there are.
 #[derive(Debug, Clone)]
-pub struct Children {
+pub struct ZnodeChildren {
     pub(in crate::state) rows: Table<Znode>,
     pub(in crate::state) prefix: Vec<u8>,
 }
 
-impl Children {
+impl ZnodeChildren {
     /// Their names with their rows, in the order of the names, from the first one after a name on.
     pub fn after(&self, name: &str) -> impl Iterator<Item = (&[u8], &Arc<Znode>)> {
         let after = [&self.prefix, name.as_bytes()].concat();
@@ -34,13 +34,13 @@ impl Children {
     }
 }
 
-impl Nodes {
+impl ZnodeTable {
     pub fn get(&self, path: &str) -> Option<&Arc<Znode>> {
         self.rows.get(path::key(path)?.as_bytes())
     }
 
-    pub fn children(&self, path: &str) -> Children {
-        Children { rows: self.rows.clone(), prefix: path::below(path, 0) }
+    pub fn children(&self, path: &str) -> ZnodeChildren {
+        ZnodeChildren { rows: self.rows.clone(), prefix: path::below(path, 0) }
     }
 
     pub fn descendants(&self, path: &str) -> usize {
@@ -63,7 +63,7 @@ impl Nodes {
             return;
         }
         let node = |children| Znode { data: Some(Bytes::new().into()), children, ..Znode::default() };
-        let read_only = Acl::from(vec![Grant::everybody(Permission::Read as i32)]);
+        let read_only = ZnodeAcl::from(vec![ZnodeAclEntry::everybody(ZnodePermission::Read as i32)]);
         let rows = [node(1), node(2), Znode { acl: read_only, aversion: -1, ..node(0) }, node(0)];
         path::SYSTEM.into_iter().zip(rows).for_each(|(path, row)| self.set(path, Some(row)));
     }
@@ -93,7 +93,7 @@ fn reindex<T: Ord + Copy>(index: &mut OrdSet<(T, Key)>, key: &Key, old: Option<T
     }
 }
 
-impl Nodes {
+impl ZnodeTable {
     pub(super) fn assert_consistent(&self) {
         self.ephemeral
             .assert_entries(self.rows.prefix(b"", None).filter_map(|(key, row)| Some((row.owner()?, key.clone()))));

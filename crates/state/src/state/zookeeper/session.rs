@@ -10,7 +10,7 @@ use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Namespace, Outcome, path};
+use super::{ZooKeeperOutcome, ZooKeeperTree, path};
 use crate::codec::stored;
 use crate::limits::{MAX_NAME, MAX_ZOOKEEPER_TIMEOUT};
 use crate::state::index::OrdMap;
@@ -23,7 +23,7 @@ const NO_PASSWORD: [u8; 32] = [0xff; 32];
 
 /// What a new connection says about its session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Handshake {
+pub struct SessionHandshake {
     pub session: i64,
     /// The SHA-256 of the password.
     pub password: [u8; 32],
@@ -33,7 +33,7 @@ pub struct Handshake {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Session {
+pub struct ZooKeeperSessionRow {
     pub id: i64,
     /// The number of its connections so far.
     generation: u64,
@@ -43,13 +43,13 @@ pub struct Session {
     client: String,
 }
 
-stored!(Session, "ZooKeeper session", version 1);
+stored!(ZooKeeperSessionRow, "ZooKeeper session", version 1);
 
-impl Row for Session {
+impl Row for ZooKeeperSessionRow {
     const TABLE: u8 = id::ZOOKEEPER_SESSIONS;
 }
 
-impl Session {
+impl ZooKeeperSessionRow {
     /// Names the session with its generation. Each has a lease of its own, because resuming can shorten the timeout.
     pub fn timer(&self) -> Uuid {
         Uuid::from_u64_pair(self.generation, self.id.cast_unsigned())
@@ -67,29 +67,29 @@ impl Session {
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(super) struct Sessions {
-    pub rows: Table<Session>,
+pub(super) struct ZooKeeperSessionTable {
+    pub rows: Table<ZooKeeperSessionRow>,
     /// The number of sessions of each client. Derived from the rows, not stored.
     counts: OrdMap<String, u32>,
 }
 
-impl Sessions {
-    fn get(&self, id: i64) -> Option<&Arc<Session>> {
+impl ZooKeeperSessionTable {
+    fn get(&self, id: i64) -> Option<&Arc<ZooKeeperSessionRow>> {
         self.rows.get(&id.to_be_bytes())
     }
 
-    pub fn of_timer(&self, timer: Uuid) -> Option<&Arc<Session>> {
+    pub fn of_timer(&self, timer: Uuid) -> Option<&Arc<ZooKeeperSessionRow>> {
         self.get(timer.as_u64_pair().1.cast_signed()).filter(|session| session.timer() == timer)
     }
 
-    pub fn load(&mut self, session: Session) {
+    pub fn load(&mut self, session: ZooKeeperSessionRow) {
         let client = session.client.clone();
         if self.rows.insert(Key::from(&session.id.to_be_bytes()[..]), session).is_none() {
             *self.counts.entry(client).or_default() += 1;
         }
     }
 
-    fn remove(&mut self, session: &Session) {
+    fn remove(&mut self, session: &ZooKeeperSessionRow) {
         self.rows.remove(&session.id.to_be_bytes());
         match self.counts.get_mut(&session.client) {
             Some(count) if *count > 1 => *count -= 1,
@@ -98,7 +98,7 @@ impl Sessions {
     }
 }
 
-impl Handshake {
+impl SessionHandshake {
     fn check(&self) -> Result<()> {
         match self.session != 0 && !self.timeout.is_zero() && self.timeout <= MAX_ZOOKEEPER_TIMEOUT {
             true => Ok(()),
@@ -107,51 +107,61 @@ impl Handshake {
     }
 }
 
-impl Namespace {
-    pub(super) fn open(&mut self, handshake: &Handshake, quota: &Quota, step: &mut Step<'_>) -> Result<Outcome> {
-        let Handshake { session: id, password, timeout, zxid } = *handshake;
+impl ZooKeeperTree {
+    pub(super) fn open(
+        &mut self,
+        handshake: &SessionHandshake,
+        quota: &Quota,
+        step: &mut Step<'_>,
+    ) -> Result<ZooKeeperOutcome> {
+        let SessionHandshake { session: id, password, timeout, zxid } = *handshake;
         handshake.check()?;
         if quota.client.len() > MAX_NAME || self.sessions.get(id).is_some() {
             return Err(Refusal::InvalidZooKeeperSession);
         }
         if zxid > self.zxid() {
-            return Ok(Outcome::Expired);
+            return Ok(ZooKeeperOutcome::Expired);
         }
         if self.sessions.counts.get(&quota.client).unwrap_or(&0) >= &quota.sessions {
-            return Ok(Outcome::TooManySessions);
+            return Ok(ZooKeeperOutcome::TooManySessions);
         }
         self.nodes.initialize();
         self.set_head(self.head());
-        Ok(self.connect(Session { id, generation: 1, timeout, password, client: quota.client.clone() }, step))
+        Ok(self
+            .connect(ZooKeeperSessionRow { id, generation: 1, timeout, password, client: quota.client.clone() }, step))
     }
 
-    pub(super) fn resume(&mut self, handshake: &Handshake, step: &mut Step<'_>) -> Result<Outcome> {
+    pub(super) fn resume(&mut self, handshake: &SessionHandshake, step: &mut Step<'_>) -> Result<ZooKeeperOutcome> {
         handshake.check()?;
-        let is_known =
-            |session: &&Arc<Session>| session.password == handshake.password && handshake.zxid <= self.zxid();
+        let is_known = |session: &&Arc<ZooKeeperSessionRow>| {
+            session.password == handshake.password && handshake.zxid <= self.zxid()
+        };
         let Some(old) = self.sessions.get(handshake.session).filter(is_known).cloned() else {
-            return Ok(Outcome::Expired);
+            return Ok(ZooKeeperOutcome::Expired);
         };
         probe!("a ZooKeeper session is resumed");
         old.touch(step);
-        Ok(self.connect(Session { generation: old.generation + 1, timeout: handshake.timeout, ..(*old).clone() }, step))
+        Ok(self.connect(
+            ZooKeeperSessionRow { generation: old.generation + 1, timeout: handshake.timeout, ..(*old).clone() },
+            step,
+        ))
     }
 
-    pub(super) fn condemn(&mut self, timer: Uuid) -> Outcome {
-        let Some(session) = self.sessions.of_timer(timer) else { return Outcome::Expired };
-        let condemned = Session { password: NO_PASSWORD, ..Session::clone(session) };
+    pub(super) fn condemn(&mut self, timer: Uuid) -> ZooKeeperOutcome {
+        let Some(session) = self.sessions.of_timer(timer) else { return ZooKeeperOutcome::Expired };
+        let condemned = ZooKeeperSessionRow { password: NO_PASSWORD, ..ZooKeeperSessionRow::clone(session) };
         self.sessions.load(condemned);
-        Outcome::Done { zxid: self.zxid(), has_more: false }
+        ZooKeeperOutcome::Done { zxid: self.zxid(), has_more: false }
     }
 
-    fn connect(&mut self, session: Session, step: &mut Step<'_>) -> Outcome {
+    fn connect(&mut self, session: ZooKeeperSessionRow, step: &mut Step<'_>) -> ZooKeeperOutcome {
         session.touch(step);
         self.sessions.load(session.clone());
-        Outcome::Connected(session)
+        ZooKeeperOutcome::Connected(session)
     }
 
     /// Ends a session, and deletes its nodes in one write (Z3). Returns the zxid after that.
-    pub(super) fn close(&mut self, session: &Session, step: &mut Step<'_>) -> u64 {
+    pub(super) fn close(&mut self, session: &ZooKeeperSessionRow, step: &mut Step<'_>) -> u64 {
         self.sessions.remove(session);
         session.touch(step);
         let owned = Vec::from_iter(self.nodes.owned_by(session.id).map(path::of));
@@ -161,7 +171,7 @@ impl Namespace {
     }
 }
 
-impl Namespace {
+impl ZooKeeperTree {
     pub(in crate::state) fn assert_consistent(&self) {
         self.nodes.assert_consistent();
         self.sessions.counts.assert_counts(self.sessions.rows.prefix(b"", None).map(|(_, row)| row.client.clone()));

@@ -1,6 +1,6 @@
 //! The declarations of the tables of ZooKeeper's protocol, for the list in `state/tables.rs`.
 
-use super::{Head, Kind, Session, Znode};
+use super::{Znode, ZnodeKind, ZnodeTreeHeader, ZooKeeperSessionRow};
 use crate::state::State;
 use crate::state::declared::Rows;
 use crate::state::lifecycle::{
@@ -27,7 +27,7 @@ pub(in crate::state) static NODES: Rows<Znode> = Rows {
     lifecycle: lifecycle(Restore::Adopt { renew: Znode::restored, stamp: None, adopt: adopt_nodes }, AtQuota::Refused),
 };
 
-pub(in crate::state) static SESSIONS: Rows<Session> = Rows {
+pub(in crate::state) static SESSIONS: Rows<ZooKeeperSessionRow> = Rows {
     name: "ZooKeeper's sessions",
     kind: "ZooKeeperSession",
     of: |state| &state.zookeeper.sessions.rows,
@@ -36,7 +36,7 @@ pub(in crate::state) static SESSIONS: Rows<Session> = Rows {
 };
 
 /// It follows the nodes, because its restore deletes the ephemeral ones.
-pub(in crate::state) static ZXID: Rows<Head> = Rows {
+pub(in crate::state) static ZXID: Rows<ZnodeTreeHeader> = Rows {
     name: "ZooKeeper's zxid",
     kind: "Zxid",
     of: |state| &state.zookeeper.head,
@@ -55,7 +55,7 @@ fn adopt_nodes(state: &mut State, at: &Restoring<'_>) {
     let staged = &at.backup.zookeeper.nodes;
     let nodes = &mut state.zookeeper_mut().nodes;
     *nodes = staged.clone();
-    for (key, node) in staged.rows.prefix(b"", None).filter(|(_, node)| matches!(node.kind, Kind::Ttl { .. })) {
+    for (key, node) in staged.rows.prefix(b"", None).filter(|(_, node)| matches!(node.kind, ZnodeKind::Ttl { .. })) {
         nodes.load(key.clone(), node.restored(at));
     }
 }

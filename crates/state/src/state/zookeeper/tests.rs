@@ -33,34 +33,49 @@ impl Cluster {
         self.state.apply(1, &Entry::new(self.now, command), &mut Vec::new()).reply
     }
 
-    fn change(&mut self, change: Change) -> Outcome {
+    fn change(&mut self, change: ZooKeeperChange) -> ZooKeeperOutcome {
         match self.run(Command::ZooKeeper(change.into())) {
             Ok(Reply::ZooKeeper(outcome)) => outcome,
             other => panic!("{other:?}"),
         }
     }
 
-    fn try_open(&mut self, session: i64) -> Outcome {
-        self.change(Change::Open(handshake(session), Quota { client: "c".into(), sessions: 3 }))
+    fn try_open(&mut self, session: i64) -> ZooKeeperOutcome {
+        self.change(ZooKeeperChange::Open(handshake(session), Quota { client: "c".into(), sessions: 3 }))
     }
 
     fn open(&mut self, session: i64) -> Uuid {
         timer(self.try_open(session))
     }
 
-    fn send(&mut self, timer: Uuid, credentials: &Credentials, request: Request) -> Outcome {
-        self.change(Change::Write(Batch { timer, time: 7, credentials: credentials.clone(), requests: vec![request] }))
+    fn send(
+        &mut self,
+        timer: Uuid,
+        credentials: &ZooKeeperCredentials,
+        request: ZnodeWriteRequest,
+    ) -> ZooKeeperOutcome {
+        self.change(ZooKeeperChange::Write(ZnodeWriteBatch {
+            timer,
+            time: 7,
+            credentials: credentials.clone(),
+            requests: vec![request],
+        }))
     }
 
-    fn write_as(&mut self, timer: Uuid, credentials: &Credentials, ops: Vec<Op>) -> Result<Vec<Applied>, Failure> {
-        match self.send(timer, credentials, Request::Ops(ops)) {
-            Outcome::Written(mut written) => written.remove(0).result,
+    fn write_as(
+        &mut self,
+        timer: Uuid,
+        credentials: &ZooKeeperCredentials,
+        ops: Vec<ZnodeOp>,
+    ) -> Result<Vec<ZnodeOpResult>, FailedZnodeOp> {
+        match self.send(timer, credentials, ZnodeWriteRequest::Ops(ops)) {
+            ZooKeeperOutcome::Written(mut written) => written.remove(0).result,
             other => panic!("{other:?}"),
         }
     }
 
-    fn write(&mut self, timer: Uuid, op: Op) -> Result<(), Code> {
-        self.write_as(timer, &Credentials::default(), vec![op]).map(drop).map_err(|failure| failure.code)
+    fn write(&mut self, timer: Uuid, op: ZnodeOp) -> Result<(), ZooKeeperErrorCode> {
+        self.write_as(timer, &ZooKeeperCredentials::default(), vec![op]).map(drop).map_err(|failure| failure.code)
     }
 
     fn paths(&self) -> Vec<String> {
@@ -85,115 +100,123 @@ impl Cluster {
     }
 }
 
-fn handshake(session: i64) -> Handshake {
-    Handshake { session, password: [1; 32], timeout: TIMEOUT, zxid: 0 }
+fn handshake(session: i64) -> SessionHandshake {
+    SessionHandshake { session, password: [1; 32], timeout: TIMEOUT, zxid: 0 }
 }
 
-fn timer(outcome: Outcome) -> Uuid {
+fn timer(outcome: ZooKeeperOutcome) -> Uuid {
     match outcome {
-        Outcome::Connected(session) => session.timer(),
+        ZooKeeperOutcome::Connected(session) => session.timer(),
         other => panic!("{other:?}"),
     }
 }
 
-fn create(path: &str, mode: Mode) -> Op {
+fn create(path: &str, mode: CreateMode) -> ZnodeOp {
     sized(path, mode, 0)
 }
 
-fn sized(path: &str, mode: Mode, size: usize) -> Op {
-    Op::Create { path: path.into(), data: Some(vec![0; size].into()), acl: Acl::default(), mode, is_sequential: false }
+fn sized(path: &str, mode: CreateMode, size: usize) -> ZnodeOp {
+    ZnodeOp::Create {
+        path: path.into(),
+        data: Some(vec![0; size].into()),
+        acl: ZnodeAcl::default(),
+        mode,
+        is_sequential: false,
+    }
 }
 
-fn delete(path: &str) -> Op {
-    Op::Delete { path: path.into(), version: -1 }
+fn delete(path: &str) -> ZnodeOp {
+    ZnodeOp::Delete { path: path.into(), version: -1 }
 }
 
-fn set(path: &str, size: usize) -> Op {
-    Op::SetData { path: path.into(), data: Some(vec![0; size].into()), version: -1 }
+fn set(path: &str, size: usize) -> ZnodeOp {
+    ZnodeOp::SetData { path: path.into(), data: Some(vec![0; size].into()), version: -1 }
 }
 
 /// Stats that are counted one by one, and the number of creations below each node.
 #[derive(Clone)]
 struct Model {
     zxid: u64,
-    nodes: BTreeMap<String, (Stat, u64)>,
-    events: Vec<(EventKind, String)>,
+    nodes: BTreeMap<String, (ZnodeStat, u64)>,
+    events: Vec<(ZnodeEventKind, String)>,
 }
 
 impl Model {
-    fn parent(&mut self, path: &str) -> (String, Result<&mut (Stat, u64), Code>) {
+    fn parent(&mut self, path: &str) -> (String, Result<&mut (ZnodeStat, u64), ZooKeeperErrorCode>) {
         let parent = path[..path.rfind('/').unwrap().max(1)].to_owned();
-        (parent.clone(), self.nodes.get_mut(&parent).ok_or(Code::NoNode))
+        (parent.clone(), self.nodes.get_mut(&parent).ok_or(ZooKeeperErrorCode::NoNode))
     }
 
-    fn count_child(&mut self, path: &str, kind: EventKind) {
+    fn count_child(&mut self, path: &str, kind: ZnodeEventKind) {
         let zxid = self.zxid + 1;
         let (parent, row) = self.parent(path);
         let (stat, created) = row.unwrap();
         (stat.cversion, stat.pzxid) = (stat.cversion + 1, zxid);
-        stat.children = if kind == EventKind::Created { stat.children + 1 } else { stat.children - 1 };
-        *created += u64::from(kind == EventKind::Created);
-        self.events.extend([(kind, path.into()), (EventKind::Children, parent)]);
+        stat.children = if kind == ZnodeEventKind::Created { stat.children + 1 } else { stat.children - 1 };
+        *created += u64::from(kind == ZnodeEventKind::Created);
+        self.events.extend([(kind, path.into()), (ZnodeEventKind::Children, parent)]);
     }
 
-    fn versioned(&mut self, path: &str, version: i32) -> Result<&mut Stat, Code> {
-        let (stat, _) = self.nodes.get_mut(path).ok_or(Code::NoNode)?;
-        if version == -1 || version == stat.version { Ok(stat) } else { Err(Code::BadVersion) }
+    fn versioned(&mut self, path: &str, version: i32) -> Result<&mut ZnodeStat, ZooKeeperErrorCode> {
+        let (stat, _) = self.nodes.get_mut(path).ok_or(ZooKeeperErrorCode::NoNode)?;
+        if version == -1 || version == stat.version { Ok(stat) } else { Err(ZooKeeperErrorCode::BadVersion) }
     }
 
-    fn apply(&mut self, session: i64, op: &Op) -> Result<Applied, Code> {
+    fn apply(&mut self, session: i64, op: &ZnodeOp) -> Result<ZnodeOpResult, ZooKeeperErrorCode> {
         let zxid = self.zxid + 1;
         match op {
-            Op::Create { path, mode, is_sequential, .. } => {
+            ZnodeOp::Create { path, mode, is_sequential, .. } => {
                 let (parent, created) = *self.parent(path).1?;
                 let path = if *is_sequential { format!("{path}{created:010}") } else { path.clone() };
                 match () {
-                    () if self.nodes.contains_key(&path) => return Err(Code::NodeExists),
-                    () if parent.ephemeral_owner != 0 => return Err(Code::NoChildrenForEphemerals),
-                    () => self.count_child(&path, EventKind::Created),
+                    () if self.nodes.contains_key(&path) => return Err(ZooKeeperErrorCode::NodeExists),
+                    () if parent.ephemeral_owner != 0 => return Err(ZooKeeperErrorCode::NoChildrenForEphemerals),
+                    () => self.count_child(&path, ZnodeEventKind::Created),
                 }
-                let ephemeral_owner = if *mode == Mode::Ephemeral { session } else { 0 };
-                let stat = Stat {
+                let ephemeral_owner = if *mode == CreateMode::Ephemeral { session } else { 0 };
+                let stat = ZnodeStat {
                     czxid: zxid,
                     mzxid: zxid,
                     pzxid: zxid,
                     ctime: 7,
                     mtime: 7,
                     ephemeral_owner,
-                    ..Stat::default()
+                    ..ZnodeStat::default()
                 };
                 self.nodes.insert(path.clone(), (stat, 0));
-                Ok(Applied::Created(path, stat))
+                Ok(ZnodeOpResult::Created(path, stat))
             }
-            Op::Delete { path, version } if self.versioned(path, *version)?.children > 0 => Err(Code::NotEmpty),
-            Op::Delete { path, .. } => {
+            ZnodeOp::Delete { path, version } if self.versioned(path, *version)?.children > 0 => {
+                Err(ZooKeeperErrorCode::NotEmpty)
+            }
+            ZnodeOp::Delete { path, .. } => {
                 self.nodes.remove(path);
-                self.count_child(path, EventKind::Deleted);
-                Ok(Applied::Done)
+                self.count_child(path, ZnodeEventKind::Deleted);
+                Ok(ZnodeOpResult::Done)
             }
-            Op::SetData { path, version, .. } => {
+            ZnodeOp::SetData { path, version, .. } => {
                 let stat = self.versioned(path, *version)?;
                 (stat.version, stat.mzxid, stat.mtime, stat.data_length) = (stat.version + 1, zxid, 7, 1);
-                let changed = Applied::Changed(*stat);
-                self.events.push((EventKind::Changed, path.clone()));
+                let changed = ZnodeOpResult::Changed(*stat);
+                self.events.push((ZnodeEventKind::Changed, path.clone()));
                 Ok(changed)
             }
-            Op::Check { path, version } => self.versioned(path, *version).map(|_| Applied::Done),
-            Op::SetAcl { .. } | Op::Refused(_) => unreachable!(),
+            ZnodeOp::Check { path, version } => self.versioned(path, *version).map(|_| ZnodeOpResult::Done),
+            ZnodeOp::SetAcl { .. } | ZnodeOp::Refused(_) => unreachable!(),
         }
     }
 }
 
-fn op() -> impl Strategy<Value = Op> {
+fn op() -> impl Strategy<Value = ZnodeOp> {
     // `a.` and `a0` sort just before and after the descendants of `a`.
     let path = || vec(prop::sample::select(&["/a", "/a0", "/a."][..]), 1..4).prop_map(|names| names.concat());
-    let mode = prop::sample::select(&[Mode::Persistent, Mode::Persistent, Mode::Ephemeral][..]);
+    let mode = prop::sample::select(&[CreateMode::Persistent, CreateMode::Persistent, CreateMode::Ephemeral][..]);
     prop_oneof![
         4 => (path(), mode, prop::bool::weighted(0.2))
-            .prop_map(|(path, mode, is_sequential)| Op::Create { path, data: None, acl: Acl::default(), mode, is_sequential }),
-        2 => (path(), -1..2).prop_map(|(path, version)| Op::Delete { path, version }),
-        2 => (path(), -1..2).prop_map(|(path, version)| Op::SetData { path, data: Some("v".into()), version }),
-        1 => (path(), -1..2).prop_map(|(path, version)| Op::Check { path, version }),
+            .prop_map(|(path, mode, is_sequential)| ZnodeOp::Create { path, data: None, acl: ZnodeAcl::default(), mode, is_sequential }),
+        2 => (path(), -1..2).prop_map(|(path, version)| ZnodeOp::Delete { path, version }),
+        2 => (path(), -1..2).prop_map(|(path, version)| ZnodeOp::SetData { path, data: Some("v".into()), version }),
+        1 => (path(), -1..2).prop_map(|(path, version)| ZnodeOp::Check { path, version }),
     ]
 }
 
@@ -208,9 +231,9 @@ proptest! {
         let mut model = Model { zxid: 0, nodes: BTreeMap::from([("/".into(), (root, 0))]), events: Vec::new() };
         for ops in writes {
             let (mut next, before) = (Model { events: Vec::new(), ..model.clone() }, model.zxid);
-            let apply = |(op, operation)| next.apply(5, op).map_err(|code| Failure { operation, code });
+            let apply = |(op, operation)| next.apply(5, op).map_err(|code| FailedZnodeOp { operation, code });
             let expected: Result<Vec<_>, _> = ops.iter().zip(0..).map(apply).collect();
-            prop_assert_eq!(&cluster.write_as(session, &Credentials::default(), ops), &expected);
+            prop_assert_eq!(&cluster.write_as(session, &ZooKeeperCredentials::default(), ops), &expected);
             model.events.clear();
             if expected.is_ok() {
                 model = Model { zxid: before + u64::from(!next.events.is_empty()), ..next };
@@ -232,7 +255,7 @@ proptest! {
 
         let lasting = model.nodes.iter().skip(1).filter(|(_, (stat, _))| stat.ephemeral_owner == 0);
         let lasting = Vec::from_iter(lasting.map(|(path, _)| path.clone()));
-        cluster.send(session, &Credentials::default(), Request::Close);
+        cluster.send(session, &ZooKeeperCredentials::default(), ZnodeWriteRequest::Close);
         prop_assert_eq!(cluster.state.zookeeper.zxid(), model.zxid + u64::from(lasting.len() + 1 < model.nodes.len()));
         prop_assert_eq!(cluster.paths(), lasting);
     }
@@ -242,19 +265,25 @@ proptest! {
 fn only_the_newest_connection_of_a_session_can_write_or_expire() {
     let mut cluster = Cluster::new();
     let old = cluster.open(5);
-    cluster.write(old, create("/e", Mode::Ephemeral)).unwrap();
-    for wrong in [Handshake { password: [2; 32], ..handshake(5) }, Handshake { zxid: 2, ..handshake(5) }, handshake(6)]
-    {
-        assert_eq!(cluster.change(Change::Resume(wrong)), Outcome::Expired);
+    cluster.write(old, create("/e", CreateMode::Ephemeral)).unwrap();
+    for wrong in [
+        SessionHandshake { password: [2; 32], ..handshake(5) },
+        SessionHandshake { zxid: 2, ..handshake(5) },
+        handshake(6),
+    ] {
+        assert_eq!(cluster.change(ZooKeeperChange::Resume(wrong)), ZooKeeperOutcome::Expired);
     }
     cluster.write(old, set("/e", 1)).expect("a wrong password does not disturb the connection");
 
-    let new = timer(cluster.change(Change::Resume(handshake(5))));
-    assert_eq!(cluster.send(old, &Credentials::default(), Request::Ops(vec![delete("/e")])), Outcome::Expired);
-    assert_eq!(cluster.change(Change::Expire { timer: old, term: 1 }), Outcome::Expired);
-    assert_eq!(cluster.change(Change::Expire { timer: new, term: 2 }), Outcome::Expired);
+    let new = timer(cluster.change(ZooKeeperChange::Resume(handshake(5))));
+    assert_eq!(
+        cluster.send(old, &ZooKeeperCredentials::default(), ZnodeWriteRequest::Ops(vec![delete("/e")])),
+        ZooKeeperOutcome::Expired
+    );
+    assert_eq!(cluster.change(ZooKeeperChange::Expire { timer: old, term: 1 }), ZooKeeperOutcome::Expired);
+    assert_eq!(cluster.change(ZooKeeperChange::Expire { timer: new, term: 2 }), ZooKeeperOutcome::Expired);
     assert_eq!(cluster.paths(), ["/e"]);
-    cluster.change(Change::Expire { timer: new, term: 1 });
+    cluster.change(ZooKeeperChange::Expire { timer: new, term: 1 });
     assert_eq!(cluster.paths(), [""; 0]);
 }
 
@@ -262,21 +291,21 @@ fn only_the_newest_connection_of_a_session_can_write_or_expire() {
 fn a_client_has_a_quota_of_sessions() {
     let mut cluster = Cluster::new();
     let [first, ..] = [1, 2, 3].map(|id| cluster.open(id));
-    cluster.change(Change::Resume(handshake(2)));
+    cluster.change(ZooKeeperChange::Resume(handshake(2)));
     cluster.reload();
-    assert_eq!(cluster.try_open(4), Outcome::TooManySessions);
-    cluster.send(first, &Credentials::default(), Request::Close);
+    assert_eq!(cluster.try_open(4), ZooKeeperOutcome::TooManySessions);
+    cluster.send(first, &ZooKeeperCredentials::default(), ZnodeWriteRequest::Close);
     cluster.open(4);
 }
 
 #[test]
 fn a_path_can_be_longer_than_a_key_from_version_13_on() {
     let path = format!("/{}", "a".repeat(crate::limits::MAX_ZNODE_PATH - 1));
-    for (version, expected) in [(12, Err(Code::BadArguments)), (13, Ok(()))] {
+    for (version, expected) in [(12, Err(ZooKeeperErrorCode::BadArguments)), (13, Ok(()))] {
         let mut cluster = Cluster { state: State::default(), now: LogTime(0) };
         cluster.state.upgrade(version, true);
         let session = cluster.open(5);
-        assert_eq!(cluster.write(session, create(&path, Mode::Ephemeral)).map(drop), expected);
+        assert_eq!(cluster.write(session, create(&path, CreateMode::Ephemeral)).map(drop), expected);
     }
 }
 
@@ -295,49 +324,58 @@ fn bad_paths_and_the_nodes_of_the_system_are_refused() {
         "/\u{1f600}",
         &format!("/{}", "a".repeat(crate::limits::MAX_ZNODE_PATH)),
     ] {
-        for op in [create(path, Mode::Persistent), delete(path), set(path, 0)] {
-            assert_eq!(cluster.write(session, op), Err(Code::BadArguments), "{path:?}");
+        for op in [create(path, CreateMode::Persistent), delete(path), set(path, 0)] {
+            assert_eq!(cluster.write(session, op), Err(ZooKeeperErrorCode::BadArguments), "{path:?}");
         }
     }
     for path in path::SYSTEM {
-        assert_eq!(cluster.write(session, delete(path)), Err(Code::BadArguments));
+        assert_eq!(cluster.write(session, delete(path)), Err(ZooKeeperErrorCode::BadArguments));
     }
-    assert_eq!(cluster.write(session, create("/", Mode::Persistent)), Err(Code::NodeExists));
-    assert_eq!(cluster.write(session, create("/zookeeper/quota/a", Mode::Persistent)), Err(Code::Unimplemented));
-    let superuser = Credentials { is_superuser: true, ..Credentials::default() };
+    assert_eq!(cluster.write(session, create("/", CreateMode::Persistent)), Err(ZooKeeperErrorCode::NodeExists));
+    assert_eq!(
+        cluster.write(session, create("/zookeeper/quota/a", CreateMode::Persistent)),
+        Err(ZooKeeperErrorCode::Unimplemented)
+    );
+    let superuser = ZooKeeperCredentials { is_superuser: true, ..ZooKeeperCredentials::default() };
     assert!(cluster.write_as(session, &superuser, vec![set(path::CONFIG, 1)]).is_err());
 }
 
 #[test]
 fn access_lists_apply_to_addresses_and_identities() {
-    let identity = |scheme: &str, id: &str| Identity { scheme: scheme.into(), id: id.into() };
-    let grant =
-        |permission: Permission, scheme, id| Grant { permissions: permission as i32, identity: identity(scheme, id) };
-    let user = Credentials { identities: vec![identity("digest", "u:hash")], ..Credentials::default() };
-    let near = Credentials { address: Some([10, 1, 2, 3].into()), ..Credentials::default() };
-    let sent = Acl::from(vec![grant(Permission::Create, "auth", ""), grant(Permission::Write, "ip", "10.1.0.9/16")]);
+    let identity = |scheme: &str, id: &str| ZooKeeperIdentity { scheme: scheme.into(), id: id.into() };
+    let grant = |permission: ZnodePermission, scheme, id| ZnodeAclEntry {
+        permissions: permission as i32,
+        identity: identity(scheme, id),
+    };
+    let user =
+        ZooKeeperCredentials { identities: vec![identity("digest", "u:hash")], ..ZooKeeperCredentials::default() };
+    let near = ZooKeeperCredentials { address: Some([10, 1, 2, 3].into()), ..ZooKeeperCredentials::default() };
+    let sent = ZnodeAcl::from(vec![
+        grant(ZnodePermission::Create, "auth", ""),
+        grant(ZnodePermission::Write, "ip", "10.1.0.9/16"),
+    ]);
     assert_eq!((sent.resolve(&near, 999), sent.resolve(&user, 30)), (None, None));
     for invalid in [
-        grant(Permission::Read, "sasl", ""),
-        grant(Permission::Read, "ip", "x"),
-        grant(Permission::Read, "digest", "u"),
+        grant(ZnodePermission::Read, "sasl", ""),
+        grant(ZnodePermission::Read, "ip", "x"),
+        grant(ZnodePermission::Read, "digest", "u"),
     ] {
-        assert_eq!(Acl::from(vec![invalid]).resolve(&user, 999), None);
+        assert_eq!(ZnodeAcl::from(vec![invalid]).resolve(&user, 999), None);
     }
     let acl = sent.resolve(&user, 999).unwrap();
     assert_eq!(acl.redacted().grants()[0].identity.id, "u:x");
 
     let mut cluster = Cluster::new();
     let session = cluster.open(5);
-    cluster.write(session, create("/a", Mode::Persistent)).unwrap();
-    cluster.write(session, Op::SetAcl { path: "/a".into(), acl, version: 0 }).unwrap();
+    cluster.write(session, create("/a", CreateMode::Persistent)).unwrap();
+    cluster.write(session, ZnodeOp::SetAcl { path: "/a".into(), acl, version: 0 }).unwrap();
     let mut may = |credentials, op| cluster.write_as(session, credentials, vec![op]).is_ok();
     assert_eq!([may(&near, set("/a", 1)), may(&user, set("/a", 1))], [true, false]);
     assert_eq!(
-        [may(&near, create("/a/b", Mode::Persistent)), may(&user, create("/a/b", Mode::Persistent))],
+        [may(&near, create("/a/b", CreateMode::Persistent)), may(&user, create("/a/b", CreateMode::Persistent))],
         [false, true]
     );
-    let superuser = Credentials { is_superuser: true, ..Credentials::default() };
+    let superuser = ZooKeeperCredentials { is_superuser: true, ..ZooKeeperCredentials::default() };
     assert_eq!([may(&user, delete("/a/b")), may(&superuser, delete("/a/b"))], [false, true]);
 }
 
@@ -345,13 +383,17 @@ fn access_lists_apply_to_addresses_and_identities() {
 fn containers_that_had_a_child_and_nodes_after_their_ttl_are_reaped() {
     let mut cluster = Cluster::new();
     let session = cluster.open(5);
-    let nodes =
-        [("/new", Mode::Container), ("/used", Mode::Container), ("/used/c", Mode::Ttl(50)), ("/t", Mode::Ttl(100))];
+    let nodes = [
+        ("/new", CreateMode::Container),
+        ("/used", CreateMode::Container),
+        ("/used/c", CreateMode::Ttl(50)),
+        ("/t", CreateMode::Ttl(100)),
+    ];
     nodes.into_iter().for_each(|(path, mode)| cluster.write(session, create(path, mode)).unwrap());
     let reaped_at = |cluster: &mut Cluster, time| {
         cluster.now = LogTime(time);
         cluster.reload();
-        cluster.change(Change::Reap);
+        cluster.change(ZooKeeperChange::Reap);
         cluster.paths()
     };
     assert_eq!(reaped_at(&mut cluster, 49).len(), 4);
@@ -365,7 +407,7 @@ fn containers_that_had_a_child_and_nodes_after_their_ttl_are_reaped() {
 fn a_full_cluster_still_has_locks() {
     let mut cluster = Cluster::new();
     let session = cluster.open(5);
-    cluster.write(session, sized("/a", Mode::Persistent, 9)).unwrap();
+    cluster.write(session, sized("/a", CreateMode::Persistent, 9)).unwrap();
     cluster
         .run(Command::Cluster(ClusterChange::Configure {
             enforce_agent_tokens: None,
@@ -374,28 +416,35 @@ fn a_full_cluster_still_has_locks() {
         }))
         .unwrap();
     let session = cluster.open(6);
-    for op in [create("/b", Mode::Persistent), set("/a", 10), sized("/e", Mode::Ephemeral, LOCK_VALUE_ABOVE_QUOTA + 1)]
-    {
-        assert_eq!(cluster.write(session, op), Err(Code::QuotaExceeded));
+    for op in [
+        create("/b", CreateMode::Persistent),
+        set("/a", 10),
+        sized("/e", CreateMode::Ephemeral, LOCK_VALUE_ABOVE_QUOTA + 1),
+    ] {
+        assert_eq!(cluster.write(session, op), Err(ZooKeeperErrorCode::QuotaExceeded));
     }
     for op in [
         set("/a", 9),
-        create("/c", Mode::Container),
-        sized("/c/e", Mode::Ephemeral, LOCK_VALUE_ABOVE_QUOTA),
+        create("/c", CreateMode::Container),
+        sized("/c/e", CreateMode::Ephemeral, LOCK_VALUE_ABOVE_QUOTA),
         delete("/a"),
     ] {
         cluster.write(session, op).unwrap();
     }
-    let many = Vec::from_iter((0..EPHEMERALS_ABOVE_QUOTA).map(|number| create(&format!("/{number}"), Mode::Ephemeral)));
-    let refused = cluster.write_as(session, &Credentials::default(), many).unwrap_err();
-    assert_eq!(refused, Failure { operation: EPHEMERALS_ABOVE_QUOTA as u32 - 1, code: Code::QuotaExceeded });
+    let many =
+        Vec::from_iter((0..EPHEMERALS_ABOVE_QUOTA).map(|number| create(&format!("/{number}"), CreateMode::Ephemeral)));
+    let refused = cluster.write_as(session, &ZooKeeperCredentials::default(), many).unwrap_err();
+    assert_eq!(
+        refused,
+        FailedZnodeOp { operation: EPHEMERALS_ABOVE_QUOTA as u32 - 1, code: ZooKeeperErrorCode::QuotaExceeded }
+    );
 }
 
 #[test]
 fn a_restore_ends_all_sessions_and_opens_none_while_a_client_may_rely_on_one() {
     let mut cluster = Cluster::new();
     let session = cluster.open(5);
-    for op in [create("/a", Mode::Persistent), create("/a/lock", Mode::Ephemeral)] {
+    for op in [create("/a", CreateMode::Persistent), create("/a/lock", CreateMode::Ephemeral)] {
         cluster.write(session, op).unwrap();
     }
     let backup = cluster.state.clone();
@@ -408,35 +457,39 @@ fn a_restore_ends_all_sessions_and_opens_none_while_a_client_may_rely_on_one() {
     assert!(namespace.zxid() > seen && namespace.events_after(seen).is_none());
     assert_eq!(
         namespace.get("/a").unwrap().stat(),
-        Stat { children: 0, cversion: 2, pzxid: namespace.zxid(), ..saved }
+        ZnodeStat { children: 0, cversion: 2, pzxid: namespace.zxid(), ..saved }
     );
-    assert_eq!(cluster.change(Change::Resume(handshake(5))), Outcome::Expired);
+    assert_eq!(cluster.change(ZooKeeperChange::Resume(handshake(5))), ZooKeeperOutcome::Expired);
 
     // A second restore does not shorten the delay.
     cluster.now = LogTime(2_000);
     cluster.restore(&Cluster::new().state);
     cluster.now = LogTime(999) + TIMEOUT * 7 / 6;
-    assert_eq!(cluster.try_open(6), Outcome::Delayed);
+    assert_eq!(cluster.try_open(6), ZooKeeperOutcome::Delayed);
     assert!(cluster.state.delays_zookeeper() && cluster.state.next_due().is_some(), "the leader lets that time pass");
     cluster.now = LogTime(1_000) + TIMEOUT * 7 / 6;
     let session = cluster.open(6);
-    cluster.write(session, create("/a", Mode::Persistent)).unwrap();
+    cluster.write(session, create("/a", CreateMode::Persistent)).unwrap();
 
     cluster.state.recover().unwrap();
     cluster.now = cluster.now + TIMEOUT * 2;
-    assert_eq!(cluster.try_open(7), Outcome::Delayed, "the lost servers may have opened longer sessions");
+    assert_eq!(cluster.try_open(7), ZooKeeperOutcome::Delayed, "the lost servers may have opened longer sessions");
 }
 
 #[test]
 fn a_condemned_session_keeps_its_nodes_and_cannot_be_resumed() {
     let mut cluster = Cluster::new();
     let old = cluster.open(5);
-    let resumed = timer(cluster.change(Change::Resume(handshake(5))));
-    assert_eq!(cluster.change(Change::Condemn(old)), Outcome::Expired, "another connection can have another token");
-    cluster.write(resumed, create("/a", Mode::Ephemeral)).unwrap();
-    cluster.change(Change::Condemn(resumed));
+    let resumed = timer(cluster.change(ZooKeeperChange::Resume(handshake(5))));
+    assert_eq!(
+        cluster.change(ZooKeeperChange::Condemn(old)),
+        ZooKeeperOutcome::Expired,
+        "another connection can have another token"
+    );
+    cluster.write(resumed, create("/a", CreateMode::Ephemeral)).unwrap();
+    cluster.change(ZooKeeperChange::Condemn(resumed));
     cluster.reload();
-    assert_eq!(cluster.change(Change::Resume(handshake(5))), Outcome::Expired);
+    assert_eq!(cluster.change(ZooKeeperChange::Resume(handshake(5))), ZooKeeperOutcome::Expired);
     assert_eq!(cluster.paths(), ["/a"]);
 }
 
@@ -453,29 +506,41 @@ fn an_import_keeps_stats_and_counters_and_is_done_whole_or_not_at_all() {
         ..Znode::default()
     };
     let import = |paths: &[&str]| {
-        Change::Import(Import { zxid: 9, nodes: paths.iter().map(|path| ((*path).into(), node.clone())).collect() })
+        ZooKeeperChange::Import(ZnodeImport {
+            zxid: 9,
+            nodes: paths.iter().map(|path| ((*path).into(), node.clone())).collect(),
+        })
     };
     for refused in [&["/a", "/b/c"][..], &["/a", "/a"], &["/zookeeper"], &["a"]] {
         assert!(cluster.run(Command::ZooKeeper(import(refused).into())).is_err());
         assert_eq!(cluster.state.zookeeper.counts().nodes, 0);
     }
-    assert_eq!(cluster.change(import(&["/", "/a", "/a/b"])), Outcome::Done { zxid: 10, has_more: false });
-    assert_eq!(cluster.state.zookeeper.get("/a").unwrap().stat(), Stat { children: 1, cversion: 81, ..node.stat() });
+    assert_eq!(cluster.change(import(&["/", "/a", "/a/b"])), ZooKeeperOutcome::Done { zxid: 10, has_more: false });
+    assert_eq!(
+        cluster.state.zookeeper.get("/a").unwrap().stat(),
+        ZnodeStat { children: 1, cversion: 81, ..node.stat() }
+    );
 
     let session = cluster.open(5);
-    let next =
-        Op::Create { path: "/a/".into(), data: None, acl: Acl::default(), mode: Mode::Persistent, is_sequential: true };
+    let next = ZnodeOp::Create {
+        path: "/a/".into(),
+        data: None,
+        acl: ZnodeAcl::default(),
+        mode: CreateMode::Persistent,
+        is_sequential: true,
+    };
     cluster.write(session, next).unwrap();
     assert_eq!(cluster.paths(), ["/a", "/a/0000000041", "/a/b"]);
 }
 
 #[test]
 fn a_burst_of_events_is_kept_for_a_while_and_forgotten_ones_are_never_taken_for_none() {
-    let mut events = Events::default();
+    let mut events = RecentZnodeEvents::default();
     let path = Key::from(&vec![b'a'; ZNODE_EVENT_BYTES / 2][..]);
     let mut add = |zxid, now| {
         events.extend(
-            [Event { zxid, kind: EventKind::Changed, path: path.clone(), acl: Acl::default() }].into_iter(),
+            [ZnodeEvent { zxid, kind: ZnodeEventKind::Changed, path: path.clone(), acl: ZnodeAcl::default() }]
+                .into_iter(),
             now,
         );
         [0, 1, 2].map(|zxid| events.after(zxid, 0).map(Iterator::count))
@@ -488,10 +553,11 @@ fn a_burst_of_events_is_kept_for_a_while_and_forgotten_ones_are_never_taken_for_
 fn events_count_the_access_list_that_they_share_once() {
     let mut cluster = Cluster::new();
     let session = cluster.open(5);
-    let grant = |id: String| Grant { permissions: 31, identity: Identity { scheme: "digest".into(), id } };
-    let acl = Acl::from(vec![Grant::everybody(31), grant("u".repeat(60_000))]);
-    cluster.write(session, Op::SetAcl { path: "/".into(), acl, version: -1 }).unwrap();
-    cluster.write_as(session, &Credentials::default(), vec![set("/", 0); 300]).unwrap();
+    let grant =
+        |id: String| ZnodeAclEntry { permissions: 31, identity: ZooKeeperIdentity { scheme: "digest".into(), id } };
+    let acl = ZnodeAcl::from(vec![ZnodeAclEntry::everybody(31), grant("u".repeat(60_000))]);
+    cluster.write(session, ZnodeOp::SetAcl { path: "/".into(), acl, version: -1 }).unwrap();
+    cluster.write_as(session, &ZooKeeperCredentials::default(), vec![set("/", 0); 300]).unwrap();
     cluster.now = LogTime(60_000);
     cluster.write(session, set("/", 0)).unwrap();
     assert_eq!(cluster.state.zookeeper.events_after(0).map(Iterator::count), Some(301));

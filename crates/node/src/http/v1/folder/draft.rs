@@ -16,13 +16,13 @@ use crate::http::server::document::LazyJson;
 use crate::http::server::reply::HttpError;
 use crate::http::server_call::AuthorizedState;
 use crate::http::{HandlerResult, ServerCall};
-use crate::state::folder::{Commit, Draft, Edit, FolderChange, NewDraft, Stamp, Value};
+use crate::state::folder::{AuthorStamp, FlaggedValue, FolderChange, FolderCommit, FolderDraft, KeyEdit, NewDraft};
 use crate::state::{Key, State};
 use crate::store::ReadOptions;
 use crate::{codec, limits};
 
 /// The results for the keys of a draft that have diverged.
-type MergeResults = BTreeMap<Key, Result<Value, MergeConflict>>;
+type MergeResults = BTreeMap<Key, Result<FlaggedValue, MergeConflict>>;
 
 async fn snapshot(call: &ServerCall, options: &ReadOptions) -> Result<AuthorizedState, HttpError> {
     let clone = |state: &State, authorizer: &Authorizer| Ok(Arc::new((state.clone(), authorizer.clone())));
@@ -30,7 +30,7 @@ async fn snapshot(call: &ServerCall, options: &ReadOptions) -> Result<Authorized
 }
 
 /// The other edits need no merge: whoever cannot read a key of a draft may neither publish nor replace that draft.
-fn readable<'a>(state: &'a State, authorizer: &Authorizer, draft: &Draft) -> impl Iterator<Item = &'a Edit> {
+fn readable<'a>(state: &'a State, authorizer: &Authorizer, draft: &FolderDraft) -> impl Iterator<Item = &'a KeyEdit> {
     state.edits_of(draft).filter(|edit| authorizer.key(edit.key.as_bytes()))
 }
 
@@ -38,8 +38,8 @@ fn readable<'a>(state: &'a State, authorizer: &Authorizer, draft: &Draft) -> imp
 async fn merge(
     call: &ServerCall,
     seen: AuthorizedState,
-    draft: Draft,
-    skips: fn(&State, &Edit) -> bool,
+    draft: FolderDraft,
+    skips: fn(&State, &KeyEdit) -> bool,
 ) -> Result<MergeResults, HttpError> {
     let mut merger = ThreeWayMerger::new(call.context.config.max_value);
     let merge_all = move || {
@@ -47,7 +47,7 @@ async fn merge(
         let diverged = readable(state, authorizer, &draft).filter(|edit| state.has_diverged(&draft, edit));
         let diverged = diverged.filter(|edit| !skips(state, edit));
         let mut size = 0;
-        MergeResults::from_iter(diverged.map(|Edit { key, value }| {
+        MergeResults::from_iter(diverged.map(|KeyEdit { key, value }| {
             let published = state.published(key);
             size += published.as_ref().map_or(0, |published| published.bytes.len());
             let merged = match size > limits::MAX_PUSH {
@@ -78,9 +78,9 @@ fn refuse(reason: &str, cure: &str) -> HttpError {
 }
 
 /// The merged values, if none is a conflict.
-fn resolved(merges: MergeResults, name: &str) -> Result<Vec<Edit>, HttpError> {
-    let edit = |(key, merged): (Key, Result<Value, MergeConflict>)| match merged {
-        Ok(value) => Ok(Edit { key, value: Some(value) }),
+fn resolved(merges: MergeResults, name: &str) -> Result<Vec<KeyEdit>, HttpError> {
+    let edit = |(key, merged): (Key, Result<FlaggedValue, MergeConflict>)| match merged {
+        Ok(value) => Ok(KeyEdit { key, value: Some(value) }),
         Err(reason) => Err(refuse(
             &format!("Draft {name:?} conflicts with a later change of \"{key}\": {reason}"),
             "resolve the conflict, and store the draft again",
@@ -100,7 +100,7 @@ pub async fn preview(call: ServerCall) -> HandlerResult {
         authorizer.demand(AclResource::Key, prefix.as_bytes(), AccessLevel::Read)?;
     }
     let is_listed =
-        |draft: &&Draft| authorizer.key(prefix.as_bytes()) || readable(state, authorizer, draft).next().is_some();
+        |draft: &&FolderDraft| authorizer.key(prefix.as_bytes()) || readable(state, authorizer, draft).next().is_some();
     let draft = state.draft(&prefix, &name).filter(is_listed).ok_or_else(|| no_draft(&prefix, &name))?.clone();
     let position = state.author_position(&draft, &call.store.stamp(&call.caller, state, ""));
     let merges = Arc::new(merge(&call, seen.clone(), draft.clone(), State::skips).await?);
@@ -134,9 +134,9 @@ pub async fn preview(call: ServerCall) -> HandlerResult {
 
 fn preview_key(
     state: &State,
-    draft: &Draft,
-    edit @ Edit { key, value }: &Edit,
-    merged: Option<&Result<Value, MergeConflict>>,
+    draft: &FolderDraft,
+    edit @ KeyEdit { key, value }: &KeyEdit,
+    merged: Option<&Result<FlaggedValue, MergeConflict>>,
 ) -> api::PreviewKey {
     let secret = state.rules().is_secret(key.as_bytes());
     let entry = |value: &[u8], flags, modify_index| api::Entry {
@@ -179,7 +179,7 @@ pub(super) async fn publish(call: &ServerCall, prefix: Key, name: &str, revision
         let reason = format!("Draft {name:?} now merges into another result than the one that was reviewed");
         return Err(refuse(&reason, "review it again"));
     }
-    let merged = Commit { prefix, base: Some(state.revision()), upload: None, edits, draft: None };
+    let merged = FolderCommit { prefix, base: Some(state.revision()), upload: None, edits, draft: None };
     let change = |merged| FolderChange::Merge { name: name.into(), revision, merged };
     let options = call.write_options()?;
     written(call, call.writer()?.with_options(&options).write_staged(merged, &change).await?, name)
@@ -219,7 +219,11 @@ pub async fn amend(call: ServerCall, body: Body) -> HandlerResult {
 
 /// The message of an amended draft. It keeps the earlier ones, and names their author when somebody else takes over, because
 /// the log shows only the last author. Each stamp comes with the number of its keys.
-fn combined_message((old, old_keys): (&Stamp, usize), (new, new_keys): (&Stamp, usize), sets_canaries: bool) -> String {
+fn combined_message(
+    (old, old_keys): (&AuthorStamp, usize),
+    (new, new_keys): (&AuthorStamp, usize),
+    sets_canaries: bool,
+) -> String {
     let is_same_author = (&old.author, old.accessor) == (&new.author, new.accessor);
     // A client that has nothing to add can send back what it has read.
     let added = if new.message == old.message { "" } else { &new.message };
@@ -241,24 +245,24 @@ fn combined_message((old, old_keys): (&Stamp, usize), (new, new_keys): (&Stamp, 
 /// its merges become its own text, and nobody would be asked about them again.
 fn amended(
     seen: &AuthorizedState,
-    draft: &Draft,
+    draft: &FolderDraft,
     (mut merges, is_approved): (MergeResults, bool),
-    added: Vec<Edit>,
+    added: Vec<KeyEdit>,
     overwrites: bool,
-) -> Result<Vec<Edit>, HttpError> {
+) -> Result<Vec<KeyEdit>, HttpError> {
     let (state, authorizer) = &**seen;
     let name = &draft.name;
     if overwrites {
         added.iter().for_each(|edit| drop(merges.remove(&edit.key)));
     }
     let merged = resolved(merges, name)?;
-    if let Some(Edit { key, .. }) = merged.first().filter(|_| !is_approved) {
+    if let Some(KeyEdit { key, .. }) = merged.first().filter(|_| !is_approved) {
         let reason = format!("Draft {name:?} must be merged with a later change of \"{key}\"");
         return Err(refuse(&reason, "review that result, and name its digest in ?merge="));
     }
     let rebased = readable(state, authorizer, draft).cloned().chain(merged);
     let mut values = BTreeMap::from_iter(rebased.map(|edit| (edit.key, edit.value)));
-    for Edit { key, value } in added {
+    for KeyEdit { key, value } in added {
         authorizer.demand(AclResource::Key, key.as_bytes(), AccessLevel::Write)?;
         let base = state.published(&key);
         let drafted = values.remove(&key).filter(|drafted| *drafted != base && *drafted != value);
@@ -273,9 +277,9 @@ fn amended(
         values.insert(key, value);
     }
     let edits = Vec::from_iter(
-        values.into_iter().map(|(key, value)| Edit { key, value }).filter(|edit| state.would_change(edit)),
+        values.into_iter().map(|(key, value)| KeyEdit { key, value }).filter(|edit| state.would_change(edit)),
     );
-    if edits.iter().map(Edit::size).sum::<usize>() > limits::MAX_PUSH {
+    if edits.iter().map(KeyEdit::size).sum::<usize>() > limits::MAX_PUSH {
         let text = format!("Draft {name:?} would have more than {} MiB: begin another", limits::MAX_PUSH / limits::MIB);
         return Err(HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
     }
@@ -288,8 +292,11 @@ mod tests {
 
     #[test]
     fn a_draft_keeps_each_message_with_its_author() {
-        let stamp =
-            |author: &str, message: &str| Stamp { author: author.into(), message: message.into(), ..Stamp::default() };
+        let stamp = |author: &str, message: &str| AuthorStamp {
+            author: author.into(),
+            message: message.into(),
+            ..AuthorStamp::default()
+        };
         for (old, (author, message, keys), expected) in [
             ("host", ("ops", "port", 1), "host; port"),
             ("host", ("ops", "host", 1), "host"),

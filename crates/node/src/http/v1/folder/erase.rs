@@ -17,7 +17,7 @@ use crate::http::server::reply::{self, HttpError};
 use crate::http::v1::kv;
 use crate::http::{HandlerResult, ServerCall};
 use crate::limits;
-use crate::state::folder::{Edit, Erasure, FolderChange};
+use crate::state::folder::{FolderChange, KeyEdit, VersionErasure};
 use crate::state::{Command, Key, Reply, State};
 use crate::store::ReadOptions;
 
@@ -38,7 +38,7 @@ pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
     let command = |erasure| Command::from(FolderChange::Erase { prefix: prefix.clone(), recurse, erasure });
     // Before the search, whose result tells of values.
     let permitted = |state: &State, authorizer: &Authorizer| {
-        acl::permit(state, authorizer.permissions(), &command(Erasure::default()))?;
+        acl::permit(state, authorizer.permissions(), &command(VersionErasure::default()))?;
         fence::check(&call.caller, state)?;
         Ok(Box::new(state.clone()))
     };
@@ -46,12 +46,14 @@ pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
     let key = prefix.clone();
     let (found, CopiesToErase { keys, bases }, erased) =
         call.offload().run(move || search(&state, &key, recurse, &leaked)).await??;
-    let Erasure { versions, drafts, history } = found;
-    let versions =
-        versions.chunks(limits::ERASED_AT_ONCE).map(|part| Erasure { versions: part.into(), ..Erasure::default() });
-    let drafts =
-        drafts.chunks(limits::ERASED_AT_ONCE).map(|part| Erasure { drafts: part.into(), ..Erasure::default() });
-    let history = (history > 0).then(|| Erasure { history, ..Erasure::default() });
+    let VersionErasure { versions, drafts, history } = found;
+    let versions = versions
+        .chunks(limits::ERASED_AT_ONCE)
+        .map(|part| VersionErasure { versions: part.into(), ..VersionErasure::default() });
+    let drafts = drafts
+        .chunks(limits::ERASED_AT_ONCE)
+        .map(|part| VersionErasure { drafts: part.into(), ..VersionErasure::default() });
+    let history = (history > 0).then(|| VersionErasure { history, ..VersionErasure::default() });
     let keys = keys
         .chunks(limits::ERASED_AT_ONCE)
         .map(|part| FolderChange::EraseCopies { keys: part.into(), bases: Vec::new() });
@@ -93,7 +95,7 @@ fn search(
     prefix: &Key,
     recurse: bool,
     leaked: &[u8],
-) -> Result<(Erasure, CopiesToErase, api::Erased), HttpError> {
+) -> Result<(VersionErasure, CopiesToErase, api::Erased), HttpError> {
     let (prefix, forms) = (prefix.as_bytes(), forms(leaked));
     let finders = Vec::from_iter(forms.iter().map(Finder::new));
     let is_named = |key: &Key| key.as_bytes() == prefix || (recurse && key.as_bytes().starts_with(prefix));
@@ -103,7 +105,7 @@ fn search(
         let text = format!("The current value of \"{key}\" has these bytes. Nothing was erased: replace it first");
         return Err(HttpError::new(StatusCode::CONFLICT, text));
     }
-    let (mut erasure, mut discarded, mut old_values) = (Erasure::default(), Vec::new(), BTreeSet::new());
+    let (mut erasure, mut discarded, mut old_values) = (VersionErasure::default(), Vec::new(), BTreeSet::new());
     let mut versions = state.versions().under(prefix).take_while(|(key, _)| is_named(key)).peekable();
     while let Some((key, version)) = versions.next() {
         let is_old = versions.peek().is_some_and(|(next, _)| *next == key);
@@ -127,7 +129,7 @@ fn search(
     };
     let mut bases = Vec::new();
     for draft in state.drafts(b"") {
-        for Edit { key, .. } in state.edits_of(draft).filter(|edit| is_named(&edit.key)) {
+        for KeyEdit { key, .. } in state.edits_of(draft).filter(|edit| is_named(&edit.key)) {
             if state
                 .base_of(draft, key)
                 .is_some_and(|base| has(&base.bytes) && state.published(key).as_ref() != Some(base))

@@ -11,7 +11,7 @@ use crate::http::server_call::BodyReuse;
 use crate::http::v1::kv;
 use crate::http::{HandlerResult, ServerCall};
 use crate::limits;
-use crate::state::folder::{Content, RuleChange, Stamp};
+use crate::state::folder::{AuthorStamp, KeyVersionContent, RuleChange};
 use crate::state::{Key, State};
 
 struct FolderLogPage {
@@ -66,7 +66,11 @@ impl FolderLogPage {
             body.rule = rule.as_ref().map(change_to_api);
             let keys = LazyJson::list(keys.iter().rev().cloned(), move |key| {
                 let is = |content| versions.get(key.as_bytes(), revision).is_some_and(|it| it.content == content);
-                api::LogKey { key: key.to_string(), deleted: is(Content::Deleted), erased: is(Content::Erased) }
+                api::LogKey {
+                    key: key.to_string(),
+                    deleted: is(KeyVersionContent::Deleted),
+                    erased: is(KeyVersionContent::Erased),
+                }
             });
             Some(LazyJson::envelope(&body, [("Keys", keys)]))
         };
@@ -82,9 +86,9 @@ impl FolderLogPage {
     }
 }
 
-fn head(revision: u64, stamp: Stamp) -> api::LogEntry {
+fn head(revision: u64, stamp: AuthorStamp) -> api::LogEntry {
     let accessor = accessor(&stamp);
-    let Stamp { time, author, message, .. } = stamp;
+    let AuthorStamp { time, author, message, .. } = stamp;
     api::LogEntry { revision, time: date(time), author, accessor, message, keys: Vec::new() }
 }
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use similar::TextMerge;
 
 use crate::limits;
-use crate::state::folder::Value;
+use crate::state::folder::FlaggedValue;
 
 /// Why two changes of a key cannot be merged.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -46,10 +46,10 @@ impl ThreeWayMerger {
     /// Merges two sides that differ from their base and from each other.
     pub fn merge(
         &mut self,
-        base: Option<&Value>,
-        ours: Option<&Value>,
-        theirs: Option<&Value>,
-    ) -> Result<Value, MergeConflict> {
+        base: Option<&FlaggedValue>,
+        ours: Option<&FlaggedValue>,
+        theirs: Option<&FlaggedValue>,
+    ) -> Result<FlaggedValue, MergeConflict> {
         let (ours, theirs) = ours.zip(theirs).ok_or(MergeConflict::Deleted)?;
         let base = base.ok_or(MergeConflict::NoBase)?;
         let flags = changed_side(base.flags, ours.flags, theirs.flags).ok_or(MergeConflict::Flags)?;
@@ -57,7 +57,7 @@ impl ThreeWayMerger {
             Some(bytes) => bytes.clone(),
             None => self.merge_texts([&base.bytes, &ours.bytes, &theirs.bytes])?,
         };
-        Ok(Value { bytes, flags })
+        Ok(FlaggedValue { bytes, flags })
     }
 
     fn merge_texts(&mut self, texts: [&[u8]; 3]) -> Result<Bytes, MergeConflict> {

@@ -22,7 +22,7 @@ use crate::http::routes::{
 use crate::http::server::reply::HttpError;
 use crate::http::{ServerCall, extract};
 use crate::state::Key;
-use crate::state::folder::Unreachable;
+use crate::state::folder::RevisionUnavailable;
 
 pub(crate) use canaries::CanaryFilterCache;
 
@@ -267,14 +267,16 @@ fn no_draft(prefix: &Key, name: &str) -> HttpError {
 }
 
 /// 410. It names a key only if the client may see it.
-fn gone(reason: &Unreachable, revision: u64, may_see: impl Fn(&Key) -> bool) -> HttpError {
+fn gone(reason: &RevisionUnavailable, revision: u64, may_see: impl Fn(&Key) -> bool) -> HttpError {
     let name = |key: &Key| if may_see(key) { format!("\"{key}\"") } else { "a key".into() };
     let reason = match reason {
-        Unreachable::Unversioned => {
+        RevisionUnavailable::Unversioned => {
             "no rule kept versions of all these keys then. Set one with quorate kv rule set".into()
         }
-        Unreachable::Dropped(key) => format!("{} has changed more often since than its rule keeps versions", name(key)),
-        Unreachable::Erased(key) => format!("the value of {} was erased", name(key)),
+        RevisionUnavailable::Dropped(key) => {
+            format!("{} has changed more often since than its rule keeps versions", name(key))
+        }
+        RevisionUnavailable::Erased(key) => format!("the value of {} was erased", name(key)),
     };
     HttpError::new(StatusCode::GONE, format!("Gone: revision {revision} is not stored any more, because {reason}"))
 }

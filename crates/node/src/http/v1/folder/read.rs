@@ -16,7 +16,7 @@ use crate::http::server_call::{AuthorizedState, BodyReuse, no_state, seen};
 use crate::http::{HandlerResult, ServerCall, extract};
 use crate::limits;
 use crate::state::etag::Editable;
-use crate::state::folder::{Draft, Rule, RuleExtension, Rules, Stamp};
+use crate::state::folder::{AuthorStamp, FolderDraft, FolderRule, FolderRuleTable, RuleExtension};
 use crate::state::{Key, KvRow, State, Subject};
 use crate::store::{ReadConsistency, ReadOptions, ReadResponse, ReadResult, WatchScope};
 
@@ -72,14 +72,14 @@ fn with_headers(response: ReadResponse<AuthorizedState>) -> (ReadResponse<Author
     (response, headers)
 }
 
-fn rule_to_api((prefix, rule): (&Key, &Rule)) -> api::Rule {
-    let Rule { versions, format, schema, secret, review } = rule.clone();
+fn rule_to_api((prefix, rule): (&Key, &FolderRule)) -> api::Rule {
+    let FolderRule { versions, format, schema, secret, review } = rule.clone();
     let format = format.map_or("", |format| format.name()).into();
     api::Rule { prefix: prefix.to_string(), versions, format, schema, secret, review }
 }
 
 /// The innermost rule of a prefix, with the protection that it inherits.
-fn effective_rule(rules: &Rules, prefix: &[u8]) -> Option<api::Rule> {
+fn effective_rule(rules: &FolderRuleTable, prefix: &[u8]) -> Option<api::Rule> {
     Some(api::Rule {
         versions: rules.versions_of(prefix),
         secret: rules.is_secret(prefix),
@@ -110,7 +110,7 @@ pub(super) fn may_read_rule(authorizer: &Authorizer, prefix: &Key) -> bool {
 
 /// `GET /v1/folder/rules`
 pub async fn rules(call: ServerCall) -> HandlerResult {
-    // A client that reads a plain `Rule` refuses a field that it does not know.
+    // A client that reads a plain `FolderRule` refuses a field that it does not know.
     let is_extended = call.query.has("extended");
     let only = call.query.bytes("prefix").map(extract::bounded).transpose()?;
     let (response, headers) = wait_for_rules(&call).await?;
@@ -330,13 +330,14 @@ impl FolderKeysQuery {
     }
 
     /// The draft that the client names, or the newest with keys of this folder whose canary selects the host.
-    fn draft<'a>(&self, state: &'a State) -> Result<Option<&'a Draft>, HttpError> {
+    fn draft<'a>(&self, state: &'a State) -> Result<Option<&'a FolderDraft>, HttpError> {
         if let Some(name) = &self.draft {
             return state.draft(&self.prefix, name).map(Some).ok_or_else(|| no_draft(&self.prefix, name));
         }
         let Some(host) = &self.host else { return Ok(None) };
-        let selects =
-            |draft: &&Draft| self.canaries.selects(&draft.canary, host) && state.draft_affects(draft, &self.prefix);
+        let selects = |draft: &&FolderDraft| {
+            self.canaries.selects(&draft.canary, host) && state.draft_affects(draft, &self.prefix)
+        };
         Ok(state.drafts_around(self.prefix.as_bytes()).filter(selects).max_by_key(|draft| draft.revision))
     }
 }
@@ -360,7 +361,7 @@ fn envelope(content: api::Content, keys: LazyJson, deleted: LazyJson, mut locks:
     LazyJson::envelope(&extended, [("Keys", keys), ("Deleted", deleted), ("Locks", locks)])
 }
 
-pub(super) fn accessor(stamp: &Stamp) -> String {
+pub(super) fn accessor(stamp: &AuthorStamp) -> String {
     stamp.accessor.map_or(String::new(), |accessor| accessor.to_string())
 }
 
@@ -369,7 +370,7 @@ pub async fn drafts(call: ServerCall) -> HandlerResult {
     let prefix = prefix(&call)?;
     let (folder, account) = (prefix.clone(), call.account.clone());
     let drafts = move |state: &State, authorizer: &Authorizer| {
-        let to_api = |draft: &Draft| {
+        let to_api = |draft: &FolderDraft| {
             let keys = state.edits_of(draft).filter(|edit| authorizer.key(edit.key.as_bytes())).count() as u64;
             (keys > 0 || authorizer.key(draft.prefix.as_bytes())).then(|| api::Draft {
                 prefix: draft.prefix.to_string(),

@@ -16,7 +16,10 @@ use crate::http::server::reply::{self, HttpError};
 use crate::http::v1::kv;
 use crate::http::{HandlerResult, ServerCall, extract};
 use crate::limits;
-use crate::state::folder::{self, Commit, Edit, FolderChange, Format, NewDraft, Report, Rule, Skipped, Value};
+use crate::state::folder::{
+    self, FlaggedValue, FolderChange, FolderCommit, FolderRule, KeyEdit, NewDraft, RolloutReport, SkippedKeys,
+    ValueFormat,
+};
 use crate::state::{Key, Reply, State};
 use crate::store::{ReadOptions, WriteOptions};
 
@@ -35,7 +38,7 @@ pub async fn set_rule(call: ServerCall, body: Body) -> HandlerResult {
     if !named.is_empty() && named != prefix.to_string() {
         return Err(HttpError::bad_request(format!("The path names the prefix \"{prefix}\", and the body {named:?}")));
     }
-    let known = Format::ALL.into_iter().find(|known| known.name() == format);
+    let known = ValueFormat::ALL.into_iter().find(|known| known.name() == format);
     if known.is_none() && !format.is_empty() {
         return Err(HttpError::bad_request(format!(
             "Invalid Format {format:?}: expected one of {}",
@@ -43,7 +46,7 @@ pub async fn set_rule(call: ServerCall, body: Body) -> HandlerResult {
         )));
     }
     check_named(&call, &prefix, &body, review).await?;
-    let rule = Rule { versions, format: known, schema, secret, review };
+    let rule = FolderRule { versions, format: known, schema, secret, review };
     let file = |api::FileRule { pattern, format, encoding, schema, .. }| folder::FileRule {
         pattern,
         format,
@@ -92,16 +95,16 @@ pub async fn push(call: ServerCall, body: Body) -> HandlerResult {
 fn check_whole<'a>(
     call: &ServerCall,
     state: &State,
-    mut edits: impl Iterator<Item = &'a Edit>,
+    mut edits: impl Iterator<Item = &'a KeyEdit>,
 ) -> Result<(), HttpError> {
     // Anybody else gets the refusal of the write, and learns nothing about the key.
-    let may_write = |edit: &Edit| {
+    let may_write = |edit: &KeyEdit| {
         let authorizer = call.store.local_authorizer(&call.caller);
         authorizer.is_ok_and(|it| it.permissions().allows(AclResource::Key, edit.key.as_bytes(), AccessLevel::Write))
     };
     match edits.find(|edit| !call.query.has("partial") && state.meets_locked_file(edit) && may_write(edit)) {
         None => Ok(()),
-        Some(Edit { key, .. }) => Err(HttpError::new(
+        Some(KeyEdit { key, .. }) => Err(HttpError::new(
             StatusCode::CONFLICT,
             format!(
                 "A lock uses the file \"{key}\". Nothing was written: wait until it is free, or skip it with -partial"
@@ -111,7 +114,7 @@ fn check_whole<'a>(
 }
 
 /// [`read_push`] for the body of a request.
-pub(super) async fn read_change(call: &ServerCall, body: Body) -> Result<(Commit, String, bool), HttpError> {
+pub(super) async fn read_change(call: &ServerCall, body: Body) -> Result<(FolderCommit, String, bool), HttpError> {
     let (prefix, cas, max_value) = (prefix(call)?, call.query.precondition("cas")?, call.context.config.max_value);
     let body = call.read_body(body, &BodyLimit::new("Push", limits::MAX_PUSH, "push it in parts")).await?;
     let is_small = body.len() <= limits::SMALL_REQUEST;
@@ -119,7 +122,10 @@ pub(super) async fn read_change(call: &ServerCall, body: Body) -> Result<(Commit
     if is_small { call.offload().run_if_costly(read).await? } else { call.offload().run(read).await? }
 }
 
-pub(super) async fn submit(call: &ServerCall, (commit, message, is_dry): (Commit, String, bool)) -> HandlerResult {
+pub(super) async fn submit(
+    call: &ServerCall,
+    (commit, message, is_dry): (FolderCommit, String, bool),
+) -> HandlerResult {
     let mut options = call.write_options()?;
     if !message.is_empty() {
         options = WriteOptions { message, ..options };
@@ -137,7 +143,7 @@ fn read_push(
     cas: Option<u64>,
     body: &[u8],
     max_value: usize,
-) -> Result<(Commit, String, bool), HttpError> {
+) -> Result<(FolderCommit, String, bool), HttpError> {
     let push = serde_json::from_slice(body);
     let api::Push { base, message, set, delete, draft, canary, dry_run } =
         push.map_err(|error| HttpError::bad_request(format!("Request decode failed: {}", without_values(&error))))?;
@@ -151,8 +157,9 @@ fn read_push(
         return Err(HttpError::bad_request(format!("A message has at most {} bytes: shorten it", limits::MAX_MESSAGE)));
     }
     Filter::<api::Host>::parse(&canary).map_err(|error| HttpError::bad_request(error.to_string()))?;
-    let set =
-        set.into_iter().map(|it| (it.key, Some(Value { bytes: it.value.into_boxed_slice().into(), flags: it.flags })));
+    let set = set
+        .into_iter()
+        .map(|it| (it.key, Some(FlaggedValue { bytes: it.value.into_boxed_slice().into(), flags: it.flags })));
     let (mut edits, mut names) = (Vec::new(), BTreeSet::new());
     for (key, value) in set.chain(delete.into_iter().map(|key| (key, None))) {
         let key = extract::bounded(key.as_bytes())?;
@@ -165,10 +172,10 @@ fn read_push(
         if !names.insert(key.clone()) {
             return Err(HttpError::bad_request(format!("\"{key}\" is in the push twice: name each key once")));
         }
-        edits.push(Edit { key, value });
+        edits.push(KeyEdit { key, value });
     }
     let draft = (!draft.is_empty()).then_some(NewDraft { name: draft, canary, cas });
-    Ok((Commit { prefix, base, upload: None, edits, draft }, message, dry_run))
+    Ok((FolderCommit { prefix, base, upload: None, edits, draft }, message, dry_run))
 }
 
 /// The decoder quotes a text that stands in the wrong place.
@@ -182,10 +189,14 @@ fn without_values(error: &serde_json::Error) -> String {
 
 pub(super) fn written(call: &ServerCall, reply: Reply, draft: &str) -> HandlerResult {
     match reply {
-        Reply::Folder(folder::Outcome::Written(revision)) => Ok(succeeded(call, revision, &Skipped::default())),
-        Reply::Folder(folder::Outcome::WrittenInPart(revision, skipped)) => Ok(succeeded(call, revision, &skipped)),
-        Reply::Folder(folder::Outcome::NoDraft) => Err(no_draft(&prefix(call)?, draft)),
-        Reply::Folder(folder::Outcome::OwnDraft) => Err(HttpError::new(
+        Reply::Folder(folder::FolderCommitOutcome::Written(revision)) => {
+            Ok(succeeded(call, revision, &SkippedKeys::default()))
+        }
+        Reply::Folder(folder::FolderCommitOutcome::WrittenInPart(revision, skipped)) => {
+            Ok(succeeded(call, revision, &skipped))
+        }
+        Reply::Folder(folder::FolderCommitOutcome::NoDraft) => Err(no_draft(&prefix(call)?, draft)),
+        Reply::Folder(folder::FolderCommitOutcome::OwnDraft) => Err(HttpError::new(
             StatusCode::FORBIDDEN,
             format!(
                 "{}: you have written draft {draft:?}, so another token must publish it, or without access control \
@@ -197,7 +208,7 @@ pub(super) fn written(call: &ServerCall, reply: Reply, draft: &str) -> HandlerRe
     }
 }
 
-fn succeeded(call: &ServerCall, revision: u64, skipped: &Skipped) -> reply::Response {
+fn succeeded(call: &ServerCall, revision: u64, skipped: &SkippedKeys) -> reply::Response {
     let mut written = api::ExtendedWritten::default();
     written.revision = revision;
     written.skipped = skipped.keys.iter().map(Key::to_string).collect();
@@ -216,7 +227,7 @@ pub async fn publish(call: ServerCall) -> HandlerResult {
     let named = call.query.precondition("revision")?;
     let newest = |state: &State, authorizer: &Authorizer| {
         let Some(draft) = state.draft(&prefix, &name) else { return Ok(Ok(0)) };
-        let needs_review = |edit: &Edit| {
+        let needs_review = |edit: &KeyEdit| {
             let key = edit.key.as_bytes();
             state.rules().review_of(key).is_some()
                 && authorizer.permissions().allows(AclResource::Key, key, AccessLevel::Write)
@@ -250,11 +261,11 @@ pub async fn report(call: ServerCall, body: Body) -> HandlerResult {
     let api::Report { host, revision, draft, mut error } = body::json(&call, &body, Unknown::Refused)?;
     // A refusal would hide that the host has failed.
     error.truncate(error.floor_char_boundary(limits::MAX_REPORT_ERROR));
-    change(&call, report_of(&call, host, Some(Report { revision, draft, error }))?).await
+    change(&call, report_of(&call, host, Some(RolloutReport { revision, draft, error }))?).await
 }
 
 /// Stores or removes a report.
-fn report_of(call: &ServerCall, host: String, report: Option<Report>) -> Result<FolderChange, HttpError> {
+fn report_of(call: &ServerCall, host: String, report: Option<RolloutReport>) -> Result<FolderChange, HttpError> {
     let prefix = prefix(call)?;
     match (call.query.precondition("instance")?, call.query.precondition("previous")?) {
         (Some(0), _) | (None, Some(_)) => Err(HttpError::bad_request("Invalid instance: send a random number above 0")),

@@ -12,7 +12,9 @@ use crate::secret::Secret;
 use crate::state::acl::{self, AuthMethod, BindingRule, Grants, Policy, Role, TemplatedPolicy, Token};
 use crate::state::catalog::{Check, Node, Service, Status};
 use crate::state::config::{ConfigChange, StoredEntry};
-use crate::state::folder::{Commit, Edit, FolderChange, Format, NewDraft, Report, Rule, Stamp, Value};
+use crate::state::folder::{
+    AuthorStamp, FlaggedValue, FolderChange, FolderCommit, FolderRule, KeyEdit, NewDraft, RolloutReport, ValueFormat,
+};
 use crate::state::replica::{Ancestor, Dataset, Item, Lineage, Position, ReplicaChange, Source, Update};
 use crate::state::restore::{Parts, Stage};
 use crate::state::tests::{entry, register, set};
@@ -129,8 +131,8 @@ fn check(change: fn(&mut Check)) -> Command {
     Command::Register(Registration { checks, ..node(|_| {}) }.into())
 }
 
-fn rule(prefix: &str, change: fn(&mut Rule)) -> FolderChange {
-    FolderChange::SetRule { prefix: prefix.into(), rule: Some(changed(Rule::default(), change)) }
+fn rule(prefix: &str, change: fn(&mut FolderRule)) -> FolderChange {
+    FolderChange::SetRule { prefix: prefix.into(), rule: Some(changed(FolderRule::default(), change)) }
 }
 
 fn cluster(script: &mut Script) {
@@ -466,7 +468,7 @@ fn rules(script: &mut Script) {
     script.refuses(rule("p/", |it| it.versions = MAX_VERSIONS + 1));
     script.given(rule("p/", |it| it.review = true));
     script.refuses(set("p/k", ""));
-    script.given(rule("p/", |it| it.format = Some(Format::Json)));
+    script.given(rule("p/", |it| it.format = Some(ValueFormat::Json)));
     script.refuses(queue("p/l", A, Duration::ZERO));
     (1..MAX_RULES).for_each(|number| script.given(rule(&format!("{number:05}"), |_| {})));
     script.refuses(rule("q/", |_| {}));
@@ -501,18 +503,23 @@ fn merges(script: &mut Script) {
     use crate::state::folder::{FileRule, RuleExtension};
     let rule = |review, files| FolderChange::SetExtendedRule {
         prefix: "p/".into(),
-        rule: Rule { review, ..Rule::default() },
+        rule: FolderRule { review, ..FolderRule::default() },
         extension: RuleExtension { inherit: false, publisher: "r".into(), files },
     };
     script.state.upgrade(10, false);
     script.refuses(rule(true, vec![FileRule::default()]));
     script.refuses(rule(false, Vec::new()));
     script.refuses(rule(true, Vec::new()));
-    let merged = Commit { prefix: "p/".into(), base: None, upload: None, edits: Vec::new(), draft: None };
+    let merged = FolderCommit { prefix: "p/".into(), base: None, upload: None, edits: Vec::new(), draft: None };
     let draft = Some(NewDraft { name: "d".into(), canary: String::new(), cas: None });
-    let store =
-        FolderChange::Commit(Commit { draft, edits: vec![Edit { key: "p/k".into(), value: None }], ..merged.clone() });
-    script.given(Command::from(store).annotated(Stamp { author: "a".into(), ..Stamp::default() }, None).unwrap());
+    let store = FolderChange::Commit(FolderCommit {
+        draft,
+        edits: vec![KeyEdit { key: "p/k".into(), value: None }],
+        ..merged.clone()
+    });
+    script.given(
+        Command::from(store).annotated(AuthorStamp { author: "a".into(), ..AuthorStamp::default() }, None).unwrap(),
+    );
     let merge = FolderChange::Merge { name: "d".into(), revision: script.state.revision, merged };
     script.given(set("p/k", ""));
     script.refuses(merge.clone());
@@ -524,14 +531,14 @@ fn merges(script: &mut Script) {
 }
 
 fn pushes(script: &mut Script) {
-    fn edit(key: &str, size: usize) -> Edit {
-        Edit { key: key.into(), value: Some(Value { bytes: vec![0; size].into(), flags: 0 }) }
+    fn edit(key: &str, size: usize) -> KeyEdit {
+        KeyEdit { key: key.into(), value: Some(FlaggedValue { bytes: vec![0; size].into(), flags: 0 }) }
     }
-    let empty = Commit { prefix: "p/".into(), base: None, upload: None, edits: Vec::new(), draft: None };
+    let empty = FolderCommit { prefix: "p/".into(), base: None, upload: None, edits: Vec::new(), draft: None };
     let commit = |change| FolderChange::Commit(changed(empty.clone(), change));
     let draft = |name: &str, canary: &str, cas| {
         let draft = Some(NewDraft { name: name.into(), canary: canary.into(), cas });
-        FolderChange::Commit(Commit { draft, ..empty.clone() })
+        FolderChange::Commit(FolderCommit { draft, ..empty.clone() })
     };
     let stage = |edits| FolderChange::Stage { upload: A, part: 0, edits };
     let publish = |revision| FolderChange::Publish { prefix: "p/".into(), name: "d".into(), revision };
@@ -554,7 +561,7 @@ fn pushes(script: &mut Script) {
         script.given(configure(None, Some(quota)));
         let edits = vec![edit("q/k", 1)];
         for (parts, base) in [(2, None), (1, Some(1)), (1, None)] {
-            script.refuses(FolderChange::Commit(Commit {
+            script.refuses(FolderChange::Commit(FolderCommit {
                 upload: Some((A, parts)),
                 base,
                 edits: edits.clone(),
@@ -568,7 +575,7 @@ fn reports(script: &mut Script) {
     let report = |host: &str, change| FolderChange::Report {
         prefix: "p/".into(),
         host: host.into(),
-        report: Some(changed(Report::default(), change)),
+        report: Some(changed(RolloutReport::default(), change)),
     };
     script.refuses(report("", |_| {}));
     script.refuses(report("h", |it| it.revision = 77));
@@ -578,35 +585,42 @@ fn reports(script: &mut Script) {
 }
 
 fn annotations(script: &mut Script) {
-    let annotated = |command: Command, expire| command.annotated(Stamp::default(), expire).unwrap();
+    let annotated = |command: Command, expire| command.annotated(AuthorStamp::default(), expire).unwrap();
     script.refuses(annotated(annotated(set("k", ""), None), None));
     script.refuses(annotated(Command::LockPass, Some(DAYS)));
     script.refuses(annotated(set("k", ""), Some(Duration::ZERO)));
-    script.refuses(set("k", "").annotated(Stamp { message: above(MAX_MESSAGE), ..Stamp::default() }, None).unwrap());
-    let damaged = serde_json::json!({"stamp": Stamp::default(), "entry": "damaged"});
+    script.refuses(
+        set("k", "").annotated(AuthorStamp { message: above(MAX_MESSAGE), ..AuthorStamp::default() }, None).unwrap(),
+    );
+    let damaged = serde_json::json!({"stamp": AuthorStamp::default(), "entry": "damaged"});
     script.refuses(Command::Annotated(serde_json::from_value(damaged).unwrap()));
 }
 
 fn etcd_keys(script: &mut Script) {
-    use etcd::{Block, Change, Import, KeyRow, Op, Put, Txn};
+    use etcd::{EtcdChange, EtcdImport, EtcdKeyRow, EtcdOp, EtcdTxn, PutOp, TxnBlock};
     let puts = |key: &str, size, count| {
-        let put =
-            Op::Put(Put { key: key.into(), value: Some(vec![0; size].into()), lease: Some(0), returns_old: false });
-        Change::Txn(Txn(vec![Block { success: vec![put; count], ..Block::default() }]))
+        let put = EtcdOp::Put(PutOp {
+            key: key.into(),
+            value: Some(vec![0; size].into()),
+            lease: Some(0),
+            returns_old: false,
+        });
+        EtcdChange::Txn(EtcdTxn(vec![TxnBlock { success: vec![put; count], ..TxnBlock::default() }]))
     };
     let import = |key: &str, change| {
-        let row = changed(KeyRow { create_revision: 1, mod_revision: 1, version: 1, ..KeyRow::default() }, change);
-        Change::Import(Import { revision: 1, leases: Vec::new(), rows: vec![(key.into(), row)] })
+        let row =
+            changed(EtcdKeyRow { create_revision: 1, mod_revision: 1, version: 1, ..EtcdKeyRow::default() }, change);
+        EtcdChange::Import(EtcdImport { revision: 1, leases: Vec::new(), rows: vec![(key.into(), row)] })
     };
     for change in [
-        Change::Txn(Txn::default()),
+        EtcdChange::Txn(EtcdTxn::default()),
         puts("", 0, 1),
         puts(&above(MAX_ETCD_KEY), 0, 1),
         puts("k", MAX_ETCD_REQUEST + 1, 1),
         puts("k", 0, MAX_ETCD_NESTED_OPERATIONS + 1),
-        Change::Grant { lease: 0, ttl: 1 },
-        Change::Advertise { server: A, url: Some(above(MAX_ETCD_URL)) },
-        Change::Import(Import { revision: MAX_REVISION, ..Import::default() }),
+        EtcdChange::Grant { lease: 0, ttl: 1 },
+        EtcdChange::Advertise { server: A, url: Some(above(MAX_ETCD_URL)) },
+        EtcdChange::Import(EtcdImport { revision: MAX_REVISION, ..EtcdImport::default() }),
         import("", |_| {}),
         import("ä", |it| it.value = above(MAX_ETCD_REQUEST).into()),
         import("ä", |it| it.version = 0),
@@ -617,32 +631,42 @@ fn etcd_keys(script: &mut Script) {
 }
 
 fn znodes(script: &mut Script) {
-    use zookeeper::{Batch, Change, Handshake, Import, Mode, Op, Request, Znode};
-    let command = |change: Change| Command::ZooKeeper(change.into());
+    use zookeeper::{
+        CreateMode, SessionHandshake, Znode, ZnodeImport, ZnodeOp, ZnodeWriteBatch, ZnodeWriteRequest, ZooKeeperChange,
+    };
+    let command = |change: ZooKeeperChange| Command::ZooKeeper(change.into());
     let open = |session| {
-        let handshake = Handshake { session, password: [0; 32], timeout: MAX_ZOOKEEPER_TIMEOUT, zxid: 0 };
-        command(Change::Open(handshake, Quota { client: String::new(), sessions: 9 }))
+        let handshake = SessionHandshake { session, password: [0; 32], timeout: MAX_ZOOKEEPER_TIMEOUT, zxid: 0 };
+        command(ZooKeeperChange::Open(handshake, Quota { client: String::new(), sessions: 9 }))
     };
     let opened = script.state.apply(1, &entry(open(1)), &mut Vec::new()).reply;
-    let Ok(Reply::ZooKeeper(zookeeper::Outcome::Connected(session))) = opened else { panic!("{opened:?}") };
+    let Ok(Reply::ZooKeeper(zookeeper::ZooKeeperOutcome::Connected(session))) = opened else { panic!("{opened:?}") };
     let create = |path: &str| {
-        let op = Op::Create {
+        let op = ZnodeOp::Create {
             path: path.into(),
             data: None,
             acl: Default::default(),
-            mode: Mode::Ephemeral,
+            mode: CreateMode::Ephemeral,
             is_sequential: false,
         };
-        let requests = vec![Request::Ops(vec![op])];
-        command(Change::Write(Batch { timer: session.timer(), time: 0, credentials: Default::default(), requests }))
+        let requests = vec![ZnodeWriteRequest::Ops(vec![op])];
+        command(ZooKeeperChange::Write(ZnodeWriteBatch {
+            timer: session.timer(),
+            time: 0,
+            credentials: Default::default(),
+            requests,
+        }))
     };
     let import = |path: &str, change| {
-        command(Change::Import(Import { zxid: 1, nodes: vec![(path.into(), changed(Znode::default(), change))] }))
+        command(ZooKeeperChange::Import(ZnodeImport {
+            zxid: 1,
+            nodes: vec![(path.into(), changed(Znode::default(), change))],
+        }))
     };
     script.refuses(open(0));
     script.refuses(open(1));
     script.refuses(create(&above(MAX_ENTRY)));
-    script.refuses(command(Change::Import(Import { zxid: MAX_IMPORTED_ZXID, nodes: Vec::new() })));
+    script.refuses(command(ZooKeeperChange::Import(ZnodeImport { zxid: MAX_IMPORTED_ZXID, nodes: Vec::new() })));
     script.given(create("/e"));
     for path in [&above(200), "/a/b", "/e", "/e/a"] {
         script.refuses(import(path, |_| {}));

@@ -12,7 +12,8 @@
 
 use super::*;
 use crate::state::folder::{
-    Commit, Content, Edit, Erasure, FolderChange, Format, NewDraft, Report, Rule, Stamp, Value,
+    AuthorStamp, FlaggedValue, FolderChange, FolderCommit, FolderRule, KeyEdit, KeyVersionContent, NewDraft,
+    RolloutReport, ValueFormat, VersionErasure,
 };
 use quorate_testkit::script::Arguments;
 
@@ -24,16 +25,20 @@ pub fn change(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
     let change = match name {
         "rule" => {
             let (versions, review) = (args.parse_key("versions")?.unwrap_or(0), args.take_key("review").is_some());
-            let format = args.take_key("format").and_then(|arg| Format::ALL.into_iter().find(|it| it.name() == arg));
-            FolderChange::SetRule { prefix, rule: Some(Rule { versions, review, format, ..Rule::default() }) }
+            let format =
+                args.take_key("format").and_then(|arg| ValueFormat::ALL.into_iter().find(|it| it.name() == arg));
+            FolderChange::SetRule {
+                prefix,
+                rule: Some(FolderRule { versions, review, format, ..FolderRule::default() }),
+            }
         }
         "drop-rule" => FolderChange::SetRule { prefix, rule: None },
         "erase" => {
             let (versions, history) = (vec![(prefix.clone(), next(args)?.parse()?)], args.parse_key("history")?);
-            let erasure = Erasure { drafts: versions.clone(), versions, history: history.unwrap_or(0) };
+            let erasure = VersionErasure { drafts: versions.clone(), versions, history: history.unwrap_or(0) };
             FolderChange::Erase { prefix, recurse: false, erasure }
         }
-        "push" => FolderChange::Commit(Commit {
+        "push" => FolderChange::Commit(FolderCommit {
             prefix,
             base: args.parse_key("base")?,
             upload: args.parse_key("parts")?.map(|parts| (upload, parts)),
@@ -45,7 +50,7 @@ pub fn change(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
         "merge" => FolderChange::Merge {
             name: next(args)?,
             revision: next(args)?.parse()?,
-            merged: Commit {
+            merged: FolderCommit {
                 prefix,
                 base: args.parse_key("base")?,
                 upload: args.parse_key("parts")?.map(|parts| (upload, parts)),
@@ -56,7 +61,7 @@ pub fn change(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
         "discard" => FolderChange::Discard { prefix, name: next(args)? },
         _ => {
             let (host, revision) = (next(args)?, args.next_pos().map(|revision| revision.parse()).transpose()?);
-            let report = revision.map(|revision| Report { revision, ..Report::default() });
+            let report = revision.map(|revision| RolloutReport { revision, ..RolloutReport::default() });
             match args.parse_key("instance")? {
                 None => FolderChange::Report { prefix, host, report },
                 Some(instance) => FolderChange::InstanceReport {
@@ -72,24 +77,25 @@ pub fn change(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
     Ok(change.into())
 }
 
-fn edits(args: Args<'_, '_>) -> Vec<Edit> {
+fn edits(args: Args<'_, '_>) -> Vec<KeyEdit> {
     let edit = |text: &str| match text.split_once(':') {
         Some((key, value)) => {
             let flagged = value.rsplit_once(':').and_then(|(value, flags)| Some((value, flags.parse().ok()?)));
             let (value, flags) = flagged.unwrap_or((value, 0));
-            Edit { key: key.into(), value: Some(Value { bytes: value.to_owned().into(), flags }) }
+            KeyEdit { key: key.into(), value: Some(FlaggedValue { bytes: value.to_owned().into(), flags }) }
         }
-        None => Edit { key: text.into(), value: None },
+        None => KeyEdit { key: text.into(), value: None },
     };
     args.rest_pos().into_iter().map(edit).collect()
 }
 
 /// The stamp and the expiry of a write, if it has one of them.
-pub fn annotation(args: Args<'_, '_>) -> Parsed<Option<(Stamp, Option<Duration>)>> {
+pub fn annotation(args: Args<'_, '_>) -> Parsed<Option<(AuthorStamp, Option<Duration>)>> {
     let (author, message) = (args.parse_key::<String>("by")?, args.parse_key("message")?.unwrap_or_default());
     let expire = args.parse_key("expire")?.map(Duration::from_secs);
     let is_annotated = author.is_some() || expire.is_some();
-    Ok(is_annotated.then(|| (Stamp { author: author.unwrap_or_default(), message, ..Stamp::default() }, expire)))
+    Ok(is_annotated
+        .then(|| (AuthorStamp { author: author.unwrap_or_default(), message, ..AuthorStamp::default() }, expire)))
 }
 
 pub fn read(state: &State, name: &str, args: Args<'_, '_>) -> Output {
@@ -99,7 +105,7 @@ pub fn read(state: &State, name: &str, args: Args<'_, '_>) -> Output {
         "versions" => {
             for (key, version) in state.versions().under(prefix) {
                 let content = match &version.content {
-                    Content::Value(value) => format!("{:?}", String::from_utf8_lossy(&value.bytes)),
+                    KeyVersionContent::Value(value) => format!("{:?}", String::from_utf8_lossy(&value.bytes)),
                     other => format!("{other:?}"),
                 };
                 let stamp = state.versions().stamp(version.revision);

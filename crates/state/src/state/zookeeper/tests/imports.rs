@@ -1,38 +1,47 @@
 //! What a cancelled import leaves of the nodes that the cluster had.
 
 use super::*;
-use crate::state::migration::{self, Action, Progress, Protocol, Record, Transaction};
+use crate::state::migration::{
+    self, MigrationAction, MigrationProgress, MigrationProtocol, MigrationRecord, MigrationTransaction,
+};
 
 impl Cluster {
-    fn migrate(&mut self, root: &str, action: Action) -> crate::state::refusal::Result<Reply> {
-        let change =
-            migration::Change { protocol: Protocol::ZooKeeper, root: root.into(), importer: Uuid::max(), action };
+    fn migrate(&mut self, root: &str, action: MigrationAction) -> crate::state::refusal::Result<Reply> {
+        let change = migration::MigrationChange {
+            protocol: MigrationProtocol::ZooKeeper,
+            root: root.into(),
+            importer: Uuid::max(),
+            action,
+        };
         self.run(Command::Migration(change.into()))
     }
 
     fn begin_import(&mut self, root: &str, local: &[&str]) -> crate::state::refusal::Result<Reply> {
         let local = local.iter().map(|path| path.to_string()).collect();
-        self.migrate(root, Action::Begin { source: String::new(), excluded: Vec::new(), local, leases: Vec::new() })
+        self.migrate(
+            root,
+            MigrationAction::Begin { source: String::new(), excluded: Vec::new(), local, leases: Vec::new() },
+        )
     }
 
-    fn apply(&mut self, root: &str, batch: u64, paths: &[&str], record: Option<Record>) {
+    fn apply(&mut self, root: &str, batch: u64, paths: &[&str], record: Option<MigrationRecord>) {
         let updates = paths.iter().map(|path| (Key::from(*path), record.clone())).collect();
-        let transactions = vec![Transaction { revision: None, updates }];
-        let progress = Progress { position: Some(90), ..Progress::default() };
-        assert_eq!(self.migrate(root, Action::Apply { batch, transactions, progress }), Ok(Reply::Done(true)));
+        let transactions = vec![MigrationTransaction { revision: None, updates }];
+        let progress = MigrationProgress { position: Some(90), ..MigrationProgress::default() };
+        assert_eq!(self.migrate(root, MigrationAction::Apply { batch, transactions, progress }), Ok(Reply::Done(true)));
     }
 
     /// The first batch. Its nodes differ in all that a client can see.
     fn copy(&mut self, root: &str, paths: &[&str]) {
         let data = Some(Bytes::from("source").into());
-        let acl = Acl::from(vec![Grant::everybody(7)]);
+        let acl = ZnodeAcl::from(vec![ZnodeAclEntry::everybody(7)]);
         let node = Znode { data, acl, czxid: 80, mzxid: 90, ctime: 1, mtime: 2, version: 3, ..Znode::default() };
-        self.apply(root, 0, paths, Some(Record::Node(Znode { aversion: 4, ..node })));
+        self.apply(root, 0, paths, Some(MigrationRecord::Node(Znode { aversion: 4, ..node })));
     }
 
     fn cancel(&mut self, root: &str, paths: &[&str]) {
         self.apply(root, 1, paths, None);
-        assert_eq!(self.migrate(root, Action::Cancel), Ok(Reply::Done(true)));
+        assert_eq!(self.migrate(root, MigrationAction::Cancel), Ok(Reply::Done(true)));
     }
 
     /// All nodes, without the counters that only rise.
@@ -47,8 +56,11 @@ impl Cluster {
 fn a_cancellation_puts_back_the_shared_nodes_also_after_a_restart_and_a_restore() {
     let mut cluster = Cluster::new();
     let session = cluster.open(5);
-    for op in [create("/a", Mode::Persistent), sized("/a/b", Mode::Persistent, 3), create("/a/b/own", Mode::Persistent)]
-    {
+    for op in [
+        create("/a", CreateMode::Persistent),
+        sized("/a/b", CreateMode::Persistent, 3),
+        create("/a/b/own", CreateMode::Persistent),
+    ] {
         cluster.write(session, op).unwrap();
     }
     let before = cluster.contents();
@@ -57,11 +69,11 @@ fn a_cancellation_puts_back_the_shared_nodes_also_after_a_restart_and_a_restore(
     cluster.reload();
     let mut restored = cluster.clone();
     restored.restore(&cluster.state);
-    let take_over = migration::Change {
-        protocol: Protocol::ZooKeeper,
+    let take_over = migration::MigrationChange {
+        protocol: MigrationProtocol::ZooKeeper,
         root: "/".into(),
         importer: Uuid::nil(),
-        action: Action::TakeOver(Uuid::max()),
+        action: MigrationAction::TakeOver(Uuid::max()),
     };
     restored.run(Command::Migration(take_over.into())).unwrap();
     restored.apply("/", 0, &[], None);
@@ -77,15 +89,15 @@ fn a_cancellation_puts_back_the_shared_nodes_also_after_a_restart_and_a_restore(
 fn a_shared_leaf_is_never_deleted_and_its_watchers_hear_that_it_is_back() {
     let mut cluster = Cluster::new();
     let session = cluster.open(5);
-    cluster.write(session, create("/kafka", Mode::Persistent)).unwrap();
+    cluster.write(session, create("/kafka", CreateMode::Persistent)).unwrap();
     let before = cluster.contents();
     cluster.begin_import("/kafka", &[]).unwrap();
     cluster.copy("/kafka", &["/kafka"]);
     let seen = cluster.state.zookeeper.zxid();
     cluster.cancel("/kafka", &["/kafka"]);
     let events = cluster.state.zookeeper.events_after(seen).unwrap().map(|event| event.kind);
-    assert_eq!((Vec::from_iter(events), cluster.contents()), (vec![EventKind::Changed], before));
-    cluster.write(session, Op::SetData { path: "/kafka".into(), data: None, version: 0 }).unwrap();
+    assert_eq!((Vec::from_iter(events), cluster.contents()), (vec![ZnodeEventKind::Changed], before));
+    cluster.write(session, ZnodeOp::SetData { path: "/kafka".into(), data: None, version: 0 }).unwrap();
 }
 
 #[test]
@@ -95,14 +107,14 @@ fn the_root_of_an_unused_key_space_gets_its_open_access_list_back() {
     cluster.copy("/", &["/"]);
     cluster.cancel("/", &["/"]);
     let root = cluster.state.zookeeper.get("/").unwrap();
-    assert_eq!((&root.acl, root.data_length()), (&Acl::default(), 0));
+    assert_eq!((&root.acl, root.data_length()), (&ZnodeAcl::default(), 0));
 }
 
 #[test]
 fn a_cancellation_deletes_the_ancestors_that_only_its_import_has_needed() {
     let mut cluster = Cluster::new();
     let session = cluster.open(5);
-    cluster.write(session, create("/own", Mode::Persistent)).unwrap();
+    cluster.write(session, create("/own", CreateMode::Persistent)).unwrap();
     cluster.begin_import("/own/a/b/root", &[]).unwrap();
     cluster.copy("/own/a/b/root", &["/own", "/own/a", "/own/a/b", "/own/a/b/root"]);
     let left = |change: &dyn Fn(&mut Cluster)| {
@@ -113,7 +125,7 @@ fn a_cancellation_deletes_the_ancestors_that_only_its_import_has_needed() {
     };
     assert_eq!(left(&|_| {}), ["/own"]);
     assert_eq!(left(&|it| it.write(session, set("/own/a", 1)).unwrap()), ["/own", "/own/a"]);
-    let child = create("/own/a/c", Mode::Persistent);
+    let child = create("/own/a/c", CreateMode::Persistent);
     assert_eq!(left(&|it| it.write(session, child.clone()).unwrap()), ["/own", "/own/a", "/own/a/c"]);
     assert_eq!(left(&|it| drop(it.begin_import("/own/a/other", &[]))), ["/own", "/own/a"]);
 }
@@ -124,11 +136,11 @@ fn a_cutover_forgets_the_saved_nodes_and_version_10_saves_none() {
         let mut cluster = Cluster { state: State::default(), now: LogTime(0) };
         cluster.state.upgrade(version, true);
         let session = cluster.open(5);
-        cluster.write(session, create("/a", Mode::Persistent)).unwrap();
+        cluster.write(session, create("/a", CreateMode::Persistent)).unwrap();
         cluster.begin_import("/a", &[]).unwrap();
         cluster.copy("/a", &["/a"]);
         assert_eq!(cluster.state.originals.len(), saved);
-        assert_eq!(cluster.migrate("/a", Action::Cutover { writes: 0 }), Ok(Reply::Done(true)));
+        assert_eq!(cluster.migrate("/a", MigrationAction::Cutover { writes: 0 }), Ok(Reply::Done(true)));
         assert_eq!((cluster.state.originals.len(), cluster.state.zookeeper.get("/a").unwrap().version), (0, 3));
     }
 }
@@ -137,12 +149,12 @@ fn a_cutover_forgets_the_saved_nodes_and_version_10_saves_none() {
 fn an_import_does_not_begin_on_a_lock_and_its_copy_knows_no_session_of_the_source() {
     let mut cluster = Cluster::new();
     let session = cluster.open(5);
-    cluster.write(session, create("/lock", Mode::Ephemeral)).unwrap();
+    cluster.write(session, create("/lock", CreateMode::Ephemeral)).unwrap();
     assert!(matches!(cluster.begin_import("/lock", &[]), Err(reason) if reason.to_string().contains("conflicts")));
 
     cluster.begin_import("/a", &[]).unwrap();
-    let held = Znode { kind: Kind::Ephemeral(6), ..Znode::default() };
-    cluster.apply("/a", 0, &["/a"], Some(Record::Node(held)));
-    assert_eq!(cluster.change(Change::Resume(handshake(6))), Outcome::Expired);
-    assert_eq!(cluster.write(session, create("/a/lock", Mode::Ephemeral)), Err(Code::NoAuth));
+    let held = Znode { kind: ZnodeKind::Ephemeral(6), ..Znode::default() };
+    cluster.apply("/a", 0, &["/a"], Some(MigrationRecord::Node(held)));
+    assert_eq!(cluster.change(ZooKeeperChange::Resume(handshake(6))), ZooKeeperOutcome::Expired);
+    assert_eq!(cluster.write(session, create("/a/lock", CreateMode::Ephemeral)), Err(ZooKeeperErrorCode::NoAuth));
 }
