@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group};
-use quorate_state::state::{Command, Entry, Key, LogTime, State};
+use quorate_state::state::{Command, CommandEntry, Key, LogTime, State};
 
-fn set(key: u64, value: &Bytes) -> Entry {
+fn set(key: u64, value: &Bytes) -> CommandEntry {
     let key = Key::from(format!("bench/{key:012}").as_str());
     let command = Command::KvSet { key, value: value.clone(), flags: 0, cas: None };
-    Entry::new(LogTime(1), command)
+    CommandEntry::new(LogTime(1), command)
 }
 
 /// It takes seconds, so a benchmark calls it only if the filter has selected that benchmark.

@@ -4,8 +4,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use quorate_state::archive;
 use quorate_state::archive::{BackupArchive, BackupOrigin};
-use quorate_state::state::acl::{Change, Token};
-use quorate_state::state::{Command, Entry};
+use quorate_state::state::acl::{AclChange, AclToken};
+use quorate_state::state::{Command, CommandEntry};
 use uuid::Uuid;
 
 use crate::support::cluster::ROOT;
@@ -23,12 +23,12 @@ fn with_tokens(backup: &[u8]) -> (Vec<u8>, u64) {
     let BackupArchive { meta, mut state, .. } = archive::read(&mut &backup[..]).unwrap();
     let (root, created, short) = (state.acl().by_secret(ROOT).unwrap().1.token.clone(), now(), 5_000);
     for (number, secret, millis) in [(1 << 100, SHORT, short), (1 << 101, LONG, 3_600_000)] {
-        let mut token = Token { created, ends: Some(created + millis), ..root.clone() };
+        let mut token = AclToken { created, ends: Some(created + millis), ..root.clone() };
         token.secret.0 = secret.into();
         let life = Some(Duration::from_millis(millis));
-        let change = Change::SetToken { accessor: Uuid::from_u128(number), new: true, token, life };
+        let change = AclChange::SetToken { accessor: Uuid::from_u128(number), new: true, token, life };
         let command = Command::Acl(Box::new(change));
-        state.apply(meta.term, &Entry::new(state.log_time(), command), &mut Vec::new());
+        state.apply(meta.term, &CommandEntry::new(state.log_time(), command), &mut Vec::new());
         assert!(state.acl().by_secret(secret).is_some());
     }
     let origin = BackupOrigin { cluster: meta.own.cluster, index: meta.index, term: meta.term, servers: Vec::new() };

@@ -8,7 +8,7 @@ use std::process::Command;
 use quorate::world::real;
 use quorate_cluster::storage::CheckpointStore;
 use quorate_cluster::storage::checkpoint::{CheckpointRow, FjallCheckpoint};
-use quorate_state::state::{Command as Write, Entry, LogTime, State, StoredRow};
+use quorate_state::state::{Command as Write, CommandEntry, LogTime, State, StoredRow};
 
 use crate::support::cluster::{get, put, stat};
 use crate::support::{Cluster, stderr, wait_until};
@@ -150,7 +150,7 @@ fn corrupt(data: &Path) {
         }
         let mut state = loader.finish().unwrap();
         let command = Write::KvSet { key: "k".into(), value: "wrong".into(), flags: 0, cas: None };
-        state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
+        state.apply(1, &CommandEntry::new(LogTime(0), command), &mut Vec::new());
         let mut changed = Vec::new();
         state.rows(&mut |StoredRow { table, key, row }| changed.push(CheckpointRow { table, key, row }));
         store.install(meta, Box::new(changed)).await.unwrap();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_node::raft::{StateView, StateViewObserver};
 use quorate_node::state::refusal::Refusal;
-use quorate_node::state::{self, Command, Response, State, Touched, restore};
+use quorate_node::state::{self, Command, CommandResponse, State, TouchedRow, restore};
 use quorate_node::zookeeper::client::ReplyFrame;
 
 use crate::check::{self, ModelVerdict};
@@ -214,9 +214,9 @@ impl ModelHistory {
 }
 
 impl StateViewObserver for ModelHistory {
-    fn published(&self, _view: &std::sync::Arc<StateView>, _touched: Option<&[Touched]>) {}
+    fn published(&self, _view: &std::sync::Arc<StateView>, _touched: Option<&[TouchedRow]>) {}
 
-    fn applied(&self, term: u64, entry: &state::Entry, response: &Response, state: &State) {
+    fn applied(&self, term: u64, entry: &state::CommandEntry, response: &CommandResponse, state: &State) {
         self.record_entry(term, entry, response, state);
         self.count_obligations(entry, response.reply.as_ref().err());
     }
@@ -224,7 +224,7 @@ impl StateViewObserver for ModelHistory {
 
 impl ModelHistory {
     /// A recovery, a rebuild and a lone server with a copy of its data begin another log. The history ends there.
-    fn record_entry(&self, term: u64, entry: &state::Entry, response: &Response, state: &State) {
+    fn record_entry(&self, term: u64, entry: &state::CommandEntry, response: &CommandResponse, state: &State) {
         if state.entries().is_multiple_of(RELOAD_EVERY) {
             assert!(
                 reloaded(state) == *state,
@@ -234,7 +234,7 @@ impl ModelHistory {
         }
         let Some(mut record) = self.open() else { return };
         let (position, time, revision) = (state.entries() as usize - 1, state.log_time().0, state.revision());
-        let starts_again = matches!(entry.command, Command::Restore { stage: restore::Stage::Again, .. });
+        let starts_again = matches!(entry.command, Command::Restore { stage: restore::RestoreStage::Again, .. });
         if let Some(known) = record.log.get(position) {
             record.is_closed = (known.term, known.time, known.revision) != (term, time, revision);
         } else if position > record.log.len() || starts_again {
@@ -263,7 +263,7 @@ impl ModelHistory {
         }
     }
 
-    fn count_obligations(&self, entry: &state::Entry, refusal: Option<&Refusal>) {
+    fn count_obligations(&self, entry: &state::CommandEntry, refusal: Option<&Refusal>) {
         let mut record = hold(&self.record);
         if std::mem::take(&mut record.is_replayed) || (record.is_serial && refusal.is_some()) {
             obligations::count_entry(

@@ -8,12 +8,12 @@ use std::fmt;
 use std::time::Duration;
 
 use quorate_node::state::acl::IdentityChange::CreateToken;
-use quorate_node::state::acl::{Change, Grants, TemplatedPolicy};
-use quorate_node::state::catalog::Status;
+use quorate_node::state::acl::{AclChange, AclGrants, TemplatedPolicy};
+use quorate_node::state::catalog::CheckStatus;
 use quorate_node::state::folder::FolderChange;
 use quorate_node::state::refusal::Refusal;
-use quorate_node::state::restore::{Stage, unpack};
-use quorate_node::state::{self, Command, Reply, Response, State, etcd, zookeeper};
+use quorate_node::state::restore::{RestoreStage, unpack};
+use quorate_node::state::{self, Command, CommandReply, CommandResponse, State, etcd, zookeeper};
 use serde_json::{Value, json};
 
 use crate::request::MARK;
@@ -151,7 +151,7 @@ pub struct ModelLogReader {
 }
 
 impl ModelLogReader {
-    pub fn event(&mut self, entry: &state::Entry, response: &Response, state: &State) -> Event {
+    pub fn event(&mut self, entry: &state::CommandEntry, response: &CommandResponse, state: &State) -> Event {
         let is_restored = std::mem::replace(&mut self.epoch, state.epoch()) != state.epoch();
         let (mut entry, mut author) = (entry.clone(), String::new());
         if let Some(annotated) = entry.command.annotation() {
@@ -161,36 +161,36 @@ impl ModelLogReader {
         let is_conflict = response.reply.as_ref().is_err_and(Refusal::is_conflict);
         let history_floor = state.kv().history().floor();
         match (&entry.command, &response.reply) {
-            (Command::Restore { id, stage: Stage::Part { rows, .. } }, Ok(Reply::Done(true))) => {
+            (Command::Restore { id, stage: RestoreStage::Part { rows, .. } }, Ok(CommandReply::Done(true))) => {
                 self.parts.push((id.to_string(), rows.clone()));
                 Event::Other
             }
-            (Command::Restore { stage: Stage::Begin { foreign }, .. }, Ok(Reply::Done(true))) => {
+            (Command::Restore { stage: RestoreStage::Begin { foreign }, .. }, Ok(CommandReply::Done(true))) => {
                 self.restore = Restore { is_foreign: *foreign, ..Restore::default() };
                 Event::Other
             }
-            (Command::Cluster(state::ClusterChange::KeepAccess { .. }), Ok(Reply::Done(true))) => {
+            (Command::Cluster(state::ClusterChange::KeepAccess { .. }), Ok(CommandReply::Done(true))) => {
                 self.restore.keeps_access = true;
                 Event::Other
             }
             (Command::Restore { id, .. }, _) if is_restored => self.restored(&id.to_string(), state),
             (
                 Command::Cluster(state::ClusterChange::Configure { lock_delay: Some(delay), .. }),
-                Ok(Reply::Done(true)),
+                Ok(CommandReply::Done(true)),
             ) => Event::LocksDelayed(delay.as_millis() as u64),
-            (_, Ok(Reply::Forgotten | Reply::PermissionsChanged)) => Event::Other,
+            (_, Ok(CommandReply::Forgotten | CommandReply::PermissionsChanged)) => Event::Other,
             (_, Err(Refusal::QuotaExceeded { .. })) => Event::Other,
             // The server proposes it again.
             (_, Err(Refusal::EtcdClaimDelayed)) => Event::Other,
-            (Command::SessionCreateWithin { .. }, Ok(Reply::Done(false))) => Event::Other,
-            (Command::SessionExpire { id, term }, Ok(Reply::Done(true))) => {
+            (Command::SessionCreateWithin { .. }, Ok(CommandReply::Done(false))) => Event::Other,
+            (Command::SessionExpire { id, term }, Ok(CommandReply::Done(true))) => {
                 Event::Expired { lease: Lease::Consul(id.to_string()), term: *term }
             }
             (Command::LockCallOff { lock, session, asked }, _) => {
                 Event::WaitCancelled { lock: lock.to_string(), session: session.to_string(), asked: *asked }
             }
             (Command::LockPass, _) => Event::TimePassed,
-            (Command::Etcd(change), Ok(Reply::Etcd(Ok(_))))
+            (Command::Etcd(change), Ok(CommandReply::Etcd(Ok(_))))
                 if let etcd::EtcdChange::Expire { timer, term } = **change =>
             {
                 Event::Expired { lease: Lease::Etcd(timer.as_u64_pair().1), term }
@@ -202,7 +202,7 @@ impl ModelLogReader {
                 Event::Write(Write { author, is_conflict, history_floor, ..write(tag, &entry) })
             }
             (Command::Register(all), _)
-                if all.checks.iter().any(|check| check.id == "serfHealth" && check.status == Status::Critical) =>
+                if all.checks.iter().any(|check| check.id == "serfHealth" && check.status == CheckStatus::Critical) =>
             {
                 Event::NodeFailed(all.node.name.clone())
             }
@@ -212,9 +212,9 @@ impl ModelLogReader {
     }
 
     /// Leaves out the writes that only check, and those that a server has refused before the log.
-    pub fn znode_writes(&mut self, entry: &state::Entry, response: &Response) -> Vec<ZnodeWrite> {
+    pub fn znode_writes(&mut self, entry: &state::CommandEntry, response: &CommandResponse) -> Vec<ZnodeWrite> {
         use zookeeper::{ZnodeOp, ZnodeWriteRequest, ZooKeeperChange, ZooKeeperOutcome};
-        let (Command::ZooKeeper(change), Ok(Reply::ZooKeeper(ZooKeeperOutcome::Written(results)))) =
+        let (Command::ZooKeeper(change), Ok(CommandReply::ZooKeeper(ZooKeeperOutcome::Written(results)))) =
             (&entry.command, &response.reply)
         else {
             return Vec::new();
@@ -260,7 +260,7 @@ impl ModelLogReader {
 }
 
 /// See [`ModelLogEntry::reaped`]. `before` is the zxid before the entry.
-pub fn reaped(entry: &state::Entry, before: i64, state: &State) -> Vec<(String, i64)> {
+pub fn reaped(entry: &state::CommandEntry, before: i64, state: &State) -> Vec<(String, i64)> {
     let is_reap = matches!(&entry.command, Command::ZooKeeper(change) if **change == zookeeper::ZooKeeperChange::Reap);
     let events =
         is_reap.then(|| state.zookeeper().events_after(before.cast_unsigned())).flatten().into_iter().flatten();
@@ -268,7 +268,7 @@ pub fn reaped(entry: &state::Entry, before: i64, state: &State) -> Vec<(String, 
     deleted.map(|event| (event.path.to_string(), event.zxid.cast_signed())).filter(|it| it.0.contains(MARK)).collect()
 }
 
-fn tag(entry: &state::Entry) -> Option<String> {
+fn tag(entry: &state::CommandEntry) -> Option<String> {
     let incarnation = entry.request.map(|id| id.incarnation.to_string()).unwrap_or_default();
     if let Some(number) = incarnation.strip_prefix(INCARNATION) {
         return Some(format!("#{}#", number.trim_start_matches('0')));
@@ -289,10 +289,10 @@ fn tag(entry: &state::Entry) -> Option<String> {
         Command::SessionCreate { session, .. } => marked(session.name.as_bytes()),
         Command::SessionCreateWithin { session, .. } => marked(session.name.as_bytes()),
         Command::Acl(change) => match &**change {
-            Change::SetToken { token, .. }
-            | Change::SetExtendedToken { token, .. }
-            | Change::Identity(CreateToken { token, .. }) => marked(token.description.as_bytes()),
-            Change::DropToken(accessor) => Some(format!("logout {accessor}")),
+            AclChange::SetToken { token, .. }
+            | AclChange::SetExtendedToken { token, .. }
+            | AclChange::Identity(CreateToken { token, .. }) => marked(token.description.as_bytes()),
+            AclChange::DropToken(accessor) => Some(format!("logout {accessor}")),
             _ => None,
         },
         Command::Etcd(change) => match &**change {
@@ -315,7 +315,7 @@ fn tag(entry: &state::Entry) -> Option<String> {
     }
 }
 
-fn write(tag: String, entry: &state::Entry) -> Write {
+fn write(tag: String, entry: &state::CommandEntry) -> Write {
     let request_id = entry.request.map(|id| format!("{}/{}", id.incarnation, id.sequence));
     let mut write = Write { tag, request_id, ..Write::default() };
     match &entry.command {
@@ -328,16 +328,16 @@ fn write(tag: String, entry: &state::Entry) -> Write {
         Command::Folder(change) => write.is_merge = matches!(**change, FolderChange::Merge { .. }),
         Command::Register(registration) => write.resolved = registration.skip_node.into(),
         Command::Acl(change) => match &**change {
-            Change::SetPolicy { id, .. } => write.id = id.to_string(),
-            Change::SetBindingRule { id, .. } => write.id = id.to_string(),
-            Change::SetRole { id, role, .. } | Change::SetExtendedRole { id, role, .. } => {
+            AclChange::SetPolicy { id, .. } => write.id = id.to_string(),
+            AclChange::SetBindingRule { id, .. } => write.id = id.to_string(),
+            AclChange::SetRole { id, role, .. } | AclChange::SetExtendedRole { id, role, .. } => {
                 write.id = id.to_string();
                 write.resolved = links(&role.grants, templates(change), false);
             }
-            Change::SetToken { accessor, token, .. }
-            | Change::SetExtendedToken { accessor, token, .. }
-            | Change::Identity(CreateToken { accessor, token, .. }) => {
-                write.has_identity = matches!(**change, Change::Identity(_));
+            AclChange::SetToken { accessor, token, .. }
+            | AclChange::SetExtendedToken { accessor, token, .. }
+            | AclChange::Identity(CreateToken { accessor, token, .. }) => {
+                write.has_identity = matches!(**change, AclChange::Identity(_));
                 (write.id, write.secret) = (accessor.to_string(), token.secret.0.clone());
                 write.resolved = links(&token.grants, templates(change), token.local);
             }
@@ -348,17 +348,21 @@ fn write(tag: String, entry: &state::Entry) -> Write {
     write
 }
 
-fn templates(change: &Change) -> &[TemplatedPolicy] {
+fn templates(change: &AclChange) -> &[TemplatedPolicy] {
     match change {
-        Change::SetExtendedRole { templates, .. } => templates,
-        Change::SetExtendedToken { extension, .. } | Change::Identity(CreateToken { extension, .. }) => {
+        AclChange::SetExtendedRole { templates, .. } => templates,
+        AclChange::SetExtendedToken { extension, .. } | AclChange::Identity(CreateToken { extension, .. }) => {
             &extension.templates
         }
         _ => &[],
     }
 }
 
-fn links(Grants { policies, roles, services, nodes }: &Grants, templates: &[TemplatedPolicy], is_local: bool) -> Value {
+fn links(
+    AclGrants { policies, roles, services, nodes }: &AclGrants,
+    templates: &[TemplatedPolicy],
+    is_local: bool,
+) -> Value {
     let services = services.iter().map(|own| json!({"ServiceName": own.name, "Datacenters": own.datacenters}));
     let nodes = nodes.iter().map(|own| json!({"NodeName": own.name, "Datacenter": own.datacenter}));
     let templates = templates.iter().map(|TemplatedPolicy { template, name, datacenters }| {

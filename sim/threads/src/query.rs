@@ -6,12 +6,12 @@ use shuttle::future::block_on;
 use shuttle::thread;
 
 use crate::raft::StateViewObserver;
-use crate::state::{Subject, Touched};
+use crate::state::{TouchedRow, WatchSubject};
 use crate::sync::Mutex;
 use crate::watch::{WatchIndex, WatchScope};
 
-fn touched(revision: u64) -> Touched {
-    Touched { revision, subject: Subject::Kv, key: "k".into() }
+fn touched(revision: u64) -> TouchedRow {
+    TouchedRow { revision, subject: WatchSubject::Kv, key: "k".into() }
 }
 
 /// A query registers, looks, and waits; a writer changes the state, then publishes. Whatever the order, the query ends
@@ -30,9 +30,9 @@ pub fn against_writer(register_first: bool) {
     };
     let other = {
         let index = index.clone();
-        thread::spawn(move || drop(index.wait(WatchScope::Prefix(Subject::Kv, "".into())).unwrap()))
+        thread::spawn(move || drop(index.wait(WatchScope::Prefix(WatchSubject::Kv, "".into())).unwrap()))
     };
-    let wait = || index.wait(WatchScope::Key(Subject::Kv, "k".into())).unwrap();
+    let wait = || index.wait(WatchScope::Key(WatchSubject::Kv, "k".into())).unwrap();
     let first = register_first.then(wait);
     let mut seen = *state.lock().unwrap();
     let wait = first.unwrap_or_else(wait);
@@ -58,7 +58,7 @@ pub fn body_against_writer() {
         })
     };
     let seen = *state.lock().unwrap();
-    let unchanged = index.unchanged_between(&WatchScope::Key(Subject::Kv, "k".into()), 0, seen);
+    let unchanged = index.unchanged_between(&WatchScope::Key(WatchSubject::Kv, "k".into()), 0, seen);
     assert_eq!(unchanged, seen == 0, "an old body is served for a new state");
     writer.join().unwrap();
 }

@@ -6,7 +6,7 @@ use clap::Args;
 use quorate_agent::backup::AsyncBackupDecoder;
 use quorate_state::archive::BackupReadPurpose;
 use quorate_state::import::DecodedBackup;
-use quorate_state::state::{Difference, Mismatch};
+use quorate_state::state::{RowDifference, RowMismatch};
 use serde_json::json;
 
 use super::BackupFileArgs;
@@ -51,11 +51,11 @@ pub async fn run(cx: &mut CliContext, verify: SnapshotVerifyArgs) -> anyhow::Res
     let mut differences = Vec::new();
     let compared = cluster.compare_with(&archive.state, &mut |difference| differences.push(difference));
     let mut listed = Vec::new();
-    for Difference { mismatch, kind, name, .. } in &differences {
+    for RowDifference { mismatch, kind, name, .. } in &differences {
         let verb = match mismatch {
-            Mismatch::Missing => "missing",
-            Mismatch::Changed => "changed",
-            Mismatch::Added => "added",
+            RowMismatch::Missing => "missing",
+            RowMismatch::Changed => "changed",
+            RowMismatch::Added => "added",
         };
         match cx.is_json() {
             true => listed.push(json!({ "Change": verb, "Kind": kind, "Name": name })),

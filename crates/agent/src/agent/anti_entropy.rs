@@ -17,9 +17,9 @@ use crate::error::Error;
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::secret::Secret;
-use crate::state::catalog::{Check, Node, Status};
+use crate::state::catalog::{Check, CheckStatus, Node};
 use crate::state::session::SERF_HEALTH;
-use crate::state::{Catalog, Command, Registration};
+use crate::state::{Catalog, CatalogRegistration, Command};
 use crate::world::{FaultPoint, Instant};
 
 /// The service of the servers, which the leader registers.
@@ -39,7 +39,7 @@ pub(super) fn commands(
     };
     let mut gone = Vec::new();
     // A service is registered together with its checks, so that nobody sees it without them.
-    let mut registered: BTreeMap<(String, &str), (Vec<RegistrationId>, Registration)> = BTreeMap::new();
+    let mut registered: BTreeMap<(String, &str), (Vec<RegistrationId>, CatalogRegistration)> = BTreeMap::new();
     let services: BTreeSet<RegistrationId> =
         items.iter().filter(|item| matches!(item, RegistrationId::Service(_))).cloned().collect();
     for item in items {
@@ -73,7 +73,7 @@ pub(super) fn commands(
             },
         };
         let (covered, registration) = registered.entry(key).or_insert_with(|| {
-            (Vec::new(), Registration { node: node.clone(), skip_node: false, ..Registration::default() })
+            (Vec::new(), CatalogRegistration { node: node.clone(), skip_node: false, ..CatalogRegistration::default() })
         });
         covered.push(item);
         registration.service = registration.service.take().or(service);
@@ -216,7 +216,7 @@ impl Batch {
             }
             // The token of a service cannot create the node, and the leader may not have done so yet.
             (Command::Register(_), _) => {
-                let node = Registration { node: agent.node.clone(), ..Registration::default() };
+                let node = CatalogRegistration { node: agent.node.clone(), ..CatalogRegistration::default() };
                 let first = agent.refused().reason(&self.lead).is_none();
                 let command = Command::Register(Box::new(node));
                 (first && own != token && agent.servers.sync(command, &own).await.is_ok()).then_some(token)
@@ -264,10 +264,14 @@ impl Batch {
             let service = RegistrationId::Service(check.service_id.to_ascii_lowercase());
             denied.service.is_some() || agent.refused().reason(&service).is_some()
         };
-        let reported = denied.checks.iter().filter(|check| check.status == Status::Critical || !is_outdated(check));
+        let reported =
+            denied.checks.iter().filter(|check| check.status == CheckStatus::Critical || !is_outdated(check));
         let reports = reported.map(|check| {
-            let report =
-                Registration { node: agent.node.clone(), checks: vec![check.clone()], ..Registration::default() };
+            let report = CatalogRegistration {
+                node: agent.node.clone(),
+                checks: vec![check.clone()],
+                ..CatalogRegistration::default()
+            };
             agent.servers.sync(Command::Register(Box::new(report)), &own)
         });
         let outcomes = future::join_all(reports).await;
@@ -497,15 +501,16 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::state::{Entry, LogTime, State};
+    use crate::state::{CommandEntry, LogTime, State};
 
     #[test]
     fn what_others_registered_is_taken_away_now_and_then_and_after_a_restore() {
         let node =
             |id| Node { id: Some(Uuid::from_u128(id)), name: "n".into(), address: "::1".into(), ..Node::default() };
         let mut state = State::default();
-        let command = Command::Register(Box::new(Registration { node: node(1), ..Registration::default() }));
-        state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
+        let command =
+            Command::Register(Box::new(CatalogRegistration { node: node(1), ..CatalogRegistration::default() }));
+        state.apply(1, &CommandEntry::new(LogTime(0), command), &mut Vec::new());
         let (mut own, mut other) = (Cleaning::default(), Cleaning::default());
         let at = |seconds: u64| Instant(seconds * 1_000_000_000);
         let due = [(0, 0), (1, 0), (2, 7), (3, 7), (61, 7), (62, 7)]
@@ -526,7 +531,7 @@ mod tests {
         };
         let items = define(&mut local, "old");
         for (_, command) in commands(&local, &node, items) {
-            state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
+            state.apply(1, &CommandEntry::new(LogTime(0), command), &mut Vec::new());
         }
         let sent = define(&mut local, "new");
         for wanted in ["new", "old"] {
@@ -541,7 +546,7 @@ mod tests {
         let (node, now) = (Node { name: "n".into(), address: "::1".into(), ..Node::default() }, Instant(0));
         let (mut local, mut state) = (LocalState::new("n".into(), Default::default()), State::default());
         let mut apply = |command| {
-            state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
+            state.apply(1, &CommandEntry::new(LogTime(0), command), &mut Vec::new());
             state.catalog().clone()
         };
         let service = serde_json::json!({"Name": "db", "EnableTagOverride": true, "Check": {"TTL": "1h"}});
@@ -554,7 +559,8 @@ mod tests {
 
         let mut service = local.service("db").unwrap().service.clone();
         service.tags = vec!["other".into()];
-        let registration = Registration { node: node.clone(), service: Some(service), ..Registration::default() };
+        let registration =
+            CatalogRegistration { node: node.clone(), service: Some(service), ..CatalogRegistration::default() };
         let catalog = apply(Command::Register(registration.into()));
         compare(&mut local, &node, false, &catalog, Extent::ChangedSince(&older), now);
         assert_eq!(local.unsent(now, 9), [RegistrationId::Check("service:db".into())]);
@@ -579,10 +585,10 @@ mod tests {
         let node = Node { name: "n".into(), address: "::1".into(), ..Node::default() };
         let check = |id: &str| Check { id: id.into(), name: id.into(), ..Check::default() };
         let checks = vec![check(SERF_HEALTH), check("foreign")];
-        let registration = Registration { node: node.clone(), checks, ..Registration::default() };
+        let registration = CatalogRegistration { node: node.clone(), checks, ..CatalogRegistration::default() };
         let command = Command::Register(Box::new(registration));
         let mut state = State::default();
-        state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
+        state.apply(1, &CommandEntry::new(LogTime(0), command), &mut Vec::new());
         for server in [true, false] {
             let mut local = LocalState::new("n".into(), Default::default());
             compare(&mut local, &node, server, state.catalog(), Extent::OwnAndForeign, Instant(0));

@@ -15,13 +15,13 @@ use std::sync::Arc;
 use super::local::{PersistedDefinition, RegistrationId};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::state::catalog::Status;
+use crate::state::catalog::CheckStatus;
 use crate::storage::small;
 use crate::storage::small::replace_in_pieces;
 use crate::world::{File, OpenMode, World};
 
 /// The status and the output of each check, by id in lower case.
-pub type CheckStates = BTreeMap<String, (Status, String)>;
+pub type CheckStates = BTreeMap<String, (CheckStatus, String)>;
 
 const LIST: &str = "registrations";
 const STATES: &str = "states.json";
@@ -371,7 +371,7 @@ mod tests {
                 matches!(&persisted[1], PersistedDefinition::Check(check) if check.id == "beat" && check.service_id == "web"),
                 "{persisted:?}"
             );
-            assert_eq!(states["beat"], (Status::Passing, "fine".into()));
+            assert_eq!(states["beat"], (CheckStatus::Passing, "fine".into()));
             assert_eq!(world.disk.list(Path::new("/agent")).await.unwrap(), ["registrations", "states.json"]);
             files.persist(&[(RegistrationId::Service("web".into()), None)], BTreeMap::new).await.unwrap();
             assert_eq!(loaded(&world).await.1, persisted[1..]);

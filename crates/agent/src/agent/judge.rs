@@ -2,7 +2,7 @@
 
 use super::probe::ProbeResult;
 use crate::api::definition::CheckDefinition;
-use crate::state::catalog::{Check, Status};
+use crate::state::catalog::{Check, CheckStatus};
 
 /// Decides when a check changes its status. The first result counts at once. Later ones count only after enough of them
 /// in a row.
@@ -28,13 +28,13 @@ impl Judge {
     }
 
     /// Takes the next result, and returns the new status.
-    pub fn judge(&mut self, result: Status, current: Status) -> Status {
+    pub fn judge(&mut self, result: CheckStatus, current: CheckStatus) -> CheckStatus {
         self.is_known = true;
-        if result == Status::Critical {
+        if result == CheckStatus::Critical {
             (self.good, self.bad) = (0, self.bad.saturating_add(1));
             match self.bad {
-                bad if bad >= self.critical => Status::Critical,
-                bad if bad >= self.warning => Status::Warning,
+                bad if bad >= self.critical => CheckStatus::Critical,
+                bad if bad >= self.warning => CheckStatus::Warning,
                 _ => current,
             }
         } else {
@@ -74,9 +74,9 @@ pub fn counts_for_services(check: &Check) -> bool {
 pub fn together<'a>(there: bool, checks: impl Iterator<Item = &'a Check>) -> ProbeResult {
     let worst = checks.max_by(|a, b| a.status.cmp(&b.status).then(b.id.cmp(&a.id)));
     let (status, output) = match worst {
-        _ if !there => (Status::Critical, "The service or node that this check follows is not registered.".into()),
-        None => (Status::Passing, "No checks found.".into()),
-        Some(check) if check.status == Status::Passing => (Status::Passing, "All checks passing.".into()),
+        _ if !there => (CheckStatus::Critical, "The service or node that this check follows is not registered.".into()),
+        None => (CheckStatus::Passing, "No checks found.".into()),
+        Some(check) if check.status == CheckStatus::Passing => (CheckStatus::Passing, "All checks passing.".into()),
         Some(check) => (check.status, format!("Aliased check {:?} failing: {}", check.name, check.output)),
     };
     ProbeResult { status, output }
@@ -104,9 +104,9 @@ pub fn beginning(output: &str, most: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use Status::{Critical, Passing, Warning};
+    use CheckStatus::{Critical, Passing, Warning};
 
-    fn statuses_after(passing: u32, warning: u32, critical: u32, results: &[Status]) -> Vec<Status> {
+    fn statuses_after(passing: u32, warning: u32, critical: u32, results: &[CheckStatus]) -> Vec<CheckStatus> {
         let mut judge = Judge::of(&CheckDefinition {
             success_before_passing: passing,
             failures_before_warning: warning,
@@ -114,7 +114,7 @@ mod tests {
             ..CheckDefinition::default()
         });
         let mut now = Critical;
-        let stand = |results: &Status| {
+        let stand = |results: &CheckStatus| {
             now = judge.judge(*results, now);
             now
         };

@@ -27,7 +27,7 @@ use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::api::phrase;
 use crate::config::CheckRules;
 use crate::limits;
-use crate::state::catalog::{Check, Service, Status};
+use crate::state::catalog::{Check, CheckStatus, Service};
 use crate::state::index::{OrdMap, OrdSet};
 use crate::world::Instant;
 use aliases::AffectedAliases;
@@ -285,7 +285,7 @@ impl LocalState {
     }
 
     /// Takes the report of a program about its check.
-    pub fn report(&mut self, id: &str, status: Status, output: &str, now: Instant) -> Result<()> {
+    pub fn report(&mut self, id: &str, status: CheckStatus, output: &str, now: Instant) -> Result<()> {
         let key = id.to_ascii_lowercase();
         let own = self.checks.get(&key).ok_or_else(|| unknown("check", id))?;
         let CheckMethod::Report { within } = own.work else {
@@ -401,7 +401,7 @@ impl LocalState {
                 // The configuration has changed. Without the check, its service would count as healthy.
                 CheckMethod::Probe(probe) if let Err(refused) = self.permit(&own.work, own.source) => {
                     self.plan(&id, Some(now + probe.interval));
-                    self.stand(&id, Status::Critical, refused.text().into(), now);
+                    self.stand(&id, CheckStatus::Critical, refused.text().into(), now);
                     continue;
                 }
                 // A reload can change the limit.
@@ -448,7 +448,7 @@ impl LocalState {
         }
         let output = judge::expired(&self.checks[id].check.output);
         self.plan(id, None);
-        self.stand(id, Status::Critical, output, now);
+        self.stand(id, CheckStatus::Critical, output, now);
     }
 
     /// Takes the result of a check that was due.
@@ -492,7 +492,7 @@ impl LocalState {
 
     /// Restores the status of the checks after a restart. Programs have their whole TTL for the next report. Probes run
     /// soon, because their services may not have survived a reboot.
-    pub fn remember(&mut self, states: BTreeMap<String, (Status, String)>, now: Instant) {
+    pub fn remember(&mut self, states: BTreeMap<String, (CheckStatus, String)>, now: Instant) {
         for (id, (status, output)) in states {
             if let Some(own) = self.checks.get_mut(&id) {
                 // A report is stored with the registration before the program gets its response, and in the states only
@@ -554,7 +554,7 @@ impl LocalState {
         };
         self.changes += 1;
         own.run = self.changes;
-        own.critical = own.critical.or((own.check.status == Status::Critical).then_some(now));
+        own.critical = own.critical.or((own.check.status == CheckStatus::Critical).then_some(now));
         self.list(id, own);
     }
 
@@ -607,7 +607,7 @@ impl LocalState {
             self.followers.insert((target, id.clone()));
             self.stale_aliases.insert(id.clone());
         }
-        self.invalidate_aliases(aliases::reach(&own.check, own.check.status != Status::Passing));
+        self.invalidate_aliases(aliases::reach(&own.check, own.check.status != CheckStatus::Passing));
         self.checks.insert(id, own);
     }
 
@@ -621,7 +621,7 @@ impl LocalState {
         if let Some(target) = self.alias_target(own) {
             self.followers.remove(&(target, id.to_owned()));
         }
-        self.invalidate_aliases(aliases::reach(&own.check, own.check.status != Status::Passing));
+        self.invalidate_aliases(aliases::reach(&own.check, own.check.status != CheckStatus::Passing));
     }
 
     /// The ids of a service's checks in lower case. An empty text means the checks of the node.
@@ -641,7 +641,7 @@ impl LocalState {
     }
 
     /// Sets the status and output of a check.
-    fn stand(&mut self, id: &str, status: Status, output: String, now: Instant) {
+    fn stand(&mut self, id: &str, status: CheckStatus, output: String, now: Instant) {
         let mut output = if self.rules.discard_output { String::new() } else { output };
         output.truncate(output.floor_char_boundary(limits::MAX_CHECK_OUTPUT));
         let Some(own) = self.checks.get_mut(id) else { return };
@@ -653,7 +653,7 @@ impl LocalState {
         (check.status, check.output) = (status, output);
         let reach = aliases::reach(check, turned);
         if turned {
-            own.critical = (status == Status::Critical).then_some(now);
+            own.critical = (status == CheckStatus::Critical).then_some(now);
             self.critical.remove(id);
             self.critical.extend(own.critical.map(|_| id.to_owned()));
             own.status_changes.push_back(now);

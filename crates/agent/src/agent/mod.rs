@@ -48,7 +48,7 @@ use crate::error::{Error, Result};
 use crate::gossip::Gossip;
 use crate::limits;
 use crate::opaque::Opaque;
-use crate::state::catalog::{Node, Status};
+use crate::state::catalog::{CheckStatus, Node};
 use crate::sync::{Mutex, MutexExt, MutexGuard, Notify};
 use crate::tls::Certificates;
 use crate::tokens::AgentTokenStore;
@@ -333,7 +333,7 @@ impl Agent {
     ///
     /// # Errors
     /// No check has this id, or programs cannot report this check.
-    pub async fn report(&self, id: &str, status: Status, output: &str) -> Result<(), RegistrationError> {
+    pub async fn report(&self, id: &str, status: CheckStatus, output: &str) -> Result<(), RegistrationError> {
         let upto = self.apply(|local, now| {
             let before = local.changes();
             local.report(id, status, output, now)?;

@@ -10,7 +10,7 @@ use super::{AgentInner, aliased_nodes, judge, probe};
 use crate::budget::NodeMemory;
 use crate::limits;
 use crate::opaque::Opaque;
-use crate::state::catalog::Status;
+use crate::state::catalog::CheckStatus;
 
 /// Runs each check when it is due, in its own task, so that a slow check does not delay others. The number of commands
 /// at the same time has its own limit, because each needs a process.
@@ -64,7 +64,7 @@ async fn follow(agent: &AgentInner, id: &str, node: &str, service: Option<&str>)
         Ok(view) => view,
         Err(error) => {
             agent.local().postpone_deregistration(id, agent.world.clock.now());
-            return probe::ProbeResult { status: Status::Critical, output: error.to_string() };
+            return probe::ProbeResult { status: CheckStatus::Critical, output: error.to_string() };
         }
     };
     let catalog = &view.seen.catalog;
@@ -74,7 +74,7 @@ async fn follow(agent: &AgentInner, id: &str, node: &str, service: Option<&str>)
     };
     if view.filtered && !there {
         let output = "What this check follows is not registered, or its token lacks node:read or service:read for it.";
-        return probe::ProbeResult { status: Status::Critical, output: output.into() };
+        return probe::ProbeResult { status: CheckStatus::Critical, output: output.into() };
     }
     let checks = catalog.checks_of(node, service.unwrap_or_default()).map(|row| &row.check);
     judge::together(there, checks.filter(|check| judge::is_aliased(check, service)))

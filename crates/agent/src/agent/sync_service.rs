@@ -35,7 +35,7 @@ use crate::raft::LagReason;
 use crate::rpc::call::TypedCall;
 use crate::secret::Secret;
 use crate::state::catalog::{NodeDelta, watch_node};
-use crate::state::{Catalog, Command, Reply, State, Subject};
+use crate::state::{Catalog, Command, CommandReply, State, WatchSubject};
 use crate::store::{
     AccessError, AuthorizedStore, Caller, ConfirmWithLeader, ReadConsistency, ReadOptions, ReadResult, WatchScope,
     WriteError,
@@ -171,7 +171,9 @@ impl SyncService {
             match self.store.writer(&caller).with_request(request.id.map(Into::into)).sync(command).await {
                 Err(WriteError::Refused(refusal)) => Err(SyncFailure::refused(500, refusal.to_string())),
                 Err(error) => Err(error.untyped().into()),
-                Ok(Reply::Forgotten) => Err(Error::Unknown("the request id is too old to be remembered".into()).into()),
+                Ok(CommandReply::Forgotten) => {
+                    Err(Error::Unknown("the request id is too old to be remembered".into()).into())
+                }
                 Ok(_) => Ok(()),
             }
         };
@@ -329,8 +331,8 @@ impl SyncService {
 /// What a wait for a node watches: the node with its services, and its checks.
 fn node_scopes(node: &str) -> [WatchScope; 2] {
     [
-        WatchScope::Key(Subject::NodeServices, node.to_ascii_lowercase().as_str().into()),
-        WatchScope::Prefix(Subject::Check, watch_node(node)),
+        WatchScope::Key(WatchSubject::NodeServices, node.to_ascii_lowercase().as_str().into()),
+        WatchScope::Prefix(WatchSubject::Check, watch_node(node)),
     ]
 }
 

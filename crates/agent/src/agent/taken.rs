@@ -7,7 +7,7 @@ use super::check_method::CheckMethod;
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::api::duration::GoDuration;
 use crate::convert::{to_api, to_state};
-use crate::state::catalog::{Check, Service, ServiceAddress, Status};
+use crate::state::catalog::{Check, CheckStatus, Service, ServiceAddress};
 
 /// The largest weight that a DNS record can have.
 const MAX_WEIGHT: u32 = u16::MAX as u32;
@@ -65,7 +65,7 @@ fn complete(tagged: &mut BTreeMap<String, ServiceAddress>, address: &str, port: 
 /// The check of a definition, for this service or for the node.
 pub fn check(definition: &CheckDefinition, work: &CheckMethod, service: Option<&Service>) -> Result<Check, String> {
     let status = match definition.status.as_str() {
-        "" => Status::Critical,
+        "" => CheckStatus::Critical,
         other => to_api::status_named(other)
             .ok_or_else(|| format!("Status must be passing, warning or critical, not {other:?}"))?,
     };

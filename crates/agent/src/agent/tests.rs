@@ -35,7 +35,7 @@ use crate::api::decode::{self, Unknown};
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::config::CheckRules;
 use crate::state::Command;
-use crate::state::catalog::{Node, Status};
+use crate::state::catalog::{CheckStatus, Node};
 use crate::world::Instant;
 
 type Output = Result<String, Box<dyn Error>>;
@@ -71,11 +71,11 @@ fn readable(command: &str, text: &str) -> Result<(), String> {
     }
 }
 
-fn status(word: &str) -> Status {
+fn status(word: &str) -> CheckStatus {
     match word {
-        "passing" | "pass" => Status::Passing,
-        "warning" | "warn" => Status::Warning,
-        _ => Status::Critical,
+        "passing" | "pass" => CheckStatus::Passing,
+        "warning" | "warn" => CheckStatus::Warning,
+        _ => CheckStatus::Critical,
     }
 }
 
@@ -241,7 +241,12 @@ fn thousands_of_checks_are_spread_again_after_all_were_held_up() {
         let due = local.due(now, usize::MAX);
         looks.push(due.len());
         due.iter().for_each(|due| {
-            local.record_result(&due.id, due.run, ProbeResult { status: Status::Passing, output: String::new() }, now)
+            local.record_result(
+                &due.id,
+                due.run,
+                ProbeResult { status: CheckStatus::Passing, output: String::new() },
+                now,
+            )
         });
         now = now + second;
     }
@@ -284,6 +289,6 @@ fn a_ttl_expires_behind_checks_that_wait_for_their_turn() {
         local.register_check(check, DefinitionSource::Program, at(0)).unwrap();
     }
     local.expire_reports(at(5));
-    assert_eq!(local.check("ttl").unwrap().check.status, Status::Critical);
+    assert_eq!(local.check("ttl").unwrap().check.status, CheckStatus::Critical);
     assert_eq!(local.due(at(5), 9).len(), 1);
 }

@@ -32,7 +32,7 @@ fn backup(writes: u64) -> Box<BackupSource> {
     for number in 0..writes {
         let (key, value) = (Key::from(&b"k"[..]), Bytes::from(number.to_string()));
         let command = Command::KvSet { key, value, flags: 0, cas: None };
-        state.apply(1, &state::Entry::new(LogTime(number), command), &mut Vec::new());
+        state.apply(1, &state::CommandEntry::new(LogTime(number), command), &mut Vec::new());
     }
     let origin = BackupOrigin { cluster: CLUSTER, index: writes, term: 1, servers: Vec::new() };
     Box::new(BackupSource { state: state.backup(), origin })

@@ -15,7 +15,7 @@ use crate::codec::{self, stored};
 use crate::error::Error;
 use crate::limits;
 use crate::state::State;
-use crate::state::timeline::{Point, Verdict};
+use crate::state::timeline::{TimelinePoint, TimelineVerdict};
 use crate::store::Store;
 
 /// In a request, the agent's [`ClusterHistoryPoint`]. In a response, that of a server which has confirmed it, or
@@ -27,7 +27,7 @@ pub(super) const REFUSED: HeaderValue = HeaderValue::from_static("refused");
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ClusterHistoryPoint {
     pub cluster: Uuid,
-    pub point: Point,
+    pub point: TimelinePoint,
 }
 
 stored!(ClusterHistoryPoint, "testimony", version 1);
@@ -52,7 +52,7 @@ pub async fn judged<F: Future<Output = Response<Body>>>(
     // The point of another cluster says nothing here: the rules for forks have let that host change its cluster.
     let testimony =
         request.headers_mut().remove(POINT).as_ref().and_then(ClusterHistoryPoint::of).zip(store.cluster_id());
-    let point = testimony.map(|(it, own)| if it.cluster == own { it.point } else { Point::default() });
+    let point = testimony.map(|(it, own)| if it.cluster == own { it.point } else { TimelinePoint::default() });
     let mut is_confirmed = point.is_some_and(|point| store.confirms(point));
 
     // This server may only lag, so the leader's state decides.
@@ -84,7 +84,7 @@ fn awaits_verdict(store: &Store, request: &Request<Body>) -> bool {
 }
 
 /// The refusal, unless the host may be served.
-async fn ask_leader(store: &Store, prober: Option<String>, point: Point) -> Option<Response<Body>> {
+async fn ask_leader(store: &Store, prober: Option<String>, point: TimelinePoint) -> Option<Response<Body>> {
     let refuse = |error: Error, elsewhere| {
         let mut response = Response::new(Body::from(error.to_string()));
         *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
@@ -96,14 +96,14 @@ async fn ask_leader(store: &Store, prober: Option<String>, point: Point) -> Opti
         None => store.judge_point(point).boxed(),
     };
     match store.world().timeout(limits::LEADER_WAIT, verdict).await {
-        Some(Ok(Verdict::Serve)) => None,
-        Some(Ok(Verdict::Refuse)) => {
+        Some(Ok(TimelineVerdict::Serve)) => None,
+        Some(Ok(TimelineVerdict::Refuse)) => {
             let mut response = refuse(witness::refusal(), ONCE);
             response.headers_mut().insert(POINT, REFUSED);
             Some(response)
         }
         // The agent asks again. Its next probe makes the fences rise.
-        Some(Ok(Verdict::LiftFences) | Err(_)) | None => {
+        Some(Ok(TimelineVerdict::LiftFences) | Err(_)) | None => {
             Some(refuse(Error::Retry(NO_LEADER.into()), HeaderValue::from_static("true")))
         }
     }

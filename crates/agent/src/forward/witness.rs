@@ -18,7 +18,7 @@ use crate::api::successor::HISTORY_LOST;
 use crate::codec::{self, stored};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::state::timeline::Point;
+use crate::state::timeline::TimelinePoint;
 use crate::storage::small;
 use crate::world::{ProblemKind, World};
 
@@ -64,14 +64,17 @@ impl WitnessedHistory {
     /// The memory of an agent that an operator takes back to a cluster. It keeps the highest fence, which that cluster must
     /// then pass. If the cluster has been refused for this alone, its clock forbids that, and the operator has insisted.
     pub fn taken_back_to(self, cluster: Uuid) -> WitnessedHistory {
-        let Point { entry, revision, .. } = self.testimony.point;
-        let point = Point { revision: if self.is_refused && entry == 0 { 0 } else { revision }, ..Point::default() };
+        let TimelinePoint { entry, revision, .. } = self.testimony.point;
+        let point = TimelinePoint {
+            revision: if self.is_refused && entry == 0 { 0 } else { revision },
+            ..TimelinePoint::default()
+        };
         WitnessedHistory { testimony: ClusterHistoryPoint { cluster, point }, is_refused: false }
     }
 
     /// Takes the testimony of a server that has confirmed this one. Responses can overtake each other.
     fn advance(&mut self, new: ClusterHistoryPoint) {
-        let order = |point: Point| (point.accepted, point.entry);
+        let order = |point: TimelinePoint| (point.accepted, point.entry);
         if new.cluster != self.testimony.cluster || order(new.point) > order(self.testimony.point) {
             self.testimony = new;
         }
@@ -167,7 +170,7 @@ mod tests {
     fn testimony(cluster: u128, accepted: u64, entry: u64) -> ClusterHistoryPoint {
         ClusterHistoryPoint {
             cluster: Uuid::from_u128(cluster),
-            point: Point { timeline: 1, entry, revision: entry, accepted },
+            point: TimelinePoint { timeline: 1, entry, revision: entry, accepted },
         }
     }
 
@@ -190,11 +193,11 @@ mod tests {
     fn an_agent_that_is_taken_back_keeps_its_highest_fence_until_the_operator_insists() {
         let back =
             WitnessedHistory { testimony: testimony(2, 5, 9), is_refused: true }.taken_back_to(Uuid::from_u128(1));
-        assert_eq!(back.testimony.point, Point { revision: 9, ..Point::default() });
+        assert_eq!(back.testimony.point, TimelinePoint { revision: 9, ..TimelinePoint::default() });
         assert_eq!(back.taken_back_to(back.cluster()), back);
         assert_eq!(
             WitnessedHistory { is_refused: true, ..back }.taken_back_to(back.cluster()).testimony.point,
-            Point::default()
+            TimelinePoint::default()
         );
     }
 }

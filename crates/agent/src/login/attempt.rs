@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::failure::{LoginError, log_failed_login};
 use super::{AuthMethodVerifier, VerifiedCredential, VerifierCache};
 use crate::api::login::{OidcAuthUrlRequest, OidcCallbackRequest};
-use crate::state::acl::{AuthMethod, Indexed};
+use crate::state::acl::{AuthMethod, IndexedRow};
 use crate::world::{ProblemKind, World};
 
 const NOT_OIDC: &str = "the auth method is not of the type oidc: log in with a bearer token";
@@ -26,7 +26,7 @@ impl<'a> LoginAttempt<'a> {
     /// See [`VerifierCache::authenticate`].
     pub async fn authenticate(
         &self,
-        method: &Indexed<AuthMethod>,
+        method: &IndexedRow<AuthMethod>,
         credential: &str,
     ) -> Result<VerifiedCredential, String> {
         let verification = async {
@@ -44,7 +44,7 @@ impl<'a> LoginAttempt<'a> {
     /// See [`VerifierCache::oidc_auth_url`].
     pub async fn oidc_auth_url(
         &self,
-        method: &Indexed<AuthMethod>,
+        method: &IndexedRow<AuthMethod>,
         request: &OidcAuthUrlRequest,
     ) -> Result<String, String> {
         let url = async {
@@ -59,7 +59,7 @@ impl<'a> LoginAttempt<'a> {
     /// See [`VerifierCache::oidc_callback`].
     pub async fn oidc_callback(
         &self,
-        method: &Indexed<AuthMethod>,
+        method: &IndexedRow<AuthMethod>,
         request: &OidcCallbackRequest,
     ) -> Result<(VerifiedCredential, BTreeMap<String, String>), String> {
         let exchange = async {
@@ -77,7 +77,7 @@ impl<'a> LoginAttempt<'a> {
     }
 
     /// Ends a verification. Only a whole one shows that the method works again.
-    fn conclude<T>(&self, method: &Indexed<AuthMethod>, outcome: Result<T, LoginError>) -> Result<T, String> {
+    fn conclude<T>(&self, method: &IndexedRow<AuthMethod>, outcome: Result<T, LoginError>) -> Result<T, String> {
         let verified = outcome.map_err(|error| error.record(self.world, &self.sender, &method.value.name))?;
         self.world.problems().resolve(ProblemKind::LoginsFail, &method.value.name);
         Ok(verified)

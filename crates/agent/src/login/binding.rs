@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use crate::acl::templates::{PolicyTemplate, is_identity_name};
 use crate::api::login::Claims;
 use crate::filter::Filter;
-use crate::state::Acl;
-use crate::state::acl::{AuthMethod, BindingRule, Grants, NodeIdentity, ServiceIdentity, TemplatedPolicy};
+use crate::state::AclTables;
+use crate::state::acl::{AclGrants, AuthMethod, BindingRule, NodeIdentity, ServiceIdentity, TemplatedPolicy};
 
 /// The maps of [`Claims`].
 const KINDS: [&str; 3] = ["value", "list", "serviceaccount"];
@@ -14,7 +14,7 @@ const KINDS: [&str; 3] = ["value", "list", "serviceaccount"];
 /// What a login gets.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct LoginBindings {
-    pub grants: Grants,
+    pub grants: AclGrants,
     pub templates: Vec<TemplatedPolicy>,
 }
 
@@ -64,7 +64,7 @@ pub(super) fn selector(rule: &BindingRule, known: &BTreeSet<String>) -> Result<F
 ///
 /// # Errors
 /// A claim gives an invalid name.
-pub fn bind(acl: &Acl, method: &AuthMethod, claims: &Claims, datacenter: &str) -> Result<LoginBindings, String> {
+pub fn bind(acl: &AclTables, method: &AuthMethod, claims: &Claims, datacenter: &str) -> Result<LoginBindings, String> {
     fn add<T: PartialEq>(list: &mut Vec<T>, new: Option<T>) {
         list.extend(new.filter(|new| !list.contains(new)));
     }

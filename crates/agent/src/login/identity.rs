@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::limits;
-use crate::state::acl::Identity;
+use crate::state::acl::TokenPrincipal;
 
 /// Claims with a name for people, the best first.
 const NAMES: [&str; 4] = ["preferred_username", "email", "username", "name"];
@@ -14,7 +14,7 @@ const VOLATILE: [&str; 8] = ["iat", "nbf", "exp", "jti", "nonce", "auth_time", "
 
 /// Only the issuer and the subject decide who it is, so two auth methods of one issuer agree. Users can often choose their
 /// other claims, so a name never appears without the subject.
-pub fn of_claims(claims: &Value) -> Identity {
+pub fn of_claims(claims: &Value) -> TokenPrincipal {
     let text = |claim: &str| match &claims[claim] {
         Value::String(text) if !text.is_empty() => Some(text.clone()),
         Value::Number(number) => Some(number.to_string()),
@@ -26,13 +26,13 @@ pub fn of_claims(claims: &Value) -> Identity {
         let stable = all.filter(|(claim, _)| !VOLATILE.contains(&claim.as_str()));
         let mut stable = Value::from_iter(stable.map(|(claim, value)| (claim.clone(), value.clone())));
         stable.sort_all_objects();
-        return Identity::new(principal(&stable), name.unwrap_or_default());
+        return TokenPrincipal::new(principal(&stable), name.unwrap_or_default());
     };
     let name = match name.filter(|name| *name != subject) {
         Some(name) => format!("{name} ({})", printable(&subject)),
         None => printable(&subject),
     };
-    Identity::new(principal(&json!([claims["iss"], subject])), name)
+    TokenPrincipal::new(principal(&json!([claims["iss"], subject])), name)
 }
 
 fn principal(value: &Value) -> Uuid {

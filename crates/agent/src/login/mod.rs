@@ -29,8 +29,8 @@ use crate::api::decode::{self, Unknown};
 use crate::api::login::{Claims, OidcAuthUrlRequest, OidcCallbackRequest};
 use crate::import::ImportReport;
 use crate::limits;
-use crate::state::Acl;
-use crate::state::acl::{AuthMethod, Identity, Indexed};
+use crate::state::AclTables;
+use crate::state::acl::{AuthMethod, IndexedRow, TokenPrincipal};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::World;
 
@@ -44,7 +44,7 @@ const UNKNOWN_SENDER: &str = "unknown";
 #[non_exhaustive]
 pub struct VerifiedCredential {
     pub claims: Claims,
-    pub identity: Identity,
+    pub identity: TokenPrincipal,
 }
 
 enum AuthMethodVerifier {
@@ -109,7 +109,7 @@ fn is_https(url: &str) -> bool {
 
 /// Adds the imported methods and rules that would be refused as new ones to a report. They stay, because the tokens of a
 /// method go with it, and because its operator can repair them.
-pub(crate) fn check_imported(acl: &Acl, report: &mut ImportReport) {
+pub(crate) fn check_imported(acl: &AclTables, report: &mut ImportReport) {
     // The import itself reports other types.
     let methods = acl
         .all_auth_methods()
@@ -158,7 +158,7 @@ impl VerifierCache {
     pub async fn verify(
         &self,
         world: &World,
-        method: &Indexed<AuthMethod>,
+        method: &IndexedRow<AuthMethod>,
         credential: &str,
     ) -> Result<Claims, String> {
         Ok(self.authenticate(world, method, credential).await?.claims)
@@ -171,7 +171,7 @@ impl VerifierCache {
     pub async fn authenticate(
         &self,
         world: &World,
-        method: &Indexed<AuthMethod>,
+        method: &IndexedRow<AuthMethod>,
         credential: &str,
     ) -> Result<VerifiedCredential, String> {
         LoginAttempt::new(self, world, UNKNOWN_SENDER).authenticate(method, credential).await
@@ -184,7 +184,7 @@ impl VerifierCache {
     pub async fn oidc_auth_url(
         &self,
         world: &World,
-        method: &Indexed<AuthMethod>,
+        method: &IndexedRow<AuthMethod>,
         request: &OidcAuthUrlRequest,
     ) -> Result<String, String> {
         LoginAttempt::new(self, world, UNKNOWN_SENDER).oidc_auth_url(method, request).await
@@ -197,13 +197,13 @@ impl VerifierCache {
     pub async fn oidc_callback(
         &self,
         world: &World,
-        method: &Indexed<AuthMethod>,
+        method: &IndexedRow<AuthMethod>,
         request: &OidcCallbackRequest,
     ) -> Result<(VerifiedCredential, BTreeMap<String, String>), String> {
         LoginAttempt::new(self, world, UNKNOWN_SENDER).oidc_callback(method, request).await
     }
 
-    fn of(&self, method: &Indexed<AuthMethod>) -> Result<Arc<AuthMethodVerifier>, LoginError> {
+    fn of(&self, method: &IndexedRow<AuthMethod>) -> Result<Arc<AuthMethodVerifier>, LoginError> {
         let (key, mut known) = ((method.create_index, method.value.name.clone()), self.0.locked());
         // A method that is written again keeps its keys, which matters while their issuer is down.
         if let Some((former, verifier)) = known.get(&key)

@@ -8,8 +8,8 @@ use uuid::Uuid;
 
 use super::keys::JwtKeySet;
 use crate::import::ImportReport;
-use crate::state::acl::{AuthMethod, BindingRule, Change, Indexed};
-use crate::state::{ClusterChange, Command, Entry, LogTime, State};
+use crate::state::acl::{AclChange, AuthMethod, BindingRule, IndexedRow};
+use crate::state::{ClusterChange, Command, CommandEntry, LogTime, State};
 
 /// The modulus of an RSA key, and a JWT that it has signed with RS256.
 const RSA_1024: (&str, &str) = (
@@ -101,7 +101,7 @@ fn a_method_keeps_its_keys_until_its_configuration_changes() {
     let [first, again, changed] = [(1, 1), (2, 1), (3, 2)].map(|(modify_index, port)| {
         let config = json!({"JWKSURL": format!("http://127.0.0.1:{port}")}).to_string();
         let value = AuthMethod { kind: "jwt".into(), config, ..AuthMethod::default() };
-        verifiers.of(&Indexed { value, create_index: 1, modify_index }).unwrap()
+        verifiers.of(&IndexedRow { value, create_index: 1, modify_index }).unwrap()
     });
     assert!(Arc::ptr_eq(&first, &again) && !Arc::ptr_eq(&first, &changed));
 }
@@ -110,13 +110,13 @@ fn a_method_keeps_its_keys_until_its_configuration_changes() {
 fn an_import_names_the_methods_and_rules_that_do_not_work() {
     let method = |name: &str, config: Value| {
         let (name, kind, config) = (name.into(), "jwt".into(), config.to_string());
-        Change::SetAuthMethod(AuthMethod { name, kind, config, ..AuthMethod::default() })
+        AclChange::SetAuthMethod(AuthMethod { name, kind, config, ..AuthMethod::default() })
     };
     let rule = |id, selector: &str| {
         let (auth_method, selector, bind_type, bind_name) =
             ("Fine".into(), selector.into(), "service".into(), "web".into());
         let rule = BindingRule { auth_method, selector, bind_type, bind_name, ..BindingRule::default() };
-        Change::SetBindingRule { id: Uuid::from_u128(id), new: true, rule }
+        AclChange::SetBindingRule { id: Uuid::from_u128(id), new: true, rule }
     };
     let changes = [
         method("fine", json!({"JWKSURL": "http://127.0.0.1:1", "ClaimMappings": {"job": "job"}})),
@@ -128,7 +128,7 @@ fn an_import_names_the_methods_and_rules_that_do_not_work() {
     let (mut state, mut report) = (State::default(), ImportReport::default());
     let upgrade = Command::Cluster(ClusterChange::Upgrade { version: 8, new: true });
     for command in [upgrade].into_iter().chain(changes.map(|change| Command::Acl(change.into()))) {
-        let response = state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
+        let response = state.apply(1, &CommandEntry::new(LogTime(0), command), &mut Vec::new());
         assert!(response.reply.is_ok(), "{:?}", response.reply);
     }
     super::check_imported(state.acl(), &mut report);

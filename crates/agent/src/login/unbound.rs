@@ -3,11 +3,11 @@
 use super::binding;
 use crate::api::login::Claims;
 use crate::limits;
-use crate::state::Acl;
+use crate::state::AclTables;
 use crate::state::acl::AuthMethod;
 
 /// For a login for which [`binding::bind`] has found no permissions. It names claims, but not their values.
-pub fn unbound_reason(acl: &Acl, method: &AuthMethod, claims: &Claims) -> String {
+pub fn unbound_reason(acl: &AclTables, method: &AuthMethod, claims: &Claims) -> String {
     let known = binding::variables(method);
     let (mut rules, mut faults) = (0, Vec::new());
     for (id, row) in acl.binding_rules_of(Some(&method.name)) {

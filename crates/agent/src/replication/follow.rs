@@ -16,7 +16,9 @@ use crate::limits;
 use crate::rpc::table::StreamType;
 use crate::state::State;
 use crate::state::folder::ReplicatedKeyProtection;
-use crate::state::replica::{Cursor, Dataset, Position, ReplicaChange, Staged, Update};
+use crate::state::replica::{
+    ReplicaChange, ReplicaCursor, ReplicaPosition, ReplicaUpdate, ReplicatedDataset, StagedReplicaBatch,
+};
 use crate::store::ReadOptions;
 use crate::world::FaultPoint;
 
@@ -52,14 +54,14 @@ impl FollowBackoff {
 }
 
 /// The most bytes of a batch, which is in memory until it is complete. `None` without a quota.
-fn capacity(state: &State, dataset: &Dataset) -> Option<u64> {
+fn capacity(state: &State, dataset: &ReplicatedDataset) -> Option<u64> {
     // A copy that has grown above the quota can be fetched again.
     let quota = state.storage_quota()?.max(state.stored_bytes());
     Some(quota.saturating_add(match dataset {
         // The last write that a source with the same quota lets in can end above it.
-        Dataset::Prefix(_) => quota.min(limits::MAX_ENTRY as u64),
+        ReplicatedDataset::Prefix(_) => quota.min(limits::MAX_ENTRY as u64),
         // A small quota must not keep a deleted token alive.
-        Dataset::Acl | Dataset::Config => limits::REPLICA_ACL_MARGIN,
+        ReplicatedDataset::Acl | ReplicatedDataset::Config => limits::REPLICA_ACL_MARGIN,
     }))
 }
 
@@ -106,8 +108,10 @@ impl DatasetReplica {
         let row = state.replicas().get(&self.dataset).filter(|row| row.source == self.source);
         let mut cursor = row.ok_or_else(outdated)?.cursor;
         let protections = match &self.dataset {
-            Dataset::Prefix(prefix) => ReplicatedKeyProtection::digest(state.rules().stored_protections(prefix)),
-            Dataset::Acl | Dataset::Config => 0,
+            ReplicatedDataset::Prefix(prefix) => {
+                ReplicatedKeyProtection::digest(state.rules().stored_protections(prefix))
+            }
+            ReplicatedDataset::Acl | ReplicatedDataset::Config => 0,
         };
         drop(state);
         let mut offer = self.accept(self.ask().await??)?;
@@ -169,9 +173,9 @@ impl DatasetReplica {
     }
 
     /// A digest replaces a secret only if the operator wants digests, and the source has the secret.
-    fn keep_secrets(&self, offer: &SourceOffer, updates: &mut [Update]) {
+    fn keep_secrets(&self, offer: &SourceOffer, updates: &mut [ReplicaUpdate]) {
         let is_only_copy = offer.description.lacks_secrets;
-        if self.dataset == Dataset::Acl && (!self.source.hashed || is_only_copy) {
+        if self.dataset == ReplicatedDataset::Acl && (!self.source.hashed || is_only_copy) {
             self.node.store.read_local(|state| updates.iter_mut().for_each(|update| state.keep_secret(update)));
         }
     }
@@ -188,21 +192,21 @@ impl DatasetReplica {
     }
 
     /// What a complete copy changes here. Usually that is little, and watchers of the rest do not wake up.
-    async fn differences(&self, copy: Vec<Update>) -> Result<Vec<Update>> {
+    async fn differences(&self, copy: Vec<ReplicaUpdate>) -> Result<Vec<ReplicaUpdate>> {
         let (state, dataset) = (self.newest().await?, self.dataset.clone());
         let compared = self.node.store.world().blocking(move || state.updates_to(&dataset, copy)).await;
         compared.map_err(|lost| Error::Retry(lost.to_string()))
     }
 
-    async fn apply(&self, after: Cursor, position: Position, updates: Vec<Update>) -> Result<()> {
+    async fn apply(&self, after: ReplicaCursor, position: ReplicaPosition, updates: Vec<ReplicaUpdate>) -> Result<()> {
         let mut staged = None;
         for (updates, last) in parts(updates.into_iter(), self.part_size) {
             let change = if last {
                 ReplicaChange::Apply { after, position, staged, updates }
             } else {
-                let before =
-                    staged.unwrap_or_else(|| Staged { batch: self.node.store.world().entropy.uuid(), parts: 0 });
-                staged = Some(Staged { parts: before.parts + 1, ..before });
+                let before = staged
+                    .unwrap_or_else(|| StagedReplicaBatch { batch: self.node.store.world().entropy.uuid(), parts: 0 });
+                staged = Some(StagedReplicaBatch { parts: before.parts + 1, ..before });
                 ReplicaChange::Stage { staged: before, updates }
             };
             self.node.change(&self.dataset, change).await?.then_some(()).ok_or_else(outdated)?;

@@ -8,12 +8,12 @@ use super::messages::DatasetDescription;
 use crate::error::{Error, Result};
 use crate::rpc;
 use crate::state::State;
-use crate::state::replica::{Ancestor, Dataset, Lineage, Position, Source};
+use crate::state::replica::{DatasetAncestor, DatasetLineage, ReplicaPosition, ReplicaSource, ReplicatedDataset};
 
 /// The response of a source.
 #[derive(Debug, Clone)]
 pub(super) struct SourceOffer {
-    pub position: Position,
+    pub position: ReplicaPosition,
     /// [`State::acl_origin`] of the source.
     pub origin: Option<u64>,
     pub description: DatasetDescription,
@@ -23,30 +23,38 @@ pub(super) struct SourceOffer {
 pub(super) type LocalCluster<'a> = (&'a str, Uuid);
 
 /// The lineage of a dataset: that of a copy that has it, or else this datacenter alone.
-pub(super) fn of(state: &State, dataset: &Dataset, (datacenter, cluster): LocalCluster<'_>) -> Lineage {
-    let own = || Ancestor { datacenter: datacenter.into(), id: state.first_cluster().unwrap_or(cluster) };
-    state.replicas().inherited_lineage(dataset).cloned().unwrap_or_else(|| Lineage(vec![own()]))
+pub(super) fn of(
+    state: &State,
+    dataset: &ReplicatedDataset,
+    (datacenter, cluster): LocalCluster<'_>,
+) -> DatasetLineage {
+    let own = || DatasetAncestor { datacenter: datacenter.into(), id: state.first_cluster().unwrap_or(cluster) };
+    state.replicas().inherited_lineage(dataset).cloned().unwrap_or_else(|| DatasetLineage(vec![own()]))
 }
 
 /// This datacenter as the next owner of a copy. It is the same again after a rebuild from a backup that has the copy.
-pub(super) fn successor(state: &State, dataset: &Dataset, (datacenter, cluster): LocalCluster<'_>) -> Option<Ancestor> {
+pub(super) fn successor(
+    state: &State,
+    dataset: &ReplicatedDataset,
+    (datacenter, cluster): LocalCluster<'_>,
+) -> Option<DatasetAncestor> {
     let (owner, own) = (state.replicas().lineage(dataset)?.0.last()?, state.first_cluster().unwrap_or(cluster));
     let id = XxHash3_128::oneshot(&[owner.id.into_bytes(), own.into_bytes()].concat());
-    Some(Ancestor { datacenter: datacenter.into(), id: Uuid::from_u128(id) })
+    Some(DatasetAncestor { datacenter: datacenter.into(), id: Uuid::from_u128(id) })
 }
 
 /// The datacenter of which a dataset is a complete copy, also in a backup.
-pub(super) fn owner<'a>(state: &'a State, dataset: &Dataset) -> Option<&'a str> {
+pub(super) fn owner<'a>(state: &'a State, dataset: &ReplicatedDataset) -> Option<&'a str> {
     Some(&state.replicas().lineage(dataset)?.0.last()?.datacenter)
 }
 
 impl SourceOffer {
-    fn cluster(&self, source: &Source) -> Ancestor {
-        Ancestor { datacenter: source.datacenter.clone(), id: self.position.cluster }
+    fn cluster(&self, source: &ReplicaSource) -> DatasetAncestor {
+        DatasetAncestor { datacenter: source.datacenter.clone(), id: self.position.cluster }
     }
 
     /// Whether the source has continued these data: it has them from a backup, a recovery or a copy.
-    fn descends_from(&self, source: &Source, Lineage(own): &Lineage) -> bool {
+    fn descends_from(&self, source: &ReplicaSource, DatasetLineage(own): &DatasetLineage) -> bool {
         let mut theirs = self.description.lineage.0.iter().cloned().chain([self.cluster(source)]);
         own.last().is_some_and(|own| theirs.any(|it| it.datacenter == own.datacenter && is_same_data(it.id, own.id)))
     }
@@ -55,7 +63,13 @@ impl SourceOffer {
     ///
     /// # Errors
     /// The reason, with the cure.
-    pub fn check(&self, state: &State, dataset: &Dataset, source: &Source, local: LocalCluster<'_>) -> Result<()> {
+    pub fn check(
+        &self,
+        state: &State,
+        dataset: &ReplicatedDataset,
+        source: &ReplicaSource,
+        local: LocalCluster<'_>,
+    ) -> Result<()> {
         let (row, name) = (state.replicas().get(dataset), &source.datacenter);
         let position = row.filter(|row| row.source.datacenter == *name).and_then(|row| row.cursor.position);
         if self.description.lineage.0.last().is_some_and(|owner| owner.datacenter == local.0) && state.has_own(dataset)
@@ -66,7 +80,7 @@ impl SourceOffer {
         }
         // A datacenter that was promoted before cluster version 9 has no lineage, and only its tokens show that it has
         // copied these. They cannot show that this one was promoted since.
-        let has_same_tokens = *dataset == Dataset::Acl
+        let has_same_tokens = *dataset == ReplicatedDataset::Acl
             && self.origin.is_some()
             && self.origin == state.acl_origin()
             && owner(state, dataset) != Some(local.0);
@@ -116,37 +130,42 @@ fn continues(cluster: Uuid, earlier: Uuid) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::replica::{Record, ReplicaChange, Update};
-    use crate::state::restore::Stage;
-    use crate::state::{ClusterChange, Command, Entry, LogTime, STATE_FORMAT};
+    use crate::state::replica::{ReplicaChange, ReplicaRecord, ReplicaUpdate};
+    use crate::state::restore::RestoreStage;
+    use crate::state::{ClusterChange, Command, CommandEntry, LogTime, STATE_FORMAT};
 
     fn id(number: u128) -> Uuid {
         Uuid::from_u128(number << 64)
     }
 
-    fn lineage(ancestors: &[(&str, u128)]) -> Lineage {
-        Lineage(
-            ancestors.iter().map(|(name, number)| Ancestor { datacenter: (*name).into(), id: id(*number) }).collect(),
+    fn lineage(ancestors: &[(&str, u128)]) -> DatasetLineage {
+        DatasetLineage(
+            ancestors
+                .iter()
+                .map(|(name, number)| DatasetAncestor { datacenter: (*name).into(), id: id(*number) })
+                .collect(),
         )
     }
 
     fn run(state: &mut State, command: Command) {
-        state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
+        state.apply(1, &CommandEntry::new(LogTime(0), command), &mut Vec::new());
     }
 
     #[test]
     fn a_copy_is_replaced_only_by_what_descends_from_it() {
-        let (dataset, source) = (Dataset::Prefix("g/".into()), Source { datacenter: "dc1".into(), hashed: false });
+        let (dataset, source) =
+            (ReplicatedDataset::Prefix("g/".into()), ReplicaSource { datacenter: "dc1".into(), hashed: false });
         let replica = |change: ReplicaChange| Command::Replica { dataset: dataset.clone(), change: change.into() };
         let mut copy = State::default();
         run(&mut copy, Command::Cluster(ClusterChange::Upgrade { version: STATE_FORMAT, new: true }));
         run(&mut copy, replica(ReplicaChange::Start { source: source.clone(), overwrite: false }));
-        let (after, position) = (copy.replicas().get(&dataset).unwrap().cursor, Position { cluster: id(1), index: 2 });
-        let updates = vec![Update::Put(Record::Key { key: "g/a".into(), value: "v".into(), flags: 0 })];
+        let (after, position) =
+            (copy.replicas().get(&dataset).unwrap().cursor, ReplicaPosition { cluster: id(1), index: 2 });
+        let updates = vec![ReplicaUpdate::Put(ReplicaRecord::Key { key: "g/a".into(), value: "v".into(), flags: 0 })];
         run(&mut copy, replica(ReplicaChange::Apply { after, position, staged: None, updates }));
         run(&mut copy, replica(ReplicaChange::SetLineage { cluster: id(1), lineage: lineage(&[("dc1", 1)]) }));
         let (mut restored, mut promoted) = (copy.clone(), copy.clone());
-        run(&mut restored, Command::Restore { id: id(7), stage: Stage::Again });
+        run(&mut restored, Command::Restore { id: id(7), stage: RestoreStage::Again });
         run(&mut promoted, replica(ReplicaChange::Promote(lineage(&[("dc2", 5)]).0.remove(0))));
 
         for (what, cluster, ancestors, expected) in [
@@ -158,7 +177,7 @@ mod tests {
         ] {
             let description = DatasetDescription { lineage: lineage(ancestors), is_empty: false, lacks_secrets: false };
             let offer =
-                SourceOffer { position: Position { cluster: id(cluster), index: 9 }, origin: None, description };
+                SourceOffer { position: ReplicaPosition { cluster: id(cluster), index: 9 }, origin: None, description };
             let follows = |state| offer.check(state, &dataset, &source, ("dc2", id(2))).is_ok();
             assert_eq!([&copy, &restored, &promoted].map(follows), expected, "{what}");
         }

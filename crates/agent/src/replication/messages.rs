@@ -9,17 +9,17 @@ use crate::rpc::call::TypedCall;
 use crate::rpc::table::CallType;
 use crate::rpc::{StreamReceiver, StreamSender};
 use crate::secret::Secret;
-use crate::state::replica::{Dataset, Lineage, Position, Update};
+use crate::state::replica::{DatasetLineage, ReplicaPosition, ReplicaUpdate, ReplicatedDataset};
 
 /// The first message of a stream, and the request of [`SourcePosition`].
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename = "Subscription")]
 pub(super) struct SubscribeRequest {
-    pub dataset: Dataset,
+    pub dataset: ReplicatedDataset,
     pub hashed: bool,
     pub token: Secret,
     /// What the replica has.
-    pub position: Option<Position>,
+    pub position: Option<ReplicaPosition>,
     /// Whether all servers of the replica end tokens by the clock. Only 0.5.0 says no, below cluster version 9.
     #[serde(default)]
     pub describe: bool,
@@ -35,11 +35,11 @@ pub(super) struct SubscribeRequest {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum SubscribeResponse {
     /// A part of a batch that goes on.
-    Part(Vec<Update>),
+    Part(Vec<ReplicaUpdate>),
     /// The last part of a batch.
     Batch {
-        updates: Vec<Update>,
-        position: Position,
+        updates: Vec<ReplicaUpdate>,
+        position: ReplicaPosition,
         /// Whether it is a copy of the whole dataset. Otherwise it follows the batch before it.
         complete: bool,
     },
@@ -57,7 +57,7 @@ pub(super) enum SourcePositionResponse {
     /// The reason why an operator must act first.
     Refused(String),
     Described {
-        position: Position,
+        position: ReplicaPosition,
         /// [`State::acl_origin`](crate::state::State::acl_origin) of the source.
         origin: Option<u64>,
         description: DatasetDescription,
@@ -67,7 +67,7 @@ pub(super) enum SourcePositionResponse {
 /// What a source says about a dataset.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct DatasetDescription {
-    pub lineage: Lineage,
+    pub lineage: DatasetLineage,
     /// Whether it has nothing but what the configuration creates.
     pub is_empty: bool,
     /// Whether it has tokens of which it knows only the digests, because it was promoted without their secrets.
@@ -106,7 +106,10 @@ pub(super) async fn receive<T: Stored>(stream: &mut StreamReceiver) -> Result<T>
 
 /// Splits updates into parts that fit into a message and into a log entry. There is at least one, and the last one comes
 /// with `true`.
-pub(super) fn parts(updates: impl Iterator<Item = Update>, size: usize) -> impl Iterator<Item = (Vec<Update>, bool)> {
+pub(super) fn parts(
+    updates: impl Iterator<Item = ReplicaUpdate>,
+    size: usize,
+) -> impl Iterator<Item = (Vec<ReplicaUpdate>, bool)> {
     let (mut updates, mut done, size) = (updates.peekable(), false, size.min(limits::REPLICA_PART));
     std::iter::from_fn(move || {
         let (mut part, mut bytes) = (Vec::new(), 0);
@@ -122,13 +125,14 @@ pub(super) fn parts(updates: impl Iterator<Item = Update>, size: usize) -> impl 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::replica::Record;
+    use crate::state::replica::ReplicaRecord;
 
     #[test]
     fn parts_keep_their_bound_unless_one_update_is_larger() {
         let split = |sizes: &[usize]| {
-            let put =
-                |size: &usize| Update::Put(Record::Key { key: "k".into(), value: vec![0; *size].into(), flags: 0 });
+            let put = |size: &usize| {
+                ReplicaUpdate::Put(ReplicaRecord::Key { key: "k".into(), value: vec![0; *size].into(), flags: 0 })
+            };
             parts(sizes.iter().map(put), 1_000).map(|(part, last)| (part.len(), last)).collect::<Vec<_>>()
         };
         assert_eq!(split(&[]), [(0, true)]);

@@ -22,8 +22,8 @@ use crate::error::{Error, Result};
 use crate::forward::{Forwarder, RetryPolicy};
 use crate::limits;
 use crate::secret::Secret;
-use crate::state::replica::{self, Dataset, Position, ReplicaChange, ReplicaRow};
-use crate::state::{AclMode, Command, Reply};
+use crate::state::replica::{self, ReplicaChange, ReplicaPosition, ReplicaRow, ReplicatedDataset};
+use crate::state::{AclMode, Command, CommandReply};
 use crate::store::Store;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::tokens::AgentTokenStore;
@@ -44,7 +44,7 @@ pub struct WanReplication {
     _supervisor: Arc<CancelOnDrop>,
 }
 
-type ReplicasByDataset = Mutex<BTreeMap<Dataset, Arc<DatasetReplica>>>;
+type ReplicasByDataset = Mutex<BTreeMap<ReplicatedDataset, Arc<DatasetReplica>>>;
 
 /// A task that ends when this is dropped.
 struct CancelOnDrop(Task<()>);
@@ -65,16 +65,16 @@ struct ReplicationContext {
 
 struct DatasetReplica {
     node: Arc<ReplicationContext>,
-    dataset: Dataset,
-    source: replica::Source,
+    dataset: ReplicatedDataset,
+    source: replica::ReplicaSource,
     monitor: Arc<StalenessMonitor>,
     part_size: usize,
 }
 
 /// A replica, as this server sees it.
 pub struct ReplicaStatus {
-    pub dataset: Dataset,
-    pub source: replica::Source,
+    pub dataset: ReplicatedDataset,
+    pub source: replica::ReplicaSource,
     /// Whether it has begun.
     pub running: bool,
     /// The index of the source up to which it has all changes.
@@ -94,18 +94,20 @@ impl WanReplication {
         let world = store.world().clone();
         let node = Arc::new(ReplicationContext { store, wan, tokens, config: config.replication.clone() });
         let of_keys = node.config.prefixes.iter().map(|(prefix, source)| {
-            let source = source.clone().map(|datacenter| replica::Source { datacenter, hashed: false });
-            (Dataset::Prefix(prefix.as_str().into()), source)
+            let source = source.clone().map(|datacenter| replica::ReplicaSource { datacenter, hashed: false });
+            (ReplicatedDataset::Prefix(prefix.as_str().into()), source)
         });
         let of_tokens =
-            access.primary.clone().map(|datacenter| replica::Source { datacenter, hashed: !node.config.tokens });
+            access.primary.clone().map(|datacenter| replica::ReplicaSource { datacenter, hashed: !node.config.tokens });
         let (replicas, tokens) =
             (Arc::<ReplicasByDataset>::default(), Arc::new(StalenessMonitor::new(&world, config.acl.token_ttl)));
         access.follow(tokens.clone(), config.acl.down_policy);
         // Only a configuration that names this datacenter as the primary one ends the copy of the tokens.
-        let of_tokens = (of_tokens.is_some() || node.config.is_primary).then_some((Dataset::Acl, of_tokens));
-        let of_config = config.other_primary.clone().map(|datacenter| replica::Source { datacenter, hashed: false });
-        let of_config = (of_config.is_some() || node.config.is_primary).then_some((Dataset::Config, of_config));
+        let of_tokens = (of_tokens.is_some() || node.config.is_primary).then_some((ReplicatedDataset::Acl, of_tokens));
+        let of_config =
+            config.other_primary.clone().map(|datacenter| replica::ReplicaSource { datacenter, hashed: false });
+        let of_config =
+            (of_config.is_some() || node.config.is_primary).then_some((ReplicatedDataset::Config, of_config));
         let configured = of_keys.chain(of_tokens).chain(of_config).collect();
         let (has_acl, shared_replicas) = (config.acl.enabled, replicas.clone());
         let supervisor = ReplicaSupervisor {
@@ -136,12 +138,12 @@ impl WanReplication {
     }
 }
 
-fn hold(replicas: &ReplicasByDataset) -> MutexGuard<'_, BTreeMap<Dataset, Arc<DatasetReplica>>> {
+fn hold(replicas: &ReplicasByDataset) -> MutexGuard<'_, BTreeMap<ReplicatedDataset, Arc<DatasetReplica>>> {
     replicas.locked()
 }
 
 impl ReplicationContext {
-    fn row(&self, dataset: &Dataset) -> Option<ReplicaRow> {
+    fn row(&self, dataset: &ReplicatedDataset) -> Option<ReplicaRow> {
         self.store.read_local(|state| state.replicas().get(dataset).cloned())
     }
 
@@ -150,7 +152,7 @@ impl ReplicationContext {
     }
 
     /// Makes a copy this datacenter's own, if there is one and this server leads.
-    async fn promote(&self, dataset: &Dataset) {
+    async fn promote(&self, dataset: &ReplicatedDataset) {
         let local = self.local_cluster();
         let change = self.store.read_local(|state| {
             let is_foreign = lineage::owner(state, dataset).is_some_and(|owner| owner != local.0);
@@ -164,14 +166,14 @@ impl ReplicationContext {
         }
     }
 
-    async fn change(&self, dataset: &Dataset, change: ReplicaChange) -> Result<bool> {
+    async fn change(&self, dataset: &ReplicatedDataset, change: ReplicaChange) -> Result<bool> {
         match self
             .store
             .submit(None, Command::Replica { dataset: dataset.clone(), change: change.into() })
             .await?
             .reply?
         {
-            Reply::Done(done) => Ok(done),
+            CommandReply::Done(done) => Ok(done),
             other => Err(Error::Bug(format!("a replica was answered {other:?}"))),
         }
     }
@@ -184,7 +186,7 @@ impl DatasetReplica {
         self.node.wan.link(name).await.map_err(unknown)
     }
 
-    fn subscription(&self, position: Option<Position>) -> SubscribeRequest {
+    fn subscription(&self, position: Option<ReplicaPosition>) -> SubscribeRequest {
         let token = Secret(self.node.tokens.get(AgentTokenPurpose::Replication));
         SubscribeRequest {
             dataset: self.dataset.clone(),
@@ -251,8 +253,8 @@ impl DatasetReplica {
                 true
             }
             // A datacenter works with its own until the primary one can give it others.
-            (_, Dataset::Acl | Dataset::Config) => return Ok(()),
-            (_, Dataset::Prefix(_)) => self.node.config.overwrite,
+            (_, ReplicatedDataset::Acl | ReplicatedDataset::Config) => return Ok(()),
+            (_, ReplicatedDataset::Prefix(_)) => self.node.config.overwrite,
         };
         if self.node.store.read_local(|state| state.check_replica(&self.dataset, overwrite).is_ok()) {
             self.node.change(&self.dataset, ReplicaChange::Start { source: self.source.clone(), overwrite }).await?;
@@ -265,13 +267,13 @@ impl DatasetReplica {
 struct ReplicaSupervisor {
     node: Arc<ReplicationContext>,
     /// `None` for what must not be a replica.
-    configured: BTreeMap<Dataset, Option<replica::Source>>,
+    configured: BTreeMap<ReplicatedDataset, Option<replica::ReplicaSource>>,
     /// The monitor of the tokens, which access control asks.
     tokens: Arc<StalenessMonitor>,
     /// `acl.enabled`
     has_acl: bool,
     replicas: Arc<ReplicasByDataset>,
-    running: BTreeMap<Dataset, RunningReplica>,
+    running: BTreeMap<ReplicatedDataset, RunningReplica>,
 }
 
 struct RunningReplica {
@@ -286,15 +288,17 @@ impl ReplicaSupervisor {
         loop {
             let (store, mut wanted) = (self.node.store.clone(), self.configured.clone());
             // Only a leader can promote the tokens. Without confirmations until then, the down policy would apply.
-            if wanted.get(&Dataset::Acl) == Some(&None) && !store.figures().raft.leads {
-                wanted.remove(&Dataset::Acl);
+            if wanted.get(&ReplicatedDataset::Acl) == Some(&None) && !store.figures().raft.leads {
+                wanted.remove(&ReplicatedDataset::Acl);
             }
             // A replica that this server's configuration does not name goes on. The others may have a newer one.
             store.read_local(|state| {
                 // Without access control, the copy of the tokens ends with the replication token.
                 let has_token = !self.node.tokens.get(AgentTokenPurpose::Replication).is_empty();
                 let is_on = self.has_acl || state.acl_mode() > AclMode::Off || !state.is_current();
-                for row in state.replicas().iter().filter(|row| is_on || has_token || row.dataset != Dataset::Acl) {
+                for row in
+                    state.replicas().iter().filter(|row| is_on || has_token || row.dataset != ReplicatedDataset::Acl)
+                {
                     wanted.entry(row.dataset.clone()).or_insert_with(|| Some(row.source.clone()));
                 }
             });
@@ -306,7 +310,7 @@ impl ReplicaSupervisor {
                     None => self.node.promote(&dataset).await,
                 }
             }
-            if self.node.row(&Dataset::Acl).is_none() {
+            if self.node.row(&ReplicatedDataset::Acl).is_none() {
                 self.tokens.cancel_waits();
             }
             *hold(&self.replicas) =
@@ -315,7 +319,7 @@ impl ReplicaSupervisor {
         }
     }
 
-    async fn tend(&mut self, dataset: Dataset, source: replica::Source) {
+    async fn tend(&mut self, dataset: ReplicatedDataset, source: replica::ReplicaSource) {
         let (node, world) = (self.node.clone(), self.node.store.world().clone());
         let running = self.running.entry(dataset.clone()).or_insert_with(|| {
             if !self.configured.contains_key(&dataset) {
@@ -323,8 +327,10 @@ impl ReplicaSupervisor {
                 tracing::warn!(source = source.datacenter, "{dataset} are still replicated: to end that, {cure}");
             }
             let monitor = match dataset {
-                Dataset::Acl => self.tokens.clone(),
-                Dataset::Prefix(_) | Dataset::Config => Arc::new(StalenessMonitor::new(&world, Duration::ZERO)),
+                ReplicatedDataset::Acl => self.tokens.clone(),
+                ReplicatedDataset::Prefix(_) | ReplicatedDataset::Config => {
+                    Arc::new(StalenessMonitor::new(&world, Duration::ZERO))
+                }
             };
             let part_size = world.entropy.portion(limits::REPLICA_PART);
             let replica =

@@ -23,8 +23,8 @@ use crate::rpc::{self, StreamReceiver, StreamSender};
 use crate::state::acl::ANONYMOUS;
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::folder::ReplicatedKeyProtection;
-use crate::state::replica::{Dataset, Item, Position, Record, Update};
-use crate::state::{Digest, Key, State, Subject};
+use crate::state::replica::{ReplicaPosition, ReplicaRecord, ReplicaRecordId, ReplicaUpdate, ReplicatedDataset};
+use crate::state::{Key, State, StateDigest, WatchSubject};
 use crate::store::{KeyStreamEvent, ReadOptions, ReadResult, Store, WatchScope};
 
 /// Serves the replicas of other datacenters.
@@ -35,12 +35,12 @@ pub struct ReplicationSource {
     pub identity: rpc::RpcIdentity,
 }
 
-type ReplicatedTable<T> = (fn(&State) -> &T, fn(&State, &T) -> Vec<Update>);
+type ReplicatedTable<T> = (fn(&State) -> &T, fn(&State, &T) -> Vec<ReplicaUpdate>);
 
 /// The protections that a replica must have in a state.
 fn protections_for(subscription: &SubscribeRequest, state: &State) -> BTreeSet<ReplicatedKeyProtection> {
     match &subscription.dataset {
-        Dataset::Prefix(prefix) if subscription.extended => state.rules().exported_protections(prefix),
+        ReplicatedDataset::Prefix(prefix) if subscription.extended => state.rules().exported_protections(prefix),
         _ => BTreeSet::new(),
     }
 }
@@ -48,7 +48,7 @@ fn protections_for(subscription: &SubscribeRequest, state: &State) -> BTreeSet<R
 /// The protections that a replica has, and the digest of the rules that they were last compared with.
 struct SentProtections {
     protections: BTreeSet<ReplicatedKeyProtection>,
-    rules: Digest,
+    rules: StateDigest,
 }
 
 impl SentProtections {
@@ -65,12 +65,14 @@ impl SentProtections {
         state: &State,
         prefix: &Key,
         since: u64,
-    ) -> Vec<Update> {
+    ) -> Vec<ReplicaUpdate> {
         let keys = state.kv().history().after(since).map(|change| &change.key);
         let keys = BTreeSet::from_iter(keys.filter(|key| key.as_bytes().starts_with(prefix.as_bytes())));
-        let keys = keys.into_iter().map(|key| Update::of_key(key, state.kv().get(key.as_bytes()).map(|row| &**row)));
-        let removed = self.protections.difference(newer).cloned().map(Item::Protection).map(Update::Delete);
-        let added = newer.difference(&self.protections).cloned().map(Record::Protection).map(Update::Put);
+        let keys =
+            keys.into_iter().map(|key| ReplicaUpdate::of_key(key, state.kv().get(key.as_bytes()).map(|row| &**row)));
+        let removed =
+            self.protections.difference(newer).cloned().map(ReplicaRecordId::Protection).map(ReplicaUpdate::Delete);
+        let added = newer.difference(&self.protections).cloned().map(ReplicaRecord::Protection).map(ReplicaUpdate::Put);
         keys.chain(removed).chain(added).collect()
     }
 }
@@ -86,9 +88,9 @@ impl ReplicationSource {
             state => state?,
         };
         let index = match &subscription.dataset {
-            Dataset::Acl => state.index_of(Subject::Acl),
-            Dataset::Config => state.index_of(Subject::Config),
-            Dataset::Prefix(prefix) => state.kv().prefix_index(prefix.as_bytes()),
+            ReplicatedDataset::Acl => state.index_of(WatchSubject::Acl),
+            ReplicatedDataset::Config => state.index_of(WatchSubject::Config),
+            ReplicatedDataset::Prefix(prefix) => state.kv().prefix_index(prefix.as_bytes()),
         };
         let (position, origin, dataset) = (self.at(index)?, state.acl_origin(), &subscription.dataset);
         let description = DatasetDescription {
@@ -105,19 +107,20 @@ impl ReplicationSource {
             let subscription: SubscribeRequest = receive(&mut incoming).await?;
             let sent = async {
                 match &subscription.dataset {
-                    Dataset::Acl => {
-                        self.send_table(&subscription, &outgoing, Subject::Acl, (State::acl, State::acl_updates)).await
+                    ReplicatedDataset::Acl => {
+                        self.send_table(&subscription, &outgoing, WatchSubject::Acl, (State::acl, State::acl_updates))
+                            .await
                     }
-                    Dataset::Config => {
+                    ReplicatedDataset::Config => {
                         self.send_table(
                             &subscription,
                             &outgoing,
-                            Subject::Config,
+                            WatchSubject::Config,
                             (State::config, State::config_updates),
                         )
                         .await
                     }
-                    Dataset::Prefix(prefix) => self.send_keys(&subscription, prefix, &outgoing).await,
+                    ReplicatedDataset::Prefix(prefix) => self.send_keys(&subscription, prefix, &outgoing).await,
                 }
             };
             tokio::select! {
@@ -133,9 +136,9 @@ impl ReplicationSource {
         }
     }
 
-    fn at(&self, index: u64) -> Result<Position> {
+    fn at(&self, index: u64) -> Result<ReplicaPosition> {
         let cluster = self.identity.cluster().ok_or_else(|| Error::Retry("No cluster leader".into()))?;
-        Ok(Position { cluster, index })
+        Ok(ReplicaPosition { cluster, index })
     }
 
     /// A state that has all acknowledged writes, if the subscriber may read it.
@@ -152,7 +155,7 @@ impl ReplicationSource {
         state: &State,
     ) -> Result<()> {
         let (access, name) = (&self.access, &self.store.identity().datacenter);
-        if *dataset == Dataset::Acl {
+        if *dataset == ReplicatedDataset::Acl {
             if !access.is_on() || access.primary.is_some() {
                 return Err(Error::Operator(format!(
                     "{name} is no primary datacenter: it needs acl.enabled, and all datacenters the same primary_datacenter"
@@ -162,7 +165,7 @@ impl ReplicationSource {
                 return Err(Error::Retry(format!("{name} has no tokens of its own yet")));
             }
         }
-        if *dataset == Dataset::Config && state.replicas().get(dataset).is_some() {
+        if *dataset == ReplicatedDataset::Config && state.replicas().get(dataset).is_some() {
             return Err(Error::Retry(format!("{name} has no config entries of its own")));
         }
         // The subscriber has proven that it is a server, and a revocation ends its connection. A token would outlive that.
@@ -172,14 +175,14 @@ impl ReplicationSource {
         let refused = |reason: String| Error::Operator(format!("{name} refuses acl.tokens.replication: {reason}"));
         let permissions = access.permissions(state, &token.0).map_err(|unknown| refused(unknown.to_string()))?;
         let allowed = match dataset {
-            Dataset::Acl => {
+            ReplicatedDataset::Acl => {
                 permissions.demand(AclResource::Acl, "", if *hashed { AccessLevel::Read } else { AccessLevel::Write })
             }
             // Whoever may write tokens can give itself that permission.
-            Dataset::Config => {
+            ReplicatedDataset::Config => {
                 permissions.demand(AclResource::Acl, "", AccessLevel::Write).or_else(|_| permissions.demand_config())
             }
-            Dataset::Prefix(prefix) => {
+            ReplicatedDataset::Prefix(prefix) => {
                 let wanted = if access.key_lists { AccessLevel::List } else { AccessLevel::Read };
                 permissions.demand_all(AclResource::Key, prefix.as_bytes(), wanted)
             }
@@ -193,7 +196,7 @@ impl ReplicationSource {
         &self,
         subscription: &SubscribeRequest,
         stream: &StreamSender,
-        subject: Subject,
+        subject: WatchSubject,
         (of, updates): ReplicatedTable<T>,
     ) -> Result<()> {
         let (mut sent, mut index): (Option<T>, u64) = (None, 0);
@@ -269,7 +272,7 @@ impl ReplicationSource {
             }
             let updates = match event {
                 Some(KeyStreamEvent::Changes { changes, .. }) => {
-                    changes.iter().map(|change| Update::of_key(&change.key, change.after.as_deref())).collect()
+                    changes.iter().map(|change| ReplicaUpdate::of_key(&change.key, change.after.as_deref())).collect()
                 }
                 Some(KeyStreamEvent::Gone { .. } | KeyStreamEvent::Restored { .. }) => return Ok(sent),
                 // It keeps the replica within the history while other keys change.
@@ -301,11 +304,13 @@ impl ReplicationSource {
         subscription: &SubscribeRequest,
         stream: &StreamSender,
         state: &State,
-        at: Position,
+        at: ReplicaPosition,
     ) -> Result<()> {
-        let records = state.records(&subscription.dataset).filter(|record| !matches!(record, Record::Protection(_)));
-        let protections = protections_for(subscription, state).into_iter().map(Record::Protection);
-        let updates: Box<dyn Iterator<Item = Update> + Send> = Box::new(records.chain(protections).map(Update::Put));
+        let records =
+            state.records(&subscription.dataset).filter(|record| !matches!(record, ReplicaRecord::Protection(_)));
+        let protections = protections_for(subscription, state).into_iter().map(ReplicaRecord::Protection);
+        let updates: Box<dyn Iterator<Item = ReplicaUpdate> + Send> =
+            Box::new(records.chain(protections).map(ReplicaUpdate::Put));
         self.send_batch(subscription, stream, updates, at, true).await
     }
 
@@ -313,16 +318,16 @@ impl ReplicationSource {
         &self,
         subscription: &SubscribeRequest,
         stream: &StreamSender,
-        updates: impl IntoIterator<Item = Update, IntoIter: Send> + Send,
-        position: Position,
+        updates: impl IntoIterator<Item = ReplicaUpdate, IntoIter: Send> + Send,
+        position: ReplicaPosition,
         complete: bool,
     ) -> Result<()> {
         let (world, hashed) = (self.store.world(), subscription.hashed);
         // A replica deletes a token when its life is over. So a clock shortens that only for one that has no other way.
         let now = if subscription.describe { 0 } else { self.store.raft().time().0 };
         let extended = subscription.extended;
-        let readable = updates.into_iter().filter(move |update: &Update| extended || !update.is_identity());
-        let exported = readable.map(move |update: Update| update.exported(hashed, now));
+        let readable = updates.into_iter().filter(move |update: &ReplicaUpdate| extended || !update.is_identity());
+        let exported = readable.map(move |update: ReplicaUpdate| update.exported(hashed, now));
         for (updates, last) in parts(exported, world.entropy.portion(limits::REPLICA_PART)) {
             send(
                 stream,

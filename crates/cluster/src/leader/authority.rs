@@ -10,7 +10,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::Raft;
 use crate::secret::Secret;
-use crate::state::{Authority, AuthorityChange, Command, Root, Rotation, State};
+use crate::state::{AuthorityChange, CaRoot, CaRootRotation, CertificateAuthority, Command, State};
 use crate::tls::ca::{Description, RootKey, Signer};
 use crate::tls::{issue, pem};
 use crate::world::World;
@@ -63,13 +63,13 @@ pub(super) async fn maintain_root(raft: &Raft, term: u64, trust_domain: Option<U
 }
 
 /// Whether the root was made with a clock that was far ahead.
-fn is_premature(root: &Root, now: u64) -> bool {
+fn is_premature(root: &CaRoot, now: u64) -> bool {
     now >= limits::EARLIEST_TIME && root.not_before > now + limits::ROOT_TOO_EARLY.as_secs()
 }
 
 /// The root signed by the one before it, that one signed by the one before it, and so on, while they are valid. With
 /// them, a peer that knows only an earlier root accepts what this one signs.
-pub fn cross_signed(world: &World, authority: &Authority) -> Vec<String> {
+pub fn cross_signed(world: &World, authority: &CertificateAuthority) -> Vec<String> {
     let (chain, now) = (authority.row().cross_signed, now(world));
     let certificates = chain.split("-----BEGIN").skip(1).map(|rest| format!("-----BEGIN{rest}"));
     certificates.take_while(|pem| Description::of(pem).is_ok_and(|described| now < described.not_after)).collect()
@@ -79,7 +79,7 @@ fn now(world: &World) -> u64 {
     world.clock.wall().0 / 1000
 }
 
-fn is_ending(root: &Root, now: u64) -> bool {
+fn is_ending(root: &CaRoot, now: u64) -> bool {
     root.not_after.saturating_sub(now) < root.not_after.saturating_sub(root.not_before) / limits::ROOT_RENEWAL_SHARE
 }
 
@@ -88,7 +88,7 @@ fn names_root(settings: &Settings) -> bool {
 }
 
 /// The configuration as its operator has set it.
-pub fn configuration(authority: &Authority) -> Configuration {
+pub fn configuration(authority: &CertificateAuthority) -> Configuration {
     let row = authority.row();
     let mut configuration =
         serde_json::from_str(&row.configuration.0).map_or_else(|_| Configuration::defaults(), Configuration::of);
@@ -96,7 +96,7 @@ pub fn configuration(authority: &Authority) -> Configuration {
     configuration
 }
 
-pub fn settings(authority: &Authority) -> Settings {
+pub fn settings(authority: &CertificateAuthority) -> Settings {
     // It was checked when it was set.
     configuration(authority).settings().unwrap_or_default()
 }
@@ -105,7 +105,7 @@ pub fn settings(authority: &Authority) -> Settings {
 ///
 /// # Errors
 /// [`Error::Retry`] until there is a root with a key.
-pub fn signer(authority: &Authority) -> Result<(&Root, Signer)> {
+pub fn signer(authority: &CertificateAuthority) -> Result<(&CaRoot, Signer)> {
     let (root, key) = authority.signer().ok_or_else(no_signer)?;
     Ok((root, Signer::new(&root.certificate, RootKey::from_pem(&key.0)?)?))
 }
@@ -118,7 +118,7 @@ fn no_signer() -> Error {
 ///
 /// # Errors
 /// [`Error::Request`] if the configuration is invalid. As [`signer`].
-pub fn configure(world: &World, authority: &Authority, wanted: &Configuration) -> Result<Command> {
+pub fn configure(world: &World, authority: &CertificateAuthority, wanted: &Configuration) -> Result<Command> {
     let (settings, (root, _)) = (wanted.settings().map_err(Error::Request)?, signer(authority)?);
     if settings.cluster_id.is_some_and(|id| id != root.trust_domain) {
         let own = root.trust_domain;
@@ -146,7 +146,7 @@ pub fn configure(world: &World, authority: &Authority, wanted: &Configuration) -
 ///
 /// # Errors
 /// [`Error::Request`] if the key is the operator's. As [`signer`].
-pub fn rotate(world: &World, authority: &Authority, revoke: bool) -> Result<Command> {
+pub fn rotate(world: &World, authority: &CertificateAuthority, revoke: bool) -> Result<Command> {
     let settings = settings(authority);
     if names_root(&settings) {
         let text = "the configuration names the root: set one with another PrivateKey, or one without it and RootCert";
@@ -160,30 +160,43 @@ pub fn rotate(world: &World, authority: &Authority, revoke: bool) -> Result<Comm
     Ok(set(authority, None, Some(rotation)))
 }
 
-fn set(authority: &Authority, configuration: Option<(Secret, u64)>, rotation: Option<Rotation>) -> Command {
+fn set(
+    authority: &CertificateAuthority,
+    configuration: Option<(Secret, u64)>,
+    rotation: Option<CaRootRotation>,
+) -> Command {
     let seen = (authority.root().map(|row| row.root.id.clone()).unwrap_or_default(), authority.row().indexes.1);
     Command::Authority(AuthorityChange::Set { seen, configuration, rotation: rotation.map(Box::new) }.into())
 }
 
-fn rotation(world: &World, authority: &Authority, key: &RootKey, settings: &Settings) -> Result<Rotation> {
+fn rotation(
+    world: &World,
+    authority: &CertificateAuthority,
+    key: &RootKey,
+    settings: &Settings,
+) -> Result<CaRootRotation> {
     let (old, signer) = signer(authority)?;
     let root = make_root(world, old.trust_domain, key, settings)?;
     // Agents get their certificates from the same root, and theirs have the default life.
     let longest = authority.row().longest_life.max(limits::LEAF_LIFE.as_secs()) + limits::ROOT_LEEWAY.as_secs();
     let chain = [signer.cross_sign(world, &root.certificate, key)?].into_iter().chain(cross_signed(world, authority));
     let cross_signed = chain.take(limits::CROSS_SIGNED_ROOTS).collect();
-    Ok(Rotation { root, key: Secret(key.pem()?), cross_signed, retire_until: Some(now(world) + longest) })
+    Ok(CaRootRotation { root, key: Secret(key.pem()?), cross_signed, retire_until: Some(now(world) + longest) })
 }
 
 /// Creates a root with its private key. It keeps the trust domain of a root that has no key.
-pub(crate) fn first_root(world: &World, authority: &Authority, wanted: Option<Uuid>) -> Result<(Root, Secret)> {
+pub(crate) fn first_root(
+    world: &World,
+    authority: &CertificateAuthority,
+    wanted: Option<Uuid>,
+) -> Result<(CaRoot, Secret)> {
     let key = RootKey::generate(world, 256);
     let trust_domain =
         authority.root().map(|row| row.root.trust_domain).or(wanted).unwrap_or_else(|| world.entropy.uuid());
     Ok((make_root(world, trust_domain, &key, &Settings::default())?, Secret(key.pem()?)))
 }
 
-fn make_root(world: &World, trust_domain: Uuid, key: &RootKey, settings: &Settings) -> Result<Root> {
+fn make_root(world: &World, trust_domain: Uuid, key: &RootKey, settings: &Settings) -> Result<CaRoot> {
     let certificate = match &settings.root_cert {
         Some(own) if own.matches("-----BEGIN").count() != 1 => {
             return Err(Error::Request("RootCert must be one certificate in PEM, and nothing else".into()));
@@ -201,7 +214,16 @@ fn make_root(world: &World, trust_domain: Uuid, key: &RootKey, settings: &Settin
         signer.check(world, &format!("{trust_domain}.consul"))?;
     }
     let name = "Consul CA Primary Cert".into();
-    Ok(Root { id: fingerprint, name, serial, signing_key_id: key_id, trust_domain, not_before, not_after, certificate })
+    Ok(CaRoot {
+        id: fingerprint,
+        name,
+        serial,
+        signing_key_id: key_id,
+        trust_domain,
+        not_before,
+        not_after,
+        certificate,
+    })
 }
 
 #[cfg(test)]
@@ -209,7 +231,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::state::{Entry, LogTime, Reply, State};
+    use crate::state::{CommandEntry, CommandReply, LogTime, State};
     use crate::world::{Entropy, MemoryDisk, real};
 
     /// A source of randomness that always returns the same byte.
@@ -233,20 +255,24 @@ mod tests {
 
     #[test]
     fn a_root_is_replaced_once_and_stays_until_its_certificates_have_expired() {
-        let (mut state, first) = (State::default(), first_root(&world(1), &Authority::default(), None).unwrap());
+        let (mut state, first) =
+            (State::default(), first_root(&world(1), &CertificateAuthority::default(), None).unwrap());
         let apply = |state: &mut State, command| {
-            state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new()).reply.unwrap()
+            state.apply(1, &CommandEntry::new(LogTime(0), command), &mut Vec::new()).reply.unwrap()
         };
         let retired = |state: &State| Vec::from_iter(state.authority().row().retired.into_iter().map(|own| own.until));
         apply(&mut state, Command::InstallRoot { root: first.0.clone().into(), key: first.1 });
         let month = Configuration::of([("LeafCertTTL".into(), "720h".into())].into_iter().collect());
         for wanted in [month, Configuration::defaults()] {
             let command = configure(&world(2), state.authority(), &wanted).unwrap();
-            assert_eq!((apply(&mut state, command), retired(&state)), (Reply::Done(true), vec![]));
+            assert_eq!((apply(&mut state, command), retired(&state)), (CommandReply::Done(true), vec![]));
         }
 
         let [one, other] = [2, 3].map(|seed| rotate(&world(seed), state.authority(), false).unwrap());
-        assert_eq!([one, other].map(|command| apply(&mut state, command)), [Reply::Done(true), Reply::Done(false)]);
+        assert_eq!(
+            [one, other].map(|command| apply(&mut state, command)),
+            [CommandReply::Done(true), CommandReply::Done(false)]
+        );
         assert_eq!(state.authority().root().unwrap().root.trust_domain, first.0.trust_domain);
         let until = retired(&state)[0];
         assert!(until > first.0.not_before + 720 * 3600, "a certificate of the longer life can still be valid");
@@ -262,7 +288,7 @@ mod tests {
     #[test]
     fn a_root_follows_from_randomness_and_time_alone_and_holds_for_ten_years() {
         let [root, again, other] =
-            [7, 7, 8].map(|seed| first_root(&world(seed), &Authority::default(), None).unwrap().0);
+            [7, 7, 8].map(|seed| first_root(&world(seed), &CertificateAuthority::default(), None).unwrap().0);
         assert_eq!(
             (&root.signing_key_id, root.trust_domain, root.serial),
             (&again.signing_key_id, again.trust_domain, again.serial)

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::registrar::SERVICE;
 use crate::state::session::SERF_HEALTH;
-use crate::state::{Subject, Touched};
+use crate::state::{TouchedRow, WatchSubject};
 use crate::sync::{Mutex, MutexExt};
 
 /// `None` while nobody follows the changes.
@@ -20,7 +20,7 @@ pub(super) struct ChangedNodeNames {
 }
 
 impl ChangedNodes {
-    pub(super) fn published(&self, touched: Option<&[Touched]>) {
+    pub(super) fn published(&self, touched: Option<&[TouchedRow]>) {
         // Raft's thread takes this lock, so the changes of a heavy entry are searched without it.
         let names = Vec::from_iter(touched.unwrap_or_default().iter().filter_map(node_of));
         if let Some(changed) = &mut *self.0.locked() {
@@ -43,12 +43,12 @@ impl ChangedNodes {
 }
 
 /// The node whose own row has changed, or its check `serfHealth`, or its instance of the servers' service.
-fn node_of(change: &Touched) -> Option<&str> {
+fn node_of(change: &TouchedRow) -> Option<&str> {
     let key = || str::from_utf8(change.key.as_bytes()).ok();
     let (instance, wanted) = match change.subject {
-        Subject::Node => return key(),
-        Subject::Check => (key()?, SERF_HEALTH),
-        Subject::Service => (key()?.split_once('\0')?.1, SERVICE),
+        WatchSubject::Node => return key(),
+        WatchSubject::Check => (key()?, SERF_HEALTH),
+        WatchSubject::Service => (key()?.split_once('\0')?.1, SERVICE),
         _ => return None,
     };
     instance.split_once('\0').filter(|(_, id)| id.eq_ignore_ascii_case(wanted)).map(|(node, _)| node)

@@ -71,18 +71,18 @@ impl PendingCoordinates {
 mod tests {
     use super::*;
     use crate::state::catalog::Node;
-    use crate::state::{Entry, LogTime, Registration};
+    use crate::state::{CatalogRegistration, CommandEntry, LogTime};
 
     #[test]
     fn only_what_is_new_is_written_and_not_too_much_at_once() {
         let (coordinates, mut state) = (PendingCoordinates::default(), State::default());
         let apply = |state: &mut State, command| {
-            state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
+            state.apply(1, &CommandEntry::new(LogTime(0), command), &mut Vec::new());
         };
         let names: Vec<String> = (0..limits::COORDINATES_AT_ONCE + 2).map(|n| format!("n{n:04}")).collect();
         for name in &names {
             let node = Node { name: name.clone(), address: "10.0.0.1".into(), ..Node::default() };
-            apply(&mut state, Command::Register(Registration { node, ..Registration::default() }.into()));
+            apply(&mut state, Command::Register(CatalogRegistration { node, ..CatalogRegistration::default() }.into()));
         }
         let report = || names.iter().for_each(|name| coordinates.hear(name.clone(), Coordinate::default()));
         report();

@@ -19,9 +19,9 @@ use super::registrar::{has_failed, health, is_server};
 use crate::gossip::{GossipMember, GossipMembers, MemberStatus};
 use crate::identity::Identity;
 use crate::limits;
-use crate::state::catalog::{Node, NodeRow, Status};
+use crate::state::catalog::{CheckStatus, Node, NodeRow};
 use crate::state::session::SERF_HEALTH;
-use crate::state::{Catalog, Command, Registration};
+use crate::state::{Catalog, CatalogRegistration, Command};
 use crate::world::Instant;
 
 /// What a leader remembers of the hosts.
@@ -263,7 +263,8 @@ pub(super) fn recoveries<'a>(members: &'a [GossipMember], catalog: &'a Catalog) 
 /// Whether a host is listed as failed, and its check still passes.
 pub(super) fn has_new_failure(members: &[GossipMember], catalog: &Catalog) -> bool {
     let mut failed = members.iter().filter(|one| one.life == MemberStatus::Failed && one.server_port.is_none());
-    failed.any(|host| catalog.check(&host.name, SERF_HEALTH).is_some_and(|row| row.check.status == Status::Passing))
+    failed
+        .any(|host| catalog.check(&host.name, SERF_HEALTH).is_some_and(|row| row.check.status == CheckStatus::Passing))
 }
 
 fn follow(own: &Identity, member: &GossipMember, catalog: &Catalog) -> Option<Command> {
@@ -295,7 +296,7 @@ fn register(node: Node, lives: bool, catalog: &Catalog) -> Option<Command> {
     let check = health(lives);
     let there = catalog.node(&node.name).is_some_and(|row| row.node == node)
         && catalog.check(&node.name, SERF_HEALTH).is_some_and(|row| row.check == check);
-    let registration = Registration { node, skip_node: false, service: None, checks: vec![check] };
+    let registration = CatalogRegistration { node, skip_node: false, service: None, checks: vec![check] };
     (!there).then(|| Command::Register(registration.into()))
 }
 
@@ -304,7 +305,7 @@ mod tests {
     use super::*;
     use crate::leader::changed_nodes::ChangedNodes;
     use crate::state::catalog::Service;
-    use crate::state::{Entry, LogTime, State};
+    use crate::state::{CommandEntry, LogTime, State};
 
     fn member(id: u128, name: &str, life: MemberStatus) -> GossipMember {
         GossipMember {
@@ -330,7 +331,7 @@ mod tests {
     impl Leader {
         fn apply(&mut self, command: Command) {
             let mut touched = Vec::new();
-            self.state.apply(1, &Entry::new(LogTime(0), command), &mut touched);
+            self.state.apply(1, &CommandEntry::new(LogTime(0), command), &mut touched);
             self.changed.published(Some(&touched));
         }
 
@@ -348,7 +349,7 @@ mod tests {
             commands.len()
         }
 
-        fn status(&self) -> Option<Status> {
+        fn status(&self) -> Option<CheckStatus> {
             self.state.catalog().check("c", SERF_HEALTH).map(|row| row.check.status)
         }
     }
@@ -374,15 +375,15 @@ mod tests {
         };
         let [alive, failed] =
             [MemberStatus::Alive, MemberStatus::Failed].map(|life| Arc::new(vec![member(2, "c", life)]));
-        assert_eq!(look(&alive, true), Some(Status::Passing));
-        assert_eq!(look(&failed, false), Some(Status::Passing));
+        assert_eq!(look(&alive, true), Some(CheckStatus::Passing));
+        assert_eq!(look(&failed, false), Some(CheckStatus::Passing));
         assert_eq!(
             look(&GossipMembers::default(), false),
-            Some(Status::Passing),
+            Some(CheckStatus::Passing),
             "reaped while this server was cut off"
         );
-        assert_eq!(look(&failed, false), Some(Status::Passing));
-        assert_eq!(look(&failed, true), Some(Status::Critical));
+        assert_eq!(look(&failed, false), Some(CheckStatus::Passing));
+        assert_eq!(look(&failed, true), Some(CheckStatus::Critical));
         assert_eq!(look(&GossipMembers::default(), true), None);
     }
 
@@ -399,7 +400,9 @@ mod tests {
         for (name, id) in [("C", None), ("other", Some(Uuid::from_u128(2)))] {
             let mut leader = Leader::default();
             let node = Node { id, name: name.into(), address: "10.0.0.9".into(), ..Node::default() };
-            leader.apply(Command::Register(Registration { node: node.clone(), ..Registration::default() }.into()));
+            leader.apply(Command::Register(
+                CatalogRegistration { node: node.clone(), ..CatalogRegistration::default() }.into(),
+            ));
             for life in [MemberStatus::Failed, MemberStatus::Left, MemberStatus::Alive] {
                 assert_eq!(leader.look(&[member(2, "c", life)], true, 0), 0);
             }
@@ -446,25 +449,25 @@ mod tests {
         let [alive, failed, left] =
             [MemberStatus::Alive, MemberStatus::Failed, MemberStatus::Left].map(|life| [member(2, "c", life)]);
         assert_eq!(leader.look(&alive, true, 0), 1);
-        assert_eq!(leader.status(), Some(Status::Passing));
+        assert_eq!(leader.status(), Some(CheckStatus::Passing));
         assert_eq!(leader.look(&alive, true, 1), 0, "nothing has changed");
         let node = leader.state.catalog().node("c").unwrap().node.clone();
         leader.apply(register(node.clone(), false, leader.state.catalog()).unwrap());
         assert_eq!(leader.look(&alive, true, 1), 1, "only the catalog has changed");
         let web = Service { id: "web".into(), name: "web".into(), ..Service::default() };
-        let registration = Registration { node, skip_node: false, service: Some(web), checks: Vec::new() };
+        let registration = CatalogRegistration { node, skip_node: false, service: Some(web), checks: Vec::new() };
         leader.apply(Command::Register(registration.into()));
 
         leader.look(&failed, true, 2);
-        assert_eq!(leader.status(), Some(Status::Critical));
+        assert_eq!(leader.status(), Some(CheckStatus::Critical));
         assert!(leader.state.catalog().service("c", "web").is_some(), "its services stay");
         leader.look(&alive, true, 3);
-        assert_eq!(leader.status(), Some(Status::Passing));
+        assert_eq!(leader.status(), Some(CheckStatus::Passing));
 
         // A leader that does not know the members yet must not mark nodes as failed.
         let strangers = limits::UNKNOWN_NODE_GRACE.as_secs();
         assert_eq!([10, 9 + strangers, 10 + strangers].map(|secs| leader.look(&[], true, secs)), [0, 0, 1]);
-        assert_eq!(leader.status(), Some(Status::Critical));
+        assert_eq!(leader.status(), Some(CheckStatus::Critical));
 
         leader.look(&[member(3, "c", MemberStatus::Left)], true, 100);
         assert!(leader.state.catalog().node("c").is_some(), "another node of that name has left");

@@ -33,7 +33,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::{Raft, StateView, StateViewObserver};
 use crate::state::cursor::{etcd_timers_after, session_ids_after, zookeeper_timers_after};
-use crate::state::{self, Command, SessionRow, SessionStatus, State, Subject, Touched, etcd, zookeeper};
+use crate::state::{self, Command, SessionRow, SessionStatus, State, TouchedRow, WatchSubject, etcd, zookeeper};
 use crate::sync::MutexExt;
 use crate::world::retry::Retry;
 use crate::world::{FaultPoint, Instant, World};
@@ -41,7 +41,7 @@ use crate::world::{FaultPoint, Instant, World};
 /// A row that ends unless it is renewed.
 pub(super) trait LeasedRow: Sized + Send + Sync + 'static {
     /// The subject whose keys are the ids of these rows.
-    const SUBJECT: Subject;
+    const SUBJECT: WatchSubject;
 
     fn find(state: &State, id: Uuid) -> Option<Self>;
     fn status(state: &State, id: Uuid) -> SessionStatus;
@@ -51,7 +51,7 @@ pub(super) trait LeasedRow: Sized + Send + Sync + 'static {
 }
 
 impl LeasedRow for SessionRow {
-    const SUBJECT: Subject = Subject::Session;
+    const SUBJECT: WatchSubject = WatchSubject::Session;
 
     fn find(state: &State, id: Uuid) -> Option<Self> {
         state.sessions().get(id).map(|row| SessionRow::clone(row))
@@ -71,7 +71,7 @@ impl LeasedRow for SessionRow {
 }
 
 impl LeasedRow for etcd::EtcdLease {
-    const SUBJECT: Subject = Subject::EtcdLease;
+    const SUBJECT: WatchSubject = WatchSubject::EtcdLease;
 
     fn find(state: &State, timer: Uuid) -> Option<Self> {
         state.etcd().lease_of(timer)
@@ -91,7 +91,7 @@ impl LeasedRow for etcd::EtcdLease {
 }
 
 impl LeasedRow for zookeeper::ZooKeeperSessionRow {
-    const SUBJECT: Subject = Subject::ZooKeeperSession;
+    const SUBJECT: WatchSubject = WatchSubject::ZooKeeperSession;
 
     fn find(state: &State, timer: Uuid) -> Option<Self> {
         state.zookeeper().session(timer).map(|session| Self::clone(session))
@@ -370,7 +370,7 @@ impl<R: LeasedRow> SessionLessor<R> {
 }
 
 impl<R: LeasedRow> StateViewObserver for SessionLessor<R> {
-    fn published(&self, view: &Arc<StateView>, touched: Option<&[Touched]>) {
+    fn published(&self, view: &Arc<StateView>, touched: Option<&[TouchedRow]>) {
         // A later term loads this state, or a newer one.
         if self.hold().term().is_none() {
             return;
@@ -399,7 +399,7 @@ mod tests {
     use quorate_base::visits;
 
     use super::*;
-    use crate::state::Entry;
+    use crate::state::CommandEntry;
     use crate::world::real::block_on;
 
     #[test]
@@ -407,7 +407,7 @@ mod tests {
         let (mut view, count) = (StateView::default(), 4 * limits::LEASES_AT_ONCE + 1);
         for lease in 1..=count as i64 {
             let command = Command::Etcd(etcd::EtcdChange::Grant { lease, ttl: 60 }.into());
-            let entry = Entry::new(view.state.log_time(), command);
+            let entry = CommandEntry::new(view.state.log_time(), command);
             view.state.apply(1, &entry, &mut Vec::new());
         }
         let view = Arc::new(view);

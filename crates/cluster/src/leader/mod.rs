@@ -33,9 +33,9 @@ use crate::gossip::{ForceLeaveHandle, GossipMembers};
 use crate::identity::Identity;
 use crate::limits;
 use crate::raft::{LeaderRequestHandler, Raft, StateView, StateViewObserver};
-use crate::state::acl::Change;
-use crate::state::history::Bounds;
-use crate::state::{AutopilotConfig, ClusterChange, Command, Touched, etcd, zookeeper};
+use crate::state::acl::AclChange;
+use crate::state::history::HistoryLimits;
+use crate::state::{AutopilotConfig, ClusterChange, Command, TouchedRow, etcd, zookeeper};
 use crate::world::retry::Retry;
 use crate::world::{Task, World};
 
@@ -53,11 +53,11 @@ pub use messages::{Ack, LeaderRequest, LeasesResponse, LiveServersResponse, Rene
 #[derive(Debug, Clone)]
 pub struct LeaderSettings {
     /// The bounds of the history, which apply while this server leads.
-    pub history: Bounds,
+    pub history: HistoryLimits,
     /// The settings of autopilot for a new cluster.
     pub autopilot: AutopilotConfig,
     /// The first tokens and policies, if access control is on.
-    pub initial_acl: Option<Change>,
+    pub initial_acl: Option<AclChange>,
 }
 
 /// The members of the datacenter.
@@ -105,7 +105,7 @@ impl StateUpdates {
 }
 
 impl StateViewObserver for StateUpdates {
-    fn published(&self, view: &Arc<StateView>, touched: Option<&[Touched]>) {
+    fn published(&self, view: &Arc<StateView>, touched: Option<&[TouchedRow]>) {
         self.lessors.sessions.published(view, touched);
         self.lessors.etcd.published(view, touched);
         self.lessors.zookeeper.published(view, touched);

@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 
 use crate::limits;
 use crate::raft::Raft;
-use crate::state::{Command, Subject, Touched};
+use crate::state::{Command, TouchedRow, WatchSubject};
 use crate::world::World;
 use crate::world::retry::Retry;
 
@@ -51,6 +51,8 @@ async fn pass(world: &World, raft: &Raft, changed: &Notify, term: Option<u64>) {
 }
 
 /// Whether a change can affect when the next such entry is due.
-pub(super) fn concerns(touched: Option<&[Touched]>) -> bool {
-    touched.is_none_or(|touched| touched.iter().any(|change| matches!(change.subject, Subject::Lock | Subject::Acl)))
+pub(super) fn concerns(touched: Option<&[TouchedRow]>) -> bool {
+    touched.is_none_or(|touched| {
+        touched.iter().any(|change| matches!(change.subject, WatchSubject::Lock | WatchSubject::Acl))
+    })
 }

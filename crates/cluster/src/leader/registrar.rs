@@ -20,12 +20,12 @@ use crate::gossip::{self, ForceLeaveHandle, GossipMembers, MemberStatus};
 use crate::identity::Identity;
 use crate::limits;
 use crate::raft::{Raft, RaftServerInfo};
-use crate::state::catalog::{Check, Node, Service, Status};
+use crate::state::catalog::{Check, CheckStatus, Node, Service};
 use crate::state::cursor::instances_after;
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::fork::ForkView;
 use crate::state::session::SERF_HEALTH;
-use crate::state::{Catalog, Command, Key, Registration, State, Subject};
+use crate::state::{Catalog, CatalogRegistration, Command, Key, State, WatchSubject};
 use crate::world::{Instant, World};
 
 /// The service of the servers.
@@ -40,7 +40,7 @@ pub(super) struct ServerRegistrar {
     silent: BTreeMap<Uuid, Instant>,
     /// The refused registrations, with the catalog's index at that time. Before the index changes, the response would
     /// be the same.
-    refused: BTreeMap<Uuid, (Registration, u64)>,
+    refused: BTreeMap<Uuid, (CatalogRegistration, u64)>,
     /// The last instance of [`SERVICE`] that was compared with the servers. Programs can register any number of them.
     last_instance: Key,
     versions: ServerVersions,
@@ -159,7 +159,7 @@ pub(super) fn is_server(catalog: &Catalog, node: &str) -> bool {
 /// Whether the catalog has this node as failed.
 pub(super) fn has_failed(catalog: &Catalog, id: Uuid) -> bool {
     let check = catalog.node_by_id(id).and_then(|row| catalog.check(&row.node.name, SERF_HEALTH));
-    check.is_some_and(|row| row.check.status == Status::Critical)
+    check.is_some_and(|row| row.check.status == CheckStatus::Critical)
 }
 
 /// A client agent that looks like a former server loses only the service of the servers, and keeps its sessions.
@@ -185,7 +185,7 @@ fn is_enrolled(state: &State, id: Uuid, name: &str) -> bool {
 
 /// An index that rises with every change that can make a refused registration possible.
 fn index(state: &State) -> u64 {
-    let subjects = [Subject::Node, Subject::NodeServices, Subject::Check];
+    let subjects = [WatchSubject::Node, WatchSubject::NodeServices, WatchSubject::Check];
     subjects.into_iter().map(|subject| state.index_of(subject)).max().unwrap_or_default()
 }
 
@@ -196,7 +196,7 @@ fn registration(
     lives: bool,
     catalog: &Catalog,
     version: Option<String>,
-) -> Option<Registration> {
+) -> Option<CatalogRegistration> {
     let address: SocketAddr = server.member.address.parse().ok()?;
     let name = &server.member.name;
     let node = Node::with_agent(server.id, name, &own.datacenter, address.ip(), version.as_deref());
@@ -218,14 +218,14 @@ fn registration(
     let there = catalog.node(name).is_some_and(|row| row.node == node)
         && catalog.service(name, SERVICE).is_some_and(|row| row.service == service)
         && catalog.check(name, SERF_HEALTH).is_some_and(|row| row.check == check);
-    (!there).then(|| Registration { node, skip_node: false, service: Some(service), checks: vec![check] })
+    (!there).then(|| CatalogRegistration { node, skip_node: false, service: Some(service), checks: vec![check] })
 }
 
 /// The check that says whether a node is alive.
 pub(super) fn health(lives: bool) -> Check {
     let (status, output) = match lives {
-        true => (Status::Passing, "Agent alive and reachable"),
-        false => (Status::Critical, "Agent not live or unreachable"),
+        true => (CheckStatus::Passing, "Agent alive and reachable"),
+        false => (CheckStatus::Critical, "Agent not live or unreachable"),
     };
     Check {
         id: SERF_HEALTH.into(),
@@ -363,7 +363,7 @@ mod tests {
 
     use super::*;
     use crate::raft::RaftNodeInfo;
-    use crate::state::{Entry, LogTime};
+    use crate::state::{CommandEntry, LogTime};
 
     const OWN: Uuid = Uuid::from_u128(1);
 
@@ -391,7 +391,7 @@ mod tests {
         let now = Instant(now * 1_000_000_000);
         let commands = registrar.reconcile(&identity(), servers, (&alive, &[]), (state.catalog(), before), now);
         for command in &commands {
-            let entry = Entry::new(LogTime(0), command.clone());
+            let entry = CommandEntry::new(LogTime(0), command.clone());
             if state.apply(1, &entry, &mut Vec::new()).reply.is_err() {
                 registrar.learn(command.clone(), before);
             }
@@ -421,8 +421,9 @@ mod tests {
         for number in 0..2 * limits::HOSTS_AT_ONCE {
             let node = Node { name: format!("n{number}"), address: "10.0.0.9".into(), ..Node::default() };
             let service = Some(Service { id: SERVICE.into(), name: SERVICE.into(), ..Service::default() });
-            let command = Command::Register(Registration { node, service, ..Registration::default() }.into());
-            state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
+            let command =
+                Command::Register(CatalogRegistration { node, service, ..CatalogRegistration::default() }.into());
+            state.apply(1, &CommandEntry::new(LogTime(0), command), &mut Vec::new());
         }
         assert_eq!([1, 2, 3, 4].map(|now| round(&mut registrar, &mut state, &servers[..1], &[1], now)), [0, 0, 1, 0]);
     }

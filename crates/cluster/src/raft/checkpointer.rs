@@ -28,7 +28,7 @@ use super::view::StateView;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::meter::LatencyMeter;
-use crate::state::{Loader, State, StoredRow};
+use crate::state::{State, StateLoader, StoredRow};
 use crate::storage::checkpoint::{CheckpointRow, CheckpointRowSource, CheckpointStore};
 use crate::storage::{CURE, Wal};
 use crate::world::{ProblemKind, World};
@@ -295,7 +295,7 @@ pub(super) async fn run(server: Raft, checkpointer: Weak<Checkpointer>, due: Che
 /// Collects the rows of a checkpoint into a state. The store drops this value after the last row, and then the state is
 /// complete.
 struct CheckpointLoader {
-    loader: Option<Loader>,
+    loader: Option<StateLoader>,
     failed: Option<Error>,
     send: tokio::sync::mpsc::UnboundedSender<Result<State>>,
 }

@@ -14,7 +14,7 @@ use super::types::LogId;
 use super::{Raft, RaftInner};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::state::history::Bounds;
+use crate::state::history::HistoryLimits;
 use crate::state::{Command, State, etcd};
 use crate::world::Instant;
 
@@ -210,7 +210,8 @@ async fn trim(raft: &Raft, term: u64, missing: u64) -> Result<()> {
         let (keys, etcd, retained) = (state.kv().history(), state.etcd().history(), limits::TRIMMED_HISTORY_BYTES);
         if keys.bytes() > retained {
             bytes += keys.bytes() - retained;
-            commands.extend([Bounds { bytes: retained, ..keys.bounds() }, keys.bounds()].map(Command::KeepHistory));
+            commands
+                .extend([HistoryLimits { bytes: retained, ..keys.bounds() }, keys.bounds()].map(Command::KeepHistory));
         }
         if etcd.bytes() > retained {
             bytes += etcd.bytes() - retained;

@@ -17,7 +17,7 @@ use super::message::{LeaderPayload, call};
 use super::{Raft, StateView, no_leader, stopped, unknown};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::state::{Command, LogTime, Response};
+use crate::state::{Command, CommandResponse, LogTime};
 use crate::world::FaultPoint;
 
 /// Handles requests on the leader.
@@ -115,7 +115,7 @@ impl Raft {
     ///
     /// # Errors
     /// [`Error::Retry`] if the command was not proposed. [`Error::Unknown`] if another leader decides about it.
-    pub async fn propose_in(&self, term: u64, command: Command) -> Result<Response> {
+    pub async fn propose_in(&self, term: u64, command: Command) -> Result<CommandResponse> {
         let inner = &*self.inner;
         inner.world.fault_point(FaultPoint::LeaderProposal).await?;
         let clock = inner.leadership.borrow().filter(|clock| clock.term == term).ok_or_else(no_leader)?;

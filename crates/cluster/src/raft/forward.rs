@@ -22,7 +22,7 @@ use super::{Raft, no_leader, unknown};
 use crate::budget::ClientHost;
 use crate::error::{Error, Result};
 use crate::rpc::TypedCall;
-use crate::state::{Command, EncodedResponse, Origin, Reply, RequestId, Response};
+use crate::state::{Command, CommandReply, CommandResponse, EncodedResponse, RequestId, WriteOrigin};
 use crate::sync::MutexExt;
 use crate::world::{FaultPoint, Instant};
 use crate::{codec, limits};
@@ -189,9 +189,9 @@ impl Raft {
     pub(crate) async fn propose_repeatable(
         &self,
         host: Option<ClientHost>,
-        origin: Origin,
+        origin: WriteOrigin,
         command: &Command,
-    ) -> Result<Response> {
+    ) -> Result<CommandResponse> {
         self.require_version(command.first_version()).await?;
         self.propose_anywhere(host, origin, command, true)
             .await
@@ -202,10 +202,10 @@ impl Raft {
     pub(super) async fn propose_anywhere(
         &self,
         host: Option<ClientHost>,
-        origin: Origin,
+        origin: WriteOrigin,
         command: &Command,
         needs_id: bool,
-    ) -> Result<Response> {
+    ) -> Result<CommandResponse> {
         let client = ProposalClient::of(origin.caller, host.map(ClientHost::id), None);
         let mut carrying = ForwardedWrite {
             raft: self,
@@ -226,7 +226,8 @@ impl Raft {
             };
             let failed = match outcome {
                 Ok(response)
-                    if response.reply == Ok(Reply::Forgotten) && (origin.request.is_none() || carrying.copies > 1) =>
+                    if response.reply == Ok(CommandReply::Forgotten)
+                        && (origin.request.is_none() || carrying.copies > 1) =>
                 {
                     carrying.forgotten().await?;
                     continue;
@@ -255,7 +256,7 @@ struct ForwardedWrite<'a> {
     raft: &'a Raft,
     client: ProposalClient,
     /// The id and the permissions that came with the write.
-    origin: Origin,
+    origin: WriteOrigin,
     /// Whether it gets an id even if this server leads.
     needs_id: bool,
     /// Its turn among the writes that this server forwards.
@@ -270,7 +271,11 @@ struct ForwardedWrite<'a> {
 }
 
 impl ForwardedWrite<'_> {
-    async fn attempt(&mut self, leader: &LeaderLocation, command: &Command) -> Result<Response, PeerCallFailure> {
+    async fn attempt(
+        &mut self,
+        leader: &LeaderLocation,
+        command: &Command,
+    ) -> Result<CommandResponse, PeerCallFailure> {
         let inner = &self.raft.inner;
         if *leader != LeaderLocation::Local && self.permit.is_none() {
             let cost = ProposalCost::of(&self.raft.view().state, command, codec::size(command));
@@ -301,13 +306,13 @@ impl ForwardedWrite<'_> {
         world.fault_point(FaultPoint::Proposal).await?;
         let response = match leader {
             LeaderLocation::Local => {
-                let origin = Origin { request: id, ..self.origin };
+                let origin = WriteOrigin { request: id, ..self.origin };
                 self.raft.propose_as_leader(self.client, origin, command).await.map_err(PeerCallFailure::remote)
             }
             LeaderLocation::There(node, member) => {
                 // Its client may read this server's state next.
                 self.raft.demand().note();
-                let Origin { permissions_index, caller, .. } = self.origin;
+                let WriteOrigin { permissions_index, caller, .. } = self.origin;
                 let write = WriteRequest {
                     request: id,
                     command: command.clone(),

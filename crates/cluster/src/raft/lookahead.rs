@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use super::{Raft, StateView};
 use crate::error::Result;
-use crate::state::{Entry, LeaseEnds, State, Subject};
+use crate::state::{CommandEntry, LeaseEnds, State, WatchSubject};
 use crate::storage::wal::{EntryKind, LogEntry};
 use crate::{codec, limits};
 
@@ -36,7 +36,7 @@ pub(crate) struct LeadershipConfirmation(Option<(Arc<StateView>, Arc<LeaseEnds>)
 
 impl LeadershipConfirmation {
     /// Whether the published state may decide about the renewal of this lease.
-    pub(crate) fn covers(&self, subject: Subject, id: Uuid) -> bool {
+    pub(crate) fn covers(&self, subject: WatchSubject, id: Uuid) -> bool {
         self.0.as_ref().is_none_or(|(view, ends)| ends.spares(&view.state, subject, id))
     }
 }
@@ -107,7 +107,7 @@ impl Raft {
 fn scan(before: &LeaseEnds, state: &State, entries: &[LogEntry]) -> Option<LeaseEnds> {
     let mut ends = before.clone();
     for entry in entries.iter().filter(|entry| entry.kind == EntryKind::Command) {
-        ends.add(state, &codec::decode::<Entry>(&entry.bytes).ok()?.command);
+        ends.add(state, &codec::decode::<CommandEntry>(&entry.bytes).ok()?.command);
     }
     Some(ends)
 }

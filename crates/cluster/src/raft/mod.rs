@@ -87,7 +87,7 @@ use crate::budget::ClientHost;
 use crate::error::{Error, Result};
 use crate::opaque::Opaque;
 use crate::state::folder::AuthorStamp;
-use crate::state::{ClusterChange, Command, Entry, Origin, Response};
+use crate::state::{ClusterChange, Command, CommandEntry, CommandResponse, WriteOrigin};
 use crate::storage::{CURE, CheckpointStore, Wal};
 use crate::world::{Instant, Task, World};
 use crate::{codec, limits};
@@ -350,7 +350,11 @@ impl Raft {
     /// [`Error::Retry`], [`Error::Busy`] or [`Error::Operator`] if the command was certainly not applied: there is no
     /// leader, too many commands are waiting, or the disk is full. [`Error::Unknown`] if it may have been applied (R3).
     /// [`Error::TooLarge`] if it does not fit into a log entry. [`Error::Request`] if not all servers support it.
-    pub(crate) async fn submit(&self, origin: impl Into<Origin>, command: impl Borrow<Command>) -> Result<Response> {
+    pub(crate) async fn submit(
+        &self,
+        origin: impl Into<WriteOrigin>,
+        command: impl Borrow<Command>,
+    ) -> Result<CommandResponse> {
         self.submit_for(None, origin.into(), command.borrow()).await
     }
 
@@ -358,9 +362,9 @@ impl Raft {
     pub(crate) async fn submit_for(
         &self,
         host: Option<ClientHost>,
-        origin: Origin,
+        origin: WriteOrigin,
         command: &Command,
-    ) -> Result<Response> {
+    ) -> Result<CommandResponse> {
         // A leader of the previous release could not read a newer command, and would not say why.
         self.require_version(command.first_version()).await?;
         self.propose_anywhere(host, origin, command, false)
@@ -541,8 +545,8 @@ impl RaftInner {
     }
 
     /// Stamps and encodes an entry, once for the log and every follower.
-    fn encode_entry(&self, clock: LogClock, origin: Origin, command: Command) -> Result<Proposal> {
-        let Origin { request, permissions_index, caller } = origin;
+    fn encode_entry(&self, clock: LogClock, origin: WriteOrigin, command: Command) -> Result<Proposal> {
+        let WriteOrigin { request, permissions_index, caller } = origin;
         let command = match self.published.view().state.needs_time(&command) {
             true => {
                 command.annotated(AuthorStamp { time: self.world.clock.wall().0, ..AuthorStamp::default() }, None)?
@@ -551,7 +555,8 @@ impl RaftInner {
         };
         let version = command.first_version();
         let most = max_entry(&command);
-        let entry = Entry { time: clock.at(self.world.clock.now()), request, command, permissions_index, caller };
+        let entry =
+            CommandEntry { time: clock.at(self.world.clock.now()), request, command, permissions_index, caller };
         let encoded = codec::encode(&entry).map_err(|e| Error::TooLarge(e.to_string()))?;
         // The message that carries it to a follower has the same limit, and a head.
         if encoded.len() > most - limits::KIB {

@@ -8,7 +8,7 @@ use crate::error::Error;
 use crate::limits;
 use crate::state::LogTime;
 use crate::state::refusal::Refusal;
-use crate::state::refusal::blame::{Blame, blame};
+use crate::state::refusal::blame::{RefusalBlame, blame};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, ProblemKind};
 
@@ -42,13 +42,13 @@ impl Raft {
             return operations.iter().for_each(|failed| self.report_refusal(&failed.refusal));
         }
         let (kind, subject) = match blame(&self.view().state, refusal) {
-            Blame::Client => return,
+            RefusalBlame::Client => return,
             // The leader's monitor and the replica report these for as long as they last, also without a request.
-            Blame::LockDelay | Blame::Replication => return,
-            Blame::Full(resource) => (ProblemKind::LimitReached, resource),
-            Blame::OldVersion => (ProblemKind::UpgradeUnfinished, "cluster version"),
-            Blame::Import => (ProblemKind::ImportUnfinished, "writes"),
-            Blame::Bug => (ProblemKind::WritesFail, "bug"),
+            RefusalBlame::LockDelay | RefusalBlame::Replication => return,
+            RefusalBlame::Full(resource) => (ProblemKind::LimitReached, resource),
+            RefusalBlame::OldVersion => (ProblemKind::UpgradeUnfinished, "cluster version"),
+            RefusalBlame::Import => (ProblemKind::ImportUnfinished, "writes"),
+            RefusalBlame::Bug => (ProblemKind::WritesFail, "bug"),
         };
         self.inner.world.problems().report(kind, subject, refusal);
     }

@@ -10,7 +10,7 @@ use super::admission::{AdmissionPermit, ProposalClient, ProposalCost};
 use super::types::{Proposal, TypeConfig};
 use super::{Raft, RaftInner, cause, no_leader, unknown};
 use crate::error::Result;
-use crate::state::{Command, Origin, Response};
+use crate::state::{Command, CommandResponse, WriteOrigin};
 use crate::world::World;
 use crate::{codec, limits};
 
@@ -62,9 +62,9 @@ impl Raft {
     pub(super) async fn propose_as_leader(
         &self,
         client: ProposalClient,
-        origin: Origin,
+        origin: WriteOrigin,
         command: &Command,
-    ) -> Result<Response> {
+    ) -> Result<CommandResponse> {
         let inner = &*self.inner;
         let size = codec::size(command);
         inner.admit_growth(command, size)?;

@@ -11,13 +11,14 @@ use super::Raft;
 use super::checkpointer::Checkpointer;
 use crate::budget::gauge::{MemoryGauge, MemoryPressure};
 use crate::limits;
-use crate::state::relocation::Relocation;
+use crate::state::relocation::HeapRelocation;
 
 impl Raft {
     /// Goes through the state once, and returns whether it has come to the end.
     pub(crate) async fn relocate_values(&self, gauge: &MemoryGauge) -> bool {
         let (world, (mut least, memory)) = (&self.inner.world, gauge.reading());
-        let (mut relocation, bytes) = (Relocation::default(), world.entropy.portion(limits::RELOCATION_STEP) as u64);
+        let (mut relocation, bytes) =
+            (HeapRelocation::default(), world.entropy.portion(limits::RELOCATION_STEP) as u64);
         while !relocation.is_done() {
             let used = gauge.reading().0;
             least = least.min(used);

@@ -27,7 +27,7 @@ use super::{Raft, RaftInner, snapshot, upgrade};
 use crate::error::{Error, Result};
 use crate::identity::VERSION;
 use crate::rpc::{self, CallType, RpcPeer, StreamReceiver, StreamSender, StreamType, TypedCall, unknown_call};
-use crate::state::Origin;
+use crate::state::WriteOrigin;
 use crate::sync::{Mutex, MutexExt};
 
 #[derive(Clone, Default)]
@@ -134,8 +134,10 @@ impl rpc::RpcService for RaftRpcService {
                     call::Write::decode_request(&body)?;
                 upgrade::check_forwarded(&command)?;
                 let raft = self.leader_for(&peer)?;
-                let (client, origin) =
-                    (ProposalClient::of(caller, host, Some(peer.node)), Origin { request, permissions_index, caller });
+                let (client, origin) = (
+                    ProposalClient::of(caller, host, Some(peer.node)),
+                    WriteOrigin { request, permissions_index, caller },
+                );
                 let response = raft.propose_as_leader(client, origin, &command).await?;
                 let done = |error| Error::Unknown(format!("the write is done, but its answer cannot be sent: {error}"));
                 call::Write::encode_response(&response.encode()).map_err(done)

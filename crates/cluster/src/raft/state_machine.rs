@@ -22,8 +22,8 @@ use super::offload::HeavyWorkOffloader;
 use super::types::{LogId, Membership, Proposal, RaftEntry, SnapshotMeta, StoredMembership, TypeConfig};
 use super::view::{StateView, ViewPublisher};
 use crate::state::refusal::Refusal;
-use crate::state::relocation::Relocation;
-use crate::state::{Entry, Reply, Response, State, Touched};
+use crate::state::relocation::HeapRelocation;
+use crate::state::{CommandEntry, CommandReply, CommandResponse, State, TouchedRow};
 use crate::{codec, limits};
 
 type Snapshot = openraft::alias::SnapshotOf<TypeConfig, Arc<State>>;
@@ -31,7 +31,7 @@ type Snapshot = openraft::alias::SnapshotOf<TypeConfig, Arc<State>>;
 /// A decoded entry.
 #[expect(clippy::large_enum_variant, reason = "nearly every entry is a command, and a box would allocate for each")]
 enum DecodedPayload {
-    Command(Entry),
+    Command(CommandEntry),
     Blank,
     Membership(Membership),
 }
@@ -39,8 +39,8 @@ enum DecodedPayload {
 /// The applied entries that are not published yet.
 #[derive(Default)]
 struct UnpublishedBatch {
-    responses: Vec<(ApplyResponder<TypeConfig>, Response)>,
-    touched: Vec<Touched>,
+    responses: Vec<(ApplyResponder<TypeConfig>, CommandResponse)>,
+    touched: Vec<TouchedRow>,
 }
 
 #[derive(Clone)]
@@ -76,7 +76,8 @@ impl StateMachine {
     fn decode(&self, entry: RaftEntry) -> io::Result<(DecodedPayload, usize)> {
         Ok(match entry.payload {
             EntryPayload::Normal(Proposal(bytes)) => {
-                let command: Entry = codec::decode(&bytes).map_err(|e| self.unreadable.note(&entry.log_id, e))?;
+                let command: CommandEntry =
+                    codec::decode(&bytes).map_err(|e| self.unreadable.note(&entry.log_id, e))?;
                 let work = self.view.state.work(&command, self.max_work) + bytes.len() / limits::APPLY_ROW_BYTES;
                 (DecodedPayload::Command(command), work)
             }
@@ -108,7 +109,7 @@ impl StateMachine {
     }
 
     /// Takes one step of a relocation, and publishes the equal state. Returns what still has the old allocations.
-    pub(super) fn relocate(&mut self, relocation: &mut Relocation, bytes: u64) -> Arc<Checkpointer> {
+    pub(super) fn relocate(&mut self, relocation: &mut HeapRelocation, bytes: u64) -> Arc<Checkpointer> {
         self.assert_published();
         relocation.step(&mut self.view.state, bytes);
         self.published.publish(self.view.clone(), Some(&[]));
@@ -133,7 +134,7 @@ impl StateMachine {
     }
 
     /// Applies and publishes an entry on another thread. The entries before it must be published.
-    async fn apply_heavy(&mut self, payload: DecodedPayload, log_id: LogId) -> io::Result<Response> {
+    async fn apply_heavy(&mut self, payload: DecodedPayload, log_id: LogId) -> io::Result<CommandResponse> {
         self.assert_published();
         probe!("a heavy entry is applied on another thread");
         let mut machine = Box::new(self.clone());
@@ -153,8 +154,8 @@ impl StateMachine {
         &mut self,
         payload: DecodedPayload,
         log_id: LogId,
-        touched: &mut Vec<Touched>,
-    ) -> io::Result<Response> {
+        touched: &mut Vec<TouchedRow>,
+    ) -> io::Result<CommandResponse> {
         let before = self.view.applied.replace(log_id);
         assert!(
             before.is_none_or(|before| before < log_id && before.index + 1 == log_id.index),
@@ -189,8 +190,8 @@ impl StateMachine {
         Ok(response)
     }
 
-    fn unchanged(&self) -> Response {
-        Response { revision: self.view.state.revision(), reply: Ok(Reply::Done(true)) }
+    fn unchanged(&self) -> CommandResponse {
+        CommandResponse { revision: self.view.state.revision(), reply: Ok(CommandReply::Done(true)) }
     }
 }
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use super::message::JoinRequest;
 use super::*;
-use crate::state::{Key, Reply, RequestId, Touched};
+use crate::state::{CommandReply, Key, RequestId, TouchedRow};
 use crate::storage::checkpoint::{CheckpointRow, CheckpointRowSource, MemoryCheckpoint};
 use crate::world::{Clock, MemoryDisk, Sleep, WallTime, real};
 
@@ -70,10 +70,10 @@ struct Machine {
 
 /// Records every published change.
 #[derive(Default)]
-struct Seen(Mutex<Vec<Touched>>);
+struct Seen(Mutex<Vec<TouchedRow>>);
 
 impl StateViewObserver for Seen {
-    fn published(&self, _view: &Arc<StateView>, touched: Option<&[Touched]>) {
+    fn published(&self, _view: &Arc<StateView>, touched: Option<&[TouchedRow]>) {
         self.0.lock().unwrap().extend_from_slice(touched.unwrap_or_default());
     }
 }
@@ -118,7 +118,7 @@ fn a_write_is_read_and_outlives_a_restart() {
     run(|machine| async move {
         let raft = machine.start().await.unwrap();
         let written = raft.submit(None, set("a", "1")).await.unwrap();
-        assert_eq!((written.revision, written.reply), (2, Ok(Reply::Done(true))));
+        assert_eq!((written.revision, written.reply), (2, Ok(CommandReply::Done(true))));
         assert_eq!(get(&raft, "a").await.as_deref(), Some("1"));
         assert_eq!(raft.leader().unwrap().1.name, "one");
         raft.shutdown().await;
@@ -134,7 +134,7 @@ fn a_write_is_read_and_outlives_a_restart() {
 fn a_relocation_frees_the_old_values_also_on_an_idle_server() {
     run(|machine| async move {
         let raft = machine.start().await.unwrap();
-        let bounds = crate::state::history::Bounds { revisions: 0, bytes: 0 };
+        let bounds = crate::state::history::HistoryLimits { revisions: 0, bytes: 0 };
         for command in [Command::KeepHistory(bounds), set("a", "1")] {
             raft.submit(None, command).await.unwrap();
         }
@@ -431,7 +431,7 @@ fn a_large_deletion_replaces_the_checkpoint_and_writes_no_tombstones() {
             }
         };
         // Otherwise the history keeps the deleted values.
-        let bounds = crate::state::history::Bounds { revisions: 10, bytes: 4_096 };
+        let bounds = crate::state::history::HistoryLimits { revisions: 10, bytes: 4_096 };
         raft.submit(None, Command::KeepHistory(bounds)).await.unwrap();
         let value = "v".repeat(limits::CHECKPOINT_SLACK as usize / 40);
         for number in 0..44 {
@@ -477,7 +477,7 @@ fn what_was_decided_in_another_term_is_not_proposed() {
         let raft = machine.start().await.unwrap();
         raft.submit(None, set("a", "1")).await.unwrap();
         let term = raft.leads_in().expect("it has written, so it is a ready leader");
-        assert_eq!(raft.propose_in(term, set("a", "2")).await.unwrap().reply, Ok(Reply::Done(true)));
+        assert_eq!(raft.propose_in(term, set("a", "2")).await.unwrap().reply, Ok(CommandReply::Done(true)));
         for other in [term - 1, term + 1] {
             let refused = raft.propose_in(other, set("a", "3")).await.unwrap_err();
             assert_eq!(refused, no_leader(), "term {other}");
@@ -566,8 +566,8 @@ fn an_entry_of_a_newer_version_stops_a_server_with_the_cure_and_stays() {
         command: u32,
     }
     impl codec::Stored for Newer {
-        const NAME: &'static str = <Entry as codec::Stored>::NAME;
-        const VERSION: u8 = <Entry as codec::Stored>::VERSION;
+        const NAME: &'static str = <CommandEntry as codec::Stored>::NAME;
+        const VERSION: u8 = <CommandEntry as codec::Stored>::VERSION;
     }
     run(|machine| async move {
         let raft = machine.start().await.unwrap();

@@ -13,13 +13,13 @@ use uuid::Uuid;
 use super::runtime::WorldRuntime;
 use super::state_machine::StateMachine;
 use crate::codec::{self, CodecError, Stored, stored};
-use crate::state::Response;
+use crate::state::CommandResponse;
 use crate::storage::wal;
 
 openraft::declare_raft_types!(
     pub TypeConfig:
         D = Proposal,
-        R = Response,
+        R = CommandResponse,
         NodeId = Uuid,
         Node = RaftNodeInfo,
         // Each term has only one leader, as in the raft paper. The expiry of a session depends on that (G1.3).
@@ -35,7 +35,7 @@ pub(super) type Membership = openraft::Membership<Uuid, RaftNodeInfo>;
 pub(super) type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;
 pub(super) type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
 
-/// An encoded [`crate::state::Entry`]. The leader encodes it once, for its log and for all followers.
+/// An encoded [`crate::state::CommandEntry`]. The leader encodes it once, for its log and for all followers.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Proposal(pub Bytes);
 

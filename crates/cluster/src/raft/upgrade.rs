@@ -16,7 +16,7 @@ use super::types::{OpenRaft, Proposal, RaftNodeInfo};
 use super::{Raft, no_leader};
 use crate::api::phrase::NO_LEADER;
 use crate::error::{Error, Result};
-use crate::state::{ClusterChange, Command, Entry, OLDEST_RUNNING_FORMAT, STATE_FORMAT, State, timeline};
+use crate::state::{ClusterChange, Command, CommandEntry, OLDEST_RUNNING_FORMAT, STATE_FORMAT, State, timeline};
 use crate::world::ProblemKind;
 use crate::world::retry::Retry;
 use crate::{codec, limits};
@@ -54,7 +54,7 @@ pub(super) fn due_before_ready(state: &State, first_version: u8) -> Option<Clust
 
 /// Writes a change that comes before those of clients. `None` if this server no longer leads in `term`, or has no majority.
 pub(super) async fn write_before_ready(raft: &OpenRaft, term: u64, state: &State, change: ClusterChange) -> Option<()> {
-    let entry = Entry::new(state.log_time(), Command::Cluster(change));
+    let entry = CommandEntry::new(state.log_time(), Command::Cluster(change));
     let proposal = Proposal(codec::encode(&entry).expect("a version can be encoded").into());
     let (responder, outcome) = ProgressResponder::complete_only();
     raft.write(proposal).with_leader(term).responder(responder).await.ok()?;

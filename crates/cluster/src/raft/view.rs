@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use super::piggyback::CommitDemand;
 use super::types::{LogId, StoredMembership};
-use crate::state::{Entry, Response, State, Touched};
+use crate::state::{CommandEntry, CommandResponse, State, TouchedRow};
 
 /// The state after an entry. A view never changes.
 #[derive(Clone, Default)]
@@ -34,7 +34,7 @@ impl StateView {
                 flags: 0,
                 cas: None,
             };
-            let entry = crate::state::Entry::new(state.log_time(), command);
+            let entry = crate::state::CommandEntry::new(state.log_time(), command);
             state.apply(1, &entry, &mut Vec::new());
         }
         StateView { state, ..StateView::default() }
@@ -59,10 +59,10 @@ impl StateView {
 pub trait StateViewObserver: Send + Sync {
     /// `touched` contains the rows that have changed since the last view, in order. `None` means that anything can have
     /// changed, because a snapshot was installed or a backup was restored.
-    fn published(&self, view: &Arc<StateView>, touched: Option<&[Touched]>);
+    fn published(&self, view: &Arc<StateView>, touched: Option<&[TouchedRow]>);
 
     /// A committed entry of this term was applied, and has given this response and this state. Nobody has seen them yet.
-    fn applied(&self, _term: u64, _entry: &Entry, _response: &Response, _state: &State) {}
+    fn applied(&self, _term: u64, _entry: &CommandEntry, _response: &CommandResponse, _state: &State) {}
 }
 
 pub(super) struct ViewPublisher {
@@ -91,7 +91,7 @@ impl ViewPublisher {
     }
 
     /// Publishes a view, and wakes those who wait for it.
-    pub(super) fn publish(&self, view: StateView, touched: Option<&[Touched]>) {
+    pub(super) fn publish(&self, view: StateView, touched: Option<&[TouchedRow]>) {
         debug_assert!(self.view.load().applied <= view.applied, "an older view is published");
         debug_assert!(
             self.view.load().state.revision() <= view.state.revision(),

@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::Store;
 use crate::error::{Error, Result};
 use crate::state::fork::is_unused;
-use crate::state::restore::Stage;
+use crate::state::restore::RestoreStage;
 use crate::state::{ClusterChange, Command, State};
 use crate::world::ProblemKind;
 use crate::{busy, limits};
@@ -116,7 +116,7 @@ impl Store {
     pub async fn start_again(&self) -> Result<()> {
         let id = self.world().entropy.uuid();
         self.inner.raft.prepare_restore(id, None).await?;
-        let response = self.submit(None, Command::Restore { id, stage: Stage::Again }).await?;
+        let response = self.submit(None, Command::Restore { id, stage: RestoreStage::Again }).await?;
         response.reply?;
         self.log_lock_delay(response.revision).await;
         Ok(())

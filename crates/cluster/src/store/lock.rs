@@ -15,7 +15,7 @@ use super::{Store, WriteError};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::refusal::Refusal;
-use crate::state::{Command, Key, Origin, Reply, Subject};
+use crate::state::{Command, CommandReply, Key, WatchSubject, WriteOrigin};
 use crate::world::FaultPoint;
 
 impl Store {
@@ -31,7 +31,7 @@ impl Store {
     /// As [`Store::submit`]. It is refused if the session does not exist.
     pub(crate) async fn acquire_lock(
         &self,
-        origin: impl Into<Origin>,
+        origin: impl Into<WriteOrigin>,
         lock: Key,
         session: Uuid,
         wait: Option<Duration>,
@@ -74,12 +74,18 @@ impl Store {
         grant
     }
 
-    async fn join(self, origin: Origin, lock: Key, session: Uuid, wait: Duration) -> Result<Asked, WriteError<Error>> {
+    async fn join(
+        self,
+        origin: WriteOrigin,
+        lock: Key,
+        session: Uuid,
+        wait: Duration,
+    ) -> Result<Asked, WriteError<Error>> {
         let asked = self.submit(origin, Command::LockQueue { lock: lock.clone(), session, wait }).await?;
         match asked.reply.map_err(WriteError::Refused)? {
-            Reply::Granted { fence } => Ok(Asked::Held(fence)),
-            Reply::Done(_) => Ok(Asked::Refused),
-            Reply::Queued { position } => Ok(Asked::Waits(LockQueueGuard {
+            CommandReply::Granted { fence } => Ok(Asked::Held(fence)),
+            CommandReply::Done(_) => Ok(Asked::Refused),
+            CommandReply::Queued { position } => Ok(Asked::Waits(LockQueueGuard {
                 store: self,
                 lock,
                 session,
@@ -87,7 +93,7 @@ impl Store {
                 asked: asked.revision,
                 over: false,
             })),
-            Reply::PermissionsChanged => Err(WriteError::PermissionsChanged(asked.revision)),
+            CommandReply::PermissionsChanged => Err(WriteError::PermissionsChanged(asked.revision)),
             other => Err(Error::Unknown(format!("the session may or may not wait for the lock: {other:?}")).into()),
         }
     }
@@ -117,7 +123,7 @@ impl LockQueueGuard {
     async fn wait_for_grant(&self) -> Result<Option<u64>, WriteError<Error>> {
         let inner = &self.store.inner;
         // Registers the wait before it looks at the state, so that it misses no change.
-        let wait = inner.watch.wait(WatchScope::Key(Subject::Lock, self.lock.clone()))?;
+        let wait = inner.watch.wait(WatchScope::Key(WatchSubject::Lock, self.lock.clone()))?;
         loop {
             let view = inner.raft.view();
             let state = &view.state;

@@ -38,8 +38,8 @@ use crate::limits;
 use crate::opaque::Opaque;
 use crate::raft::backpressure::DiskNeeds;
 use crate::raft::{self, Raft};
-use crate::state::catalog::Counts;
-use crate::state::{Command, LogTime, Origin, Response, State};
+use crate::state::catalog::CatalogCounts;
+use crate::state::{Command, CommandResponse, LogTime, State, WriteOrigin};
 use crate::world::World;
 
 pub use crate::leader::Condition;
@@ -89,7 +89,7 @@ pub struct Figures {
     pub leases: usize,
     /// The sessions in the queues of locks.
     pub lock_waiters: usize,
-    pub catalog: Counts,
+    pub catalog: CatalogCounts,
 }
 
 /// The data of one cluster, through one of its servers. Cloning it returns another handle.
@@ -296,9 +296,9 @@ impl Store {
     // Not an `async fn`, which would hold the arguments twice.
     pub fn submit(
         &self,
-        origin: impl Into<Origin>,
+        origin: impl Into<WriteOrigin>,
         command: impl Borrow<Command>,
-    ) -> impl Future<Output = Result<Response>> {
+    ) -> impl Future<Output = Result<CommandResponse>> {
         self.inner.raft.submit(origin, command)
     }
 }

@@ -17,12 +17,12 @@ use crate::api::restore::{RestoreLockDelay, RestoreReport, RevivedToken};
 use crate::archive::{BackupArchive, BackupOrigin, RestoreCapacity};
 use crate::error::{Error, Result};
 use crate::rpc::is_fork_of;
-use crate::state::acl::{ANONYMOUS, Acl};
+use crate::state::acl::{ANONYMOUS, AclTables};
 use crate::state::fork::{BackupPosition, ForkView};
 use crate::state::refusal::Refusal;
-use crate::state::restore::{KEEPS_ACCESS_SINCE, RestorePlan, Stage};
+use crate::state::restore::{KEEPS_ACCESS_SINCE, RestorePlan, RestoreStage};
 use crate::state::users::EtcdAuthTables;
-use crate::state::{ClusterChange, Command, Reply, Response, State};
+use crate::state::{ClusterChange, Command, CommandReply, CommandResponse, State};
 use crate::world::retry::Retry;
 use crate::{busy, limits};
 
@@ -142,12 +142,12 @@ impl Store {
         let preserved = self.decide(restorer, caller, position).await?;
         let foreign = self.inner.raft.cluster() != Some(cluster);
         self.inner.raft.prepare_restore(id, Some(cluster)).await.map_err(unchanged)?;
-        self.step(id, Stage::Begin { foreign }).await.map_err(unchanged)?;
+        self.step(id, RestoreStage::Begin { foreign }).await.map_err(unchanged)?;
         probe!("a restore has begun, and has no part yet");
         if let Err(reason) = self.stage(id, plan, preserved, chunks).await {
             probe!("a restore is abandoned");
             // If this fails as well, the state gives the restore up by itself.
-            let _ = self.step(id, Stage::Abandon).await;
+            let _ = self.step(id, RestoreStage::Abandon).await;
             return Err(unchanged(reason));
         }
         probe!("a restore is sealed, and has not switched yet");
@@ -163,7 +163,7 @@ impl Store {
             state.config().intentions().next().is_some() || state.rules().under(b"").any(|(_, rule)| rule.protects())
         };
         let access_kept = preserved.access && (before.is_some() || self.read_local(has_guards));
-        let revision = self.advance(id, Stage::Switch).await?;
+        let revision = self.advance(id, RestoreStage::Switch).await?;
         tracing::warn!(revision, from = %cluster, "a backup was restored: all content is what it was then");
         probe!("a backup is restored");
         let other_cluster = was_in_use && !is_related;
@@ -237,7 +237,7 @@ impl Store {
     }
 
     /// `None` if no leader responds.
-    async fn newest_credentials(&self) -> Option<(Acl, EtcdAuthTables)> {
+    async fn newest_credentials(&self) -> Option<(AclTables, EtcdAuthTables)> {
         let view = Box::pin(self.inner.raft.linearizable()).await.ok()?;
         Some((view.state.acl().clone(), view.state.users().clone()))
     }
@@ -260,14 +260,14 @@ impl Store {
         for (number, rows) in (0..).zip(chunks) {
             clock.sleep_until(began + interval * number).await;
             self.inner.raft.throttle_bulk_write().await;
-            self.advance(id, Stage::Part { number, rows }).await?;
+            self.advance(id, RestoreStage::Part { number, rows }).await?;
             probe!("a restore has staged a part");
         }
-        self.advance(id, Stage::Seal { parts }).await.map(drop)
+        self.advance(id, RestoreStage::Seal { parts }).await.map(drop)
     }
 
     /// Executes a step. Repeats it as long as it was certainly not applied and the state waits for it.
-    async fn advance(&self, id: Uuid, stage: Stage) -> Result<u64> {
+    async fn advance(&self, id: Uuid, stage: RestoreStage) -> Result<u64> {
         let mut retry =
             Retry::new(&self.inner.world, "restore", limits::RESTORE_RETRY).within(limits::RESTORE_PATIENCE);
         loop {
@@ -282,15 +282,15 @@ impl Store {
     }
 
     /// Executes a step once.
-    async fn step(&self, id: Uuid, stage: Stage) -> Result<u64> {
+    async fn step(&self, id: Uuid, stage: RestoreStage) -> Result<u64> {
         settled(self.submit(None, Command::Restore { id, stage }).await?)
     }
 }
 
 /// Compares the tokens and passwords before and after a restore. A token with an expiry that has passed opens nothing, and is not named.
 fn compare(
-    (before, users_before): &(Acl, EtcdAuthTables),
-    (after, users_after): &(Acl, EtcdAuthTables),
+    (before, users_before): &(AclTables, EtcdAuthTables),
+    (after, users_after): &(AclTables, EtcdAuthTables),
     caller: Option<Uuid>,
     is_related: bool,
     now: u64,
@@ -316,13 +316,13 @@ fn compare(
 }
 
 /// The revision after a successful step.
-fn settled(response: Response) -> Result<u64> {
+fn settled(response: CommandResponse) -> Result<u64> {
     if let Err(refusal @ Refusal::BackupExceedsMemory { .. }) = &response.reply {
         return Err(Error::TooLarge(refusal.to_string()));
     }
     match response.reply? {
-        Reply::Done(true) => Ok(response.revision),
-        Reply::Done(false) => {
+        CommandReply::Done(true) => Ok(response.revision),
+        CommandReply::Done(false) => {
             Err(busy::client_excess("nothing was restored: another restore has begun, or this one took too long"))
         }
         other => Err(Error::Unknown(format!("it may or may not have been restored: {other:?}"))),

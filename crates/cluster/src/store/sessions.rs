@@ -11,8 +11,8 @@ use crate::api::session::NewSession;
 use crate::error::{Error, Result};
 use crate::leader::{LeasesResponse, RenewResponse, leases, requests};
 use crate::limits;
-use crate::state::session::Behavior;
-use crate::state::{Command, Origin, Quota, Reply, Session, SessionRow};
+use crate::state::session::SessionBehavior;
+use crate::state::{Command, CommandReply, Session, SessionQuota, SessionRow, WriteOrigin};
 
 #[derive(Debug, Clone)]
 pub struct LiveSession {
@@ -38,9 +38,9 @@ impl Store {
     /// [`Error::Request`] if the session is invalid. [`Error::Unknown`] if it may have been created (R3).
     pub(crate) async fn open_session(
         &self,
-        origin: Origin,
+        origin: WriteOrigin,
         new: NewSession,
-        quota: Option<Quota>,
+        quota: Option<SessionQuota>,
     ) -> Result<Option<LiveSession>, WriteError<Error>> {
         let ttl = self.checked_ttl(&new)?;
         let session = Session {
@@ -50,8 +50,8 @@ impl Store {
             node: if new.node.is_empty() { self.inner.identity.name.clone() } else { new.node },
             lock_delay: new.lock_delay,
             behavior: match new.behavior.as_str() {
-                "" | "release" => Behavior::Release,
-                "delete" => Behavior::Delete,
+                "" | "release" => SessionBehavior::Release,
+                "delete" => SessionBehavior::Delete,
                 other => {
                     let reason = format!("Invalid Behavior setting '{other}': use release or delete");
                     return Err(Error::Request(reason).into());
@@ -68,9 +68,9 @@ impl Store {
         let response = self.submit(origin, command).await?;
         // Take the id from the response: a repeated request gets the session of the first one.
         let id = match response.reply.map_err(WriteError::Refused)? {
-            Reply::Session(id) => id,
-            Reply::Done(false) => return Ok(None),
-            Reply::PermissionsChanged => return Err(WriteError::PermissionsChanged(response.revision)),
+            CommandReply::Session(id) => id,
+            CommandReply::Done(false) => return Ok(None),
+            CommandReply::PermissionsChanged => return Err(WriteError::PermissionsChanged(response.revision)),
             other => {
                 return Err(Error::Unknown(format!("the session may or may not have been created: {other:?}")).into());
             }

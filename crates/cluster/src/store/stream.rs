@@ -19,7 +19,7 @@ use crate::acl::Authorizer;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::StateView;
-use crate::state::{Change, History, Key, KvTable, Subject, history};
+use crate::state::{Key, KeyChange, KeyHistory, KvTable, WatchSubject, history};
 use crate::world::{FaultPoint, Instant};
 
 /// The history no longer reaches back to what was asked for.
@@ -35,7 +35,7 @@ pub enum KeyStreamEvent {
     Changes {
         revision: u64,
         /// At least one. Each key comes once.
-        changes: Vec<Arc<Change>>,
+        changes: Vec<Arc<KeyChange>>,
     },
     /// There is no other change up to this revision.
     Bookmark(u64),
@@ -67,7 +67,7 @@ pub enum HistoryScanResult {
 /// The changes of a revision that has too many for one step.
 pub struct LongChanges {
     pub revision: u64,
-    history: History,
+    history: KeyHistory,
     prefix: Key,
     pub(super) authorizer: Authorizer,
 }
@@ -76,11 +76,11 @@ impl LongChanges {
     /// The most memory that the result of [`LongChanges::collect`] takes.
     pub fn memory(&self) -> usize {
         let after = |revision| self.history.after(revision).size_hint().0;
-        (after(self.revision - 1) - after(self.revision)) * size_of::<Arc<Change>>()
+        (after(self.revision - 1) - after(self.revision)) * size_of::<Arc<KeyChange>>()
     }
 
     /// As in [`KeyStreamEvent::Changes`], but there may be none.
-    pub fn collect(self) -> Vec<Arc<Change>> {
+    pub fn collect(self) -> Vec<Arc<KeyChange>> {
         let all = self.history.after(self.revision - 1).take_while(|change| change.revision == self.revision);
         let mut changes = history::net(all.filter(|change| change.key.as_bytes().starts_with(self.prefix.as_bytes())));
         changes.retain(|change| self.authorizer.key(change.key.as_bytes()));
@@ -148,7 +148,7 @@ impl Store {
             return Ok(Err(HistoryCompacted { oldest: floor }));
         }
         let (epoch, wait) =
-            (view.state.epoch(), self.inner.watch.wait(WatchScope::Prefix(Subject::Kv, prefix.clone()))?);
+            (view.state.epoch(), self.inner.watch.wait(WatchScope::Prefix(WatchSubject::Kv, prefix.clone()))?);
         let bookmark = self.inner.world.clock.now();
         Ok(Ok(KeyChangeStream { store: self.clone(), prefix, wait, position, bookmark, epoch, over: false }))
     }

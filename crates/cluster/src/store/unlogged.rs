@@ -5,20 +5,20 @@
 
 use super::Store;
 use crate::error::{Error, Result};
-use crate::state::{Command, Entry, Origin, Response, State};
+use crate::state::{Command, CommandEntry, CommandResponse, State, WriteOrigin};
 
 /// The response that a command would get as the next entry.
-pub(super) fn simulate(state: &State, origin: Origin, command: Command) -> Response {
-    let Origin { request, permissions_index, caller } = origin;
+pub(super) fn simulate(state: &State, origin: WriteOrigin, command: Command) -> CommandResponse {
+    let WriteOrigin { request, permissions_index, caller } = origin;
     state.clone().apply(
         0,
-        &Entry { time: state.log_time(), request, command, permissions_index, caller },
+        &CommandEntry { time: state.log_time(), request, command, permissions_index, caller },
         &mut Vec::new(),
     )
 }
 
 /// The same for a command that must change nothing. `state` must come from a linearizable read.
-pub(super) fn respond(state: &State, origin: Origin, command: Command) -> Result<Response> {
+pub(super) fn respond(state: &State, origin: WriteOrigin, command: Command) -> Result<CommandResponse> {
     let response = simulate(state, origin, command);
     if response.revision > state.revision() {
         return Err(Error::Request("Nothing was written: use a token that may write what this request changes".into()));
@@ -31,7 +31,7 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::submit`].
-    pub async fn write_if_effective(&self, origin: Origin, command: Command) -> Result<Response> {
+    pub async fn write_if_effective(&self, origin: WriteOrigin, command: Command) -> Result<CommandResponse> {
         let view = self.inner.raft.linearizable().await?;
         let predicted = simulate(&view.state, origin, command.clone());
         if predicted.revision > view.state.revision() { self.submit(origin, command).await } else { Ok(predicted) }

@@ -1,8 +1,8 @@
 //! The watch index: which reads wait for which rows, and what changed recently.
 //!
-//! A read waits for one key of a [`Subject`], for a prefix, or for a range of etcd's keys. When the server publishes a new
-//! state, it wakes only the reads that wait for a changed row. A read registers its wait before it looks at the state, so
-//! it misses no change.
+//! A read waits for one key of a [`WatchSubject`], for a prefix, or for a range of etcd's keys. When the server
+//! publishes a new state, it wakes only the reads that wait for a changed row. A read registers its wait before it
+//! looks at the state, so it misses no change.
 //!
 //! The index also remembers recent changes. So a read that asks again "did anything change after index N?" often gets
 //! its response without a look at the rows.
@@ -20,7 +20,7 @@ use super::intervals::{IntervalTree, KeyInterval};
 use crate::error::Result;
 use crate::raft::{CommitDemand, StateView, StateViewObserver};
 use crate::state::etcd::{KeyRange, RangeEnd};
-use crate::state::{Key, Subject, Touched};
+use crate::state::{Key, TouchedRow, WatchSubject};
 use crate::sync::{Mutex, MutexExt, MutexGuard, Notify};
 use crate::world::ProblemKind;
 use crate::{busy, limits};
@@ -28,9 +28,9 @@ use crate::{busy, limits};
 /// The rows that a read waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum WatchScope {
-    Key(Subject, Key),
+    Key(WatchSubject, Key),
     /// All keys with this prefix.
-    Prefix(Subject, Key),
+    Prefix(WatchSubject, Key),
 }
 
 /// The waits and the recent changes of one node.
@@ -42,7 +42,7 @@ pub struct WatchIndex {
 
 #[derive(Default)]
 struct WatchIndexInner {
-    subjects: BTreeMap<Subject, SubjectWaiters>,
+    subjects: BTreeMap<WatchSubject, SubjectWaiters>,
     /// The waits for ranges of etcd's keys.
     ranges: IntervalTree<WaitersById>,
     waiting: usize,
@@ -98,7 +98,7 @@ impl WatchWaiter {
 /// The recent changes, oldest first.
 struct RecentChanges {
     most: usize,
-    changes: VecDeque<Touched>,
+    changes: VecDeque<TouchedRow>,
     /// Every change after this revision is in `changes`.
     since: u64,
     /// For each service, the newest change that has left `changes`.
@@ -124,7 +124,7 @@ impl RecentChanges {
         service_of(*subject, key).map_or(self.since, |name| *self.services.get(name).unwrap_or(&self.services_since))
     }
 
-    fn evict(&mut self, oldest: &Touched) {
+    fn evict(&mut self, oldest: &TouchedRow) {
         // The changes that a start has replayed are older.
         self.since = self.since.max(oldest.revision);
         if let Some(name) = service_of(oldest.subject, &oldest.key) {
@@ -139,8 +139,8 @@ impl RecentChanges {
 }
 
 /// The first part of an instance's key. All keys under a prefix that has one have the same.
-fn service_of(subject: Subject, key: &Key) -> Option<&[u8]> {
-    let bytes = (subject == Subject::Service).then(|| key.as_bytes())?;
+fn service_of(subject: WatchSubject, key: &Key) -> Option<&[u8]> {
+    let bytes = (subject == WatchSubject::Service).then(|| key.as_bytes())?;
     // The name of a service in the mesh begins with the separator.
     Some(&bytes[..=bytes.iter().skip(1).position(|byte| *byte == 0)?])
 }
@@ -171,8 +171,8 @@ impl WatchIndex {
     /// The same for a range of etcd's keys.
     pub(super) fn wait_for_range(self: &Arc<Self>, range: &KeyRange) -> Result<WatchRegistration> {
         match range.end {
-            RangeEnd::Single => self.wait(WatchScope::Key(Subject::Etcd, range.from.clone())),
-            _ => self.register(WatchScope::Prefix(Subject::Etcd, Key::default()), Some(Box::new(range.into()))),
+            RangeEnd::Single => self.wait(WatchScope::Key(WatchSubject::Etcd, range.from.clone())),
+            _ => self.register(WatchScope::Prefix(WatchSubject::Etcd, Key::default()), Some(Box::new(range.into()))),
         }
     }
 
@@ -215,7 +215,7 @@ impl WatchIndex {
         }
         let start = recent.changes.partition_point(|change| change.revision <= revision);
         // The rows of keys know their own indexes, so a long search would save nothing.
-        if scope.subject() == Subject::Kv && recent.changes.len() - start > limits::WATCH_SCAN {
+        if scope.subject() == WatchSubject::Kv && recent.changes.len() - start > limits::WATCH_SCAN {
             return None;
         }
         // Newest first, because a read that has just been woken usually looks for the last change.
@@ -296,21 +296,21 @@ fn remove(waits: &mut BTreeMap<Key, WaitersById>, key: &Key, id: u64) {
 }
 
 impl WatchScope {
-    pub fn subject(&self) -> Subject {
+    pub fn subject(&self) -> WatchSubject {
         match self {
             WatchScope::Key(subject, _) | WatchScope::Prefix(subject, _) => *subject,
         }
     }
 
-    fn holds(&self, change: &Touched) -> bool {
+    fn holds(&self, change: &TouchedRow) -> bool {
         let is_in_scope = match self {
             WatchScope::Key(_, inner) | WatchScope::Prefix(_, inner)
-                if change.subject == Subject::KvTree && inner.as_bytes().starts_with(change.key.as_bytes()) =>
+                if change.subject == WatchSubject::KvTree && inner.as_bytes().starts_with(change.key.as_bytes()) =>
             {
                 true
             }
             WatchScope::Key(_, own) => *own == change.key,
-            WatchScope::Prefix(Subject::Folder | Subject::Report, inner)
+            WatchScope::Prefix(WatchSubject::Folder | WatchSubject::Report, inner)
                 if inner.as_bytes().starts_with(change.key.as_bytes()) =>
             {
                 true
@@ -322,7 +322,7 @@ impl WatchScope {
 }
 
 impl SubjectWaiters {
-    fn wake(&self, Touched { subject, key, .. }: &Touched, revision: u64, round: u64, etcd: u64) {
+    fn wake(&self, TouchedRow { subject, key, .. }: &TouchedRow, revision: u64, round: u64, etcd: u64) {
         // The waits of one scope wake together, and once in a round. So many keys do not multiply with many waits.
         let wake = |waits: &WaitersById| {
             let asleep = waits.values().take_while(|waiter| waiter.round.swap(round, Relaxed) != round);
@@ -333,8 +333,8 @@ impl SubjectWaiters {
         }
         let bytes = key.as_bytes();
         let nested: &[_] = match subject {
-            Subject::Folder | Subject::Report => &[&self.prefixes],
-            Subject::KvTree => &[&self.prefixes, &self.keys],
+            WatchSubject::Folder | WatchSubject::Report => &[&self.prefixes],
+            WatchSubject::KvTree => &[&self.prefixes, &self.keys],
             _ => &[],
         };
         for scopes in nested {
@@ -350,23 +350,23 @@ impl SubjectWaiters {
 }
 
 impl WatchIndexInner {
-    fn notified_of(&self, subject: Subject) -> u64 {
-        if subject == Subject::Etcd { self.notified_etcd } else { self.notified }
+    fn notified_of(&self, subject: WatchSubject) -> u64 {
+        if subject == WatchSubject::Etcd { self.notified_etcd } else { self.notified }
     }
 
-    fn wake(&self, change: &Touched) {
+    fn wake(&self, change: &TouchedRow) {
         if let Some(waiting) = self.subjects.get(&change.subject.watched()) {
             // A change does not say which of etcd's revisions it has. It is not before the first new one.
-            let revision = if change.subject == Subject::Etcd { self.notified_etcd + 1 } else { change.revision };
+            let revision = if change.subject == WatchSubject::Etcd { self.notified_etcd + 1 } else { change.revision };
             waiting.wake(change, revision, self.round, self.newest_etcd);
         }
     }
 
-    fn wake_ranges(&self, touched: &[Touched]) {
+    fn wake_ranges(&self, touched: &[TouchedRow]) {
         if self.ranges.is_empty() {
             return;
         }
-        let changes = touched.iter().filter(|change| change.subject == Subject::Etcd);
+        let changes = touched.iter().filter(|change| change.subject == WatchSubject::Etcd);
         let mut keys = Vec::from_iter(changes.map(|change| &change.key));
         keys.sort_unstable();
         self.ranges.containing(&keys, &mut |waits| self.wake_range(waits));
@@ -377,7 +377,7 @@ impl WatchIndexInner {
     }
 
     /// Checks by brute force that every wait for one of these rows was woken.
-    fn assert_woken(&self, touched: &[Touched]) {
+    fn assert_woken(&self, touched: &[TouchedRow]) {
         for change in touched {
             let Some(SubjectWaiters { keys, prefixes, .. }) = self.subjects.get(&change.subject) else { continue };
             let exact = keys.iter().filter(|(key, _)| **key == change.key);
@@ -388,7 +388,7 @@ impl WatchIndexInner {
     }
 
     /// Waking and [`WatchScope::holds`] agree: this round has woken the waits whose scope has changed, and no others.
-    fn assert_round(&self, touched: &[Touched]) {
+    fn assert_round(&self, touched: &[TouchedRow]) {
         for (subject, waiting) in &self.subjects {
             let keys = waiting.keys.iter().map(|(key, waits)| (WatchScope::Key(*subject, key.clone()), waits));
             let prefixes =
@@ -434,7 +434,7 @@ impl WatchIndexInner {
         }
     }
 
-    fn remember(&mut self, touched: &[Touched]) {
+    fn remember(&mut self, touched: &[TouchedRow]) {
         let recent = &mut self.recent;
         // One more than fits, so that `since` moves past those that are left out.
         recent.changes.extend(touched[touched.len().saturating_sub(recent.most + 1)..].iter().cloned());
@@ -456,7 +456,7 @@ impl WatchIndexInner {
 }
 
 impl StateViewObserver for WatchIndex {
-    fn published(&self, view: &Arc<StateView>, touched: Option<&[Touched]>) {
+    fn published(&self, view: &Arc<StateView>, touched: Option<&[TouchedRow]>) {
         let mut inner = self.lock();
         probe!(touched.is_none() && inner.waiting > 0, "a snapshot or a restore wakes all waits");
         inner.newest_etcd = view.state.etcd().revision();
@@ -564,15 +564,15 @@ mod tests {
     use super::*;
 
     fn key(key: &str) -> WatchScope {
-        WatchScope::Key(Subject::Kv, key.into())
+        WatchScope::Key(WatchSubject::Kv, key.into())
     }
 
     fn prefix(prefix: &str) -> WatchScope {
-        WatchScope::Prefix(Subject::Kv, prefix.into())
+        WatchScope::Prefix(WatchSubject::Kv, prefix.into())
     }
 
     fn touch(index: &WatchIndex, revision: u64, key: &str) {
-        index.published(&Arc::default(), Some(&[Touched { revision, subject: Subject::Kv, key: key.into() }]));
+        index.published(&Arc::default(), Some(&[TouchedRow { revision, subject: WatchSubject::Kv, key: key.into() }]));
     }
 
     fn woken(wait: &WatchRegistration) -> bool {
@@ -585,10 +585,10 @@ mod tests {
         let (index, mut view) = (Arc::<WatchIndex>::default(), StateView::default());
         let command =
             crate::state::Command::Etcd(EtcdChange::Import(EtcdImport { revision: 8, ..EtcdImport::default() }).into());
-        let entry = crate::state::Entry::new(view.state.log_time(), command);
+        let entry = crate::state::CommandEntry::new(view.state.log_time(), command);
         view.state.apply(1, &entry, &mut Vec::new());
         index.starting_at(&view);
-        let wait = index.wait(WatchScope::Key(Subject::Etcd, "a".into())).unwrap();
+        let wait = index.wait(WatchScope::Key(WatchSubject::Etcd, "a".into())).unwrap();
         index.published(&Arc::new(view), Some(&[]));
         assert_eq!([3, 10].map(|seen| wait.quiet_after(seen)), [3, 10]);
     }
@@ -625,7 +625,8 @@ mod tests {
             let others = Vec::from_iter(around.map(|(a, z, n)| range(format!("{a}{n}"), format!("{z}{n}")).unwrap()));
             let own = range("l9999".into(), "n".into()).unwrap();
             let visits = |keys: &[String]| {
-                let change = |key: &String| Touched { revision: 1, subject: Subject::Etcd, key: key.as_str().into() };
+                let change =
+                    |key: &String| TouchedRow { revision: 1, subject: WatchSubject::Etcd, key: key.as_str().into() };
                 let before = quorate_base::visits::total();
                 index.published(&Arc::default(), Some(&Vec::from_iter(keys.iter().map(change))));
                 quorate_base::visits::total() - before
@@ -645,10 +646,14 @@ mod tests {
     fn a_deleted_tree_wakes_the_waits_in_it_and_above_it() {
         let index = Arc::new(WatchIndex::default());
         let concerned = [key("a/"), key("a/b"), prefix(""), prefix("a/"), prefix("a/b/")].map(|scope| (scope, true));
-        let others = [key("a"), prefix("a0"), WatchScope::Key(Subject::Lock, "a/b".into())].map(|scope| (scope, false));
+        let others =
+            [key("a"), prefix("a0"), WatchScope::Key(WatchSubject::Lock, "a/b".into())].map(|scope| (scope, false));
         let scopes = concerned.into_iter().chain(others);
         let waits = Vec::from_iter(scopes.map(|(scope, wakes)| (index.wait(scope).unwrap(), wakes)));
-        index.published(&Arc::default(), Some(&[Touched { revision: 1, subject: Subject::KvTree, key: "a/".into() }]));
+        index.published(
+            &Arc::default(),
+            Some(&[TouchedRow { revision: 1, subject: WatchSubject::KvTree, key: "a/".into() }]),
+        );
         for (wait, wakes) in waits {
             assert_eq!((woken(&wait), index.changed_since(&wait.scope, 0)), (wakes, Some(wakes)), "{:?}", wait.scope);
         }
@@ -658,8 +663,11 @@ mod tests {
     fn many_changes_at_once_wake_every_wait_with_the_first_revision() {
         let index = Arc::new(WatchIndex::default());
         let waits = [(); 3].map(|()| index.wait(prefix("a")).unwrap());
-        let touched =
-            [(4, "a1"), (5, "a2")].map(|(revision, key)| Touched { revision, subject: Subject::Kv, key: key.into() });
+        let touched = [(4, "a1"), (5, "a2")].map(|(revision, key)| TouchedRow {
+            revision,
+            subject: WatchSubject::Kv,
+            key: key.into(),
+        });
         index.published(&Arc::default(), Some(&touched));
         assert!(waits.iter().all(|wait| woken(wait) && wait.quiet_after(0) == 3));
         touch(&index, 6, "a1");
@@ -669,10 +677,10 @@ mod tests {
     #[test]
     fn a_change_concerns_its_own_subject_only() {
         let index = Arc::new(WatchIndex::default());
-        let other = index.wait(WatchScope::Key(Subject::Session, "a".into())).unwrap();
+        let other = index.wait(WatchScope::Key(WatchSubject::Session, "a".into())).unwrap();
         touch(&index, 1, "a");
         assert!(!woken(&other));
-        assert_eq!(index.changed_since(&WatchScope::Prefix(Subject::Session, "".into()), 0), Some(false));
+        assert_eq!(index.changed_since(&WatchScope::Prefix(WatchSubject::Session, "".into()), 0), Some(false));
         assert_eq!(index.changed_since(&prefix(""), 0), Some(true));
     }
 
@@ -700,7 +708,7 @@ mod tests {
         assert_eq!(index.waiting(), 3);
         drop(waits);
         let inner = index.lock();
-        let waiting = &inner.subjects[&Subject::Kv];
+        let waiting = &inner.subjects[&WatchSubject::Kv];
         assert!(waiting.keys.is_empty() && waiting.prefixes.is_empty() && waiting.lengths.is_empty());
         assert_eq!(inner.waiting, 0);
     }
@@ -710,7 +718,7 @@ mod tests {
         let index = Arc::new(WatchIndex::default());
         let at = |revision| Arc::new(StateView::at(revision));
         let publish = |revision: u64, key: &str| {
-            let touched = [Touched { revision, subject: Subject::Kv, key: key.into() }];
+            let touched = [TouchedRow { revision, subject: WatchSubject::Kv, key: key.into() }];
             index.published(&at(revision), Some(&touched));
         };
         index.starting_at(&StateView::at(10));
@@ -737,10 +745,11 @@ mod tests {
         let index = WatchIndex::remembering(2);
         index.starting_at(&StateView::at(10));
         let publish = |revision, keys: &[&str]| {
-            let touched = keys.iter().map(|key| Touched { revision, subject: Subject::Service, key: (*key).into() });
+            let touched =
+                keys.iter().map(|key| TouchedRow { revision, subject: WatchSubject::Service, key: (*key).into() });
             index.published(&Arc::new(StateView::at(revision)), Some(&Vec::from_iter(touched)));
         };
-        let [quiet, unused] = ["db\0", "dns\0"].map(|name| WatchScope::Prefix(Subject::Service, name.into()));
+        let [quiet, unused] = ["db\0", "dns\0"].map(|name| WatchScope::Prefix(WatchSubject::Service, name.into()));
         publish(11, &["db\0a"]);
         (12..=20).for_each(|revision| publish(revision, &["web\0a"]));
         assert_eq!([10, 11].map(|seen| index.changed_since(&quiet, seen)), [None, Some(false)]);
@@ -765,6 +774,6 @@ mod tests {
         }
         assert_eq!(index.changed_since(&scope, 11), None, "forgotten by now");
         assert_eq!(index.changed_since(&scope, 12), None, "the keys themselves tell it sooner");
-        assert_eq!(index.changed_since(&WatchScope::Prefix(Subject::Service, "".into()), 12), Some(false));
+        assert_eq!(index.changed_since(&WatchScope::Prefix(WatchSubject::Service, "".into()), 12), Some(false));
     }
 }

@@ -10,19 +10,19 @@ use quorate_base::probe;
 use super::Store;
 use crate::error::Result;
 use crate::limits;
-use crate::state::timeline::{self, Point, TimelineCause, Verdict};
+use crate::state::timeline::{self, TimelineCause, TimelinePoint, TimelineVerdict};
 use crate::state::{ClusterChange, Command, State};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::Instant;
 
 /// The hosts that this server has lately refused, by name, with their points.
 #[derive(Default)]
-pub(super) struct RecentlyRefusedHosts(Mutex<BTreeMap<String, (Point, Instant)>>);
+pub(super) struct RecentlyRefusedHosts(Mutex<BTreeMap<String, (TimelinePoint, Instant)>>);
 
 impl Store {
     /// Whether this server's own state already shows that a host with this point may be served.
-    pub fn confirms(&self, point: Point) -> bool {
-        self.read_local(|state| state.judge_point(point)) == Verdict::Serve
+    pub fn confirms(&self, point: TimelinePoint) -> bool {
+        self.read_local(|state| state.judge_point(point)) == TimelineVerdict::Serve
     }
 
     /// A state that the leader has confirmed, also in a cluster that serves no clients yet.
@@ -37,7 +37,7 @@ impl Store {
     ///
     /// # Errors
     /// There is no leader.
-    pub async fn judge_point(&self, point: Point) -> Result<Verdict> {
+    pub async fn judge_point(&self, point: TimelinePoint) -> Result<TimelineVerdict> {
         Ok(self.inner.raft.linearizable().await?.state.judge_point(point))
     }
 
@@ -45,16 +45,18 @@ impl Store {
     ///
     /// # Errors
     /// There is no leader.
-    pub async fn hear_witness(&self, host: &str, point: Point) -> Result<Verdict> {
+    pub async fn hear_witness(&self, host: &str, point: TimelinePoint) -> Result<TimelineVerdict> {
         let (seen, time) = (point.revision, self.inner.raft.time().0);
         let mut verdict = self.judge_point(point).await?;
-        if verdict == Verdict::LiftFences && self.read_local(|state| state.lifted_revision(seen, time).is_some()) {
+        if verdict == TimelineVerdict::LiftFences
+            && self.read_local(|state| state.lifted_revision(seen, time).is_some())
+        {
             probe!("fences rise above those that a host has seen in another history");
             self.submit(None, Command::Cluster(ClusterChange::LiftFences { seen, time })).await?.reply?;
             tracing::warn!(host, "indexes and fencing tokens have jumped, because a host has seen higher ones");
             verdict = self.judge_point(point).await?;
         }
-        if verdict == Verdict::Serve {
+        if verdict == TimelineVerdict::Serve {
             return Ok(verdict);
         }
         probe!("a host remembers a point that its cluster lacks");
@@ -62,7 +64,7 @@ impl Store {
         if dissent.len() < limits::MAX_DISSENTERS || dissent.contains_key(host) {
             dissent.insert(host.into(), (point, self.world().clock.now()));
         }
-        Ok(Verdict::Refuse)
+        Ok(TimelineVerdict::Refuse)
     }
 
     /// The hosts that this server refuses for their points.
@@ -70,7 +72,7 @@ impl Store {
         let (state, now) = (self.read_local(State::clone), self.world().clock.now());
         let mut dissent = self.inner.dissent.0.locked();
         dissent.retain(|_, (point, refused)| {
-            now.since(*refused) < limits::DISSENT_TTL && state.judge_point(*point) != Verdict::Serve
+            now.since(*refused) < limits::DISSENT_TTL && state.judge_point(*point) != TimelineVerdict::Serve
         });
         dissent.keys().cloned().collect()
     }

@@ -130,13 +130,13 @@ fn a_schema_checks_every_format_and_quotes_no_value() {
 #[test]
 fn a_rule_of_an_earlier_release_checks_no_further_endings() {
     use crate::state::folder::{FolderChange, FolderRule, ValueFormat};
-    use crate::state::{ClusterChange, Command, Entry, STATE_FORMAT, State};
+    use crate::state::{ClusterChange, Command, CommandEntry, STATE_FORMAT, State};
     let mut state = State::default();
     for (version, prefix) in [(9, "old/"), (STATE_FORMAT, "new/")] {
         let rule = Some(FolderRule { format: Some(ValueFormat::Auto), ..FolderRule::default() });
         let upgrade = Command::Cluster(ClusterChange::Upgrade { version, new: false });
         for command in [upgrade, FolderChange::SetRule { prefix: prefix.into(), rule }.into()] {
-            let entry = Entry::new(state.log_time(), command);
+            let entry = CommandEntry::new(state.log_time(), command);
             assert!(state.apply(1, &entry, &mut Vec::new()).reply.is_ok());
         }
     }

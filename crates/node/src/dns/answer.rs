@@ -22,7 +22,7 @@ use crate::acl::{AccessControl, Authorizer, FilteredByAclFlag};
 use crate::api::query::Query;
 use crate::limits;
 use crate::prepared_query::{self, near};
-use crate::state::catalog::{Node, ServiceRow, Status};
+use crate::state::catalog::{CheckStatus, Node, ServiceRow};
 use crate::state::{Catalog, State};
 
 /// What other name servers know about aliases outside our zones.
@@ -195,7 +195,7 @@ impl<'a> RecordSearch<'a> {
         let rows = rows.map(|row| &**row).filter(|row| authorizer.instance(row));
         let tagged =
             |row: &&ServiceRow| tag.is_none_or(|tag| row.service.tags.iter().any(|own| own.eq_ignore_ascii_case(tag)));
-        let worst = if settings.dns.only_passing { Status::Passing } else { Status::Warning };
+        let worst = if settings.dns.only_passing { CheckStatus::Passing } else { CheckStatus::Warning };
         let instances = rows.filter(tagged).filter_map(|row| instance(catalog, row, worst));
         self.instances(name, zone, kind, settings.dns.service_ttl(service.trim_start_matches('\0')), instances)
     }
@@ -222,7 +222,7 @@ impl<'a> RecordSearch<'a> {
         let own = (!query.token.is_empty())
             .then(|| context.access.authorizer_or_deny(state, &query.token, &FilteredByAclFlag::default()));
         let rows = rows.into_iter().filter(|row| own.as_ref().unwrap_or(context.authorizer).instance(row));
-        let instances = rows.filter_map(|row| instance(state.catalog(), row, Status::Critical));
+        let instances = rows.filter_map(|row| instance(state.catalog(), row, CheckStatus::Critical));
         self.instances(name, zone, kind, ttl, instances)
     }
 
@@ -369,7 +369,7 @@ impl<'a> RecordSearch<'a> {
         let (catalog, settings) = (self.context.state.catalog(), self.context.settings);
         let ttl = settings.dns.node_ttl;
         let well = |row: &&ServiceRow| {
-            catalog.checks_of(&row.node_name, &row.service.id).all(|check| check.check.status != Status::Critical)
+            catalog.checks_of(&row.node_name, &row.service.id).all(|check| check.check.status != CheckStatus::Critical)
         };
         let mut servers: Vec<&ServiceRow> = {
             let servers = catalog.instances("consul").map(|row| &**row);
@@ -466,11 +466,11 @@ fn address_record(name: &DomainName, kind: Rtype, address: IpAddr, ttl: u32) -> 
 }
 
 /// Returns an instance if none of its checks is worse than `worst`.
-fn instance<'a>(catalog: &'a Catalog, row: &'a ServiceRow, worst: Status) -> Option<WeightedInstance<'a>> {
+fn instance<'a>(catalog: &'a Catalog, row: &'a ServiceRow, worst: CheckStatus) -> Option<WeightedInstance<'a>> {
     let checks = catalog.checks_of(&row.node_name, &row.service.id);
-    let status = checks.map(|check| check.check.status).max().unwrap_or(Status::Passing);
+    let status = checks.map(|check| check.check.status).max().unwrap_or(CheckStatus::Passing);
     let weights = row.service.weights;
-    let weight = if status == Status::Passing { weights.passing } else { weights.warning };
+    let weight = if status == CheckStatus::Passing { weights.passing } else { weights.warning };
     let node = &catalog.node(&row.node_name)?.node;
     (status <= worst).then_some(WeightedInstance { row, node, weight })
 }

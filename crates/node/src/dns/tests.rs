@@ -35,8 +35,8 @@ use crate::acl::{AccessControl, Authorizer};
 use crate::config::{Config, Flags};
 use crate::coordinate::Coordinate;
 use crate::prepared_query;
-use crate::state::catalog::{Check, Node, Service, ServiceAddress, Status, Weights};
-use crate::state::{Command, Entry, LogTime, Registration, State};
+use crate::state::catalog::{Check, CheckStatus, Node, Service, ServiceAddress, ServiceWeights};
+use crate::state::{CatalogRegistration, Command, CommandEntry, LogTime, State};
 use crate::world::real;
 
 type Output = Result<String, Box<dyn Error>>;
@@ -53,7 +53,7 @@ impl Runner {
     }
 
     fn apply(&mut self, command: Command) -> Output {
-        let entry = Entry::new(LogTime(0), command);
+        let entry = CommandEntry::new(LogTime(0), command);
         match self.state.apply(1, &entry, &mut Vec::new()).reply {
             Err(refusal) => Err(refusal.into()),
             Ok(_) => Ok(String::new()),
@@ -125,7 +125,7 @@ impl goldenscript::Runner for Runner {
                 let (name, address) = (next("name")?, next("address")?);
                 let (tagged_addresses, meta) = pairs(&mut args);
                 let node = Node { name, address, tagged_addresses, meta, ..Node::default() };
-                self.apply(Command::Register(Registration { node, ..Registration::default() }.into()))
+                self.apply(Command::Register(CatalogRegistration { node, ..CatalogRegistration::default() }.into()))
             }
             "service" => {
                 let (node, name) = (next("node")?, next("name")?);
@@ -135,8 +135,8 @@ impl goldenscript::Runner for Runner {
                 let list = |text: &str| text.split(',').map(str::to_owned).collect::<Vec<String>>();
                 let tags = args.take_key("tags").map_or(Vec::new(), list);
                 let weights = match args.take_key("weights").map(list).as_deref() {
-                    Some([passing, warning]) => Weights { passing: passing.parse()?, warning: warning.parse()? },
-                    _ => Weights::default(),
+                    Some([passing, warning]) => ServiceWeights { passing: passing.parse()?, warning: warning.parse()? },
+                    _ => ServiceWeights::default(),
                 };
                 let tagged = |(tag, address)| (tag, ServiceAddress { address, port });
                 let tagged_addresses = pairs(&mut args).0.into_iter().map(tagged).collect();
@@ -147,9 +147,9 @@ impl goldenscript::Runner for Runner {
             "check" => {
                 let (node, id, status) = (next("node")?, next("id")?, next("status")?);
                 let status = match status.as_str() {
-                    "passing" => Status::Passing,
-                    "warning" => Status::Warning,
-                    "critical" => Status::Critical,
+                    "passing" => CheckStatus::Passing,
+                    "warning" => CheckStatus::Warning,
+                    "critical" => CheckStatus::Critical,
                     other => return Err(format!("{other}?").into()),
                 };
                 let service_id = args.take_key("service").map_or(String::new(), str::to_owned);
@@ -207,7 +207,7 @@ impl goldenscript::Runner for Runner {
 
 fn on(name: String, service: Option<Service>, checks: Vec<Check>) -> Command {
     let node = Node { name, ..Node::default() };
-    Command::Register(Registration { node, skip_node: true, service, checks }.into())
+    Command::Register(CatalogRegistration { node, skip_node: true, service, checks }.into())
 }
 
 type Pairs = BTreeMap<String, String>;
@@ -273,7 +273,7 @@ fn the_limit_of_records_does_not_count_aliases() {
     runner.settings = settings("dns_config { udp_answer_limit = 1 }").unwrap();
     for (number, address) in [name(1), name(2), "10.0.0.1".into()].into_iter().enumerate() {
         let node = Node { name: format!("n{number}"), address, ..Node::default() };
-        runner.apply(Command::Register(Registration { node, ..Registration::default() }.into())).unwrap();
+        runner.apply(Command::Register(CatalogRegistration { node, ..CatalogRegistration::default() }.into())).unwrap();
     }
     let script = format!("ask {}\n---\n", name(0));
     let output = goldenscript::generate(&mut runner, &script).unwrap();
@@ -287,7 +287,7 @@ fn many(count: usize) -> Runner {
         let name = format!("n{number}");
         let node =
             Node { name: name.clone(), address: format!("10.0.{}.{}", number / 250, number % 250), ..Node::default() };
-        runner.apply(Command::Register(Registration { node, ..Registration::default() }.into())).unwrap();
+        runner.apply(Command::Register(CatalogRegistration { node, ..CatalogRegistration::default() }.into())).unwrap();
         let service = Service { id: "web".into(), name: "web".into(), port: 80, ..Service::default() };
         runner.apply(on(name, Some(service), Vec::new())).unwrap();
     }

@@ -11,7 +11,7 @@ use crate::rpc::authenticator::InPlace;
 use crate::rpc::enrollment::endorsements::EndorsementChain;
 use crate::rpc::enrollment::exchange::invite_host;
 use crate::rpc::enrollment::hosts::HostTrustStore;
-use crate::state::Touched;
+use crate::state::TouchedRow;
 use crate::sync::{Mutex, MutexExt};
 use crate::tls::enrollment::host::{HostCertificate, HostKey};
 use crate::world::World;
@@ -111,7 +111,7 @@ impl PortAuthenticators {
 
 /// A server refuses a host as soon as it has applied the revocation, before it responds to any client.
 impl StateViewObserver for PortAuthenticators {
-    fn published(&self, view: &Arc<StateView>, _: Option<&[Touched]>) {
+    fn published(&self, view: &Arc<StateView>, _: Option<&[TouchedRow]>) {
         self.hosts.set_state(&view.state);
     }
 }

@@ -15,8 +15,8 @@ use crate::config::HostIdentity;
 use crate::error::Error;
 use crate::rpc::enrollment::endorsements::EndorsementChain;
 use crate::secret::Secret;
-use crate::state::enrollment::recovery::Revocations;
-use crate::state::enrollment::roll::Roll;
+use crate::state::enrollment::recovery::HostRevocations;
+use crate::state::enrollment::roll::HostRoll;
 use crate::state::enrollment::rotation::OtherCas;
 use crate::state::enrollment::{HostRow, NewHost, SecretHash};
 use crate::world::World;
@@ -42,7 +42,7 @@ pub(super) struct EnrollRequest {
     #[serde(default)]
     pub has_token_file: bool,
     /// Those of the host's last roll.
-    pub revocations: Option<Base64Encoded<(Revocations, RevocationAttestation)>>,
+    pub revocations: Option<Base64Encoded<(HostRevocations, RevocationAttestation)>>,
     /// The only cluster that may decide this request. `None` for any.
     pub cluster: Option<Uuid>,
 }
@@ -60,7 +60,7 @@ pub(super) struct EnrollResponse {
     pub servers: Vec<SocketAddr>,
     pub cluster: Option<Uuid>,
     /// This and the following ones are only for a host whose key the cluster has.
-    pub roll: Option<Base64Encoded<Arc<Roll>>>,
+    pub roll: Option<Base64Encoded<Arc<HostRoll>>>,
     pub attestation: Option<Base64Encoded<RevocationAttestation>>,
     pub agent_token: Option<Secret>,
     /// Only for a server.

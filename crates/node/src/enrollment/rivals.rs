@@ -25,7 +25,7 @@ use crate::rpc::enrollment::endorsements::{is_rebuilt_from, server_in};
 use crate::rpc::enrollment::exchange::enroll_host;
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::fork::{ForkChange, ForkView};
-use crate::state::rivalry::{self, Original, Rival};
+use crate::state::rivalry::{self, OriginalCluster, RivalCluster};
 use crate::state::{Command, State};
 use crate::store::Store;
 use crate::tls::cluster_ca::Fingerprint;
@@ -94,8 +94,8 @@ async fn consider(store: &Store, claim: &SuccessorClaim) -> Result<bool> {
     Ok(true)
 }
 
-fn rival(state: &State, cluster: Uuid, taken_hosts: Vec<Uuid>) -> Rival {
-    Rival { cluster, taken_hosts, epoch: state.epoch(), accepted: state.accepted_at() }
+fn rival(state: &State, cluster: Uuid, taken_hosts: Vec<Uuid>) -> RivalCluster {
+    RivalCluster { cluster, taken_hosts, epoch: state.epoch(), accepted: state.accepted_at() }
 }
 
 /// The problem of the cluster that goes on granting locks.
@@ -142,7 +142,7 @@ impl OriginalClusterClient {
 
     async fn call_server(
         &self,
-        original: &Original,
+        original: &OriginalCluster,
         at: SocketAddr,
         request: &[u8],
     ) -> Option<(SocketAddr, MeetResponse)> {

@@ -17,12 +17,12 @@ use super::status::{self, GrpcCode, GrpcStatus};
 use crate::limits;
 use crate::secret::Secret;
 use crate::serve::PasswordHasher;
-use crate::state::cursor::{Cursor, role_names, user_names};
+use crate::state::cursor::{TableCursor, role_names, user_names};
 use crate::state::etcd::{KeyRange, RangeEnd};
 use crate::state::refusal::Refusal;
 use crate::state::users::change::NO_PASSWORD;
 use crate::state::users::{self, EtcdAuthChange, EtcdAuthTables, EtcdPassword, EtcdUser, InvalidAuthChange, ROOT};
-use crate::state::{AclMode, Key, State, Subject};
+use crate::state::{AclMode, Key, State, WatchSubject};
 use crate::store::etcd::EtcdError;
 use crate::store::{ReadOptions, WriteError};
 
@@ -32,7 +32,7 @@ const PERMISSION_TYPES: [(bool, bool); 3] = [(true, false), (false, true), (true
 /// Whether a client must log in.
 pub(super) async fn status(call: &EtcdCall, _: Empty) -> Result<AuthStatusResponse, GrpcStatus> {
     let enabled = is_enabled(call).await;
-    let auth_revision = call.service.store().read_local(|state| state.index_of(Subject::Acl));
+    let auth_revision = call.service.store().read_local(|state| state.index_of(WatchSubject::Acl));
     Ok(AuthStatusResponse { header: call.service.current_header(), enabled, auth_revision })
 }
 
@@ -192,7 +192,7 @@ pub(super) async fn list_roles(call: &EtcdCall, _: Empty) -> Result<ChunkedRespo
     Ok(ChunkedResponse::new(RolesResponse { header: call.service.current_header(), roles: Vec::new() }, Some(roles)))
 }
 
-fn names(keys: impl Cursor<Key>) -> RepeatedField {
+fn names(keys: impl TableCursor<Key>) -> RepeatedField {
     RepeatedField::new(keys.map(|key| Some(RepeatedElement::Name(String::from_utf8_lossy(key.as_bytes()).into()))))
 }
 

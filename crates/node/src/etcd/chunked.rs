@@ -29,7 +29,7 @@ use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
 use crate::limits;
 use crate::serve::body::with_permit;
 use crate::serve::yield_now;
-use crate::state::cursor::Cursor;
+use crate::state::cursor::TableCursor;
 
 /// A response without the elements of its long lists.
 pub(super) struct ChunkedResponse<M> {
@@ -102,7 +102,7 @@ pub(super) struct RepeatedField {
 }
 
 impl RepeatedField {
-    pub fn new(elements: impl Cursor<Option<RepeatedElement>>) -> RepeatedField {
+    pub fn new(elements: impl TableCursor<Option<RepeatedElement>>) -> RepeatedField {
         RepeatedField { unmeasured: Box::new(elements.clone()), elements: Box::new(elements), length: 0 }
     }
 

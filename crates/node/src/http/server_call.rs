@@ -17,7 +17,7 @@ use crate::acl::{Authorizer, CatalogVisibility};
 use crate::api::json;
 use crate::budget::BudgetResource;
 use crate::limits;
-use crate::state::{Command, Reply, State, Subject};
+use crate::state::{Command, CommandReply, State, WatchSubject};
 use crate::store::authorized::AuthorizedWriter;
 use crate::store::{AuthorizedStore, ReadConsistency, ReadOptions, ReadResponse, ReadResult, WatchScope, WriteOptions};
 
@@ -99,7 +99,7 @@ impl ServerCall {
     }
 
     /// See [`AuthorizedWriter::write`]. An invalid request gets 400.
-    pub(super) async fn write(&self, command: Command) -> Result<Reply, HttpError> {
+    pub(super) async fn write(&self, command: Command) -> Result<CommandReply, HttpError> {
         self.write_or(command, HttpError::bad_request).await
     }
 
@@ -108,7 +108,7 @@ impl ServerCall {
         &self,
         command: Command,
         invalid: fn(String) -> HttpError,
-    ) -> Result<Reply, HttpError> {
+    ) -> Result<CommandReply, HttpError> {
         let written = self.writer()?.with_options(&self.write_options()?).write(command).await;
         written.map_err(|error| HttpError::of_write(error, invalid))
     }
@@ -137,7 +137,7 @@ impl ServerCall {
     /// [`ServerCall::respond_with_subject`] for a list of the catalog that has the index of `subject`.
     pub(super) fn respond_with_list(
         &self,
-        (scope, subject): (WatchScope, Subject),
+        (scope, subject): (WatchScope, WatchSubject),
         select: impl Fn(&State, &Authorizer) -> LazyJson + Send + Sync + 'static,
     ) -> impl Future<Output = HandlerResult> {
         self.respond_with_selected((scope, subject), BodyReuse::Always, Arc::new(select), None)
@@ -165,17 +165,17 @@ impl ServerCall {
     /// It is not generic, so that all handlers share one copy.
     async fn respond_with_selected(
         &self,
-        (scope, subject): (WatchScope, Subject),
+        (scope, subject): (WatchScope, WatchSubject),
         reuse: BodyReuse,
         select: Arc<SelectDocument>,
         list: Option<Arc<ListQuery>>,
     ) -> HandlerResult {
         let (seen, headers) = self.read_subject(scope.clone(), subject).await?;
         // Every registration ends a wait for the list of services, as in Consul, but few change its body.
-        let lists_names = (scope.subject(), subject) == (Subject::NodeServices, Subject::Service)
+        let lists_names = (scope.subject(), subject) == (WatchSubject::NodeServices, WatchSubject::Service)
             && !self.query.has("filter")
             && !self.query.has("node-meta");
-        let scope = if lists_names { whole(Subject::ServiceNames) } else { scope };
+        let scope = if lists_names { whole(WatchSubject::ServiceNames) } else { scope };
         let is_long = self.is_long(rows_in(&seen.0, &scope));
         if let Some(list) = list.as_ref().filter(|_| is_long)
             && let Some(response) = Box::pin(list.respond(self, &seen, &headers)).await?
@@ -192,23 +192,28 @@ impl ServerCall {
 
     fn sharing(
         &self,
-        (scope, subject): (WatchScope, Subject),
+        (scope, subject): (WatchScope, WatchSubject),
         seen: &AuthorizedState,
         list: Option<&ListQuery>,
     ) -> BodySharing<'_> {
         let (state, authorizer) = &**seen;
         let audience = match (list, subject) {
             (Some(list), _) => VisibilityGroup::Catalog(list.table.visibility(authorizer.permissions())),
-            (None, Subject::Node | Subject::NodeServices | Subject::Service | Subject::Check | Subject::Coordinate) => {
-                VisibilityGroup::Catalog(CatalogVisibility::new(authorizer.permissions(), None))
-            }
+            (
+                None,
+                WatchSubject::Node
+                | WatchSubject::NodeServices
+                | WatchSubject::Service
+                | WatchSubject::Check
+                | WatchSubject::Coordinate,
+            ) => VisibilityGroup::Catalog(CatalogVisibility::new(authorizer.permissions(), None)),
             _ => VisibilityGroup::of(authorizer),
         };
         let origin = self.route.declares("near").then(|| self.near().origin()).flatten();
         // What changes the body, but ends no wait.
-        let others: &[Subject] = match subject {
-            _ if origin.is_some() => &[Subject::Node, Subject::Coordinate],
-            Subject::Check | Subject::Coordinate => &[Subject::Node],
+        let others: &[WatchSubject] = match subject {
+            _ if origin.is_some() => &[WatchSubject::Node, WatchSubject::Coordinate],
+            WatchSubject::Check | WatchSubject::Coordinate => &[WatchSubject::Node],
             _ => &[],
         };
         let others = others.iter().map(|other| state.index_of(*other)).max().unwrap_or(0);
@@ -269,31 +274,32 @@ impl ServerCall {
     async fn read_subject(
         &self,
         scope: WatchScope,
-        subject: Subject,
+        subject: WatchSubject,
     ) -> Result<(AuthorizedState, HeaderMap), HttpError> {
         let discovery = !matches!(
             subject,
-            Subject::Kv
-                | Subject::Session
-                | Subject::Root
-                | Subject::Lock
-                | Subject::Acl
-                | Subject::Coordinate
-                | Subject::Config
+            WatchSubject::Kv
+                | WatchSubject::Session
+                | WatchSubject::Root
+                | WatchSubject::Lock
+                | WatchSubject::Acl
+                | WatchSubject::Coordinate
+                | WatchSubject::Config
         );
-        let options = if discovery && subject != Subject::Query {
+        let options = if discovery && subject != WatchSubject::Query {
             self.discovery_options()?
         } else {
             self.query.read_options()?
         };
         // A change of a node is no change of its checks, but it can add them to a list that selects by nodes.
-        let by_nodes = subject == Subject::Check && self.route.declares("node-meta") && self.query.has("node-meta");
+        let by_nodes =
+            subject == WatchSubject::Check && self.route.declares("node-meta") && self.query.has("node-meta");
         let read_result = |state: &State, authorizer: &Authorizer| {
-            let index = state.index_of(subject).max(if by_nodes { state.index_of(Subject::Node) } else { 0 });
+            let index = state.index_of(subject).max(if by_nodes { state.index_of(WatchSubject::Node) } else { 0 });
             Ok(ReadResult { value: Some(seen(state, authorizer)), index })
         };
         let response = if by_nodes {
-            self.read_any(&options, &[scope, whole(Subject::Node)], read_result).await?
+            self.read_any(&options, &[scope, whole(WatchSubject::Node)], read_result).await?
         } else {
             self.read(&options, scope, read_result).await?
         };
@@ -303,7 +309,7 @@ impl ServerCall {
 }
 
 /// All rows of a subject.
-pub(super) fn whole(subject: Subject) -> WatchScope {
+pub(super) fn whole(subject: WatchSubject) -> WatchScope {
     WatchScope::Prefix(subject, "".into())
 }
 
@@ -313,17 +319,17 @@ fn rows_in(state: &State, scope: &WatchScope) -> usize {
     let name = String::from_utf8_lossy(key.as_bytes());
     let (catalog, name, enough) = (state.catalog(), name.strip_suffix('\0').unwrap_or(&name), limits::INLINE_ROWS + 1);
     match (subject, name.is_empty()) {
-        (Subject::Service, _) => catalog.instance_count(name),
-        (Subject::ServiceNames, _) => catalog.names_and_tags(),
-        (Subject::FailingCheck, _) => catalog.failing_count(),
-        (Subject::Node | Subject::Coordinate, _) => catalog.counts().nodes,
-        (Subject::Check, true) => catalog.counts().checks,
-        (Subject::Check, false) => catalog.checks_on(name).take(enough).count(),
-        (Subject::NodeServices, true) => catalog.counts().instances,
-        (Subject::NodeServices, false) => catalog.services_on(name).take(enough).count(),
-        (Subject::NodeSessions, _) => state.sessions().on_node(name).take(enough).count(),
-        (Subject::Session, _) if matches!(scope, WatchScope::Prefix(..)) => state.sessions().len(),
-        (Subject::Session | Subject::Root, _) => 1,
+        (WatchSubject::Service, _) => catalog.instance_count(name),
+        (WatchSubject::ServiceNames, _) => catalog.names_and_tags(),
+        (WatchSubject::FailingCheck, _) => catalog.failing_count(),
+        (WatchSubject::Node | WatchSubject::Coordinate, _) => catalog.counts().nodes,
+        (WatchSubject::Check, true) => catalog.counts().checks,
+        (WatchSubject::Check, false) => catalog.checks_on(name).take(enough).count(),
+        (WatchSubject::NodeServices, true) => catalog.counts().instances,
+        (WatchSubject::NodeServices, false) => catalog.services_on(name).take(enough).count(),
+        (WatchSubject::NodeSessions, _) => state.sessions().on_node(name).take(enough).count(),
+        (WatchSubject::Session, _) if matches!(scope, WatchScope::Prefix(..)) => state.sessions().len(),
+        (WatchSubject::Session | WatchSubject::Root, _) => 1,
         _ => usize::MAX,
     }
 }

@@ -21,7 +21,7 @@ use crate::gossip::GossipKeyring;
 use crate::gossip::keyring::KEYRING_FILE;
 use crate::limits;
 use crate::secret::Secret;
-use crate::state::catalog::Status;
+use crate::state::catalog::CheckStatus;
 use crate::storage::small;
 use crate::tokens::{AgentTokenStore, TOKENS};
 use crate::world::World;
@@ -219,9 +219,9 @@ impl ConsulDataDir<'_> {
         // Also for the checks of configuration files.
         for (id, report) in reports {
             let status = match report["Status"].as_str() {
-                Some("passing") => Status::Passing,
-                Some("warning") => Status::Warning,
-                _ => Status::Critical,
+                Some("passing") => CheckStatus::Passing,
+                Some("warning") => CheckStatus::Warning,
+                _ => CheckStatus::Critical,
             };
             states.insert(id.to_ascii_lowercase(), (status, text(&report["Output"])));
         }

@@ -12,7 +12,7 @@ use crate::error::{Error, Result};
 use crate::leader::authority;
 use crate::limits;
 use crate::state::config::ConfigChange;
-use crate::state::replica::Dataset;
+use crate::state::replica::ReplicatedDataset;
 use crate::state::{Command, State};
 use crate::store::{ReadOptions, Store};
 use crate::world::retry::Retry;
@@ -31,7 +31,8 @@ async fn bootstrap(store: Store, mesh: Mesh) {
     loop {
         // A promotion ends the copy a moment after the election.
         let is_writable = |state: &State| {
-            state.is_current() && (mesh.bootstrap.is_empty() || state.replicas().get(&Dataset::Config).is_none())
+            state.is_current()
+                && (mesh.bootstrap.is_empty() || state.replicas().get(&ReplicatedDataset::Config).is_none())
         };
         let leads = store.figures().raft.leads && store.read_local(is_writable);
         let outcome = if leads && !is_done { write_missing(&store, &mesh).await } else { Ok(()) };

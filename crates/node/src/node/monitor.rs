@@ -17,11 +17,11 @@ use crate::gossip::{GossipMember, GossipMembers, MemberStatus};
 use crate::identity::OLDEST_RUNNING_RELEASE;
 use crate::limits;
 use crate::rpc::enrollment::hosts::HostTrustStore;
-use crate::state::catalog::Status;
+use crate::state::catalog::CheckStatus;
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::fork::ForkView;
 use crate::state::session::SERF_HEALTH;
-use crate::state::{State, Subject};
+use crate::state::{State, WatchSubject};
 use crate::store::Store;
 use crate::telemetry::problems;
 use crate::wan::WeakWan;
@@ -53,7 +53,7 @@ struct FailedRollouts {
 impl FailedRollouts {
     /// A failure begins only with a change of the reports, but a write can end it.
     async fn refresh(&mut self, world: &World, state: Box<State>) {
-        let index = state.index_of(Subject::Report);
+        let index = state.index_of(WatchSubject::Report);
         if index == self.index && self.causes.is_empty() {
             return;
         }
@@ -203,7 +203,8 @@ impl ProblemMonitor {
     /// addresses. No other node can report them.
     fn missing_hosts(&self, state: &State) -> Vec<(String, String)> {
         let Some(members) = self.members.as_ref().filter(|_| state.cluster_ca().is_some()) else { return Vec::new() };
-        let failed = state.catalog().checks_with_status(Status::Critical).filter(|row| &*row.check.id == SERF_HEALTH);
+        let failed =
+            state.catalog().checks_with_status(CheckStatus::Critical).filter(|row| &*row.check.id == SERF_HEALTH);
         let mut hosts = BTreeSet::from_iter(failed.filter_map(|row| Some(&state.enrolled_host(&row.node_name)?.name)));
         if !hosts.is_empty() {
             for member in members.borrow().iter() {

@@ -9,19 +9,19 @@ use crate::api::duration::GoDuration;
 use crate::limits;
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::migration::{Migration, MigrationProtocol};
-use crate::state::obstacles::{Blocked, blocked_locks};
-use crate::state::{Digest, Key, LogTime, STATE_FORMAT, State};
+use crate::state::obstacles::{BlockedLocks, blocked_locks};
+use crate::state::{Key, LogTime, STATE_FORMAT, State, StateDigest};
 use crate::world::Instant;
 
 /// The subjects and causes of `locks_delayed`. They name no key, which would need the permission to read it.
 pub(super) fn delayed_locks(state: &State, now: LogTime) -> Vec<(String, String)> {
     const END: &str = ". If their former holders have stopped, run quorate operator cluster set -lock-delay=0s";
-    let describe = |(blocked, left): (Blocked, Duration)| {
+    let describe = |(blocked, left): (BlockedLocks, Duration)| {
         let (subject, end) = match blocked {
-            Blocked::All => ("all locks", END),
-            Blocked::Etcd => ("locks of etcd that were held", END),
-            Blocked::Consul => ("locks of Consul that were held", ""),
-            Blocked::ZooKeeper => ("new sessions of ZooKeeper", ""),
+            BlockedLocks::All => ("all locks", END),
+            BlockedLocks::Etcd => ("locks of etcd that were held", END),
+            BlockedLocks::Consul => ("locks of Consul that were held", ""),
+            BlockedLocks::ZooKeeper => ("new sessions of ZooKeeper", ""),
         };
         let left = GoDuration::from(Duration::from_secs(left.as_secs() + 1));
         (subject.to_string(), format!("after a restore or a recovery, they are delayed for another {left}{end}"))
@@ -35,7 +35,7 @@ pub(super) fn delayed_locks(state: &State, now: LogTime) -> Vec<(String, String)
 pub(super) struct RuleGaps {
     epoch: Option<u64>,
     /// That of all rules, while some are old.
-    digest: Option<Digest>,
+    digest: Option<StateDigest>,
     gaps: Vec<(String, String)>,
 }
 

@@ -15,8 +15,8 @@ use crate::identity::Identity;
 use crate::leader::{self, DatacenterMembers, LeaderDuties, StateUpdates};
 use crate::raft::{Checkpoints, ClusterIdStore, Raft, RaftNodeInfo, RaftOptions, ServerDiscovery, StateViewObserver};
 use crate::state::AutopilotConfig;
-use crate::state::acl::Change;
-use crate::state::history::Bounds;
+use crate::state::acl::AclChange;
+use crate::state::history::HistoryLimits;
 use crate::storage::{CheckpointStore, Wal, original};
 use crate::store::{Store, StoreSettings, WatchIndex};
 use crate::world::World;
@@ -152,7 +152,7 @@ impl RunningServer {
 fn leading(config: &Config, world: &World) -> leader::LeaderSettings {
     let (history, autopilot) = (&config.history, &config.autopilot);
     leader::LeaderSettings {
-        history: Bounds { revisions: history.revisions, bytes: history.bytes },
+        history: HistoryLimits { revisions: history.revisions, bytes: history.bytes },
         autopilot: AutopilotConfig {
             cleanup_dead_servers: autopilot.cleanup_dead_servers,
             last_contact_threshold: autopilot.last_contact_threshold,
@@ -165,7 +165,7 @@ fn leading(config: &Config, world: &World) -> leader::LeaderSettings {
 }
 
 /// The first tokens and policies, if the configuration has access control.
-pub(super) fn initial_acl(config: &Config, world: &World) -> Option<Change> {
+pub(super) fn initial_acl(config: &Config, world: &World) -> Option<AclChange> {
     config.acl.enabled.then(|| {
         let management = config.acl.initial_management.clone().map(|secret| (world.entropy.uuid(), secret));
         acl::initial_acl(management, world.clock.wall().0)

@@ -14,7 +14,7 @@ use crate::config::Config;
 use crate::error::Result;
 use crate::limits;
 use crate::raft::SharedSettings;
-use crate::state::acl::{ANONYMOUS, Change};
+use crate::state::acl::{ANONYMOUS, AclChange};
 use crate::state::{AclMode, ClusterChange, Command, State};
 use crate::store::{ReadOptions, Store};
 use crate::tokens::AgentTokenStore;
@@ -105,7 +105,7 @@ impl ClusterView for ClusterSettingsCheck {
 pub(super) fn follow(
     store: &Store,
     access: Arc<AccessControl>,
-    initial_acl: Option<Change>,
+    initial_acl: Option<AclChange>,
     secondary: Option<Arc<AgentTokenStore>>,
 ) -> impl Future<Output = ()> + use<> {
     let (store, configured, has_caught_up) = (store.clone(), access.configured_mode(), Arc::<AtomicBool>::default());
@@ -160,12 +160,12 @@ async fn hand_over(store: &Store, access: &AccessControl) -> bool {
 }
 
 /// The leader does this for a new cluster, unless its own file lacks access control.
-async fn raise_acl(store: &Store, configured: AclMode, initial_acl: Option<&Change>) -> Result<()> {
+async fn raise_acl(store: &Store, configured: AclMode, initial_acl: Option<&AclChange>) -> Result<()> {
     let (is_current, mode) = store.read_local(|state| (state.is_current(), state.acl_mode()));
     if !is_current {
         return Ok(());
     }
-    let is_due = |initial_acl: &&Change| {
+    let is_due = |initial_acl: &&AclChange| {
         store.read_local(|state| state.acl().token(ANONYMOUS).is_none() && initial_acl.is_missing(state))
             && !store.figures().raft.leads
     };

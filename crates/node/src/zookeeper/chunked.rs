@@ -16,7 +16,7 @@ use super::wire::opcode::{GET_CHILDREN, MULTI_READ};
 use crate::limits;
 use crate::serve::yield_now;
 use crate::state::Key;
-use crate::state::cursor::{Cursor, child_names};
+use crate::state::cursor::{TableCursor, child_names};
 use crate::state::zookeeper::ZooKeeperErrorCode;
 use crate::store::zookeeper::ZnodeReadResult;
 
@@ -66,7 +66,7 @@ impl LongReply {
     }
 
     /// The reply with those paths that begin with a text. `None` if it is too long.
-    pub async fn to_paths(to: &ReplyTo, zxid: u64, paths: impl Cursor<String>, prefix: &str) -> Option<LongReply> {
+    pub async fn to_paths(to: &ReplyTo, zxid: u64, paths: impl TableCursor<String>, prefix: &str) -> Option<LongReply> {
         let prefix = Arc::<str>::from(prefix);
         let paths = paths.map(move |path| {
             if path.starts_with(&*prefix) { ReplyPiece::Text(path.as_str().into()) } else { ReplyPiece::Skipped }

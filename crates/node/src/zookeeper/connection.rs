@@ -25,7 +25,7 @@ use crate::error::Error;
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::serve::{BacklogTrackedStream, ImplicitToken, IncomingConnection, view};
-use crate::state::Quota;
+use crate::state::SessionQuota;
 use crate::state::zookeeper::{SessionHandshake, ZooKeeperCredentials, ZooKeeperIdentity};
 use crate::store::zookeeper::{ConnectionLease, ZooKeeperCaller};
 use crate::tls::Names;
@@ -225,13 +225,13 @@ fn negotiate(
     address: IpAddr,
     zxid: u64,
     mut hello: ConnectHandshake,
-) -> (ConnectHandshake, SessionHandshake, Option<Quota>) {
+) -> (ConnectHandshake, SessionHandshake, Option<SessionQuota>) {
     let (entropy, settings) = (&service.world.entropy, &service.settings);
     let wanted = Duration::from_millis(hello.timeout.max(0).unsigned_abs().into());
     let timeout = wanted.clamp(settings.min_session_timeout, settings.max_session_timeout);
     hello.timeout = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
-    let quota =
-        (hello.session == 0).then(|| Quota { client: address.to_string(), sessions: service.sessions_per_client });
+    let quota = (hello.session == 0)
+        .then(|| SessionQuota { client: address.to_string(), sessions: service.sessions_per_client });
     if quota.is_some() {
         (hello.session, hello.password) = ((entropy.u64() >> 1).max(1).cast_signed(), vec![0; PASSWORD]);
         entropy.fill(&mut hello.password);

@@ -16,8 +16,8 @@ use crate::api::rollout::OPT_IN_FILTER;
 use crate::state::catalog::{Catalog, Check, Node, Service};
 use crate::state::folder::{FolderChange, FolderCommit, KeyEdit};
 use crate::state::session::SERF_HEALTH;
-use crate::state::txn::{CatalogVerb, Failure, KvVerb, Operation};
-use crate::state::{Command, Key, Registration, State};
+use crate::state::txn::{CatalogVerb, KvVerb, TxnFailure, TxnOperation};
+use crate::state::{CatalogRegistration, Command, Key, State};
 
 pub use crate::api::sidecar::PROXY;
 
@@ -115,10 +115,10 @@ pub(super) fn on_command(
 
 /// The operations of a transaction that are not allowed. A transaction that only reads is allowed, but its results leave out
 /// what the client may not see.
-pub fn refused_parts(state: &State, permissions: &Permissions, operations: &[Operation]) -> Vec<Failure> {
+pub fn refused_parts(state: &State, permissions: &Permissions, operations: &[TxnOperation]) -> Vec<TxnFailure> {
     let refused = |at: usize| {
         let denied = permit_part(state, &CommandAuthorizer::new(permissions), operations, at).err()?;
-        Some(Failure { operation: at as u32, reason: denied.to_string() })
+        Some(TxnFailure { operation: at as u32, reason: denied.to_string() })
     };
     (0..operations.len()).filter_map(refused).collect()
 }
@@ -126,7 +126,7 @@ pub fn refused_parts(state: &State, permissions: &Permissions, operations: &[Ope
 fn on_txn(
     state: &State,
     permissions: &CommandAuthorizer<'_>,
-    operations: &[Operation],
+    operations: &[TxnOperation],
 ) -> Result<(), PermissionDenied> {
     (0..operations.len()).try_for_each(|at| permit_part(state, permissions, operations, at))
 }
@@ -134,43 +134,43 @@ fn on_txn(
 fn permit_part(
     state: &State,
     permissions: &CommandAuthorizer<'_>,
-    operations: &[Operation],
+    operations: &[TxnOperation],
     at: usize,
 ) -> Result<(), PermissionDenied> {
     let catalog = state.catalog();
     if let Err(denied) = permit_read(permissions.permissions, &operations[at])
-        && !operations.iter().all(Operation::only_reads)
+        && !operations.iter().all(TxnOperation::only_reads)
     {
         return Err(denied);
     }
     match &operations[at] {
-        Operation::Kv { key, verb } => on_key(permissions, key.as_bytes(), verb),
-        Operation::SessionDelete(id) => on_session(state, permissions, *id),
-        Operation::GetRanges(_)
-        | Operation::Node { verb: CatalogVerb::Get, .. }
-        | Operation::Service { verb: CatalogVerb::Get, .. }
-        | Operation::Check { verb: CatalogVerb::Get, .. } => Ok(()),
-        Operation::Node { node, .. } => on_node(catalog, permissions, node),
-        Operation::Service { verb: CatalogVerb::Set | CatalogVerb::Cas(_), node, service }
+        TxnOperation::Kv { key, verb } => on_key(permissions, key.as_bytes(), verb),
+        TxnOperation::SessionDelete(id) => on_session(state, permissions, *id),
+        TxnOperation::GetRanges(_)
+        | TxnOperation::Node { verb: CatalogVerb::Get, .. }
+        | TxnOperation::Service { verb: CatalogVerb::Get, .. }
+        | TxnOperation::Check { verb: CatalogVerb::Get, .. } => Ok(()),
+        TxnOperation::Node { node, .. } => on_node(catalog, permissions, node),
+        TxnOperation::Service { verb: CatalogVerb::Set | CatalogVerb::Cas(_), node, service }
             if !service.name.is_empty() =>
         {
             on_service(catalog, permissions, node, service)
         }
-        Operation::Service { node, service, .. } => {
+        TxnOperation::Service { node, service, .. } => {
             permissions.offer(AclResource::Service);
             let there = catalog.service(node, &service.id).map(|row| &row.service.name);
             there.map_or(Ok(()), |name| permissions.demand(AclResource::Service, name, Write))?;
             let name = if service.name.is_empty() { there } else { Some(&service.name) };
             name.map_or(Ok(()), |name| permissions.demand(AclResource::Service, name, Write))
         }
-        Operation::Check {
+        TxnOperation::Check {
             verb: CatalogVerb::Delete | CatalogVerb::DeleteCas(_) | CatalogVerb::DeleteAt(_),
             node,
             check,
         } => on_old_check(catalog, permissions, node, &check.id),
-        Operation::Check { node, check, .. } => {
+        TxnOperation::Check { node, check, .. } => {
             let beside = operations[..at].iter().rev().find_map(|earlier| match earlier {
-                Operation::Service { node: own, service, verb: CatalogVerb::Set | CatalogVerb::Cas(_) } => {
+                TxnOperation::Service { node: own, service, verb: CatalogVerb::Set | CatalogVerb::Cas(_) } => {
                     let is_owner = own.eq_ignore_ascii_case(node) && service.id.eq_ignore_ascii_case(&check.service_id);
                     is_owner.then_some(service)
                 }
@@ -383,9 +383,9 @@ fn on_part(
 fn register(
     state: &State,
     permissions: &CommandAuthorizer<'_>,
-    registration: &Registration,
+    registration: &CatalogRegistration,
 ) -> Result<(), PermissionDenied> {
-    let Registration { node, skip_node, service, checks } = registration;
+    let CatalogRegistration { node, skip_node, service, checks } = registration;
     let catalog = state.catalog();
     if service.is_none() && checks.is_empty() {
         permissions.offer(AclResource::Node);
@@ -427,7 +427,7 @@ fn by_name(permissions: &CommandAuthorizer<'_>, name: &str, template: bool) -> R
 mod tests {
     use super::*;
     use crate::acl::{AccessLevel, AclRules, TokenBearer};
-    use crate::state::{Entry, LogTime};
+    use crate::state::{CommandEntry, LogTime};
 
     /// Node `a` with service `web` and its check, and node `b`.
     fn state() -> State {
@@ -440,16 +440,21 @@ mod tests {
         };
         let web = Service { id: "web".into(), name: "web".into(), ..Service::default() };
         for registration in [
-            Registration {
+            CatalogRegistration {
                 node: node("a", 1),
                 skip_node: false,
                 service: Some(web),
                 checks: vec![check("alive", "web")],
             },
-            Registration { node: node("b", 2), skip_node: false, service: None, checks: vec![check("disk", "")] },
+            CatalogRegistration {
+                node: node("b", 2),
+                skip_node: false,
+                service: None,
+                checks: vec![check("disk", "")],
+            },
         ] {
             let command = Command::Register(Box::new(registration));
-            let entry = Entry::new(LogTime(0), command);
+            let entry = CommandEntry::new(LogTime(0), command);
             state.apply(1, &entry, &mut Vec::new());
         }
         assert!(state.catalog().check("a", "alive").is_some() && state.catalog().check("b", "disk").is_some());
@@ -468,8 +473,8 @@ mod tests {
     fn writes(rules: &str, check: Check) -> bool {
         let (state, permissions) = (state(), permissions(rules));
         let node = state.catalog().node("a").unwrap().node.clone();
-        let operation = Operation::Check { verb: CatalogVerb::Set, node: "a".into(), check: check.clone() };
-        let registration = Registration { node, skip_node: false, service: None, checks: vec![check] };
+        let operation = TxnOperation::Check { verb: CatalogVerb::Set, node: "a".into(), check: check.clone() };
+        let registration = CatalogRegistration { node, skip_node: false, service: None, checks: vec![check] };
         let by_txn = permit(&state, &permissions, &Command::Txn(vec![operation])).is_ok();
         assert_eq!(by_txn, permit(&state, &permissions, &Command::Register(Box::new(registration))).is_ok());
         by_txn
@@ -494,7 +499,7 @@ mod tests {
     fn only_the_right_for_a_node_marks_it_as_a_server() {
         let meta = [("raft_version".to_string(), "3".to_string())].into_iter().collect();
         let service = Service { id: "consul".into(), name: "consul".into(), meta, ..Service::default() };
-        let command = Command::Txn(vec![Operation::Service { verb: CatalogVerb::Set, node: "a".into(), service }]);
+        let command = Command::Txn(vec![TxnOperation::Service { verb: CatalogVerb::Set, node: "a".into(), service }]);
         let may = |rules: &str| permit(&state(), &permissions(rules), &command).is_ok();
         let services = "service_prefix \"\" { policy = \"write\" }";
         assert!(!may(services) && may(&format!("{services} node \"a\" {{ policy = \"write\" }}")));
@@ -504,8 +509,9 @@ mod tests {
     fn a_node_that_takes_the_place_of_another_needs_the_right_for_both() {
         let state = state();
         let taken = Node { name: "new".into(), id: Some(Uuid::from_u128(2)), ..Node::default() };
-        let registration = Registration { node: taken.clone(), skip_node: false, service: None, checks: Vec::new() };
-        let operation = Operation::Node { verb: CatalogVerb::Set, node: taken };
+        let registration =
+            CatalogRegistration { node: taken.clone(), skip_node: false, service: None, checks: Vec::new() };
+        let operation = TxnOperation::Node { verb: CatalogVerb::Set, node: taken };
         for command in [Command::Register(Box::new(registration)), Command::Txn(vec![operation])] {
             let may = |rules| permit(&state, &permissions(rules), &command).is_ok();
             assert!(!may("node \"new\" { policy = \"write\" }"));

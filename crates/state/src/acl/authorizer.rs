@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use super::{AccessLevel, AclResource, PermissionDenied, Permissions, TokenBearer};
 use crate::state::acl::ANONYMOUS;
 use crate::state::catalog::{CheckRow, ServiceRow};
-use crate::state::txn::{Operation, OperationResult};
+use crate::state::txn::{OperationResult, TxnOperation};
 use crate::state::{SessionRow, State};
 
 /// A permission, by its kind. The name of the key or the node is in the request.
@@ -217,7 +217,7 @@ impl Authorizer {
     }
 
     /// [`State::returned_bytes`] without the rows of the catalog that the client may not see.
-    pub fn returned_bytes(&self, state: &State, operations: &[Operation], most: usize) -> usize {
+    pub fn returned_bytes(&self, state: &State, operations: &[TxnOperation], most: usize) -> usize {
         state.visible_bytes(operations, most, &|result| self.shows_result(result))
     }
 

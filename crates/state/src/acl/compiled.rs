@@ -13,8 +13,8 @@ use uuid::Uuid;
 use super::layers::RuleLayers;
 use super::{AccessLevel, AclResource, AclRules};
 use crate::limits;
-use crate::state::Acl;
-use crate::state::acl::{Grants, MANAGEMENT, Owner, READ_ONLY, TemplatedPolicy};
+use crate::state::AclTables;
+use crate::state::acl::{AclExtensionOwner, AclGrants, MANAGEMENT, READ_ONLY, TemplatedPolicy};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 
 /// One thing that gives rules.
@@ -53,9 +53,9 @@ struct RulesCacheState {
 
 impl CompiledRulesCache {
     /// The rules of a token in a datacenter.
-    pub fn rules(&self, acl: &Acl, accessor: Uuid, grants: &Grants, datacenter: &str) -> RuleLayers {
+    pub fn rules(&self, acl: &AclTables, accessor: Uuid, grants: &AclGrants, datacenter: &str) -> RuleLayers {
         let mut sources = Vec::new();
-        gather(acl, Owner::Token(accessor), grants, datacenter, &mut sources);
+        gather(acl, AclExtensionOwner::Token(accessor), grants, datacenter, &mut sources);
         sources.sort_unstable();
         sources.dedup();
         let (rules, _) = self.of(acl, &sources);
@@ -94,7 +94,7 @@ impl CompiledRulesCache {
     }
 
     /// Compiles without the lock, because a large policy takes long.
-    fn of(&self, acl: &Acl, sources: &[RuleSource]) -> (RuleLayers, usize) {
+    fn of(&self, acl: &AclTables, sources: &[RuleSource]) -> (RuleLayers, usize) {
         if let Some(cached) = self.lock().rules.get(sources) {
             return cached.clone();
         }
@@ -136,7 +136,7 @@ impl CompiledRulesCache {
     }
 }
 
-fn text_length(acl: &Acl, sources: &[RuleSource]) -> usize {
+fn text_length(acl: &AclTables, sources: &[RuleSource]) -> usize {
     let length = |source: &RuleSource| match source {
         RuleSource::Policy { id, .. } => acl.policy(*id).map_or(0, |row| row.policy.rules.len()),
         _ => 0,
@@ -173,7 +173,13 @@ impl RulesCacheState {
 }
 
 /// Adds the sources of a token or a role.
-fn gather(acl: &Acl, owner: Owner, grants: &Grants, datacenter: &str, sources: &mut Vec<RuleSource>) {
+fn gather(
+    acl: &AclTables,
+    owner: AclExtensionOwner,
+    grants: &AclGrants,
+    datacenter: &str,
+    sources: &mut Vec<RuleSource>,
+) {
     let applies = |datacenters: &[String]| datacenters.is_empty() || datacenters.iter().any(|own| own == datacenter);
     for (id, row) in grants.policies.iter().filter_map(|id| Some((*id, acl.policy(*id)?))) {
         sources.extend(
@@ -190,12 +196,12 @@ fn gather(acl: &Acl, owner: Owner, grants: &Grants, datacenter: &str, sources: &
         sources.push(RuleSource::Template { template: template.clone(), name: name.clone() });
     }
     for (id, row) in grants.roles.iter().filter_map(|id| Some((*id, acl.role(*id)?))) {
-        gather(acl, Owner::Role(id), &row.role.grants, datacenter, sources);
+        gather(acl, AclExtensionOwner::Role(id), &row.role.grants, datacenter, sources);
     }
 }
 
 /// The rules of a source, and the length of their text.
-fn compile(acl: &Acl, source: &RuleSource) -> (AclRules, usize) {
+fn compile(acl: &AclTables, source: &RuleSource) -> (AclRules, usize) {
     let mut rules = AclRules::default();
     match source {
         RuleSource::Policy { id, .. } => {
@@ -232,17 +238,17 @@ fn compile(acl: &Acl, source: &RuleSource) -> (AclRules, usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::acl::{Change, Policy, ServiceIdentity};
-    use crate::state::{Command, Entry, LogTime, State};
+    use crate::state::acl::{AclChange, AclPolicy, ServiceIdentity};
+    use crate::state::{Command, CommandEntry, LogTime, State};
 
     #[test]
     fn tokens_share_their_rules_until_one_of_their_policies_changes() {
         let (compiled, mut state) = (CompiledRulesCache::default(), State::default());
         let mut set = |number, new, rules: &str| {
-            let policy = Policy { name: format!("p{number}"), rules: rules.into(), ..Policy::default() };
-            let command = Command::Acl(Change::SetPolicy { id: Uuid::from_u128(number), new, policy }.into());
-            state.apply(1, &Entry::new(LogTime(1), command), &mut Vec::new());
-            let grants = Grants { policies: vec![Uuid::from_u128(10)], ..Grants::default() };
+            let policy = AclPolicy { name: format!("p{number}"), rules: rules.into(), ..AclPolicy::default() };
+            let command = Command::Acl(AclChange::SetPolicy { id: Uuid::from_u128(number), new, policy }.into());
+            state.apply(1, &CommandEntry::new(LogTime(1), command), &mut Vec::new());
+            let grants = AclGrants { policies: vec![Uuid::from_u128(10)], ..AclGrants::default() };
             compiled.rules(state.acl(), Uuid::from_u128(number), &grants, "dc1")
         };
         let first = set(10, true, r#"operator = "read""#);
@@ -258,13 +264,13 @@ mod tests {
             let ids = Vec::from_iter((10..10 + policies).map(Uuid::from_u128));
             for id in &ids {
                 let rules = (0..rules).map(|rule| format!("key \"{id}/{rule}\" {{ policy = \"read\" }}\n")).collect();
-                let policy = Policy { name: id.to_string(), rules, ..Policy::default() };
-                let command = Command::Acl(Change::SetPolicy { id: *id, new: true, policy }.into());
-                state.apply(1, &Entry::new(LogTime(1), command), &mut Vec::new());
+                let policy = AclPolicy { name: id.to_string(), rules, ..AclPolicy::default() };
+                let command = Command::Acl(AclChange::SetPolicy { id: *id, new: true, policy }.into());
+                state.apply(1, &CommandEntry::new(LogTime(1), command), &mut Vec::new());
             }
             let [web, db] = ["web", "db"].map(|name| {
                 let services = vec![ServiceIdentity { name: name.into(), datacenters: Vec::new() }];
-                let grants = Grants { policies: ids.clone(), services, ..Grants::default() };
+                let grants = AclGrants { policies: ids.clone(), services, ..AclGrants::default() };
                 compiled.rules(state.acl(), Uuid::nil(), &grants, "dc1")
             });
             let own = web.0.iter().filter(|layer| !db.0.iter().any(|other| Arc::ptr_eq(layer, other)));

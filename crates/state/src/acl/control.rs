@@ -15,9 +15,9 @@ use crate::acl::{
 use crate::limits::POLICIES_AT_ONCE;
 use crate::secret::Secret;
 use crate::state::acl::{
-    ANONYMOUS, Change, Grants, INITIAL_TOKEN, MANAGEMENT, Policy, PolicyRow, READ_ONLY, Token, TokenRow,
+    ANONYMOUS, AclChange, AclGrants, AclPolicy, AclToken, INITIAL_TOKEN, MANAGEMENT, PolicyRow, READ_ONLY, TokenRow,
 };
-use crate::state::{AclMode, State, Subject};
+use crate::state::{AclMode, State, WatchSubject};
 
 /// The rules of a policy that gives the same access to everything.
 fn everything(access: AccessLevel) -> String {
@@ -31,8 +31,8 @@ fn everything(access: AccessLevel) -> String {
 
 /// What every cluster with access control has: the built-in policies, the anonymous token, and a first token with all
 /// permissions, if the configuration has its secret. `management` is its accessor and that secret.
-pub fn initial_acl(management: Option<(Uuid, Secret)>, created: u64) -> Change {
-    let policy = |name: &str, description: &str, access| Policy {
+pub fn initial_acl(management: Option<(Uuid, Secret)>, created: u64) -> AclChange {
+    let policy = |name: &str, description: &str, access| AclPolicy {
         name: name.into(),
         description: description.into(),
         rules: everything(access),
@@ -42,20 +42,20 @@ pub fn initial_acl(management: Option<(Uuid, Secret)>, created: u64) -> Change {
         (MANAGEMENT, policy("global-management", "Allows everything", AccessLevel::Write)),
         (READ_ONLY, policy("builtin/global-read-only", "Allows to read everything", AccessLevel::Read)),
     ];
-    let anonymous = Token {
+    let anonymous = AclToken {
         secret: Secret("anonymous".into()),
         description: "Anonymous Token".into(),
         created,
-        ..Token::default()
+        ..AclToken::default()
     };
     let first = management.map(|(accessor, secret)| (accessor, manager(secret, INITIAL_TOKEN, created)));
-    Change::Initialize { policies, tokens: [(ANONYMOUS, anonymous)].into_iter().chain(first).collect() }
+    AclChange::Initialize { policies, tokens: [(ANONYMOUS, anonymous)].into_iter().chain(first).collect() }
 }
 
 /// A token with all permissions.
-pub fn manager(secret: Secret, description: &str, created: u64) -> Token {
-    let grants = Grants { policies: vec![MANAGEMENT], ..Grants::default() };
-    Token { secret, description: description.into(), grants, created, ..Token::default() }
+pub fn manager(secret: Secret, description: &str, created: u64) -> AclToken {
+    let grants = AclGrants { policies: vec![MANAGEMENT], ..AclGrants::default() };
+    AclToken { secret, description: description.into(), grants, created, ..AclToken::default() }
 }
 
 /// What a node does if it cannot learn the current permissions of a token.
@@ -245,7 +245,7 @@ impl AccessControl {
         if row.has_expired(state, || self.time()) {
             return Err(UnknownToken);
         }
-        self.check_policies(state, state.index_of(Subject::Acl));
+        self.check_policies(state, state.index_of(WatchSubject::Acl));
         let bearer = if accessor == ANONYMOUS { TokenBearer::Anonymous } else { TokenBearer::Token(accessor) };
         let rules = self.compiled.rules(state.acl(), accessor, &row.token.grants, &self.datacenter);
         Ok(Permissions::sharing(bearer, rules, otherwise))
@@ -335,17 +335,17 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::state::acl::{NodeIdentity, Role, ServiceIdentity};
-    use crate::state::{Command, Entry, LogTime, Reply};
+    use crate::state::acl::{AclRole, NodeIdentity, ServiceIdentity};
+    use crate::state::{Command, CommandEntry, CommandReply, LogTime};
 
-    fn apply(state: &mut State, time: u64, change: Change) -> Reply {
+    fn apply(state: &mut State, time: u64, change: AclChange) -> CommandReply {
         let command = Command::Acl(Box::new(change));
-        state.apply(1, &Entry::new(LogTime(time), command), &mut Vec::new()).reply.unwrap()
+        state.apply(1, &CommandEntry::new(LogTime(time), command), &mut Vec::new()).reply.unwrap()
     }
 
-    fn token(secret: &str, grants: Grants) -> Change {
-        let token = Token { secret: Secret(secret.into()), grants, ..Token::default() };
-        Change::SetToken { accessor: Uuid::from_u128(secret.len() as u128 * 100), new: true, token, life: None }
+    fn token(secret: &str, grants: AclGrants) -> AclChange {
+        let token = AclToken { secret: Secret(secret.into()), grants, ..AclToken::default() };
+        AclChange::SetToken { accessor: Uuid::from_u128(secret.len() as u128 * 100), new: true, token, life: None }
     }
 
     #[test]
@@ -353,10 +353,10 @@ mod tests {
         let (mut state, control) = (State::default(), AccessControl::new(AccessLevel::Deny, false, "dc1"));
         for numbers in [1..=30, 31..=32, 33..=50] {
             for number in numbers.clone() {
-                let policy = Policy { name: format!("p{number}"), ..Policy::default() };
-                apply(&mut state, 0, Change::SetPolicy { id: Uuid::from_u128(100 + number), new: true, policy });
+                let policy = AclPolicy { name: format!("p{number}"), ..AclPolicy::default() };
+                apply(&mut state, 0, AclChange::SetPolicy { id: Uuid::from_u128(100 + number), new: true, policy });
             }
-            let steps = [(); 10].map(|()| control.next_unchecked(&state, state.index_of(Subject::Acl)));
+            let steps = [(); 10].map(|()| control.next_unchecked(&state, state.index_of(WatchSubject::Acl)));
             assert!(steps.iter().all(|step| step.len() <= POLICIES_AT_ONCE));
             assert!(steps.iter().flatten().map(|(id, _)| id.as_u128() - 100).eq(numbers));
         }
@@ -367,20 +367,21 @@ mod tests {
         let (mut state, control) = (State::default(), AccessControl::new(AccessLevel::Deny, false, "dc1"));
         apply(&mut state, 0, initial_acl(None, 0));
         let rules = "key_prefix \"app/\" { policy = \"write\" }";
-        let policy = |datacenters| Policy { name: "app".into(), rules: rules.into(), datacenters, ..Policy::default() };
+        let policy =
+            |datacenters| AclPolicy { name: "app".into(), rules: rules.into(), datacenters, ..AclPolicy::default() };
         let (policy_id, role_id) = (Uuid::from_u128(50), Uuid::from_u128(51));
-        apply(&mut state, 0, Change::SetPolicy { id: policy_id, new: true, policy: policy(vec![]) });
-        let grants = Grants {
+        apply(&mut state, 0, AclChange::SetPolicy { id: policy_id, new: true, policy: policy(vec![]) });
+        let grants = AclGrants {
             policies: vec![policy_id],
             services: vec![ServiceIdentity { name: "web".into(), datacenters: vec![] }],
             nodes: vec![NodeIdentity { name: "n1".into(), datacenter: "dc2".into() }],
             roles: vec![],
         };
-        let role = Role { name: "team".into(), grants, ..Role::default() };
-        apply(&mut state, 0, Change::SetRole { id: role_id, new: true, role });
+        let role = AclRole { name: "team".into(), grants, ..AclRole::default() };
+        apply(&mut state, 0, AclChange::SetRole { id: role_id, new: true, role });
         assert_eq!(
-            apply(&mut state, 0, token("s", Grants { roles: vec![role_id], ..Grants::default() })),
-            Reply::Done(true)
+            apply(&mut state, 0, token("s", AclGrants { roles: vec![role_id], ..AclGrants::default() })),
+            CommandReply::Done(true)
         );
 
         let permissions = control.permissions(&state, "s").unwrap();
@@ -393,7 +394,7 @@ mod tests {
         assert!(!control.permissions(&state, "").unwrap().allows(AclResource::Key, "app/a", AccessLevel::Read));
         assert_eq!(control.permissions(&state, "t").unwrap_err(), UnknownToken);
 
-        apply(&mut state, 0, Change::SetPolicy { id: policy_id, new: false, policy: policy(vec!["dc2".into()]) });
+        apply(&mut state, 0, AclChange::SetPolicy { id: policy_id, new: false, policy: policy(vec!["dc2".into()]) });
         assert!(
             !control.permissions(&state, "s").unwrap().allows(AclResource::Key, "app/a", AccessLevel::Read),
             "at once"
@@ -403,13 +404,13 @@ mod tests {
     #[test]
     fn a_token_ends_in_log_time_and_is_deleted_when_time_passes() {
         let (mut state, control) = (State::default(), AccessControl::new(AccessLevel::Deny, false, "dc1"));
-        let Change::SetToken { accessor, new, token, .. } = token("s", Grants::default()) else { panic!() };
-        apply(&mut state, 5, Change::SetToken { accessor, new, token, life: Some(Duration::from_millis(10)) });
+        let AclChange::SetToken { accessor, new, token, .. } = token("s", AclGrants::default()) else { panic!() };
+        apply(&mut state, 5, AclChange::SetToken { accessor, new, token, life: Some(Duration::from_millis(10)) });
         assert!(control.permissions(&state, "s").is_ok());
         assert_eq!(state.next_due(), Some(LogTime(15)));
         apply(&mut state, 15, initial_acl(None, 0));
         assert_eq!(control.permissions(&state, "s").unwrap_err(), UnknownToken);
-        let entry = Entry::new(LogTime(15), Command::LockPass);
+        let entry = CommandEntry::new(LogTime(15), Command::LockPass);
         state.apply(1, &entry, &mut Vec::new());
         assert!(state.acl().token(accessor).is_none() && state.next_due().is_none());
     }
@@ -418,17 +419,17 @@ mod tests {
     fn a_write_is_refused_only_if_rights_were_taken_away_since_they_were_checked() {
         let mut state = State::default();
         apply(&mut state, 0, initial_acl(None, 0));
-        let seen = state.index_of(Subject::Revoked);
+        let seen = state.index_of(WatchSubject::Revoked);
         let write = |state: &mut State| {
-            let entry = Entry { permissions: Some(seen), ..Entry::new(LogTime(0), Command::LockPass) };
+            let entry = CommandEntry { permissions: Some(seen), ..CommandEntry::new(LogTime(0), Command::LockPass) };
             state.apply(1, &entry, &mut Vec::new()).reply.unwrap()
         };
-        let new = token("s", Grants::default());
-        let Change::SetToken { accessor, .. } = new else { panic!() };
+        let new = token("s", AclGrants::default());
+        let AclChange::SetToken { accessor, .. } = new else { panic!() };
         apply(&mut state, 0, new);
-        assert_ne!(write(&mut state), Reply::PermissionsChanged, "a new token takes nothing away");
-        assert_eq!(apply(&mut state, 0, Change::DropToken(accessor)), Reply::Done(true));
-        assert_eq!(write(&mut state), Reply::PermissionsChanged);
+        assert_ne!(write(&mut state), CommandReply::PermissionsChanged, "a new token takes nothing away");
+        assert_eq!(apply(&mut state, 0, AclChange::DropToken(accessor)), CommandReply::Done(true));
+        assert_eq!(write(&mut state), CommandReply::PermissionsChanged);
     }
 
     #[test]
@@ -439,7 +440,7 @@ mod tests {
         {
             let mut state = State::default();
             apply(&mut state, 0, initial_acl(None, 0));
-            apply(&mut state, 0, token("s", Grants { policies, ..Grants::default() }));
+            apply(&mut state, 0, token("s", AclGrants { policies, ..AclGrants::default() }));
             let permissions = control.permissions(&state, "s").unwrap();
             for resource in [AclResource::EtcdKey, AclResource::Znode, AclResource::Intention, AclResource::Mesh] {
                 assert_eq!(permissions.access(resource, "/x"), expected, "{resource:?}");

@@ -13,32 +13,34 @@ use super::AccessLevel::Read;
 use super::{AclResource, PermissionDenied, Permissions};
 use crate::state::Key;
 use crate::state::etcd::{KeyRange, RangeEnd};
-use crate::state::txn::{CatalogVerb, KvVerb, Operation};
+use crate::state::txn::{CatalogVerb, KvVerb, TxnOperation};
 
 /// The operations without the reads of what is hidden. `None` if they have no such read.
-pub fn restricted_reads(permissions: &Permissions, operations: &[Operation]) -> Option<Vec<Operation>> {
+pub fn restricted_reads(permissions: &Permissions, operations: &[TxnOperation]) -> Option<Vec<TxnOperation>> {
     let boundaries =
         LazyCell::new(|| permissions.boundaries(AclResource::Key).map(|key| Key::from(&key[..])).collect());
     let mut restricted = None;
     for (number, operation) in operations.iter().enumerate().filter(|(_, it)| permit_read(permissions, it).is_err()) {
         let ranges = match operation {
-            Operation::Kv { key, verb: KvVerb::GetTree } => readable_ranges(permissions, &boundaries, key),
+            TxnOperation::Kv { key, verb: KvVerb::GetTree } => readable_ranges(permissions, &boundaries, key),
             _ => Vec::new(),
         };
-        restricted.get_or_insert_with(|| operations.to_vec())[number] = Operation::GetRanges(ranges);
+        restricted.get_or_insert_with(|| operations.to_vec())[number] = TxnOperation::GetRanges(ranges);
     }
     restricted
 }
 
 /// Checks the permission that a read needs to run as it is. Other operations pass.
-pub(super) fn permit_read(permissions: &Permissions, operation: &Operation) -> Result<(), PermissionDenied> {
+pub(super) fn permit_read(permissions: &Permissions, operation: &TxnOperation) -> Result<(), PermissionDenied> {
     match operation {
-        Operation::Kv { key, verb: KvVerb::GetTree } => permissions.demand_all(AclResource::Key, key.as_bytes(), Read),
-        Operation::Kv { key, verb: KvVerb::Get | KvVerb::GetOrEmpty } => {
+        TxnOperation::Kv { key, verb: KvVerb::GetTree } => {
+            permissions.demand_all(AclResource::Key, key.as_bytes(), Read)
+        }
+        TxnOperation::Kv { key, verb: KvVerb::Get | KvVerb::GetOrEmpty } => {
             permissions.demand(AclResource::Key, key.as_bytes(), Read)
         }
         // Only a row has the names that rules apply to, but no row is visible without its node.
-        Operation::Node { verb, .. } | Operation::Service { verb, .. } | Operation::Check { verb, .. }
+        TxnOperation::Node { verb, .. } | TxnOperation::Service { verb, .. } | TxnOperation::Check { verb, .. }
             if *verb == CatalogVerb::Get =>
         {
             permissions.demand_any(AclResource::Node, Read)
@@ -64,7 +66,7 @@ mod tests {
     use super::*;
     use crate::acl::{AccessLevel, AclRules, TokenBearer};
     use crate::state::txn::OperationResult;
-    use crate::state::{Command, Entry, LogTime, State};
+    use crate::state::{Command, CommandEntry, LogTime, State};
 
     proptest! {
         #[test]
@@ -82,9 +84,9 @@ mod tests {
             let mut state = State::default();
             for key in keys {
                 let command = Command::KvSet { key: key.as_str().into(), value: "v".into(), flags: 0, cas: None };
-                state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
+                state.apply(1, &CommandEntry::new(LogTime(0), command), &mut Vec::new());
             }
-            let tree = vec![Operation::Kv { key: prefix.as_str().into(), verb: KvVerb::GetTree }];
+            let tree = vec![TxnOperation::Kv { key: prefix.as_str().into(), verb: KvVerb::GetTree }];
             let mut expected = state.read_transaction(&tree).unwrap();
             expected.retain(|it| matches!(it, OperationResult::Kv(key, _) if permissions.allows(AclResource::Key, key.as_bytes(), Read)));
             prop_assert_eq!(state.read_transaction(&restricted_reads(&permissions, &tree).unwrap_or(tree)), Ok(expected));

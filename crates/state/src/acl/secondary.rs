@@ -18,7 +18,7 @@ use crate::error::Result;
 use crate::limits;
 use crate::state::State;
 use crate::state::acl::{ANONYMOUS, TokenRow};
-use crate::state::replica::Dataset;
+use crate::state::replica::ReplicatedDataset;
 use crate::sync::{Mutex, MutexExt};
 
 /// The primary datacenter, as a server of a secondary one sees it.
@@ -113,7 +113,7 @@ impl AccessControl {
         let resolver = self.resolver.get().filter(|_| state.replicas().acl().is_none())?;
         let is_own = token(state, secret).is_some_and(|(accessor, _)| accessor != ANONYMOUS);
         let is_needed = || self.primary_refuses() || resolver.cached(secret).is_some();
-        (!is_own && !state.has_own(&Dataset::Acl) && is_needed()).then_some(resolver)
+        (!is_own && !state.has_own(&ReplicatedDataset::Acl) && is_needed()).then_some(resolver)
     }
 
     /// The primary datacenter, if this server copies its tokens.

@@ -11,7 +11,7 @@ use super::unpacking::{UnpackedBackup, broken, fill};
 use super::{BackupArchive, BackupMeta, BackupReadPurpose, LAYOUT, MAGIC, META, Own, RestoreCapacity};
 use crate::codec;
 use crate::error::{Error, Result};
-use crate::state::{self, Loader, STATE_FORMAT, State};
+use crate::state::{self, STATE_FORMAT, State, StateLoader};
 
 /// The longest first line, with the ten digits of a `u32`.
 const FIRST_LINE: usize = MAGIC.len() + 11;
@@ -28,7 +28,7 @@ pub(super) struct StateFileReader {
     size: u64,
     chunks: Vec<Bytes>,
     /// An error in a part is kept until everything else was checked. For example, a newer format is not damage.
-    loader: Result<Box<Loader>>,
+    loader: Result<Box<StateLoader>>,
     /// The size of the rows that were dropped.
     dropped: u64,
     dropped_footprint: u64,

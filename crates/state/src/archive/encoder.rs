@@ -11,7 +11,7 @@ use crate::codec::hex;
 use crate::error::{Error, Result};
 use crate::limits::{COMPRESSION_SAMPLE, KIB};
 use crate::state::State;
-use crate::state::restore::Parts;
+use crate::state::restore::BackupParts;
 
 /// Deflate, no flags, no time, the fastest level, an unknown system (RFC 1952).
 const GZIP_HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 4, 255];
@@ -22,7 +22,7 @@ const EMPTY_BLOCK: [u8; 4] = [0, 0, 0xff, 0xff];
 pub struct BackupSizer {
     state: State,
     origin: BackupOrigin,
-    parts: Parts,
+    parts: BackupParts,
     gzip: SegmentedGzip,
     /// The size of `state.bin` so far.
     plain: u64,
@@ -33,7 +33,7 @@ pub struct BackupSizer {
 impl BackupSizer {
     /// Begins a backup. Its work is done in [`BackupSizer::step`].
     pub fn new(state: State, origin: BackupOrigin) -> BackupSizer {
-        let (parts, plain) = (Parts::new(state.clone()), first_line().len() as u64);
+        let (parts, plain) = (BackupParts::new(state.clone()), first_line().len() as u64);
         BackupSizer { state, origin, parts, gzip: SegmentedGzip::new(), plain, compressed: 0 }
     }
 
@@ -54,7 +54,7 @@ impl BackupSizer {
         let BackupSizer { state, origin, plain, compressed, .. } = self;
         let meta = serde_json::to_vec(&describe(&state, &origin, plain)).map_err(|e| Error::Bug(e.to_string()))?;
         let mut encoder = BackupEncoder {
-            parts: Parts::new(state),
+            parts: BackupParts::new(state),
             gzip: SegmentedGzip::new(),
             stage: BackupEncoderStage::Head,
             meta,
@@ -70,7 +70,7 @@ impl BackupSizer {
 
 /// The second pass. It yields the bytes of the file, in pieces of about one part.
 pub struct BackupEncoder {
-    parts: Parts,
+    parts: BackupParts,
     gzip: SegmentedGzip,
     stage: BackupEncoderStage,
     meta: Vec<u8>,

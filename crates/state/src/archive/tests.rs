@@ -11,7 +11,7 @@ use super::encoder::{header, padding};
 use super::*;
 use crate::codec::hex;
 use crate::limits::{ARCHIVE_STEP, KIB, MAX_ARCHIVE, MIB, RESTORE_MARGIN};
-use crate::state::{ClusterChange, Command, Entry, Key, LogTime, STATE_FORMAT};
+use crate::state::{ClusterChange, Command, CommandEntry, Key, LogTime, STATE_FORMAT};
 
 fn state(keys: usize, len: usize) -> State {
     let mut state = State::default();
@@ -22,7 +22,7 @@ fn state(keys: usize, len: usize) -> State {
             flags: number as u64,
             cas: None,
         };
-        let entry = Entry::new(LogTime(number as u64), command);
+        let entry = CommandEntry::new(LogTime(number as u64), command);
         state.apply(1, &entry, &mut Vec::new());
     }
     state.backup()
@@ -287,7 +287,7 @@ fn decode(file: &[u8], piece: usize, purpose: BackupReadPurpose) -> Result<(Back
 }
 
 fn apply(state: &mut State, command: Command) {
-    state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
+    state.apply(1, &CommandEntry::new(LogTime(0), command), &mut Vec::new());
 }
 
 fn with_quota(quota: u64) -> RestoreCapacity {

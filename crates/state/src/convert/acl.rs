@@ -4,7 +4,7 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use crate::api::login as api;
-use crate::state::acl::{AuthMethod, BindingRule, Extension, Indexed, TemplatedPolicy};
+use crate::state::acl::{AclExtension, AuthMethod, BindingRule, IndexedRow, TemplatedPolicy};
 
 impl From<api::AuthMethod> for AuthMethod {
     fn from(method: api::AuthMethod) -> Self {
@@ -20,7 +20,7 @@ impl From<api::AuthMethod> for AuthMethod {
     }
 }
 
-pub fn auth_method(row: &Indexed<AuthMethod>) -> api::AuthMethod {
+pub fn auth_method(row: &IndexedRow<AuthMethod>) -> api::AuthMethod {
     let method = row.value.clone();
     api::AuthMethod {
         name: method.name,
@@ -43,7 +43,7 @@ impl From<api::BindingRule> for BindingRule {
     }
 }
 
-pub fn binding_rule(id: Uuid, row: &Indexed<BindingRule>) -> api::BindingRule {
+pub fn binding_rule(id: Uuid, row: &IndexedRow<BindingRule>) -> api::BindingRule {
     let BindingRule { auth_method, description, selector, bind_type, bind_name, bind_variable } = row.value.clone();
     api::BindingRule {
         id: id.to_string(),
@@ -58,7 +58,7 @@ pub fn binding_rule(id: Uuid, row: &Indexed<BindingRule>) -> api::BindingRule {
     }
 }
 
-impl From<api::Extension> for Extension {
+impl From<api::Extension> for AclExtension {
     fn from(extension: api::Extension) -> Self {
         let templated = |policy: api::TemplatedPolicy| TemplatedPolicy {
             template: policy.template_name,
@@ -66,12 +66,12 @@ impl From<api::Extension> for Extension {
             datacenters: policy.datacenters,
         };
         let auth_method = Some(extension.auth_method).filter(|name| !name.is_empty());
-        Extension { auth_method, templates: extension.templated_policies.into_iter().map(templated).collect() }
+        AclExtension { auth_method, templates: extension.templated_policies.into_iter().map(templated).collect() }
     }
 }
 
-impl From<Extension> for api::Extension {
-    fn from(extension: Extension) -> Self {
+impl From<AclExtension> for api::Extension {
+    fn from(extension: AclExtension) -> Self {
         let templated = |TemplatedPolicy { template, name, datacenters }| api::TemplatedPolicy {
             template_name: template,
             template_variables: (!name.is_empty()).then_some(api::Variables { name }),

@@ -10,7 +10,7 @@ use crate::api::catalog::ServiceEntry;
 use crate::filter::implement::{FieldMatch, FilterSyntaxError, FilterToken, RowPredicate, inside};
 use crate::filter::{Filter, Filterable};
 use crate::state::Catalog;
-use crate::state::catalog::{CheckRow, NodeRow, ServiceRow, Status};
+use crate::state::catalog::{CheckRow, CheckStatus, NodeRow, ServiceRow};
 
 /// An instance, and the catalog that has its node and its checks.
 pub struct FilterableInstance<const HEALTH: bool> {
@@ -84,10 +84,10 @@ in_place!(CheckRow, to_api::check;
     ServiceID check.service_id, ServiceName check.service_name, ServiceTags check.service_tags, Type check.kind,
 );
 
-impl Filterable for Status {
+impl Filterable for CheckStatus {
     fn test(path: &[FilterToken], condition: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
         let (test, mut wanted) =
-            (String::test(path, condition)?, vec![Status::Passing, Status::Warning, Status::Critical]);
+            (String::test(path, condition)?, vec![CheckStatus::Passing, CheckStatus::Warning, CheckStatus::Critical]);
         wanted.retain(|status| test(&to_api::status(*status).into()));
         Ok(Box::new(move |status| wanted.contains(status)))
     }

@@ -7,8 +7,8 @@ use uuid::Uuid;
 use crate::api::catalog as api;
 use crate::api::duration::GoDuration;
 use crate::api::session as api_session;
-use crate::state::catalog::{Check, CheckRow, Node, NodeRow, Service, ServiceAddress, ServiceRow, Status};
-use crate::state::session::Behavior;
+use crate::state::catalog::{Check, CheckRow, CheckStatus, Node, NodeRow, Service, ServiceAddress, ServiceRow};
+use crate::state::session::SessionBehavior;
 use crate::state::{Catalog, SessionRow};
 
 pub fn session(id: Uuid, row: &SessionRow) -> api_session::Session {
@@ -21,8 +21,8 @@ pub fn session(id: Uuid, row: &SessionRow) -> api_session::Session {
         node: session.node.clone(),
         lock_delay: u64::try_from(session.lock_delay.as_nanos()).unwrap_or(u64::MAX),
         behavior: match session.behavior {
-            Behavior::Release => api_session::Behavior::Release,
-            Behavior::Delete => api_session::Behavior::Delete,
+            SessionBehavior::Release => api_session::Behavior::Release,
+            SessionBehavior::Delete => api_session::Behavior::Delete,
         },
         ttl: if session.ttl.is_zero() { String::new() } else { GoDuration::from(session.ttl).to_string() },
         exact: session.exact,
@@ -160,16 +160,16 @@ pub fn check_on(node: &str, check: &Check) -> api::Check {
 }
 
 /// Consul's name for a status.
-pub fn status(status: Status) -> &'static str {
+pub fn status(status: CheckStatus) -> &'static str {
     match status {
-        Status::Passing => "passing",
-        Status::Warning => "warning",
-        Status::Critical => "critical",
+        CheckStatus::Passing => "passing",
+        CheckStatus::Warning => "warning",
+        CheckStatus::Critical => "critical",
     }
 }
 
-pub fn status_named(name: &str) -> Option<Status> {
-    [Status::Passing, Status::Warning, Status::Critical].into_iter().find(|one| status(*one) == name)
+pub fn status_named(name: &str) -> Option<CheckStatus> {
+    [CheckStatus::Passing, CheckStatus::Warning, CheckStatus::Critical].into_iter().find(|one| status(*one) == name)
 }
 
 /// Converts all rows.

@@ -5,10 +5,10 @@ use uuid::Uuid;
 use crate::api::catalog as api;
 use crate::api::decode::says_nothing;
 use crate::api::register::{self, NewCheck, NewNode, NewService};
-use crate::state::Registration;
-use crate::state::catalog::{Check, Node, Service, ServiceAddress, Status, Weights};
+use crate::state::CatalogRegistration;
+use crate::state::catalog::{Check, CheckStatus, Node, Service, ServiceAddress, ServiceWeights};
 
-pub fn registration(all: register::Registration, datacenter: &str) -> Result<Registration, String> {
+pub fn registration(all: register::Registration, datacenter: &str) -> Result<CatalogRegistration, String> {
     check_node(&all.node, &all.address, all.skip_node_update)?;
     let skip_node = all.skip_node_update;
     let (new, instance, checks) = all.into_parts();
@@ -16,7 +16,7 @@ pub fn registration(all: register::Registration, datacenter: &str) -> Result<Reg
         return Err(format!("check {:?} is of node {:?}, not of {:?}", other.own_id(), other.node, new.node));
     }
     let service = instance.map(service).transpose()?;
-    Ok(Registration {
+    Ok(CatalogRegistration {
         node: node(new, datacenter)?,
         skip_node,
         service,
@@ -25,7 +25,7 @@ pub fn registration(all: register::Registration, datacenter: &str) -> Result<Reg
 }
 
 /// Applies the rules of [`registration`] to one that has arrived as rows. The state checks the rest.
-pub fn validated(mut all: Registration, datacenter: &str) -> Result<Registration, String> {
+pub fn validated(mut all: CatalogRegistration, datacenter: &str) -> Result<CatalogRegistration, String> {
     check_node(&all.node.name, &all.node.address, all.skip_node)?;
     check_datacenter(&all.node.datacenter, datacenter)?;
     all.node.datacenter = datacenter.into();
@@ -35,7 +35,7 @@ pub fn validated(mut all: Registration, datacenter: &str) -> Result<Registration
             return Err(format!("the service mesh settings of service {:?} are invalid", service.id));
         }
         if (service.weights.passing, service.weights.warning) == (0, 0) {
-            service.weights = Weights::default();
+            service.weights = ServiceWeights::default();
         }
     }
     let is_json = |text: &str| text.is_empty() || serde_json::from_str::<serde_json::Value>(text).is_ok();
@@ -95,7 +95,7 @@ pub fn service(mut new: NewService) -> Result<Service, String> {
         tagged_addresses: new.tagged_addresses.into_iter().map(|(tag, at)| (tag, address(at))).collect(),
         meta: new.meta,
         port: new.port,
-        weights: Weights { passing: weights.passing.max(1), warning: weights.warning },
+        weights: ServiceWeights { passing: weights.passing.max(1), warning: weights.warning },
         enable_tag_override: new.enable_tag_override,
         kind: new.kind,
         mesh: if mesh == api::Mesh::default() { String::new() } else { written(&mesh) },
@@ -108,9 +108,9 @@ pub fn check(new: NewCheck) -> Check {
         kind: new.own_kind().into(),
         name: new.name,
         status: match new.status {
-            register::Status::Passing => Status::Passing,
-            register::Status::Warning => Status::Warning,
-            register::Status::Critical => Status::Critical,
+            register::Status::Passing => CheckStatus::Passing,
+            register::Status::Warning => CheckStatus::Warning,
+            register::Status::Critical => CheckStatus::Critical,
         },
         notes: new.notes,
         output: new.output,

@@ -19,8 +19,8 @@ use crate::api::login::{self, Extended};
 use crate::limits::{MAX_DESCRIPTION, MAX_POLICY};
 use crate::secret::Secret;
 use crate::state::acl::{
-    ANONYMOUS, AuthMethod, Change, Extension, Grants, MANAGEMENT, NodeIdentity, Policy, READ_ONLY, Role,
-    ServiceIdentity, Token,
+    ANONYMOUS, AclChange, AclExtension, AclGrants, AclPolicy, AclRole, AclToken, AuthMethod, MANAGEMENT, NodeIdentity,
+    READ_ONLY, ServiceIdentity,
 };
 use crate::state::{Command, ImportedStateBuilder};
 
@@ -59,8 +59,8 @@ impl DeferredAclRecords {
             return Ok(());
         }
         let mut import = AclImporter { builder, report, refused: BTreeSet::new(), now };
-        if let Change::Initialize { policies, .. } = acl::initial_acl(None, now) {
-            import.change(Change::Initialize { policies, tokens: Vec::new() })?;
+        if let AclChange::Initialize { policies, .. } = acl::initial_acl(None, now) {
+            import.change(AclChange::Initialize { policies, tokens: Vec::new() })?;
         }
         let steps: [(&'static str, &DeferredRecords, FieldNameTree, AclImportStep<'a>); 5] = [
             ("policies", &self.policies, fields::POLICY, AclImporter::policy),
@@ -96,7 +96,7 @@ impl DeferredAclRecords {
 }
 
 impl AclImporter<'_> {
-    fn change(&mut self, change: Change) -> Result<(), String> {
+    fn change(&mut self, change: AclChange) -> Result<(), String> {
         self.builder.execute(&Command::Acl(change.into()))
     }
 
@@ -116,8 +116,8 @@ impl AclImporter<'_> {
             }
             None => "policies may allow more or less than in Consul: quorate acl policy update says why",
         });
-        let policy = Policy { name, description, rules, datacenters: datacenters.unwrap_or_default() };
-        self.change(Change::SetPolicy { id, new, policy })?;
+        let policy = AclPolicy { name, description, rules, datacenters: datacenters.unwrap_or_default() };
+        self.change(AclChange::SetPolicy { id, new, policy })?;
         if let Some(sentence) = warning {
             self.report.note(sentence, Some(&|| record.label()));
         }
@@ -126,8 +126,8 @@ impl AclImporter<'_> {
 
     fn role(&mut self, record: &ConsulRecord) -> Result<(), String> {
         let (links, extension) = self.links(record)?;
-        let role = Role { name: record.text("Name"), description: record.text("Description"), grants: links };
-        self.change(Change::SetRole { id: parse_id(&record.text("ID"))?, new: true, role }.extended(extension))
+        let role = AclRole { name: record.text("Name"), description: record.text("Description"), grants: links };
+        self.change(AclChange::SetRole { id: parse_id(&record.text("ID"))?, new: true, role }.extended(extension))
     }
 
     fn auth_method(&mut self, record: &ConsulRecord) -> Result<(), String> {
@@ -136,12 +136,12 @@ impl AclImporter<'_> {
             let sentence = "auth methods refuse new logins: quorate has the types jwt, kubernetes and oidc";
             self.report.note(sentence, Some(&|| record.label()));
         }
-        self.change(Change::SetAuthMethod(method))
+        self.change(AclChange::SetAuthMethod(method))
     }
 
     fn binding_rule(&mut self, record: &ConsulRecord) -> Result<(), String> {
         let rule: login::BindingRule = record.decode()?;
-        self.change(Change::SetBindingRule { id: parse_id(&rule.id)?, new: true, rule: rule.into() })
+        self.change(AclChange::SetBindingRule { id: parse_id(&rule.id)?, new: true, rule: rule.into() })
     }
 
     fn token(&mut self, record: &ConsulRecord) -> Result<(), String> {
@@ -155,13 +155,13 @@ impl AclImporter<'_> {
             return Err("they have expired".into());
         }
         let (mut grants, extension) = self.links(record)?;
-        if record.text("Type") == "management" && grants == Grants::default() {
+        if record.text("Type") == "management" && grants == AclGrants::default() {
             grants.policies.push(MANAGEMENT);
         }
         if !record.bytes("Rules").is_empty() {
             grants.policies.push(self.legacy_policy(accessor, &record.text("Rules"))?);
         }
-        let token = Token {
+        let token = AclToken {
             secret: Secret(secret),
             description: record.text("Description"),
             grants,
@@ -170,7 +170,7 @@ impl AclImporter<'_> {
             ends,
         };
         let life = ends.map(|ends| Duration::from_millis(ends - self.now));
-        self.change(Change::SetToken { accessor, new: true, token, life }.extended(extension))
+        self.change(AclChange::SetToken { accessor, new: true, token, life }.extended(extension))
     }
 
     /// Makes a policy of the rules that a token has itself.
@@ -178,28 +178,28 @@ impl AclImporter<'_> {
         let rules = AclRules::of_consul(&AclRules::storable(rules.into()))?.of_legacy_token().to_text();
         AclRules::check_storable(&rules)?;
         let (id, name) = (derived_id("policy", &accessor.to_string()), format!("legacy-{accessor}"));
-        let policy = Policy { name: name.clone(), rules, ..Policy::default() };
-        self.change(Change::SetPolicy { id, new: true, policy })?;
+        let policy = AclPolicy { name: name.clone(), rules, ..AclPolicy::default() };
+        self.change(AclChange::SetPolicy { id, new: true, policy })?;
         self.report.note("tokens have their own rules as a policy now", Some(&|| name.clone()));
         Ok(id)
     }
 
     /// The links of a token or a role, without those to what was deleted.
-    fn links(&self, record: &ConsulRecord) -> Result<(Grants, Extension), String> {
+    fn links(&self, record: &ConsulRecord) -> Result<(AclGrants, AclExtension), String> {
         let Extended { base, extension } =
             Extended::<api::Role>::decode(record.json(), Unknown::Ignored).map_err(|error| error.to_string())?;
         let roles: Vec<api::Link> = record.part("Roles").map_or(Ok(Vec::new()), |roles| roles.decode())?;
         if base.policies.iter().chain(&roles).any(|link| self.refused.contains(&link.id)) {
             return Err("they have a policy or a role that is not imported".into());
         }
-        let extension = Extension::from(extension);
+        let extension = AclExtension::from(extension);
         extension.templates.iter().try_for_each(|templated| templated.rules().map(drop))?;
         let acl = self.builder.state().acl();
         let ids = |links: &[api::Link]| Vec::from_iter(links.iter().filter_map(|link| Uuid::try_parse(&link.id).ok()));
         let service =
             |own: api::ServiceIdentity| ServiceIdentity { name: own.service_name, datacenters: own.datacenters };
         let node = |own: api::NodeIdentity| NodeIdentity { name: own.node_name, datacenter: own.datacenter };
-        let grants = Grants {
+        let grants = AclGrants {
             policies: ids(&base.policies).into_iter().filter(|id| acl.policy(*id).is_some()).collect(),
             roles: ids(&roles).into_iter().filter(|id| acl.role(*id).is_some()).collect(),
             services: base.service_identities.into_iter().map(service).collect(),

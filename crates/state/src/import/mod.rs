@@ -35,8 +35,8 @@ use crate::convert::to_state;
 use crate::error::{Error, Result};
 use crate::limits::{IMPORT_CONFIG_VALUES, MAX_CHECK_OUTPUT, MAX_LOCK_DELAY, MAX_NAME, MAX_REVISION, MAX_SESSION_TTL};
 use crate::prepared_query;
-use crate::state::catalog::{Check, Node, Status};
-use crate::state::session::Behavior;
+use crate::state::catalog::{Check, CheckStatus, Node};
+use crate::state::session::SessionBehavior;
 use crate::state::{self, AutopilotConfig, Command, ImportedStateBuilder, Key, Session, State};
 
 pub use self::record::default_port;
@@ -171,13 +171,13 @@ fn substitute(node: String, refused: &ConsulRecord, reason: &str) -> Command {
     let check = Check {
         id: format!("not-imported:{}", &hex(&Sha256::digest(refused.bytes("CheckID")))[..16]),
         name: "A check that was not imported".into(),
-        status: Status::Critical,
+        status: CheckStatus::Critical,
         output: reason.into(),
         service_id: refused.text("ServiceID"),
         ..Check::default()
     };
     let node = Node { name: node, ..Node::default() };
-    Command::Register(state::Registration { node, skip_node: true, service: None, checks: vec![check] }.into())
+    Command::Register(state::CatalogRegistration { node, skip_node: true, service: None, checks: vec![check] }.into())
 }
 
 #[derive(Default)]
@@ -273,7 +273,11 @@ impl ConsulSnapshotImporter {
         let session = Session {
             node: record.text("Node"),
             lock_delay: Duration::from_nanos(record.number("LockDelay")).min(MAX_LOCK_DELAY),
-            behavior: if record.text("Behavior") == "delete" { Behavior::Delete } else { Behavior::Release },
+            behavior: if record.text("Behavior") == "delete" {
+                SessionBehavior::Delete
+            } else {
+                SessionBehavior::Release
+            },
             ttl: ttl.min(MAX_SESSION_TTL),
             ..Session::default()
         };
@@ -310,7 +314,8 @@ impl ConsulSnapshotImporter {
             let datacenter = asked.datacenter.clone();
             // A node can lack its address.
             asked.skip_node_update = true;
-            let registration = state::Registration { skip_node: false, ..to_state::registration(asked, &datacenter)? };
+            let registration =
+                state::CatalogRegistration { skip_node: false, ..to_state::registration(asked, &datacenter)? };
             builder.execute(&Command::Register(registration.into()))
         };
         let (registered, name) = (register(&mut self.builder), &|| name.clone());
@@ -377,8 +382,8 @@ impl ConsulSnapshotImporter {
         for (id, key) in state.kv().holds() {
             let Some(session) = state.sessions().get(id).map(|row| &row.session) else { continue };
             let fate = match session.behavior {
-                Behavior::Release => "locks stay blocked until their holders must have noticed",
-                Behavior::Delete => "keys are deleted with their sessions",
+                SessionBehavior::Release => "locks stay blocked until their holders must have noticed",
+                SessionBehavior::Delete => "keys are deleted with their sessions",
             };
             report.note(fate, Some(&|| key.to_string()));
         }

@@ -8,8 +8,8 @@ use serde_json::json;
 use super::*;
 use crate::acl::{AccessControl, AccessLevel, AclResource};
 use crate::codec::hex;
-use crate::state::restore::Stage;
-use crate::state::{Entry, LogTime, Reply, State};
+use crate::state::restore::RestoreStage;
+use crate::state::{CommandEntry, CommandReply, LogTime, State};
 
 const NOW: u64 = 1_800_000_000_000;
 const INDEX: u64 = 7_000_000;
@@ -60,17 +60,17 @@ fn packed(content: &[u8]) -> Vec<u8> {
     tar.into_inner().unwrap().finish().unwrap()
 }
 
-fn apply(state: &mut State, time: u64, command: Command) -> std::result::Result<Reply, state::refusal::Refusal> {
-    state.apply(1, &Entry::new(LogTime(time), command), &mut Vec::new()).reply
+fn apply(state: &mut State, time: u64, command: Command) -> std::result::Result<CommandReply, state::refusal::Refusal> {
+    state.apply(1, &CommandEntry::new(LogTime(time), command), &mut Vec::new()).reply
 }
 
 /// The state of a new cluster after the restore.
 fn restored(records: &[(u8, serde_json::Value)]) -> (State, ImportReport) {
     let (archive, report) = read(&mut &packed(&content(records))[..], NOW).unwrap();
-    let (mut state, seal) = (State::default(), Stage::Seal { parts: archive.chunks.len() as u32 });
-    let parts = (0..).zip(archive.chunks).map(|(number, rows)| Stage::Part { number, rows });
-    for stage in [Stage::Begin { foreign: true }].into_iter().chain(parts).chain([seal, Stage::Switch]) {
-        assert_eq!(apply(&mut state, 0, Command::Restore { id: Uuid::nil(), stage }), Ok(Reply::Done(true)));
+    let (mut state, seal) = (State::default(), RestoreStage::Seal { parts: archive.chunks.len() as u32 });
+    let parts = (0..).zip(archive.chunks).map(|(number, rows)| RestoreStage::Part { number, rows });
+    for stage in [RestoreStage::Begin { foreign: true }].into_iter().chain(parts).chain([seal, RestoreStage::Switch]) {
+        assert_eq!(apply(&mut state, 0, Command::Restore { id: Uuid::nil(), stage }), Ok(CommandReply::Done(true)));
     }
     (state, report.unwrap())
 }
@@ -100,8 +100,8 @@ fn a_lock_stays_blocked_for_twice_the_ttl_of_its_session() {
     )
     .unwrap();
     let acquire = || Command::KvAcquire { key: "lock".into(), value: Default::default(), flags: 0, session };
-    assert_eq!(apply(&mut state, 29_999, acquire()), Ok(Reply::Done(false)));
-    assert!(matches!(apply(&mut state, 30_001, acquire()), Ok(Reply::Granted { fence }) if fence > INDEX));
+    assert_eq!(apply(&mut state, 29_999, acquire()), Ok(CommandReply::Done(false)));
+    assert!(matches!(apply(&mut state, 30_001, acquire()), Ok(CommandReply::Granted { fence }) if fence > INDEX));
 }
 
 #[test]
@@ -241,7 +241,7 @@ fn no_instance_passes_because_its_failing_check_is_too_long() {
             (0, json!({"Node": "n", "Address": "10.0.0.1", "Check": check})),
         ]);
         let checks = state.catalog().checks_on("n").map(|row| (&*row.check.service_id, row.check.status));
-        assert_eq!(Vec::from_iter(checks), [("web", Status::Critical)], "{report}");
+        assert_eq!(Vec::from_iter(checks), [("web", CheckStatus::Critical)], "{report}");
         assert_eq!(state.catalog().check("n", "c").is_some(), field == "Name", "{report}");
     }
 }
@@ -279,8 +279,8 @@ fn a_long_description_needs_cluster_version_9() {
     let mut state = State::default();
     for (version, is_refused) in [(8, true), (9, false)] {
         apply(&mut state, 0, Command::Cluster(state::ClusterChange::Upgrade { version, new: true })).unwrap();
-        let policy = state::acl::Policy { name: "p".into(), description: "x".repeat(513), ..Default::default() };
-        let change = state::acl::Change::SetPolicy { id: Uuid::max(), new: true, policy };
+        let policy = state::acl::AclPolicy { name: "p".into(), description: "x".repeat(513), ..Default::default() };
+        let change = state::acl::AclChange::SetPolicy { id: Uuid::max(), new: true, policy };
         assert_eq!(apply(&mut state, 0, Command::Acl(change.into())).is_err(), is_refused);
     }
 }
@@ -310,9 +310,9 @@ fn entries_lose_what_quorate_lacks_and_none_stays_without_what_it_needs() {
 
     apply(&mut state, 0, Command::Cluster(state::ClusterChange::Upgrade { version: 8, new: true })).unwrap();
     let entry =
-        state::config::StoredEntry { kind: "proxy-defaults".into(), name: "global".into(), fields: "{}".into() };
+        state::config::StoredConfigEntry { kind: "proxy-defaults".into(), name: "global".into(), fields: "{}".into() };
     let set = state::config::ConfigChange::Set { entry, cas: None };
-    assert_eq!(apply(&mut state, 0, Command::Config(set.into())), Ok(Reply::Done(true)));
+    assert_eq!(apply(&mut state, 0, Command::Config(set.into())), Ok(CommandReply::Done(true)));
 }
 
 #[test]

@@ -17,14 +17,14 @@ use uuid::Uuid;
 
 use crate::api::duration::GoDuration;
 use crate::api::query::{Dns, Query, Service};
-use crate::state::catalog::{ServiceRow, Status, in_mesh};
-use crate::state::{self, Catalog, QueryRow, State};
+use crate::state::catalog::{CheckStatus, ServiceRow, in_mesh};
+use crate::state::{self, Catalog, PreparedQueryRow, State};
 
 /// Checks a query, and turns it into its stored form.
 ///
 /// # Errors
 /// What is wrong with it.
-pub fn checked(query: Query) -> Result<state::Query, String> {
+pub fn checked(query: Query) -> Result<state::PreparedQuery, String> {
     // Clients that read a query, change it and send it back also send these fields.
     let query = Query { id: String::new(), create_index: 0, modify_index: 0, ..query };
     let Query { name, session, template, service, .. } = &query;
@@ -49,7 +49,7 @@ pub fn checked(query: Query) -> Result<state::Query, String> {
     let session = Some(session)
         .filter(|session| !session.is_empty())
         .map(|text| Uuid::try_parse(text).map_err(|_| format!("invalid session {text:?}: it is not an id")));
-    Ok(state::Query {
+    Ok(state::PreparedQuery {
         name: name.clone(),
         template: is_template,
         session: session.transpose()?,
@@ -71,7 +71,7 @@ pub fn ttl(dns: &Dns) -> Result<Option<u32>, String> {
 }
 
 /// A query as the API returns it.
-pub fn to_api(id: Uuid, row: &QueryRow) -> Query {
+pub fn to_api(id: Uuid, row: &PreparedQueryRow) -> Query {
     // The stored text was written from this type, so it can be read.
     let query: Query = serde_json::from_str(&row.query.definition).unwrap_or_default();
     Query { id: id.to_string(), create_index: row.create_index, modify_index: row.modify_index, ..query }
@@ -119,7 +119,7 @@ fn wanted(catalog: &Catalog, asked: &Service, row: &ServiceRow) -> bool {
     let own = LazyCell::new(|| BTreeSet::from_iter(row.service.tags.iter().map(|own| own.to_lowercase())));
     let has = |tag: &str| own.contains(&tag.to_lowercase());
     let tagged = |tag: &String| tag.strip_prefix('!').map_or_else(|| has(tag), |unwanted| !has(unwanted));
-    let worst = if asked.only_passing { Status::Passing } else { Status::Warning };
+    let worst = if asked.only_passing { CheckStatus::Passing } else { CheckStatus::Warning };
     let ignored = |id: &String| asked.ignore_check_ids.iter().flatten().any(|ignored| ignored == id);
     asked.tags.iter().flatten().all(tagged)
         && asked.service_meta.iter().flatten().all(|(key, value)| row.service.meta.get(key) == Some(value))

@@ -5,15 +5,15 @@ use serde_json::json;
 
 use super::*;
 use crate::state::catalog::{Check, Node, Service as Instance};
-use crate::state::{Command, Entry, LogTime, Registration, Reply};
+use crate::state::{CatalogRegistration, Command, CommandEntry, CommandReply, LogTime};
 
 fn query(text: serde_json::Value) -> Query {
     serde_json::from_value(text).unwrap()
 }
 
 fn apply(state: &mut State, command: Command) {
-    let reply = state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new()).reply.unwrap();
-    assert!(matches!(reply, Reply::Done(true) | Reply::Query(_)), "{reply:?}");
+    let reply = state.apply(1, &CommandEntry::new(LogTime(0), command), &mut Vec::new()).reply.unwrap();
+    assert!(matches!(reply, CommandReply::Done(true) | CommandReply::Query(_)), "{reply:?}");
 }
 
 fn template(name: &str, regexp: &str, service: serde_json::Value) -> Query {
@@ -90,9 +90,11 @@ fn what_is_filled_in_is_bounded_by_the_longest_name() {
 /// Three nodes with an instance of `db` each. `a` is healthy, `b` has a warning, `c` fails.
 fn three() -> State {
     let mut state = State::default();
-    for (name, status, tag) in
-        [("a", Status::Passing, "primary"), ("b", Status::Warning, "Replica"), ("c", Status::Critical, "replica")]
-    {
+    for (name, status, tag) in [
+        ("a", CheckStatus::Passing, "primary"),
+        ("b", CheckStatus::Warning, "Replica"),
+        ("c", CheckStatus::Critical, "replica"),
+    ] {
         let node = Node {
             name: name.into(),
             address: "10.0.0.1".into(),
@@ -103,7 +105,8 @@ fn three() -> State {
         let service =
             Instance { id: "db".into(), name: "db".into(), tags: vec![tag.into()], meta, ..Instance::default() };
         let check = Check { id: format!("{name}-db"), status, service_id: "db".into(), ..Check::default() };
-        let all = Registration { node, service: Some(service), checks: vec![check], ..Registration::default() };
+        let all =
+            CatalogRegistration { node, service: Some(service), checks: vec![check], ..CatalogRegistration::default() };
         apply(&mut state, Command::Register(all.into()));
     }
     state

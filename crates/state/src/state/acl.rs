@@ -21,23 +21,23 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::catalog::node_key;
-use super::footprint::Collections;
+use super::footprint::CollectionFootprint;
 use super::index::{OrdMap, OrdSet};
-use super::lifecycle::Restoring;
+use super::lifecycle::RestoreContext;
 use super::refusal::{Entity, Field, Refusal, Result};
 use super::session::key_of;
-use super::table::{self, Row, Table};
+use super::table::{self, Table, TableRow};
 use super::tables::keeps_acl;
-use super::{Key, LogTime, State, Step, Subject};
+use super::{CommandExecution, Key, LogTime, State, WatchSubject};
 use crate::codec::stored;
 use crate::limits::{DUE_TOKENS, MAX_ACL_LINKS, MAX_NAME, MAX_POLICY, MAX_SECRET};
 use crate::secret::Secret;
 
 pub(super) use copy::hashed_secret;
-pub use extension::{Extension, Owner, TemplatedPolicy};
-pub use identity::{Identity, IdentityChange};
-pub use links::Link;
-pub use login::{AuthMethod, BindingRule, Indexed};
+pub use extension::{AclExtension, AclExtensionOwner, TemplatedPolicy};
+pub use identity::{IdentityChange, TokenPrincipal};
+pub use links::AclLink;
+pub use login::{AuthMethod, BindingRule, IndexedRow};
 
 /// The policy with all permissions. It cannot be deleted, and its rules cannot change.
 pub const MANAGEMENT: Uuid = Uuid::from_u128(1);
@@ -50,7 +50,7 @@ pub const INITIAL_TOKEN: &str = "Initial Management Token";
 
 /// The permissions of a token or a role, as links.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Grants {
+pub struct AclGrants {
     /// The ids of policies.
     pub policies: Vec<Uuid>,
     /// The ids of roles. Empty in a role.
@@ -78,12 +78,12 @@ pub struct NodeIdentity {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Token {
+pub struct AclToken {
     /// The secret that clients send. It never changes.
     pub secret: Secret,
     /// A text for people.
     pub description: String,
-    pub grants: Grants,
+    pub grants: AclGrants,
     /// Whether it belongs to one datacenter. This never changes.
     pub local: bool,
     /// The time of creation in milliseconds since 1970, for people.
@@ -93,7 +93,7 @@ pub struct Token {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Policy {
+pub struct AclPolicy {
     /// The name. It must be unique without regard to case.
     pub name: String,
     /// A text for people.
@@ -105,18 +105,18 @@ pub struct Policy {
 
 /// A role: permissions that several tokens share.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Role {
+pub struct AclRole {
     /// The name. It must be unique without regard to case.
     pub name: String,
     /// A text for people.
     pub description: String,
-    pub grants: Grants,
+    pub grants: AclGrants,
 }
 
 /// The row of a token. Its key is the accessor id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TokenRow {
-    pub token: Token,
+    pub token: AclToken,
     /// The log time at which it expires.
     pub until: Option<LogTime>,
     /// The revision that created it.
@@ -128,7 +128,7 @@ pub struct TokenRow {
 /// The row of a policy. Its key is the id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PolicyRow {
-    pub policy: Policy,
+    pub policy: AclPolicy,
     pub create_index: u64,
     pub modify_index: u64,
 }
@@ -137,7 +137,7 @@ pub struct PolicyRow {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoleRow {
     /// The role.
-    pub role: Role,
+    pub role: AclRole,
     pub create_index: u64,
     pub modify_index: u64,
 }
@@ -156,7 +156,7 @@ impl TokenRow {
     }
 
     /// A restored token keeps the log time that it had left.
-    pub(super) fn restored(&self, at: &Restoring<'_>) -> Option<TokenRow> {
+    pub(super) fn restored(&self, at: &RestoreContext<'_>) -> Option<TokenRow> {
         let then = if keeps_acl(at) { at.own.log_time } else { at.backup.log_time };
         let until = self.until.map(|until| at.now + Duration::from_millis(until.0.saturating_sub(then.0)));
         Some(TokenRow { until, create_index: at.revision, modify_index: at.revision, ..self.clone() })
@@ -169,7 +169,7 @@ stored!(PolicyRow, "policy row", version 1);
 
 stored!(RoleRow, "role row", version 1);
 
-impl Row for TokenRow {
+impl TableRow for TokenRow {
     const TABLE: u8 = table::id::TOKENS;
 
     fn overhead(&self) -> u64 {
@@ -177,7 +177,7 @@ impl Row for TokenRow {
     }
 }
 
-impl Row for PolicyRow {
+impl TableRow for PolicyRow {
     const TABLE: u8 = table::id::POLICIES;
 
     fn changed(&self) -> u64 {
@@ -185,7 +185,7 @@ impl Row for PolicyRow {
     }
 }
 
-impl Row for RoleRow {
+impl TableRow for RoleRow {
     const TABLE: u8 = table::id::ROLES;
 
     fn overhead(&self) -> u64 {
@@ -195,20 +195,20 @@ impl Row for RoleRow {
 
 /// A change of access control. New variants are added at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Change {
+pub enum AclChange {
     /// Creates what is missing of the built-in policies and tokens. A token exists if its accessor id or its secret
     /// exists.
     Initialize {
         /// Policies, by id.
-        policies: Vec<(Uuid, Policy)>,
+        policies: Vec<(Uuid, AclPolicy)>,
         /// Tokens, by accessor id.
-        tokens: Vec<(Uuid, Token)>,
+        tokens: Vec<(Uuid, AclToken)>,
     },
     /// Creates the first token with all permissions. This works only once.
     Bootstrap {
         /// The accessor id.
         accessor: Uuid,
-        token: Token,
+        token: AclToken,
         /// The revision of the last bootstrap, to allow another one. Only the operator of a server can provide it.
         reset: Option<u64>,
     },
@@ -219,7 +219,7 @@ pub enum Change {
         /// Whether the token must be new. Otherwise it must exist.
         new: bool,
         /// The token. If it exists, an empty secret means the old one, and its times do not change.
-        token: Token,
+        token: AclToken,
         /// The time until a new token expires.
         life: Option<Duration>,
     },
@@ -229,7 +229,7 @@ pub enum Change {
         id: Uuid,
         /// Whether the policy must be new. Otherwise it must exist.
         new: bool,
-        policy: Policy,
+        policy: AclPolicy,
     },
     /// Creates or replaces a role.
     SetRole {
@@ -237,25 +237,25 @@ pub enum Change {
         id: Uuid,
         /// Whether the role must be new. Otherwise it must exist.
         new: bool,
-        role: Role,
+        role: AclRole,
     },
     /// Deletes a token. The reply is `false` if it does not exist, also for the next two.
     DropToken(Uuid),
     DropPolicy(Uuid),
     DropRole(Uuid),
-    /// [`Change::SetToken`] with an extension. That one leaves a token without templated policies.
+    /// [`AclChange::SetToken`] with an extension. That one leaves a token without templated policies.
     SetExtendedToken {
         accessor: Uuid,
         new: bool,
-        token: Token,
+        token: AclToken,
         life: Option<Duration>,
-        extension: Extension,
+        extension: AclExtension,
     },
-    /// [`Change::SetRole`] with templated policies.
+    /// [`AclChange::SetRole`] with templated policies.
     SetExtendedRole {
         id: Uuid,
         new: bool,
-        role: Role,
+        role: AclRole,
         templates: Vec<TemplatedPolicy>,
     },
     /// Creates or replaces an auth method.
@@ -271,24 +271,24 @@ pub enum Change {
     Identity(IdentityChange),
 }
 
-impl Change {
+impl AclChange {
     /// A change of a token or a role with an extension. Without one it stays as it is.
-    pub fn extended(self, extension: Extension) -> Change {
+    pub fn extended(self, extension: AclExtension) -> AclChange {
         match self {
             _ if extension.is_empty() => self,
-            Change::SetToken { accessor, new, token, life } => {
-                Change::SetExtendedToken { accessor, new, token, life, extension }
+            AclChange::SetToken { accessor, new, token, life } => {
+                AclChange::SetExtendedToken { accessor, new, token, life, extension }
             }
-            Change::SetRole { id, new, role } => {
-                Change::SetExtendedRole { id, new, role, templates: extension.templates }
+            AclChange::SetRole { id, new, role } => {
+                AclChange::SetExtendedRole { id, new, role, templates: extension.templates }
             }
             other => other,
         }
     }
 
-    /// Whether the state lacks something that [`Change::Initialize`] creates.
+    /// Whether the state lacks something that [`AclChange::Initialize`] creates.
     pub fn is_missing(&self, state: &State) -> bool {
-        let (Change::Initialize { policies, tokens }, None) = (self, state.replicas.acl()) else { return false };
+        let (AclChange::Initialize { policies, tokens }, None) = (self, state.replicas.acl()) else { return false };
         let acl = &state.acl;
         policies.iter().any(|(id, _)| acl.policy(*id).is_none())
             || tokens.iter().any(|(id, token)| acl.token(*id).is_none() && acl.by_secret(&token.secret.0).is_none())
@@ -297,23 +297,23 @@ impl Change {
 
 /// All tokens, policies and roles.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Acl {
+pub struct AclTables {
     pub(super) tokens: Table<TokenRow>,
     pub(super) policies: Table<PolicyRow>,
     pub(super) roles: Table<RoleRow>,
-    pub(super) extensions: Table<Extension>,
-    pub(super) identities: Table<Identity>,
-    pub(super) auth_methods: Table<Indexed<AuthMethod>>,
-    pub(super) binding_rules: Table<Indexed<BindingRule>>,
+    pub(super) extensions: Table<AclExtension>,
+    pub(super) identities: Table<TokenPrincipal>,
+    pub(super) auth_methods: Table<IndexedRow<AuthMethod>>,
+    pub(super) binding_rules: Table<IndexedRow<BindingRule>>,
     // Lookups that are computed from the rows, and not stored.
     by_secret: OrdMap<Key, Uuid>,
     by_end: OrdSet<(LogTime, Uuid)>,
     policy_names: OrdMap<Key, Uuid>,
     role_names: OrdMap<Key, Uuid>,
-    links: links::Links,
+    links: links::AclLinkIndex,
 }
 
-impl Acl {
+impl AclTables {
     /// The token with this accessor id.
     pub fn token(&self, accessor: Uuid) -> Option<&Arc<TokenRow>> {
         self.tokens.get(accessor.as_bytes())
@@ -338,7 +338,7 @@ impl Acl {
     /// The newest change of a token, of its roles and of their policies. `None` if one of them does not exist.
     pub fn changed_at(&self, accessor: Uuid) -> Option<u64> {
         let token = self.token(accessor)?;
-        let of_policies = |grants: &Grants, newest: u64| {
+        let of_policies = |grants: &AclGrants, newest: u64| {
             grants.policies.iter().try_fold(newest, |newest, id| Some(newest.max(self.policy(*id)?.modify_index)))
         };
         token.token.grants.roles.iter().try_fold(of_policies(&token.token.grants, token.modify_index)?, |newest, id| {
@@ -351,7 +351,7 @@ impl Acl {
     /// deleted row counts, too.
     pub fn sources_of(&self, accessor: Uuid) -> BTreeSet<Uuid> {
         let mut sources = BTreeSet::from([accessor]);
-        if let Some(Grants { policies, roles, .. }) = self.token(accessor).map(|row| &row.token.grants) {
+        if let Some(AclGrants { policies, roles, .. }) = self.token(accessor).map(|row| &row.token.grants) {
             let of_roles = roles.iter().filter_map(|id| self.role(*id)).flat_map(|row| &row.role.grants.policies);
             sources.extend(policies.iter().chain(roles).chain(of_roles));
         }
@@ -437,12 +437,12 @@ impl Acl {
     /// Deletes a token with its extension and its identity.
     pub(super) fn drop_token(&mut self, accessor: Uuid) -> bool {
         self.identities.remove(accessor.as_bytes());
-        self.extend(Owner::Token(accessor), Extension::default());
+        self.extend(AclExtensionOwner::Token(accessor), AclExtension::default());
         self.remove_token(accessor)
     }
 
     fn drop_role(&mut self, id: Uuid) -> bool {
-        self.extend(Owner::Role(id), Extension::default());
+        self.extend(AclExtensionOwner::Role(id), AclExtension::default());
         self.remove_role(id)
     }
 
@@ -459,8 +459,8 @@ impl Acl {
     }
 
     /// Refuses too many links, and links to missing policies or roles.
-    fn check(&self, grants: &Grants) -> Result<()> {
-        let Grants { policies, roles, services, nodes } = grants;
+    fn check(&self, grants: &AclGrants) -> Result<()> {
+        let AclGrants { policies, roles, services, nodes } = grants;
         if [policies.len(), roles.len(), services.len(), nodes.len()].into_iter().any(|links| links > MAX_ACL_LINKS) {
             return Err(Refusal::TooManyAclLinks);
         }
@@ -477,19 +477,19 @@ impl Acl {
 
 impl State {
     /// The tokens, policies and roles.
-    pub fn acl(&self) -> &Acl {
+    pub fn acl(&self) -> &AclTables {
         &self.acl
     }
 
     /// The revision at which the first token with all permissions was created. 0 if there was none yet.
     pub fn bootstrapped(&self) -> u64 {
-        self.indexes.of(Subject::Bootstrap)
+        self.indexes.of(WatchSubject::Bootstrap)
     }
 
     /// Executes a change.
-    pub(super) fn change_acl(&mut self, change: &Change, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn change_acl(&mut self, change: &AclChange, step: &mut CommandExecution<'_>) -> Result<bool> {
         match change {
-            Change::Initialize { policies, tokens } => {
+            AclChange::Initialize { policies, tokens } => {
                 for (id, policy) in policies {
                     if self.acl.policy(*id).is_none() {
                         self.set_policy(*id, true, policy, step)?;
@@ -499,49 +499,53 @@ impl State {
                     if self.acl.token(*accessor).is_none() && self.acl.by_secret(&token.secret.0).is_none() {
                         self.set_token(*accessor, true, token, None, step)?;
                         if token.grants.policies.contains(&MANAGEMENT) {
-                            step.touch(Subject::Bootstrap, key_of(*accessor));
+                            step.touch(WatchSubject::Bootstrap, key_of(*accessor));
                         }
                     }
                 }
                 Ok(step.changed)
             }
-            Change::Bootstrap { accessor, token, reset } => {
+            AclChange::Bootstrap { accessor, token, reset } => {
                 let last = self.bootstrapped();
                 if last > 0 && *reset != Some(last) {
                     return Ok(false);
                 }
                 self.set_token(*accessor, true, token, None, step)?;
-                step.touch(Subject::Bootstrap, key_of(*accessor));
+                step.touch(WatchSubject::Bootstrap, key_of(*accessor));
                 Ok(true)
             }
-            Change::SetToken { accessor, new, token, life } => {
-                self.extend_token(*accessor, *new, &Extension::default())?;
+            AclChange::SetToken { accessor, new, token, life } => {
+                self.extend_token(*accessor, *new, &AclExtension::default())?;
                 self.set_token(*accessor, *new, token, *life, step)
             }
-            Change::SetExtendedToken { accessor, new, token, life, extension } => {
+            AclChange::SetExtendedToken { accessor, new, token, life, extension } => {
                 self.extend_token(*accessor, *new, extension)?;
                 self.set_token(*accessor, *new, token, *life, step)
             }
-            Change::Identity(change) => self.change_identity(change, step),
-            Change::SetPolicy { id, new, policy } => self.set_policy(*id, *new, policy, step),
-            Change::SetRole { id, new, role } => self.set_role(*id, *new, (role, &[]), step),
-            Change::SetExtendedRole { id, new, role, templates } => self.set_role(*id, *new, (role, templates), step),
-            Change::SetAuthMethod(method) => self.acl.set_auth_method(method, self.semantics().max_description(), step),
-            Change::DropAuthMethod(name) => Ok(self.drop_auth_method(name, step)),
-            Change::SetBindingRule { id, new, rule } => {
+            AclChange::Identity(change) => self.change_identity(change, step),
+            AclChange::SetPolicy { id, new, policy } => self.set_policy(*id, *new, policy, step),
+            AclChange::SetRole { id, new, role } => self.set_role(*id, *new, (role, &[]), step),
+            AclChange::SetExtendedRole { id, new, role, templates } => {
+                self.set_role(*id, *new, (role, templates), step)
+            }
+            AclChange::SetAuthMethod(method) => {
+                self.acl.set_auth_method(method, self.semantics().max_description(), step)
+            }
+            AclChange::DropAuthMethod(name) => Ok(self.drop_auth_method(name, step)),
+            AclChange::SetBindingRule { id, new, rule } => {
                 self.acl.set_binding_rule((*id, *new), rule, self.semantics().max_description(), step)
             }
-            Change::DropBindingRule(id) => Ok(self.acl.remove_binding_rule(*id) && touch(*id, step)),
-            Change::DropToken(ANONYMOUS) => Err(Refusal::AnonymousTokenDeleted),
-            Change::DropPolicy(MANAGEMENT | READ_ONLY) => Err(Refusal::BuiltInPolicyDeleted),
-            Change::DropToken(accessor) => Ok(self.acl.drop_token(*accessor) && revoke(*accessor, step)),
-            Change::DropPolicy(id) => Ok(self.acl.remove_policy(*id) && revoke(*id, step)),
-            Change::DropRole(id) => Ok(self.acl.drop_role(*id) && revoke(*id, step)),
+            AclChange::DropBindingRule(id) => Ok(self.acl.remove_binding_rule(*id) && touch(*id, step)),
+            AclChange::DropToken(ANONYMOUS) => Err(Refusal::AnonymousTokenDeleted),
+            AclChange::DropPolicy(MANAGEMENT | READ_ONLY) => Err(Refusal::BuiltInPolicyDeleted),
+            AclChange::DropToken(accessor) => Ok(self.acl.drop_token(*accessor) && revoke(*accessor, step)),
+            AclChange::DropPolicy(id) => Ok(self.acl.remove_policy(*id) && revoke(*id, step)),
+            AclChange::DropRole(id) => Ok(self.acl.drop_role(*id) && revoke(*id, step)),
         }
     }
 
     /// Deletes up to [`DUE_TOKENS`] expired tokens. The leader proposes this again while more are due.
-    pub(super) fn end_tokens(&mut self, step: &mut Step<'_>) {
+    pub(super) fn end_tokens(&mut self, step: &mut CommandExecution<'_>) {
         for _ in 0..DUE_TOKENS {
             let due = self.acl.by_end.get_min().filter(|(until, _)| *until <= step.time).copied();
             let Some((_, accessor)) = due else { break };
@@ -551,7 +555,7 @@ impl State {
     }
 
     /// A token that exists keeps its auth method.
-    fn extend_token(&mut self, accessor: Uuid, new: bool, extension: &Extension) -> Result<()> {
+    fn extend_token(&mut self, accessor: Uuid, new: bool, extension: &AclExtension) -> Result<()> {
         extension.check()?;
         let mut extension = extension.clone();
         match &extension.auth_method {
@@ -559,7 +563,7 @@ impl State {
             None if new => {}
             _ => extension.auth_method = self.acl.auth_method_of(accessor).map(String::from),
         }
-        self.acl.extend(Owner::Token(accessor), extension);
+        self.acl.extend(AclExtensionOwner::Token(accessor), extension);
         Ok(())
     }
 
@@ -567,9 +571,9 @@ impl State {
         &mut self,
         accessor: Uuid,
         new: bool,
-        token: &Token,
+        token: &AclToken,
         life: Option<Duration>,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<bool> {
         let old = fresh_or_there(Entity::Token, accessor, new, self.acl.token(accessor))?;
         self.acl.check(&token.grants)?;
@@ -593,8 +597,8 @@ impl State {
                 return Err(Refusal::TokenLocalityChanged);
             }
             Some(old) => {
-                let Token { secret, created, ends, .. } = old.token.clone();
-                let token = Token { secret, created, ends, ..token.clone() };
+                let AclToken { secret, created, ends, .. } = old.token.clone();
+                let token = AclToken { secret, created, ends, ..token.clone() };
                 TokenRow { token, until: old.until, create_index: old.create_index, modify_index: step.revision }
             }
         };
@@ -602,7 +606,7 @@ impl State {
         Ok(if new { touch(accessor, step) } else { revoke(accessor, step) })
     }
 
-    fn set_policy(&mut self, id: Uuid, new: bool, policy: &Policy, step: &mut Step<'_>) -> Result<bool> {
+    fn set_policy(&mut self, id: Uuid, new: bool, policy: &AclPolicy, step: &mut CommandExecution<'_>) -> Result<bool> {
         let old = fresh_or_there(Entity::Policy, id, new, self.acl.policy(id))?;
         let create_index = old.map_or(step.revision, |old| old.create_index);
         if old.is_some_and(|old| [MANAGEMENT, READ_ONLY].contains(&id) && old.policy.rules != policy.rules) {
@@ -624,8 +628,8 @@ impl State {
         &mut self,
         id: Uuid,
         new: bool,
-        (role, templates): (&Role, &[TemplatedPolicy]),
-        step: &mut Step<'_>,
+        (role, templates): (&AclRole, &[TemplatedPolicy]),
+        step: &mut CommandExecution<'_>,
     ) -> Result<bool> {
         let old = fresh_or_there(Entity::Role, id, new, self.acl.role(id))?;
         let create_index = old.map_or(step.revision, |old| old.create_index);
@@ -637,15 +641,15 @@ impl State {
         self.acl.check(&role.grants)?;
         free(Entity::Role, &role.name, self.acl.role_named(&role.name), id)?;
         let row = RoleRow { role: role.clone(), create_index, modify_index: step.revision };
-        let extension = Extension { auth_method: None, templates: templates.into() };
+        let extension = AclExtension { auth_method: None, templates: templates.into() };
         extension.check()?;
-        self.acl.extend(Owner::Role(id), extension);
+        self.acl.extend(AclExtensionOwner::Role(id), extension);
         self.acl.load_role(key_of(id), row);
         Ok(if new { touch(id, step) } else { revoke(id, step) })
     }
 }
 
-fn rows<R: Row>(table: &Table<R>) -> impl Iterator<Item = (Uuid, &Arc<R>)> {
+fn rows<R: TableRow>(table: &Table<R>) -> impl Iterator<Item = (Uuid, &Arc<R>)> {
     table.prefix(b"", None).map(|(key, row)| (id_of(key), row))
 }
 
@@ -653,15 +657,15 @@ pub(super) fn id_of(key: &Key) -> Uuid {
     Uuid::from_slice(key.as_bytes()).unwrap_or_default()
 }
 
-fn touch(id: Uuid, step: &mut Step<'_>) -> bool {
-    step.touch(Subject::Acl, key_of(id));
+fn touch(id: Uuid, step: &mut CommandExecution<'_>) -> bool {
+    step.touch(WatchSubject::Acl, key_of(id));
     true
 }
 
 /// A change or a deletion, which can take permissions away. So writes whose permissions were checked before it are
 /// checked again.
-fn revoke(id: Uuid, step: &mut Step<'_>) -> bool {
-    step.touch(Subject::Revoked, key_of(id));
+fn revoke(id: Uuid, step: &mut CommandExecution<'_>) -> bool {
+    step.touch(WatchSubject::Revoked, key_of(id));
     touch(id, step)
 }
 

@@ -6,16 +6,16 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::lifecycle::Restoring;
+use super::lifecycle::RestoreContext;
 use super::refusal::{Refusal, Result};
-use super::table::{self, Row, Table};
-use super::{Key, Step, Subject};
+use super::table::{self, Table, TableRow};
+use super::{CommandExecution, Key, WatchSubject};
 use crate::codec::stored;
 use crate::limits::{MAX_RETIRED_ROOTS, MAX_ROOT};
 use crate::secret::Secret;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Root {
+pub struct CaRoot {
     /// The fingerprint: hexadecimal bytes with colons.
     pub id: String,
     /// For people.
@@ -35,14 +35,14 @@ pub struct Root {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RootRow {
-    pub root: Root,
+    pub root: CaRoot,
     /// The revision that stored it.
     pub create_index: u64,
 }
 
 stored!(RootRow, "root certificate", version 1);
 
-impl Row for RootRow {
+impl TableRow for RootRow {
     const TABLE: u8 = table::id::ROOTS;
 }
 
@@ -52,7 +52,7 @@ pub(super) struct RootKey(Secret);
 
 stored!(RootKey, "key of the root certificate", version 1);
 
-impl Row for RootKey {
+impl TableRow for RootKey {
     const TABLE: u8 = table::id::ROOT_KEYS;
 }
 
@@ -80,7 +80,7 @@ pub struct RetiredRoot {
 }
 
 impl AuthorityRow {
-    pub(super) fn restored(&self, at: &Restoring<'_>) -> Option<AuthorityRow> {
+    pub(super) fn restored(&self, at: &RestoreContext<'_>) -> Option<AuthorityRow> {
         let indexes = if self.indexes.0 > 0 { (at.revision, at.revision) } else { self.indexes };
         Some(AuthorityRow { indexes, ..self.clone() })
     }
@@ -88,7 +88,7 @@ impl AuthorityRow {
 
 stored!(AuthorityRow, "certificate authority", version 1);
 
-impl Row for AuthorityRow {
+impl TableRow for AuthorityRow {
     const TABLE: u8 = table::id::AUTHORITY;
 }
 
@@ -101,7 +101,7 @@ pub enum AuthorityChange {
         seen: (String, u64),
         /// A new configuration, and its life of leaves in seconds.
         configuration: Option<(Secret, u64)>,
-        rotation: Option<Box<Rotation>>,
+        rotation: Option<Box<CaRootRotation>>,
     },
     /// Forgets the retired roots whose time is over at this moment, in seconds since 1970.
     Prune { now: u64 },
@@ -109,8 +109,8 @@ pub enum AuthorityChange {
 
 /// A new root.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rotation {
-    pub root: Root,
+pub struct CaRootRotation {
+    pub root: CaRoot,
     pub key: Secret,
     /// See [`AuthorityRow::cross_signed`].
     pub cross_signed: String,
@@ -119,7 +119,7 @@ pub struct Rotation {
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Authority {
+pub struct CertificateAuthority {
     /// At most one row, with the empty key.
     pub(super) roots: Table<RootRow>,
     /// The same.
@@ -128,13 +128,13 @@ pub struct Authority {
     pub(super) rows: Table<AuthorityRow>,
 }
 
-impl Authority {
+impl CertificateAuthority {
     pub fn root(&self) -> Option<&RootRow> {
         self.roots.get(b"").map(|row| &**row)
     }
 
     /// The root with its private key, if it has one.
-    pub fn signer(&self) -> Option<(&Root, &Secret)> {
+    pub fn signer(&self) -> Option<(&CaRoot, &Secret)> {
         Some((&self.root()?.root, &self.keys.get(b"")?.0))
     }
 
@@ -142,7 +142,7 @@ impl Authority {
         self.rows.get(b"").map(|row| AuthorityRow::clone(row)).unwrap_or_default()
     }
 
-    pub(super) fn change(&mut self, change: &AuthorityChange, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn change(&mut self, change: &AuthorityChange, step: &mut CommandExecution<'_>) -> Result<bool> {
         let (mut row, Some(current)) = (self.row(), self.root().cloned()) else { return Ok(false) };
         match change {
             AuthorityChange::Prune { now } => row.retired.retain(|retired| retired.until > *now),
@@ -163,12 +163,18 @@ impl Authority {
         }
         if matches!(change, AuthorityChange::Set { rotation: Some(_), .. }) || row != self.row() {
             self.rows.insert(Key::from(""), row);
-            step.touch(Subject::Root, Key::from(""));
+            step.touch(WatchSubject::Root, Key::from(""));
         }
         Ok(true)
     }
 
-    fn rotate(&mut self, old: RootRow, new: &Rotation, row: &mut AuthorityRow, step: &Step<'_>) -> Result<()> {
+    fn rotate(
+        &mut self,
+        old: RootRow,
+        new: &CaRootRotation,
+        row: &mut AuthorityRow,
+        step: &CommandExecution<'_>,
+    ) -> Result<()> {
         check_sizes(&[&new.root.certificate, &new.key.0, &new.cross_signed])?;
         match new.retire_until {
             Some(until) => row.retired.push(RetiredRoot { row: old, until }),
@@ -185,7 +191,7 @@ impl Authority {
     }
 
     /// Replaces a root that cannot sign. If two servers have each made one, the first one stays.
-    pub(super) fn install(&mut self, root: &Root, key: &Secret, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn install(&mut self, root: &CaRoot, key: &Secret, step: &mut CommandExecution<'_>) -> Result<bool> {
         check_sizes(&[&root.certificate, &key.0])?;
         if self.signer().is_some() {
             return Ok(false);
@@ -196,7 +202,7 @@ impl Authority {
     }
 
     /// Stores a root if there is none yet. If two leaders have each made one, the first one stays.
-    pub(super) fn store_root(&mut self, root: &Root, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn store_root(&mut self, root: &CaRoot, step: &mut CommandExecution<'_>) -> Result<bool> {
         let len = root.certificate.len();
         if len > MAX_ROOT {
             return Err(Refusal::RootTooLarge { len });
@@ -205,7 +211,7 @@ impl Authority {
             return Ok(false);
         }
         self.roots.insert(Key::from(""), RootRow { root: root.clone(), create_index: step.revision });
-        step.touch(Subject::Root, Key::from(""));
+        step.touch(WatchSubject::Root, Key::from(""));
         Ok(true)
     }
 

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::lifecycle::Restoring;
-use super::table::{self, Row, Table};
-use super::{Key, Step, Subject};
+use super::lifecycle::RestoreContext;
+use super::table::{self, Table, TableRow};
+use super::{CommandExecution, Key, WatchSubject};
 use crate::codec::stored;
 
 /// When servers get a vote, and when dead servers are removed.
@@ -39,7 +39,7 @@ pub struct AutopilotRow {
 
 impl AutopilotRow {
     /// The backup may be of a smaller cluster, whose minimum would let autopilot remove a voter that this one needs.
-    pub(super) fn restored(&self, at: &Restoring<'_>) -> Option<AutopilotRow> {
+    pub(super) fn restored(&self, at: &RestoreContext<'_>) -> Option<AutopilotRow> {
         let own = at.own.autopilot.config().filter(|_| at.own.semantics().restore_keeps_safeguards());
         let min_quorum = self.config.min_quorum.max(own.map_or(0, |own| own.config.min_quorum));
         let config = AutopilotConfig { min_quorum, ..self.config };
@@ -49,24 +49,24 @@ impl AutopilotRow {
 
 stored!(AutopilotRow, "settings of autopilot", version 1);
 
-impl Row for AutopilotRow {
+impl TableRow for AutopilotRow {
     const TABLE: u8 = table::id::AUTOPILOT;
 }
 
 /// The settings. Missing until a leader has stored them.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Autopilot {
+pub struct AutopilotTable {
     /// At most one row. Its key is empty.
     pub(super) rows: Table<AutopilotRow>,
 }
 
-impl Autopilot {
+impl AutopilotTable {
     pub fn config(&self) -> Option<&AutopilotRow> {
         self.rows.get(b"").map(|row| &**row)
     }
 
     /// Changes the settings. With `cas`, only if their ModifyIndex is this one. If it is 0, only if there are none.
-    pub(super) fn set(&mut self, config: AutopilotConfig, cas: Option<u64>, step: &mut Step<'_>) -> bool {
+    pub(super) fn set(&mut self, config: AutopilotConfig, cas: Option<u64>, step: &mut CommandExecution<'_>) -> bool {
         let old = self.config().copied();
         if cas.is_some_and(|cas| cas != old.map_or(0, |old| old.modify_index)) {
             return false;
@@ -74,7 +74,7 @@ impl Autopilot {
         if old.is_none_or(|old| old.config != config) {
             let create_index = old.map_or(step.revision, |old| old.create_index);
             self.load(Key::from(""), AutopilotRow { config, create_index, modify_index: step.revision });
-            step.touch(Subject::Autopilot, Key::from(""));
+            step.touch(WatchSubject::Autopilot, Key::from(""));
         }
         true
     }

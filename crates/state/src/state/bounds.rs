@@ -6,26 +6,26 @@
 //!
 //! The other tables have bounds of their own. `tests/lifecycle.rs` lists them, and fails for a table without any.
 
-use super::declared::{Decisions, Declared};
+use super::declared::{DeclaredTable, LifecycleDecisions};
 use super::folder::FolderChange;
-use super::lifecycle::{AtQuota, Backup};
+use super::lifecycle::{AtQuota, OnBackup};
 use super::refusal::{Refusal, Result};
-use super::table::{Row, Table, id};
+use super::table::{Table, TableRow, id};
 use super::tables::TABLES;
-use super::{Command, Key, Reply, State, Step, zookeeper};
+use super::{Command, CommandExecution, CommandReply, Key, State, zookeeper};
 use crate::limits::{MAX_NAME, MIN_QUOTA_MARGIN, QUOTA_MARGIN_DIVISOR, TRANSIENT_TABLE_BYTES};
 
 /// `None` if the quota does not count the table.
-pub(super) fn ceiling(table: &dyn Declared, quota: u64) -> Option<u64> {
+pub(super) fn ceiling(table: &dyn DeclaredTable, quota: u64) -> Option<u64> {
     let margin = (quota / QUOTA_MARGIN_DIVISOR).max(MIN_QUOTA_MARGIN);
     match table.decisions() {
-        Decisions { backup: Backup::Omitted(_), .. } => None,
-        Decisions { quota: AtQuota::Accepted, .. } => Some(margin),
-        Decisions { quota: AtQuota::Refused | AtQuota::Reserved, .. } => Some(quota.saturating_add(margin)),
+        LifecycleDecisions { backup: OnBackup::Omitted(_), .. } => None,
+        LifecycleDecisions { quota: AtQuota::Accepted, .. } => Some(margin),
+        LifecycleDecisions { quota: AtQuota::Refused | AtQuota::Reserved, .. } => Some(quota.saturating_add(margin)),
     }
 }
 
-pub(super) fn has_grown(table: &dyn Declared, before: &State, after: &State, step: &Step<'_>) -> bool {
+pub(super) fn has_grown(table: &dyn DeclaredTable, before: &State, after: &State, step: &CommandExecution<'_>) -> bool {
     match table.id() {
         // A session must always be able to end, so the lock counts that can then be delayed or revoked.
         id::DELAYS | id::REVOKED_HOLDS => !step.granted.is_empty(),
@@ -35,12 +35,16 @@ pub(super) fn has_grown(table: &dyn Declared, before: &State, after: &State, ste
 
 impl State {
     /// [`State::dispatch`], unless the command enlarges a table at its ceiling.
-    pub(super) fn dispatch_within_ceilings(&mut self, command: &Command, step: &mut Step<'_>) -> Result<Reply> {
+    pub(super) fn dispatch_within_ceilings(
+        &mut self,
+        command: &Command,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<CommandReply> {
         self.dispatch_without_growth(&self.tables_at_ceiling(), command, step)
     }
 
     /// Below the quota there are none.
-    pub(super) fn tables_at_ceiling(&self) -> Vec<&'static dyn Declared> {
+    pub(super) fn tables_at_ceiling(&self) -> Vec<&'static dyn DeclaredTable> {
         let quota = if self.semantics().bounds_table_bytes() { self.storage_quota() } else { None };
         let Some(quota) = quota.filter(|quota| self.stored_bytes() >= *quota) else { return Vec::new() };
         TABLES
@@ -52,10 +56,10 @@ impl State {
 
     pub(super) fn dispatch_without_growth(
         &mut self,
-        tables: &[&dyn Declared],
+        tables: &[&dyn DeclaredTable],
         command: &Command,
-        step: &mut Step<'_>,
-    ) -> Result<Reply> {
+        step: &mut CommandExecution<'_>,
+    ) -> Result<CommandReply> {
         if tables.is_empty() || self.ignores_ceilings(command) {
             return self.dispatch(command, step);
         }
@@ -94,11 +98,11 @@ impl State {
     }
 
     /// For a table whose rows are bounded in number. Short rows always fit, so long ones cannot crowd them out.
-    pub(super) fn takes_only_short_rows<R: Row>(&self, table: &Table<R>) -> bool {
+    pub(super) fn takes_only_short_rows<R: TableRow>(&self, table: &Table<R>) -> bool {
         table.bytes() > TRANSIENT_TABLE_BYTES && self.semantics().bounds_table_bytes()
     }
 
-    pub(super) fn check_name_fits<R: Row>(&self, table: &Table<R>, name: &Key) -> Result<()> {
+    pub(super) fn check_name_fits<R: TableRow>(&self, table: &Table<R>, name: &Key) -> Result<()> {
         if name.as_bytes().len() > MAX_NAME && self.takes_only_short_rows(table) {
             return Err(Refusal::NoSpaceForLongName);
         }

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 use super::folder::KeyWrite;
-use super::replica::Dataset;
+use super::replica::ReplicatedDataset;
 use super::semaphore::{list_of, prefix_of_list};
 use super::{Command, Key, State};
 use crate::limits::COUNTED_ROWS;
 
 /// The writes of some commands that can take a lock or a slot from its holder.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Breaches {
+pub(super) struct LockBreakingWrites {
     deleted: BTreeSet<Key>,
     /// The deleted prefixes. None begins with another.
     trees: BTreeSet<Key>,
@@ -24,13 +24,13 @@ pub(super) struct Breaches {
     expires: bool,
 }
 
-impl Breaches {
+impl LockBreakingWrites {
     /// `expires` says whether the command gives its key an expiry.
     pub fn add(&mut self, command: &Command, expires: bool) {
         match command {
             // Changes of folders leave locks alone.
             Command::Folder(_) => return,
-            Command::Replica { dataset: Dataset::Prefix(prefix), .. } => self.add_tree(prefix),
+            Command::Replica { dataset: ReplicatedDataset::Prefix(prefix), .. } => self.add_tree(prefix),
             Command::LockPass => self.expires = true,
             _ => {}
         }

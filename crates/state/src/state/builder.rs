@@ -5,10 +5,10 @@ use uuid::Uuid;
 
 use super::formats::IMPORTED_FORMAT;
 use super::kv::check_key;
-use super::lifecycle::Import;
+use super::lifecycle::OnConsulImport;
 use super::session::key_of;
 use super::tables::TABLES;
-use super::{Command, Holder, Key, KvRow, Session, SessionRow, State, Subject};
+use super::{Command, Key, KvRow, LockHolder, Session, SessionRow, State, WatchSubject};
 use crate::limits::MAX_VALUE_CEILING;
 
 pub(crate) struct ImportedStateBuilder(State);
@@ -37,7 +37,7 @@ impl ImportedStateBuilder {
         if self.0.kv.get(key.as_bytes()).is_some() {
             return Err("the key is there twice".into());
         }
-        let (lock_index, holder) = (lock.0, lock.1.map(|session| Holder { session, fence: 1 }));
+        let (lock_index, holder) = (lock.0, lock.1.map(|session| LockHolder { session, fence: 1 }));
         let row = KvRow { value, flags, lock_index, holder, create_index: 1, modify_index: 1, is_made_by_lock: false };
         self.0.kv.load(key, row);
         Ok(())
@@ -51,18 +51,18 @@ impl ImportedStateBuilder {
     /// Adds a config entry. What it needs of other entries can come later.
     pub fn config_entry(&mut self, entry: &crate::api::config_entry::ConfigEntry) -> Result<(), String> {
         let mut touched = Vec::new();
-        let mut step = super::Step::new(1, 0, super::LogTime(0), &mut touched);
+        let mut step = super::CommandExecution::new(1, 0, super::LogTime(0), &mut touched);
         self.0.config.put(&entry.into(), &mut step).map_err(|error| error.to_string())
     }
 
     /// Removes a config entry, whatever others need of it.
     pub fn remove_config_entry(&mut self, kind: &str, name: &str) {
-        self.0.config.remove(kind, name, &mut super::Step::new(1, 0, super::LogTime(0), &mut Vec::new()));
+        self.0.config.remove(kind, name, &mut super::CommandExecution::new(1, 0, super::LogTime(0), &mut Vec::new()));
     }
 
     /// Nobody may create a first token any more.
     pub fn mark_bootstrapped(&mut self) {
-        self.0.indexes.raise(Subject::Bootstrap, self.0.revision.max(1));
+        self.0.indexes.raise(WatchSubject::Bootstrap, self.0.revision.max(1));
     }
 
     pub fn state(&self) -> &State {
@@ -73,7 +73,7 @@ impl ImportedStateBuilder {
     pub fn finish(mut self, index: u64) -> State {
         self.0.revision = self.0.revision.max(index);
         let backup = self.0.backup();
-        for table in TABLES.iter().filter(|table| table.decisions().import == Import::Skipped) {
+        for table in TABLES.iter().filter(|table| table.decisions().import == OnConsulImport::Skipped) {
             debug_assert_eq!(table.bytes(&backup), 0, "table {} is not declared as imported", table.id());
         }
         backup

@@ -9,8 +9,8 @@ use super::lifecycle::AtQuota;
 use super::refusal::{Refusal, Result};
 use super::session::SERF_HEALTH;
 use super::tables::TABLES;
-use super::txn::{KvVerb, Operation};
-use super::{Command, Reply, State, Step};
+use super::txn::{KvVerb, TxnOperation};
+use super::{Command, CommandExecution, CommandReply, State};
 use crate::limits::LOCK_VALUE_ABOVE_QUOTA;
 
 /// The beginning of the refusal.
@@ -23,7 +23,11 @@ impl State {
     }
 
     /// [`State::dispatch`] within the quota.
-    pub(super) fn dispatch_within_quota(&mut self, command: &Command, step: &mut Step<'_>) -> Result<Reply> {
+    pub(super) fn dispatch_within_quota(
+        &mut self,
+        command: &Command,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<CommandReply> {
         let quota = self.storage_quota().filter(|_| self.counts_against_quota(command));
         let full = quota.map(|quota| (self.stored_bytes(), quota)).filter(|(bytes, quota)| bytes >= quota);
         let Some((bytes, quota)) = full.filter(|_| !self.is_exempt(command)) else {
@@ -60,18 +64,18 @@ impl State {
 
     /// An operation counts as it would outside of a transaction. A deletion does not, although under a rule it adds a
     /// version, which can be larger than the key was.
-    fn operation_counts(&self, operation: &Operation) -> bool {
+    fn operation_counts(&self, operation: &TxnOperation) -> bool {
         match operation {
-            Operation::Kv { verb: KvVerb::Lock { value, .. } | KvVerb::Unlock { value, .. }, .. } => {
+            TxnOperation::Kv { verb: KvVerb::Lock { value, .. } | KvVerb::Unlock { value, .. }, .. } => {
                 value.len() > LOCK_VALUE_ABOVE_QUOTA
             }
             _ if operation.only_reads() => false,
             _ if !self.semantics().quota_spares_deletions() => true,
             _ if operation.deletes() => false,
-            Operation::Kv { .. } => true,
-            Operation::Service { node, service, .. } => self.catalog.service(node, &service.id).is_none(),
-            Operation::Check { node, check, .. } => self.catalog.check(node, &check.id).is_none(),
-            Operation::Node { .. } | Operation::SessionDelete(_) | Operation::GetRanges(_) => false,
+            TxnOperation::Kv { .. } => true,
+            TxnOperation::Service { node, service, .. } => self.catalog.service(node, &service.id).is_none(),
+            TxnOperation::Check { node, check, .. } => self.catalog.check(node, &check.id).is_none(),
+            TxnOperation::Node { .. } | TxnOperation::SessionDelete(_) | TxnOperation::GetRanges(_) => false,
         }
     }
 

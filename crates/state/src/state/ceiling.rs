@@ -10,21 +10,21 @@ use std::sync::LazyLock;
 
 use super::bounds::has_grown;
 use super::catalog::Check;
-use super::declared::Declared;
+use super::declared::DeclaredTable;
 use super::growth::stages_or_reports;
 use super::lifecycle::AtQuota;
 use super::memory_plan::{MemoryPlan, default_quota};
 use super::refusal::{Refusal, Result};
 use super::table::id;
 use super::tables::TABLES;
-use super::txn::Operation;
-use super::{Command, Reply, State, Step};
+use super::txn::TxnOperation;
+use super::{Command, CommandExecution, CommandReply, State};
 use crate::limits::{
     EVICTED_AT_ONCE, MAX_ENTRY, MEMORY_PARTS, MIN_RESERVE, MIN_SERVER_MEMORY, PLAIN_GROWTH, RESERVE_PARTS, state_memory,
 };
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Class {
+enum FootprintClass {
     /// Rows that stay until a command or their time ends them.
     Retained(AtQuota),
     /// Rows whose early loss costs a client at most an error that tells it so.
@@ -33,20 +33,20 @@ enum Class {
     Staged,
 }
 
-static CLASSES: LazyLock<Vec<(&dyn Declared, Class)>> = LazyLock::new(|| {
-    let class = |table: &dyn Declared| match table.id() {
+static CLASSES: LazyLock<Vec<(&dyn DeclaredTable, FootprintClass)>> = LazyLock::new(|| {
+    let class = |table: &dyn DeclaredTable| match table.id() {
         id::HISTORY | id::ETCD_HISTORY | id::TOMBSTONES | id::RESPONSES | id::INCARNATIONS | id::EVICTED_IDS => {
-            Class::Evictable
+            FootprintClass::Evictable
         }
-        id::PARTS | id::STAGED | id::RESTORE_PLAN | id::REPLICA_PARTS => Class::Staged,
-        _ => Class::Retained(table.decisions().quota),
+        id::PARTS | id::STAGED | id::RESTORE_PLAN | id::REPLICA_PARTS => FootprintClass::Staged,
+        _ => FootprintClass::Retained(table.decisions().quota),
     };
     TABLES.iter().map(|table| (*table, class(*table))).collect()
 });
 
 /// The footprints of the classes, and what they may reach.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Occupancy {
+pub(super) struct MemoryOccupancy {
     pub ceiling: u64,
     reserve: u64,
     pub retained: u64,
@@ -56,7 +56,7 @@ pub(super) struct Occupancy {
     staged: u64,
 }
 
-impl Occupancy {
+impl MemoryOccupancy {
     /// Below this, any table may grow.
     fn base(&self) -> u64 {
         self.ceiling - self.reserve
@@ -87,25 +87,27 @@ impl Occupancy {
 
 impl State {
     /// `None` if there is no ceiling.
-    pub(super) fn occupancy(&self) -> Option<Occupancy> {
+    pub(super) fn occupancy(&self) -> Option<MemoryOccupancy> {
         self.occupancy_with(self.server_memory())
     }
 
-    fn occupancy_with(&self, memory: Option<u64>) -> Option<Occupancy> {
+    fn occupancy_with(&self, memory: Option<u64>) -> Option<MemoryOccupancy> {
         if !self.semantics().has_shared_ceiling() {
             return None;
         }
         let quota = self.storage_quota().or(memory.map(default_quota))?;
         let reserve = (quota / MEMORY_PARTS * RESERVE_PARTS).max(MIN_RESERVE);
         let ceiling = quota.saturating_add(reserve).max(memory.map_or(0, |memory| MemoryPlan::of(memory).state));
-        let mut sums = Occupancy { ceiling, reserve, ..Occupancy::default() };
+        let mut sums = MemoryOccupancy { ceiling, reserve, ..MemoryOccupancy::default() };
         for (table, class) in CLASSES.iter() {
             let footprint = table.footprint(self);
             match class {
-                Class::Retained(AtQuota::Accepted) => sums.retained += footprint,
-                Class::Retained(_) => (sums.retained, sums.data) = (sums.retained + footprint, sums.data + footprint),
-                Class::Evictable => sums.evictable += footprint,
-                Class::Staged => sums.staged += footprint,
+                FootprintClass::Retained(AtQuota::Accepted) => sums.retained += footprint,
+                FootprintClass::Retained(_) => {
+                    (sums.retained, sums.data) = (sums.retained + footprint, sums.data + footprint)
+                }
+                FootprintClass::Evictable => sums.evictable += footprint,
+                FootprintClass::Staged => sums.staged += footprint,
             }
         }
         Some(sums)
@@ -113,12 +115,16 @@ impl State {
 
     /// [`State::dispatch_within_ceilings`], unless the command takes a table beyond its share of the reserve. Without a
     /// quota, no write is refused for its growth.
-    pub(super) fn dispatch_below_ceiling(&mut self, command: &Command, step: &mut Step<'_>) -> Result<Reply> {
+    pub(super) fn dispatch_below_ceiling(
+        &mut self,
+        command: &Command,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<CommandReply> {
         if !self.semantics().has_shared_ceiling() {
             return self.dispatch_within_ceilings(command, step);
         }
         self.check_copies(command)?;
-        let is_far_below = |it: Occupancy| it.retained + PLAIN_GROWTH <= it.base();
+        let is_far_below = |it: MemoryOccupancy| it.retained + PLAIN_GROWTH <= it.base();
         if self.storage_quota().is_none()
             || !self.meets_ceiling(command)
             || (is_plain(command) && self.occupancy().is_none_or(is_far_below))
@@ -128,12 +134,12 @@ impl State {
         let (before, touched) = (self.clone(), step.touched.len());
         let reply = self.dispatch_within_ceilings(command, step)?;
         let Some(occupancy) = self.occupancy().filter(|it| it.retained > it.base()) else { return Ok(reply) };
-        let is_beyond = |(table, class): &(&dyn Declared, Class)| match class {
+        let is_beyond = |(table, class): &(&dyn DeclaredTable, FootprintClass)| match class {
             _ if table.id() == id::CHECKS && before.only_updates_results(command, self) => false,
-            Class::Retained(rule) => {
+            FootprintClass::Retained(rule) => {
                 has_grown(*table, &before, self, step) && !occupancy.admits(*rule, table.footprint(self))
             }
-            Class::Evictable | Class::Staged => false,
+            FootprintClass::Evictable | FootprintClass::Staged => false,
         };
         if !CLASSES.iter().any(is_beyond) {
             return Ok(reply);
@@ -168,7 +174,7 @@ impl State {
         match command {
             Command::Register(all) => all.checks.iter().all(|check| is_result(&all.node.name, check)),
             Command::Txn(operations) => operations.iter().all(|operation| match operation {
-                Operation::Check { node, check, .. } => is_result(node, check),
+                TxnOperation::Check { node, check, .. } => is_result(node, check),
                 _ => true,
             }),
             _ => false,
@@ -186,7 +192,7 @@ impl State {
         match &mut shorter {
             Command::Register(all) => all.checks.iter_mut().for_each(|check| cut(&all.node.name, check)),
             Command::Txn(operations) => operations.iter_mut().for_each(|operation| {
-                if let Operation::Check { node, check, .. } = operation {
+                if let TxnOperation::Check { node, check, .. } = operation {
                     cut(node, check);
                 }
             }),
@@ -197,7 +203,7 @@ impl State {
 
     /// Whether the tables that the quota refuses may grow by so much. For a batch that is not undone as a whole.
     pub(super) fn has_capacity_for_data(&self, growth: u64) -> bool {
-        let grown = |it: Occupancy| Occupancy { retained: it.retained + growth, ..it };
+        let grown = |it: MemoryOccupancy| MemoryOccupancy { retained: it.retained + growth, ..it };
         self.storage_quota().is_none() || self.occupancy().is_none_or(|it| grown(it).admits(AtQuota::Refused, 0))
     }
 

@@ -16,7 +16,7 @@ use super::recovery::check_lock_delay;
 use super::refusal::{Refusal, Result};
 use super::restore::RestorePlan;
 use super::timeline::TimelineCause;
-use super::{AclMode, Key, STATE_FORMAT, State, Step, Subject};
+use super::{AclMode, CommandExecution, Key, STATE_FORMAT, State, WatchSubject};
 use crate::error::Error;
 
 /// A change of the cluster as a whole. Add new changes at the end.
@@ -122,7 +122,7 @@ impl State {
         self.cluster.map_or(self.acl.tokens.len() == 0, |cluster| cluster.enforce_agent_tokens)
     }
 
-    pub(super) fn change_cluster(&mut self, change: ClusterChange, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn change_cluster(&mut self, change: ClusterChange, step: &mut CommandExecution<'_>) -> Result<bool> {
         match change {
             ClusterChange::Upgrade { version, new } => self.upgrade(version, new),
             ClusterChange::ServerMemory(bytes) => self.set_server_memory(bytes),
@@ -154,8 +154,8 @@ impl State {
                 lock_delay.map_or(Ok(()), check_lock_delay)?;
                 if let Some(enforce) = enforce_agent_tokens.filter(|enforce| *enforce != cluster.enforce_agent_tokens) {
                     cluster.enforce_agent_tokens = enforce;
-                    step.touch(Subject::Acl, Key::from(""));
-                    step.touch(Subject::Revoked, Key::from(""));
+                    step.touch(WatchSubject::Acl, Key::from(""));
+                    step.touch(WatchSubject::Revoked, Key::from(""));
                 }
                 if let Some(quota) = quota {
                     self.set_quota(quota);

@@ -9,35 +9,36 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::acl::Change;
-use super::authority::{AuthorityChange, Root};
+use super::acl::AclChange;
+use super::authority::{AuthorityChange, CaRoot};
 use super::autopilot::AutopilotConfig;
 use super::catalog::{Check, Node, Service};
 use super::cluster::ClusterChange;
 use super::config::ConfigChange;
 use super::folder::{self, FolderChange, StampedCommand};
-use super::history::Bounds;
-use super::query::Query;
-use super::quota::Quota;
+use super::history::HistoryLimits;
+use super::query::PreparedQuery;
+use super::quota::SessionQuota;
 use super::refusal::Refusal;
-use super::replica::{Dataset, ReplicaChange};
-use super::restore::Stage;
+use super::replica::{ReplicaChange, ReplicatedDataset};
+use super::restore::RestoreStage;
 use super::session::Session;
-use super::txn::{KvVerb, Operation, OperationResult};
-use super::{EntryCaller, Fence, IdempotencyKey, Key, OLDEST_RUNNING_FORMAT, etcd, zookeeper};
+use super::txn::{KvVerb, OperationResult, TxnOperation};
+use super::{EntryCaller, IdempotencyKey, Key, LockFence, OLDEST_RUNNING_FORMAT, etcd, zookeeper};
 use crate::coordinate::Coordinate;
 use crate::secret::Secret;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Entry {
+#[serde(rename = "Entry")]
+pub struct CommandEntry {
     /// Log time at which the leader proposed it.
     pub time: LogTime,
     /// Makes the write safe to repeat (R3).
     pub request: Option<RequestId>,
     pub command: Command,
-    /// The state's index of [`Subject::Revoked`](super::Subject::Revoked) when the client's permissions were checked.
-    /// If they have changed since then, the command is not executed. So nobody can use a permission after it was
-    /// removed.
+    /// The state's index of [`WatchSubject::Revoked`](super::Subject::Revoked) when the client's permissions were
+    /// checked. If they have changed since then, the command is not executed. So nobody can use a permission after it
+    /// was removed.
     #[serde(default)]
     pub permissions_index: Option<u64>,
     /// The client that has sent the write.
@@ -45,34 +46,34 @@ pub struct Entry {
     pub caller: Option<EntryCaller>,
 }
 
-impl Entry {
+impl CommandEntry {
     /// An entry of the servers themselves, which has no request id and needs no permission.
-    pub fn new(time: LogTime, command: Command) -> Entry {
-        Entry { time, request: None, command, permissions_index: None, caller: None }
+    pub fn new(time: LogTime, command: Command) -> CommandEntry {
+        CommandEntry { time, request: None, command, permissions_index: None, caller: None }
     }
 }
 
 /// Where a write comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Origin {
-    /// See [`Entry::request`].
+pub struct WriteOrigin {
+    /// See [`CommandEntry::request`].
     pub request: Option<RequestId>,
-    /// See [`Entry::permissions_index`]. `None` for a command that needs no permission.
+    /// See [`CommandEntry::permissions_index`]. `None` for a command that needs no permission.
     pub permissions_index: Option<u64>,
     pub caller: Option<EntryCaller>,
 }
 
-impl Origin {
+impl WriteOrigin {
     /// The origin of a client's write, which this token allowed at the index `permissions_index`.
     pub fn new(key: Option<IdempotencyKey>, token: Option<Uuid>, permissions_index: Option<u64>) -> Self {
         let caller = EntryCaller { token, fingerprint: key.map(|key| key.fingerprint) };
-        Origin { request: key.map(|key| key.id), permissions_index, caller: Some(caller) }
+        WriteOrigin { request: key.map(|key| key.id), permissions_index, caller: Some(caller) }
     }
 }
 
-impl From<Option<RequestId>> for Origin {
+impl From<Option<RequestId>> for WriteOrigin {
     fn from(request: Option<RequestId>) -> Self {
-        Origin { request, ..Origin::default() }
+        WriteOrigin { request, ..WriteOrigin::default() }
     }
 }
 
@@ -152,9 +153,9 @@ pub enum Command {
         term: u64,
     },
     /// A transaction.
-    Txn(Vec<Operation>),
+    Txn(Vec<TxnOperation>),
     /// Registers a node, and services and checks on it.
-    Register(Box<Registration>),
+    Register(Box<CatalogRegistration>),
     /// Deregisters one check, one service, or a node with everything on it.
     Deregister {
         node: String,
@@ -164,7 +165,7 @@ pub enum Command {
         check: Option<String>,
     },
     /// Stores the root certificate if there is none yet.
-    KeepRoot(Box<Root>),
+    KeepRoot(Box<CaRoot>),
     /// Writes or deletes a key if a lock is held with a certain fence at this position in the log (G3).
     KvFenced {
         lock: Key,
@@ -198,12 +199,12 @@ pub enum Command {
     /// Ends waits whose time is over, passes on locks whose delay is over, and deletes what has expired.
     LockPass,
     /// Limits the history of the keys (R5).
-    KeepHistory(Bounds),
+    KeepHistory(HistoryLimits),
     /// Replaces the whole content with a backup, in several steps (R4).
     Restore {
         /// The same for all steps of one restore.
         id: Uuid,
-        stage: Stage,
+        stage: RestoreStage,
     },
     /// Creates a prepared query, or changes one.
     QuerySet {
@@ -211,12 +212,12 @@ pub enum Command {
         id: Uuid,
         /// Whether to create the query or to change it.
         new: bool,
-        query: Box<Query>,
+        query: Box<PreparedQuery>,
     },
     /// Deletes a prepared query. The response is `false` if it does not exist.
     QueryDelete { id: Uuid },
     /// Changes tokens, policies or roles.
-    Acl(Box<Change>),
+    Acl(Box<AclChange>),
     /// Changes the settings of autopilot.
     AutopilotSet {
         config: AutopilotConfig,
@@ -227,13 +228,13 @@ pub enum Command {
     #[serde(rename = "Places")]
     Coordinates(Vec<(String, Coordinate)>),
     /// Creates a session that counts against a quota. The response is `false` if the quota is used up.
-    SessionCreateWithin { id: Uuid, session: Box<Session>, quota: Quota },
+    SessionCreateWithin { id: Uuid, session: Box<Session>, quota: SessionQuota },
     /// Changes the version or the settings of the cluster.
     Cluster(ClusterChange),
     /// Changes the copy of data of another datacenter.
-    Replica { dataset: Dataset, change: Box<ReplicaChange> },
+    Replica { dataset: ReplicatedDataset, change: Box<ReplicaChange> },
     /// Stores a root certificate with its private key, if there is none with a key yet.
-    InstallRoot { root: Box<Root>, key: Secret },
+    InstallRoot { root: Box<CaRoot>, key: Secret },
     /// Changes the configuration or the roots of the certificate authority.
     Authority(Box<AuthorityChange>),
     /// Changes a config entry or an intention.
@@ -247,15 +248,15 @@ pub enum Command {
     /// Changes the nodes or the sessions of ZooKeeper's protocol.
     ZooKeeper(Box<zookeeper::ZooKeeperChange>),
     /// Changes the join tokens or the enrolled hosts.
-    Enrollment(Box<super::enrollment::Change>),
+    Enrollment(Box<super::enrollment::EnrollmentChange>),
     /// Changes the users or the roles of etcd's API.
     Users(Box<super::users::EtcdAuthChange>),
     /// Begins, continues or ends an import from etcd or ZooKeeper.
     Migration(Box<super::migration::MigrationChange>),
     /// Another command with its author, if a lock is held with a certain fence at this position in the log (G3).
-    Fenced { fence: Fence, inner: Box<StampedCommand> },
+    Fenced { fence: LockFence, inner: Box<StampedCommand> },
     /// Another command with its author, if the objects of this kind still have this index. Otherwise the reply is
-    /// [`Reply::PermissionsChanged`], so its server checks it again.
+    /// [`CommandReply::PermissionsChanged`], so its server checks it again.
     Conditional { kind: super::etag::EditableKind, index: u64, inner: Box<StampedCommand> },
 }
 
@@ -275,7 +276,7 @@ impl Command {
     /// For a new command that can have an annotation, match on [`Command::without_annotation`] here.
     pub fn first_version(&self) -> u8 {
         match self {
-            Command::Fenced { .. } => Fence::FIRST_VERSION,
+            Command::Fenced { .. } => LockFence::FIRST_VERSION,
             Command::Conditional { .. } => super::etag::FIRST_VERSION,
             Command::Cluster(ClusterChange::ChooseLockDelay(_)) => super::RestoreDelay::FIRST_VERSION,
             Command::Cluster(ClusterChange::BeginTimeline { .. } | ClusterChange::LiftFences { .. }) => {
@@ -290,7 +291,7 @@ impl Command {
 
 /// A node with services and checks, which are registered together or not at all.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Registration {
+pub struct CatalogRegistration {
     pub node: Node,
     /// The node must exist, and stays as it is.
     pub skip_node: bool,
@@ -300,17 +301,17 @@ pub struct Registration {
     pub checks: Vec<Check>,
 }
 
-/// The result of a command. [`Response::encode`] gives the form that is stored and sent.
+/// The result of a command. [`CommandResponse::encode`] gives the form that is stored and sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Response {
+pub struct CommandResponse {
     /// The state's revision after the command.
     pub revision: u64,
-    pub reply: Result<Reply, Refusal>,
+    pub reply: Result<CommandReply, Refusal>,
 }
 
 /// The response to a command that was not refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Reply {
+pub enum CommandReply {
     /// `false`: the command's condition did not hold, and nothing was changed.
     Done(bool),
     /// The state no longer knows this request id. An earlier copy of the write may have been applied, this one was not.

@@ -8,15 +8,15 @@ use uuid::Uuid;
 
 use super::acl::{ANONYMOUS, MANAGEMENT, READ_ONLY};
 use super::catalog::Service;
-use super::lifecycle::Restoring;
-use super::restore::Jump;
+use super::lifecycle::RestoreContext;
+use super::restore::RevisionJump;
 use super::table::id;
 use super::tables::TABLES;
 use super::{LogTime, State};
 
 /// How a row differs from the backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mismatch {
+pub enum RowMismatch {
     Missing,
     Changed,
     Added,
@@ -24,8 +24,8 @@ pub enum Mismatch {
 
 /// A row that differs. It has no value, because values can be secrets.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Difference {
-    pub mismatch: Mismatch,
+pub struct RowDifference {
+    pub mismatch: RowMismatch,
     /// As in [`StoredRow::kind`](super::StoredRow::kind).
     pub kind: &'static str,
     /// The key of the row, as one line for people.
@@ -34,16 +34,16 @@ pub struct Difference {
 
 impl State {
     /// Visits each difference from a backup, and returns how many rows of the backup were compared.
-    pub fn compare_with(&self, backup: &State, visit: &mut dyn FnMut(Difference)) -> u64 {
+    pub fn compare_with(&self, backup: &State, visit: &mut dyn FnMut(RowDifference)) -> u64 {
         // At the end of time, no TTL has anything left that could differ.
         let states = [backup, self].map(|state| State { log_time: LogTime(u64::MAX), ..state.clone() });
-        let [expected, actual] = states.each_ref().map(|backup| Restoring {
+        let [expected, actual] = states.each_ref().map(|backup| RestoreContext {
             own: self,
             backup,
             revision: 1,
             is_stamped: false,
             now: LogTime(0),
-            jump: Jump::default(),
+            jump: RevisionJump::default(),
             origin: None,
             delay: None,
             is_foreign: true,
@@ -52,7 +52,7 @@ impl State {
         for table in TABLES.iter().filter(|table| ![id::COORDINATES, id::LINEAGES].contains(&table.id())) {
             count += table.compare(&expected, &actual, &mut |key, mismatch| {
                 if !self.is_upkeep(backup, table.id(), key.as_bytes(), mismatch) {
-                    visit(Difference { mismatch, kind: table.kind(), name: name(key.as_bytes()) });
+                    visit(RowDifference { mismatch, kind: table.kind(), name: name(key.as_bytes()) });
                 }
             });
         }
@@ -60,16 +60,16 @@ impl State {
     }
 
     /// Whether a running cluster makes this change by itself.
-    fn is_upkeep(&self, backup: &State, table: u8, key: &[u8], mismatch: Mismatch) -> bool {
+    fn is_upkeep(&self, backup: &State, table: u8, key: &[u8], mismatch: RowMismatch) -> bool {
         let address = |state: &State| state.catalog.nodes.get(key).map(|row| row.node.address.clone());
         let service = |state: &State| state.catalog.services.get(key).map(|row| normalized(&row.service));
         match (table, mismatch) {
-            (id::CHECKS, Mismatch::Changed) => true,
+            (id::CHECKS, RowMismatch::Changed) => true,
             // The metadata of a node and of a server's own service have the version of the program.
-            (id::NODES, Mismatch::Changed) => address(self) == address(backup),
-            (id::SERVICES, Mismatch::Changed) => key.ends_with(b"\0consul") || service(self) == service(backup),
-            (id::POLICIES, Mismatch::Added) => key == MANAGEMENT.as_bytes() || key == READ_ONLY.as_bytes(),
-            (id::TOKENS, Mismatch::Added) => key == ANONYMOUS.as_bytes(),
+            (id::NODES, RowMismatch::Changed) => address(self) == address(backup),
+            (id::SERVICES, RowMismatch::Changed) => key.ends_with(b"\0consul") || service(self) == service(backup),
+            (id::POLICIES, RowMismatch::Added) => key == MANAGEMENT.as_bytes() || key == READ_ONLY.as_bytes(),
+            (id::TOKENS, RowMismatch::Added) => key == ANONYMOUS.as_bytes(),
             _ => false,
         }
     }

@@ -11,11 +11,11 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::catalog::node_key;
-use super::footprint::Collections;
+use super::footprint::CollectionFootprint;
 use super::index::{OrdMap, OrdSet};
 use super::refusal::{Refusal, Result, Unmet};
-use super::table::{self, Row, Table};
-use super::{Key, Step, Subject};
+use super::table::{self, Table, TableRow};
+use super::{CommandExecution, Key, WatchSubject};
 use crate::api::config_entry::{
     ConfigEntry, GLOBAL, PROXY_DEFAULTS, Requirement, SERVICE_DEFAULTS, SERVICE_INTENTIONS, SERVICE_RESOLVER, is_http,
 };
@@ -25,30 +25,30 @@ use crate::limits::{MAX_CONFIG_ENTRY, MAX_NAME};
 
 /// An entry as it is stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StoredEntry {
+pub struct StoredConfigEntry {
     pub kind: String,
     pub name: String,
     /// [`ConfigEntry::fields`] in JSON.
     pub fields: String,
 }
 
-impl From<&ConfigEntry> for StoredEntry {
+impl From<&ConfigEntry> for StoredConfigEntry {
     fn from(ConfigEntry { kind, name, fields }: &ConfigEntry) -> Self {
         let fields = serde_json::to_string(fields).expect("JSON can be written as JSON");
-        StoredEntry { kind: kind.clone(), name: name.clone(), fields }
+        StoredConfigEntry { kind: kind.clone(), name: name.clone(), fields }
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ConfigRow {
-    pub entry: StoredEntry,
+    pub entry: StoredConfigEntry,
     pub create_index: u64,
     pub modify_index: u64,
 }
 
 stored!(ConfigRow, "config entry", version 1);
 
-impl Row for ConfigRow {
+impl TableRow for ConfigRow {
     const TABLE: u8 = table::id::CONFIG_ENTRIES;
 
     fn overhead(&self) -> u64 {
@@ -60,7 +60,7 @@ impl Row for ConfigRow {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ConfigChange {
     Set {
-        entry: StoredEntry,
+        entry: StoredConfigEntry,
         /// 0 writes only a new entry. N writes only if its ModifyIndex is N.
         cas: Option<u64>,
     },
@@ -73,7 +73,7 @@ pub enum ConfigChange {
     Intention {
         destination: String,
         /// The intention to remove. `None` only adds one.
-        old: Option<Selector>,
+        old: Option<IntentionSelector>,
         /// The [`Source`] to add, in JSON.
         new: Option<String>,
     },
@@ -81,7 +81,7 @@ pub enum ConfigChange {
 
 /// Selects one of the intentions of a destination.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Selector {
+pub enum IntentionSelector {
     /// It need not exist.
     Source(String),
     Id(String),
@@ -91,7 +91,7 @@ impl ConfigChange {
     /// The kind and the name of the entry.
     pub fn target(&self) -> (&str, &str) {
         match self {
-            ConfigChange::Set { entry: StoredEntry { kind, name, .. }, .. }
+            ConfigChange::Set { entry: StoredConfigEntry { kind, name, .. }, .. }
             | ConfigChange::Delete { kind, name, .. } => (kind, name),
             ConfigChange::Intention { destination, .. } => (SERVICE_INTENTIONS, destination),
         }
@@ -100,7 +100,7 @@ impl ConfigChange {
 
 /// An entry as reads need it.
 #[derive(Debug, PartialEq)]
-pub struct Parsed {
+pub struct ParsedConfigEntry {
     pub entry: ConfigEntry,
     /// The revisions that have created it and changed it last.
     pub indexes: (u64, u64),
@@ -112,17 +112,17 @@ pub struct Parsed {
 pub struct ConfigTable {
     pub(super) rows: Table<ConfigRow>,
     /// Derived from the rows like the next, not stored.
-    parsed: OrdMap<Key, Arc<Parsed>>,
+    parsed: OrdMap<Key, Arc<ParsedConfigEntry>>,
     /// Only of the entries that have any.
     requirements: OrdMap<Key, Vec<Requirement>>,
     /// The destinations that have intentions, after their names in lower case.
     spellings: OrdSet<(String, String)>,
     /// The keys of the entries, by what they mention.
-    mentions: OrdSet<(Mention, Key)>,
+    mentions: OrdSet<(ConfigEntryReference, Key)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Mention {
+enum ConfigEntryReference {
     IntentionId(Key),
     /// The source of an intention.
     Source(Key),
@@ -130,17 +130,17 @@ enum Mention {
     Required(Key),
 }
 
-impl Parsed {
-    fn mentions(&self) -> BTreeSet<Mention> {
+impl ParsedConfigEntry {
+    fn mentions(&self) -> BTreeSet<ConfigEntryReference> {
         let mut mentions = BTreeSet::new();
         for Intention { id, source_name, .. } in
             self.intentions.iter().filter(|_| self.entry.kind == SERVICE_INTENTIONS)
         {
-            mentions.insert(Mention::Source(source_name.as_str().into()));
-            mentions.extend((!id.is_empty()).then(|| Mention::IntentionId(id.as_str().into())));
+            mentions.insert(ConfigEntryReference::Source(source_name.as_str().into()));
+            mentions.extend((!id.is_empty()).then(|| ConfigEntryReference::IntentionId(id.as_str().into())));
         }
         for Requirement::Http { service } | Requirement::Subset { service, .. } in self.entry.requirements() {
-            mentions.insert(Mention::Required(service.as_str().into()));
+            mentions.insert(ConfigEntryReference::Required(service.as_str().into()));
         }
         mentions
     }
@@ -159,7 +159,8 @@ impl ConfigTable {
     /// Replaces the intentions with those of another table. Their destinations keep a protocol that they need.
     pub(super) fn take_intentions_of(&mut self, other: &ConfigTable) {
         let own = self.clone();
-        for Parsed { entry, .. } in own.of_kind(SERVICE_INTENTIONS).chain(other.of_kind(SERVICE_INTENTIONS)) {
+        for ParsedConfigEntry { entry, .. } in own.of_kind(SERVICE_INTENTIONS).chain(other.of_kind(SERVICE_INTENTIONS))
+        {
             self.take_entry_of(other, SERVICE_INTENTIONS, &entry.name);
             let requirements = other.requirements.get(&key(SERVICE_INTENTIONS, &entry.name));
             for (kind, name) in [(SERVICE_DEFAULTS, &*entry.name), (PROXY_DEFAULTS, GLOBAL)] {
@@ -178,12 +179,12 @@ impl ConfigTable {
         }
     }
 
-    pub fn get(&self, kind: &str, name: &str) -> Option<&Parsed> {
+    pub fn get(&self, kind: &str, name: &str) -> Option<&ParsedConfigEntry> {
         self.parsed.get(&key(kind, name)).map(|parsed| &**parsed)
     }
 
     /// By name.
-    pub fn of_kind<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a Parsed> {
+    pub fn of_kind<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a ParsedConfigEntry> {
         self.parsed.range(key(kind, "")..).map(|(_, parsed)| &**parsed).take_while(move |own| own.entry.kind == kind)
     }
 
@@ -206,23 +207,23 @@ impl ConfigTable {
     /// The intentions that apply to connections from a service, by destination.
     pub fn intentions_from<'a>(&'a self, service: &'a str) -> impl Iterator<Item = &'a Intention> {
         let sources = [service, ANY];
-        let candidates = self.intentions_mentioning(&sources.map(|name| Mention::Source(name.into())));
+        let candidates = self.intentions_mentioning(&sources.map(|name| ConfigEntryReference::Source(name.into())));
         candidates.filter(move |intention| sources.contains(&&*intention.source_name))
     }
 
     pub fn intention_by_id(&self, id: &str) -> Option<&Intention> {
-        self.intentions_mentioning(&[Mention::IntentionId(id.into())]).find(|intention| intention.id == id)
+        self.intentions_mentioning(&[ConfigEntryReference::IntentionId(id.into())]).find(|intention| intention.id == id)
     }
 
     /// All intentions of the entries that have one of these mentions.
-    fn intentions_mentioning(&self, mentions: &[Mention]) -> impl Iterator<Item = &Intention> + use<'_> {
+    fn intentions_mentioning(&self, mentions: &[ConfigEntryReference]) -> impl Iterator<Item = &Intention> + use<'_> {
         let keys = BTreeSet::from_iter(mentions.iter().flat_map(|mention| self.mentions.group(mention.clone())));
         keys.into_iter().filter_map(|key| self.parsed.get(key)).flat_map(|parsed| &parsed.intentions)
     }
 
     /// Replaces or removes the parsed form of an entry, with its mentions.
-    fn set_parsed(&mut self, key: &Key, parsed: Option<Parsed>) {
-        let new = parsed.as_ref().map(Parsed::mentions).unwrap_or_default();
+    fn set_parsed(&mut self, key: &Key, parsed: Option<ParsedConfigEntry>) {
+        let new = parsed.as_ref().map(ParsedConfigEntry::mentions).unwrap_or_default();
         let old = match parsed {
             Some(parsed) => self.parsed.insert(key.clone(), Arc::new(parsed)),
             None => self.parsed.remove(key),
@@ -233,7 +234,7 @@ impl ConfigTable {
     }
 
     pub(super) fn load(&mut self, key: Key, row: ConfigRow) {
-        let StoredEntry { kind, name, fields } = row.entry.clone();
+        let StoredConfigEntry { kind, name, fields } = row.entry.clone();
         // `put` has checked the text.
         let entry = ConfigEntry { kind, name, fields: serde_json::from_str(&fields).unwrap_or_default() };
         let indexes = (row.create_index, row.modify_index);
@@ -244,12 +245,12 @@ impl ConfigTable {
         };
         self.spellings
             .extend((entry.kind == SERVICE_INTENTIONS).then(|| (entry.name.to_ascii_lowercase(), entry.name.clone())));
-        self.set_parsed(&key, Some(Parsed { entry, indexes, intentions }));
+        self.set_parsed(&key, Some(ParsedConfigEntry { entry, indexes, intentions }));
         self.rows.insert(key, row);
     }
 
     /// The caller undoes a change that is refused.
-    pub(super) fn change(&mut self, change: &ConfigChange, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn change(&mut self, change: &ConfigChange, step: &mut CommandExecution<'_>) -> Result<bool> {
         let (kind, name) = change.target();
         let index = self.get(kind, name).map_or(0, |parsed| parsed.indexes.1);
         match change {
@@ -273,7 +274,7 @@ impl ConfigTable {
         let own = self.get(kind, name).into_iter().flat_map(|parsed| &parsed.intentions);
         let own = Vec::from_iter(own.map(|intention| &intention.id).filter(|id| !id.is_empty()));
         let ids = BTreeSet::from_iter(&own);
-        let mentions = Vec::from_iter(own.iter().map(|id| Mention::IntentionId(id.as_str().into())));
+        let mentions = Vec::from_iter(own.iter().map(|id| ConfigEntryReference::IntentionId(id.as_str().into())));
         let with_these_ids = self.intentions_mentioning(&mentions).filter(|other| ids.contains(&&other.id));
         match ids.len() == own.len() && with_these_ids.count() == own.len() {
             true => Ok(()),
@@ -282,7 +283,7 @@ impl ConfigTable {
     }
 
     /// Stores an entry, whatever it needs of others.
-    pub(super) fn put(&mut self, entry: &StoredEntry, step: &mut Step<'_>) -> Result<()> {
+    pub(super) fn put(&mut self, entry: &StoredConfigEntry, step: &mut CommandExecution<'_>) -> Result<()> {
         if entry.name.len().max(entry.kind.len()) > MAX_NAME || entry.fields.len() > MAX_CONFIG_ENTRY {
             return Err(Refusal::ConfigEntryTooLarge);
         }
@@ -295,20 +296,23 @@ impl ConfigTable {
             let create_index = old.map_or(step.revision, |old| old.create_index);
             if entry.kind == SERVICE_INTENTIONS {
                 // The first intentions can change the default of all destinations.
-                step.touch(Subject::Intention, node_key(if self.spellings.is_empty() { ANY } else { &entry.name }));
+                step.touch(
+                    WatchSubject::Intention,
+                    node_key(if self.spellings.is_empty() { ANY } else { &entry.name }),
+                );
             }
             self.load(key.clone(), ConfigRow { entry: entry.clone(), create_index, modify_index: step.revision });
-            step.touch(Subject::Config, key);
+            step.touch(WatchSubject::Config, key);
         }
         Ok(())
     }
 
-    pub(super) fn remove(&mut self, kind: &str, name: &str, step: &mut Step<'_>) {
+    pub(super) fn remove(&mut self, kind: &str, name: &str, step: &mut CommandExecution<'_>) {
         if self.unload(kind, name) {
             if kind == SERVICE_INTENTIONS {
-                step.touch(Subject::Intention, node_key(name));
+                step.touch(WatchSubject::Intention, node_key(name));
             }
-            step.touch(Subject::Config, key(kind, name));
+            step.touch(WatchSubject::Config, key(kind, name));
         }
     }
 
@@ -329,19 +333,19 @@ impl ConfigTable {
     fn replace_intention(
         &mut self,
         destination: &str,
-        old: Option<&Selector>,
+        old: Option<&IntentionSelector>,
         new: Option<&str>,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<bool> {
         let fields = self.get(SERVICE_INTENTIONS, destination).map(|own| own.entry.fields.clone()).unwrap_or_default();
         let mut entry = ConfigEntry { kind: SERVICE_INTENTIONS.into(), name: destination.into(), fields };
         let mut sources = entry.sources();
         let position = sources.iter().position(|source| match old {
-            Some(Selector::Source(name)) => source.name == *name,
-            Some(Selector::Id(id)) => source.legacy_id == *id,
+            Some(IntentionSelector::Source(name)) => source.name == *name,
+            Some(IntentionSelector::Id(id)) => source.legacy_id == *id,
             None => false,
         });
-        if position.is_none() && matches!(old, Some(Selector::Id(_))) {
+        if position.is_none() && matches!(old, Some(IntentionSelector::Id(_))) {
             return Ok(false);
         }
         let new = new.map(serde_json::from_str::<Source>).transpose();
@@ -361,7 +365,7 @@ impl ConfigTable {
         let changed = key(kind, name);
         let dependents: BTreeSet<&Key> = match kind {
             PROXY_DEFAULTS => self.requirements.keys().collect(),
-            _ => self.mentions.group(Mention::Required(name.into())).chain([&changed]).collect(),
+            _ => self.mentions.group(ConfigEntryReference::Required(name.into())).chain([&changed]).collect(),
         };
         for own in dependents {
             let Some(requirements) = self.requirements.get(own) else { continue };

@@ -11,15 +11,15 @@ use uuid::Uuid;
 
 use super::catalog::ServiceRow;
 use super::etcd::{EtcdEvent, EtcdKeyRow, EtcdKeySpace, EtcdLease, RangeScan};
-use super::history::History;
-use super::table::{Row, Table};
+use super::history::KeyHistory;
+use super::table::{Table, TableRow};
 use super::users::EtcdAuthTables;
 use super::zookeeper::{self, ZnodeChildren, ZooKeeperTree};
 use super::{Catalog, Key, KvTable, State};
 use crate::limits::CURSOR_PAGE;
 
-pub trait Cursor<T>: Iterator<Item = T> + Clone + Send + 'static {}
-impl<T, C: Iterator<Item = T> + Clone + Send + 'static> Cursor<T> for C {}
+pub trait TableCursor<T>: Iterator<Item = T> + Clone + Send + 'static {}
+impl<T, C: Iterator<Item = T> + Clone + Send + 'static> TableCursor<T> for C {}
 
 /// The ids of the sessions, and of the ended ones with revoked holds.
 pub fn session_ids_after(state: &State, last: Option<Uuid>) -> impl Iterator<Item = Uuid> {
@@ -46,7 +46,7 @@ pub fn zookeeper_timers_after(state: &State, last: Option<Uuid>) -> impl Iterato
 }
 
 /// The second half of a timer is the key of its row.
-fn rows_after_timer<R: Row>(table: &Table<R>, last: Option<Uuid>) -> impl Iterator<Item = &Arc<R>> {
+fn rows_after_timer<R: TableRow>(table: &Table<R>, last: Option<Uuid>) -> impl Iterator<Item = &Arc<R>> {
     table.prefix(b"", last.as_ref().map(|timer| &timer.as_bytes()[8..])).map(|(_, row)| row)
 }
 
@@ -73,15 +73,15 @@ pub fn znode_events_after(
     namespace.events_skipping(zxid, skipped)
 }
 
-pub fn etcd_leases(keys: &EtcdKeySpace) -> impl Cursor<EtcdLease> + use<> {
+pub fn etcd_leases(keys: &EtcdKeySpace) -> impl TableCursor<EtcdLease> + use<> {
     rows(keys.leases.clone(), Vec::new()).map(|(_, lease)| *lease)
 }
 
-pub fn keys_of_lease(keys: &EtcdKeySpace, lease: i64) -> impl Cursor<Key> + use<> {
+pub fn keys_of_lease(keys: &EtcdKeySpace, lease: i64) -> impl TableCursor<Key> + use<> {
     members(keys.attached.clone(), lease)
 }
 
-pub fn scanned(mut scan: RangeScan) -> impl Cursor<(Key, EtcdKeyRow)> {
+pub fn scanned(mut scan: RangeScan) -> impl TableCursor<(Key, EtcdKeyRow)> {
     pages(move || {
         let mut page = Vec::new();
         scan.advance(&mut |key, row| {
@@ -93,31 +93,31 @@ pub fn scanned(mut scan: RangeScan) -> impl Cursor<(Key, EtcdKeyRow)> {
 }
 
 /// The changes of one revision of etcd's keys. They are complete only above the floor of the history.
-pub fn etcd_changes(history: &History<EtcdKeyRow>, revision: u64) -> impl Cursor<Arc<EtcdEvent>> + use<> {
+pub fn etcd_changes(history: &KeyHistory<EtcdKeyRow>, revision: u64) -> impl TableCursor<Arc<EtcdEvent>> + use<> {
     let history = history.clone();
     let positions = history.position_after(revision.saturating_sub(1))..history.position_after(revision);
     positions.filter_map(move |position| history.get(position).cloned())
 }
 
-pub fn user_names(users: &EtcdAuthTables) -> impl Cursor<Key> + use<> {
+pub fn user_names(users: &EtcdAuthTables) -> impl TableCursor<Key> + use<> {
     rows(users.users.clone(), Vec::new()).map(|(name, _)| name)
 }
 
-pub fn role_names(users: &EtcdAuthTables) -> impl Cursor<Key> + use<> {
+pub fn role_names(users: &EtcdAuthTables) -> impl TableCursor<Key> + use<> {
     rows(users.roles.clone(), Vec::new()).map(|(name, _)| name)
 }
 
-pub fn child_names(children: &ZnodeChildren) -> impl Cursor<Key> + use<> {
+pub fn child_names(children: &ZnodeChildren) -> impl TableCursor<Key> + use<> {
     let (prefix, length) = (children.prefix.clone(), children.prefix.len());
     rows(children.rows.clone(), prefix).map(move |(key, _)| Key::from(&key.as_bytes()[length..]))
 }
 
 /// The paths of the ephemeral nodes of a session.
-pub fn ephemerals(namespace: &ZooKeeperTree, session: i64) -> impl Cursor<String> + use<> {
+pub fn ephemerals(namespace: &ZooKeeperTree, session: i64) -> impl TableCursor<String> + use<> {
     members(namespace.ephemeral_index().clone(), session).map(|key| zookeeper::path::of(&key))
 }
 
-fn rows<R: Row + Send + Sync + 'static>(table: Table<R>, prefix: Vec<u8>) -> impl Cursor<(Key, Arc<R>)> {
+fn rows<R: TableRow + Send + Sync + 'static>(table: Table<R>, prefix: Vec<u8>) -> impl TableCursor<(Key, Arc<R>)> {
     let mut last = None::<Key>;
     pages(move || {
         let rows = table.prefix(&prefix, last.as_ref().map(Key::as_bytes)).take(CURSOR_PAGE);
@@ -128,7 +128,7 @@ fn rows<R: Row + Send + Sync + 'static>(table: Table<R>, prefix: Vec<u8>) -> imp
 }
 
 /// The keys of one owner in an index.
-fn members(index: super::index::OrdSet<(i64, Key)>, owner: i64) -> impl Cursor<Key> {
+fn members(index: super::index::OrdSet<(i64, Key)>, owner: i64) -> impl TableCursor<Key> {
     let mut start = Bound::Included((owner, Key::default()));
     pages(move || {
         let own = index.range((start.clone(), Bound::Unbounded)).take_while(|(own, _)| *own == owner);
@@ -139,7 +139,7 @@ fn members(index: super::index::OrdSet<(i64, Key)>, owner: i64) -> impl Cursor<K
 }
 
 /// It ends for good with the first empty page.
-fn pages<T: Clone + Send + 'static>(mut next: impl FnMut() -> Vec<T> + Clone + Send + 'static) -> impl Cursor<T> {
+fn pages<T: Clone + Send + 'static>(mut next: impl FnMut() -> Vec<T> + Clone + Send + 'static) -> impl TableCursor<T> {
     iter::from_fn(move || Some(next()).filter(|page| !page.is_empty())).fuse().flatten()
 }
 
@@ -147,14 +147,14 @@ fn pages<T: Clone + Send + 'static>(mut next: impl FnMut() -> Vec<T> + Clone + S
 mod tests {
     use super::*;
     use crate::state::etcd::{EtcdChange, EtcdOp, EtcdTxn, KeyRange, PutOp, RangeQuery};
-    use crate::state::{Command, Entry};
+    use crate::state::{Command, CommandEntry};
 
     #[test]
     fn a_cursor_has_the_rows_of_its_snapshot_across_pages() {
         let mut state = State::default();
         let apply = |state: &mut State, change: EtcdChange| {
             let command = Command::Etcd(change.into());
-            state.apply(1, &Entry::new(state.log_time(), command), &mut Vec::new());
+            state.apply(1, &CommandEntry::new(state.log_time(), command), &mut Vec::new());
         };
         let count = 2 * CURSOR_PAGE as i64;
         for number in 1..=count {

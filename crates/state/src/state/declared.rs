@@ -2,21 +2,23 @@
 
 use std::collections::BTreeMap;
 
-use super::digest::Digest;
-use super::history::{self, History, Recorded, Replaced};
-use super::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Replication, Restore, Restoring};
+use super::digest::StateDigest;
+use super::history::{self, HistoryRow, KeyHistory, StoredKeyChange};
+use super::lifecycle::{
+    AtQuota, OnBackup, OnConsulImport, OnPromotion, OnReplication, OnRestore, RestoreContext, TableLifecycle,
+};
 use super::stored::decode;
-use super::table::{Row, Table, row_digest, stored_digest};
-use super::{Key, Loader, Mismatch, State, StoredRow};
+use super::table::{Table, TableRow, row_digest, stored_digest};
+use super::{Key, RowMismatch, State, StateLoader, StoredRow};
 use crate::error::{Error, Result};
 
-pub(super) trait Declared: Sync {
+pub(super) trait DeclaredTable: Sync {
     /// A number that no other table ever had.
     fn id(&self) -> u8;
     /// The kind of its rows, for people. Consul's word if there is one.
     fn kind(&self) -> &'static str;
-    fn decisions(&self) -> Decisions;
-    fn digest(&self, state: &State) -> Digest;
+    fn decisions(&self) -> LifecycleDecisions;
+    fn digest(&self, state: &State) -> StateDigest;
     fn bytes(&self, state: &State) -> u64;
     /// Panics if what the table has counted differs from its rows.
     fn assert_consistent(&self, _state: &State) {}
@@ -30,47 +32,47 @@ pub(super) trait Declared: Sync {
     /// Visits the differences from an older state: rows to write and rows to remove.
     fn visit_changes(&self, state: &State, older: &State, visit: &mut dyn FnMut(StoredRow));
     /// Loads a stored row, which can be from an older version.
-    fn load(&self, loader: &mut Loader, key: Key, bytes: &[u8]) -> Result<()>;
+    fn load(&self, loader: &mut StateLoader, key: Key, bytes: &[u8]) -> Result<()>;
     /// The table, if a backup has its rows.
-    fn saved(&self) -> Option<&dyn Insert> {
+    fn saved(&self) -> Option<&dyn InsertableTable> {
         None
     }
     /// Writes the rows into a new state, after the tables with lower numbers.
-    fn restore(&self, state: &mut State, at: &Restoring<'_>);
+    fn restore(&self, state: &mut State, at: &RestoreContext<'_>);
     /// Visits the keys whose rows differ between the restores of two backups. Returns the number of expected rows. A table
     /// that a restore does not take from the backup has none.
     fn compare(
         &self,
-        _expected: &Restoring<'_>,
-        _actual: &Restoring<'_>,
-        _visit: &mut dyn FnMut(&Key, Mismatch),
+        _expected: &RestoreContext<'_>,
+        _actual: &RestoreContext<'_>,
+        _visit: &mut dyn FnMut(&Key, RowMismatch),
     ) -> u64 {
         0
     }
 }
 
-/// A table whose rows need no [`Loader`].
-pub(super) trait Insert {
+/// A table whose rows need no [`StateLoader`].
+pub(super) trait InsertableTable {
     /// Adds a stored row, with the revision of a restore if one is given. Returns the digest of the row as it was stored,
     /// less the digest that it has now.
-    fn insert(&self, state: &mut State, key: Key, bytes: &[u8], revision: Option<u64>) -> Result<Digest>;
-    /// Whether its restore is [`Restore::Share`].
+    fn insert(&self, state: &mut State, key: Key, bytes: &[u8], revision: Option<u64>) -> Result<StateDigest>;
+    /// Whether its restore is [`OnRestore::Share`].
     fn is_shared(&self) -> bool;
 }
 
-/// A [`Lifecycle`] without the type of its rows.
+/// A [`TableLifecycle`] without the type of its rows.
 #[cfg_attr(not(test), expect(dead_code, reason = "a test compares the others with what happens"))]
-pub(super) struct Decisions {
+pub(super) struct LifecycleDecisions {
     pub name: &'static str,
-    pub backup: Backup,
+    pub backup: OnBackup,
     pub restore: RestoreKind,
-    pub import: Import,
-    pub replication: Replication,
-    pub promotion: Promotion,
+    pub import: OnConsulImport,
+    pub replication: OnReplication,
+    pub promotion: OnPromotion,
     pub quota: AtQuota,
 }
 
-/// The variants of [`Restore`].
+/// The variants of [`OnRestore`].
 #[derive(Clone, Copy)]
 pub(super) enum RestoreKind {
     Replace,
@@ -80,32 +82,32 @@ pub(super) enum RestoreKind {
     Merge,
 }
 
-impl<R> Lifecycle<R> {
-    pub fn decisions(&self, name: &'static str) -> Decisions {
-        let Lifecycle { backup, ref restore, import, replication, promotion, quota, .. } = *self;
+impl<R> TableLifecycle<R> {
+    pub fn decisions(&self, name: &'static str) -> LifecycleDecisions {
+        let TableLifecycle { backup, ref restore, import, replication, promotion, quota, .. } = *self;
         let restore = match restore {
-            Restore::Replace(_) | Restore::Adopt { .. } | Restore::Share { keeps_own: None, .. } => {
+            OnRestore::Replace(_) | OnRestore::Adopt { .. } | OnRestore::Share { keeps_own: None, .. } => {
                 RestoreKind::Replace
             }
-            Restore::ReplaceUnless(..) | Restore::Share { .. } => RestoreKind::ReplaceUnless,
-            Restore::Clear => RestoreKind::Clear,
-            Restore::Keep(_) => RestoreKind::Keep,
-            Restore::Merge(_) => RestoreKind::Merge,
+            OnRestore::ReplaceUnless(..) | OnRestore::Share { .. } => RestoreKind::ReplaceUnless,
+            OnRestore::Clear => RestoreKind::Clear,
+            OnRestore::Keep(_) => RestoreKind::Keep,
+            OnRestore::Merge(_) => RestoreKind::Merge,
         };
-        Decisions { name, backup, restore, import, replication, promotion, quota }
+        LifecycleDecisions { name, backup, restore, import, replication, promotion, quota }
     }
 }
 
-pub(super) struct Rows<R: 'static> {
+pub(super) struct TableDeclaration<R: 'static> {
     /// What the manual calls the rows.
     pub name: &'static str,
     pub kind: &'static str,
     pub of: fn(&State) -> &Table<R>,
     pub load: fn(&mut State, Key, R),
-    pub lifecycle: Lifecycle<R>,
+    pub lifecycle: TableLifecycle<R>,
 }
 
-impl<R: Row> Declared for Rows<R> {
+impl<R: TableRow> DeclaredTable for TableDeclaration<R> {
     fn assert_consistent(&self, state: &State) {
         (self.of)(state).assert_consistent();
     }
@@ -118,11 +120,11 @@ impl<R: Row> Declared for Rows<R> {
         self.kind
     }
 
-    fn digest(&self, state: &State) -> Digest {
+    fn digest(&self, state: &State) -> StateDigest {
         (self.of)(state).digest()
     }
 
-    fn decisions(&self) -> Decisions {
+    fn decisions(&self) -> LifecycleDecisions {
         self.lifecycle.decisions(self.name)
     }
 
@@ -147,53 +149,58 @@ impl<R: Row> Declared for Rows<R> {
         (self.of)(state).visit_changes((self.of)(older), visit);
     }
 
-    fn load(&self, loader: &mut Loader, key: Key, bytes: &[u8]) -> Result<()> {
+    fn load(&self, loader: &mut StateLoader, key: Key, bytes: &[u8]) -> Result<()> {
         loader.since.add(self.insert(&mut loader.state, key, bytes, None)?);
         Ok(())
     }
 
-    fn saved(&self) -> Option<&dyn Insert> {
-        matches!(self.lifecycle.backup, Backup::Saved).then_some(self)
+    fn saved(&self) -> Option<&dyn InsertableTable> {
+        matches!(self.lifecycle.backup, OnBackup::Saved).then_some(self)
     }
 
-    fn compare(&self, expected: &Restoring<'_>, actual: &Restoring<'_>, visit: &mut dyn FnMut(&Key, Mismatch)) -> u64 {
+    fn compare(
+        &self,
+        expected: &RestoreContext<'_>,
+        actual: &RestoreContext<'_>,
+        visit: &mut dyn FnMut(&Key, RowMismatch),
+    ) -> u64 {
         let renew = match self.lifecycle.restore {
-            Restore::ReplaceUnless(keeps_own, _) | Restore::Share { keeps_own: Some(keeps_own), .. }
+            OnRestore::ReplaceUnless(keeps_own, _) | OnRestore::Share { keeps_own: Some(keeps_own), .. }
                 if keeps_own(expected) =>
             {
                 return 0;
             }
-            Restore::Share { renew, .. } => renew,
-            Restore::Replace(renew) | Restore::Adopt { renew, .. } | Restore::ReplaceUnless(_, renew) => renew,
-            Restore::Clear | Restore::Keep(_) | Restore::Merge(_) => return 0,
+            OnRestore::Share { renew, .. } => renew,
+            OnRestore::Replace(renew) | OnRestore::Adopt { renew, .. } | OnRestore::ReplaceUnless(_, renew) => renew,
+            OnRestore::Clear | OnRestore::Keep(_) | OnRestore::Merge(_) => return 0,
         };
-        let restored = |at: &Restoring<'_>, key: &Key| renew((self.of)(at.backup).get(key.as_bytes())?, at);
+        let restored = |at: &RestoreContext<'_>, key: &Key| renew((self.of)(at.backup).get(key.as_bytes())?, at);
         let mut count = 0;
         for (key, row) in (self.of)(expected.backup).prefix(b"", None) {
             let Some(row) = renew(row, expected) else { continue };
             count += 1;
             match restored(actual, key) {
-                None => visit(key, Mismatch::Missing),
-                Some(found) if found != row => visit(key, Mismatch::Changed),
+                None => visit(key, RowMismatch::Missing),
+                Some(found) if found != row => visit(key, RowMismatch::Changed),
                 Some(_) => {}
             }
         }
         for (key, row) in (self.of)(actual.backup).prefix(b"", None) {
             if restored(expected, key).is_none() && renew(row, actual).is_some() {
-                visit(key, Mismatch::Added);
+                visit(key, RowMismatch::Added);
             }
         }
         count
     }
 
-    fn restore(&self, state: &mut State, at: &Restoring<'_>) {
+    fn restore(&self, state: &mut State, at: &RestoreContext<'_>) {
         let (source, renew) = match self.lifecycle.restore {
-            Restore::ReplaceUnless(keeps_own, renew) if keeps_own(at) => (at.own, renew),
-            Restore::Adopt { adopt, .. } if at.is_stamped => return adopt(state, at),
-            Restore::Replace(renew) | Restore::Adopt { renew, .. } | Restore::ReplaceUnless(_, renew) => {
+            OnRestore::ReplaceUnless(keeps_own, renew) if keeps_own(at) => (at.own, renew),
+            OnRestore::Adopt { adopt, .. } if at.is_stamped => return adopt(state, at),
+            OnRestore::Replace(renew) | OnRestore::Adopt { renew, .. } | OnRestore::ReplaceUnless(_, renew) => {
                 (at.backup, renew)
             }
-            Restore::Share { keeps_own, share, renew, .. } => {
+            OnRestore::Share { keeps_own, share, renew, .. } => {
                 let source = if keeps_own.is_some_and(|keeps_own| keeps_own(at)) { at.own } else { at.backup };
                 share(state, source);
                 for (key, old) in (self.of)(source).prefix(b"", None) {
@@ -203,8 +210,8 @@ impl<R: Row> Declared for Rows<R> {
                 }
                 return;
             }
-            Restore::Clear => return,
-            Restore::Keep(write) | Restore::Merge(write) => return write(state, at),
+            OnRestore::Clear => return,
+            OnRestore::Keep(write) | OnRestore::Merge(write) => return write(state, at),
         };
         for (key, row) in (self.of)(source).prefix(b"", None) {
             if let Some(row) = renew(row, at) {
@@ -214,15 +221,15 @@ impl<R: Row> Declared for Rows<R> {
     }
 }
 
-impl<R: Row> Insert for Rows<R> {
-    fn insert(&self, state: &mut State, key: Key, bytes: &[u8], revision: Option<u64>) -> Result<Digest> {
+impl<R: TableRow> InsertableTable for TableDeclaration<R> {
+    fn insert(&self, state: &mut State, key: Key, bytes: &[u8], revision: Option<u64>) -> Result<StateDigest> {
         let mut row: R = decode(bytes)?;
         let stamp = match self.lifecycle.restore {
-            Restore::Adopt { stamp, .. } => stamp.zip(revision),
-            Restore::Share { stamp, .. } => Some(stamp).zip(revision),
+            OnRestore::Adopt { stamp, .. } => stamp.zip(revision),
+            OnRestore::Share { stamp, .. } => Some(stamp).zip(revision),
             _ => None,
         };
-        let mut difference = Digest::default();
+        let mut difference = StateDigest::default();
         if stamp.is_some() || bytes.first().is_none_or(|version| ![R::OLDEST, R::VERSION].contains(version)) {
             difference = stored_digest(&key, &row, bytes);
             if let Some((stamp, revision)) = stamp {
@@ -235,20 +242,20 @@ impl<R: Row> Insert for Rows<R> {
     }
 
     fn is_shared(&self) -> bool {
-        matches!(self.lifecycle.restore, Restore::Share { .. })
+        matches!(self.lifecycle.restore, OnRestore::Share { .. })
     }
 }
 
 /// A history. Its changes are linked with the keys when all rows are loaded.
-pub(super) struct Changes<R: 'static> {
+pub(super) struct HistoryDeclaration<R: 'static> {
     pub name: &'static str,
     pub kind: &'static str,
-    pub of: fn(&State) -> &History<R>,
-    pub loaded: fn(&mut Loader) -> &mut BTreeMap<history::Position, Replaced<R>>,
-    pub lifecycle: Lifecycle<R>,
+    pub of: fn(&State) -> &KeyHistory<R>,
+    pub loaded: fn(&mut StateLoader) -> &mut BTreeMap<history::Position, StoredKeyChange<R>>,
+    pub lifecycle: TableLifecycle<R>,
 }
 
-impl<R: Recorded> Declared for Changes<R> {
+impl<R: HistoryRow> DeclaredTable for HistoryDeclaration<R> {
     fn assert_consistent(&self, state: &State) {
         (self.of)(state).assert_consistent();
     }
@@ -261,11 +268,11 @@ impl<R: Recorded> Declared for Changes<R> {
         self.kind
     }
 
-    fn digest(&self, state: &State) -> Digest {
+    fn digest(&self, state: &State) -> StateDigest {
         (self.of)(state).digest()
     }
 
-    fn decisions(&self) -> Decisions {
+    fn decisions(&self) -> LifecycleDecisions {
         self.lifecycle.decisions(self.name)
     }
 
@@ -285,14 +292,14 @@ impl<R: Recorded> Declared for Changes<R> {
         (self.of)(state).visit_changes((self.of)(older), visit);
     }
 
-    fn load(&self, loader: &mut Loader, key: Key, bytes: &[u8]) -> Result<()> {
+    fn load(&self, loader: &mut StateLoader, key: Key, bytes: &[u8]) -> Result<()> {
         let position = history::position(&key);
         let damaged = || Error::Operator(format!("the stored state is damaged: {key:?} is not a place in the history"));
         (self.loaded)(loader).insert(position.ok_or_else(damaged)?, decode(bytes)?);
         Ok(())
     }
 
-    fn restore(&self, _: &mut State, _: &Restoring<'_>) {
-        debug_assert!(matches!(self.lifecycle.restore, Restore::Clear), "no changes lead to restored keys");
+    fn restore(&self, _: &mut State, _: &RestoreContext<'_>) {
+        debug_assert!(matches!(self.lifecycle.restore, OnRestore::Clear), "no changes lead to restored keys");
     }
 }

@@ -9,20 +9,20 @@ use serde::{Deserialize, Serialize};
 
 use super::digest::RowHash;
 use super::index::OrdSet;
-use super::table::{self, Row, Table};
+use super::table::{self, Table, TableRow};
 use super::{Key, LogTime};
 use crate::codec::stored;
 use crate::limits::DUE_DELAYS;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Delay {
+pub(super) struct LockDelayRow {
     /// The first moment at which the key can be locked again.
     pub until: LogTime,
 }
 
-stored!(Delay, "lock-delay", version 1);
+stored!(LockDelayRow, "lock-delay", version 1);
 
-impl Row for Delay {
+impl TableRow for LockDelayRow {
     const TABLE: u8 = table::id::DELAYS;
 
     fn fields(&self, hash: &mut RowHash) -> bool {
@@ -32,13 +32,13 @@ impl Row for Delay {
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(super) struct Delays {
-    pub(super) rows: Table<Delay>,
+pub(super) struct LockDelayTable {
+    pub(super) rows: Table<LockDelayRow>,
     /// The same, ordered by their ends. Derived from the rows, not stored.
     by_end: OrdSet<(LogTime, Key)>,
 }
 
-impl Delays {
+impl LockDelayTable {
     /// Whether a delay blocks this key now.
     pub fn holds(&self, key: &Key, now: LogTime) -> bool {
         self.until(key).is_some_and(|until| until > now)
@@ -61,7 +61,7 @@ impl Delays {
 
     /// Delays all locks until this moment, also if their delay was longer.
     pub fn set_all(&mut self, until: LogTime) {
-        self.load(Key::from(""), Delay { until });
+        self.load(Key::from(""), LockDelayRow { until });
     }
 
     /// All keys with the ends of their delays, which may be over.
@@ -77,7 +77,7 @@ impl Delays {
     /// Delays a key until this moment. A longer delay stays.
     pub fn set(&mut self, key: Key, until: LogTime) {
         if self.rows.get(key.as_bytes()).is_none_or(|delay| delay.until <= until) {
-            self.load(key, Delay { until });
+            self.load(key, LockDelayRow { until });
         }
     }
 
@@ -93,8 +93,8 @@ impl Delays {
     }
 
     /// The delays of some keys.
-    pub fn filtered(&self, is_wanted: impl Fn(&Key) -> bool) -> Delays {
-        let mut delays = Delays::default();
+    pub fn filtered(&self, is_wanted: impl Fn(&Key) -> bool) -> LockDelayTable {
+        let mut delays = LockDelayTable::default();
         self.iter().filter(|(key, _)| is_wanted(key)).for_each(|(key, until)| delays.set(key.clone(), until));
         delays
     }
@@ -107,7 +107,7 @@ impl Delays {
         }
     }
 
-    pub fn load(&mut self, key: Key, delay: Delay) {
+    pub fn load(&mut self, key: Key, delay: LockDelayRow) {
         let until = delay.until;
         if let Some(old) = self.rows.insert(key.clone(), delay) {
             self.by_end.remove(&(old.until, key.clone()));
@@ -116,7 +116,7 @@ impl Delays {
     }
 }
 
-impl Delays {
+impl LockDelayTable {
     pub(super) fn assert_consistent(&self) {
         self.by_end.assert_entries(self.iter().map(|(key, until)| (until, key.clone())));
     }

@@ -10,49 +10,49 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use super::catalog::{Node, NodeRow, Service, ServiceRow, inner_key};
-use super::declared::Rows;
+use super::declared::TableDeclaration;
 use super::index::OrdSet;
-use super::lifecycle::{Lifecycle, Restore};
-use super::table::{self, Row, Table};
+use super::lifecycle::{OnRestore, TableLifecycle};
+use super::table::{self, Table, TableRow};
 use super::{AclMode, Key, State};
 use crate::codec::stored;
 use crate::limits::MAX_DEPARTED_SERVICES;
 
 /// Its key is that of the service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Departed {
+pub(super) struct DepartedServiceRow {
     /// See [`fingerprint`].
     fingerprint: [u8; 16],
     /// The revision at which it has left.
     revision: u64,
 }
 
-stored!(Departed, "departed service", version 13);
+stored!(DepartedServiceRow, "departed service", version 13);
 
-impl Row for Departed {
+impl TableRow for DepartedServiceRow {
     const TABLE: u8 = table::id::DEPARTED_SERVICES;
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct DepartedServices {
-    rows: Table<Departed>,
+    rows: Table<DepartedServiceRow>,
     /// The keys of the rows, the oldest first. Not stored.
     by_revision: OrdSet<(u64, Key)>,
 }
 
-pub(super) static DEPARTED_SERVICES: Rows<Departed> = Rows {
+pub(super) static DEPARTED_SERVICES: TableDeclaration<DepartedServiceRow> = TableDeclaration {
     name: "services that have left with their nodes",
     kind: "DepartedService",
     of: |state| &state.departed.rows,
     load: |state, key, row| Arc::make_mut(&mut state.departed).insert(key, row),
-    lifecycle: Lifecycle::unsaved(
+    lifecycle: TableLifecycle::unsaved(
         |state| state.departed = Arc::default(),
-        Restore::Keep(|state, at| state.departed = at.own.departed.clone()),
+        OnRestore::Keep(|state, at| state.departed = at.own.departed.clone()),
     ),
 };
 
 impl DepartedServices {
-    fn insert(&mut self, key: Key, row: Departed) {
+    fn insert(&mut self, key: Key, row: DepartedServiceRow) {
         self.remove(&key);
         self.by_revision.insert((row.revision, key.clone()));
         self.rows.insert(key, row);
@@ -89,7 +89,7 @@ impl State {
         let departed = Arc::make_mut(&mut self.departed);
         for row in self.catalog.services_on(&node.name) {
             let fingerprint = fingerprint(node, &row.service);
-            departed.insert(inner_key(&node.name, &row.service.id), Departed { fingerprint, revision });
+            departed.insert(inner_key(&node.name, &row.service.id), DepartedServiceRow { fingerprint, revision });
         }
         while departed.rows.len() > MAX_DEPARTED_SERVICES
             && let Some((_, oldest)) = departed.by_revision.get_min().cloned()

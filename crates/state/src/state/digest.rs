@@ -23,28 +23,28 @@ const WIDTH: usize = 128;
 /// same cluster version. Equal revisions are not enough, because an entry without a visible
 /// change still changes log time, request ids and tombstones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Digest(pub u128);
+pub struct StateDigest(pub u128);
 
-impl Digest {
-    pub(super) fn add(&mut self, row: Digest) {
+impl StateDigest {
+    pub(super) fn add(&mut self, row: StateDigest) {
         self.0 = self.0.wrapping_add(row.0);
     }
 
-    pub(super) fn remove(&mut self, row: Digest) {
+    pub(super) fn remove(&mut self, row: StateDigest) {
         self.0 = self.0.wrapping_sub(row.0);
     }
 }
 
 /// 32 hexadecimal digits.
-impl fmt::Display for Digest {
+impl fmt::Display for StateDigest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:032x}", self.0)
     }
 }
 
-impl Sum for Digest {
-    fn sum<I: Iterator<Item = Digest>>(parts: I) -> Digest {
-        parts.fold(Digest::default(), |mut sum, part| {
+impl Sum for StateDigest {
+    fn sum<I: Iterator<Item = StateDigest>>(parts: I) -> StateDigest {
+        parts.fold(StateDigest::default(), |mut sum, part| {
             sum.add(part);
             sum
         })
@@ -100,8 +100,8 @@ impl RowHash {
         self.size
     }
 
-    pub fn finish(self) -> Digest {
-        Digest(XxHash3_128::oneshot(&self.form[..self.len]))
+    pub fn finish(self) -> StateDigest {
+        StateDigest(XxHash3_128::oneshot(&self.form[..self.len]))
     }
 
     fn field<const N: usize>(&mut self, bytes: [u8; N]) {
@@ -119,7 +119,7 @@ impl RowHash {
 mod tests {
     use super::*;
 
-    fn hash(fill: impl Fn(&mut RowHash)) -> Digest {
+    fn hash(fill: impl Fn(&mut RowHash)) -> StateDigest {
         let mut hash = RowHash::new(1, b"k");
         fill(&mut hash);
         hash.finish()

@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
 
-use super::acl::{self, Owner, Token};
-use super::config::{ConfigChange, Selector};
+use super::acl::{self, AclExtensionOwner, AclToken};
+use super::config::{ConfigChange, IntentionSelector};
 use super::folder::{AuthorStamp, FolderChange, StampedCommand};
-use super::{Command, Key, State, Subject};
+use super::{Command, Key, State, WatchSubject};
 use crate::api::config_entry::SERVICE_INTENTIONS;
 use crate::api::intention::Intention;
 use crate::codec;
@@ -26,14 +26,14 @@ const ABSENT: &str = "0";
 
 /// An object that people edit as a whole.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Editable {
+pub enum EditableObject {
     Token(Uuid),
     Policy(Uuid),
     Role(Uuid),
     /// By its prefix.
     Rule(Key),
     /// By its destination.
-    Intention(String, Selector),
+    Intention(String, IntentionSelector),
     /// By its folder and its name. Its ETag is its revision, because drafts are not replicated.
     Draft(Key, String),
 }
@@ -48,42 +48,42 @@ pub enum EditableKind {
 }
 
 impl EditableKind {
-    fn subject(self) -> Subject {
+    fn subject(self) -> WatchSubject {
         match self {
-            EditableKind::Acl => Subject::Acl,
-            EditableKind::Rule => Subject::Revoked,
-            EditableKind::Intention => Subject::Config,
-            EditableKind::Draft => Subject::Folder,
+            EditableKind::Acl => WatchSubject::Acl,
+            EditableKind::Rule => WatchSubject::Revoked,
+            EditableKind::Intention => WatchSubject::Config,
+            EditableKind::Draft => WatchSubject::Folder,
         }
     }
 }
 
-impl Editable {
+impl EditableObject {
     /// What a command replaces or deletes.
-    pub fn of(command: &Command) -> Option<Editable> {
-        use acl::Change::{
+    pub fn of(command: &Command) -> Option<EditableObject> {
+        use acl::AclChange::{
             DropPolicy, DropRole, DropToken, SetExtendedRole, SetExtendedToken, SetPolicy, SetRole, SetToken,
         };
         match command {
             Command::Acl(change) => match **change {
                 SetToken { accessor, .. } | SetExtendedToken { accessor, .. } | DropToken(accessor) => {
-                    Some(Editable::Token(accessor))
+                    Some(EditableObject::Token(accessor))
                 }
-                SetPolicy { id, .. } | DropPolicy(id) => Some(Editable::Policy(id)),
-                SetRole { id, .. } | SetExtendedRole { id, .. } | DropRole(id) => Some(Editable::Role(id)),
+                SetPolicy { id, .. } | DropPolicy(id) => Some(EditableObject::Policy(id)),
+                SetRole { id, .. } | SetExtendedRole { id, .. } | DropRole(id) => Some(EditableObject::Role(id)),
                 _ => None,
             },
             Command::Folder(change)
                 if let FolderChange::SetRule { prefix, .. } | FolderChange::SetExtendedRule { prefix, .. } =
                     &**change =>
             {
-                Some(Editable::Rule(prefix.clone()))
+                Some(EditableObject::Rule(prefix.clone()))
             }
             Command::Folder(change) if let FolderChange::Discard { prefix, name } = &**change => {
-                Some(Editable::Draft(prefix.clone(), name.clone()))
+                Some(EditableObject::Draft(prefix.clone(), name.clone()))
             }
             Command::Config(change) if let ConfigChange::Intention { destination, old: Some(old), .. } = &**change => {
-                Some(Editable::Intention(destination.clone(), old.clone()))
+                Some(EditableObject::Intention(destination.clone(), old.clone()))
             }
             _ => None,
         }
@@ -91,10 +91,10 @@ impl Editable {
 
     fn kind(&self) -> EditableKind {
         match self {
-            Editable::Token(_) | Editable::Policy(_) | Editable::Role(_) => EditableKind::Acl,
-            Editable::Rule(_) => EditableKind::Rule,
-            Editable::Intention(..) => EditableKind::Intention,
-            Editable::Draft(..) => EditableKind::Draft,
+            EditableObject::Token(_) | EditableObject::Policy(_) | EditableObject::Role(_) => EditableKind::Acl,
+            EditableObject::Rule(_) => EditableKind::Rule,
+            EditableObject::Intention(..) => EditableKind::Intention,
+            EditableObject::Draft(..) => EditableKind::Draft,
         }
     }
 }
@@ -106,31 +106,37 @@ fn hash(content: &impl Serialize) -> String {
 
 impl State {
     /// `None` while the cluster version has no conditional writes.
-    pub fn etag(&self, object: &Editable) -> Option<String> {
+    pub fn etag(&self, object: &EditableObject) -> Option<String> {
         let acl = self.acl();
         let etag = match object {
-            Editable::Token(id) => acl.token(*id).map(|row| {
+            EditableObject::Token(id) => acl.token(*id).map(|row| {
                 // Nothing else of a token can change, and its secret must not go into a public hash.
-                let Token { description, grants, .. } = &row.token;
-                hash(&(description, grants, acl.extension(Owner::Token(*id))))
+                let AclToken { description, grants, .. } = &row.token;
+                hash(&(description, grants, acl.extension(AclExtensionOwner::Token(*id))))
             }),
-            Editable::Policy(id) => acl.policy(*id).map(|row| hash(&row.policy)),
-            Editable::Role(id) => acl.role(*id).map(|row| hash(&(&row.role, acl.extension(Owner::Role(*id))))),
-            Editable::Rule(prefix) => self.rules().at(prefix).map(|stored| hash(&(stored.rule, stored.extension))),
-            Editable::Intention(destination, selector) => self.intention(destination, selector).map(|intention| {
-                // Its indexes are those of all intentions of the destination.
-                let Intention { id, source_name, action, permissions, description, meta, .. } = intention;
-                hash(&(id, source_name, action, permissions, description, meta))
-            }),
-            Editable::Draft(prefix, name) => self.draft(prefix, name).map(|draft| draft.revision.to_string()),
+            EditableObject::Policy(id) => acl.policy(*id).map(|row| hash(&row.policy)),
+            EditableObject::Role(id) => {
+                acl.role(*id).map(|row| hash(&(&row.role, acl.extension(AclExtensionOwner::Role(*id)))))
+            }
+            EditableObject::Rule(prefix) => {
+                self.rules().at(prefix).map(|stored| hash(&(stored.rule, stored.extension)))
+            }
+            EditableObject::Intention(destination, selector) => {
+                self.intention(destination, selector).map(|intention| {
+                    // Its indexes are those of all intentions of the destination.
+                    let Intention { id, source_name, action, permissions, description, meta, .. } = intention;
+                    hash(&(id, source_name, action, permissions, description, meta))
+                })
+            }
+            EditableObject::Draft(prefix, name) => self.draft(prefix, name).map(|draft| draft.revision.to_string()),
         };
         (self.cluster_version() >= FIRST_VERSION).then(|| etag.unwrap_or_else(|| ABSENT.into()))
     }
 
-    fn intention(&self, destination: &str, selector: &Selector) -> Option<&Intention> {
+    fn intention(&self, destination: &str, selector: &IntentionSelector) -> Option<&Intention> {
         self.config().get(SERVICE_INTENTIONS, destination)?.intentions.iter().find(|intention| match selector {
-            Selector::Source(name) => intention.source_name == *name,
-            Selector::Id(id) => intention.id == *id,
+            IntentionSelector::Source(name) => intention.source_name == *name,
+            IntentionSelector::Id(id) => intention.id == *id,
         })
     }
 
@@ -138,7 +144,12 @@ impl State {
     ///
     /// # Errors
     /// As [`Command::annotated`].
-    pub fn if_unchanged(&self, object: &Editable, command: Command, stamp: AuthorStamp) -> Result<Command, Error> {
+    pub fn if_unchanged(
+        &self,
+        object: &EditableObject,
+        command: Command,
+        stamp: AuthorStamp,
+    ) -> Result<Command, Error> {
         let (kind, inner) = (object.kind(), StampedCommand::new(command, stamp, None)?.into());
         Ok(Command::Conditional { kind, index: self.index_of(kind.subject()), inner })
     }

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use super::acl::Grants;
+use super::acl::AclGrants;
 use super::catalog::{Check, Node, Service};
-use super::config::StoredEntry;
-use super::declared::Declared;
+use super::config::StoredConfigEntry;
+use super::declared::DeclaredTable;
 use super::table::id;
 use super::tables::TABLES;
 use super::{Session, State, users, zookeeper};
@@ -69,36 +69,36 @@ fn map<V>(map: &BTreeMap<String, V>) -> u64 {
 }
 
 /// A part of a row with lists or maps.
-pub(super) trait Collections {
+pub(super) trait CollectionFootprint {
     /// What they take beside the bytes of their elements.
     fn overhead(&self) -> u64;
 }
 
-impl Collections for Node {
+impl CollectionFootprint for Node {
     fn overhead(&self) -> u64 {
         map(&self.tagged_addresses) + map(&self.meta) + self.meta.len() as u64 * LINK
     }
 }
 
-impl Collections for Service {
+impl CollectionFootprint for Service {
     fn overhead(&self) -> u64 {
         texts(&self.tags) + map(&self.tagged_addresses) + map(&self.meta)
     }
 }
 
-impl Collections for Check {
+impl CollectionFootprint for Check {
     fn overhead(&self) -> u64 {
         texts(&self.service_tags)
     }
 }
 
-impl Collections for Session {
+impl CollectionFootprint for Session {
     fn overhead(&self) -> u64 {
         (self.node_checks.len() + self.service_checks.len()) as u64 * (TEXT + LINK)
     }
 }
 
-impl Collections for Grants {
+impl CollectionFootprint for AclGrants {
     fn overhead(&self) -> u64 {
         let datacenters: u64 = self.services.iter().map(|service| texts(&service.datacenters)).sum();
         let links = (self.policies.len() + self.roles.len()) as u64 * LINK;
@@ -107,7 +107,7 @@ impl Collections for Grants {
 }
 
 /// The table also has the parsed JSON, and the intentions in it.
-impl Collections for StoredEntry {
+impl CollectionFootprint for StoredConfigEntry {
     fn overhead(&self) -> u64 {
         const OBJECT: usize = 800;
         const LIST: usize = 300;
@@ -117,19 +117,19 @@ impl Collections for StoredEntry {
     }
 }
 
-impl Collections for users::EtcdUser {
+impl CollectionFootprint for users::EtcdUser {
     fn overhead(&self) -> u64 {
         self.roles.len() as u64 * (TEXT + LINK)
     }
 }
 
-impl Collections for users::EtcdRole {
+impl CollectionFootprint for users::EtcdRole {
     fn overhead(&self) -> u64 {
         self.permissions.len() as u64 * 2 * TEXT
     }
 }
 
-impl Collections for zookeeper::ZnodeAcl {
+impl CollectionFootprint for zookeeper::ZnodeAcl {
     fn overhead(&self) -> u64 {
         const LIST: u64 = 80;
         const GRANT: u64 = 72;
@@ -165,7 +165,7 @@ impl State {
     }
 
     /// The size of a table as the quota counts it.
-    pub(super) fn counted_bytes(&self, table: &dyn Declared) -> u64 {
+    pub(super) fn counted_bytes(&self, table: &dyn DeclaredTable) -> u64 {
         if self.semantics().quota_counts_memory() { table.footprint(self) } else { table.bytes(self) }
     }
 }

@@ -10,16 +10,16 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::catalog::Counts;
-use super::declared::Rows;
+use super::catalog::CatalogCounts;
+use super::declared::TableDeclaration;
 use super::enrollment::BookkeepingChange;
-use super::enrollment::datacenters::{Datacenter, Report};
-use super::enrollment::roll::Roll;
-use super::lifecycle::{Lifecycle, Restore};
+use super::enrollment::datacenters::{FederatedDatacenter, Report};
+use super::enrollment::roll::HostRoll;
+use super::lifecycle::{OnRestore, TableLifecycle};
 use super::refusal::Result;
-use super::rivalry::Rival;
-use super::table::{self, Row, Table};
-use super::{Command, Key, OLDEST_RUNNING_FORMAT, State, Step, Subject};
+use super::rivalry::RivalCluster;
+use super::table::{self, Table, TableRow};
+use super::{Command, CommandExecution, Key, OLDEST_RUNNING_FORMAT, State, WatchSubject};
 use crate::codec::stored;
 
 /// How many of its originals the copy of a copy remembers.
@@ -55,11 +55,11 @@ pub struct RememberedAddresses {
 /// Another datacenter as it was before this one followed its fork.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FollowedRow {
-    pub former: Datacenter,
+    pub former: FederatedDatacenter,
     /// In milliseconds since 1970.
     pub time: u64,
     /// The fork, once an operator has taken this datacenter back from it.
-    pub rejected: Option<Arc<Roll>>,
+    pub rejected: Option<Arc<HostRoll>>,
 }
 
 /// The reply is `false` if a change does not apply. Add new changes at the end.
@@ -80,7 +80,7 @@ pub enum ForkChange {
     /// Undoes that for the datacenter with this name.
     Unfollow(String),
     /// Withholds all locks, because this cluster has met its successor or its original.
-    Yield(Rival),
+    Yield(RivalCluster),
 }
 
 impl From<ForkChange> for Command {
@@ -90,7 +90,7 @@ impl From<ForkChange> for Command {
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(super) struct Tables {
+pub(super) struct ForkTables {
     /// At most one row, with the empty key.
     own: Table<ForkRow>,
     /// By the name of the datacenter.
@@ -135,7 +135,7 @@ impl<'a> ForkView<'a> {
     }
 
     /// The fork of the datacenter with this name that this one must not follow again.
-    pub fn rejected(self, name: &str) -> Option<&'a Roll> {
+    pub fn rejected(self, name: &str) -> Option<&'a HostRoll> {
         self.0.fork.followed.get(name.as_bytes())?.rejected.as_deref()
     }
 
@@ -168,8 +168,15 @@ pub fn begin_fork(state: &mut State, remembered: RememberedAddresses, copy_of: O
 /// Whether a cluster has neither restored a backup, nor ever got data from a client. Its first server has registered itself. It
 /// may also have made the built-in policies, and the tokens of the administrator, of that server and of anonymous clients.
 pub fn is_unused(state: &State) -> bool {
-    let of_clients = [Subject::Kv, Subject::Session, Subject::Query, Subject::Config, Subject::Etcd, Subject::Znode];
-    let Counts { nodes, instances, .. } = state.catalog.counts();
+    let of_clients = [
+        WatchSubject::Kv,
+        WatchSubject::Session,
+        WatchSubject::Query,
+        WatchSubject::Config,
+        WatchSubject::Etcd,
+        WatchSubject::Znode,
+    ];
+    let CatalogCounts { nodes, instances, .. } = state.catalog.counts();
     of_clients.into_iter().all(|subject| state.index_of(subject) <= 1)
         && nodes.max(instances) <= 1
         && state.acl.tokens.len() <= 3
@@ -177,12 +184,12 @@ pub fn is_unused(state: &State) -> bool {
 }
 
 /// Whether two rolls are of one cluster. A recovery changes `recovered_at`, and a rebuild has only new servers.
-pub fn is_same_cluster(one: &Roll, other: &Roll) -> bool {
+pub fn is_same_cluster(one: &HostRoll, other: &HostRoll) -> bool {
     one.recovered_at == other.recovered_at
         && one.servers.iter().any(|server| other.servers.iter().any(|it| it == server))
 }
 
-fn tables(state: &mut State) -> &mut Tables {
+fn tables(state: &mut State) -> &mut ForkTables {
     Arc::make_mut(&mut state.fork)
 }
 
@@ -191,7 +198,7 @@ impl State {
         tables(self).own.insert(Key::from(""), row);
     }
 
-    pub(super) fn change_fork(&mut self, change: &ForkChange, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn change_fork(&mut self, change: &ForkChange, step: &mut CommandExecution<'_>) -> Result<bool> {
         match (change, ForkView::of(self).row().cloned()) {
             (ForkChange::BeginRebuild(backup), None) => {
                 self.set_fork(ForkRow { rebuilt_from: Some(*backup), ..ForkRow::default() });
@@ -258,32 +265,32 @@ impl State {
 stored!(ForkRow, "fork row", version 12);
 stored!(FollowedRow, "followed datacenter", version 12);
 
-impl Row for ForkRow {
+impl TableRow for ForkRow {
     const TABLE: u8 = table::id::FORK;
 }
 
-impl Row for FollowedRow {
+impl TableRow for FollowedRow {
     const TABLE: u8 = table::id::FOLLOWED;
 }
 
-pub(super) static FORK: Rows<ForkRow> = Rows {
+pub(super) static FORK: TableDeclaration<ForkRow> = TableDeclaration {
     name: "declaration of a fork",
     kind: "Fork",
     of: |state| &state.fork.own,
     load: |state, key, row| drop(tables(state).own.insert(key, row)),
-    lifecycle: Lifecycle::unsaved(
+    lifecycle: TableLifecycle::unsaved(
         |state| tables(state).own = Table::default(),
-        Restore::Keep(|state, at| tables(state).own = at.own.fork.own.clone()),
+        OnRestore::Keep(|state, at| tables(state).own = at.own.fork.own.clone()),
     ),
 };
 
-pub(super) static FOLLOWED: Rows<FollowedRow> = Rows {
+pub(super) static FOLLOWED: TableDeclaration<FollowedRow> = TableDeclaration {
     name: "former clusters of other datacenters",
     kind: "FollowedDatacenter",
     of: |state| &state.fork.followed,
     load: |state, key, row| drop(tables(state).followed.insert(key, row)),
-    lifecycle: Lifecycle::unsaved(
+    lifecycle: TableLifecycle::unsaved(
         |state| tables(state).followed = Table::default(),
-        Restore::Keep(|state, at| tables(state).followed = at.own.fork.followed.clone()),
+        OnRestore::Keep(|state, at| tables(state).followed = at.own.fork.followed.clone()),
     ),
 };

@@ -6,12 +6,12 @@
 use super::catalog::{Check, Node, Service, inner_key};
 use super::config::ConfigChange;
 use super::folder::FolderChange;
-use super::footprint::{Collections, offer_footprint};
+use super::footprint::{CollectionFootprint, offer_footprint};
 use super::refusal::{Refusal, Result};
 use super::replica::ReplicaChange;
-use super::restore::Stage;
-use super::txn::{KvVerb, Operation};
-use super::{Command, Registration, State, acl, enrollment, users, zookeeper};
+use super::restore::RestoreStage;
+use super::txn::{KvVerb, TxnOperation};
+use super::{CatalogRegistration, Command, State, acl, enrollment, users, zookeeper};
 use crate::limits::{LOCK_VALUE_ABOVE_QUOTA, REGISTRATION_MEMORY_DIVISOR, REGISTRATION_VISIT, REGISTRATION_WORK};
 
 impl State {
@@ -32,9 +32,9 @@ impl State {
             Command::KvRelease { value, .. } => value.len() > LOCK_VALUE_ABOVE_QUOTA,
             Command::KvFenced { verb, .. } => !verb.deletes(),
             Command::Txn(operations) => operations.iter().any(operation_may_grow),
-            Command::Restore { stage, .. } => matches!(stage, Stage::Part { .. }),
+            Command::Restore { stage, .. } => matches!(stage, RestoreStage::Part { .. }),
             Command::Acl(change) => {
-                use acl::Change::{DropAuthMethod, DropBindingRule, DropPolicy, DropRole, DropToken};
+                use acl::AclChange::{DropAuthMethod, DropBindingRule, DropPolicy, DropRole, DropToken};
                 !matches!(**change, DropToken(_) | DropPolicy(_) | DropRole(_) | DropAuthMethod(_) | DropBindingRule(_))
             }
             Command::Config(change) => {
@@ -50,7 +50,7 @@ impl State {
                 use users::EtcdAuthChange::{AddRole, AddUser, GrantPermission, GrantRole};
                 matches!(**change, AddUser { .. } | AddRole { .. } | GrantRole { .. } | GrantPermission { .. })
             }
-            Command::Enrollment(change) => matches!(**change, enrollment::Change::CreateToken { .. }),
+            Command::Enrollment(change) => matches!(**change, enrollment::EnrollmentChange::CreateToken { .. }),
             Command::Migration(change) => change.records().next().is_some(),
             Command::Replica { change, .. } => matches!(**change, ReplicaChange::Stage { .. }),
             Command::KvDelete { .. }
@@ -78,7 +78,7 @@ impl State {
         self.check_copied_bytes(self.copied_bytes(command))
     }
 
-    pub(super) fn check_copies_of(&self, registration: &Registration) -> Result<()> {
+    pub(super) fn check_copies_of(&self, registration: &CatalogRegistration) -> Result<()> {
         self.check_copied_bytes(self.copied_by_registration(registration))
     }
 
@@ -99,14 +99,15 @@ impl State {
             Command::Txn(operations) => {
                 let writes = || operations.iter().filter(|it| !it.only_reads() && !it.deletes());
                 let services = || {
-                    writes()
-                        .filter_map(|it| if let Operation::Service { service, .. } = it { Some(service) } else { None })
+                    writes().filter_map(|it| {
+                        if let TxnOperation::Service { service, .. } = it { Some(service) } else { None }
+                    })
                 };
-                let copied = |operation: &Operation| match operation {
+                let copied = |operation: &TxnOperation| match operation {
                     // The result has the row, too.
-                    Operation::Check { node, check, .. } => 2 * self.copied_by_check(node, check, services()),
-                    Operation::Node { node, .. } => self.copied_by_node(node),
-                    Operation::Service { service, .. } => copied_by_service(service),
+                    TxnOperation::Check { node, check, .. } => 2 * self.copied_by_check(node, check, services()),
+                    TxnOperation::Node { node, .. } => self.copied_by_node(node),
+                    TxnOperation::Service { service, .. } => copied_by_service(service),
                     _ => 0,
                 };
                 writes().map(copied).sum()
@@ -115,7 +116,10 @@ impl State {
         }
     }
 
-    fn copied_by_registration(&self, Registration { node, skip_node, service, checks }: &Registration) -> u64 {
+    fn copied_by_registration(
+        &self,
+        CatalogRegistration { node, skip_node, service, checks }: &CatalogRegistration,
+    ) -> u64 {
         let checks = checks.iter().map(|check| self.copied_by_check(&node.name, check, service.iter()));
         checks.chain(service.iter().map(copied_by_service)).sum::<u64>()
             + if *skip_node { 0 } else { self.copied_by_node(node) }
@@ -168,9 +172,9 @@ fn tag_bytes(tags: &[String]) -> u64 {
     super::footprint::texts(tags) + tags.iter().map(|tag| tag.len() as u64).sum::<u64>()
 }
 
-fn operation_may_grow(operation: &Operation) -> bool {
+fn operation_may_grow(operation: &TxnOperation) -> bool {
     match operation {
-        Operation::Kv { verb: KvVerb::Unlock { value, .. }, .. } => value.len() > LOCK_VALUE_ABOVE_QUOTA,
+        TxnOperation::Kv { verb: KvVerb::Unlock { value, .. }, .. } => value.len() > LOCK_VALUE_ABOVE_QUOTA,
         _ => !operation.deletes() && !operation.only_reads(),
     }
 }

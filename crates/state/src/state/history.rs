@@ -1,13 +1,13 @@
 //! The history of the keys: each change in the newest revisions, with the row that it replaced (R5).
 //!
 //! Read forward, the history is the event stream. Undone backward from now, it gives the keys as they were. It is part
-//! of the replicated state, and its size is bounded. It loses whole revisions, the oldest first. [`History::floor`]
+//! of the replicated state, and its size is bounded. It loses whole revisions, the oldest first. [`KeyHistory::floor`]
 //! says which are lost, so no reader takes a part for the whole.
 //!
 //! The keys of Consul's API have one history, and those of etcd's another.
 //!
 //! If a transaction changes a key twice, the history has both changes. Use [`net`] to combine them. Start at
-//! [`History::after`].
+//! [`KeyHistory::after`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,21 +16,21 @@ use imbl::Vector;
 use quorate_base::probe::expensive_check;
 use serde::{Deserialize, Serialize};
 
-use super::digest::{Digest, RowHash};
+use super::digest::{RowHash, StateDigest};
 use super::footprint::rounding;
-use super::table::{self, Row, Table, encode};
+use super::table::{self, Table, TableRow, encode};
 use super::{Key, KvRow, StoredRow};
 use crate::limits::{HISTORY_BYTES, HISTORY_OVERHEAD, HISTORY_REVISIONS, LARGE_REVISION};
 
 /// A row of a table with a history.
-pub(super) trait Recorded: Row + Clone {
+pub(super) trait HistoryRow: TableRow + Clone {
     /// The number of the table in which its history is stored.
     const HISTORY: u8;
 
     fn value(&self) -> &[u8];
 }
 
-impl Recorded for KvRow {
+impl HistoryRow for KvRow {
     const HISTORY: u8 = table::id::HISTORY;
 
     fn value(&self) -> &[u8] {
@@ -39,7 +39,7 @@ impl Recorded for KvRow {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Change<R = KvRow> {
+pub struct KeyChange<R = KvRow> {
     pub revision: u64,
     /// The position among the changes of this revision, from 0.
     ordinal: u32,
@@ -53,38 +53,38 @@ pub struct Change<R = KvRow> {
 
 /// The stored form of a change. Its key is the revision and the ordinal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Replaced<R = KvRow> {
+pub(super) struct StoredKeyChange<R = KvRow> {
     pub key: Key,
     pub before: Option<Arc<R>>,
 }
 
 /// The limits of the history. Both apply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Bounds {
+pub struct HistoryLimits {
     /// The number of revisions that changed keys. 0 keeps nothing.
     pub revisions: u64,
     /// The size of keys and old values, with [`HISTORY_OVERHEAD`] for each change.
     pub bytes: u64,
 }
 
-impl Default for Bounds {
+impl Default for HistoryLimits {
     fn default() -> Self {
-        Bounds { revisions: HISTORY_REVISIONS, bytes: HISTORY_BYTES }
+        HistoryLimits { revisions: HISTORY_REVISIONS, bytes: HISTORY_BYTES }
     }
 }
 
 /// The data of the history that belong to no row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub(super) struct Frame {
+pub(super) struct HistoryHeader {
     pub floor: u64,
-    pub bounds: Bounds,
+    pub bounds: HistoryLimits,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub struct History<R = KvRow> {
-    changes: Vector<Arc<Change<R>>>,
-    frame: Frame,
-    digest: Digest,
+pub struct KeyHistory<R = KvRow> {
+    changes: Vector<Arc<KeyChange<R>>>,
+    frame: HistoryHeader,
+    digest: StateDigest,
     /// The number of different revisions. Derived from the changes like `bytes`, not stored.
     revisions: u64,
     bytes: u64,
@@ -92,17 +92,24 @@ pub struct History<R = KvRow> {
     rounding: u64,
 }
 
-impl<R> Default for History<R> {
+impl<R> Default for KeyHistory<R> {
     fn default() -> Self {
-        History::beginning(0, Bounds::default())
+        KeyHistory::beginning(0, HistoryLimits::default())
     }
 }
 
-impl<R> History<R> {
+impl<R> KeyHistory<R> {
     /// An empty history that knows nothing about the time before a revision.
-    pub(super) fn beginning(floor: u64, bounds: Bounds) -> Self {
-        let frame = Frame { floor, bounds };
-        History { changes: Vector::new(), frame, digest: Digest::default(), revisions: 0, bytes: 0, rounding: 0 }
+    pub(super) fn beginning(floor: u64, bounds: HistoryLimits) -> Self {
+        let frame = HistoryHeader { floor, bounds };
+        KeyHistory {
+            changes: Vector::new(),
+            frame,
+            digest: StateDigest::default(),
+            revisions: 0,
+            bytes: 0,
+            rounding: 0,
+        }
     }
 
     /// The history has every change after this revision.
@@ -110,11 +117,11 @@ impl<R> History<R> {
         self.frame.floor
     }
 
-    pub fn bounds(&self) -> Bounds {
+    pub fn bounds(&self) -> HistoryLimits {
         self.frame.bounds
     }
 
-    /// The size of the history, as [`Bounds::bytes`] counts it.
+    /// The size of the history, as [`HistoryLimits::bytes`] counts it.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -137,7 +144,7 @@ impl<R> History<R> {
 
     /// The changes after a revision, in order. They are complete only if the revision is not below the
     /// [floor](History::floor).
-    pub fn after(&self, revision: u64) -> impl Iterator<Item = &Arc<Change<R>>> {
+    pub fn after(&self, revision: u64) -> impl Iterator<Item = &Arc<KeyChange<R>>> {
         let start = self.position_after(revision);
         expensive_check(|| {
             debug_assert!(
@@ -149,7 +156,7 @@ impl<R> History<R> {
         self.changes.focus().narrow(start..).into_iter().inspect(|_| quorate_base::visits::record())
     }
 
-    pub(super) fn get(&self, position: usize) -> Option<&Arc<Change<R>>> {
+    pub(super) fn get(&self, position: usize) -> Option<&Arc<KeyChange<R>>> {
         quorate_base::visits::record();
         self.changes.get(position)
     }
@@ -170,7 +177,7 @@ impl<R> History<R> {
 }
 
 #[expect(private_bounds, reason = "only the state changes a history")]
-impl<R: Recorded> History<R> {
+impl<R: HistoryRow> KeyHistory<R> {
     /// Undoes the changes after a revision, for some keys.
     pub(super) fn undo(&self, rows: &mut Table<R>, wanted: impl Fn(&[u8]) -> bool, revision: u64) {
         // The oldest change of a key has the row that was there before all changes.
@@ -194,7 +201,7 @@ impl<R: Recorded> History<R> {
         }
         let last = self.changes.last().filter(|last| last.revision == revision);
         let ordinal = last.map_or(0, |last| last.ordinal + 1);
-        self.append(Change { revision, ordinal, key, before, after });
+        self.append(KeyChange { revision, ordinal, key, before, after });
         self.shrink();
     }
 
@@ -203,25 +210,25 @@ impl<R: Recorded> History<R> {
     pub(super) fn note_deleted_tree(&mut self, revision: u64, prefix: &[u8], rows: &Table<R>) {
         let deleted = || rows.prefix(prefix, None).map(|(key, row)| (key.clone(), Some(row.clone())));
         let mut sizes =
-            deleted().map(|(key, before)| Change { revision, ordinal: 0, key, before, after: None }.bytes());
+            deleted().map(|(key, before)| KeyChange { revision, ordinal: 0, key, before, after: None }.bytes());
         if sizes.try_fold(self.frame.bounds.bytes, u64::checked_sub).is_some() {
             deleted().for_each(|(key, before)| self.note(revision, key, before, None));
         } else {
-            *self = History::beginning(revision.max(self.frame.floor), self.frame.bounds);
+            *self = KeyHistory::beginning(revision.max(self.frame.floor), self.frame.bounds);
         }
     }
 
     /// Whether a small write may drop a large revision, because the history is full or forgets up to `forgotten`.
     pub(super) fn may_drop_large_revision(&self, forgotten: u64) -> bool {
-        let Bounds { revisions, bytes } = self.frame.bounds;
+        let HistoryLimits { revisions, bytes } = self.frame.bounds;
         let is_full = self.revisions >= revisions || self.bytes + (LARGE_REVISION * HISTORY_OVERHEAD) as u64 > bytes;
-        let is_due = |change: &Arc<Change<R>>| {
+        let is_due = |change: &Arc<KeyChange<R>>| {
             change.ordinal as usize >= LARGE_REVISION && (is_full || change.revision <= forgotten)
         };
         self.changes.get(2 * LARGE_REVISION).is_some_and(is_due)
     }
 
-    pub(super) fn bind(&mut self, bounds: Bounds) {
+    pub(super) fn bind(&mut self, bounds: HistoryLimits) {
         self.frame.bounds = bounds;
         self.shrink();
     }
@@ -243,7 +250,7 @@ impl<R: Recorded> History<R> {
         debug_assert_eq!((self.revisions, self.bytes), (revisions, bytes), "the history has miscounted its size");
     }
 
-    fn append(&mut self, change: Change<R>) {
+    fn append(&mut self, change: KeyChange<R>) {
         self.revisions += u64::from(change.ordinal == 0);
         self.bytes += change.bytes();
         self.rounding += change.rounding();
@@ -253,7 +260,7 @@ impl<R: Recorded> History<R> {
 
     /// Drops whole revisions, the oldest first, until the history is within its bounds.
     fn shrink(&mut self) {
-        let Bounds { revisions, bytes } = self.frame.bounds;
+        let HistoryLimits { revisions, bytes } = self.frame.bounds;
         while (self.revisions > revisions || self.bytes > bytes) && !self.changes.is_empty() {
             self.drop_oldest();
         }
@@ -293,12 +300,12 @@ impl<R: Recorded> History<R> {
 
 /// The history as rows of the state.
 #[expect(private_bounds, reason = "only the state stores a history")]
-impl<R: Recorded> History<R> {
-    pub(super) fn frame(&self) -> Frame {
+impl<R: HistoryRow> KeyHistory<R> {
+    pub(super) fn frame(&self) -> HistoryHeader {
         self.frame
     }
 
-    pub(super) fn digest(&self) -> Digest {
+    pub(super) fn digest(&self) -> StateDigest {
         self.digest
     }
 
@@ -319,15 +326,15 @@ impl<R: Recorded> History<R> {
     }
 
     /// Builds the history from its stored rows and the current keys.
-    pub(super) fn load(frame: Frame, stored: BTreeMap<Position, Replaced<R>>, rows: &Table<R>) -> Self {
-        let mut history = History { frame, ..History::default() };
+    pub(super) fn load(frame: HistoryHeader, stored: BTreeMap<Position, StoredKeyChange<R>>, rows: &Table<R>) -> Self {
+        let mut history = KeyHistory { frame, ..KeyHistory::default() };
         // Goes from the newest change to the oldest. The old row of a change is the new row of the change before.
         let mut since: BTreeMap<Key, Option<Arc<R>>> = BTreeMap::new();
-        let newest_first = stored.into_iter().rev().map(|((revision, ordinal), Replaced { key, before })| {
+        let newest_first = stored.into_iter().rev().map(|((revision, ordinal), StoredKeyChange { key, before })| {
             let after = since.insert(key.clone(), before.clone()).unwrap_or_else(|| rows.get(key.as_bytes()).cloned());
-            Change { revision, ordinal, key, before, after }
+            KeyChange { revision, ordinal, key, before, after }
         });
-        let changes: Vec<Change<R>> = newest_first.collect();
+        let changes: Vec<KeyChange<R>> = newest_first.collect();
         changes.into_iter().rev().for_each(|change| history.append(change));
         history
     }
@@ -342,15 +349,15 @@ pub(super) fn position(key: &Key) -> Option<Position> {
     Some((u64::from_be_bytes(*revision), u32::from_be_bytes(ordinal.try_into().ok()?)))
 }
 
-impl<R> Change<R> {
+impl<R> KeyChange<R> {
     /// The same change for a reader that must not see the old row.
     pub fn without_before(self) -> Self {
-        Change { before: None, ..self }
+        KeyChange { before: None, ..self }
     }
 }
 
 #[expect(private_bounds, reason = "its functions are private, too")]
-impl<R: Recorded> Change<R> {
+impl<R: HistoryRow> KeyChange<R> {
     fn bytes(&self) -> u64 {
         let value = self.before.as_ref().map_or(0, |row| row.value().len());
         (HISTORY_OVERHEAD + self.key.as_bytes().len() + value) as u64
@@ -368,7 +375,7 @@ impl<R: Recorded> Change<R> {
         position
     }
 
-    fn hash(&self) -> Digest {
+    fn hash(&self) -> StateDigest {
         let mut hash = RowHash::new(R::HISTORY, &self.position());
         hash.bytes(self.key.as_bytes());
         hash.option(self.before.as_ref().map(|_| &b""[..]));
@@ -379,21 +386,21 @@ impl<R: Recorded> Change<R> {
     }
 
     fn stored(&self, kept: bool) -> StoredRow {
-        let row = kept.then(|| encode(&Replaced { key: self.key.clone(), before: self.before.clone() }));
+        let row = kept.then(|| encode(&StoredKeyChange { key: self.key.clone(), before: self.before.clone() }));
         StoredRow { table: R::HISTORY, key: self.position().to_vec(), row }
     }
 }
 
 /// Combines the changes of one revision: each key comes once, with its first old row and its last new row. A key that
 /// was created and deleted in the same revision is left out.
-pub fn net<'a>(changes: impl IntoIterator<Item = &'a Arc<Change>>) -> Vec<Arc<Change>> {
+pub fn net<'a>(changes: impl IntoIterator<Item = &'a Arc<KeyChange>>) -> Vec<Arc<KeyChange>> {
     let mut positions: BTreeMap<&Key, usize> = BTreeMap::new();
-    let mut net: Vec<Arc<Change>> = Vec::new();
+    let mut net: Vec<Arc<KeyChange>> = Vec::new();
     for change in changes {
         match positions.get(&change.key) {
             Some(position) => {
                 let first = &mut net[*position];
-                *first = Arc::new(Change { after: change.after.clone(), ..Change::clone(first) });
+                *first = Arc::new(KeyChange { after: change.after.clone(), ..KeyChange::clone(first) });
             }
             None => {
                 positions.insert(&change.key, net.len());

@@ -45,8 +45,8 @@ wrapper!(OrdMap<K, V>);
 wrapper!(OrdSet<T>);
 
 impl<K: Ord, V> OrdMap<K, V> {
-    pub fn iter(&self) -> Counted<ordmap::Iter<'_, K, V, DefaultSharedPtr>> {
-        Counted(self.0.iter())
+    pub fn iter(&self) -> CountingIter<ordmap::Iter<'_, K, V, DefaultSharedPtr>> {
+        CountingIter(self.0.iter())
     }
 
     pub fn keys(&self) -> impl DoubleEndedIterator<Item = &K> {
@@ -57,13 +57,13 @@ impl<K: Ord, V> OrdMap<K, V> {
         self.iter().map(|(_, value)| value)
     }
 
-    pub fn range<R, Q>(&self, range: R) -> Counted<ordmap::RangedIter<'_, K, V, DefaultSharedPtr>>
+    pub fn range<R, Q>(&self, range: R) -> CountingIter<ordmap::RangedIter<'_, K, V, DefaultSharedPtr>>
     where
         R: RangeBounds<Q>,
         K: Borrow<Q>,
         Q: Ord + ?Sized,
     {
-        Counted(self.0.range(range))
+        CountingIter(self.0.range(range))
     }
 }
 
@@ -78,12 +78,12 @@ impl<K: Ord + Clone> OrdMap<K, usize> {
 }
 
 impl<T: Ord> OrdSet<T> {
-    pub fn iter(&self) -> Counted<ordset::Iter<'_, T, DefaultSharedPtr>> {
-        Counted(self.0.iter())
+    pub fn iter(&self) -> CountingIter<ordset::Iter<'_, T, DefaultSharedPtr>> {
+        CountingIter(self.0.iter())
     }
 
-    pub fn range(&self, range: impl RangeBounds<T>) -> Counted<ordset::RangedIter<'_, T, DefaultSharedPtr>> {
-        Counted(self.0.range(range))
+    pub fn range(&self, range: impl RangeBounds<T>) -> CountingIter<ordset::RangedIter<'_, T, DefaultSharedPtr>> {
+        CountingIter(self.0.range(range))
     }
 }
 
@@ -94,9 +94,9 @@ impl<G: Ord + Clone, M: Ord + Default> OrdSet<(G, M)> {
     }
 }
 
-pub struct Counted<I>(I);
+pub struct CountingIter<I>(I);
 
-impl<I: Iterator> Iterator for Counted<I> {
+impl<I: Iterator> Iterator for CountingIter<I> {
     type Item = I::Item;
 
     fn next(&mut self) -> Option<I::Item> {
@@ -109,7 +109,7 @@ impl<I: Iterator> Iterator for Counted<I> {
     }
 }
 
-impl<I: DoubleEndedIterator> DoubleEndedIterator for Counted<I> {
+impl<I: DoubleEndedIterator> DoubleEndedIterator for CountingIter<I> {
     fn next_back(&mut self) -> Option<I::Item> {
         visits::record();
         self.0.next_back()

@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 use super::ClusterChange;
-use super::catalog::Status;
-use super::session::Behavior;
-use super::table::{Row, Table};
+use super::catalog::CheckStatus;
+use super::session::SessionBehavior;
+use super::table::{Table, TableRow};
 use super::tables::TABLES;
-use super::{Command, Holder, Key, LeaseEnds, State, Subject, Touched, etcd, history, semaphore};
+use super::{Command, Key, LeaseEnds, LockHolder, State, TouchedRow, WatchSubject, etcd, history, semaphore};
 
 /// How many sessions of a changed node are checked.
 const SAMPLED_SESSIONS: usize = 4;
@@ -22,7 +22,7 @@ const ALL_ROWS_EVERY: u64 = 53;
 
 impl State {
     /// Panics if an entry has left the state in disorder. `before` is the revision before the entry.
-    pub(super) fn assert_invariants(&self, before: u64, touched: &[Touched]) {
+    pub(super) fn assert_invariants(&self, before: u64, touched: &[TouchedRow]) {
         assert!(self.revision >= before, "the revision went back from {before} to {}", self.revision);
         assert!(self.epoch <= self.revision, "the last restore has a revision of the future");
         let history = self.kv.history();
@@ -31,14 +31,14 @@ impl State {
         let subjects = BTreeSet::from_iter(touched.iter().map(|change| change.subject));
         assert!(subjects.iter().all(|own| subjects.contains(&own.parent())), "one of {subjects:?} lacks its parent");
         for change in touched {
-            let Touched { revision, subject, key } = change;
+            let TouchedRow { revision, subject, key } = change;
             assert!(before < *revision && *revision == self.revision, "{change:?} has not the entry's revision");
             assert_eq!(self.index_of(*subject), *revision, "the index of {subject:?} does not show {change:?}");
             match subject {
-                Subject::Kv | Subject::Lock => self.assert_key(key),
-                Subject::Session => change.session().into_iter().for_each(|id| self.assert_session(id)),
-                Subject::Node => self.assert_node(&String::from_utf8_lossy(key.as_bytes())),
-                Subject::Etcd => self.etcd.assert_key(key),
+                WatchSubject::Kv | WatchSubject::Lock => self.assert_key(key),
+                WatchSubject::Session => change.session().into_iter().for_each(|id| self.assert_session(id)),
+                WatchSubject::Node => self.assert_node(&String::from_utf8_lossy(key.as_bytes())),
+                WatchSubject::Etcd => self.etcd.assert_key(key),
                 _ => {}
             }
         }
@@ -49,18 +49,18 @@ impl State {
     }
 
     /// Panics if a command has ended or condemned a lease of `before` that the leader would renew ahead of it.
-    pub(super) fn assert_lease_ends(&self, before: &State, command: &Command, touched: &[Touched]) {
+    pub(super) fn assert_lease_ends(&self, before: &State, command: &Command, touched: &[TouchedRow]) {
         let mut ends = LeaseEnds::default();
         ends.add(before, command);
         let assert = |subject, id| {
             let lives = LeaseEnds::default().spares(self, subject, id);
             assert!(lives || !ends.spares(before, subject, id), "G1.1: the end of {subject:?} {id} was not foreseen");
         };
-        for Touched { subject, key, .. } in touched {
-            if matches!(subject, Subject::Node | Subject::Check) {
+        for TouchedRow { subject, key, .. } in touched {
+            if matches!(subject, WatchSubject::Node | WatchSubject::Check) {
                 let key = key.to_string();
                 let sessions = before.sessions.on_node(key.split('\0').next().unwrap_or_default());
-                sessions.take(SAMPLED_SESSIONS).for_each(|(id, _)| assert(Subject::Session, id));
+                sessions.take(SAMPLED_SESSIONS).for_each(|(id, _)| assert(WatchSubject::Session, id));
             } else if let Ok(id) = Uuid::from_slice(key.as_bytes()) {
                 assert(*subject, id);
             }
@@ -95,7 +95,7 @@ impl State {
         };
         let (session, catalog) = (&row.session, &self.catalog);
         let passes =
-            |id: &String| catalog.check(&session.node, id).is_some_and(|row| row.check.status != Status::Critical);
+            |id: &String| catalog.check(&session.node, id).is_some_and(|row| row.check.status != CheckStatus::Critical);
         let mut checks = session.node_checks.iter().chain(&session.service_checks);
         assert!(!session.ttl.is_zero() || checks.all(passes), "G1: session {id} outlives one of its checks");
     }
@@ -177,7 +177,7 @@ impl State {
         }
     }
 
-    fn assert_stamps<R: Row>(&self, before: &State, table: fn(&State) -> &Table<R>, created: fn(&R) -> u64) {
+    fn assert_stamps<R: TableRow>(&self, before: &State, table: fn(&State) -> &Table<R>, created: fn(&R) -> u64) {
         table(self).changes(table(before), &mut |key, row| {
             assert!(self.revision > before.revision, "R4: {key:?} has changed without a revision");
             let Some(row) = row else { return };
@@ -209,7 +209,7 @@ impl State {
         });
     }
 
-    fn assert_grant(&self, before: &State, lock: &Key, holder: Holder) {
+    fn assert_grant(&self, before: &State, lock: &Key, holder: LockHolder) {
         assert_eq!({ holder.fence }, self.revision, "L2: {lock:?} is granted with an old fence");
         // The key of a semaphore's contender excludes nobody.
         if semaphore::delay_key(lock, holder.session).is_some() {
@@ -229,7 +229,7 @@ impl State {
             let is_kept = self.kv.get(key.as_bytes()).is_some_and(|row| row.create_index < self.revision);
             assert_eq!(
                 is_kept,
-                ended.session.behavior == Behavior::Release,
+                ended.session.behavior == SessionBehavior::Release,
                 "L9: {key:?} ignores its session's behavior"
             );
             assert!(

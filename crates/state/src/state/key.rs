@@ -12,10 +12,10 @@ const INLINE: usize = 30;
 
 /// A key is not always text: Consul's keys are any bytes that the URL contains.
 #[derive(Clone)]
-pub struct Key(Repr);
+pub struct Key(KeyRepr);
 
 #[derive(Clone)]
-enum Repr {
+enum KeyRepr {
     Inline { len: u8, bytes: [u8; INLINE] },
     Shared(Arc<[u8]>),
 }
@@ -23,8 +23,8 @@ enum Repr {
 impl Key {
     pub fn as_bytes(&self) -> &[u8] {
         match &self.0 {
-            Repr::Inline { len, bytes } => &bytes[..usize::from(*len)],
-            Repr::Shared(bytes) => bytes,
+            KeyRepr::Inline { len, bytes } => &bytes[..usize::from(*len)],
+            KeyRepr::Shared(bytes) => bytes,
         }
     }
 }
@@ -32,11 +32,11 @@ impl Key {
 impl From<&[u8]> for Key {
     fn from(bytes: &[u8]) -> Self {
         if bytes.len() > INLINE {
-            return Key(Repr::Shared(bytes.into()));
+            return Key(KeyRepr::Shared(bytes.into()));
         }
         let mut inline = [0; INLINE];
         inline[..bytes.len()].copy_from_slice(bytes);
-        Key(Repr::Inline { len: bytes.len() as u8, bytes: inline })
+        Key(KeyRepr::Inline { len: bytes.len() as u8, bytes: inline })
     }
 }
 

@@ -11,12 +11,12 @@ use uuid::Uuid;
 
 use super::digest::RowHash;
 use super::folder::KeyChangeTracking;
-use super::history::{Bounds, History};
+use super::history::{HistoryLimits, KeyHistory};
 use super::index::OrdSet;
 use super::refusal::{Refusal, Result};
-use super::table::{self, Row, Rows, Table};
+use super::table::{self, Table, TableRow, TableRows};
 use super::tombstones::Tombstones;
-use super::{Key, Step, Subject, semaphore};
+use super::{CommandExecution, Key, WatchSubject, semaphore};
 use crate::limits::{COPIED_VALUE, MAX_KEY, MAX_VALUE_CEILING, TOUCHED_KEYS};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -28,7 +28,7 @@ pub struct KvRow {
     /// How often the key got a new holder since it was created.
     pub lock_index: u64,
     /// The session that holds the key as a lock.
-    pub holder: Option<Holder>,
+    pub holder: Option<LockHolder>,
     /// The revision that created the key. A deleted and recreated key has a new one.
     pub create_index: u64,
     /// The revision of the last change of this row.
@@ -42,13 +42,13 @@ pub struct KvRow {
 // Packed, so that the flag of a row fits beside it. Otherwise every key would take more memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[repr(Rust, packed)]
-pub struct Holder {
+pub struct LockHolder {
     pub session: Uuid,
     /// The revision that granted the lock (G2). It does not change when the holder acquires the lock again.
     pub fence: u64,
 }
 
-impl Row for KvRow {
+impl TableRow for KvRow {
     const TABLE: u8 = table::id::KV;
 
     fn fields(&self, hash: &mut RowHash) -> bool {
@@ -72,7 +72,7 @@ impl Row for KvRow {
 
 impl KvRow {
     /// The successor of a row, changed now, with the same value and flags.
-    fn next(old: Option<&Arc<KvRow>>, step: &Step<'_>) -> KvRow {
+    fn next(old: Option<&Arc<KvRow>>, step: &CommandExecution<'_>) -> KvRow {
         let modify_index = step.revision;
         match old {
             Some(old) => KvRow { modify_index, ..KvRow::clone(old) },
@@ -81,7 +81,7 @@ impl KvRow {
     }
 
     /// The same for a write that takes the lock.
-    fn next_locked(old: Option<&Arc<KvRow>>, step: &Step<'_>) -> KvRow {
+    fn next_locked(old: Option<&Arc<KvRow>>, step: &CommandExecution<'_>) -> KvRow {
         let is_made_by_lock = old.map_or(step.spares_locks, |old| old.is_made_by_lock);
         KvRow { is_made_by_lock, ..KvRow::next(old, step) }
     }
@@ -95,7 +95,7 @@ impl KvRow {
 pub struct KvTable {
     pub(super) rows: Table<KvRow>,
     pub(super) tombstones: Tombstones,
-    pub(super) history: History,
+    pub(super) history: KeyHistory,
     pub(super) tracking: Arc<KeyChangeTracking>,
     /// The keys that each session holds. Derived from the rows, not stored.
     held: OrdSet<(Uuid, Key)>,
@@ -109,18 +109,18 @@ impl KvTable {
         self.rows.get(key)
     }
 
-    pub fn holder(&self, key: &Key) -> Option<Holder> {
+    pub fn holder(&self, key: &Key) -> Option<LockHolder> {
         self.get(key.as_bytes())?.holder
     }
 
     /// The rows with a prefix, in the order of their keys. The cost depends on the rows that the caller takes, not on
     /// the size of the table.
-    pub fn prefix(&self, prefix: &[u8]) -> Rows<'_, KvRow> {
+    pub fn prefix(&self, prefix: &[u8]) -> TableRows<'_, KvRow> {
         self.rows.prefix(prefix, None)
     }
 
     /// The same, from the first key after `start_after` on. That key need not exist.
-    pub fn prefix_after(&self, prefix: &[u8], start_after: &[u8]) -> Rows<'_, KvRow> {
+    pub fn prefix_after(&self, prefix: &[u8], start_after: &[u8]) -> TableRows<'_, KvRow> {
         self.rows.prefix(prefix, Some(start_after))
     }
 
@@ -148,7 +148,7 @@ impl KvTable {
         }
     }
 
-    pub fn history(&self) -> &History {
+    pub fn history(&self) -> &KeyHistory {
         &self.history
     }
 
@@ -187,7 +187,7 @@ impl KvTable {
         value: &Bytes,
         flags: u64,
         cas: Option<u64>,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<bool> {
         check_key(key)?;
         check_value(value)?;
@@ -210,7 +210,7 @@ impl KvTable {
     }
 
     /// Turns a key that a lock has created into an ordinary one.
-    pub(super) fn adopt(&mut self, key: &Key, step: &mut Step<'_>) {
+    pub(super) fn adopt(&mut self, key: &Key, step: &mut CommandExecution<'_>) {
         if let Some(old) = self.rows.get(key.as_bytes()).filter(|old| old.is_made_by_lock) {
             let row = KvRow { is_made_by_lock: false, ..KvRow::next(Some(old), step) };
             KeyChangeTracking::changed(&mut self.tracking, key, Some(&row), step);
@@ -226,7 +226,7 @@ impl KvTable {
         value: &Bytes,
         flags: u64,
         session: Uuid,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<Option<u64>> {
         check_key(key)?;
         check_value(value)?;
@@ -239,7 +239,7 @@ impl KvTable {
             (_, None) => {
                 step.grant(key)?;
                 row.lock_index += 1;
-                row.holder = Some(Holder { session, fence: step.revision });
+                row.holder = Some(LockHolder { session, fence: step.revision });
                 step.revision
             }
         };
@@ -255,13 +255,13 @@ impl KvTable {
         value: &Bytes,
         flags: u64,
         holder: (Uuid, Option<u64>),
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<bool> {
         check_key(key)?;
         check_value(value)?;
         let (session, fence) = holder;
         let old = self.rows.get(key.as_bytes());
-        let holds = |held: Holder| held.session == session && fence.is_none_or(|fence| fence == held.fence);
+        let holds = |held: LockHolder| held.session == session && fence.is_none_or(|fence| fence == held.fence);
         if !old.and_then(|old| old.holder).is_some_and(holds) {
             return Ok(false);
         }
@@ -271,23 +271,28 @@ impl KvTable {
     }
 
     /// Gives a free lock to a session. The value stays. If the key does not exist, it is created with an empty value.
-    pub(super) fn grant(&mut self, key: &Key, session: Uuid, step: &mut Step<'_>) -> Result<u64> {
+    pub(super) fn grant(&mut self, key: &Key, session: Uuid, step: &mut CommandExecution<'_>) -> Result<u64> {
         step.grant(key)?;
         let mut row = KvRow::next_locked(self.rows.get(key.as_bytes()), step);
         row.lock_index += 1;
-        row.holder = Some(Holder { session, fence: step.revision });
+        row.holder = Some(LockHolder { session, fence: step.revision });
         self.put(key, row, step);
         Ok(step.revision)
     }
 
     /// Releases a lock and keeps its value. Returns `false` as [`KvTable::release`] does.
-    pub(super) fn free(&mut self, key: &Key, holder: (Uuid, Option<u64>), step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn free(
+        &mut self,
+        key: &Key,
+        holder: (Uuid, Option<u64>),
+        step: &mut CommandExecution<'_>,
+    ) -> Result<bool> {
         let Some(old) = self.rows.get(key.as_bytes()).cloned() else { return Ok(false) };
         self.release(key, &old.value, old.flags, holder, step)
     }
 
     /// Frees a lock whose session has ended.
-    pub(super) fn let_go(&mut self, key: &Key, step: &mut Step<'_>) {
+    pub(super) fn let_go(&mut self, key: &Key, step: &mut CommandExecution<'_>) {
         if let Some(old) = self.rows.get(key.as_bytes()) {
             let row = KvRow { holder: None, ..KvRow::next(Some(old), step) };
             self.put(key, row, step);
@@ -296,7 +301,7 @@ impl KvTable {
 
     /// The same keys without history and tombstones.
     pub(super) fn without_past(&self) -> KvTable {
-        KvTable { tombstones: Tombstones::default(), history: History::default(), ..self.clone() }
+        KvTable { tombstones: Tombstones::default(), history: KeyHistory::default(), ..self.clone() }
     }
 
     /// A table that is only read.
@@ -305,8 +310,8 @@ impl KvTable {
     }
 
     /// An empty table that knows nothing about the time before a revision.
-    pub(super) fn beginning(revision: u64, bounds: Bounds) -> KvTable {
-        let mut table = KvTable { history: History::beginning(revision, bounds), ..KvTable::default() };
+    pub(super) fn beginning(revision: u64, bounds: HistoryLimits) -> KvTable {
+        let mut table = KvTable { history: KeyHistory::beginning(revision, bounds), ..KvTable::default() };
         table.tombstones.bury_all(revision);
         table.newest = revision;
         table
@@ -327,7 +332,7 @@ impl KvTable {
     }
 
     /// Deletes a key, with `cas` only if this is its ModifyIndex. A missing key counts as deleted.
-    pub(super) fn delete(&mut self, key: &Key, cas: Option<u64>, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn delete(&mut self, key: &Key, cas: Option<u64>, step: &mut CommandExecution<'_>) -> Result<bool> {
         check_key(key)?;
         let Some(old) = self.rows.get(key.as_bytes()) else { return Ok(true) };
         if cas.is_some_and(|cas| cas != old.modify_index) {
@@ -338,15 +343,15 @@ impl KvTable {
     }
 
     /// Deletes an existing key.
-    pub(super) fn take(&mut self, key: &Key, step: &mut Step<'_>) {
+    pub(super) fn take(&mut self, key: &Key, step: &mut CommandExecution<'_>) {
         self.forget(key, step);
         self.tombstones.bury(key.clone(), step.revision, step.time);
         self.newest = step.revision;
-        step.touch(Subject::Kv, key.clone());
+        step.touch(WatchSubject::Kv, key.clone());
     }
 
     /// Deletes every key with a prefix. Only the prefix gets a tombstone.
-    pub(super) fn delete_tree(&mut self, prefix: &Key, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn delete_tree(&mut self, prefix: &Key, step: &mut CommandExecution<'_>) -> Result<bool> {
         check_length(prefix)?;
         let bytes = prefix.as_bytes();
         let count = self.rows.count(bytes);
@@ -375,9 +380,9 @@ impl KvTable {
         }
         self.newest = step.revision;
         if count > TOUCHED_KEYS {
-            step.touch(Subject::KvTree, prefix.clone());
+            step.touch(WatchSubject::KvTree, prefix.clone());
         } else {
-            before.prefix(bytes, None).for_each(|(key, _)| step.touch(Subject::Kv, key.clone()));
+            before.prefix(bytes, None).for_each(|(key, _)| step.touch(WatchSubject::Kv, key.clone()));
         }
         Ok(true)
     }
@@ -391,7 +396,7 @@ impl KvTable {
         }
     }
 
-    fn put(&mut self, key: &Key, row: KvRow, step: &mut Step<'_>) {
+    fn put(&mut self, key: &Key, row: KvRow, step: &mut CommandExecution<'_>) {
         let row = Arc::new(row);
         let before = self.replace(key.clone(), row.clone());
         let (old, new) = (before.as_ref().and_then(|row| row.holder), row.holder);
@@ -403,10 +408,10 @@ impl KvTable {
         if old.is_some() && new.is_none() {
             step.free(key);
         } else if old != new {
-            step.touch(Subject::Lock, key.clone());
+            step.touch(WatchSubject::Lock, key.clone());
         }
         self.newest = step.revision;
-        step.touch(Subject::Kv, key.clone());
+        step.touch(WatchSubject::Kv, key.clone());
     }
 
     /// Writes a row and updates `held`. Returns the old row.
@@ -427,7 +432,7 @@ impl KvTable {
     }
 
     /// Removes a row and updates `held`.
-    fn forget(&mut self, key: &Key, step: &mut Step<'_>) {
+    fn forget(&mut self, key: &Key, step: &mut CommandExecution<'_>) {
         let Some(row) = self.rows.remove(key.as_bytes()) else { return };
         if let Some(holder) = row.holder {
             self.held.remove(&(holder.session, key.clone()));

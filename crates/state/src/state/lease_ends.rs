@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 
 use uuid::Uuid;
 
-use super::breaches::Breaches;
-use super::catalog::{Check, Node, Status, node_key};
+use super::breaches::LockBreakingWrites;
+use super::catalog::{Check, CheckStatus, Node, node_key};
 use super::migration::MigrationRecord;
-use super::restore::Stage;
+use super::restore::RestoreStage;
 use super::session::SERF_HEALTH;
-use super::txn::Operation;
-use super::{Command, Key, SessionStatus, State, Subject, etcd, zookeeper};
+use super::txn::TxnOperation;
+use super::{Command, Key, SessionStatus, State, WatchSubject, etcd, zookeeper};
 
 /// The leases of one state that the commands after it may end. All calls must pass that state.
 #[derive(Debug, Clone, Default)]
@@ -27,15 +27,15 @@ pub struct LeaseEnds {
     nodes: BTreeSet<Key>,
     /// The nodes on which a check may fail or be removed.
     checks: BTreeSet<Key>,
-    breaches: Breaches,
+    breaches: LockBreakingWrites,
 }
 
 impl LeaseEnds {
     /// Whether a lease can be renewed in the state, and still after each of the commands.
-    pub fn spares(&self, state: &State, subject: Subject, id: Uuid) -> bool {
+    pub fn spares(&self, state: &State, subject: WatchSubject, id: Uuid) -> bool {
         match subject {
             _ if self.all || self.ids.contains(&id) => false,
-            Subject::Session => state.sessions.get(id).is_some_and(|row| {
+            WatchSubject::Session => state.sessions.get(id).is_some_and(|row| {
                 let node = node_key(&row.session.node);
                 let needs_checks = match state.session_status(id) {
                     SessionStatus::Renewable(_) => row.session.checks().any(|check| check != SERF_HEALTH),
@@ -45,11 +45,13 @@ impl LeaseEnds {
                 !(self.nodes.contains(&node) || (needs_checks && self.checks.contains(&node)))
                     && self.breaches.spare(state, id)
             }),
-            Subject::EtcdLease => {
+            WatchSubject::EtcdLease => {
                 matches!(state.etcd_standing(id), SessionStatus::Renewable(_))
                     && state.etcd.lease_of(id).is_some_and(|lease| !self.etcd.contains(&lease.id))
             }
-            Subject::ZooKeeperSession => state.zookeeper.session(id).is_some_and(|it| !self.zookeeper.contains(&it.id)),
+            WatchSubject::ZooKeeperSession => {
+                state.zookeeper.session(id).is_some_and(|it| !self.zookeeper.contains(&it.id))
+            }
             _ => false,
         }
     }
@@ -71,7 +73,10 @@ impl LeaseEnds {
             Command::Etcd(change) => self.add_etcd(change),
             Command::Migration(change) => self.etcd.extend(change.records().filter_map(MigrationRecord::lease)),
             Command::ZooKeeper(change) => self.add_zookeeper(change),
-            Command::Restore { stage: Stage::Begin { .. } | Stage::Part { .. } | Stage::Abandon, .. } => {}
+            Command::Restore {
+                stage: RestoreStage::Begin { .. } | RestoreStage::Part { .. } | RestoreStage::Abandon,
+                ..
+            } => {}
             Command::Restore { .. } | Command::Cluster(_) => self.all = true,
             Command::KvSet { .. }
             | Command::KvDelete { .. }
@@ -105,17 +110,17 @@ impl LeaseEnds {
         }
     }
 
-    fn add_operation(&mut self, state: &State, operation: &Operation) {
+    fn add_operation(&mut self, state: &State, operation: &TxnOperation) {
         match operation {
             _ if operation.only_reads() => {}
-            Operation::SessionDelete(id) => self.ids.extend([*id]),
-            Operation::Node { node, .. } if operation.deletes() => self.replace_node(state, node),
-            Operation::Node { node, .. } => self.put_node(state, node),
-            Operation::Service { node, .. } | Operation::Check { node, .. } if operation.deletes() => {
+            TxnOperation::SessionDelete(id) => self.ids.extend([*id]),
+            TxnOperation::Node { node, .. } if operation.deletes() => self.replace_node(state, node),
+            TxnOperation::Node { node, .. } => self.put_node(state, node),
+            TxnOperation::Service { node, .. } | TxnOperation::Check { node, .. } if operation.deletes() => {
                 self.checks.insert(node_key(node));
             }
-            Operation::Check { node, check, .. } => self.put_check(node, check),
-            Operation::Service { .. } | Operation::Kv { .. } | Operation::GetRanges(_) => {}
+            TxnOperation::Check { node, check, .. } => self.put_check(node, check),
+            TxnOperation::Service { .. } | TxnOperation::Kv { .. } | TxnOperation::GetRanges(_) => {}
         }
     }
 
@@ -132,7 +137,7 @@ impl LeaseEnds {
     }
 
     fn put_check(&mut self, node: &str, check: &Check) {
-        if check.status == Status::Critical {
+        if check.status == CheckStatus::Critical {
             self.checks.insert(node_key(node));
         }
     }

@@ -7,12 +7,12 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::lifecycle::Restoring;
+use super::lifecycle::RestoreContext;
 use super::recovery::RestoreDelay;
 use super::refusal::{Refusal, Result};
 use super::restore::Adoption;
-use super::table::{self, Row};
-use super::{Key, State, Step, Subject};
+use super::table::{self, TableRow};
+use super::{CommandExecution, Key, State, WatchSubject};
 
 /// Whether there is access control, and its default policy. The strictest is the greatest.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -54,7 +54,7 @@ pub(super) struct ClusterMetadata {
     pub acl: AclMode,
     /// The cluster in which the data began, if they came from a backup.
     pub first_cluster: Option<Uuid>,
-    /// The time that the revision already accounts for ([`Jump`](super::restore::Jump)).
+    /// The time that the revision already accounts for ([`RevisionJump`](super::restore::Jump)).
     pub jumped_at: u64,
     /// That of the next restore.
     pub restore: Option<RestoreOrigin>,
@@ -78,7 +78,7 @@ pub(super) struct RestoreOrigin {
     pub cluster: Option<Uuid>,
 }
 
-impl Row for ClusterMetadata {
+impl TableRow for ClusterMetadata {
     const TABLE: u8 = table::id::CLUSTER_METADATA;
 }
 
@@ -105,19 +105,19 @@ impl State {
         Ok(())
     }
 
-    pub(super) fn set_acl_mode(&mut self, acl: AclMode, step: &mut Step<'_>) -> Result<()> {
+    pub(super) fn set_acl_mode(&mut self, acl: AclMode, step: &mut CommandExecution<'_>) -> Result<()> {
         if acl != self.acl_mode() {
             self.set_metadata(ClusterMetadata { acl, ..self.metadata() })?;
-            step.touch(Subject::Acl, Key::from(""));
-            step.touch(Subject::Revoked, Key::from(""));
+            step.touch(WatchSubject::Acl, Key::from(""));
+            step.touch(WatchSubject::Revoked, Key::from(""));
             // As after a change of a rule, clients that follow a folder must read all of it again.
-            step.touch(Subject::Folder, Key::from(""));
+            step.touch(WatchSubject::Folder, Key::from(""));
         }
         Ok(())
     }
 
     /// A restore never weakens access control, and never opens the data of a backup that had it.
-    pub(super) fn merge_metadata(&mut self, at: &Restoring<'_>) {
+    pub(super) fn merge_metadata(&mut self, at: &RestoreContext<'_>) {
         let (own, backup) = (at.own.metadata(), at.backup.metadata());
         let first_cluster = backup.first_cluster.or(at.origin.and_then(|origin| origin.cluster)).or(own.first_cluster);
         let jumped_at = own.jumped_at.max(backup.jumped_at).max(at.jump.time);

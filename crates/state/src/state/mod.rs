@@ -88,37 +88,41 @@ use uuid::Uuid;
 
 use crate::limits::MAX_REVISION;
 
-use delays::Delays;
+use delays::LockDelayTable;
 use refusal::{Refusal, Result};
-use requests::{Admission, EntryPosition, Requests};
-use subject::Indexes;
+use requests::{DeduplicationResult, EntryPosition, RequestIdTable};
+use subject::SubjectIndexes;
 
-pub use acl::Acl;
-pub use authority::{Authority, AuthorityChange, AuthorityRow, RetiredRoot, Root, RootRow, Rotation};
-pub use autopilot::{Autopilot, AutopilotConfig, AutopilotRow};
+pub use acl::AclTables;
+pub use authority::{
+    AuthorityChange, AuthorityRow, CaRoot, CaRootRotation, CertificateAuthority, RetiredRoot, RootRow,
+};
+pub use autopilot::{AutopilotConfig, AutopilotRow, AutopilotTable};
 pub(crate) use builder::ImportedStateBuilder;
 pub use caller::{EntryCaller, IdempotencyKey};
 pub use capacity::QUOTA_EXCEEDED;
 pub use catalog::Catalog;
 pub use cluster::ClusterChange;
-pub use command::{Command, Entry, LogTime, Origin, Registration, Reply, RequestId, Response};
-pub use comparison::{Difference, Mismatch};
-pub use digest::Digest;
-pub use fence::Fence;
+pub use command::{
+    CatalogRegistration, Command, CommandEntry, CommandReply, CommandResponse, LogTime, RequestId, WriteOrigin,
+};
+pub use comparison::{RowDifference, RowMismatch};
+pub use digest::StateDigest;
+pub use fence::LockFence;
 pub use formats::{EncodedResponse, GROWN, OLDEST_RUNNING_FORMAT, STATE_FORMAT};
-pub use history::{Change, History};
+pub use history::{KeyChange, KeyHistory};
 pub use key::Key;
-pub use kv::{Holder, KvRow, KvTable};
+pub use kv::{KvRow, KvTable, LockHolder};
 pub use lease_ends::LeaseEnds;
 pub use metadata::AclMode;
-pub use query::{Query, QueryRow, QueryTable};
-pub use queue::{Queues, Waiter};
-pub use quota::Quota;
+pub use query::{PreparedQuery, PreparedQueryRow, PreparedQueryTable};
+pub use queue::{LockQueues, LockWaiter};
+pub use quota::SessionQuota;
 pub use recovery::RestoreDelay;
 pub use revoked::RevokedHold;
 pub use session::{Session, SessionRow, SessionStatus, SessionTable};
-pub use stored::{Loader, StoredRow};
-pub use subject::Subject;
+pub use stored::{StateLoader, StoredRow};
+pub use subject::WatchSubject;
 
 /// The replicated state. Cloning is O(1).
 ///
@@ -130,35 +134,35 @@ pub struct State {
     log_time: LogTime,
     kv: KvTable,
     sessions: SessionTable,
-    delays: Delays,
-    queues: Queues,
+    delays: LockDelayTable,
+    queues: LockQueues,
     revoked: Arc<revoked::RevokedHolds>,
     catalog: Catalog,
     departed: Arc<departed::DepartedServices>,
-    acl: Acl,
-    authority: Authority,
-    enrollment: Arc<enrollment::Tables>,
-    fork: Arc<fork::Tables>,
-    timelines: Arc<table::Table<timeline::Timeline>>,
+    acl: AclTables,
+    authority: CertificateAuthority,
+    enrollment: Arc<enrollment::EnrollmentTables>,
+    fork: Arc<fork::ForkTables>,
+    timelines: Arc<table::Table<timeline::LeaderTimeline>>,
     rivalry: Arc<table::Table<rivalry::RivalryRow>>,
-    queries: QueryTable,
-    autopilot: Autopilot,
+    queries: PreparedQueryTable,
+    autopilot: AutopilotTable,
     config: config::ConfigTable,
-    replicas: replica::Replicas,
+    replicas: replica::ReplicaTables,
     etcd: etcd::EtcdKeySpace,
     users: Arc<users::EtcdAuthTables>,
-    indexes: Indexes,
-    requests: Requests,
-    revocations: table::Table<revocations::Revocation>,
+    indexes: SubjectIndexes,
+    requests: RequestIdTable,
+    revocations: table::Table<revocations::PermissionRevocation>,
     /// The revision at which a backup was last restored.
     epoch: u64,
-    staging: restore::Staging,
+    staging: restore::RestoreStaging,
     /// `None` until a leader has stored the cluster version.
     cluster: Option<cluster::ClusterSettings>,
     /// At most one row, with the empty key.
     metadata: table::Table<metadata::ClusterMetadata>,
     /// The same.
-    sizing: Arc<table::Table<sizing::Sizing>>,
+    sizing: Arc<table::Table<sizing::ClusterMemorySizing>>,
     migrations: Arc<table::Table<migration::Migration>>,
     originals: Arc<table::Table<migration::Original>>,
     folders: Arc<folder::FolderTables>,
@@ -167,22 +171,22 @@ pub struct State {
 
 /// A changed row, for the reads that wait for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Touched {
+pub struct TouchedRow {
     pub revision: u64,
-    pub subject: Subject,
+    pub subject: WatchSubject,
     /// The row's key within its subject.
     pub key: Key,
 }
 
-impl Touched {
+impl TouchedRow {
     /// The session that changed, if it is one.
     pub fn session(&self) -> Option<Uuid> {
-        if self.subject == Subject::Session { Uuid::from_slice(self.key.as_bytes()).ok() } else { None }
+        if self.subject == WatchSubject::Session { Uuid::from_slice(self.key.as_bytes()).ok() } else { None }
     }
 }
 
 /// One command while it is executed.
-struct Step<'a> {
+struct CommandExecution<'a> {
     /// All changes of the command have this revision.
     revision: u64,
     /// The raft term of the command's entry.
@@ -194,8 +198,8 @@ struct Step<'a> {
     /// Locks that this command freed, and that the next waiter has not got yet.
     freed: BTreeSet<Key>,
     /// Writes whose effect on sessions is still to be drawn.
-    broken: revoked::Broken,
-    touched: &'a mut Vec<Touched>,
+    broken: revoked::HoldEndingWrites,
+    touched: &'a mut Vec<TouchedRow>,
     /// The nodes whose instances are all in `touched`. Otherwise it would grow with checks times instances.
     touched_nodes: BTreeSet<Key>,
     /// For the versions that this command makes.
@@ -208,16 +212,16 @@ struct Step<'a> {
     spares_locks: bool,
 }
 
-impl<'a> Step<'a> {
-    fn new(revision: u64, term: u64, time: LogTime, touched: &'a mut Vec<Touched>) -> Self {
-        Step {
+impl<'a> CommandExecution<'a> {
+    fn new(revision: u64, term: u64, time: LogTime, touched: &'a mut Vec<TouchedRow>) -> Self {
+        CommandExecution {
             revision,
             term,
             time,
             changed: false,
             granted: BTreeSet::new(),
             freed: BTreeSet::new(),
-            broken: revoked::Broken::default(),
+            broken: revoked::HoldEndingWrites::default(),
             touched,
             touched_nodes: BTreeSet::new(),
             stamp: None,
@@ -227,15 +231,15 @@ impl<'a> Step<'a> {
         }
     }
 
-    fn touch(&mut self, subject: Subject, key: Key) {
+    fn touch(&mut self, subject: WatchSubject, key: Key) {
         self.changed = true;
-        self.touched.push(Touched { revision: self.revision, subject, key });
+        self.touched.push(TouchedRow { revision: self.revision, subject, key });
     }
 
     /// Notes that a lock is free now.
     fn free(&mut self, key: &Key) {
         self.freed.insert(key.clone());
-        self.touch(Subject::Lock, key.clone());
+        self.touch(WatchSubject::Lock, key.clone());
     }
 
     /// Forgets all changes but the first `touched`.
@@ -244,7 +248,7 @@ impl<'a> Step<'a> {
         self.touched_nodes.clear();
         self.granted.clear();
         self.freed.clear();
-        self.broken = revoked::Broken::default();
+        self.broken = revoked::HoldEndingWrites::default();
         self.under_review = None;
         self.displaced.clear();
         self.changed = false;
@@ -265,7 +269,7 @@ impl State {
     ///
     /// The work does not grow with the state. Only commands that delete a tree, a node or a session take as long as
     /// these are large, which [`State::work`] estimates.
-    pub fn apply(&mut self, term: u64, entry: &Entry, touched: &mut Vec<Touched>) -> Response {
+    pub fn apply(&mut self, term: u64, entry: &CommandEntry, touched: &mut Vec<TouchedRow>) -> CommandResponse {
         expensive_check(|| self.assert_all_rows());
         self.entries += 1;
         self.log_time = self.log_time.max(entry.time);
@@ -277,28 +281,28 @@ impl State {
         let position = EntryPosition { entry: self.entries, time: self.log_time };
         let caller = entry.caller.unwrap_or_default();
         let admission = entry.request.as_ref().map(|id| (id, self.requests.judge(id, caller, position)));
-        let first = matches!(admission, None | Some((_, Admission::First)));
+        let first = matches!(admission, None | Some((_, DeduplicationResult::First)));
         if first && self.is_outdated(entry) {
             probe!("a change of permissions overtakes a write");
             // Does not store this answer, because a client that still has the permission repeats the write with the
             // same request id.
-            return Response { revision: self.revision, reply: Ok(Reply::PermissionsChanged) };
+            return CommandResponse { revision: self.revision, reply: Ok(CommandReply::PermissionsChanged) };
         }
         let Some((id, admission)) = admission else { return self.execute(term, &entry.command, touched) };
-        probe!(matches!(admission, Admission::Repeat(_)), "a repeated write gets its first response");
-        probe!(admission == Admission::Forgotten, "a write arrives after its request id is forgotten");
+        probe!(matches!(admission, DeduplicationResult::Repeat(_)), "a repeated write gets its first response");
+        probe!(admission == DeduplicationResult::Forgotten, "a write arrives after its request id is forgotten");
         self.requests.admit(id, position, &admission);
         let reply = match admission {
-            Admission::First => {
+            DeduplicationResult::First => {
                 let response = self.execute(term, &entry.command, touched);
                 self.requests.remember(id, caller, &response, self.semantics());
                 return response;
             }
-            Admission::Repeat(response) => return response,
-            Admission::Forgotten => Ok(Reply::Forgotten),
-            Admission::Refused(refusal) => Err(refusal),
+            DeduplicationResult::Repeat(response) => return response,
+            DeduplicationResult::Forgotten => Ok(CommandReply::Forgotten),
+            DeduplicationResult::Refused(refusal) => Err(refusal),
         };
-        Response { revision: self.revision, reply }
+        CommandResponse { revision: self.revision, reply }
     }
 
     /// The memory of all rows and their indexes, with the histories.
@@ -307,20 +311,20 @@ impl State {
     }
 
     /// Executes a command. All its changes get the next revision. A command that changes nothing takes no revision.
-    fn execute(&mut self, term: u64, command: &Command, touched: &mut Vec<Touched>) -> Response {
+    fn execute(&mut self, term: u64, command: &Command, touched: &mut Vec<TouchedRow>) -> CommandResponse {
         // An empty store responds with index 1, because 0 means "do not wait" to clients. So the first change has index
         // 2, and wakes a client that waits for a change after 1.
         let revision = self.revision.max(1) + 1;
         let (before, previous) = (touched.len(), self.revision);
         let checked = (is_observed() || (cfg!(debug_assertions) && self.has_leases())).then(|| Box::new(self.clone()));
-        let mut step = Step::new(revision, term, self.log_time, touched);
+        let mut step = CommandExecution::new(revision, term, self.log_time, touched);
         step.spares_locks = self.semantics().folders_spare_locks();
         let dispatched = self.dispatch_reviewed(command, &mut step);
         debug_assert!(dispatched.is_ok() || !step.changed, "a refused command must change nothing");
         let reply = self.conclude(dispatched, &mut step);
         if step.changed {
             self.revision = step.revision;
-            let revoked = self.indexes.of(Subject::Revoked);
+            let revoked = self.indexes.of(WatchSubject::Revoked);
             touched[before..].iter().for_each(|change| self.indexes.raise(change.subject, change.revision));
             self.record_revocations(revoked, &touched[before..]);
         }
@@ -331,12 +335,12 @@ impl State {
         if cfg!(debug_assertions) {
             self.assert_invariants(previous, &touched[before..]);
         }
-        Response { revision: self.revision, reply }
+        CommandResponse { revision: self.revision, reply }
     }
 
     /// Does what follows every command. Nothing here can fail, because only a clone from before could undo the command,
     /// and that would make every write copy its paths.
-    fn conclude(&mut self, dispatched: Result<Reply>, step: &mut Step<'_>) -> Result<Reply> {
+    fn conclude(&mut self, dispatched: Result<CommandReply>, step: &mut CommandExecution<'_>) -> Result<CommandReply> {
         self.revoke_broken(step);
         self.hand_over_or_defer(step);
         self.bound_tombstones();
@@ -346,7 +350,7 @@ impl State {
         dispatched.map_err(|refusal| if step.changed { Refusal::PartlyApplied } else { refusal })
     }
 
-    fn dispatch(&mut self, command: &Command, step: &mut Step<'_>) -> Result<Reply> {
+    fn dispatch(&mut self, command: &Command, step: &mut CommandExecution<'_>) -> Result<CommandReply> {
         if step.revision >= MAX_REVISION {
             return Err(Refusal::RevisionsExhausted);
         }
@@ -383,7 +387,8 @@ impl State {
                 return self.all_or_nothing(step, |state, step| state.change_enrollment(change, step));
             }
             Command::Config(change) => {
-                return self.all_or_nothing(step, |state, step| state.config.change(change, step).map(Reply::Done));
+                return self
+                    .all_or_nothing(step, |state, step| state.config.change(change, step).map(CommandReply::Done));
             }
             Command::Users(change) => return self.change_users(change, step),
             Command::Etcd(change) => return self.change_etcd(change, step),
@@ -417,26 +422,29 @@ impl State {
             Command::QuerySet { id, new, query } => return self.store_query(*id, *new, query, step),
             Command::QueryDelete { id } => self.delete_query(*id, step),
             Command::Acl(change) => {
-                let change = |state: &mut State, step: &mut Step<'_>| state.change_acl(change, step).map(Reply::Done);
+                let change = |state: &mut State, step: &mut CommandExecution<'_>| {
+                    state.change_acl(change, step).map(CommandReply::Done)
+                };
                 return self.all_or_nothing(step, change);
             }
             Command::AutopilotSet { config, cas } => self.autopilot.set(*config, *cas, step),
             Command::Coordinates(coordinates) => self.update_coordinates(coordinates, step),
             Command::Cluster(change) => self.change_cluster(*change, step)?,
             Command::Replica { dataset, change } => {
-                return self
-                    .all_or_nothing(step, |state, step| state.change_replica(dataset, change, step).map(Reply::Done));
+                return self.all_or_nothing(step, |state, step| {
+                    state.change_replica(dataset, change, step).map(CommandReply::Done)
+                });
             }
         };
-        Ok(Reply::Done(done))
+        Ok(CommandReply::Done(done))
     }
 
     /// Executes a command with several parts. If one part is refused, none is done.
     fn all_or_nothing(
         &mut self,
-        step: &mut Step<'_>,
-        parts: impl FnOnce(&mut State, &mut Step<'_>) -> Result<Reply>,
-    ) -> Result<Reply> {
+        step: &mut CommandExecution<'_>,
+        parts: impl FnOnce(&mut State, &mut CommandExecution<'_>) -> Result<CommandReply>,
+    ) -> Result<CommandReply> {
         // Cloning copies a pointer.
         let (before, touched) = (self.clone(), step.touched.len());
         parts(self, step).inspect_err(|refusal| {
@@ -477,11 +485,11 @@ impl State {
         &self.catalog
     }
 
-    pub fn authority(&self) -> &Authority {
+    pub fn authority(&self) -> &CertificateAuthority {
         &self.authority
     }
 
-    pub fn queries(&self) -> &QueryTable {
+    pub fn queries(&self) -> &PreparedQueryTable {
         &self.queries
     }
 
@@ -496,15 +504,15 @@ impl State {
     }
 
     /// The settings of autopilot.
-    pub fn autopilot(&self) -> &Autopilot {
+    pub fn autopilot(&self) -> &AutopilotTable {
         &self.autopilot
     }
 
     /// The revision of the newest change of a subject. Reads of the subject answer it as their index. It is at least 1
     /// and never goes back (R4).
-    pub fn index_of(&self, subject: Subject) -> u64 {
+    pub fn index_of(&self, subject: WatchSubject) -> u64 {
         match subject {
-            Subject::Kv => self.kv.index(),
+            WatchSubject::Kv => self.kv.index(),
             other => self.indexes.of(other).max(1),
         }
     }

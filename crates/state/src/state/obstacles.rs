@@ -7,7 +7,7 @@ use super::{LogTime, State};
 use crate::limits::{EXAMINED_DELAYS, MAX_LOCK_DELAY};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Blocked {
+pub enum BlockedLocks {
     /// The locks of all protocols.
     All,
     /// Some locks or semaphores of Consul's API.
@@ -18,23 +18,23 @@ pub enum Blocked {
     ZooKeeper,
 }
 
-/// What is blocked at this moment, and for how much longer. It leaves out what ends with [`Blocked::All`] or earlier, and
-/// the delays of single locks that are no longer than a session can cause.
-pub fn blocked_locks(state: &State, now: LogTime) -> Vec<(Blocked, Duration)> {
+/// What is blocked at this moment, and for how much longer. It leaves out what ends with [`BlockedLocks::All`] or
+/// earlier, and the delays of single locks that are no longer than a session can cause.
+pub fn blocked_locks(state: &State, now: LogTime) -> Vec<(BlockedLocks, Duration)> {
     let all = state.delays.all().unwrap_or(now).max(now);
     let mut ends = BTreeMap::new();
     if all > now {
-        ends.insert(Blocked::All, all);
+        ends.insert(BlockedLocks::All, all);
     }
     for (until, key) in state.delays.beyond(all).take(EXAMINED_DELAYS) {
         if state.is_claim_delay(key) {
-            ends.entry(Blocked::Etcd).or_insert(*until);
+            ends.entry(BlockedLocks::Etcd).or_insert(*until);
         } else if *until > now + MAX_LOCK_DELAY {
-            ends.entry(Blocked::Consul).or_insert(*until);
+            ends.entry(BlockedLocks::Consul).or_insert(*until);
         }
     }
     if state.zookeeper_closed_until() > all {
-        ends.insert(Blocked::ZooKeeper, state.zookeeper_closed_until());
+        ends.insert(BlockedLocks::ZooKeeper, state.zookeeper_closed_until());
     }
     ends.into_iter().map(|(blocked, until)| (blocked, Duration::from_millis(until.0 - now.0))).collect()
 }
@@ -49,11 +49,11 @@ mod tests {
         state.delays.set("ordinary".into(), now + MAX_LOCK_DELAY);
         assert_eq!(blocked_locks(&state, now), []);
         state.delays.set("restored".into(), now + hour);
-        assert_eq!(blocked_locks(&state, now), [(Blocked::Consul, hour)]);
+        assert_eq!(blocked_locks(&state, now), [(BlockedLocks::Consul, hour)]);
         state.delays.set_all(now + hour / 2);
-        assert_eq!(blocked_locks(&state, now), [(Blocked::All, hour / 2), (Blocked::Consul, hour)]);
+        assert_eq!(blocked_locks(&state, now), [(BlockedLocks::All, hour / 2), (BlockedLocks::Consul, hour)]);
         state.delays.set_all(now + hour * 2);
-        assert_eq!(blocked_locks(&state, now), [(Blocked::All, hour * 2)]);
+        assert_eq!(blocked_locks(&state, now), [(BlockedLocks::All, hour * 2)]);
         assert_eq!(blocked_locks(&state, now + hour * 2), []);
     }
 }

@@ -10,16 +10,16 @@ use uuid::Uuid;
 
 use super::catalog::node_key;
 use super::index::{OrdMap, OrdSet};
-use super::lifecycle::Restoring;
+use super::lifecycle::RestoreContext;
 use super::refusal::{Refusal, Result};
 use super::session::key_of;
-use super::table::{self, Row, Table};
-use super::{Key, Reply, State, Step, Subject};
+use super::table::{self, Table, TableRow};
+use super::{CommandExecution, CommandReply, Key, State, WatchSubject};
 use crate::codec::stored;
 use crate::limits::{MAX_NAME, MAX_PREPARED_QUERY};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Query {
+pub struct PreparedQuery {
     /// Unique in upper and lower case. A query without a name has only its id.
     pub name: String,
     /// A template responds for every name that begins with its own, unless a longer template matches.
@@ -30,7 +30,7 @@ pub struct Query {
     pub definition: String,
 }
 
-impl Query {
+impl PreparedQuery {
     /// The name to look the query up by, if there is one.
     fn label(&self) -> Option<Key> {
         (self.template || !self.name.is_empty()).then(|| node_key(&self.name))
@@ -38,34 +38,34 @@ impl Query {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct QueryRow {
-    pub query: Query,
+pub struct PreparedQueryRow {
+    pub query: PreparedQuery,
     pub create_index: u64,
     pub modify_index: u64,
 }
 
-stored!(QueryRow, "prepared query row", version 1);
+stored!(PreparedQueryRow, "prepared query row", version 1);
 
-impl Row for QueryRow {
+impl TableRow for PreparedQueryRow {
     const TABLE: u8 = table::id::QUERIES;
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct QueryTable {
-    pub(super) rows: Table<QueryRow>,
+pub struct PreparedQueryTable {
+    pub(super) rows: Table<PreparedQueryRow>,
     /// Queries by lower-case name. Derived from the rows like `by_session`, not stored.
     by_name: OrdMap<Key, Uuid>,
     /// The queries of each session.
     by_session: OrdSet<(Uuid, Uuid)>,
 }
 
-impl QueryTable {
-    pub fn get(&self, id: Uuid) -> Option<&Arc<QueryRow>> {
+impl PreparedQueryTable {
+    pub fn get(&self, id: Uuid) -> Option<&Arc<PreparedQueryRow>> {
         self.rows.get(id.as_bytes())
     }
 
     /// The query for a name: the one with exactly this name, or else the template with the longest match.
-    pub fn named(&self, name: &str) -> Option<(Uuid, &Arc<QueryRow>)> {
+    pub fn named(&self, name: &str) -> Option<(Uuid, &Arc<PreparedQueryRow>)> {
         let name = node_key(Some(name).filter(|name| name.len() <= MAX_NAME)?);
         let name = name.as_bytes();
         (0..=name.len()).rev().find_map(|end| {
@@ -75,11 +75,11 @@ impl QueryTable {
         })
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (Uuid, &Arc<QueryRow>)> {
+    pub fn iter(&self) -> impl Iterator<Item = (Uuid, &Arc<PreparedQueryRow>)> {
         self.rows.prefix(b"", None).map(|(key, row)| (Uuid::from_slice(key.as_bytes()).unwrap_or_default(), row))
     }
 
-    pub(super) fn load(&mut self, key: Key, row: QueryRow) {
+    pub(super) fn load(&mut self, key: Key, row: PreparedQueryRow) {
         let id = Uuid::from_slice(key.as_bytes()).unwrap_or_default();
         self.remove(id);
         if let Some(label) = row.query.label() {
@@ -92,13 +92,13 @@ impl QueryTable {
     }
 
     /// The queries that no session ends.
-    pub(super) fn without_sessions(&self) -> QueryTable {
+    pub(super) fn without_sessions(&self) -> PreparedQueryTable {
         let mut rest = self.clone();
         self.by_session.iter().for_each(|(_, id)| drop(rest.remove(*id)));
         rest
     }
 
-    fn remove(&mut self, id: Uuid) -> Option<Arc<QueryRow>> {
+    fn remove(&mut self, id: Uuid) -> Option<Arc<PreparedQueryRow>> {
         let old = self.rows.remove(id.as_bytes())?;
         if let Some(label) = old.query.label() {
             self.by_name.remove(&label);
@@ -110,17 +110,23 @@ impl QueryTable {
     }
 }
 
-impl QueryRow {
+impl PreparedQueryRow {
     /// A query that depends on a session ends with it.
-    pub(super) fn restored(&self, at: &Restoring<'_>) -> Option<QueryRow> {
-        let row = || QueryRow { create_index: at.revision, modify_index: at.revision, ..self.clone() };
+    pub(super) fn restored(&self, at: &RestoreContext<'_>) -> Option<PreparedQueryRow> {
+        let row = || PreparedQueryRow { create_index: at.revision, modify_index: at.revision, ..self.clone() };
         self.query.session.is_none().then(row)
     }
 }
 
 impl State {
     /// Creates a query with an id that the proposer drew, or changes an existing one.
-    pub(super) fn store_query(&mut self, id: Uuid, new: bool, query: &Query, step: &mut Step<'_>) -> Result<Reply> {
+    pub(super) fn store_query(
+        &mut self,
+        id: Uuid,
+        new: bool,
+        query: &PreparedQuery,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<CommandReply> {
         if query.name.len() > MAX_NAME {
             return Err(Refusal::QueryNameTooLong);
         }
@@ -147,23 +153,23 @@ impl State {
         }
         let create_index = old.map_or(step.revision, |old| old.create_index);
         if old.is_none_or(|old| old.query != *query) {
-            let row = QueryRow { query: query.clone(), create_index, modify_index: step.revision };
+            let row = PreparedQueryRow { query: query.clone(), create_index, modify_index: step.revision };
             self.queries.load(key_of(id), row);
-            step.touch(Subject::Query, key_of(id));
+            step.touch(WatchSubject::Query, key_of(id));
         }
-        Ok(Reply::Query(id))
+        Ok(CommandReply::Query(id))
     }
 
-    pub(super) fn delete_query(&mut self, id: Uuid, step: &mut Step<'_>) -> bool {
+    pub(super) fn delete_query(&mut self, id: Uuid, step: &mut CommandExecution<'_>) -> bool {
         let there = self.queries.remove(id).is_some();
         if there {
-            step.touch(Subject::Query, key_of(id));
+            step.touch(WatchSubject::Query, key_of(id));
         }
         there
     }
 
     /// Deletes the queries of an ended session.
-    pub(super) fn end_queries(&mut self, session: Uuid, step: &mut Step<'_>) {
+    pub(super) fn end_queries(&mut self, session: Uuid, step: &mut CommandExecution<'_>) {
         let of_it = self.queries.by_session.range((session, Uuid::nil())..).take_while(|(own, _)| *own == session);
         let ids: Vec<Uuid> = of_it.map(|(_, id)| *id).collect();
         ids.into_iter().for_each(|id| {

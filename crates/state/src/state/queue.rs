@@ -17,14 +17,14 @@ use uuid::Uuid;
 use super::digest::RowHash;
 use super::index::OrdSet;
 use super::refusal::{Refusal, Result};
-use super::table::{self, Row, Table};
-use super::{Key, LogTime, Reply, State, Step, Subject};
+use super::table::{self, Table, TableRow};
+use super::{CommandExecution, CommandReply, Key, LogTime, State, WatchSubject};
 use crate::codec::stored;
 use crate::limits::{DUE_WAITERS, MAX_LOCK_WAIT, MAX_WAITERS, RECOVERY_TICK};
 
 /// A session that waits. The key of the row contains its position, which is the revision at which it came.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Waiter {
+pub struct LockWaiter {
     pub session: Uuid,
     /// The first moment of log time at which the wait is over.
     pub until: LogTime,
@@ -33,9 +33,9 @@ pub struct Waiter {
     pub asked: u64,
 }
 
-stored!(Waiter, "waiter", version 1);
+stored!(LockWaiter, "waiter", version 1);
 
-impl Row for Waiter {
+impl TableRow for LockWaiter {
     const TABLE: u8 = table::id::WAITERS;
 
     fn fields(&self, hash: &mut RowHash) -> bool {
@@ -47,8 +47,8 @@ impl Row for Waiter {
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Queues {
-    pub(super) rows: Table<Waiter>,
+pub struct LockQueues {
+    pub(super) rows: Table<LockWaiter>,
     // Derived from the rows, not stored.
     by_session: OrdSet<(Uuid, Key)>,
     by_end: OrdSet<(LogTime, Key)>,
@@ -57,7 +57,7 @@ pub struct Queues {
     parked: OrdSet<(LogTime, Key)>,
 }
 
-impl Queues {
+impl LockQueues {
     /// The keys of the rows with which a session waits.
     pub(super) fn waits_of(&self, session: Uuid) -> impl Iterator<Item = &Key> {
         let from = (session, Key::from(""));
@@ -69,7 +69,7 @@ impl Queues {
     }
 
     /// The waiters for a lock in their order, with their positions.
-    pub fn of(&self, lock: &Key) -> impl Iterator<Item = (u64, &Arc<Waiter>)> {
+    pub fn of(&self, lock: &Key) -> impl Iterator<Item = (u64, &Arc<LockWaiter>)> {
         self.rows.under(prefix(lock)).map(|(key, waiter)| (position(key), waiter))
     }
 
@@ -103,7 +103,7 @@ impl Queues {
         self.len() == 0
     }
 
-    fn put(&mut self, key: Key, waiter: Waiter) {
+    fn put(&mut self, key: Key, waiter: LockWaiter) {
         let (session, until) = (waiter.session, waiter.until);
         if let Some(old) = self.rows.insert(key.clone(), waiter) {
             self.by_end.remove(&(old.until, key.clone()));
@@ -112,14 +112,14 @@ impl Queues {
         self.by_end.insert((until, key));
     }
 
-    fn remove(&mut self, key: &Key) -> Option<Arc<Waiter>> {
+    fn remove(&mut self, key: &Key) -> Option<Arc<LockWaiter>> {
         let waiter = self.rows.remove(key.as_bytes())?;
         self.by_session.remove(&(waiter.session, key.clone()));
         self.by_end.remove(&(waiter.until, key.clone()));
         Some(waiter)
     }
 
-    pub(super) fn load(&mut self, key: Key, waiter: Waiter) {
+    pub(super) fn load(&mut self, key: Key, waiter: LockWaiter) {
         self.put(key, waiter);
     }
 }
@@ -155,8 +155,8 @@ impl State {
         lock: &Key,
         session: Uuid,
         wait: Duration,
-        step: &mut Step<'_>,
-    ) -> Result<Reply> {
+        step: &mut CommandExecution<'_>,
+    ) -> Result<CommandReply> {
         super::kv::check_key(lock)?;
         self.check_lockable(lock)?;
         if wait > MAX_LOCK_WAIT {
@@ -165,16 +165,16 @@ impl State {
         self.existing(session)?;
         let holder = self.kv.get(lock.as_bytes()).and_then(|row| row.holder);
         if let Some(holder) = holder.filter(|holder| holder.session == session) {
-            return Ok(Reply::Granted { fence: holder.fence });
+            return Ok(CommandReply::Granted { fence: holder.fence });
         }
         if self.queues.position_of(lock, session).is_none() {
             self.check_twins(lock, session)?;
         }
         if holder.is_none() && self.may_take(lock, session, step) {
-            return Ok(Reply::Granted { fence: self.give(lock, session, step)? });
+            return Ok(CommandReply::Granted { fence: self.give(lock, session, step)? });
         }
         if wait.is_zero() {
-            return Ok(Reply::Done(false));
+            return Ok(CommandReply::Done(false));
         }
         probe!(self.queues.position_of(lock, session).is_some(), "a waiter for a lock asks again, and keeps its place");
         let position = match self.queues.position_of(lock, session) {
@@ -184,15 +184,15 @@ impl State {
             }
             None => self.check_name_fits(&self.queues.rows, lock).map(|()| step.revision)?,
         };
-        self.queues.put(row_key(lock, position), Waiter { session, until: step.time + wait, asked: step.revision });
-        step.touch(Subject::Lock, lock.clone());
+        self.queues.put(row_key(lock, position), LockWaiter { session, until: step.time + wait, asked: step.revision });
+        step.touch(WatchSubject::Lock, lock.clone());
         // The lock may be free by now, for a session that came earlier. Or only its delay runs.
         self.hand_over(lock, step)?;
-        Ok(Reply::Queued { position })
+        Ok(CommandReply::Queued { position })
     }
 
     /// Removes a session from a queue. Returns `false` if it does not wait, or has asked again since.
-    pub(super) fn call_off(&mut self, lock: &Key, session: Uuid, asked: u64, step: &mut Step<'_>) -> bool {
+    pub(super) fn call_off(&mut self, lock: &Key, session: Uuid, asked: u64, step: &mut CommandExecution<'_>) -> bool {
         let Some(key) = self.queues.position_of(lock, session).map(|position| row_key(lock, position)) else {
             return false;
         };
@@ -205,14 +205,14 @@ impl State {
     }
 
     /// Whether a session can get a free lock: it is neither revoked nor delayed, and no other session waits before it.
-    pub(super) fn may_take(&self, lock: &Key, session: Uuid, step: &Step<'_>) -> bool {
+    pub(super) fn may_take(&self, lock: &Key, session: Uuid, step: &CommandExecution<'_>) -> bool {
         !self.delays.holds(lock, step.time)
             && !self.is_revoked(lock)
             && self.queues.of(lock).next().is_none_or(|(_, first)| first.session == session)
     }
 
     /// Updates the queues after a session got a lock.
-    pub(super) fn granted(&mut self, lock: &Key, holder: Uuid, step: &mut Step<'_>) {
+    pub(super) fn granted(&mut self, lock: &Key, holder: Uuid, step: &mut CommandExecution<'_>) {
         self.unpark(lock);
         // Otherwise the delay would stay for as long as the lock has any waiter.
         if self.semantics().grant_ends_lock_delay() {
@@ -230,13 +230,13 @@ impl State {
     }
 
     /// Removes an ended session from all queues.
-    pub(super) fn leave_all(&mut self, session: Uuid, step: &mut Step<'_>) {
+    pub(super) fn leave_all(&mut self, session: Uuid, step: &mut CommandExecution<'_>) {
         let keys: Vec<Key> = self.queues.waits_of(session).cloned().collect();
         probe!(!keys.is_empty(), "a session ends while it waits for a lock");
         keys.iter().for_each(|key| self.leave(key, step));
     }
 
-    fn leave(&mut self, key: &Key, step: &mut Step<'_>) {
+    fn leave(&mut self, key: &Key, step: &mut CommandExecution<'_>) {
         if self.queues.remove(key).is_none() {
             return;
         }
@@ -244,11 +244,11 @@ impl State {
         if !self.queues.waited_for(&lock) {
             self.unpark(&lock);
         }
-        step.touch(Subject::Lock, lock);
+        step.touch(WatchSubject::Lock, lock);
     }
 
     /// Passes on every lock that this command freed.
-    pub(super) fn hand_over_freed(&mut self, step: &mut Step<'_>) -> Result<()> {
+    pub(super) fn hand_over_freed(&mut self, step: &mut CommandExecution<'_>) -> Result<()> {
         while let Some(lock) = step.freed.pop_first() {
             self.hand_over(&lock, step)?;
         }
@@ -257,7 +257,7 @@ impl State {
 
     /// The same after a command that can no longer be refused. A lock that this revision has granted already gets the
     /// shortest delay, so that a later entry passes it on with a higher fence (G2).
-    pub(super) fn hand_over_or_defer(&mut self, step: &mut Step<'_>) {
+    pub(super) fn hand_over_or_defer(&mut self, step: &mut CommandExecution<'_>) {
         while let Some(lock) = step.freed.pop_first() {
             if self.hand_over(&lock, step).is_err() {
                 let until = step.time + Duration::from_millis(1);
@@ -269,7 +269,7 @@ impl State {
 
     /// Gives a free lock to the first waiter, now or when its delay ends. All waits end if that would create a key against
     /// its rule (C3, C4).
-    fn hand_over(&mut self, lock: &Key, step: &mut Step<'_>) -> Result<()> {
+    fn hand_over(&mut self, lock: &Key, step: &mut CommandExecution<'_>) -> Result<()> {
         if self.is_taken(lock) {
             return Ok(());
         }
@@ -287,7 +287,7 @@ impl State {
     }
 
     /// Gives a lock to a session and returns the fence.
-    fn give(&mut self, lock: &Key, session: Uuid, step: &mut Step<'_>) -> Result<u64> {
+    fn give(&mut self, lock: &Key, session: Uuid, step: &mut CommandExecution<'_>) -> Result<u64> {
         let fence = self.kv.grant(lock, session, step)?;
         self.granted(lock, session, step);
         Ok(fence)
@@ -295,7 +295,7 @@ impl State {
 
     /// Does what is due: ends waits, and passes on locks whose delay is over, at most [`DUE_WAITERS`] of each. The
     /// leader proposes this command again while there are more.
-    pub(super) fn pass_locks(&mut self, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn pass_locks(&mut self, step: &mut CommandExecution<'_>) -> Result<bool> {
         for _ in 0..DUE_WAITERS {
             let Some((_, key)) = self.queues.by_end.get_min().filter(|(until, _)| *until <= step.time).cloned() else {
                 break;
@@ -324,7 +324,7 @@ impl State {
         ends.into_iter().chain([self.staging.until(), self.acl.next_end(), self.folders_due(), delay]).flatten().min()
     }
 
-    pub fn queues(&self) -> &Queues {
+    pub fn queues(&self) -> &LockQueues {
         &self.queues
     }
 
@@ -342,7 +342,7 @@ impl State {
     }
 }
 
-impl Queues {
+impl LockQueues {
     pub(super) fn assert_consistent(&self, state: &State) {
         self.by_session.assert_entries(self.rows.prefix(b"", None).map(|(key, row)| (row.session, key.clone())));
         self.by_end.assert_entries(self.rows.prefix(b"", None).map(|(key, row)| (row.until, key.clone())));

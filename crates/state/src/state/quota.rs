@@ -9,14 +9,14 @@ use uuid::Uuid;
 use super::index::OrdMap;
 use super::refusal::{Refusal, Result};
 use super::session::{Session, key_of};
-use super::table::{self, Row, Table};
-use super::{Key, Reply, State, Step};
+use super::table::{self, Table, TableRow};
+use super::{CommandExecution, CommandReply, Key, State};
 use crate::codec::stored;
 use crate::limits::MAX_NAME;
 
 /// How many sessions a client may have.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Quota {
+pub struct SessionQuota {
     /// The address of the client, or the name of its node.
     pub client: String,
     pub sessions: u32,
@@ -25,41 +25,41 @@ pub struct Quota {
 /// The beginning of the name of a client in another datacenter. No node and no address has it.
 const REMOTE: char = '\0';
 
-impl Quota {
+impl SessionQuota {
     /// For a session of a client in another datacenter. Its node is only the server that has responded, so the session
     /// does not end with that node.
-    pub fn remote(datacenter: &str, quota: Option<Quota>) -> Quota {
+    pub fn remote(datacenter: &str, quota: Option<SessionQuota>) -> SessionQuota {
         let (client, sessions) = quota.map_or((String::new(), u32::MAX), |quota| (quota.client, quota.sessions));
-        Quota { client: format!("{REMOTE}{datacenter}/{client}"), sessions }
+        SessionQuota { client: format!("{REMOTE}{datacenter}/{client}"), sessions }
     }
 }
 
 /// The client that created a session. The key of the row is the id of the session.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Owner {
+pub(super) struct SessionOwner {
     pub client: String,
 }
 
-stored!(Owner, "owner of a session", version 1);
+stored!(SessionOwner, "owner of a session", version 1);
 
-impl Row for Owner {
+impl TableRow for SessionOwner {
     const TABLE: u8 = table::id::OWNERS;
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(super) struct Owners {
-    pub rows: Table<Owner>,
+pub(super) struct SessionOwnerTable {
+    pub rows: Table<SessionOwner>,
     /// The number of sessions of each client. Derived from the rows, not stored.
     counts: OrdMap<String, u32>,
 }
 
-impl Owners {
-    pub fn load(&mut self, key: Key, row: Owner) {
+impl SessionOwnerTable {
+    pub fn load(&mut self, key: Key, row: SessionOwner) {
         *self.counts.entry(row.client.clone()).or_default() += 1;
         self.rows.insert(key, row);
     }
 
-    /// Whether the session was created with [`Quota::remote`].
+    /// Whether the session was created with [`SessionQuota::remote`].
     pub fn is_remote(&self, session: Uuid) -> bool {
         self.rows.get(session.as_bytes()).is_some_and(|owner| owner.client.starts_with(REMOTE))
     }
@@ -79,22 +79,22 @@ impl State {
         &mut self,
         id: Uuid,
         session: &Session,
-        Quota { client, sessions }: &Quota,
-        step: &mut Step<'_>,
-    ) -> Result<Reply> {
+        SessionQuota { client, sessions }: &SessionQuota,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<CommandReply> {
         if client.len() > MAX_NAME {
             return Err(Refusal::ClientNameTooLong);
         }
         if self.sessions.owners.counts.get(client).unwrap_or(&0) >= sessions {
-            return Ok(Reply::Done(false));
+            return Ok(CommandReply::Done(false));
         }
         let created = self.create_session(id, session, step)?;
-        self.sessions.owners.load(key_of(id), Owner { client: client.clone() });
+        self.sessions.owners.load(key_of(id), SessionOwner { client: client.clone() });
         Ok(created)
     }
 }
 
-impl Owners {
+impl SessionOwnerTable {
     pub(super) fn assert_consistent(&self) {
         self.counts.assert_counts(self.rows.prefix(b"", None).map(|(_, row)| row.client.clone()));
     }

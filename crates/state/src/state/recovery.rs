@@ -12,10 +12,10 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::formats::RECOVERED_FORMAT;
-use super::lifecycle::Restoring;
+use super::lifecycle::RestoreContext;
 use super::metadata::{ClusterMetadata, RestoreOrigin};
 use super::refusal::{self, Refusal};
-use super::{Key, LogTime, State, Step, Subject};
+use super::{CommandExecution, Key, LogTime, State, WatchSubject};
 use crate::error::Result;
 use crate::limits::{MAX_RECOVERY_DELAY, MIN_RECOVERY_DELAY};
 
@@ -70,7 +70,11 @@ impl State {
     }
 
     /// Sets the delay of all locks, so that the first restore keeps it. If that restore was faster, this replaces its delay.
-    pub(super) fn choose_lock_delay(&mut self, delay: Duration, step: &mut Step<'_>) -> refusal::Result<()> {
+    pub(super) fn choose_lock_delay(
+        &mut self,
+        delay: Duration,
+        step: &mut CommandExecution<'_>,
+    ) -> refusal::Result<()> {
         check_lock_delay(delay)?;
         if self.epoch == 0 {
             self.set_metadata(ClusterMetadata { chosen_delay: Some(delay), ..self.metadata() })?;
@@ -80,7 +84,7 @@ impl State {
     }
 
     /// Begins the [`RestoreDelay`], once all other delays of the restore are set.
-    pub(super) fn delay_unknown_locks(&mut self, at: &Restoring<'_>) {
+    pub(super) fn delay_unknown_locks(&mut self, at: &RestoreContext<'_>) {
         let Some(delay) = at.delay else { return };
         // A choice of zero does the same before the restore as after it.
         if at.own.metadata().chosen_delay == Some(Duration::ZERO) {
@@ -103,7 +107,7 @@ impl State {
     /// If no indexes are left.
     pub fn recover_at(&mut self, time: u64) -> Result<()> {
         let (delay, mut touched) = (self.recovery_delay(), Vec::new());
-        let mut step = Step::new(self.revision + 1, 0, self.log_time, &mut touched);
+        let mut step = CommandExecution::new(self.revision + 1, 0, self.log_time, &mut touched);
         step.spares_locks = self.semantics().folders_spare_locks();
         let origin = RestoreOrigin { id: Uuid::nil(), time, cluster: None };
         self.replace(&self.backup(), true, Some(origin), None, &mut step)?;
@@ -124,13 +128,13 @@ impl State {
     }
 
     /// Grants no lock for this long. Holders keep theirs. Zero also ends the delays of etcd's locks, which can be long.
-    pub(super) fn delay_all_locks(&mut self, delay: Duration, step: &mut Step<'_>) {
+    pub(super) fn delay_all_locks(&mut self, delay: Duration, step: &mut CommandExecution<'_>) {
         if delay.is_zero() {
             self.end_claim_delays();
         }
         self.delays.set_all(step.time + delay);
         self.park_loaded();
-        step.touch(Subject::Lock, Key::from(""));
+        step.touch(WatchSubject::Lock, Key::from(""));
     }
 
     fn end_claim_delays(&mut self) {

@@ -8,12 +8,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::etcd::EtcdKeyRow;
-use super::table::{Row, Table};
+use super::table::{Table, TableRow};
 use super::{Key, KvRow, State};
 
 /// How far a relocation has come. The default is its start.
 #[derive(Debug, Clone, Default)]
-pub struct Relocation {
+pub struct HeapRelocation {
     /// The position in [`TABLES`].
     table: usize,
     after: Option<Key>,
@@ -22,10 +22,10 @@ pub struct Relocation {
 }
 
 /// Continues in one table.
-type Step = fn(&mut State, Portion<'_>);
+type RelocationStep = fn(&mut State, RelocationPortion<'_>);
 
 /// The tables that hold the values of clients. A row that a history shares stays, because both copies would be kept.
-const TABLES: [Step; 7] = [
+const TABLES: [RelocationStep; 7] = [
     |state, portion| {
         let floor = state.kv.history.floor();
         let copy = |row: &KvRow| (row.modify_index <= floor).then(|| KvRow { value: copy(&row.value), ..*row });
@@ -45,7 +45,7 @@ const TABLES: [Step; 7] = [
 ];
 
 /// For a table whose indexes share its rows or copy their texts. Loading a row again renews those too.
-fn reload<R: Row + Clone>(table: Table<R>, portion: Portion<'_>, mut load: impl FnMut(Key, R)) {
+fn reload<R: TableRow + Clone>(table: Table<R>, portion: RelocationPortion<'_>, mut load: impl FnMut(Key, R)) {
     table.visit_portion(portion, &mut |key, row| {
         load(key, row.clone());
         true
@@ -53,7 +53,7 @@ fn reload<R: Row + Clone>(table: Table<R>, portion: Portion<'_>, mut load: impl 
 }
 
 /// The part of a table for one step.
-pub(super) struct Portion<'a> {
+pub(super) struct RelocationPortion<'a> {
     /// The step sets this to the last row that it has visited, or to `None` at the end of the table.
     pub after: &'a mut Option<Key>,
     /// The step ends when it has visited rows with this much memory.
@@ -61,11 +61,11 @@ pub(super) struct Portion<'a> {
     pub moved: &'a mut u64,
 }
 
-impl Relocation {
+impl HeapRelocation {
     /// Visits rows with about so many bytes. The state may change between two steps.
     pub fn step(&mut self, state: &mut State, bytes: u64) {
         let Some(step) = TABLES.get(self.table) else { return };
-        step(state, Portion { after: &mut self.after, bytes, moved: &mut self.moved });
+        step(state, RelocationPortion { after: &mut self.after, bytes, moved: &mut self.moved });
         self.table += usize::from(self.after.is_none());
     }
 
@@ -82,19 +82,19 @@ pub(super) fn copy(bytes: &[u8]) -> Bytes {
 mod tests {
     use super::*;
     use crate::state::catalog::{Node, Service};
-    use crate::state::history::Bounds;
-    use crate::state::{Command, Entry, LogTime, Registration};
+    use crate::state::history::HistoryLimits;
+    use crate::state::{CatalogRegistration, Command, CommandEntry, LogTime};
 
     #[test]
     fn values_move_unless_the_history_has_them_and_a_checkpoint_sees_no_change() {
         let mut state = State::default();
-        state.kv.history.bind(Bounds { revisions: 3, ..Bounds::default() });
+        state.kv.history.bind(HistoryLimits { revisions: 3, ..HistoryLimits::default() });
         for number in 0..20 {
             let (key, value) = (format!("k/{number:02}").as_str().into(), vec![number; 1_000].into());
             let command = Command::KvSet { key, value, flags: 0, cas: None };
-            state.apply(1, &Entry::new(LogTime(1), command), &mut Vec::new());
+            state.apply(1, &CommandEntry::new(LogTime(1), command), &mut Vec::new());
         }
-        let (before, mut relocation, mut steps) = (state.clone(), Relocation::default(), 0);
+        let (before, mut relocation, mut steps) = (state.clone(), HeapRelocation::default(), 0);
         while !relocation.is_done() {
             relocation.step(&mut state, 2_000);
             steps += 1;
@@ -114,10 +114,12 @@ mod tests {
             let node = Node { name: "n".into(), address: "10.0.0.1".into(), ..Node::default() };
             let service =
                 Some(Service { id: id.into(), name: "web".into(), tags: vec![id.into()], ..Service::default() });
-            let command = Command::Register(Box::new(Registration { node, service, ..Registration::default() }));
-            state.apply(1, &Entry::new(LogTime(1), command), &mut Vec::new());
+            let command =
+                Command::Register(Box::new(CatalogRegistration { node, service, ..CatalogRegistration::default() }));
+            state.apply(1, &CommandEntry::new(LogTime(1), command), &mut Vec::new());
         }
-        let (old, mut relocation) = (Arc::downgrade(state.catalog.service("n", "a").unwrap()), Relocation::default());
+        let (old, mut relocation) =
+            (Arc::downgrade(state.catalog.service("n", "a").unwrap()), HeapRelocation::default());
         let before = (state.digest(), state.footprint());
         while !relocation.is_done() {
             relocation.step(&mut state, 1);

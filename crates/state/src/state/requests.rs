@@ -40,13 +40,13 @@ use serde::{Deserialize, Serialize};
 
 use self::evicted::Evicted;
 use self::responses::Responses;
-use self::shares::{Share, Shares};
+use self::shares::{IncarnationUsage, RequestIdUsage};
 use super::digest::RowHash;
 use super::formats::Semantics;
 use super::index::OrdMap;
 use super::refusal::Refusal;
-use super::table::{self, Row, Table};
-use super::{EncodedResponse, EntryCaller, Key, LogTime, Reply, RequestId, Response, State};
+use super::table::{self, Table, TableRow};
+use super::{CommandReply, CommandResponse, EncodedResponse, EntryCaller, Key, LogTime, RequestId, State};
 use crate::codec::{self, stored};
 use crate::limits::{
     MAX_INCARNATIONS, MAX_RESPONSES, OPEN_REQUESTS, REQUEST_MEMORY, UNSHED_INCARNATIONS, UNSHED_RESPONSES,
@@ -69,7 +69,7 @@ pub(super) struct Incarnation {
 
 stored!(Incarnation, "incarnation", version 1);
 
-impl Row for Incarnation {
+impl TableRow for Incarnation {
     const TABLE: u8 = table::id::INCARNATIONS;
 
     fn fields(&self, hash: &mut RowHash) -> bool {
@@ -80,16 +80,16 @@ impl Row for Incarnation {
     }
 }
 
-impl Row for EncodedResponse {
+impl TableRow for EncodedResponse {
     const TABLE: u8 = table::id::RESPONSES;
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Admission {
+pub(super) enum DeduplicationResult {
     /// The first copy: execute the write and [remember](Requests::remember) the result.
     First,
     /// A repeat of a write with this result.
-    Repeat(Response),
+    Repeat(CommandResponse),
     /// This may be the first copy or a repeat. Nobody knows.
     Forgotten,
     Refused(Refusal),
@@ -103,12 +103,12 @@ pub(super) struct EntryPosition {
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(super) struct Requests {
+pub(super) struct RequestIdTable {
     pub(super) incarnations: Table<Incarnation>,
     pub(super) responses: Responses,
     /// The incarnations by the last entry that used them. Derived from the rows, not stored.
     by_use: OrdMap<u64, Key>,
-    shares: Shares,
+    shares: RequestIdUsage,
     pub(super) evicted: Evicted,
     forgotten_before: u64,
 }
@@ -120,50 +120,52 @@ impl State {
     }
 }
 
-impl Requests {
+impl RequestIdTable {
     /// Decides about a request, and changes nothing.
-    pub fn judge(&self, id: &RequestId, caller: EntryCaller, position: EntryPosition) -> Admission {
+    pub fn judge(&self, id: &RequestId, caller: EntryCaller, position: EntryPosition) -> DeduplicationResult {
         if id.sequence == 0 {
-            return Admission::Refused(Refusal::SequenceZero);
+            return DeduplicationResult::Refused(Refusal::SequenceZero);
         }
         if id.born >= position.entry {
-            return Admission::Refused(Refusal::IncarnationFromFuture);
+            return DeduplicationResult::Refused(Refusal::IncarnationFromFuture);
         }
         let known = self.incarnations.get(id.incarnation.as_bytes());
         let incarnation = id.incarnation.as_bytes();
         // Servers always know when their own incarnations were born.
         let is_client = caller.fingerprint.is_some();
         if known.is_none() && is_client && self.evicted.has_overflowed(incarnation, caller.token, position.time) {
-            return Admission::Forgotten;
+            return DeduplicationResult::Forgotten;
         }
         if known.is_none() && id.born < self.forgotten_before {
-            return Admission::Forgotten;
+            return DeduplicationResult::Forgotten;
         }
         let watermark = id.acknowledged_below.max(known.map_or(1, |known| known.watermark));
         if id.sequence < watermark {
-            return Admission::Forgotten;
+            return DeduplicationResult::Forgotten;
         }
         if id.sequence - watermark >= OPEN_REQUESTS as u64 {
-            return Admission::Refused(Refusal::TooManyOpenRequests);
+            return DeduplicationResult::Refused(Refusal::TooManyOpenRequests);
         }
         match self.responses.get(id) {
-            None if is_client && self.evicted.has_id(incarnation, id.sequence, position.time) => Admission::Forgotten,
-            None => Admission::First,
+            None if is_client && self.evicted.has_id(incarnation, id.sequence, position.time) => {
+                DeduplicationResult::Forgotten
+            }
+            None => DeduplicationResult::First,
             Some((first, _)) if differ(first.fingerprint, caller.fingerprint) => {
-                Admission::Refused(Refusal::RequestIdReused)
+                DeduplicationResult::Refused(Refusal::RequestIdReused)
             }
             Some((first, _)) if differ(first.token, caller.token) => {
-                Admission::Refused(Refusal::RequestIdOfAnotherToken)
+                DeduplicationResult::Refused(Refusal::RequestIdOfAnotherToken)
             }
-            Some((_, response)) => Admission::Repeat(response.clone().decode()),
+            Some((_, response)) => DeduplicationResult::Repeat(response.clone().decode()),
         }
     }
 
-    /// Notes a request after [`Requests::judge`]. Only [`Admission::First`] and [`Admission::Repeat`] change anything:
-    /// the incarnation counts as used, and the results that its writer has acknowledged are dropped, at most
-    /// [`OPEN_REQUESTS`].
-    pub fn admit(&mut self, id: &RequestId, position: EntryPosition, admission: &Admission) {
-        if matches!(admission, Admission::First | Admission::Repeat(_)) {
+    /// Notes a request after [`RequestIdTable::judge`]. Only [`DeduplicationResult::First`] and
+    /// [`DeduplicationResult::Repeat`] change anything: the incarnation counts as used, and the results that its writer
+    /// has acknowledged are dropped, at most [`OPEN_REQUESTS`].
+    pub fn admit(&mut self, id: &RequestId, position: EntryPosition, admission: &DeduplicationResult) {
+        if matches!(admission, DeduplicationResult::First | DeduplicationResult::Repeat(_)) {
             let known = self.incarnations.get(id.incarnation.as_bytes());
             let watermark = id.acknowledged_below.max(known.map_or(1, |known| known.watermark));
             self.use_incarnation(id, watermark, position);
@@ -172,14 +174,14 @@ impl Requests {
     }
 
     /// Stores the result of a first copy, and forgets another writer if there are too many results.
-    pub fn remember(&mut self, id: &RequestId, caller: EntryCaller, response: &Response, semantics: Semantics) {
+    pub fn remember(&mut self, id: &RequestId, caller: EntryCaller, response: &CommandResponse, semantics: Semantics) {
         expensive_check(|| {
             debug_assert!(self.responses.get(id).is_none(), "R3: a request was executed twice");
         });
         // A response can be larger than a row, which must also fit into a part of a snapshot.
         let row = response.clone().encode_under(semantics);
         let fits = codec::encode(&row).is_ok_and(|row| row.len() <= semantics.max_response());
-        let forgotten = Response { revision: response.revision, reply: Ok(Reply::Forgotten) };
+        let forgotten = CommandResponse { revision: response.revision, reply: Ok(CommandReply::Forgotten) };
         self.responses.insert(responses::key(id, caller), if fits { row } else { forgotten.encode_under(semantics) });
         self.update_share(id.incarnation.as_bytes());
         if semantics.bounds_response_bytes() {
@@ -286,7 +288,7 @@ impl Requests {
     fn update_share(&mut self, incarnation: &[u8]) {
         let share = self.responses.of_client(incarnation).next().and_then(|(_, owner)| {
             let used = self.incarnations.get(incarnation)?.used;
-            Some(Share { owner, used, responses: self.responses.rows.count(incarnation) })
+            Some(IncarnationUsage { owner, used, responses: self.responses.rows.count(incarnation) })
         });
         self.shares.set(incarnation, share);
     }
@@ -314,7 +316,7 @@ fn differ<T: PartialEq>(first: Option<T>, second: Option<T>) -> bool {
     first.is_some() && second.is_some() && first != second
 }
 
-impl Requests {
+impl RequestIdTable {
     pub(super) fn assert_consistent(&self, entries: u64) {
         self.by_use.assert_entries(self.incarnations.prefix(b"", None).map(|(key, row)| (row.used, key.clone())));
         debug_assert!(self.forgotten_before <= entries, "R3: requests of the future count as forgotten");
@@ -328,7 +330,10 @@ impl Requests {
         }
         self.shares.assert_consistent(self.incarnations.prefix(b"", None).filter_map(|(key, row)| {
             let (_, owner) = self.responses.of_client(key.as_bytes()).next()?;
-            Some((key.clone(), Share { owner, used: row.used, responses: self.responses.rows.count(key.as_bytes()) }))
+            Some((
+                key.clone(),
+                IncarnationUsage { owner, used: row.used, responses: self.responses.rows.count(key.as_bytes()) },
+            ))
         }));
         self.responses.assert_consistent();
     }
@@ -341,29 +346,29 @@ mod tests {
     use super::*;
     use crate::limits::{KIB, MAX_PORTABLE_ENCODING};
 
-    const DONE: Response = Response { revision: 1, reply: Ok(Reply::Done(true)) };
+    const DONE: CommandResponse = CommandResponse { revision: 1, reply: Ok(CommandReply::Done(true)) };
 
     fn id(incarnation: u64, born: u64, sequence: u64) -> RequestId {
         RequestId { incarnation: Uuid::from_u128(incarnation.into()), born, sequence, acknowledged_below: 1 }
     }
 
     /// Judges a request and takes note of it.
-    fn admit(requests: &mut Requests, id: RequestId, entry: u64) -> Admission {
+    fn admit(requests: &mut RequestIdTable, id: RequestId, entry: u64) -> DeduplicationResult {
         let position = EntryPosition { entry, time: LogTime(0) };
         let admission = requests.judge(&id, EntryCaller::default(), position);
         requests.admit(&id, position, &admission);
         admission
     }
 
-    fn first(requests: &mut Requests, id: RequestId, entry: u64) {
-        assert_eq!(admit(requests, id, entry), Admission::First);
+    fn first(requests: &mut RequestIdTable, id: RequestId, entry: u64) {
+        assert_eq!(admit(requests, id, entry), DeduplicationResult::First);
         requests.remember(&id, EntryCaller::default(), &DONE, Semantics::of(9));
     }
 
     /// Writes as clients do whose ids have no `born`.
     #[derive(Default)]
     struct Clients {
-        requests: Requests,
+        requests: RequestIdTable,
         entries: u64,
         time: LogTime,
         version: u8,
@@ -374,7 +379,12 @@ mod tests {
             Clients { version, ..Clients::default() }
         }
 
-        fn write(&mut self, token: u128, (incarnation, sequence): (u64, u64), response: &Response) -> Admission {
+        fn write(
+            &mut self,
+            token: u128,
+            (incarnation, sequence): (u64, u64),
+            response: &CommandResponse,
+        ) -> DeduplicationResult {
             let id = id(incarnation, self.entries, sequence);
             let caller = EntryCaller { token: Some(Uuid::from_u128(token)), fingerprint: Some(1) };
             self.entries += 1;
@@ -382,14 +392,14 @@ mod tests {
             self.requests.forget_due(self.time);
             let admission = self.requests.judge(&id, caller, position);
             self.requests.admit(&id, position, &admission);
-            if admission == Admission::First {
+            if admission == DeduplicationResult::First {
                 self.requests.remember(&id, caller, response, Semantics::of(self.version));
             }
             admission
         }
 
         fn assert_loads(&self) {
-            let (own, mut loaded) = (&self.requests, Requests::default());
+            let (own, mut loaded) = (&self.requests, RequestIdTable::default());
             for (key, row) in own.incarnations.prefix(b"", None) {
                 loaded.load_incarnation(key.clone(), Incarnation::clone(row));
             }
@@ -402,23 +412,24 @@ mod tests {
         }
     }
 
-    fn sized(bytes: usize) -> Response {
-        Response { revision: 1, reply: Err(Refusal::Legacy("x".repeat(bytes))) }
+    fn sized(bytes: usize) -> CommandResponse {
+        CommandResponse { revision: 1, reply: Err(Refusal::Legacy("x".repeat(bytes))) }
     }
 
     #[test]
     fn a_flood_of_incarnations_evicts_only_its_own_and_none_of_them_is_applied_again() {
-        for (version, bystander, evicted) in
-            [(10, Admission::First, Admission::First), (11, Admission::Repeat(DONE), Admission::Forgotten)]
-        {
+        for (version, bystander, evicted) in [
+            (10, DeduplicationResult::First, DeduplicationResult::First),
+            (11, DeduplicationResult::Repeat(DONE), DeduplicationResult::Forgotten),
+        ] {
             let mut clients = Clients::at(version);
             clients.write(1, (0, 1), &DONE);
             for n in 1..MAX_INCARNATIONS as u64 + 10 {
-                assert_eq!(clients.write(2, (n, 1), &DONE), Admission::First);
+                assert_eq!(clients.write(2, (n, 1), &DONE), DeduplicationResult::First);
             }
             assert_eq!(clients.requests.incarnations.len(), MAX_INCARNATIONS);
             assert_eq!(clients.write(1, (0, 1), &DONE), bystander);
-            assert_eq!(clients.write(2, (1, 2), &DONE), Admission::First, "an evicted writer goes on");
+            assert_eq!(clients.write(2, (1, 2), &DONE), DeduplicationResult::First, "an evicted writer goes on");
             assert_eq!(clients.write(2, (1, 1), &DONE), evicted);
             clients.assert_loads();
         }
@@ -430,7 +441,7 @@ mod tests {
         clients.write(1, (0, 1), &sized(6_000_000));
         (1..=16).for_each(|n| drop(clients.write(2, (n, 1), &sized(4_000_000))));
         assert!(clients.requests.responses.rows.bytes() <= crate::limits::MAX_RESPONSE_BYTES);
-        assert!(clients.write(1, (0, 1), &DONE) == Admission::Repeat(sized(6_000_000)));
+        assert!(clients.write(1, (0, 1), &DONE) == DeduplicationResult::Repeat(sized(6_000_000)));
         clients.assert_loads();
     }
 
@@ -443,14 +454,14 @@ mod tests {
             clients.write(2, (100 + n / 4_000, 1 + n % 4_000), &DONE);
         }
         assert_eq!([(); 3].map(|()| clients.requests.shed()), [true, true, false]);
-        let forgotten = Response { revision: 1, reply: Ok(Reply::Forgotten) };
-        assert_eq!(clients.write(1, (0, 1), &DONE), Admission::Repeat(forgotten));
-        assert_eq!(clients.write(1, (1, 1), &DONE), Admission::Repeat(DONE));
+        let forgotten = CommandResponse { revision: 1, reply: Ok(CommandReply::Forgotten) };
+        assert_eq!(clients.write(1, (0, 1), &DONE), DeduplicationResult::Repeat(forgotten));
+        assert_eq!(clients.write(1, (1, 1), &DONE), DeduplicationResult::Repeat(DONE));
         clients.time = clients.time + REQUEST_MEMORY;
-        assert_eq!(clients.write(2, (100, 4_000), &DONE), Admission::Forgotten);
+        assert_eq!(clients.write(2, (100, 4_000), &DONE), DeduplicationResult::Forgotten);
         clients.assert_loads();
         clients.time = clients.time + REQUEST_MEMORY;
-        assert_eq!(clients.write(2, (100, 4_000), &DONE), Admission::First);
+        assert_eq!(clients.write(2, (100, 4_000), &DONE), DeduplicationResult::First);
         assert_eq!(clients.requests.evicted.rows.len(), 0);
     }
 
@@ -460,49 +471,50 @@ mod tests {
         let last = crate::limits::EVICTED_ID_ROW_BYTES as u64 / 4 + 1;
         let ids = (1..=last).map(|sequence| (sequence, Some(Uuid::from_u128(2))));
         clients.requests.evicted.add(Uuid::from_u128(7).as_bytes(), LogTime(0), ids);
-        assert_eq!(clients.write(2, (7, last), &DONE), Admission::Forgotten);
-        assert_eq!(clients.write(1, (7, 1), &DONE), Admission::Forgotten);
-        assert!((8..1_000).all(|n| clients.write(1, (n, 1), &DONE) == Admission::First));
+        assert_eq!(clients.write(2, (7, last), &DONE), DeduplicationResult::Forgotten);
+        assert_eq!(clients.write(1, (7, 1), &DONE), DeduplicationResult::Forgotten);
+        assert!((8..1_000).all(|n| clients.write(1, (n, 1), &DONE) == DeduplicationResult::First));
     }
 
     #[test]
     fn an_answer_that_nearly_fills_a_row_is_remembered_only_in_format_8() {
-        let large = Response { revision: 1, reply: Err(Refusal::Legacy("x".repeat(MAX_PORTABLE_ENCODING - KIB / 2))) };
+        let large =
+            CommandResponse { revision: 1, reply: Err(Refusal::Legacy("x".repeat(MAX_PORTABLE_ENCODING - KIB / 2))) };
         for (version, remembered) in [(8, true), (9, false)] {
-            let mut requests = Requests::default();
+            let mut requests = RequestIdTable::default();
             admit(&mut requests, id(1, 0, 1), 1);
             requests.remember(&id(1, 0, 1), EntryCaller::default(), &large, Semantics::of(version));
-            assert_eq!(admit(&mut requests, id(1, 0, 1), 2) == Admission::Repeat(large.clone()), remembered);
+            assert_eq!(admit(&mut requests, id(1, 0, 1), 2) == DeduplicationResult::Repeat(large.clone()), remembered);
         }
     }
 
     #[test]
     fn beyond_the_bound_in_bytes_the_largest_answers_are_forgotten_and_never_executed_again() {
-        let mut requests = Requests::default();
+        let mut requests = RequestIdTable::default();
         for (n, bytes) in (1..).zip([10, 1_000].into_iter().chain([6_000_000; 12])) {
-            assert_eq!(admit(&mut requests, id(n, 0, 1), n), Admission::First);
+            assert_eq!(admit(&mut requests, id(n, 0, 1), n), DeduplicationResult::First);
             requests.remember(&id(n, 0, 1), EntryCaller::default(), &sized(bytes), Semantics::of(10));
         }
         assert!(requests.responses.rows.bytes() <= crate::limits::MAX_RESPONSE_BYTES);
-        let forgotten = Response { revision: 1, reply: Ok(Reply::Forgotten) };
+        let forgotten = CommandResponse { revision: 1, reply: Ok(CommandReply::Forgotten) };
         for (n, response) in [(1, sized(10)), (2, sized(1_000)), (14, forgotten)] {
-            assert!(admit(&mut requests, id(n, 0, 1), 20 + n) == Admission::Repeat(response), "{n}");
+            assert!(admit(&mut requests, id(n, 0, 1), 20 + n) == DeduplicationResult::Repeat(response), "{n}");
         }
     }
 
     #[test]
     fn one_incarnation_too_many_forgets_the_least_recently_used() {
-        let mut requests = Requests::default();
+        let mut requests = RequestIdTable::default();
         let full = MAX_INCARNATIONS as u64;
         for n in 1..=full {
             first(&mut requests, id(n, 0, 1), n);
         }
         // Incarnation 1 is used again, so 2 is the least recently used one.
-        assert_eq!(admit(&mut requests, id(1, 0, 1), full + 1), Admission::Repeat(DONE));
+        assert_eq!(admit(&mut requests, id(1, 0, 1), full + 1), DeduplicationResult::Repeat(DONE));
         first(&mut requests, id(full + 1, full, 1), full + 2);
 
-        assert_eq!(admit(&mut requests, id(1, 0, 1), full + 3), Admission::Repeat(DONE));
-        assert_eq!(admit(&mut requests, id(2, 0, 1), full + 4), Admission::Forgotten);
+        assert_eq!(admit(&mut requests, id(1, 0, 1), full + 3), DeduplicationResult::Repeat(DONE));
+        assert_eq!(admit(&mut requests, id(2, 0, 1), full + 4), DeduplicationResult::Forgotten);
         assert_eq!(requests.incarnations.len(), MAX_INCARNATIONS);
         assert_eq!(requests.by_use.len(), MAX_INCARNATIONS);
     }
@@ -510,7 +522,7 @@ mod tests {
     #[test]
     #[ignore = "slow: .ci/run runs it"]
     fn one_answer_too_many_forgets_the_least_recently_used() {
-        let mut requests = Requests::default();
+        let mut requests = RequestIdTable::default();
         let mut entry = 0;
         for n in 0..=MAX_RESPONSES as u64 {
             entry += 1;
@@ -518,6 +530,6 @@ mod tests {
             first(&mut requests, id(incarnation, 0, sequence), entry);
         }
         assert_eq!(requests.responses.rows.len(), MAX_RESPONSES + 1 - OPEN_REQUESTS);
-        assert_eq!(admit(&mut requests, id(1, 0, 1), entry + 1), Admission::Forgotten);
+        assert_eq!(admit(&mut requests, id(1, 0, 1), entry + 1), DeduplicationResult::Forgotten);
     }
 }

@@ -11,7 +11,8 @@
 //! longer than any lease. Another cluster may have granted any lock after its backup, so the switch to such a backup
 //! delays all locks (`recovery.rs`).
 //!
-//! Start at [`Stage`], then read `State::replace`. With a plan (`restore/plan.rs`), the parts are decoded as they come.
+//! Start at [`RestoreStage`], then read `State::replace`. With a plan (`restore/plan.rs`), the parts are decoded as
+//! they come.
 
 mod access;
 mod plan;
@@ -26,17 +27,17 @@ use quorate_base::probe;
 use serde::{Deserialize, Deserializer, Serialize, de};
 use uuid::Uuid;
 
-use super::digest::{Digest, RowHash};
+use super::digest::{RowHash, StateDigest};
 use super::fork::BackupPosition;
 use super::kv::{KvRow, KvTable};
-use super::lifecycle::Restoring;
+use super::lifecycle::RestoreContext;
 use super::metadata::RestoreOrigin;
-use super::refusal::{Diagnostic, Refusal, Result};
-use super::session::Behavior;
-use super::subject::Indexes;
-use super::table::{self, Row, Table};
+use super::refusal::{DecodeDiagnostic, Refusal, Result};
+use super::session::SessionBehavior;
+use super::subject::SubjectIndexes;
+use super::table::{self, Table, TableRow};
 use super::tables::TABLES;
-use super::{Key, Loader, LogTime, Reply, State, Step, StoredRow, Subject, semaphore};
+use super::{CommandExecution, CommandReply, Key, LogTime, State, StateLoader, StoredRow, WatchSubject, semaphore};
 use crate::codec::{self, stored};
 use crate::error::Error;
 use crate::limits::{
@@ -51,7 +52,7 @@ pub(super) use self::plan::{PLAN, Plan};
 pub(super) use self::staged::StagedRows;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Stage {
+pub enum RestoreStage {
     /// Begins a restore, and ends any other that is under way.
     Begin {
         /// The backup is from another cluster. Nobody knows which fences that cluster gave out after the backup, so the
@@ -79,7 +80,7 @@ pub enum Stage {
 
 /// A restore that is under way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Head {
+pub(super) struct RestoreHeader {
     id: Uuid,
     foreign: bool,
     sealed: bool,
@@ -88,11 +89,11 @@ pub(super) struct Head {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Part(Bytes);
+pub(super) struct StagedRestorePart(Bytes);
 
-stored!(Part, "part of a backup", version 1);
+stored!(StagedRestorePart, "part of a backup", version 1);
 
-impl Row for Part {
+impl TableRow for StagedRestorePart {
     const TABLE: u8 = table::id::PARTS;
 
     fn fields(&self, hash: &mut RowHash) -> bool {
@@ -103,9 +104,9 @@ impl Row for Part {
 
 /// The parts that are staged so far.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(super) struct Staging {
-    head: Option<Head>,
-    pub(super) parts: Table<Part>,
+pub(super) struct RestoreStaging {
+    head: Option<RestoreHeader>,
+    pub(super) parts: Table<StagedRestorePart>,
     /// Derived from the parts, not stored.
     pub(super) bytes: u64,
     /// At most one row, with the empty key.
@@ -114,8 +115,8 @@ pub(super) struct Staging {
     rows: Option<Arc<State>>,
 }
 
-impl Staging {
-    pub fn head(&self) -> Option<Head> {
+impl RestoreStaging {
+    pub fn head(&self) -> Option<RestoreHeader> {
         self.head
     }
 
@@ -128,30 +129,30 @@ impl Staging {
     pub fn drop_due(&mut self, now: LogTime) {
         if self.until().is_some_and(|until| until <= now) {
             probe!("a restore that nobody continues is given up");
-            *self = Staging::default();
+            *self = RestoreStaging::default();
         }
     }
 
     pub fn fields(&self, hash: &mut RowHash) {
         hash.option(self.head.as_ref().map(|head| &head.id.as_bytes()[..]));
-        if let Some(Head { foreign, sealed, until, .. }) = self.head {
+        if let Some(RestoreHeader { foreign, sealed, until, .. }) = self.head {
             [foreign.into(), sealed.into(), until.0].into_iter().for_each(|number| hash.number(number));
         }
     }
 
-    pub fn load(&mut self, key: Key, part: Part) {
+    pub fn load(&mut self, key: Key, part: StagedRestorePart) {
         self.bytes += part.0.len() as u64;
         self.parts.insert(key, part);
     }
 
-    pub fn load_head(&mut self, head: Option<Head>) {
+    pub fn load_head(&mut self, head: Option<RestoreHeader>) {
         self.head = head;
     }
 }
 
 /// A part of a backup: table, key and encoded row.
 #[derive(Serialize, Deserialize)]
-struct Rows(#[serde(deserialize_with = "bounded_rows")] Vec<(u8, Bytes, Bytes)>);
+struct BackupPartRows(#[serde(deserialize_with = "bounded_rows")] Vec<(u8, Bytes, Bytes)>);
 
 /// An empty row takes three bytes in a part, and 72 in memory.
 fn bounded_rows<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<(u8, Bytes, Bytes)>, D::Error> {
@@ -175,10 +176,10 @@ fn bounded_rows<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<(u8, B
     deserializer.deserialize_seq(Bounded)
 }
 
-stored!(Rows, "rows of a backup", version 1);
+stored!(BackupPartRows, "rows of a backup", version 1);
 
-impl Rows {
-    fn decode(part: &[u8]) -> Result<Rows, Error> {
+impl BackupPartRows {
+    fn decode(part: &[u8]) -> Result<BackupPartRows, Error> {
         codec::decode(part).map_err(|e| Error::Operator(format!("a backup cannot be read: {e}")))
     }
 }
@@ -187,31 +188,31 @@ impl Rows {
 impl State {
     /// Passes all rows to `visit`, in parts of about [`RESTORE_PART`]. A larger row is a part of its own.
     pub fn pack(&self, visit: &mut dyn FnMut(Bytes)) {
-        Parts::new(self.clone()).for_each(visit);
+        BackupParts::new(self.clone()).for_each(visit);
     }
 }
 
 /// The parts of [`State::pack`], each made when it is asked for.
-pub(crate) struct Parts {
+pub(crate) struct BackupParts {
     state: State,
     /// The first row of the next part.
     next: Option<StoredRow>,
 }
 
-impl Parts {
-    pub fn new(state: State) -> Parts {
+impl BackupParts {
+    pub fn new(state: State) -> BackupParts {
         let next = state.rows_after(None).next();
-        Parts { state, next }
+        BackupParts { state, next }
     }
 }
 
-impl Iterator for Parts {
+impl Iterator for BackupParts {
     type Item = Bytes;
 
     fn next(&mut self) -> Option<Bytes> {
         let first = self.next.take()?;
         let (table, key) = (first.table, first.key.clone());
-        let (mut rows, mut size) = (Rows(Vec::new()), 0);
+        let (mut rows, mut size) = (BackupPartRows(Vec::new()), 0);
         for row in [first].into_iter().chain(self.state.rows_after(Some((table, &key)))) {
             size += row.key.len() + row.row.as_ref().map_or(0, Vec::len);
             if size > RESTORE_PART && !rows.0.is_empty() {
@@ -228,8 +229,8 @@ impl Iterator for Parts {
 ///
 /// # Errors
 /// [`Error::Operator`] if the part is damaged or from another version.
-pub fn unpack(part: &[u8], loader: &mut Loader) -> Result<(), Error> {
-    Rows::decode(part)?.0.into_iter().try_for_each(|(table, key, row)| {
+pub fn unpack(part: &[u8], loader: &mut StateLoader) -> Result<(), Error> {
+    BackupPartRows::decode(part)?.0.into_iter().try_for_each(|(table, key, row)| {
         if key.len() > MAX_CHECKPOINT_KEY {
             return Err(Error::Operator(format!("a row of a backup has a key of {} bytes", key.len())));
         }
@@ -250,21 +251,30 @@ impl State {
     }
 
     /// Executes one step of a restore. Returns `false` if the restore was given up, or another one has begun.
-    pub(super) fn restore(&mut self, id: Uuid, stage: &Stage, step: &mut Step<'_>) -> Result<Reply> {
-        if let Stage::Begin { foreign } = *stage {
-            let head = Head { id, foreign, sealed: false, until: step.time + RESTORE_PATIENCE };
-            self.staging = Staging { head: Some(head), ..Staging::default() };
+    pub(super) fn restore(
+        &mut self,
+        id: Uuid,
+        stage: &RestoreStage,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<CommandReply> {
+        if let RestoreStage::Begin { foreign } = *stage {
+            let head = RestoreHeader { id, foreign, sealed: false, until: step.time + RESTORE_PATIENCE };
+            self.staging = RestoreStaging { head: Some(head), ..RestoreStaging::default() };
             self.wake_timekeeper(step);
-            return Ok(Reply::Done(true));
+            return Ok(CommandReply::Done(true));
         }
-        if let Stage::Again = stage {
-            self.staging = Staging::default();
-            return self.replace(&self.backup(), true, self.origin_of(id), None, step).map(|()| Reply::Done(true));
+        if let RestoreStage::Again = stage {
+            self.staging = RestoreStaging::default();
+            return self
+                .replace(&self.backup(), true, self.origin_of(id), None, step)
+                .map(|()| CommandReply::Done(true));
         }
-        let Some(mut head) = self.staging.head.filter(|head| head.id == id) else { return Ok(Reply::Done(false)) };
+        let Some(mut head) = self.staging.head.filter(|head| head.id == id) else {
+            return Ok(CommandReply::Done(false));
+        };
         let staged = self.staging.parts.len() as u64;
         match stage {
-            Stage::Part { number, rows } => {
+            RestoreStage::Part { number, rows } => {
                 if u64::from(*number) != staged || head.sealed {
                     return Err(Refusal::BackupPartOutOfOrder { number: *number, staged });
                 }
@@ -272,43 +282,47 @@ impl State {
                     return Err(Refusal::BackupTooLarge);
                 }
                 head.until = step.time + RESTORE_PATIENCE;
-                let rest = self.stage_part(*number, rows).inspect_err(|_| self.staging = Staging::default())?;
-                self.staging.load(Key::from(&number.to_be_bytes()[..]), Part(rest));
+                let rest = self.stage_part(*number, rows).inspect_err(|_| self.staging = RestoreStaging::default())?;
+                self.staging.load(Key::from(&number.to_be_bytes()[..]), StagedRestorePart(rest));
             }
-            Stage::Seal { parts } => {
+            RestoreStage::Seal { parts } => {
                 if u64::from(*parts) != staged {
                     return Err(Refusal::BackupIncomplete { parts: *parts, staged });
                 }
                 (head.sealed, head.until) = (true, step.time + SEAL_TIMEOUT);
                 self.wake_timekeeper(step);
             }
-            Stage::Switch if !head.sealed => {
+            RestoreStage::Switch if !head.sealed => {
                 return Err(Refusal::BackupNotSealed);
             }
-            Stage::Switch => return self.switch(head, step).map(|()| Reply::Done(true)),
-            Stage::Abandon => {
-                self.staging = Staging::default();
-                return Ok(Reply::Done(true));
+            RestoreStage::Switch => return self.switch(head, step).map(|()| CommandReply::Done(true)),
+            RestoreStage::Abandon => {
+                self.staging = RestoreStaging::default();
+                return Ok(CommandReply::Done(true));
             }
-            Stage::Begin { .. } | Stage::Again => {}
+            RestoreStage::Begin { .. } | RestoreStage::Again => {}
         }
         self.staging.head = Some(head);
-        Ok(Reply::Done(true))
+        Ok(CommandReply::Done(true))
     }
 
     /// Tells the leader that there is something to do when time passes, such as giving up a restore.
-    pub(super) fn wake_timekeeper(&self, step: &mut Step<'_>) {
-        step.touch(Subject::Lock, Key::from(""));
+    pub(super) fn wake_timekeeper(&self, step: &mut CommandExecution<'_>) {
+        step.touch(WatchSubject::Lock, Key::from(""));
     }
 
-    fn switch(&mut self, Head { id, foreign, .. }: Head, step: &mut Step<'_>) -> Result<()> {
+    fn switch(
+        &mut self,
+        RestoreHeader { id, foreign, .. }: RestoreHeader,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<()> {
         let staging = std::mem::take(&mut self.staging);
         // Every server must accept the same backups, also one that already runs a newer program.
         let mut loader = State::loader_of_format(self.semantics().newest_backup());
         let plan = staging.plan.get(b"");
         if let Some((plan, rows)) = plan.zip(staging.rows) {
             loader.state = Arc::unwrap_or_clone(rows);
-            loader.since = Digest(plan.digest_difference);
+            loader.since = StateDigest(plan.digest_difference);
         }
         staging.parts.prefix(b"", None).try_for_each(|(_, part)| unpack(&part.0, &mut loader)).map_err(unreadable)?;
         let mut backup = loader.finish().map_err(unreadable)?;
@@ -344,9 +358,9 @@ impl State {
         foreign: bool,
         origin: Option<RestoreOrigin>,
         stamped: Option<u64>,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<()> {
-        let jump = Jump::new(foreign, backup.metadata().jumped_at, origin);
+        let jump = RevisionJump::new(foreign, backup.metadata().jumped_at, origin);
         let revision = jump.revision(step.revision, backup.revision).max(stamped.unwrap_or_default());
         let is_stamped = stamped == Some(revision);
         if stamped.is_some() && !is_stamped {
@@ -366,13 +380,13 @@ impl State {
             entries: self.entries,
             log_time: self.log_time,
             kv: KvTable::beginning(revision, self.kv.history.bounds()),
-            indexes: Indexes::all(revision),
+            indexes: SubjectIndexes::all(revision),
             epoch: revision,
             cluster: self.cluster,
             ..State::default()
         };
         let delay = if foreign { self.delay_for_restore(backup) } else { None };
-        let at = Restoring {
+        let at = RestoreContext {
             own: self,
             backup,
             revision,
@@ -395,14 +409,14 @@ impl State {
             restored.indexes.raise(subject, 0);
         }
         if self.bootstrapped() == 0 && backup.bootstrapped() == 0 {
-            restored.indexes.raise(Subject::Bootstrap, 0);
+            restored.indexes.raise(WatchSubject::Bootstrap, 0);
         }
         *self = restored;
         Ok(())
     }
 
     /// Takes over the staged keys, without their locks.
-    pub(super) fn adopt_keys(&mut self, at: &Restoring<'_>) {
+    pub(super) fn adopt_keys(&mut self, at: &RestoreContext<'_>) {
         let staged = &at.backup.kv;
         self.kv.rows = staged.rows.clone();
         for (_, key) in staged.holds() {
@@ -414,7 +428,7 @@ impl State {
 
     /// Carries over the delays of both states. Adds one for every lock and semaphore that is held there, for as long as
     /// its holder may rely on it (G1.8).
-    pub(super) fn delay_held_locks(&mut self, at: &Restoring<'_>) {
+    pub(super) fn delay_held_locks(&mut self, at: &RestoreContext<'_>) {
         let knows_semaphores = self.semantics().knows_semaphores();
         // As in a recovery, the delay of all locks covers those of the backup, so that an operator can replace them too.
         for (from, is_covered) in [(at.own, false), (at.backup, at.delay.is_some())] {
@@ -443,25 +457,29 @@ impl State {
 /// that: at the first jump of the data, and with a clock that has gone back. If every jump added it, a cluster that has
 /// jumped twice would be ahead of the next one that is rebuilt from the same backup.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Jump {
+pub(super) struct RevisionJump {
     own: u64,
     backup: u64,
     /// In milliseconds since 1970. 0 if it is not known.
     pub time: u64,
 }
 
-impl Jump {
-    fn new(foreign: bool, jumped_at: u64, origin: Option<RestoreOrigin>) -> Jump {
-        if foreign { Jump::foreign(jumped_at, origin.map_or(0, |origin| origin.time)) } else { Jump::default() }
+impl RevisionJump {
+    fn new(foreign: bool, jumped_at: u64, origin: Option<RestoreOrigin>) -> RevisionJump {
+        if foreign {
+            RevisionJump::foreign(jumped_at, origin.map_or(0, |origin| origin.time))
+        } else {
+            RevisionJump::default()
+        }
     }
 
-    pub fn foreign(last: u64, time: u64) -> Jump {
+    pub fn foreign(last: u64, time: u64) -> RevisionJump {
         let time = time.min(*JUMP_TIMES.end());
         let elapsed = time.saturating_sub(last.max(*JUMP_TIMES.start())) * JUMP_PER_MILLISECOND;
         match (elapsed, last) {
-            (0, _) => Jump { own: FOREIGN_JUMP, backup: FOREIGN_JUMP, time: 0 },
-            (_, 0) => Jump { own: 0, backup: FOREIGN_JUMP + elapsed, time },
-            _ => Jump { own: 0, backup: elapsed, time },
+            (0, _) => RevisionJump { own: FOREIGN_JUMP, backup: FOREIGN_JUMP, time: 0 },
+            (_, 0) => RevisionJump { own: 0, backup: FOREIGN_JUMP + elapsed, time },
+            _ => RevisionJump { own: 0, backup: elapsed, time },
         }
     }
 
@@ -477,20 +495,20 @@ impl Jump {
 }
 
 impl KvRow {
-    pub(super) fn restored(&self, at: &Restoring<'_>) -> Option<KvRow> {
+    pub(super) fn restored(&self, at: &RestoreContext<'_>) -> Option<KvRow> {
         let session = self.holder.and_then(|holder| at.backup.sessions.get(holder.session));
         // All sessions of the backup have ended, so keys that end with their session are left out.
-        let stays = session.is_none_or(|row| row.session.behavior != Behavior::Delete);
+        let stays = session.is_none_or(|row| row.session.behavior != SessionBehavior::Delete);
         stays.then(|| KvRow { holder: None, create_index: at.revision, modify_index: at.revision, ..self.clone() })
     }
 }
 
 // The server that staged the parts has read them. So this happens only if another version made them.
 fn unreadable(error: Error) -> Refusal {
-    Refusal::UnreadableBackup { cause: Diagnostic::of(&error) }
+    Refusal::UnreadableBackup { cause: DecodeDiagnostic::of(&error) }
 }
 
-impl Staging {
+impl RestoreStaging {
     pub(super) fn assert_consistent(&self) {
         debug_assert_eq!(
             self.bytes,

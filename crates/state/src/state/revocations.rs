@@ -12,8 +12,8 @@ use std::cell::LazyCell;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::table::{self, Row};
-use super::{Entry, Key, State, Subject, Touched};
+use super::table::{self, TableRow};
+use super::{CommandEntry, Key, State, TouchedRow, WatchSubject};
 use crate::codec::stored;
 use crate::limits::{MAX_REVOCATIONS, MAX_REVOKED_PREFIX};
 
@@ -22,33 +22,33 @@ const RULE: &[u8] = b"rule:";
 
 /// Its key is the revision, and its number within the revision.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Revocation {
+pub(super) struct PermissionRevocation {
     /// The revision of the revocation before this one.
     previous: u64,
-    /// A key of [`Subject::Revoked`].
+    /// A key of [`WatchSubject::Revoked`].
     scope: Key,
 }
 
-stored!(Revocation, "revocation", version 10);
+stored!(PermissionRevocation, "revocation", version 10);
 
-impl Row for Revocation {
+impl TableRow for PermissionRevocation {
     const TABLE: u8 = table::id::REVOCATIONS;
 }
 
-/// The key of [`Subject::Revoked`] for the rule of a folder. A shortened prefix only concerns more keys.
+/// The key of [`WatchSubject::Revoked`] for the rule of a folder. A shortened prefix only concerns more keys.
 pub(super) fn rule_key(prefix: &[u8]) -> Key {
     Key::from(&[RULE, &prefix[..prefix.len().min(MAX_REVOKED_PREFIX)]].concat()[..])
 }
 
 impl State {
     /// Records the revocations among the changes of one command. `previous` is their index before the command.
-    pub(super) fn record_revocations(&mut self, mut previous: u64, changes: &[Touched]) {
-        if self.indexes.of(Subject::Revoked) == previous || !self.semantics().records_revocations() {
+    pub(super) fn record_revocations(&mut self, mut previous: u64, changes: &[TouchedRow]) {
+        if self.indexes.of(WatchSubject::Revoked) == previous || !self.semantics().records_revocations() {
             return;
         }
-        for (number, change) in (0_u64..).zip(changes.iter().filter(|change| change.subject == Subject::Revoked)) {
+        for (number, change) in (0_u64..).zip(changes.iter().filter(|change| change.subject == WatchSubject::Revoked)) {
             let key = Key::from([change.revision, number].map(u64::to_be_bytes).as_flattened());
-            self.revocations.insert(key, Revocation { previous, scope: change.key.clone() });
+            self.revocations.insert(key, PermissionRevocation { previous, scope: change.key.clone() });
             previous = change.revision;
             let oldest = self.revocations.prefix(b"", None).next().map(|(key, _)| key.clone());
             if let Some(oldest) = oldest.filter(|_| self.revocations.len() > MAX_REVOCATIONS) {
@@ -59,11 +59,11 @@ impl State {
 
     /// Whether an entry was checked against permissions or rules that have changed since. Every revocation concerns an
     /// entry without a caller.
-    pub(super) fn is_outdated(&self, entry: &Entry) -> bool {
+    pub(super) fn is_outdated(&self, entry: &CommandEntry) -> bool {
         if self.fails_condition(&entry.command) {
             return true;
         }
-        let Some(seen) = entry.permissions_index.filter(|seen| *seen < self.indexes.of(Subject::Revoked)) else {
+        let Some(seen) = entry.permissions_index.filter(|seen| *seen < self.indexes.of(WatchSubject::Revoked)) else {
             return false;
         };
         let command = LazyCell::new(|| entry.command.without_annotation());
@@ -75,7 +75,7 @@ impl State {
     /// Whether the permissions of a token can have changed after a revision, or a rule whose prefix matters. The cost
     /// depends on the number of revocations since then.
     pub fn is_revoked_since(&self, revision: u64, token: Option<Uuid>, matters: &dyn Fn(&[u8]) -> bool) -> bool {
-        if revision >= self.indexes.of(Subject::Revoked) {
+        if revision >= self.indexes.of(WatchSubject::Revoked) {
             return false;
         }
         let mut later = self.revocations.starting_at(&(revision + 1).to_be_bytes()).map(|(_, row)| row).peekable();

@@ -5,8 +5,8 @@
 //! session ends at once, which refuses its fences and renewals. But each of its locks stays closed until the leader's
 //! lease of that session runs out, or until a release in the session's name.
 //!
-//! The keys are written in many places, which know nothing of sessions. They only note in the [`Step`] what they have
-//! [`Broken`], and [`State::revoke_broken`] draws the consequences before any lock passes on.
+//! The keys are written in many places, which know nothing of sessions. They only note in the [`CommandExecution`] what
+//! they have [`HoldEndingWrites`], and [`State::revoke_broken`] draws the consequences before any lock passes on.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,13 +16,15 @@ use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::declared::Rows;
+use super::declared::TableDeclaration;
 use super::index::OrdSet;
-use super::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore};
+use super::lifecycle::{
+    AtQuota, OnBackup, OnConsulImport, OnPromotion, OnReplication, OnRestore, RebuiltBy, TableLifecycle,
+};
 use super::semaphore::{self, ids_in, list_of};
 use super::session::key_of;
-use super::table::{self, Row, Table};
-use super::{Holder, Key, KvRow, LogTime, State, Step, Subject};
+use super::table::{self, Table, TableRow};
+use super::{CommandExecution, Key, KvRow, LockHolder, LogTime, State, WatchSubject};
 use crate::codec::stored;
 
 /// A lock whose former holder may still rely on it. The key of the row is that of the lock.
@@ -41,7 +43,7 @@ pub struct RevokedHold {
 
 stored!(RevokedHold, "revoked hold", version 13);
 
-impl Row for RevokedHold {
+impl TableRow for RevokedHold {
     const TABLE: u8 = table::id::REVOKED_HOLDS;
 }
 
@@ -52,18 +54,18 @@ impl RevokedHold {
     }
 }
 
-pub(super) static REVOKED_HOLDS: Rows<RevokedHold> = Rows {
+pub(super) static REVOKED_HOLDS: TableDeclaration<RevokedHold> = TableDeclaration {
     name: "revoked holds of locks",
     kind: "RevokedHold",
     of: |state| &state.revoked.rows,
     load: |state, key, row| Arc::make_mut(&mut state.revoked).load(key, row),
-    lifecycle: Lifecycle {
-        backup: Backup::Saved,
-        restore: Restore::Clear,
-        rebuild: Rebuild::Nobody,
-        import: Import::Skipped,
-        replication: Replication::Local,
-        promotion: Promotion::Unchanged,
+    lifecycle: TableLifecycle {
+        backup: OnBackup::Saved,
+        restore: OnRestore::Clear,
+        rebuild: RebuiltBy::Nobody,
+        import: OnConsulImport::Skipped,
+        replication: OnReplication::Local,
+        promotion: OnPromotion::Unchanged,
         quota: AtQuota::Accepted,
     },
 };
@@ -138,15 +140,15 @@ impl RevokedHolds {
 
 /// The writes of a command that may have ended holds.
 #[derive(Debug, Default)]
-pub(super) struct Broken {
+pub(super) struct HoldEndingWrites {
     /// The locks whose keys were deleted.
-    holds: Vec<(Key, Holder)>,
+    holds: Vec<(Key, LockHolder)>,
     /// The keys that can be the lists of semaphores, as they were before they were written or deleted.
     lists: BTreeMap<Key, Arc<KvRow>>,
 }
 
-impl Broken {
-    pub fn note_deleted_lock(&mut self, key: &Key, holder: Holder) {
+impl HoldEndingWrites {
+    pub fn note_deleted_lock(&mut self, key: &Key, holder: LockHolder) {
         self.holds.push((key.clone(), holder));
     }
 
@@ -159,7 +161,7 @@ impl Broken {
 }
 
 /// The sessions in the lists of semaphores before a command's writes, by the keys of the lists. Each list is read once.
-type Listed = BTreeMap<Key, BTreeSet<Uuid>>;
+type SemaphoreHolderCache = BTreeMap<Key, BTreeSet<Uuid>>;
 
 impl State {
     pub fn revoked_hold(&self, key: &Key) -> Option<&RevokedHold> {
@@ -208,20 +210,20 @@ impl State {
     }
 
     /// Ends a session, and keeps its locks closed.
-    pub(super) fn revoke_session(&mut self, id: Uuid, step: &mut Step<'_>) {
-        self.revoke(id, Vec::new(), &mut Listed::new(), step);
+    pub(super) fn revoke_session(&mut self, id: Uuid, step: &mut CommandExecution<'_>) {
+        self.revoke(id, Vec::new(), &mut SemaphoreHolderCache::new(), step);
     }
 
     /// Revokes the sessions that the writes so far have deprived of a lock or a slot.
-    pub(super) fn revoke_broken(&mut self, step: &mut Step<'_>) {
+    pub(super) fn revoke_broken(&mut self, step: &mut CommandExecution<'_>) {
         // The end of a session can delete more keys.
         while !(step.broken.holds.is_empty() && step.broken.lists.is_empty()) {
-            let Broken { holds, lists } = std::mem::take(&mut step.broken);
-            let mut losers = BTreeMap::<Uuid, Vec<(Key, Holder)>>::new();
+            let HoldEndingWrites { holds, lists } = std::mem::take(&mut step.broken);
+            let mut losers = BTreeMap::<Uuid, Vec<(Key, LockHolder)>>::new();
             for (key, holder) in holds {
                 losers.entry(holder.session).or_default().push((key, holder));
             }
-            let mut listed = Listed::new();
+            let mut listed = SemaphoreHolderCache::new();
             for (list, old) in lists {
                 let ids = ids_in(&old.value);
                 let new = self.kv.get(list.as_bytes()).map_or(&[][..], |row| &row.value);
@@ -240,11 +242,17 @@ impl State {
     }
 
     /// `deleted` are the locks that the session has held until this command deleted their keys.
-    fn revoke(&mut self, id: Uuid, deleted: Vec<(Key, Holder)>, listed: &mut Listed, step: &mut Step<'_>) {
+    fn revoke(
+        &mut self,
+        id: Uuid,
+        deleted: Vec<(Key, LockHolder)>,
+        listed: &mut SemaphoreHolderCache,
+        step: &mut CommandExecution<'_>,
+    ) {
         let Some(row) = self.sessions.get(id) else { return };
         let (life, lock_delay) = (row.session.life(), row.session.lock_delay);
         let held = Vec::from_iter(self.kv.locks_of(id).filter_map(|key| Some((key.clone(), self.kv.holder(key)?))));
-        for (key, Holder { session, fence }) in held.into_iter().chain(deleted) {
+        for (key, LockHolder { session, fence }) in held.into_iter().chain(deleted) {
             let is_listed =
                 |list: &Key| listed.entry(list.clone()).or_insert_with(|| self.listed_in(list)).contains(&id);
             let list = list_of(&key, id).filter(is_listed);
@@ -257,7 +265,7 @@ impl State {
     }
 
     /// Ends a revoked hold, if a release names it. Its lock passes on.
-    pub(super) fn release_revoked(&mut self, key: &Key, holder: (Uuid, Option<u64>), step: &mut Step<'_>) {
+    pub(super) fn release_revoked(&mut self, key: &Key, holder: (Uuid, Option<u64>), step: &mut CommandExecution<'_>) {
         let (session, fence) = holder;
         let is_named = |hold: &RevokedHold| hold.session == session && fence.is_none_or(|fence| fence == hold.fence);
         if self.revoked_hold(key).is_some_and(is_named) {
@@ -267,7 +275,7 @@ impl State {
     }
 
     /// Ends the revoked holds of a session whose lease has run out. Returns whether it had any.
-    pub(super) fn expire_revoked(&mut self, id: Uuid, step: &mut Step<'_>) -> bool {
+    pub(super) fn expire_revoked(&mut self, id: Uuid, step: &mut CommandExecution<'_>) -> bool {
         let keys = Vec::from_iter(self.revoked.locks_of(id).cloned());
         probe!(!keys.is_empty(), "a revoked hold ends with its lease");
         for key in &keys {
@@ -278,12 +286,12 @@ impl State {
         !keys.is_empty()
     }
 
-    fn end_revoked(&mut self, key: &Key, step: &mut Step<'_>) -> Option<Arc<RevokedHold>> {
+    fn end_revoked(&mut self, key: &Key, step: &mut CommandExecution<'_>) -> Option<Arc<RevokedHold>> {
         let hold = Arc::make_mut(&mut self.revoked).remove(key)?;
         step.free(key);
         hold.list(key).iter().filter(|list| self.queues.waited_for(list)).for_each(|list| step.free(list));
         // The leader forgets the lease with the last hold.
-        step.touch(Subject::Session, key_of(hold.session));
+        step.touch(WatchSubject::Session, key_of(hold.session));
         Some(hold)
     }
 
@@ -303,7 +311,7 @@ mod tests {
     use crate::codec;
     use crate::state::cursor::session_ids_after;
     use crate::state::refusal::Refusal;
-    use crate::state::{Response, Session, SessionRow};
+    use crate::state::{CommandResponse, Session, SessionRow};
 
     fn hold(session: u128) -> RevokedHold {
         let (life, lock_delay) = (Duration::from_secs(9), Duration::from_secs(2));
@@ -316,7 +324,8 @@ mod tests {
             codec::hex(&codec::encode(&hold(1)).unwrap()),
             "0dfe56f2f61000000000000000000000000000000001070900020001"
         );
-        let response = Response { revision: 1, reply: Err(Refusal::LockHasTwin { key: "a".into(), twin: "b".into() }) };
+        let response =
+            CommandResponse { revision: 1, reply: Err(Refusal::LockHasTwin { key: "a".into(), twin: "b".into() }) };
         let found = codec::hex(&codec::encode(&response.encode()).unwrap());
         assert!(found.ends_with("fbfc0001610162"), "{found}");
     }

@@ -1,20 +1,21 @@
 //! What an original and its declared successor store, so that only one of them grants locks after they have met (N9).
 //!
-//! The successor knows where its [`Original`] was, and calls it. One of the two then yields to its [`Rival`]: it withholds all
-//! locks, until an operator accepts its history. Start with [`State::yields_to_declaration`].
+//! The successor knows where its [`OriginalCluster`] was, and calls it. One of the two then yields to its
+//! [`RivalCluster`]: it withholds all locks, until an operator accepts its history. Start with
+//! [`State::yields_to_declaration`].
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::declared::Rows;
-use super::enrollment::roll::Roll;
+use super::declared::TableDeclaration;
+use super::enrollment::roll::HostRoll;
 use super::enrollment::saved;
 use super::fork::{ForkView, is_same_cluster};
-use super::lifecycle::{Restore, Restoring};
-use super::table::{self, Row};
-use super::{Key, LogTime, State, Step};
+use super::lifecycle::{OnRestore, RestoreContext};
+use super::table::{self, TableRow};
+use super::{CommandExecution, Key, LogTime, State};
 use crate::codec::stored;
 use crate::limits::{MAX_ORIGINAL_SERVERS, MAX_ORIGINALS, YIELD_DELAY};
 
@@ -23,15 +24,15 @@ pub const FIRST_VERSION: u8 = 13;
 
 /// The cluster whose data a fork continues.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Original {
-    pub roll: Arc<Roll>,
+pub struct OriginalCluster {
+    pub roll: Arc<HostRoll>,
     /// The host and the port of each server.
     pub servers: Vec<(String, u16)>,
 }
 
 /// The cluster to which this one yields.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rival {
+pub struct RivalCluster {
     pub cluster: Uuid,
     /// Some client agents of this cluster that have followed it.
     pub taken_hosts: Vec<Uuid>,
@@ -44,22 +45,22 @@ pub struct Rival {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct RivalryRow {
     /// The newest first. A lost cluster can return after its successor was lost too.
-    originals: Vec<Original>,
-    rival: Option<Rival>,
+    originals: Vec<OriginalCluster>,
+    rival: Option<RivalCluster>,
 }
 
 stored!(RivalryRow, "rivalry row", version 13);
 
-impl Row for RivalryRow {
+impl TableRow for RivalryRow {
     const TABLE: u8 = table::id::RIVALRY;
 }
 
-pub(super) static RIVALRY: Rows<RivalryRow> = Rows {
+pub(super) static RIVALRY: TableDeclaration<RivalryRow> = TableDeclaration {
     name: "originals of a fork, and cluster to which this one yields",
     kind: "Rivalry",
     of: |state| &state.rivalry,
     load: |state, key, row| drop(Arc::make_mut(&mut state.rivalry).insert(key, row)),
-    lifecycle: saved(Restore::Merge(State::merge_rivalry)),
+    lifecycle: saved(OnRestore::Merge(State::merge_rivalry)),
 };
 
 impl State {
@@ -72,12 +73,12 @@ impl State {
     }
 
     /// Empty unless this cluster is a fork with join tokens.
-    pub fn originals(&self) -> &[Original] {
+    pub fn originals(&self) -> &[OriginalCluster] {
         self.rivalry().map_or(&[], |row| &row.originals)
     }
 
     /// The cluster to which this one yields.
-    pub fn rival(&self) -> Option<&Rival> {
+    pub fn rival(&self) -> Option<&RivalCluster> {
         self.rivalry()?.rival.as_ref().filter(|rival| rival.accepted == self.accepted_at())
     }
 
@@ -103,16 +104,21 @@ impl State {
         self.set_originals(roll, servers, self.originals().to_vec());
     }
 
-    fn set_originals(&mut self, roll: Arc<Roll>, servers: impl Iterator<Item = (String, u16)>, earlier: Vec<Original>) {
+    fn set_originals(
+        &mut self,
+        roll: Arc<HostRoll>,
+        servers: impl Iterator<Item = (String, u16)>,
+        earlier: Vec<OriginalCluster>,
+    ) {
         if self.cluster_version() >= FIRST_VERSION {
-            let newest = Original { roll, servers: servers.take(MAX_ORIGINAL_SERVERS).collect() };
+            let newest = OriginalCluster { roll, servers: servers.take(MAX_ORIGINAL_SERVERS).collect() };
             let originals = [newest].into_iter().chain(earlier).take(MAX_ORIGINALS).collect();
             self.set_rivalry(RivalryRow { originals, rival: None });
         }
     }
 
     /// The first restore of a rebuilt cluster shows its original, and those of the original. Any other changes nothing.
-    fn merge_rivalry(&mut self, at: &Restoring<'_>) {
+    fn merge_rivalry(&mut self, at: &RestoreContext<'_>) {
         self.rivalry = at.own.rivalry.clone();
         let is_rebuilt = ForkView::of(at.own).row().is_some_and(|row| row.rebuilt_from.is_some());
         if is_rebuilt
@@ -132,7 +138,7 @@ impl State {
     /// Withholds all locks for a while, so the leader repeats it. An endless delay would pass into every backup.
     ///
     /// Returns `false` if an operator has accepted this history since the decision.
-    pub(super) fn yield_to(&mut self, rival: &Rival, step: &mut Step<'_>) -> bool {
+    pub(super) fn yield_to(&mut self, rival: &RivalCluster, step: &mut CommandExecution<'_>) -> bool {
         if rival.accepted != self.accepted_at() {
             return false;
         }
@@ -157,10 +163,10 @@ mod tests {
     use crate::state::fork::ForkChange;
     use crate::state::refusal::{Refusal, Result};
     use crate::state::timeline::TimelineCause::{self, Acceptance, Election, Outage};
-    use crate::state::{ClusterChange, Command, Entry, Reply};
+    use crate::state::{ClusterChange, Command, CommandEntry, CommandReply};
 
-    fn apply(state: &mut State, log_time: u64, command: Command) -> Result<Reply> {
-        state.apply(1, &Entry::new(LogTime(log_time), command), &mut Vec::new()).reply
+    fn apply(state: &mut State, log_time: u64, command: Command) -> Result<CommandReply> {
+        state.apply(1, &CommandEntry::new(LogTime(log_time), command), &mut Vec::new()).reply
     }
 
     fn begin(state: &mut State, time: u64, cause: TimelineCause) {
@@ -177,8 +183,8 @@ mod tests {
         state
     }
 
-    fn rival() -> Rival {
-        Rival { cluster: Uuid::from_u128(1), taken_hosts: Vec::new(), epoch: 0, accepted: 0 }
+    fn rival() -> RivalCluster {
+        RivalCluster { cluster: Uuid::from_u128(1), taken_hosts: Vec::new(), epoch: 0, accepted: 0 }
     }
 
     #[test]
@@ -192,7 +198,7 @@ mod tests {
         assert_eq!(verdicts(&returned), [false, false, true, false]);
         let mut with_host_back = returned.clone();
         let lift = ClusterChange::LiftFences { seen: 1_000, time: 1_800_000_000_000 };
-        assert_eq!(apply(&mut with_host_back, 500, Command::Cluster(lift)), Ok(Reply::Done(true)));
+        assert_eq!(apply(&mut with_host_back, 500, Command::Cluster(lift)), Ok(CommandReply::Done(true)));
         assert_eq!(verdicts(&with_host_back), [false; 4]);
         begin(&mut returned, 4_000, Acceptance);
         assert_eq!(verdicts(&returned), [false; 4]);
@@ -219,22 +225,26 @@ mod tests {
             lock_delay: Some(std::time::Duration::ZERO),
             quota: None,
         };
-        assert_eq!(apply(&mut state, 600, ForkChange::Yield(rival()).into()), Ok(Reply::Done(true)));
+        assert_eq!(apply(&mut state, 600, ForkChange::Yield(rival()).into()), Ok(CommandReply::Done(true)));
         assert_eq!(apply(&mut state, 600, Command::Cluster(end_delay)), Err(Refusal::ClusterYields));
         begin(&mut state, 2_000, Outage);
         assert_eq!((state.rival(), state.lock_delay()), (Some(&rival()), YIELD_DELAY));
 
         begin(&mut state, 3_000, Acceptance);
-        assert_eq!(apply(&mut state, 600, ForkChange::Yield(rival()).into()), Ok(Reply::Done(false)), "it is late");
-        assert_eq!(apply(&mut state, 600, Command::Cluster(end_delay)), Ok(Reply::Done(true)));
+        assert_eq!(
+            apply(&mut state, 600, ForkChange::Yield(rival()).into()),
+            Ok(CommandReply::Done(false)),
+            "it is late"
+        );
+        assert_eq!(apply(&mut state, 600, Command::Cluster(end_delay)), Ok(CommandReply::Done(true)));
         assert_eq!((state.rival(), state.lock_delay().as_secs()), (None, 0));
     }
 
     #[test]
     fn the_row_and_the_command_have_pinned_bytes() {
-        let original = Original { roll: Roll::default().into(), servers: vec![("a".into(), 2)] };
+        let original = OriginalCluster { roll: HostRoll::default().into(), servers: vec![("a".into(), 2)] };
         let row = codec::encode(&RivalryRow { originals: vec![original], rival: Some(rival()) }).unwrap();
-        let entry = codec::encode(&Entry::new(LogTime(0), ForkChange::Yield(rival()).into())).unwrap();
+        let entry = codec::encode(&CommandEntry::new(LogTime(0), ForkChange::Yield(rival()).into())).unwrap();
         assert_eq!(
             [&row, &entry].map(|bytes| codec::hex(bytes)),
             [

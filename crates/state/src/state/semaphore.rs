@@ -17,7 +17,7 @@ use uuid::fmt::Hyphenated;
 
 use super::refusal::{Refusal, Result};
 use super::txn::KvVerb;
-use super::{Key, LogTime, State, Step, twins};
+use super::{CommandExecution, Key, LogTime, State, twins};
 use crate::limits::{LOCK_VALUE_ABOVE_QUOTA, SEMAPHORE_SLOT_BYTES};
 
 /// The last segment of the key with the holders.
@@ -172,7 +172,7 @@ impl State {
         value: &Bytes,
         flags: u64,
         cas: Option<u64>,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<bool> {
         // A stale write fails anyway, and need not read the list.
         let is_current = || cas.is_none_or(|cas| cas == self.kv.get(key.as_bytes()).map_or(0, |row| row.modify_index));
@@ -185,7 +185,7 @@ impl State {
     }
 
     /// Executes a verb that writes and takes no lock.
-    pub(super) fn write_key(&mut self, key: &Key, verb: &KvVerb, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn write_key(&mut self, key: &Key, verb: &KvVerb, step: &mut CommandExecution<'_>) -> Result<bool> {
         match verb {
             KvVerb::Set { value, flags } => self.set_key(key, value, *flags, None, step),
             KvVerb::Cas { value, flags, index } => self.set_key(key, value, *flags, Some(*index), step),

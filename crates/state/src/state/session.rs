@@ -15,13 +15,13 @@ use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::catalog::{Status, inner_key, node_key};
-use super::footprint::Collections;
+use super::catalog::{CheckStatus, inner_key, node_key};
+use super::footprint::CollectionFootprint;
 use super::index::OrdSet;
-use super::quota::Owners;
+use super::quota::SessionOwnerTable;
 use super::refusal::{Refusal, Result};
-use super::table::{self, Row, Table};
-use super::{Key, Reply, State, Step, Subject};
+use super::table::{self, Table, TableRow};
+use super::{CommandExecution, CommandReply, Key, State, WatchSubject};
 use crate::limits::{MAX_LOCK_DELAY, MAX_NAME, MAX_SESSION_CHECKS, MAX_SESSION_TTL};
 
 /// The check that shows whether a node is alive. Sessions use it by default.
@@ -29,7 +29,7 @@ pub const SERF_HEALTH: &str = "serfHealth";
 
 /// What happens to a session's locks when it ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub enum Behavior {
+pub enum SessionBehavior {
     #[default]
     Release,
     /// The locked keys are deleted.
@@ -44,7 +44,7 @@ pub struct Session {
     pub node: String,
     /// How long nobody can get a lock after this session has lost it. At most [`MAX_LOCK_DELAY`].
     pub lock_delay: Duration,
-    pub behavior: Behavior,
+    pub behavior: SessionBehavior,
     /// The client must renew the session within this time, which is at most [`MAX_SESSION_TTL`]. Zero if the session
     /// needs no renewal. See [`Session::life`].
     pub ttl: Duration,
@@ -82,7 +82,7 @@ pub struct SessionRow {
     pub create_index: u64,
 }
 
-impl Row for SessionRow {
+impl TableRow for SessionRow {
     const TABLE: u8 = table::id::SESSIONS;
 
     fn overhead(&self) -> u64 {
@@ -111,7 +111,7 @@ pub struct SessionTable {
     by_node: OrdSet<(Key, Uuid)>,
     /// The sessions without a TTL, by the keys of their checks. Also derived.
     pub(super) by_check: OrdSet<(Key, Uuid)>,
-    pub(super) owners: Owners,
+    pub(super) owners: SessionOwnerTable,
 }
 
 impl SessionTable {
@@ -181,7 +181,7 @@ impl State {
 
     /// Whether a check exists and is not critical.
     fn passes(&self, node: &str, check: &str) -> bool {
-        self.catalog.check(node, check).is_some_and(|row| row.check.status != Status::Critical)
+        self.catalog.check(node, check).is_some_and(|row| row.check.status != CheckStatus::Critical)
     }
 
     /// Locks a key for a session. The session must exist (G1.5), and no lock-delay may run (G1.6).
@@ -191,20 +191,22 @@ impl State {
         value: &Bytes,
         flags: u64,
         session: Uuid,
-        step: &mut Step<'_>,
-    ) -> Result<Reply> {
+        step: &mut CommandExecution<'_>,
+    ) -> Result<CommandReply> {
         self.check_lockable(key)?;
         self.existing(session)?;
         let held = self.kv.get(key.as_bytes()).is_some_and(|row| row.holder.is_some());
         if !held && !self.may_take(key, session, step) && !self.is_contender(key, flags, session) {
-            return Ok(Reply::Done(false));
+            return Ok(CommandReply::Done(false));
         }
         if !held && self.has_leased_twin(key, session) {
-            return Ok(Reply::Done(false));
+            return Ok(CommandReply::Done(false));
         }
-        let Some(fence) = self.kv.acquire(key, value, flags, session, step)? else { return Ok(Reply::Done(false)) };
+        let Some(fence) = self.kv.acquire(key, value, flags, session, step)? else {
+            return Ok(CommandReply::Done(false));
+        };
         self.granted(key, session, step);
-        Ok(Reply::Granted { fence })
+        Ok(CommandReply::Granted { fence })
     }
 
     pub(super) fn existing(&self, session: Uuid) -> Result<()> {
@@ -215,7 +217,12 @@ impl State {
     }
 
     /// Creates a session with an id that the proposer drew.
-    pub(super) fn create_session(&mut self, id: Uuid, session: &Session, step: &mut Step<'_>) -> Result<Reply> {
+    pub(super) fn create_session(
+        &mut self,
+        id: Uuid,
+        session: &Session,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<CommandReply> {
         check(session)?;
         if id.is_nil() || self.session_status(id) != SessionStatus::Gone {
             return Err(Refusal::SessionIdTaken { id });
@@ -228,18 +235,18 @@ impl State {
             let row = self.catalog.check(&session.node, check);
             let row =
                 row.ok_or_else(|| Refusal::SessionCheckNotFound { check: check.clone(), node: session.node.clone() })?;
-            if row.check.status == Status::Critical {
+            if row.check.status == CheckStatus::Critical {
                 return Err(Refusal::SessionCheckCritical { check: check.clone() });
             }
         }
-        step.touch(Subject::NodeSessions, node_key(&session.node));
+        step.touch(WatchSubject::NodeSessions, node_key(&session.node));
         self.sessions.load(key_of(id), SessionRow { session, create_index: step.revision });
-        step.touch(Subject::Session, key_of(id));
-        Ok(Reply::Session(id))
+        step.touch(WatchSubject::Session, key_of(id));
+        Ok(CommandReply::Session(id))
     }
 
     /// Ends a session on request. A missing session counts as ended.
-    pub(super) fn destroy_session(&mut self, id: Uuid, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn destroy_session(&mut self, id: Uuid, step: &mut CommandExecution<'_>) -> Result<bool> {
         if self.is_revocable(id) {
             self.revoke_session(id, step);
         } else {
@@ -249,7 +256,7 @@ impl State {
     }
 
     /// Ends a session whose lease has run out, if the leader of this entry's term decided that (G1.3, L7).
-    pub(super) fn expire_session(&mut self, id: Uuid, term: u64, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn expire_session(&mut self, id: Uuid, term: u64, step: &mut CommandExecution<'_>) -> Result<bool> {
         if term != step.term {
             return Ok(false);
         }
@@ -259,17 +266,17 @@ impl State {
     }
 
     /// Ends a session, frees its locks and starts their delays (L9).
-    pub(super) fn end_session(&mut self, id: Uuid, step: &mut Step<'_>) {
+    pub(super) fn end_session(&mut self, id: Uuid, step: &mut CommandExecution<'_>) {
         let Some(row) = self.sessions.remove(id) else { return };
-        step.touch(Subject::Session, key_of(id));
-        step.touch(Subject::NodeSessions, node_key(&row.session.node));
+        step.touch(WatchSubject::Session, key_of(id));
+        step.touch(WatchSubject::NodeSessions, node_key(&row.session.node));
         self.leave_all(id, step);
         self.end_queries(id, step);
         let Session { behavior, lock_delay, .. } = row.session;
         for key in self.kv.held_by(id) {
             match behavior {
-                Behavior::Release => self.kv.let_go(&key, step),
-                Behavior::Delete => self.kv.take(&key, step),
+                SessionBehavior::Release => self.kv.let_go(&key, step),
+                SessionBehavior::Delete => self.kv.take(&key, step),
             }
             // The delay of a revoked hold follows its lease.
             if self.revoked_hold(&key).is_some() {
@@ -282,13 +289,13 @@ impl State {
     }
 
     /// Ends the sessions without a TTL of a node that is gone.
-    pub(super) fn end_sessions_of_node(&mut self, node: &str, step: &mut Step<'_>) {
+    pub(super) fn end_sessions_of_node(&mut self, node: &str, step: &mut CommandExecution<'_>) {
         let ended = self.sessions.on_node(node).filter(|(_, row)| row.session.ttl.is_zero());
         Vec::from_iter(ended.map(|(id, _)| id)).into_iter().for_each(|id| self.end_session(id, step));
     }
 
     /// Ends the sessions without a TTL that depend on a check that is gone or critical.
-    pub(super) fn end_sessions_of_check(&mut self, check: Key, step: &mut Step<'_>) {
+    pub(super) fn end_sessions_of_check(&mut self, check: Key, step: &mut CommandExecution<'_>) {
         let ended = Vec::from_iter(self.sessions.by_check.group(check).copied());
         probe!(!ended.is_empty(), "a session ends with its check");
         ended.into_iter().for_each(|id| self.end_session(id, step));

@@ -5,35 +5,35 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::declared::Rows;
-use super::lifecycle::{Lifecycle, Restore};
+use super::declared::TableDeclaration;
+use super::lifecycle::{OnRestore, TableLifecycle};
 use super::memory_plan::default_quota;
-use super::table::{self, Row};
+use super::table::{self, TableRow};
 use super::{Key, State};
 use crate::codec::stored;
 use crate::limits::DEFAULT_QUOTA;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Sizing {
+pub(super) struct ClusterMemorySizing {
     memory: Option<u64>,
     /// No operator has chosen the quota.
     has_default_quota: bool,
 }
 
-stored!(Sizing, "memory of the servers", version 10);
+stored!(ClusterMemorySizing, "memory of the servers", version 10);
 
-impl Row for Sizing {
+impl TableRow for ClusterMemorySizing {
     const TABLE: u8 = table::id::SIZING;
 }
 
-pub(super) static SIZING: Rows<Sizing> = Rows {
+pub(super) static SIZING: TableDeclaration<ClusterMemorySizing> = TableDeclaration {
     name: "memory of the servers",
     kind: "Cluster",
     of: |state| &state.sizing,
     load: |state, key, row| drop(Arc::make_mut(&mut state.sizing).insert(key, row)),
-    lifecycle: Lifecycle::unsaved(
+    lifecycle: TableLifecycle::unsaved(
         |state| state.sizing = Arc::default(),
-        Restore::Keep(|state, at| state.sizing = at.own.sizing.clone()),
+        OnRestore::Keep(|state, at| state.sizing = at.own.sizing.clone()),
     ),
 };
 
@@ -44,7 +44,7 @@ impl State {
     }
 
     pub(super) fn set_server_memory(&mut self, memory: u64) {
-        let sizing = Sizing { memory: Some(memory), ..self.sizing() };
+        let sizing = ClusterMemorySizing { memory: Some(memory), ..self.sizing() };
         let mut quota = self.storage_quota().unwrap_or_default();
         if sizing.has_default_quota {
             // A small server that joins does not stop the writes of a working cluster.
@@ -54,7 +54,7 @@ impl State {
     }
 
     pub(super) fn set_quota(&mut self, quota: u64) {
-        self.store_quota(quota, Sizing { has_default_quota: false, ..self.sizing() });
+        self.store_quota(quota, ClusterMemorySizing { has_default_quota: false, ..self.sizing() });
     }
 
     /// Follows an upgrade or the restore of an older backup, before which the data counted this much. The quota rises until the data fills no larger part of
@@ -73,12 +73,13 @@ impl State {
         self.stored_bytes() / 2 * 3
     }
 
-    fn sizing(&self) -> Sizing {
-        let unknown = Sizing { memory: None, has_default_quota: self.storage_quota() == Some(DEFAULT_QUOTA) };
+    fn sizing(&self) -> ClusterMemorySizing {
+        let unknown =
+            ClusterMemorySizing { memory: None, has_default_quota: self.storage_quota() == Some(DEFAULT_QUOTA) };
         self.sizing.get(b"").map_or(unknown, |sizing| **sizing)
     }
 
-    fn store_quota(&mut self, quota: u64, sizing: Sizing) {
+    fn store_quota(&mut self, quota: u64, sizing: ClusterMemorySizing) {
         let Some(cluster) = &mut self.cluster else { return };
         cluster.quota = quota;
         if self.semantics().stores_sizing() {

@@ -9,12 +9,12 @@ use std::sync::LazyLock;
 use serde::{Deserialize, Serialize};
 
 use super::cluster::ClusterSettings;
-use super::declared::Declared;
-use super::digest::{Digest, RowHash};
+use super::declared::DeclaredTable;
+use super::digest::{RowHash, StateDigest};
 use super::formats::check_layout;
-use super::history::{self, History, Replaced};
-use super::lifecycle::Backup;
-use super::subject::Indexes;
+use super::history::{self, KeyHistory, StoredKeyChange};
+use super::lifecycle::OnBackup;
+use super::subject::SubjectIndexes;
 use super::table::{encode, id};
 use super::tables::TABLES;
 use super::{Key, LogTime, STATE_FORMAT, State, etcd, restore};
@@ -40,7 +40,8 @@ impl StoredRow {
 
 /// The row of table 0.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Header {
+#[serde(rename = "Header")]
+pub(super) struct StateHeader {
     pub revision: u64,
     pub entries: u64,
     pub log_time: LogTime,
@@ -49,13 +50,13 @@ pub(super) struct Header {
     /// See `requests.rs`.
     pub forgotten_before: u64,
     /// See `subject.rs`.
-    pub indexes: Indexes,
+    pub indexes: SubjectIndexes,
     /// See `history.rs`.
-    pub history: history::Frame,
+    pub history: history::HistoryHeader,
     /// See `restore.rs`.
     pub epoch: u64,
     /// See `restore.rs`.
-    pub restore: Option<restore::Head>,
+    pub restore: Option<restore::RestoreHeader>,
     /// The digest of all rows and of the other fields.
     pub digest: u128,
     /// See `cluster.rs`.
@@ -65,7 +66,7 @@ pub(super) struct Header {
 
 impl State {
     /// The digest of the whole state (R6). The cost does not depend on the size of the state.
-    pub fn digest(&self) -> Digest {
+    pub fn digest(&self) -> StateDigest {
         let mut header = RowHash::new(id::HEADER, b"");
         header.number(self.revision);
         header.number(self.entries);
@@ -73,7 +74,7 @@ impl State {
         header.number(self.kv.tombstones.floor());
         header.number(self.requests.forgotten_before());
         self.indexes.fields(&mut header);
-        let history::Frame { floor, bounds } = self.kv.history.frame();
+        let history::HistoryHeader { floor, bounds } = self.kv.history.frame();
         [floor, bounds.revisions, bounds.bytes, self.epoch].into_iter().for_each(|number| header.number(number));
         self.staging.fields(&mut header);
         self.cluster.iter().for_each(|cluster| cluster.fields(&mut header));
@@ -98,8 +99,8 @@ impl State {
     /// the quota.
     pub fn stored_bytes(&self) -> u64 {
         // Every write asks for this.
-        static SAVED: LazyLock<Vec<&dyn Declared>> = LazyLock::new(|| {
-            TABLES.iter().copied().filter(|table| matches!(table.decisions().backup, Backup::Saved)).collect()
+        static SAVED: LazyLock<Vec<&dyn DeclaredTable>> = LazyLock::new(|| {
+            TABLES.iter().copied().filter(|table| matches!(table.decisions().backup, OnBackup::Saved)).collect()
         });
         SAVED.iter().map(|table| self.counted_bytes(*table)).sum()
     }
@@ -120,7 +121,7 @@ impl State {
     pub fn backup(&self) -> State {
         let mut backup = self.clone();
         for table in TABLES {
-            if let Backup::Omitted(remove) = table.decisions().backup {
+            if let OnBackup::Omitted(remove) = table.decisions().backup {
                 remove(&mut backup);
             }
         }
@@ -128,18 +129,25 @@ impl State {
         backup
     }
 
-    pub fn loader() -> Loader {
+    pub fn loader() -> StateLoader {
         State::loader_of_format(STATE_FORMAT)
     }
 
     /// A loader that refuses the states of newer formats.
-    pub(super) fn loader_of_format(format: u8) -> Loader {
+    pub(super) fn loader_of_format(format: u8) -> StateLoader {
         let (history, etcd_history) = Default::default();
-        Loader { format, header: None, state: State::default(), history, etcd_history, since: Digest::default() }
+        StateLoader {
+            format,
+            header: None,
+            state: State::default(),
+            history,
+            etcd_history,
+            since: StateDigest::default(),
+        }
     }
 
     fn header_row(&self) -> StoredRow {
-        let header = Header {
+        let header = StateHeader {
             revision: self.revision,
             entries: self.entries,
             log_time: self.log_time,
@@ -157,20 +165,20 @@ impl State {
 }
 
 /// Builds a state from rows and checks their digest. The rows can come in any order. Ascending order is fastest.
-pub struct Loader {
+pub struct StateLoader {
     /// The newest format that it accepts.
     format: u8,
-    header: Option<Header>,
+    header: Option<StateHeader>,
     pub(super) state: State,
     /// The changes are linked with the keys when all keys are loaded.
-    pub(super) history: BTreeMap<history::Position, Replaced>,
-    pub(super) etcd_history: BTreeMap<history::Position, Replaced<etcd::EtcdKeyRow>>,
+    pub(super) history: BTreeMap<history::Position, StoredKeyChange>,
+    pub(super) etcd_history: BTreeMap<history::Position, StoredKeyChange<etcd::EtcdKeyRow>>,
     /// The difference between this version's digest and that of the version that stored the rows, and the digest of the
     /// rows that were taken out.
-    pub(super) since: Digest,
+    pub(super) since: StateDigest,
 }
 
-impl Loader {
+impl StateLoader {
     /// Adds a row.
     ///
     /// # Errors
@@ -207,7 +215,7 @@ impl Loader {
     }
 
     /// Takes the rows out, except the metadata, which the plan of a restore needs. They still count for the digest that
-    /// [`Loader::finish`] checks.
+    /// [`StateLoader::finish`] checks.
     pub(crate) fn take_rows(&mut self) -> State {
         let mut rows = std::mem::take(&mut self.state);
         if let Some(metadata) = rows.metadata.remove(b"") {
@@ -217,7 +225,7 @@ impl Loader {
         rows
     }
 
-    /// Refuses the rows of a cluster that is newer than this program. [`Loader::finish`] does that too.
+    /// Refuses the rows of a cluster that is newer than this program. [`StateLoader::finish`] does that too.
     pub fn check_version(&self) -> Result<()> {
         let cluster = self.header.as_ref().and_then(|header| header.cluster);
         State { cluster, ..State::default() }.check_version_up_to(self.format)
@@ -242,7 +250,7 @@ impl Loader {
         state.staging.load_head(header.restore);
         state.requests.load_forgotten_before(header.forgotten_before);
         state.indexes = header.indexes;
-        state.kv.history = History::load(header.history, self.history, &state.kv.rows);
+        state.kv.history = KeyHistory::load(header.history, self.history, &state.kv.rows);
         state.etcd.load_history(self.etcd_history);
         state.park_loaded();
         let mut digest = state.digest();

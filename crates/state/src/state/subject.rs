@@ -12,7 +12,7 @@ use super::digest::RowHash;
 
 /// A change can concern several subjects. A change of a check is also a change of its service's instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Subject {
+pub enum WatchSubject {
     /// By key.
     Kv,
     /// By id.
@@ -55,7 +55,8 @@ pub enum Subject {
     Znode,
     /// Its sessions, by their [timer](super::zookeeper::ZooKeeperSessionRow::timer).
     ZooKeeperSession,
-    /// The deletion of many keys, by their prefix. It is a change of [`Subject::Kv`] for each key with this prefix.
+    /// The deletion of many keys, by their prefix. It is a change of [`WatchSubject::Kv`] for each key with this
+    /// prefix.
     KvTree,
     // The following subjects only select the reads to wake. Each has the index of its `parent`, and is never stored.
     /// Checks that do not pass, or did not before the change, by [status](super::catalog::Status::watch_key).
@@ -68,19 +69,19 @@ pub enum Subject {
     Intention,
 }
 
-impl Subject {
+impl WatchSubject {
     /// The subject whose index and whose waits a change of this one concerns.
-    pub fn watched(self) -> Subject {
-        if self == Subject::KvTree { Subject::Kv } else { self }
+    pub fn watched(self) -> WatchSubject {
+        if self == WatchSubject::KvTree { WatchSubject::Kv } else { self }
     }
 
     /// The subject whose index this one has. Every change of this subject is also one of its parent.
-    pub fn parent(self) -> Subject {
+    pub fn parent(self) -> WatchSubject {
         match self {
-            Subject::FailingCheck => Subject::Check,
-            Subject::ServiceNames => Subject::NodeServices,
-            Subject::NodeSessions => Subject::Session,
-            Subject::Intention => Subject::Config,
+            WatchSubject::FailingCheck => WatchSubject::Check,
+            WatchSubject::ServiceNames => WatchSubject::NodeServices,
+            WatchSubject::NodeSessions => WatchSubject::Session,
+            WatchSubject::Intention => WatchSubject::Config,
             stored => stored,
         }
     }
@@ -88,28 +89,28 @@ impl Subject {
 
 /// All subjects with an index. The position in this list is the number of the subject in stored data, so add new ones at
 /// the end.
-const ALL: [Subject; 21] = [
-    Subject::Kv,
-    Subject::Session,
-    Subject::Node,
-    Subject::NodeServices,
-    Subject::Service,
-    Subject::Check,
-    Subject::Root,
-    Subject::Lock,
-    Subject::Query,
-    Subject::Acl,
-    Subject::Bootstrap,
-    Subject::Autopilot,
-    Subject::Coordinate,
-    Subject::Revoked,
-    Subject::Config,
-    Subject::Etcd,
-    Subject::EtcdLease,
-    Subject::Folder,
-    Subject::Report,
-    Subject::Znode,
-    Subject::ZooKeeperSession,
+const ALL: [WatchSubject; 21] = [
+    WatchSubject::Kv,
+    WatchSubject::Session,
+    WatchSubject::Node,
+    WatchSubject::NodeServices,
+    WatchSubject::Service,
+    WatchSubject::Check,
+    WatchSubject::Root,
+    WatchSubject::Lock,
+    WatchSubject::Query,
+    WatchSubject::Acl,
+    WatchSubject::Bootstrap,
+    WatchSubject::Autopilot,
+    WatchSubject::Coordinate,
+    WatchSubject::Revoked,
+    WatchSubject::Config,
+    WatchSubject::Etcd,
+    WatchSubject::EtcdLease,
+    WatchSubject::Folder,
+    WatchSubject::Report,
+    WatchSubject::Znode,
+    WatchSubject::ZooKeeperSession,
 ];
 
 /// The number of subjects in the first version. Every digest contains them.
@@ -120,19 +121,19 @@ const SEVENTH: u8 = 14;
 /// The newest change of each subject, or 0.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "BTreeMap<u8, u64>", into = "BTreeMap<u8, u64>")]
-pub(super) struct Indexes([u64; ALL.len()]);
+pub(super) struct SubjectIndexes([u64; ALL.len()]);
 
-impl Indexes {
+impl SubjectIndexes {
     /// All subjects have changed at this revision.
-    pub fn all(revision: u64) -> Indexes {
-        Indexes([revision; ALL.len()])
+    pub fn all(revision: u64) -> SubjectIndexes {
+        SubjectIndexes([revision; ALL.len()])
     }
 
-    pub fn of(&self, subject: Subject) -> u64 {
+    pub fn of(&self, subject: WatchSubject) -> u64 {
         self.0[subject.watched().parent() as usize]
     }
 
-    pub fn raise(&mut self, subject: Subject, revision: u64) {
+    pub fn raise(&mut self, subject: WatchSubject, revision: u64) {
         self.0[subject.watched().parent() as usize] = revision;
     }
 
@@ -147,9 +148,9 @@ impl Indexes {
     }
 }
 
-impl From<BTreeMap<u8, u64>> for Indexes {
+impl From<BTreeMap<u8, u64>> for SubjectIndexes {
     fn from(stored: BTreeMap<u8, u64>) -> Self {
-        let mut indexes = Indexes::default();
+        let mut indexes = SubjectIndexes::default();
         for (number, index) in stored {
             if let Some(known) = indexes.0.get_mut(usize::from(number)) {
                 *known = index;
@@ -159,8 +160,8 @@ impl From<BTreeMap<u8, u64>> for Indexes {
     }
 }
 
-impl From<Indexes> for BTreeMap<u8, u64> {
-    fn from(indexes: Indexes) -> Self {
+impl From<SubjectIndexes> for BTreeMap<u8, u64> {
+    fn from(indexes: SubjectIndexes) -> Self {
         (0..).zip(indexes.0).filter(|(number, index)| *number < SEVENTH || *index > 0).collect()
     }
 }

@@ -5,10 +5,10 @@
 
 use std::sync::Arc;
 
-use super::digest::{Digest, RowHash};
+use super::digest::{RowHash, StateDigest};
 use super::footprint::row_overhead;
-use super::relocation::Portion;
-use super::tree::{self, Dated, Tree};
+use super::relocation::RelocationPortion;
+use super::tree::{self, HasModifyIndex, PersistentTree};
 use super::{Key, StoredRow};
 use crate::codec::{self, Stored};
 
@@ -139,7 +139,7 @@ pub(super) mod id {
     pub const DEPARTED_SERVICES: u8 = 104;
 }
 
-pub(super) trait Row: Stored + Eq {
+pub(super) trait TableRow: Stored + Eq {
     const TABLE: u8;
 
     /// Adds the row to its digest, field by field. A type that returns `false` is hashed as its encoded bytes, which is
@@ -159,7 +159,7 @@ pub(super) trait Row: Stored + Eq {
     }
 }
 
-impl<R: Row> Dated for Arc<R> {
+impl<R: TableRow> HasModifyIndex for Arc<R> {
     fn changed(&self) -> u64 {
         R::changed(self)
     }
@@ -171,12 +171,12 @@ pub(super) fn encode<R: Stored>(row: &R) -> Vec<u8> {
 }
 
 /// The rows of a table with their keys, in the order of the keys.
-pub type Rows<'a, R> = tree::Iter<'a, Arc<R>>;
+pub type TableRows<'a, R> = tree::TreeIter<'a, Arc<R>>;
 
 #[derive(Debug)]
 pub(super) struct Table<R> {
-    rows: Tree<Arc<R>>,
-    digest: Digest,
+    rows: PersistentTree<Arc<R>>,
+    digest: StateDigest,
     /// The size of all that the digest covers.
     bytes: u64,
     /// The memory that the rows take beside those bytes.
@@ -200,16 +200,16 @@ impl<R> PartialEq for Table<R> {
 
 impl<R> Default for Table<R> {
     fn default() -> Self {
-        Table { rows: Tree::default(), digest: Digest::default(), bytes: 0, overhead: 0, rounding: 0 }
+        Table { rows: PersistentTree::default(), digest: StateDigest::default(), bytes: 0, overhead: 0, rounding: 0 }
     }
 }
 
-impl<R: Row> Table<R> {
+impl<R: TableRow> Table<R> {
     pub fn len(&self) -> usize {
         self.rows.len()
     }
 
-    pub fn digest(&self) -> Digest {
+    pub fn digest(&self) -> StateDigest {
         self.digest
     }
 
@@ -231,11 +231,11 @@ impl<R: Row> Table<R> {
     }
 
     /// The rows with a prefix, from the first key after `after` on. The cost depends on the rows that the caller takes.
-    pub fn prefix(&self, prefix: &[u8], after: Option<&[u8]>) -> Rows<'_, R> {
+    pub fn prefix(&self, prefix: &[u8], after: Option<&[u8]>) -> TableRows<'_, R> {
         self.rows.range(prefix, after)
     }
 
-    pub fn under(&self, prefix: Key) -> Rows<'_, R> {
+    pub fn under(&self, prefix: Key) -> TableRows<'_, R> {
         self.prefix(prefix.as_bytes(), None)
     }
 
@@ -302,7 +302,7 @@ impl<R: Row> Table<R> {
     }
 
     /// Replaces some rows, their keys and their paths by equal copies. A row without a `copy` stays.
-    pub fn relocate(&mut self, portion: Portion<'_>, copy: &dyn Fn(&R) -> Option<R>) {
+    pub fn relocate(&mut self, portion: RelocationPortion<'_>, copy: &dyn Fn(&R) -> Option<R>) {
         self.clone().visit_portion(portion, &mut |key, row| {
             let Some(copy) = copy(row) else { return false };
             debug_assert!(copy == *row, "a relocation changes a row of table {}", R::TABLE);
@@ -314,7 +314,7 @@ impl<R: Row> Table<R> {
     /// Visits the next rows of a relocation, each with a copy of its key. `relocate` says whether it has moved the row.
     pub fn visit_portion(
         &self,
-        Portion { after, bytes, moved }: Portion<'_>,
+        RelocationPortion { after, bytes, moved }: RelocationPortion<'_>,
         relocate: &mut dyn FnMut(Key, &R) -> bool,
     ) {
         let mut visited = 0;
@@ -363,7 +363,7 @@ impl<R: Row> Table<R> {
     }
 }
 
-fn hash<R: Row>(key: &[u8], row: &R) -> RowHash {
+fn hash<R: TableRow>(key: &[u8], row: &R) -> RowHash {
     let mut hash = RowHash::new(R::TABLE, key);
     if !row.fields(&mut hash) {
         hash.bytes(&encode(row));
@@ -372,7 +372,7 @@ fn hash<R: Row>(key: &[u8], row: &R) -> RowHash {
 }
 
 /// The hash of a row as the version computed it that stored the row.
-pub(super) fn stored_digest<R: Row>(key: &Key, row: &R, stored: &[u8]) -> Digest {
+pub(super) fn stored_digest<R: TableRow>(key: &Key, row: &R, stored: &[u8]) -> StateDigest {
     let mut hash = RowHash::new(R::TABLE, key.as_bytes());
     if !row.fields(&mut hash) {
         hash.bytes(stored);
@@ -380,15 +380,15 @@ pub(super) fn stored_digest<R: Row>(key: &Key, row: &R, stored: &[u8]) -> Digest
     hash.finish()
 }
 
-pub(super) fn row_digest<R: Row>(key: &Key, row: &R) -> Digest {
+pub(super) fn row_digest<R: TableRow>(key: &Key, row: &R) -> StateDigest {
     hash(key.as_bytes(), row).finish()
 }
 
-fn stored<R: Row>(key: &Key, row: Option<&Arc<R>>) -> StoredRow {
+fn stored<R: TableRow>(key: &Key, row: Option<&Arc<R>>) -> StoredRow {
     StoredRow { table: R::TABLE, key: key.as_bytes().to_vec(), row: row.map(|row| encode(&**row)) }
 }
 
-impl<R: Row> Table<R> {
+impl<R: TableRow> Table<R> {
     pub fn assert_consistent(&self) {
         let (mut count, mut overhead) = (0, 0);
         for (_, row) in self.prefix(b"", None) {

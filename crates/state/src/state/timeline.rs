@@ -1,20 +1,21 @@
 //! Timelines, which tell apart two histories with the same cluster id (N8).
 //!
 //! Servers that were rolled back or cloned reach the same terms and indexes again, with other entries. So each leader
-//! begins a *timeline* with a random id, before it writes anything else. A [`Point`] names an entry by its timeline and its
-//! number, and a host that remembers one can ask whether a cluster still has that entry. Start with [`State::judge_point`].
+//! begins a *timeline* with a random id, before it writes anything else. A [`TimelinePoint`] names an entry by its
+//! timeline and its number, and a host that remembers one can ask whether a cluster still has that entry. Start with
+//! [`State::judge_point`].
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::declared::Rows;
-use super::lifecycle::{Lifecycle, Restore};
+use super::declared::TableDeclaration;
+use super::lifecycle::{OnRestore, TableLifecycle};
 use super::metadata::ClusterMetadata;
 use super::refusal::Result;
-use super::restore::Jump;
-use super::table::{self, Row, Table};
-use super::{Key, LogTime, State, Step};
+use super::restore::RevisionJump;
+use super::table::{self, Table, TableRow};
+use super::{CommandExecution, Key, LogTime, State};
 use crate::codec::stored;
 use crate::limits::MAX_TIMELINES;
 
@@ -23,7 +24,7 @@ pub const FIRST_VERSION: u8 = 13;
 
 /// The entries from one leader's start to the next one's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Timeline {
+pub(super) struct LeaderTimeline {
     id: u64,
     /// When an operator has last accepted this history, in milliseconds since 1970. 0 for never.
     accepted: u64,
@@ -44,20 +45,20 @@ pub enum TimelineCause {
     Acceptance,
 }
 
-stored!(Timeline, "timeline", version 13);
+stored!(LeaderTimeline, "timeline", version 13);
 
-impl Row for Timeline {
+impl TableRow for LeaderTimeline {
     const TABLE: u8 = table::id::TIMELINES;
 }
 
-pub(super) static TIMELINES: Rows<Timeline> = Rows {
+pub(super) static TIMELINES: TableDeclaration<LeaderTimeline> = TableDeclaration {
     name: "timelines of leaders",
     kind: "Timeline",
     of: |state| &state.timelines,
     load: |state, key, row| drop(Arc::make_mut(&mut state.timelines).insert(key, row)),
-    lifecycle: Lifecycle::unsaved(
+    lifecycle: TableLifecycle::unsaved(
         |state| state.timelines = Table::default().into(),
-        Restore::Keep(|state, at| state.timelines = at.own.timelines.clone()),
+        OnRestore::Keep(|state, at| state.timelines = at.own.timelines.clone()),
     ),
 };
 
@@ -68,7 +69,7 @@ fn key_of(first_entry: u64) -> [u8; 8] {
 
 /// How far a cluster had come. The default is a point that every history has.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Point {
+pub struct TimelinePoint {
     pub timeline: u64,
     /// The number of a committed entry. 0 for none.
     pub entry: u64,
@@ -78,9 +79,10 @@ pub struct Point {
     pub accepted: u64,
 }
 
-/// What a state says to a host's [`Point`]. Only [`Verdict::Serve`] is final, because a follower may just lag.
+/// What a state says to a host's [`TimelinePoint`]. Only [`TimelineVerdict::Serve`] is final, because a follower may
+/// just lag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum TimelineVerdict {
     /// The history has the point, or an operator has accepted it since.
     Serve,
     /// The same, but the host has seen higher fences in another history.
@@ -90,9 +92,9 @@ pub enum Verdict {
 
 impl State {
     /// The last entry. `None` before the first timeline.
-    pub fn point(&self) -> Option<Point> {
-        let Timeline { id, accepted, .. } = self.timeline_of(self.entries)?;
-        Some(Point { timeline: id, entry: self.entries, revision: self.revision, accepted })
+    pub fn point(&self) -> Option<TimelinePoint> {
+        let LeaderTimeline { id, accepted, .. } = self.timeline_of(self.entries)?;
+        Some(TimelinePoint { timeline: id, entry: self.entries, revision: self.revision, accepted })
     }
 
     /// When an operator has last accepted this history, in milliseconds since 1970. 0 for never.
@@ -110,17 +112,17 @@ impl State {
         })
     }
 
-    pub fn judge_point(&self, point: Point) -> Verdict {
+    pub fn judge_point(&self, point: TimelinePoint) -> TimelineVerdict {
         if !self.contains(point) && self.point().is_none_or(|own| own.accepted <= point.accepted) {
-            Verdict::Refuse
+            TimelineVerdict::Refuse
         } else if self.revision < point.revision && self.point().is_some() {
-            Verdict::LiftFences
+            TimelineVerdict::LiftFences
         } else {
-            Verdict::Serve
+            TimelineVerdict::Serve
         }
     }
 
-    fn contains(&self, point: Point) -> bool {
+    fn contains(&self, point: TimelinePoint) -> bool {
         match self.timeline_of(point.entry) {
             Some(timeline) => timeline.id == point.timeline && point.entry <= self.entries,
             // No rollback is that long, so a point before all remembered timelines is not doubted.
@@ -128,7 +130,7 @@ impl State {
         }
     }
 
-    fn timeline_of(&self, entry: u64) -> Option<Timeline> {
+    fn timeline_of(&self, entry: u64) -> Option<LeaderTimeline> {
         self.timelines.starting_at(&key_of(entry)).next().map(|(_, timeline)| **timeline)
     }
 
@@ -139,7 +141,7 @@ impl State {
             TimelineCause::Election | TimelineCause::Outage => self.accepted_at(),
         };
         let timelines = Arc::make_mut(&mut self.timelines);
-        timelines.insert(Key::from(&key_of(self.entries)[..]), Timeline { id, accepted, cause, began, log_time });
+        timelines.insert(Key::from(&key_of(self.entries)[..]), LeaderTimeline { id, accepted, cause, began, log_time });
         if let Some((oldest, _)) = timelines.clone().prefix(b"", None).nth(MAX_TIMELINES) {
             timelines.remove(oldest.as_bytes());
         }
@@ -148,15 +150,15 @@ impl State {
     /// The revision after a jump at this time, if that passes `seen`. The clock decides how far it goes, and not the host
     /// that has seen a revision, so that no host can use up the revisions.
     pub fn lifted_revision(&self, seen: u64, time: u64) -> Option<u64> {
-        let jump = Jump::foreign(self.metadata().jumped_at, time);
+        let jump = RevisionJump::foreign(self.metadata().jumped_at, time);
         Some(jump.beyond(0, self.revision)).filter(|lifted| jump.time > 0 && self.revision < seen && seen < *lifted)
     }
 
     /// Makes all later fences higher than `seen`. Returns whether it has changed the revision.
-    pub(super) fn lift_fences(&mut self, seen: u64, time: u64, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn lift_fences(&mut self, seen: u64, time: u64, step: &mut CommandExecution<'_>) -> Result<bool> {
         let Some(revision) = self.lifted_revision(seen, time) else { return Ok(false) };
         self.set_metadata(ClusterMetadata {
-            jumped_at: Jump::foreign(self.metadata().jumped_at, time).time,
+            jumped_at: RevisionJump::foreign(self.metadata().jumped_at, time).time,
             ..self.metadata()
         })?;
         step.revision = revision;
@@ -169,21 +171,21 @@ impl State {
 mod tests {
     use super::*;
     use crate::codec;
-    use crate::state::{ClusterChange, Command, Entry};
+    use crate::state::{ClusterChange, Command, CommandEntry};
 
     const NOW: u64 = 1_800_000_000_000;
 
-    fn apply(state: &mut State, command: Command) -> Point {
-        state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new()).reply.unwrap();
+    fn apply(state: &mut State, command: Command) -> TimelinePoint {
+        state.apply(1, &CommandEntry::new(LogTime(0), command), &mut Vec::new()).reply.unwrap();
         state.point().unwrap_or_default()
     }
 
-    fn begin(state: &mut State, id: u64, accepted: Option<u64>) -> Point {
+    fn begin(state: &mut State, id: u64, accepted: Option<u64>) -> TimelinePoint {
         let (time, cause) = accepted.map_or((0, TimelineCause::Election), |time| (time, TimelineCause::Acceptance));
         apply(state, Command::Cluster(ClusterChange::BeginTimeline { id, time, cause }))
     }
 
-    fn write(state: &mut State) -> Point {
+    fn write(state: &mut State) -> TimelinePoint {
         let key = Key::from(&*state.entries.to_string());
         apply(state, Command::KvSet { key, value: "v".into(), flags: 0, cas: None })
     }
@@ -201,15 +203,15 @@ mod tests {
         let common = write(&mut real);
         let mut rolled_back = real.clone();
         let lost = write(&mut real);
-        assert_eq!(rolled_back.judge_point(lost), Verdict::Refuse);
+        assert_eq!(rolled_back.judge_point(lost), TimelineVerdict::Refuse);
         begin(&mut real, 2, None);
         begin(&mut rolled_back, 3, None);
         (0..5).for_each(|_| _ = write(&mut rolled_back));
         for (point, verdicts) in [
-            (Point::default(), [Verdict::Serve, Verdict::Serve]),
-            (common, [Verdict::Serve, Verdict::Serve]),
-            (lost, [Verdict::Serve, Verdict::Refuse]),
-            (rolled_back.point().unwrap(), [Verdict::Refuse, Verdict::Serve]),
+            (TimelinePoint::default(), [TimelineVerdict::Serve, TimelineVerdict::Serve]),
+            (common, [TimelineVerdict::Serve, TimelineVerdict::Serve]),
+            (lost, [TimelineVerdict::Serve, TimelineVerdict::Refuse]),
+            (rolled_back.point().unwrap(), [TimelineVerdict::Refuse, TimelineVerdict::Serve]),
         ] {
             assert_eq!([&real, &rolled_back].map(|state| state.judge_point(point)), verdicts, "{point:?}");
         }
@@ -220,18 +222,18 @@ mod tests {
         let mut state = bootstrapped();
         let lost = write(&mut state.clone());
         begin(&mut state, 2, Some(NOW));
-        assert_eq!(state.judge_point(lost), Verdict::LiftFences);
+        assert_eq!(state.judge_point(lost), TimelineVerdict::LiftFences);
         write(&mut state);
         begin(&mut state, 3, None);
-        assert_eq!(state.judge_point(lost), Verdict::Serve);
+        assert_eq!(state.judge_point(lost), TimelineVerdict::Serve);
 
         let lost_again = write(&mut state.clone());
         begin(&mut state, 4, None);
         write(&mut state);
-        assert_eq!(state.judge_point(lost_again), Verdict::Refuse);
+        assert_eq!(state.judge_point(lost_again), TimelineVerdict::Refuse);
         // Even with a clock that has gone back.
         begin(&mut state, 5, Some(NOW - 1));
-        assert_eq!(state.judge_point(lost_again), Verdict::Serve);
+        assert_eq!(state.judge_point(lost_again), TimelineVerdict::Serve);
     }
 
     #[test]
@@ -268,8 +270,9 @@ mod tests {
         let cause = TimelineCause::Acceptance;
         let changes =
             [ClusterChange::BeginTimeline { id: 1, time: 2, cause }, ClusterChange::LiftFences { seen: 3, time: 4 }];
-        let entries = changes.map(|change| codec::encode(&Entry::new(LogTime(0), Command::Cluster(change))).unwrap());
-        let row = codec::encode(&Timeline { id: 1, accepted: 2, cause, began: 3, log_time: LogTime(4) }).unwrap();
+        let entries =
+            changes.map(|change| codec::encode(&CommandEntry::new(LogTime(0), Command::Cluster(change))).unwrap());
+        let row = codec::encode(&LeaderTimeline { id: 1, accepted: 2, cause, began: 3, log_time: LogTime(4) }).unwrap();
         assert_eq!(
             [&entries[0], &entries[1], &row].map(|bytes| codec::hex(bytes)),
             ["04ce4509620000190901020200", "04c1d4e6320000190a030400", "0d5d198d510102020304"]

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::digest::RowHash;
 use super::index::OrdSet;
-use super::table::{self, Row, Table};
+use super::table::{self, Table, TableRow};
 use super::{Key, LogTime};
 use crate::codec::stored;
 use crate::limits::{DUE_TOMBSTONES, MAX_TOMBSTONES, TOMBSTONE_TTL};
@@ -24,7 +24,7 @@ pub(super) struct Tombstone {
 
 stored!(Tombstone, "tombstone", version 1);
 
-impl Row for Tombstone {
+impl TableRow for Tombstone {
     const TABLE: u8 = table::id::TOMBSTONES;
 
     fn fields(&self, hash: &mut RowHash) -> bool {

@@ -17,30 +17,30 @@ use quorate_base::visits;
 
 use super::Key;
 
-pub(super) trait Dated: Clone + PartialEq {
+pub(super) trait HasModifyIndex: Clone + PartialEq {
     /// The revision of the last change. Can be 0 in tables that nobody asks for the newest change.
     fn changed(&self) -> u64;
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Tree<V> {
-    root: Option<Node<V>>,
+pub(super) struct PersistentTree<V> {
+    root: Option<TreeNode<V>>,
 }
 
 #[derive(Debug, Clone)]
-enum Node<V> {
+enum TreeNode<V> {
     Leaf(Key, V),
-    Branch(Branch<V>),
+    Branch(TreeBranch<V>),
 }
 
 #[derive(Debug, Clone)]
-struct Branch<V> {
+struct TreeBranch<V> {
     /// The newest change in this branch.
     newest: u64,
     /// The number of keys in this branch.
     len: usize,
     /// In the order of their steps.
-    children: Arc<[Node<V>]>,
+    children: Arc<[TreeNode<V>]>,
     /// A bit for each step that has a child.
     steps: u32,
     /// The number of steps that all keys in this branch share.
@@ -79,26 +79,26 @@ fn step(key: &[u8], position: u32) -> u32 {
     }
 }
 
-impl<V: Dated> Node<V> {
+impl<V: HasModifyIndex> TreeNode<V> {
     /// The position at which the keys in this node differ.
     fn position(&self) -> u32 {
         match self {
-            Node::Leaf(..) => NOWHERE,
-            Node::Branch(branch) => branch.position,
+            TreeNode::Leaf(..) => NOWHERE,
+            TreeNode::Branch(branch) => branch.position,
         }
     }
 
     fn newest(&self) -> u64 {
         match self {
-            Node::Leaf(_, value) => value.changed(),
-            Node::Branch(branch) => branch.newest,
+            TreeNode::Leaf(_, value) => value.changed(),
+            TreeNode::Branch(branch) => branch.newest,
         }
     }
 
     fn len(&self) -> usize {
         match self {
-            Node::Leaf(..) => 1,
-            Node::Branch(branch) => branch.len,
+            TreeNode::Leaf(..) => 1,
+            TreeNode::Branch(branch) => branch.len,
         }
     }
 
@@ -109,16 +109,16 @@ impl<V: Dated> Node<V> {
     /// Whether both nodes are the same part of two versions of a tree.
     fn is(&self, other: &Self) -> bool {
         match (self, other) {
-            (Node::Leaf(key, value), Node::Leaf(other, other_value)) => key == other && value == other_value,
-            (Node::Branch(branch), Node::Branch(other)) => Arc::ptr_eq(&branch.children, &other.children),
+            (TreeNode::Leaf(key, value), TreeNode::Leaf(other, other_value)) => key == other && value == other_value,
+            (TreeNode::Branch(branch), TreeNode::Branch(other)) => Arc::ptr_eq(&branch.children, &other.children),
             _ => false,
         }
     }
 
     /// The child on the way to a key that changes. Updates the newest change and the size of the branch.
-    fn towards(&mut self, key: &[u8], changed: u64, is_new: bool) -> &mut Node<V> {
+    fn towards(&mut self, key: &[u8], changed: u64, is_new: bool) -> &mut TreeNode<V> {
         match self {
-            Node::Branch(branch) => {
+            TreeNode::Branch(branch) => {
                 branch.newest = branch.newest.max(changed);
                 branch.len += usize::from(is_new);
                 let at = branch.rank(step(key, branch.position));
@@ -129,16 +129,16 @@ impl<V: Dated> Node<V> {
     }
 
     /// An iterator over all keys in this node.
-    fn all(&self) -> Rest<'_, V> {
+    fn all(&self) -> UnvisitedChildren<'_, V> {
         (0, slice::from_ref(self).iter())
     }
 
     /// An iterator over the keys above `key`.
-    fn above(&self, key: &[u8]) -> Vec<Rest<'_, V>> {
+    fn above(&self, key: &[u8]) -> Vec<UnvisitedChildren<'_, V>> {
         let near = self.nearest(key).0.as_bytes();
         let position = parting(near, key);
         let (mut rest, mut node) = (Vec::new(), self);
-        while let Node::Branch(branch) = node
+        while let TreeNode::Branch(branch) = node
             && branch.position <= position
         {
             let step = step(key, branch.position);
@@ -160,8 +160,8 @@ impl<V: Dated> Node<V> {
         let mut node = self;
         loop {
             match node {
-                Node::Leaf(key, value) => return (key, value),
-                Node::Branch(branch) => {
+                TreeNode::Leaf(key, value) => return (key, value),
+                TreeNode::Branch(branch) => {
                     let step = step(key, branch.position);
                     let at = if branch.has(step) { branch.rank(step) } else { 0 };
                     node = &branch.children[at];
@@ -171,20 +171,20 @@ impl<V: Dated> Node<V> {
     }
 }
 
-impl<V: Dated> Branch<V> {
+impl<V: HasModifyIndex> TreeBranch<V> {
     /// A branch with two children, given with their steps.
-    fn of(position: u32, [(a_step, a), (b_step, b)]: [(u32, Node<V>); 2]) -> Branch<V> {
-        Branch::new(position, 1 << a_step | 1 << b_step, Arc::new(if a_step < b_step { [a, b] } else { [b, a] }))
+    fn of(position: u32, [(a_step, a), (b_step, b)]: [(u32, TreeNode<V>); 2]) -> TreeBranch<V> {
+        TreeBranch::new(position, 1 << a_step | 1 << b_step, Arc::new(if a_step < b_step { [a, b] } else { [b, a] }))
     }
 
-    fn new(position: u32, steps: u32, children: Arc<[Node<V>]>) -> Branch<V> {
+    fn new(position: u32, steps: u32, children: Arc<[TreeNode<V>]>) -> TreeBranch<V> {
         let mut newest = 0;
         let mut len = 0;
         for child in &*children {
             newest = child.newest().max(newest);
             len += child.len();
         }
-        Branch { newest, len, children, steps, position }
+        TreeBranch { newest, len, children, steps, position }
     }
 
     fn has(&self, step: u32) -> bool {
@@ -196,12 +196,12 @@ impl<V: Dated> Branch<V> {
         (self.steps & ((1 << step) - 1)).count_ones() as usize
     }
 
-    fn child(&self, step: u32) -> Option<&Node<V>> {
+    fn child(&self, step: u32) -> Option<&TreeNode<V>> {
         if self.has(step) { self.children.get(self.rank(step)) } else { None }
     }
 
     /// The same branch with another child for a step, or with none.
-    fn with(&self, step: u32, child: Option<Node<V>>) -> Branch<V> {
+    fn with(&self, step: u32, child: Option<TreeNode<V>>) -> TreeBranch<V> {
         let (before, after) = self.children.split_at(self.rank(step));
         let after = &after[usize::from(self.has(step))..];
         let steps = if child.is_some() { self.steps | 1 << step } else { self.steps & !(1 << step) };
@@ -211,21 +211,21 @@ impl<V: Dated> Branch<V> {
             children.push(child);
         }
         children.extend_from_slice(after);
-        Branch::new(self.position, steps, children.into())
+        TreeBranch::new(self.position, steps, children.into())
     }
 }
 
-impl<V> Default for Tree<V> {
+impl<V> Default for PersistentTree<V> {
     fn default() -> Self {
-        Tree { root: None }
+        PersistentTree { root: None }
     }
 }
 
-impl<V: Dated> Tree<V> {
+impl<V: HasModifyIndex> PersistentTree<V> {
     /// Writes a value and returns the old one.
     pub fn insert(&mut self, key: Key, value: V) -> Option<V> {
         let Some(root) = &mut self.root else {
-            self.root = Some(Node::Leaf(key, value));
+            self.root = Some(TreeNode::Leaf(key, value));
             return None;
         };
         let bytes = key.as_bytes();
@@ -242,15 +242,15 @@ impl<V: Dated> Tree<V> {
         while node.position() < position {
             node = node.towards(bytes, changed, position != NOWHERE);
         }
-        let leaf = Node::Leaf(key, value);
+        let leaf = TreeNode::Leaf(key, value);
         match node {
-            Node::Leaf(_, old) if position == NOWHERE => {
+            TreeNode::Leaf(_, old) if position == NOWHERE => {
                 let old = old.clone();
                 *node = leaf;
                 return Some(old);
             }
-            Node::Branch(branch) if branch.position == position => *branch = branch.with(own_step, Some(leaf)),
-            _ => *node = Node::Branch(Branch::of(position, [(near_step, node.clone()), (own_step, leaf)])),
+            TreeNode::Branch(branch) if branch.position == position => *branch = branch.with(own_step, Some(leaf)),
+            _ => *node = TreeNode::Branch(TreeBranch::of(position, [(near_step, node.clone()), (own_step, leaf)])),
         }
         None
     }
@@ -258,12 +258,12 @@ impl<V: Dated> Tree<V> {
     pub fn remove(&mut self, key: &[u8]) -> Option<V> {
         let mut path = Vec::new();
         let mut node = self.root.as_ref()?;
-        while let Node::Branch(branch) = node {
+        while let TreeNode::Branch(branch) = node {
             let step = step(key, branch.position);
             path.push((branch, step));
             node = branch.child(step)?;
         }
-        let Node::Leaf(leaf_key, old) = node else { return None };
+        let TreeNode::Leaf(leaf_key, old) = node else { return None };
         if leaf_key.as_bytes() != key {
             return None;
         }
@@ -273,16 +273,16 @@ impl<V: Dated> Tree<V> {
     }
 
     /// The values with a prefix. It shares them with this tree, so the cost does not depend on their number.
-    pub fn part(&self, prefix: &[u8]) -> Tree<V> {
-        Tree { root: self.under(prefix).cloned() }
+    pub fn part(&self, prefix: &[u8]) -> PersistentTree<V> {
+        PersistentTree { root: self.under(prefix).cloned() }
     }
 
     /// Removes the values with a prefix, and returns them. The cost does not depend on their number.
-    pub fn split_off(&mut self, prefix: &[u8]) -> Tree<V> {
-        let Some(removed) = self.under(prefix).cloned() else { return Tree::default() };
+    pub fn split_off(&mut self, prefix: &[u8]) -> PersistentTree<V> {
+        let Some(removed) = self.under(prefix).cloned() else { return PersistentTree::default() };
         let mut path = Vec::new();
         let mut node = self.root.as_ref();
-        while let Some(Node::Branch(branch)) = node
+        while let Some(TreeNode::Branch(branch)) = node
             && branch.position < position_of(prefix.len())
         {
             let step = step(prefix, branch.position);
@@ -290,27 +290,27 @@ impl<V: Dated> Tree<V> {
             node = branch.child(step);
         }
         self.root = without(path);
-        Tree { root: Some(removed) }
+        PersistentTree { root: Some(removed) }
     }
 }
 
 /// The root of a tree without the node at the end of a path.
-fn without<V: Dated>(mut path: Vec<(&Branch<V>, u32)>) -> Option<Node<V>> {
+fn without<V: HasModifyIndex>(mut path: Vec<(&TreeBranch<V>, u32)>) -> Option<TreeNode<V>> {
     let mut rest = None;
     while let Some((branch, step)) = path.pop() {
         let branch = branch.with(step, rest);
         // A branch with one child is replaced by this child.
         rest = Some(match &*branch.children {
             [only] => only.clone(),
-            _ => Node::Branch(branch),
+            _ => TreeNode::Branch(branch),
         });
     }
     rest
 }
 
-impl<V: Dated> Tree<V> {
+impl<V: HasModifyIndex> PersistentTree<V> {
     pub fn len(&self) -> usize {
-        self.root.as_ref().map_or(0, Node::len)
+        self.root.as_ref().map_or(0, TreeNode::len)
     }
 
     pub fn get(&self, key: &[u8]) -> Option<&V> {
@@ -321,17 +321,17 @@ impl<V: Dated> Tree<V> {
 
     /// The newest change of the values with a prefix, or `None` if there are none.
     pub fn newest(&self, prefix: &[u8]) -> Option<u64> {
-        self.under(prefix).map(Node::newest)
+        self.under(prefix).map(TreeNode::newest)
     }
 
     /// The values with a prefix, from the first key after `after` on.
-    pub fn range(&self, prefix: &[u8], after: Option<&[u8]>) -> Iter<'_, V> {
+    pub fn range(&self, prefix: &[u8], after: Option<&[u8]>) -> TreeIter<'_, V> {
         let rest = match (self.under(prefix), after) {
             (None, _) => Vec::new(),
             (Some(node), None) => vec![node.all()],
             (Some(node), Some(after)) => node.above(after),
         };
-        Iter { rest }
+        TreeIter { rest }
     }
 
     /// The values with a prefix that have changed after a revision. It skips the branches without any.
@@ -356,7 +356,7 @@ impl<V: Dated> Tree<V> {
 
     /// The number of values with a prefix. The cost does not depend on that number.
     pub fn count(&self, prefix: &[u8]) -> usize {
-        self.under(prefix).map_or(0, Node::len)
+        self.under(prefix).map_or(0, TreeNode::len)
     }
 
     /// The number of values from a key on. The cost does not depend on that number.
@@ -377,16 +377,16 @@ impl<V: Dated> Tree<V> {
             let (node, later) = nodes.split_first()?;
             match node {
                 _ if position >= node.len() => (position, nodes) = (position - node.len(), later),
-                Node::Leaf(key, _) => return Some(key),
-                Node::Branch(branch) => nodes = &branch.children,
+                TreeNode::Leaf(key, _) => return Some(key),
+                TreeNode::Branch(branch) => nodes = &branch.children,
             }
         }
     }
 
     /// The node with all keys that have a prefix, and no others.
-    fn under(&self, prefix: &[u8]) -> Option<&Node<V>> {
+    fn under(&self, prefix: &[u8]) -> Option<&TreeNode<V>> {
         let mut node = self.root.as_ref()?;
-        while let Node::Branch(branch) = node
+        while let TreeNode::Branch(branch) = node
             && branch.position < position_of(prefix.len())
         {
             node = branch.child(step(prefix, branch.position))?;
@@ -397,8 +397,8 @@ impl<V: Dated> Tree<V> {
     /// Visits the differences from an older tree: values to write, and keys to remove. It skips what both trees share.
     pub fn changes(&self, older: &Self, visit: &mut dyn FnMut(&Key, Option<&V>)) {
         // The parts of each tree that are not compared yet. The next one is last.
-        let mut new: Vec<&Node<V>> = self.root.iter().collect();
-        let mut old: Vec<&Node<V>> = older.root.iter().collect();
+        let mut new: Vec<&TreeNode<V>> = self.root.iter().collect();
+        let mut old: Vec<&TreeNode<V>> = older.root.iter().collect();
         loop {
             let order = match (new.last(), old.last()) {
                 (None, None) => return,
@@ -424,28 +424,28 @@ impl<V: Dated> Tree<V> {
 }
 
 /// Takes the next leaf, or replaces the next branch with its children.
-fn take_apart<'a, V>(parts: &mut Vec<&'a Node<V>>) -> Option<(&'a Key, &'a V)> {
+fn take_apart<'a, V>(parts: &mut Vec<&'a TreeNode<V>>) -> Option<(&'a Key, &'a V)> {
     match parts.pop()? {
-        Node::Leaf(key, value) => {
+        TreeNode::Leaf(key, value) => {
             visits::record();
             Some((key, value))
         }
-        Node::Branch(branch) => {
+        TreeNode::Branch(branch) => {
             parts.extend(branch.children.iter().rev());
             None
         }
     }
 }
 
-pub struct Iter<'a, V> {
+pub struct TreeIter<'a, V> {
     /// The remaining children of each branch on the path.
-    rest: Vec<Rest<'a, V>>,
+    rest: Vec<UnvisitedChildren<'a, V>>,
 }
 
 /// The position of a branch, and its remaining children.
-type Rest<'a, V> = (u32, slice::Iter<'a, Node<V>>);
+type UnvisitedChildren<'a, V> = (u32, slice::Iter<'a, TreeNode<V>>);
 
-impl<V> Iter<'_, V> {
+impl<V> TreeIter<'_, V> {
     /// Skips all keys that share their first `length` bytes with the last returned key.
     pub fn skip_alike(&mut self, length: usize) {
         while self.rest.last().is_some_and(|(position, _)| *position >= position_of(length)) {
@@ -454,7 +454,7 @@ impl<V> Iter<'_, V> {
     }
 }
 
-impl<'a, V> Iterator for Iter<'a, V> {
+impl<'a, V> Iterator for TreeIter<'a, V> {
     type Item = (&'a Key, &'a V);
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -463,15 +463,15 @@ impl<'a, V> Iterator for Iter<'a, V> {
             let (_, nodes) = self.rest.last_mut()?;
             match nodes.next() {
                 None => drop(self.rest.pop()),
-                Some(Node::Leaf(key, value)) => return Some((key, value)),
-                Some(Node::Branch(branch)) => self.rest.push((branch.position, branch.children.iter())),
+                Some(TreeNode::Leaf(key, value)) => return Some((key, value)),
+                Some(TreeNode::Branch(branch)) => self.rest.push((branch.position, branch.children.iter())),
             }
         }
     }
 }
 
 /// By default, dropping a branch would drop its children recursively. This loop drops them without recursion.
-impl<V> Drop for Branch<V> {
+impl<V> Drop for TreeBranch<V> {
     fn drop(&mut self) {
         let mut doomed = Vec::new();
         orphan(&mut self.children, &mut doomed);
@@ -482,9 +482,9 @@ impl<V> Drop for Branch<V> {
 }
 
 /// Moves branches that only `nodes` hold to `doomed`, so that dropping `nodes` does not drop them.
-fn orphan<V>(nodes: &mut Arc<[Node<V>]>, doomed: &mut Vec<Arc<[Node<V>]>>) {
+fn orphan<V>(nodes: &mut Arc<[TreeNode<V>]>, doomed: &mut Vec<Arc<[TreeNode<V>]>>) {
     for node in Arc::get_mut(nodes).into_iter().flatten() {
-        if let Node::Branch(branch) = node
+        if let TreeNode::Branch(branch) = node
             && Arc::strong_count(&branch.children) == 1
         {
             doomed.push(mem::take(&mut branch.children));

@@ -14,7 +14,7 @@ use super::catalog::{Check, CheckRow, Node, NodeRow, Service, ServiceRow};
 use super::etcd::KeyRange;
 use super::kv::KvRow;
 use super::refusal::{Entity, FailedOperation, Refusal, Result};
-use super::{Key, Reply, State, Step};
+use super::{CommandExecution, CommandReply, Key, State};
 use crate::codec;
 use crate::limits::{MAX_TXN_OPERATIONS, MAX_TXN_RESULTS};
 
@@ -23,7 +23,7 @@ pub const READS_TOO_MUCH: &str = "a transaction that writes may read";
 
 /// Add new operations at the end, because logs contain their numbers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Operation {
+pub enum TxnOperation {
     Kv {
         /// The key or the prefix.
         key: Key,
@@ -122,11 +122,11 @@ pub enum CatalogVerb {
     DeleteAt(u64),
 }
 
-impl Operation {
+impl TxnOperation {
     /// Whether the operation never changes anything.
     pub fn only_reads(&self) -> bool {
         match self {
-            Operation::Kv { verb, .. } => !matches!(
+            TxnOperation::Kv { verb, .. } => !matches!(
                 verb,
                 KvVerb::Set { .. }
                     | KvVerb::Cas { .. }
@@ -136,9 +136,9 @@ impl Operation {
                     | KvVerb::DeleteCas(_)
                     | KvVerb::DeleteTree
             ),
-            Operation::GetRanges(_) => true,
-            Operation::SessionDelete(_) => false,
-            Operation::Node { verb, .. } | Operation::Service { verb, .. } | Operation::Check { verb, .. } => {
+            TxnOperation::GetRanges(_) => true,
+            TxnOperation::SessionDelete(_) => false,
+            TxnOperation::Node { verb, .. } | TxnOperation::Service { verb, .. } | TxnOperation::Check { verb, .. } => {
                 *verb == CatalogVerb::Get
             }
         }
@@ -146,10 +146,10 @@ impl Operation {
 
     pub(super) fn deletes(&self) -> bool {
         match self {
-            Operation::Kv { verb, .. } => verb.deletes(),
-            Operation::GetRanges(_) => false,
-            Operation::SessionDelete(_) => true,
-            Operation::Node { verb, .. } | Operation::Service { verb, .. } | Operation::Check { verb, .. } => {
+            TxnOperation::Kv { verb, .. } => verb.deletes(),
+            TxnOperation::GetRanges(_) => false,
+            TxnOperation::SessionDelete(_) => true,
+            TxnOperation::Node { verb, .. } | TxnOperation::Service { verb, .. } | TxnOperation::Check { verb, .. } => {
                 matches!(verb, CatalogVerb::Delete | CatalogVerb::DeleteCas(_) | CatalogVerb::DeleteAt(_))
             }
         }
@@ -173,7 +173,7 @@ pub enum OperationResult {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Failure {
+pub struct TxnFailure {
     /// The number of the operation, from 0.
     pub operation: u32,
     /// The reason. Consul's words where clients compare them.
@@ -181,15 +181,15 @@ pub struct Failure {
 }
 
 /// Collects the results of a transaction. Above a size, it only counts them, because the transaction will be refused.
-struct Results {
+struct TxnResultCollector {
     list: Vec<OperationResult>,
     size: usize,
     most: usize,
 }
 
-impl Results {
-    fn up_to(most: usize) -> Results {
-        Results { list: Vec::new(), size: 0, most }
+impl TxnResultCollector {
+    fn up_to(most: usize) -> TxnResultCollector {
+        TxnResultCollector { list: Vec::new(), size: 0, most }
     }
 
     fn push(&mut self, result: OperationResult) {
@@ -206,17 +206,21 @@ impl Results {
 
 impl State {
     /// Executes a transaction.
-    pub(super) fn transact(&mut self, operations: &[Operation], step: &mut Step<'_>) -> Result<Reply> {
+    pub(super) fn transact(
+        &mut self,
+        operations: &[TxnOperation],
+        step: &mut CommandExecution<'_>,
+    ) -> Result<CommandReply> {
         if operations.len() > MAX_TXN_OPERATIONS {
             return Err(Refusal::TooManyOperations { found: operations.len() });
         }
         self.all_or_nothing(step, |state, step| {
-            let Results { list, size, .. } =
+            let TxnResultCollector { list, size, .. } =
                 state.attempt(operations, MAX_TXN_RESULTS, step).map_err(Refusal::RolledBack)?;
             if size > MAX_TXN_RESULTS {
                 return Err(Refusal::TxnReadsTooMuch { size });
             }
-            Ok(Reply::Committed(list))
+            Ok(CommandReply::Committed(list))
         })
     }
 
@@ -224,22 +228,26 @@ impl State {
     ///
     /// # Errors
     /// The operations that failed.
-    pub fn read_transaction(&self, operations: &[Operation]) -> Result<Vec<OperationResult>, Vec<Failure>> {
+    pub fn read_transaction(&self, operations: &[TxnOperation]) -> Result<Vec<OperationResult>, Vec<TxnFailure>> {
         let mut copy = self.clone();
-        copy.attempt(operations, usize::MAX, &mut Step::new(self.revision + 1, 0, self.log_time, &mut Vec::new()))
-            .map(|results| results.list)
-            .map_err(|failed| failed.iter().map(Failure::from).collect())
+        copy.attempt(
+            operations,
+            usize::MAX,
+            &mut CommandExecution::new(self.revision + 1, 0, self.log_time, &mut Vec::new()),
+        )
+        .map(|results| results.list)
+        .map_err(|failed| failed.iter().map(TxnFailure::from).collect())
     }
 
     /// The size of the stored rows that the operations return. Stops counting above `most`.
-    pub fn returned_bytes(&self, operations: &[Operation], most: usize) -> usize {
+    pub fn returned_bytes(&self, operations: &[TxnOperation], most: usize) -> usize {
         self.visible_bytes(operations, most, &|_| true)
     }
 
     /// The same with a filter for the rows of the catalog.
     pub(crate) fn visible_bytes(
         &self,
-        operations: &[Operation],
+        operations: &[TxnOperation],
         most: usize,
         shows: &dyn Fn(&OperationResult) -> bool,
     ) -> usize {
@@ -255,30 +263,32 @@ impl State {
 
     fn result_sizes<'a>(
         &'a self,
-        operation: &'a Operation,
+        operation: &'a TxnOperation,
         shows: &dyn Fn(&OperationResult) -> bool,
     ) -> Box<dyn Iterator<Item = usize> + 'a> {
         let size = |(key, row): (&Key, &Arc<KvRow>)| key.as_bytes().len() + row.value.len() + size_of::<KvRow>();
         let catalog = &self.catalog;
         let encoded = match operation {
-            Operation::Kv { key, verb: KvVerb::GetTree } => return Box::new(self.kv.prefix(key.as_bytes()).map(size)),
-            Operation::Kv { key, verb: KvVerb::Get | KvVerb::GetOrEmpty } => {
+            TxnOperation::Kv { key, verb: KvVerb::GetTree } => {
+                return Box::new(self.kv.prefix(key.as_bytes()).map(size));
+            }
+            TxnOperation::Kv { key, verb: KvVerb::Get | KvVerb::GetOrEmpty } => {
                 return Box::new(self.kv.get(key.as_bytes()).map(|row| size((key, row))).into_iter());
             }
-            Operation::GetRanges(ranges) => return Box::new(self.keys_in(ranges).map(size)),
+            TxnOperation::GetRanges(ranges) => return Box::new(self.keys_in(ranges).map(size)),
             // These return at most the key of the request.
-            Operation::Kv { .. } | Operation::SessionDelete(_) => None,
+            TxnOperation::Kv { .. } | TxnOperation::SessionDelete(_) => None,
             _ if operation.deletes() => None,
-            Operation::Node { node, .. } => {
+            TxnOperation::Node { node, .. } => {
                 let row = node.id.and_then(|id| catalog.node_by_id(id)).or_else(|| catalog.node(&node.name));
                 row.filter(|row| shows(&OperationResult::Node(NodeRow::clone(row)))).map(|row| codec::encode(&**row))
             }
-            Operation::Service { node, service, .. } => {
+            TxnOperation::Service { node, service, .. } => {
                 let row = catalog.service(node, &service.id);
                 row.filter(|row| shows(&OperationResult::Service(ServiceRow::clone(row))))
                     .map(|row| codec::encode(&**row))
             }
-            Operation::Check { node, check, .. } => {
+            TxnOperation::Check { node, check, .. } => {
                 let row = catalog.check(node, &check.id);
                 row.filter(|row| shows(&OperationResult::Check(CheckRow::clone(row)))).map(|row| codec::encode(&**row))
             }
@@ -294,14 +304,14 @@ impl State {
 
     fn attempt(
         &mut self,
-        operations: &[Operation],
+        operations: &[TxnOperation],
         most_bytes: usize,
-        step: &mut Step<'_>,
-    ) -> Result<Results, Vec<FailedOperation>> {
-        let (mut results, mut failures) = (Results::up_to(most_bytes), Vec::new());
+        step: &mut CommandExecution<'_>,
+    ) -> Result<TxnResultCollector, Vec<FailedOperation>> {
+        let (mut results, mut failures) = (TxnResultCollector::up_to(most_bytes), Vec::new());
         // Locks pass on at once, so that the next operation finds them held. But they wait for the last deletion, which
         // could take a lock from its next holder before that one has heard of it (G6).
-        let last_deletion = operations.iter().rposition(Operation::deletes);
+        let last_deletion = operations.iter().rposition(TxnOperation::deletes);
         let first_hand_over =
             if self.semantics().hands_over_after_deletions() { last_deletion.unwrap_or(0) } else { 0 };
         for (number, operation) in operations.iter().enumerate() {
@@ -317,16 +327,21 @@ impl State {
         if failures.is_empty() { Ok(results) } else { Err(failures) }
     }
 
-    fn operate(&mut self, operation: &Operation, results: &mut Results, step: &mut Step<'_>) -> Result<()> {
+    fn operate(
+        &mut self,
+        operation: &TxnOperation,
+        results: &mut TxnResultCollector,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<()> {
         match operation {
-            Operation::Kv { key, verb } => self.operate_key(key, verb, results, step),
-            Operation::GetRanges(ranges) => {
+            TxnOperation::Kv { key, verb } => self.operate_key(key, verb, results, step),
+            TxnOperation::GetRanges(ranges) => {
                 results
                     .extend(self.keys_in(ranges).map(|(key, row)| OperationResult::Kv(key.clone(), KvRow::clone(row))));
                 Ok(())
             }
-            Operation::SessionDelete(id) => self.destroy_session(*id, step).map(drop),
-            Operation::Node { node, verb } => {
+            TxnOperation::SessionDelete(id) => self.destroy_session(*id, step).map(drop),
+            TxnOperation::Node { node, verb } => {
                 let name = match node.id.and_then(|id| self.catalog.node_by_id(id)) {
                     Some(row) if !matches!(verb, CatalogVerb::Set | CatalogVerb::Cas(_)) => row.node.name.clone(),
                     _ => node.name.clone(),
@@ -335,14 +350,14 @@ impl State {
                     state.catalog.node(&name).map(|row| (row.modify_index, OperationResult::Node(NodeRow::clone(row))))
                 };
                 self.operate_catalog(*verb, (Entity::Node, &name), results, lookup, |state, write| match write {
-                    Write::Put => state.put_node(node, step),
-                    Write::Remove => {
+                    TxnWriteKind::Put => state.put_node(node, step),
+                    TxnWriteKind::Remove => {
                         state.remove_node(&name, step);
                         Ok(())
                     }
                 })
             }
-            Operation::Service { node, service, verb } => {
+            TxnOperation::Service { node, service, verb } => {
                 let lookup = |state: &State| {
                     state
                         .catalog
@@ -351,14 +366,14 @@ impl State {
                 };
                 self.operate_catalog(*verb, (Entity::Service, &service.id), results, lookup, |state, write| match write
                 {
-                    Write::Put => state.put_service(node, service, step),
-                    Write::Remove => {
+                    TxnWriteKind::Put => state.put_service(node, service, step),
+                    TxnWriteKind::Remove => {
                         state.remove_service(node, &service.id, step);
                         Ok(())
                     }
                 })
             }
-            Operation::Check { node, check, verb } => {
+            TxnOperation::Check { node, check, verb } => {
                 let lookup = |state: &State| {
                     state
                         .catalog
@@ -366,8 +381,8 @@ impl State {
                         .map(|row| (row.modify_index, OperationResult::Check(CheckRow::clone(row))))
                 };
                 self.operate_catalog(*verb, (Entity::Check, &check.id), results, lookup, |state, write| match write {
-                    Write::Put => state.put_check(node, check, step),
-                    Write::Remove => {
+                    TxnWriteKind::Put => state.put_check(node, check, step),
+                    TxnWriteKind::Remove => {
                         state.remove_check(node, &check.id, step);
                         Ok(())
                     }
@@ -376,7 +391,13 @@ impl State {
         }
     }
 
-    fn operate_key(&mut self, key: &Key, verb: &KvVerb, results: &mut Results, step: &mut Step<'_>) -> Result<()> {
+    fn operate_key(
+        &mut self,
+        key: &Key,
+        verb: &KvVerb,
+        results: &mut TxnResultCollector,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<()> {
         let row = self.kv.get(key.as_bytes());
         match verb {
             KvVerb::Set { .. } | KvVerb::Cas { .. } => {
@@ -391,7 +412,7 @@ impl State {
                 if !held && self.delays.holds(key, step.time) {
                     return Err(Refusal::LockDelayed { key: key.clone() });
                 }
-                let granted = matches!(self.acquire(key, value, *flags, *session, step)?, Reply::Granted { .. });
+                let granted = matches!(self.acquire(key, value, *flags, *session, step)?, CommandReply::Granted { .. });
                 holds(granted, || Refusal::LockHeld { key: key.clone() })?;
                 results.extend(self.without_value(key));
             }
@@ -440,9 +461,9 @@ impl State {
         &mut self,
         verb: CatalogVerb,
         (kind, name): (Entity, &str),
-        results: &mut Results,
+        results: &mut TxnResultCollector,
         lookup: impl Fn(&State) -> Option<(u64, OperationResult)>,
-        write: impl FnOnce(&mut State, Write) -> Result<()>,
+        write: impl FnOnce(&mut State, TxnWriteKind) -> Result<()>,
     ) -> Result<()> {
         let there = lookup(self);
         let index = there.as_ref().map_or(0, |(index, _)| *index);
@@ -453,9 +474,9 @@ impl State {
             }
             CatalogVerb::DeleteCas(expected) if there.is_some() && expected != index => return stale_delete(),
             CatalogVerb::DeleteAt(expected) if there.is_none() || expected != index => return stale_delete(),
-            CatalogVerb::Set | CatalogVerb::Cas(_) => write(self, Write::Put)?,
+            CatalogVerb::Set | CatalogVerb::Cas(_) => write(self, TxnWriteKind::Put)?,
             CatalogVerb::Delete | CatalogVerb::DeleteCas(_) | CatalogVerb::DeleteAt(_) => {
-                return write(self, Write::Remove);
+                return write(self, TxnWriteKind::Remove);
             }
             CatalogVerb::Get => {}
         }
@@ -465,7 +486,7 @@ impl State {
     }
 }
 
-enum Write {
+enum TxnWriteKind {
     Put,
     Remove,
 }

@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 
 use uuid::Uuid;
 
-use super::catalog::{Check, Node, Service, Status, inner_key};
+use super::catalog::{Check, CheckStatus, Node, Service, inner_key};
 use super::folder::FolderChange;
-use super::txn::{CatalogVerb, KvVerb, Operation};
-use super::{Command, Entry, Key, State, acl, etcd, semaphore, zookeeper};
+use super::txn::{CatalogVerb, KvVerb, TxnOperation};
+use super::{Command, CommandEntry, Key, State, acl, etcd, semaphore, zookeeper};
 use crate::limits::{COUNTED_ROWS, DUE_ZNODES, ETCD_COMPACTION_GRACE, UNCOUNTED_AT_ONCE};
 
 const UNBOUNDED: usize = usize::MAX;
@@ -19,29 +19,29 @@ const COPIED_ROW_BYTES: u64 = 1024;
 
 impl State {
     /// About how many rows the entry changes or visits, up to `most`. The estimate takes far less time than that.
-    pub fn work(&self, entry: &Entry, most: usize) -> usize {
+    pub fn work(&self, entry: &CommandEntry, most: usize) -> usize {
         let may_evict = self.may_evict_many_etcd_changes() || self.may_evict_large_revision();
         if may_evict || self.staging.until().is_some_and(|until| until <= entry.time) {
             return most;
         }
-        Estimate { state: self, most, is_own: false }.total(&entry.command)
+        WorkEstimator { state: self, most, is_own: false }.total(&entry.command)
     }
 
     /// [`State::work`](super::State::work) that is charged to the command's client. It leaves out the upkeep that any
     /// entry would do in its place, such as dropping old history.
     pub fn own_work(&self, command: &Command, most: usize) -> usize {
-        Estimate { state: self, most, is_own: true }.total(command)
+        WorkEstimator { state: self, most, is_own: true }.total(command)
     }
 }
 
-struct Estimate<'a> {
+struct WorkEstimator<'a> {
     state: &'a State,
     most: usize,
     /// Whether the estimate is charged to the command's client.
     is_own: bool,
 }
 
-impl Estimate<'_> {
+impl WorkEstimator<'_> {
     fn total(&self, command: &Command) -> usize {
         self.command(&command.without_annotation()).max(1).min(self.most)
     }
@@ -163,22 +163,23 @@ impl Estimate<'_> {
         self.sum(sessions.into_iter().filter(|id| self.state.is_revocable(*id)).map(|id| self.session(id)))
     }
 
-    fn operation(&self, operation: &Operation, all: &[Operation]) -> usize {
+    fn operation(&self, operation: &TxnOperation, all: &[TxnOperation]) -> usize {
         use CatalogVerb::{Cas, Get, Set};
-        let services =
-            all.iter().filter_map(|it| if let Operation::Service { service, .. } = it { Some(service) } else { None });
+        let services = all
+            .iter()
+            .filter_map(|it| if let TxnOperation::Service { service, .. } = it { Some(service) } else { None });
         match operation {
-            Operation::Kv { key, verb } => self.verb(key, verb),
-            Operation::GetRanges(ranges) => self.count(self.state.keys_in(ranges)),
-            Operation::SessionDelete(id) => self.session(*id),
-            Operation::Node { verb: Get, .. }
-            | Operation::Check { verb: Get, .. }
-            | Operation::Service { verb: Get | Set | Cas(_), .. } => 1,
-            Operation::Node { node, verb: Set | Cas(_) } => self.put_node(node),
-            Operation::Node { node, .. } => self.replace_node(node),
-            Operation::Service { node, service, .. } => self.remove_service(node, &service.id),
-            Operation::Check { node, check, verb: Set | Cas(_) } => self.put_check(node, check, services),
-            Operation::Check { node, check, .. } => self.remove_check(node, &check.id),
+            TxnOperation::Kv { key, verb } => self.verb(key, verb),
+            TxnOperation::GetRanges(ranges) => self.count(self.state.keys_in(ranges)),
+            TxnOperation::SessionDelete(id) => self.session(*id),
+            TxnOperation::Node { verb: Get, .. }
+            | TxnOperation::Check { verb: Get, .. }
+            | TxnOperation::Service { verb: Get | Set | Cas(_), .. } => 1,
+            TxnOperation::Node { node, verb: Set | Cas(_) } => self.put_node(node),
+            TxnOperation::Node { node, .. } => self.replace_node(node),
+            TxnOperation::Service { node, service, .. } => self.remove_service(node, &service.id),
+            TxnOperation::Check { node, check, verb: Set | Cas(_) } => self.put_check(node, check, services),
+            TxnOperation::Check { node, check, .. } => self.remove_check(node, &check.id),
         }
     }
 
@@ -221,7 +222,7 @@ impl Estimate<'_> {
     /// The check of a service gets a copy of its tags. `written` are the services of the same command.
     fn put_check<'a>(&'a self, node: &str, check: &Check, written: impl Iterator<Item = &'a Service>) -> usize {
         let copied = if check.service_id.is_empty() { 0 } else { self.state.copied_by_check(node, check, written) };
-        let sessions = if check.status == Status::Critical { self.sessions_of(node, &check.id) } else { 0 };
+        let sessions = if check.status == CheckStatus::Critical { self.sessions_of(node, &check.id) } else { 0 };
         self.instances_of(node, check).saturating_add(sessions).saturating_add((copied / COPIED_ROW_BYTES) as usize)
     }
 
@@ -240,8 +241,8 @@ impl Estimate<'_> {
     }
 
     /// Only changes of single tokens are frequent. Others, such as the end of an auth method, can concern all tokens.
-    fn acl(&self, change: &acl::Change) -> usize {
-        use acl::Change::{DropToken, Identity, SetExtendedToken, SetToken};
+    fn acl(&self, change: &acl::AclChange) -> usize {
+        use acl::AclChange::{DropToken, Identity, SetExtendedToken, SetToken};
         if matches!(change, SetToken { .. } | SetExtendedToken { .. } | Identity(_) | DropToken(_)) {
             1
         } else {

@@ -180,7 +180,7 @@ pub(crate) fn count_entry(origin: Origin, command: &Command, refusal: Option<&Re
 
 #[cfg(test)]
 mod tests {
-    use quorate_node::state::txn::{KvVerb, Operation};
+    use quorate_node::state::txn::{KvVerb, TxnOperation};
 
     use super::*;
 
@@ -208,7 +208,7 @@ mod tests {
 
     #[test]
     fn an_entry_counts_for_its_nested_commands_or_for_its_refusal() {
-        let command = Command::Txn(vec![Operation::Kv { key: "k".into(), verb: KvVerb::Get }]);
+        let command = Command::Txn(vec![TxnOperation::Kv { key: "k".into(), verb: KvVerb::Get }]);
         count_entry(Origin::Random, &command, None);
         assert_eq!(counted(), ["command Txn", "command Txn.Kv", "command Txn.Kv.Get"]);
         count_entry(Origin::Random, &command, Some(&Refusal::KeyNotFound { key: "k".into() }));

@@ -14,7 +14,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{StreamExt, TryFutureExt};
 use quorate_node::config::Flags;
 use quorate_node::raft::{StateView, StateViewObserver};
-use quorate_node::state::{Entry, Response, State, Touched};
+use quorate_node::state::{CommandEntry, CommandResponse, State, TouchedRow};
 use quorate_node::world::{BoxStream, World};
 use quorate_testkit::machine::{Link, Site};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -119,9 +119,9 @@ impl Drop for Nodes {
 struct Log;
 
 impl StateViewObserver for Log {
-    fn published(&self, _: &Arc<StateView>, _: Option<&[Touched]>) {}
+    fn published(&self, _: &Arc<StateView>, _: Option<&[TouchedRow]>) {}
 
-    fn applied(&self, _: u64, entry: &Entry, response: &Response, _: &State) {
+    fn applied(&self, _: u64, entry: &CommandEntry, response: &CommandResponse, _: &State) {
         obligations::count_entry(obligations::Origin::Fixed, &entry.command, response.reply.as_ref().err());
     }
 }

@@ -12,8 +12,8 @@ use quorate_node::codec;
 use quorate_node::config::Config;
 use quorate_node::state::folder::AuthorStamp;
 use quorate_node::state::refusal::Refusal;
-use quorate_node::state::txn::Failure;
-use quorate_node::state::{self, Origin, migration};
+use quorate_node::state::txn::TxnFailure;
+use quorate_node::state::{self, WriteOrigin, migration};
 use quorate_testkit::machine::Link;
 use quorate_testkit::script::{Arguments, split};
 use regex::Regex;
@@ -217,11 +217,12 @@ impl ScriptPlayer {
         }
         let request = named.take("request").map(|json| serde_json::from_str(&json)).transpose()?;
         let store = host.store().ok_or("no server runs here")?;
-        let submitted = host.world.enter(Box::pin(store.submit(Origin { request, ..Origin::default() }, &command)));
+        let submitted =
+            host.world.enter(Box::pin(store.submit(WriteOrigin { request, ..WriteOrigin::default() }, &command)));
         Ok(match self.nodes.wait(submitted)?.map(|response| response.reply) {
             Ok(Ok(reply)) => format!("{reply:?}"),
             Ok(Err(Refusal::RolledBack(failed))) => {
-                format!("RolledBack({:?})", Vec::from_iter(failed.iter().map(Failure::from)))
+                format!("RolledBack({:?})", Vec::from_iter(failed.iter().map(TxnFailure::from)))
             }
             Ok(Err(refusal)) if refusal.is_conflict() => format!("Folder(Conflict({:?}))", refusal.to_string()),
             Ok(Err(refusal)) => format!("Refused({:?})", refusal.to_string()),

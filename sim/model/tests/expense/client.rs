@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use quorate_model::host::MANAGEMENT;
 use quorate_model::script::notation::{MacroScope, Variables, jute, protobuf};
 use quorate_node::codec;
-use quorate_node::state::{Command, Origin, migration};
+use quorate_node::state::{Command, WriteOrigin, migration};
 use quorate_node::world::BoxStream;
 use quorate_node::zookeeper::wire::{ConnectHandshake, EVENT, JuteWriter, opcode};
 use serde_json::Value;
@@ -127,7 +127,7 @@ impl<'a> Client<'a> {
                 Open::ZooKeeper(stream)
             }
             Message::Command(command) => {
-                let response = Box::pin(self.server.store().submit(Origin::default(), &**command)).await;
+                let response = Box::pin(self.server.store().submit(WriteOrigin::default(), &**command)).await;
                 let is_success = response.as_ref().is_ok_and(|response| response.reply.is_ok());
                 Open::Done(Reply { is_success, head: format!("{response:?}"), bytes: 0 })
             }

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex};
 
 use quorate_cluster::budget::charged::charged_bytes;
 use quorate_node::raft::{StateView, StateViewObserver};
-use quorate_node::state::{Command, Entry, Response, State, Touched};
+use quorate_node::state::{Command, CommandEntry, CommandResponse, State, TouchedRow};
 use quorate_node::visits;
 use quorate_node::world::{Abort, BoxTask, Pool, Spawn};
 use quorate_testkit::hold;
@@ -113,11 +113,11 @@ impl Spawn for Threads {
 pub struct Entries(Mutex<Option<State>>);
 
 impl StateViewObserver for Entries {
-    fn published(&self, view: &Arc<StateView>, _: Option<&[Touched]>) {
+    fn published(&self, view: &Arc<StateView>, _: Option<&[TouchedRow]>) {
         *hold(&self.0) = Some(view.state.clone());
     }
 
-    fn applied(&self, _term: u64, entry: &Entry, response: &Response, state: &State) {
+    fn applied(&self, _term: u64, entry: &CommandEntry, response: &CommandResponse, state: &State) {
         let visits = visits::total() - ENTRY_START.get();
         ASIDE.set(ASIDE.get() + visits);
         let before = hold(&self.0).replace(state.clone());

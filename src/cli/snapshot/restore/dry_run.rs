@@ -18,7 +18,7 @@ use quorate_state::state::acl::ANONYMOUS;
 use quorate_state::state::enrollment::view::EnrollmentView;
 use quorate_state::state::fork::BackupPosition;
 use quorate_state::state::restore::{KEEPS_ACCESS_SINCE, unpack};
-use quorate_state::state::{Key, Mismatch, RestoreDelay, State};
+use quorate_state::state::{Key, RestoreDelay, RowMismatch, State};
 use serde::Serialize;
 use uuid::Uuid;
 
@@ -305,9 +305,9 @@ fn kinds(
         }
         let kind = all.entry(difference.kind.into()).or_default();
         match difference.mismatch {
-            Mismatch::Added => kind.deleted += 1,
-            Mismatch::Changed => kind.changed += 1,
-            Mismatch::Missing => kind.added += 1,
+            RowMismatch::Added => kind.deleted += 1,
+            RowMismatch::Changed => kind.changed += 1,
+            RowMismatch::Missing => kind.added += 1,
         }
     });
     let mut listed = Vec::new();

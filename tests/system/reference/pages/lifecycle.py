@@ -14,12 +14,12 @@ Look up here whether a kind of data is in a backup, survives a restore, or is co
 of the replicated state. An empty cell means "no" or "not affected"."""
 
 STATE = "crates/state/src/state"
-# For each field of `Lifecycle`: its column, its enum, and the cell for each pattern of a variant.
+# For each field of `TableLifecycle`: its column, its enum, and the cell for each pattern of a variant.
 COLUMNS = {
-    "backup": ("in a backup", "Backup", {"Saved": "yes", "Omitted": ""}),
+    "backup": ("in a backup", "OnBackup", {"Saved": "yes", "Omitted": ""}),
     "restore": (
         "after a restore",
-        "Restore",
+        "OnRestore",
         {
             r"Replace|Adopt|Share \{\s*keeps_own: None": "replaced",
             r"ReplaceUnless|Share \{\s*keeps_own: Some": "replaced or kept",
@@ -28,10 +28,10 @@ COLUMNS = {
             "Merge": "merged",
         },
     ),
-    "rebuild": ("rebuilt by", "Rebuild", {"Nobody": "", "Agents": "agents", "Servers": "servers"}),
-    "import": ("from Consul", "Import", {"Imported": "yes", "Skipped": ""}),
-    "replication": ("replicated", "Replication", {"Copied": "yes", "Local": ""}),
-    "promotion": ("in a promotion", "Promotion", {"Unchanged": "", "Writable": "writable", "Removed": "removed", "Extended": "extended"}),
+    "rebuild": ("rebuilt by", "RebuiltBy", {"Nobody": "", "Agents": "agents", "Servers": "servers"}),
+    "import": ("from Consul", "OnConsulImport", {"Imported": "yes", "Skipped": ""}),
+    "replication": ("replicated", "OnReplication", {"Copied": "yes", "Local": ""}),
+    "promotion": ("in a promotion", "OnPromotion", {"Unchanged": "", "Writable": "writable", "Removed": "removed", "Extended": "extended"}),
     "quota": ("at the quota", "AtQuota", {"Refused": "refused", "Reserved": "reserve", "Accepted": ""}),
 }
 COMMENT = r"((?:^ *///.*\n)+)"
@@ -51,7 +51,7 @@ def declarations(sources: dict[str, str]) -> Iterator[tuple[str, str]]:
         if not reference:
             yield "tables", entry
             continue
-        found = items(sources, rf"(?:static {reference[1]}: [\w:]*Rows<|impl Declared for {reference[1]} )")
+        found = items(sources, rf"(?:static {reference[1]}: [\w:]*TableDeclaration<|impl DeclaredTable for {reference[1]} )")
         if len(found) != 1:
             sys.exit(f"{STATE} has {len(found)} tables with the name {reference[1]}, and needs exactly one")
         yield found.popitem()
@@ -60,7 +60,7 @@ def declarations(sources: dict[str, str]) -> Iterator[tuple[str, str]]:
 def row(sources: dict[str, str], file: str, declaration: str) -> list[str]:
     name = re.findall(r'(?:\bname: |\.decisions\()"(.+?)"', declaration)[0]
     # A helper supplies what the declaration leaves out. Helpers share names, so take the one in the nearest module.
-    for helper in re.findall(r"(?:\blifecycle: |\brestore: |\bLifecycle::<\(\)>::)(?:Lifecycle::)?([a-z_]+)\(", declaration):
+    for helper in re.findall(r"(?:\blifecycle: |\brestore: |\bTableLifecycle::<\(\)>::)(?:TableLifecycle::)?([a-z_]+)\(", declaration):
         found = items(sources, rf"const fn {helper}\b")
         declaration += found[max(found, key=lambda other: len(commonprefix([file, other])))]
     cells = [name]
@@ -79,8 +79,8 @@ def bullet(text: str) -> str:
 def page(root: Path) -> Iterator[str]:
     files = {file.relative_to(root / STATE).with_suffix("").as_posix(): file for file in (root / STATE).rglob("*.rs")}
     sources = {name: files[name].read_text("utf-8") for name in sorted(files) if "tests" not in name.split("/")}
-    fields = re.findall(rf"{COMMENT}(?: *#\[.*\n)* *pub (\w+):", items(sources, "struct Lifecycle<")["lifecycle"], flags=re.M)
-    conditions = re.findall(rf"{COMMENT}.*\bfn keeps_\w+\(at: &Restoring", "".join(sources.values()), flags=re.M)
+    fields = re.findall(rf"{COMMENT}(?: *#\[.*\n)* *pub (\w+):", items(sources, "struct TableLifecycle<")["lifecycle"], flags=re.M)
+    conditions = re.findall(rf"{COMMENT}.*\bfn keeps_\w+\(at: &RestoreContext", "".join(sources.values()), flags=re.M)
     yield INTRODUCTION
     yield "\n".join(bullet(f"**{COLUMNS[field][0]}:** {comment(text)}") for text, field in fields)
     yield table(["data", *(title for title, _, _ in COLUMNS.values())], (row(sources, *entry) for entry in declarations(sources)))

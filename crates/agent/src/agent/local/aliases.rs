@@ -4,7 +4,7 @@ use super::{LocalState, OwnCheck};
 use crate::agent::check_method::CheckMethod;
 use crate::agent::judge;
 use crate::limits;
-use crate::state::catalog::{Check, Status};
+use crate::state::catalog::{Check, CheckStatus};
 use crate::world::Instant;
 
 /// The aliases that a change of a check concerns.
@@ -63,7 +63,7 @@ impl LocalState {
         let (of_node, own): (Vec<_>, Vec<_>) =
             others.partition(|other| service.is_some() && other.service_id.is_empty());
         let mut result = judge::together(there, own.into_iter());
-        if result.status != Status::Passing && service.as_ref().is_some_and(|of| !self.may_quote(alias, of)) {
+        if result.status != CheckStatus::Passing && service.as_ref().is_some_and(|of| !self.may_quote(alias, of)) {
             result.output = "A check of the aliased service is failing.".into();
         }
         if let Some(status) = of_node.iter().map(|check| check.status).max().filter(|worst| *worst > result.status) {

@@ -4,7 +4,7 @@ use quorate_base::probe;
 use quorate_base::probe::expensive_check;
 
 use super::{LocalState, RegistrationId};
-use crate::state::catalog::Status;
+use crate::state::catalog::CheckStatus;
 use crate::state::index::{OrdMap, OrdSet};
 use crate::world::Instant;
 
@@ -50,7 +50,7 @@ impl LocalState {
     pub(in crate::agent) fn node_failures(&self) -> impl Iterator<Item = RegistrationId> {
         self.ids_under("")
             .into_iter()
-            .filter(|id| self.checks[id].check.status != Status::Passing)
+            .filter(|id| self.checks[id].check.status != CheckStatus::Passing)
             .map(RegistrationId::Check)
     }
 

@@ -6,7 +6,7 @@ use super::tail::OutputTail;
 use super::{ProbeResult, critical, reason};
 use crate::api::duration::GoDuration;
 use crate::limits;
-use crate::state::catalog::Status;
+use crate::state::catalog::CheckStatus;
 use crate::world::{Given, World};
 
 /// Runs the command of a check.
@@ -77,10 +77,10 @@ async fn run_into(
 }
 
 /// The status for an exit code.
-pub fn judge(code: Option<i64>) -> Status {
+pub fn judge(code: Option<i64>) -> CheckStatus {
     match code {
-        Some(0) => Status::Passing,
-        Some(1) => Status::Warning,
-        _ => Status::Critical,
+        Some(0) => CheckStatus::Passing,
+        Some(1) => CheckStatus::Warning,
+        _ => CheckStatus::Critical,
     }
 }

@@ -24,7 +24,7 @@ use super::spelling::HeaderCaseStream;
 use super::tail::OutputTail;
 use super::{ProbeResult, critical, dial, late, reason};
 use crate::limits;
-use crate::state::catalog::Status;
+use crate::state::catalog::CheckStatus;
 use crate::tls;
 use crate::world::World;
 
@@ -121,11 +121,11 @@ fn without_password(url: &str) -> String {
     }
 }
 
-fn judge(status: StatusCode) -> Status {
+fn judge(status: StatusCode) -> CheckStatus {
     match status {
-        StatusCode::TOO_MANY_REQUESTS => Status::Warning,
-        status if status.is_success() => Status::Passing,
-        _ => Status::Critical,
+        StatusCode::TOO_MANY_REQUESTS => CheckStatus::Warning,
+        status if status.is_success() => CheckStatus::Passing,
+        _ => CheckStatus::Critical,
     }
 }
 

@@ -23,7 +23,7 @@ use std::io;
 use std::time::Duration;
 
 use crate::api::duration::GoDuration;
-use crate::state::catalog::Status;
+use crate::state::catalog::CheckStatus;
 use crate::tls::{self, Certificates, Trust};
 use crate::world::World;
 
@@ -37,7 +37,7 @@ const USER_AGENT: &str = "Consul Health Check";
 /// The result of a probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProbeResult {
-    pub status: Status,
+    pub status: CheckStatus,
     /// The output, for people.
     pub output: String,
 }
@@ -207,13 +207,13 @@ fn late(timeout: Duration) -> io::Error {
 /// The result of a probe that can only succeed or fail.
 fn to_result(what: &str, outcome: io::Result<()>) -> ProbeResult {
     match outcome {
-        Ok(()) => ProbeResult { status: Status::Passing, output: format!("{what}: Success") },
+        Ok(()) => ProbeResult { status: CheckStatus::Passing, output: format!("{what}: Success") },
         Err(error) => critical(format!("{what}: {}", reason(&error))),
     }
 }
 
 fn critical(output: String) -> ProbeResult {
-    ProbeResult { status: Status::Critical, output }
+    ProbeResult { status: CheckStatus::Critical, output }
 }
 
 /// The root cause of an error, without the number of the operating system.

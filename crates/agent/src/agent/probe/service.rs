@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::tail::OutputTail;
 use super::{ProbeResult, critical, late, reason};
 use crate::limits;
-use crate::state::catalog::Status;
+use crate::state::catalog::CheckStatus;
 use crate::world::{Given, World};
 
 /// The most bytes of a response, which is a word or an error message.
@@ -24,7 +24,7 @@ pub async fn look(world: &World, name: &str, timeout: Duration) -> ProbeResult {
     };
     match world.timeout(timeout, ask).await {
         Some(Ok(code)) => {
-            let status = if code == Some(0) { Status::Passing } else { Status::Critical };
+            let status = if code == Some(0) { CheckStatus::Passing } else { CheckStatus::Critical };
             ProbeResult { status, output: format!("{what}: {}", said.text().trim()) }
         }
         Some(Err(error)) => critical(format!("{what}: cannot ask systemd: {}", reason(&error))),

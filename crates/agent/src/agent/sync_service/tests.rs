@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::acl::{AccessLevel, AclRules, FilteredByAclFlag, Permissions, TokenBearer};
-use crate::state::Registration;
-use crate::state::catalog::{Check, CheckRow, Node, NodeRow, Service, ServiceRow, Weights};
+use crate::state::CatalogRegistration;
+use crate::state::catalog::{Check, CheckRow, Node, NodeRow, Service, ServiceRow, ServiceWeights};
 
 fn node() -> Node {
     Node { name: "n".into(), address: "10.0.0.1".into(), datacenter: "dc1".into(), ..Node::default() }
@@ -13,9 +13,9 @@ fn service(id: &str) -> Service {
     Service { id: id.into(), name: id.into(), ..Service::default() }
 }
 
-fn register(change: fn(&mut Registration)) -> Command {
+fn register(change: fn(&mut CatalogRegistration)) -> Command {
     let (service, checks) = (Some(service("web")), vec![Check { id: "c".into(), ..Check::default() }]);
-    let mut registration = Registration { node: node(), skip_node: false, service, checks };
+    let mut registration = CatalogRegistration { node: node(), skip_node: false, service, checks };
     change(&mut registration);
     Command::Register(registration.into())
 }
@@ -43,7 +43,10 @@ fn a_command_is_taken_only_as_the_http_api_would_make_it() {
     for (sent, taken) in [
         (register(|_| ()), register(|_| ())),
         (register(|all| all.node.datacenter.clear()), register(|_| ())),
-        (register(|all| all.service.as_mut().unwrap().weights = Weights { passing: 0, warning: 0 }), register(|_| ())),
+        (
+            register(|all| all.service.as_mut().unwrap().weights = ServiceWeights { passing: 0, warning: 0 }),
+            register(|_| ()),
+        ),
         (deregister("n", Some("web"), Some("c")), deregister("n", Some("web"), None)),
         (deregister("n", None, Some("c")), deregister("n", None, Some("c"))),
     ] {

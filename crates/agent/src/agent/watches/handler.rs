@@ -13,7 +13,7 @@ use crate::agent::probe::{self, CheckProbe, CommandAbort, ProbeTarget, ProbeTlsO
 use crate::api::definition::{HttpHandler, WatchDefinition};
 use crate::api::duration::GoDuration;
 use crate::limits;
-use crate::state::catalog::Status;
+use crate::state::catalog::CheckStatus;
 use crate::world::real::shell::users_shell_command;
 use crate::world::{Given, World};
 
@@ -86,7 +86,7 @@ impl WatchHandler {
                 let (target, timeout) = (request(to, &index, body), self.timeout);
                 let probe = CheckProbe { target, interval: Duration::ZERO, timeout, output: limits::HANDLER_OUTPUT };
                 let result = probe::look(world, &probe, &Default::default()).await;
-                if result.status == Status::Passing { Ok(()) } else { Err(without_path(&result.output, &to.path)) }
+                if result.status == CheckStatus::Passing { Ok(()) } else { Err(without_path(&result.output, &to.path)) }
             }
         }
     }

@@ -25,7 +25,7 @@ use super::membership::cluster;
 use super::types::{Membership, RaftNodeInfo, StoredMembership, to_log_id, to_position, to_raft_entry};
 use super::view::StateView;
 use crate::error::{Error, Result};
-use crate::state::{Entry, State};
+use crate::state::{CommandEntry, State};
 use crate::storage::wal::{LogPosition, WalVote, WalWriteCallback};
 use crate::storage::{CheckpointStore, Wal};
 use crate::world::World;
@@ -65,7 +65,8 @@ impl SurvivingServerData {
                 EntryPayload::Blank => {}
                 EntryPayload::Membership(members) => view.membership = StoredMembership::new(view.applied, members),
                 EntryPayload::Normal(proposal) => {
-                    let entry: Entry = codec::decode(&proposal.0).map_err(|error| unreadable(error.to_string()))?;
+                    let entry: CommandEntry =
+                        codec::decode(&proposal.0).map_err(|error| unreadable(error.to_string()))?;
                     view.state.apply(term, &entry, &mut Vec::new());
                     view.state.check_version()?;
                 }

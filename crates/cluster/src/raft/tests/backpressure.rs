@@ -155,7 +155,7 @@ fn a_disk_that_stays_full_of_deleted_values_loses_its_history() {
 fn a_checkpoint_without_room_gives_way_to_one_after_a_deletion() {
     run_limited(|machine, store| async move {
         let (world, raft) = (&machine.world, machine.start().await.unwrap());
-        let bounds = crate::state::history::Bounds { revisions: 10, bytes: 4_096 };
+        let bounds = crate::state::history::HistoryLimits { revisions: 10, bytes: 4_096 };
         raft.submit(None, Command::KeepHistory(bounds)).await.unwrap();
         checkpoint(world, &raft).await;
         raft.submit(None, set("large", &"v".repeat(400_000))).await.unwrap();

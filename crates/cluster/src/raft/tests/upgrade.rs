@@ -104,7 +104,7 @@ fn a_majority_raises_the_version_of_old_data_and_sends_an_outdated_server_nothin
         let state = leader.view().state.clone();
         assert!(state.is_current(), "a leader is ready only at the current version");
         assert!(!state.enforces_agent_tokens(), "the cluster was not created with this version");
-        assert_eq!(follower.submit(None, set("a", "1")).await.unwrap().reply, Ok(Reply::Done(true)));
+        assert_eq!(follower.submit(None, set("a", "1")).await.unwrap().reply, Ok(CommandReply::Done(true)));
         until(world, || leader.outdated_servers() == ["n3"]).await;
         assert!(!old.raft.view().state.is_current());
 
@@ -189,7 +189,7 @@ fn the_first_write_of_a_new_cluster_keeps_its_guard() {
         let id = RequestId { incarnation: Uuid::from_u128(7), born: 0, sequence: 1, acknowledged_below: 1 };
         let origin = |fingerprint| {
             let caller = EntryCaller { token: None, fingerprint: Some(fingerprint) };
-            Origin { request: Some(id), permissions_index: None, caller: Some(caller) }
+            WriteOrigin { request: Some(id), permissions_index: None, caller: Some(caller) }
         };
         raft.submit(origin(1), set("a", "1")).await.unwrap();
         assert_eq!(raft.submit(origin(2), set("b", "2")).await.unwrap().reply, Err(Refusal::RequestIdReused));

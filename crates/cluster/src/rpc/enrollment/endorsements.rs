@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::limits;
-use crate::state::enrollment::roll::{PublicKey, Roll};
+use crate::state::enrollment::roll::{HostRoll, PublicKey};
 use crate::tls::enrollment::host::{HostKey, Proof, is_signed_by};
 
 /// How a server has come into the roll: each endorsement is signed by the key before it.
@@ -86,7 +86,7 @@ impl EndorsementChain {
 }
 
 /// The node id of the server of this roll that has proven its key.
-pub fn server_in(roll: &Roll, proof: &Proof) -> Option<Uuid> {
+pub fn server_in(roll: &HostRoll, proof: &Proof) -> Option<Uuid> {
     if let Some((id, _)) = roll.servers.iter().find(|(_, key)| **key == proof.key) {
         return Some(*id);
     }
@@ -97,7 +97,7 @@ pub fn server_in(roll: &Roll, proof: &Proof) -> Option<Uuid> {
 }
 
 /// Whether a server belongs to a cluster that was rebuilt from a backup with the rebuild key of this roll.
-pub fn is_rebuilt_from(roll: &Roll, proof: &Proof) -> bool {
+pub fn is_rebuilt_from(roll: &HostRoll, proof: &Proof) -> bool {
     let (Some(rebuild_key), Some(attachment)) = (&roll.rebuild_key, &proof.attachment) else { return false };
     EndorsementChain::decode(attachment).verify(&proof.key, |signer, _| signer == rebuild_key).is_some()
 }

@@ -13,7 +13,7 @@ use super::endorsements::server_in;
 use super::trust::{Exclusion, KnownHosts, PeerPool, Role};
 use crate::limits;
 use crate::state::State;
-use crate::state::enrollment::roll::{HostKeys, PublicKey, Roll};
+use crate::state::enrollment::roll::{HostKeys, HostRoll, PublicKey};
 use crate::state::enrollment::view::EnrollmentView;
 use crate::tls::enrollment::host::Proof;
 
@@ -77,18 +77,18 @@ impl HostTrustStore {
         self.1 == PeerPool::Wan
     }
 
-    pub fn roll(&self) -> Option<Arc<Roll>> {
+    pub fn roll(&self) -> Option<Arc<HostRoll>> {
         self.0.known.borrow().roll().cloned()
     }
 
     /// Waits until the roll differs from this one, and returns it.
-    pub async fn next_roll(&self, last: Option<&Arc<Roll>>) -> Option<Arc<Roll>> {
+    pub async fn next_roll(&self, last: Option<&Arc<HostRoll>>) -> Option<Arc<HostRoll>> {
         let _ = self.0.known.subscribe().wait_for(|known| known.roll() != last).await;
         self.roll()
     }
 
     /// Takes the roll that a server has read after the leader's confirmation.
-    pub fn set_issued(&self, roll: Arc<Roll>) {
+    pub fn set_issued(&self, roll: Arc<HostRoll>) {
         self.change(|known| known.issued = Some(roll));
     }
 
@@ -123,7 +123,7 @@ impl HostTrustStore {
         server_in(&roll, proof) == Some(id) && roll.revocation(id).is_none()
     }
 
-    /// [`Roll::recovered_at`] in the state of this server.
+    /// [`HostRoll::recovered_at`] in the state of this server.
     pub(crate) fn recovered_at(&self) -> Option<u64> {
         self.0.known.borrow().applied.as_ref().map(|roll| roll.recovered_at)
     }

@@ -11,8 +11,8 @@ use uuid::Uuid;
 
 use super::endorsements::server_in;
 use super::hosts::ForkInvitation;
-use crate::state::enrollment::datacenters::Datacenters;
-use crate::state::enrollment::roll::{HostKeys, RevokedHost, Roll};
+use crate::state::enrollment::datacenters::DatacenterTable;
+use crate::state::enrollment::roll::{HostKeys, HostRoll, RevokedHost};
 use crate::tls::enrollment::host::Proof;
 
 /// The pool of nodes to which a connection belongs.
@@ -26,19 +26,19 @@ pub(super) enum PeerPool {
 #[derive(Default)]
 pub(super) struct KnownHosts {
     /// The roll from this host's last enrollment. After a rebuild, it can have a lower version than the one before.
-    pub issued: Option<Arc<Roll>>,
+    pub issued: Option<Arc<HostRoll>>,
     /// The cluster that has issued it.
     pub cluster: Option<Uuid>,
     pub invitation: ForkInvitation,
     /// The roll in the state of this server.
-    pub applied: Option<Arc<Roll>>,
+    pub applied: Option<Arc<HostRoll>>,
     /// The roll of the original, if that state is of a fork.
-    pub before_fork: Option<Arc<Roll>>,
+    pub before_fork: Option<Arc<HostRoll>>,
     /// Empty on a client agent.
     pub revoked_hosts: Arc<BTreeMap<Uuid, RevokedHost>>,
     /// `None` on a client agent.
     pub keys: Option<HostKeys>,
-    pub datacenters: Datacenters,
+    pub datacenters: DatacenterTable,
 }
 
 /// Why a peer is refused.
@@ -63,7 +63,7 @@ pub(in crate::rpc) enum Role {
 
 impl KnownHosts {
     /// The newer of the two rolls.
-    pub fn roll(&self) -> Option<&Arc<Roll>> {
+    pub fn roll(&self) -> Option<&Arc<HostRoll>> {
         self.issued.iter().chain(&self.applied).max_by_key(|roll| roll.version)
     }
 
@@ -121,7 +121,7 @@ mod tests {
     use crate::limits;
     use crate::rpc::enrollment::endorsements::EndorsementChain;
     use crate::rpc::enrollment::hosts::HostTrustStore;
-    use crate::state::enrollment::roll::Revoked;
+    use crate::state::enrollment::roll::RevokedRollEntry;
     use crate::tls::enrollment::host::HostKey;
 
     struct Server(Uuid, HostKey, EndorsementChain);
@@ -145,11 +145,11 @@ mod tests {
 
     fn knowing(version: u64, servers: &[&Server], revoked: &[&Server]) -> HostTrustStore {
         let hosts = HostTrustStore::of_server();
-        hosts.set_issued(Arc::new(Roll {
+        hosts.set_issued(Arc::new(HostRoll {
             version,
             servers: servers.iter().map(|server| (server.0, server.1.public())).collect(),
-            revoked: revoked.iter().map(|server| Revoked { id: server.0, by_operator: true }).collect(),
-            ..Roll::default()
+            revoked: revoked.iter().map(|server| RevokedRollEntry { id: server.0, by_operator: true }).collect(),
+            ..HostRoll::default()
         }));
         hosts
     }

@@ -13,7 +13,7 @@ use crate::coordinate::Coordinate;
 use crate::error::Error;
 use crate::limits;
 use crate::state::catalog::{Catalog, Check};
-use crate::state::{Command, Reply, State};
+use crate::state::{Command, CommandReply, State};
 use crate::store::{ReadOptions, WriteError};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::Instant;
@@ -39,7 +39,7 @@ impl AuthorizedWriter<'_> {
     ///
     /// # Errors
     /// As [`AuthorizedWriter::write`]. [`Error::Request`] for any other command.
-    pub async fn sync(&self, command: Command) -> Result<Reply, WriteError> {
+    pub async fn sync(&self, command: Command) -> Result<CommandReply, WriteError> {
         if !matches!(command, Command::Register(_) | Command::Deregister { .. }) {
             return Err(Error::Request("an agent changes nothing but the catalog".into()).into());
         }
@@ -51,7 +51,7 @@ impl AuthorizedWriter<'_> {
     ///
     /// # Errors
     /// As [`AuthorizedWriter::write`].
-    pub async fn write_catalog(&self, mut command: Command) -> Result<Reply, WriteError> {
+    pub async fn write_catalog(&self, mut command: Command) -> Result<CommandReply, WriteError> {
         if let Command::Register(registration) = &mut command
             && registration.skip_node
         {
@@ -64,7 +64,7 @@ impl AuthorizedWriter<'_> {
         }
         match self.store.narrow(self.caller, command).await? {
             Some(command) => self.write(command).await,
-            None => Ok(Reply::Done(true)),
+            None => Ok(CommandReply::Done(true)),
         }
     }
 }

@@ -7,7 +7,7 @@ use super::DenialReporter;
 use crate::acl::{FilteredByAclFlag, Permission};
 use crate::budget::ClientHost;
 use crate::secret::Secret;
-use crate::state::{Fence, State};
+use crate::state::{LockFence, State};
 use crate::world::World;
 
 /// The sender of one request. A clone stands for the same request.
@@ -23,7 +23,7 @@ pub struct Caller {
     pub(super) needs: &'static [Permission],
     pub(super) confirm: ConfirmWithLeader,
     filtered: FilteredByAclFlag,
-    fence: Option<Arc<Fence>>,
+    fence: Option<Arc<LockFence>>,
 }
 
 /// Whether a server needs its leader to decide about permissions that its own state does not give.
@@ -70,11 +70,11 @@ impl Caller {
     }
 
     /// Makes every write of the request depend on this fence (G3).
-    pub fn under(self, fence: Option<Fence>) -> Caller {
+    pub fn under(self, fence: Option<LockFence>) -> Caller {
         Caller { fence: fence.map(Arc::new), ..self }
     }
 
-    pub fn fence(&self) -> Option<&Fence> {
+    pub fn fence(&self) -> Option<&LockFence> {
         self.fence.as_deref()
     }
 

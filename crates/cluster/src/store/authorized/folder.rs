@@ -6,7 +6,7 @@ use super::{AccessError, AuthorizedWriter};
 use crate::error::Error;
 use crate::limits;
 use crate::state::folder::{FolderChange, FolderCommit, FolderCommitOutcome, KeyEdit};
-use crate::state::{Command, Entry, Fence, Reply};
+use crate::state::{Command, CommandEntry, CommandReply, LockFence};
 use crate::store::{ReadOptions, WriteError};
 use crate::world::FaultPoint;
 
@@ -15,7 +15,7 @@ impl AuthorizedWriter<'_> {
     ///
     /// # Errors
     /// As [`AuthorizedWriter::write`].
-    pub async fn commit(&self, commit: FolderCommit) -> Result<Reply, WriteError> {
+    pub async fn commit(&self, commit: FolderCommit) -> Result<CommandReply, WriteError> {
         self.write_staged(commit, &FolderChange::Commit).await
     }
 
@@ -27,7 +27,7 @@ impl AuthorizedWriter<'_> {
         &self,
         mut commit: FolderCommit,
         change: &(dyn Fn(FolderCommit) -> FolderChange + Sync),
-    ) -> Result<Reply, WriteError> {
+    ) -> Result<CommandReply, WriteError> {
         let world = self.store.unchecked().world();
         let mut parts = parts(std::mem::take(&mut commit.edits), world.entropy.portion(limits::PUSH_PART));
         commit.edits = parts.pop().unwrap_or_default();
@@ -43,7 +43,7 @@ impl AuthorizedWriter<'_> {
             let staging = self.store.writer(self.caller).without_fence();
             for (part, edits) in (0..).zip(parts) {
                 match staging.write(FolderChange::Stage { upload, part, edits }.into()).await? {
-                    Reply::Done(true) => has_staged = true,
+                    CommandReply::Done(true) => has_staged = true,
                     other => return Ok(other),
                 }
                 world.stall_point(FaultPoint::PushPart).await;
@@ -62,7 +62,7 @@ impl AuthorizedWriter<'_> {
                         | AccessError::Failed(Error::Request(_) | Error::Operator(_) | Error::Busy(_))
                 )
             }
-            Err(WriteError::PermissionsChanged(_) | WriteError::Modified) | Ok(Reply::FencedOff { .. }) => true,
+            Err(WriteError::PermissionsChanged(_) | WriteError::Modified) | Ok(CommandReply::FencedOff { .. }) => true,
             // A repeated request gets the first result, and leaves its own parts.
             Ok(_) => self.request.is_some(),
         };
@@ -76,26 +76,26 @@ impl AuthorizedWriter<'_> {
     ///
     /// # Errors
     /// The same.
-    pub async fn dry_run(&self, commit: FolderCommit) -> Result<Reply, WriteError> {
+    pub async fn dry_run(&self, commit: FolderCommit) -> Result<CommandReply, WriteError> {
         let (prefix, command) = (commit.prefix.clone(), Command::from(FolderChange::Commit(commit)));
         self.store.permit(self.caller, &command, true).await?;
         let mut state = self.store.unchecked().look(&ReadOptions::default()).await?.view.state.clone();
         self.store.validate_only(self.caller, &command).await?;
-        if let Some(Fence { lock, token }) = self.fence {
-            self.store.unchecked().raft().require_version(Fence::FIRST_VERSION).await?;
+        if let Some(LockFence { lock, token }) = self.fence {
+            self.store.unchecked().raft().require_version(LockFence::FIRST_VERSION).await?;
             if let Some(reply) = state.fenced_off(lock, *token) {
                 return Ok(reply);
             }
         }
         let simulate = move || {
             let revision = state.folder_revision(prefix.as_bytes());
-            let entry = Entry::new(state.log_time(), command);
+            let entry = CommandEntry::new(state.log_time(), command);
             match state.apply(0, &entry, &mut Vec::new()).reply {
-                Ok(Reply::Folder(FolderCommitOutcome::Written(_))) => {
-                    Ok(Reply::Folder(FolderCommitOutcome::Written(revision)))
+                Ok(CommandReply::Folder(FolderCommitOutcome::Written(_))) => {
+                    Ok(CommandReply::Folder(FolderCommitOutcome::Written(revision)))
                 }
-                Ok(Reply::Folder(FolderCommitOutcome::WrittenInPart(_, skipped))) => {
-                    Ok(Reply::Folder(FolderCommitOutcome::WrittenInPart(revision, skipped)))
+                Ok(CommandReply::Folder(FolderCommitOutcome::WrittenInPart(_, skipped))) => {
+                    Ok(CommandReply::Folder(FolderCommitOutcome::WrittenInPart(revision, skipped)))
                 }
                 refused => refused,
             }

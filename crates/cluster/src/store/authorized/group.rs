@@ -13,7 +13,7 @@ use uuid::Uuid;
 use super::{AuthorizedStore, Caller};
 use crate::acl::{Authorizer, Permissions};
 use crate::state::acl::TokenRow;
-use crate::state::{State, Subject};
+use crate::state::{State, WatchSubject};
 use crate::store::WatchScope;
 use crate::sync::MutexExt;
 
@@ -25,7 +25,7 @@ pub struct CallerGroup {
     by_source: BTreeSet<(Uuid, u64)>,
     /// A token expires without a change of the state (A3).
     expiring: BTreeMap<u64, Arc<TokenRow>>,
-    /// The members have been checked up to this index of [`Subject::Acl`].
+    /// The members have been checked up to this index of [`WatchSubject::Acl`].
     checked: u64,
     changes: watch::Sender<()>,
 }
@@ -47,7 +47,7 @@ impl CallerGroup {
             members: BTreeMap::new(),
             by_source: BTreeSet::new(),
             expiring: BTreeMap::new(),
-            checked: store.unchecked().read_local(|state| state.index_of(Subject::Acl)),
+            checked: store.unchecked().read_local(|state| state.index_of(WatchSubject::Acl)),
             changes: watch::Sender::new(()),
         }
     }
@@ -92,7 +92,7 @@ impl CallerGroup {
     pub fn outdated(&mut self, since: u64) -> BTreeSet<u64> {
         let view = self.store.unchecked().raft().view();
         let state = &view.state;
-        let index = state.index_of(Subject::Acl);
+        let index = state.index_of(WatchSubject::Acl);
         let mut outdated = self.changed_up_to(index).unwrap_or_else(|| {
             self.select(|CallerGroupMember { caller, authorizer, sources, revision }| {
                 *sources != sources_of(state, authorizer)
@@ -112,7 +112,7 @@ impl CallerGroup {
 
     /// The members with a source that has changed. `None` if all may have one.
     fn changed_up_to(&self, index: u64) -> Option<BTreeSet<u64>> {
-        let scope = WatchScope::Prefix(Subject::Acl, "".into());
+        let scope = WatchScope::Prefix(WatchSubject::Acl, "".into());
         let mut changed = BTreeSet::new();
         for (key, revision) in self.store.unchecked().changes_between(&scope, self.checked, index)? {
             if key.as_bytes().is_empty() {

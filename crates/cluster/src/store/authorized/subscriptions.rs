@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::{AuthorizedStore, Caller, stopped};
 use crate::limits;
 use crate::state::acl::ANONYMOUS;
-use crate::state::{Acl, Key, Subject};
+use crate::state::{AclTables, Key, WatchSubject};
 use crate::store::WatchScope;
 use crate::sync::{Mutex, MutexExt};
 
@@ -29,7 +29,7 @@ pub(super) struct TokenSubscriptions {
 }
 
 impl TokenSubscriptions {
-    fn subscribe(&mut self, acl: &Acl, token: SubscribedToken) -> watch::Receiver<()> {
+    fn subscribe(&mut self, acl: &AclTables, token: SubscribedToken) -> watch::Receiver<()> {
         let (sender, _) = self.tokens.entry(token).or_insert_with(|| {
             let sources = token.map(|accessor| acl.sources_of(accessor)).unwrap_or_default();
             self.by_source.extend(sources.iter().map(|source| (*source, token)));
@@ -44,7 +44,7 @@ impl TokenSubscriptions {
         }
     }
 
-    /// Ends the subscriptions that a changed key of [`Subject::Acl`] concerns. The empty key concerns all.
+    /// Ends the subscriptions that a changed key of [`WatchSubject::Acl`] concerns. The empty key concerns all.
     fn notify(&mut self, changed: &Key) {
         self.end(None);
         if changed.as_bytes().is_empty() {
@@ -107,7 +107,7 @@ impl AuthorizedStore {
             let wait = loop {
                 // Without access control, this would count as a blocking query that no client has sent.
                 if self.0.access.is_on()
-                    && let Ok(wait) = store.inner.watch.wait(WatchScope::Prefix(Subject::Acl, "".into()))
+                    && let Ok(wait) = store.inner.watch.wait(WatchScope::Prefix(WatchSubject::Acl, "".into()))
                 {
                     break wait;
                 }
@@ -134,20 +134,20 @@ mod tests {
 
     use super::*;
     use crate::secret::Secret;
-    use crate::state::acl::{self, Change, Grants, MANAGEMENT, READ_ONLY};
-    use crate::state::{Command, Entry, LogTime, State};
+    use crate::state::acl::{self, AclChange, AclGrants, MANAGEMENT, READ_ONLY};
+    use crate::state::{Command, CommandEntry, LogTime, State};
 
     #[test]
     fn a_change_wakes_only_the_tokens_that_it_concerns() {
         let [manager, reader, other] = [10, 11, 12].map(Uuid::from_u128);
-        let grants = Grants { policies: vec![READ_ONLY], ..Grants::default() };
-        let token = acl::Token { secret: Secret("reader".into()), grants, ..acl::Token::default() };
+        let grants = AclGrants { policies: vec![READ_ONLY], ..AclGrants::default() };
+        let token = acl::AclToken { secret: Secret("reader".into()), grants, ..acl::AclToken::default() };
         let mut state = State::default();
         for change in [
             crate::acl::initial_acl(Some((manager, Secret("manager".into()))), 0),
-            Change::SetToken { accessor: reader, new: true, token, life: None },
+            AclChange::SetToken { accessor: reader, new: true, token, life: None },
         ] {
-            let entry = Entry::new(LogTime(0), Command::Acl(change.into()));
+            let entry = CommandEntry::new(LogTime(0), Command::Acl(change.into()));
             state.apply(1, &entry, &mut Vec::new()).reply.unwrap();
         }
         for (changed, woken) in [

@@ -13,11 +13,13 @@ use crate::identity::Identity;
 use crate::leader::{self, LeaderDuties, StateUpdates};
 use crate::raft::{ClusterIdStore, Raft, RaftNodeInfo, RaftOptions};
 use crate::secret::Secret;
-use crate::state::acl::{Change, Grants, Policy, Token};
+use crate::state::acl::{AclChange, AclGrants, AclPolicy, AclToken};
 use crate::state::catalog::Node;
 use crate::state::refusal::Refusal;
-use crate::state::txn::{KvVerb, Operation};
-use crate::state::{AutopilotConfig, ClusterChange, Command, Registration, Reply, STATE_FORMAT, Subject};
+use crate::state::txn::{KvVerb, TxnOperation};
+use crate::state::{
+    AutopilotConfig, CatalogRegistration, ClusterChange, Command, CommandReply, STATE_FORMAT, WatchSubject,
+};
 use crate::storage::checkpoint::MemoryCheckpoint;
 use crate::storage::wal::Wal;
 use crate::store::{KeyStreamEvent, ReadResponse, ReadResult, WatchIndex, WatchScope, WriteError};
@@ -42,9 +44,9 @@ fn run(test: impl AsyncFnOnce(&Server)) {
         world.disk = Arc::new(MemoryDisk::default());
         let (raft, leader, server) = start(&world).await;
         server.set_policy(true, r#"key_prefix "app/" { policy = "write" }"#).await;
-        let grants = Grants { policies: vec![POLICY], ..Grants::default() };
-        let token = Token { secret: Secret(TOKEN.into()), grants, ..Token::default() };
-        server.change(Change::SetToken { accessor: ACCESSOR, new: true, token, life: None }).await;
+        let grants = AclGrants { policies: vec![POLICY], ..AclGrants::default() };
+        let token = AclToken { secret: Secret(TOKEN.into()), grants, ..AclToken::default() };
+        server.change(AclChange::SetToken { accessor: ACCESSOR, new: true, token, life: None }).await;
         world.timeout(Duration::from_secs(120), Box::pin(test(&server))).await.expect("a request waits for ever");
         leader.shutdown();
         raft.shutdown().await;
@@ -98,16 +100,16 @@ async fn start(world: &World) -> (Raft, LeaderDuties, Server) {
 
 impl Server {
     async fn apply(&self, command: Command) {
-        assert_eq!(self.store.unchecked().submit(None, command).await.unwrap().reply, Ok(Reply::Done(true)));
+        assert_eq!(self.store.unchecked().submit(None, command).await.unwrap().reply, Ok(CommandReply::Done(true)));
     }
 
-    async fn change(&self, change: Change) {
+    async fn change(&self, change: AclChange) {
         self.apply(Command::Acl(Box::new(change))).await;
     }
 
     async fn set_policy(&self, new: bool, rules: &str) {
-        let policy = Policy { name: "app".into(), rules: rules.into(), ..Policy::default() };
-        self.change(Change::SetPolicy { id: POLICY, new, policy }).await;
+        let policy = AclPolicy { name: "app".into(), rules: rules.into(), ..AclPolicy::default() };
+        self.change(AclChange::SetPolicy { id: POLICY, new, policy }).await;
     }
 
     /// Reads the revision of the key `app/a`.
@@ -117,7 +119,7 @@ impl Server {
             authorizer.demand(AclResource::Key, "app/a", AccessLevel::Read)?;
             Ok(ReadResult { value: state.kv().get(b"app/a").map(|row| row.modify_index), index: state.kv().index() })
         };
-        self.store.read(caller, &options, WatchScope::Key(Subject::Kv, "app/a".into()), evaluate).await
+        self.store.read(caller, &options, WatchScope::Key(WatchSubject::Kv, "app/a".into()), evaluate).await
     }
 }
 
@@ -131,7 +133,7 @@ fn set(key: &str) -> Command {
 
 fn register(node: &str) -> Command {
     let node = Node { name: node.into(), address: "10.0.0.1".into(), ..Node::default() };
-    Command::Register(Box::new(Registration { node, ..Registration::default() }))
+    Command::Register(Box::new(CatalogRegistration { node, ..CatalogRegistration::default() }))
 }
 
 fn is_denied<T>(result: Result<T, impl Into<WriteError>>) -> bool {
@@ -142,7 +144,7 @@ fn is_denied<T>(result: Result<T, impl Into<WriteError>>) -> bool {
 fn a_caller_reads_and_writes_what_its_token_allows() {
     run(async |server| {
         let store = &server.store;
-        assert_eq!(store.writer(&client(TOKEN)).write(set("app/a")).await, Ok(Reply::Done(true)));
+        assert_eq!(store.writer(&client(TOKEN)).write(set("app/a")).await, Ok(CommandReply::Done(true)));
         assert!(is_denied(store.writer(&client(TOKEN)).write(set("other")).await));
         assert_eq!(store.writer(&client("wrong")).write(set("app/a")).await, Err(UnknownToken.into()));
         let response = server.get(&client(TOKEN), 0).await.unwrap();
@@ -181,7 +183,7 @@ fn a_stream_leaves_out_what_is_hidden_and_ends_with_its_token() {
         assert!(caller.filtered().get() && !stream.is_over());
 
         server.apply(set("app/b")).await;
-        server.change(Change::DropToken(ACCESSOR)).await;
+        server.change(AclChange::DropToken(ACCESSOR)).await;
         assert_eq!((stream.ready(), stream.is_over()), (None, true));
         assert_eq!(stream.ready(), None, "no bookmark passes the change that was not shown");
     });
@@ -206,7 +208,7 @@ fn only_an_agent_of_this_datacenter_is_exempt_and_only_for_its_own_node() {
             store.writer(&agent("dc1")).sync(set("app/a")).await,
             Err(WriteError::Failed(AccessError::Failed(Error::Request(_))))
         ));
-        assert_eq!(store.writer(&agent("dc1")).sync(register("c1")).await, Ok(Reply::Done(true)));
+        assert_eq!(store.writer(&agent("dc1")).sync(register("c1")).await, Ok(CommandReply::Done(true)));
     });
 }
 
@@ -226,8 +228,9 @@ fn every_way_to_write_returns_the_refusal() {
         let caller = client(TOKEN);
         let writer = || server.store.writer(&caller);
         server.apply(Command::Cluster(ClusterChange::Upgrade { version: STATE_FORMAT, new: true })).await;
-        let txn =
-            Command::Txn([KvVerb::Get, KvVerb::Delete].map(|verb| Operation::Kv { key: "app/a".into(), verb }).into());
+        let txn = Command::Txn(
+            [KvVerb::Get, KvVerb::Delete].map(|verb| TxnOperation::Kv { key: "app/a".into(), verb }).into(),
+        );
         assert!(matches!(writer().write(txn).await, Err(WriteError::Refused(Refusal::RolledBack(_)))));
         let no_session = WriteError::Refused(Refusal::SessionNotFound { session: ACCESSOR });
         assert_eq!(writer().lock("app/l".into(), ACCESSOR, None).await, Err(no_session));

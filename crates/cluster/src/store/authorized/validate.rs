@@ -13,9 +13,9 @@ use super::{AccessError, AuthorizedStore, Caller};
 use crate::acl::TokenBearer;
 use crate::error::Error;
 use crate::fair_queue::FairQueue;
-use crate::state::etag::Editable;
+use crate::state::etag::EditableObject;
 use crate::state::folder::{AuthorStamp, FolderChange, FolderCommit, FolderRuleTable, KeyWrite};
-use crate::state::{Command, Fence, Key, State, Subject};
+use crate::state::{Command, Key, LockFence, State, WatchSubject};
 use crate::store::{ReadOptions, WriteError};
 use crate::{busy, limits, validation};
 
@@ -58,13 +58,13 @@ impl AuthorizedStore {
         caller: &Caller,
         command: &Command,
         options: &WriteOptions,
-        fence: Option<&Fence>,
+        fence: Option<&LockFence>,
         newest: bool,
     ) -> Result<ValidatedCommand, AccessError> {
         let is_folder = matches!(command, Command::Folder(_));
         let mut names_keys = is_folder;
         command.key_writes(&mut |_| names_keys = true);
-        let plain = |state: &State| (!command.has_rule(state.rules())).then(|| state.index_of(Subject::Revoked));
+        let plain = |state: &State| (!command.has_rule(state.rules())).then(|| state.index_of(WatchSubject::Revoked));
         if !names_keys && fence.is_none() {
             return Ok(ValidatedCommand { annotated: None, index: None });
         }
@@ -84,7 +84,8 @@ impl AuthorizedStore {
         command: &Command,
         (etag, message): (&str, &str),
     ) -> Result<Command, WriteError> {
-        let object = Editable::of(command).ok_or_else(|| Error::Request("only a replacement takes an etag".into()))?;
+        let object =
+            EditableObject::of(command).ok_or_else(|| Error::Request("only a replacement takes an etag".into()))?;
         let state = &self.0.store.look(&ReadOptions::default()).await?.view.state;
         let conditional = state.if_unchanged(&object, command.clone(), self.stamp(caller, state, message))?;
         self.0.store.raft().require_version(conditional.first_version()).await?;
@@ -100,7 +101,7 @@ impl AuthorizedStore {
         caller: &Caller,
         command: &Command,
         options: &WriteOptions,
-        fence: Option<&Fence>,
+        fence: Option<&LockFence>,
         mut newest: bool,
     ) -> Result<ValidatedCommand, AccessError> {
         let store = &self.0.store;
@@ -126,7 +127,7 @@ impl AuthorizedStore {
             None if is_stamped => Some(command.clone().annotated(stamp(), options.expire)?),
             None => None,
         };
-        Ok(ValidatedCommand { annotated, index: Some(state.index_of(Subject::Revoked)) })
+        Ok(ValidatedCommand { annotated, index: Some(state.index_of(WatchSubject::Revoked)) })
     }
 
     /// Checks the values of a command against the rules in this server's state.

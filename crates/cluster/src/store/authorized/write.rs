@@ -14,8 +14,11 @@ use crate::error::Error;
 use crate::leader::guarded::{self, AuthorizationStamp};
 use crate::leader::requests;
 use crate::state::folder::{FolderChange, FolderCommit};
-use crate::state::txn::{self, Operation};
-use crate::state::{Command, Fence, IdempotencyKey, Key, Origin, Quota, Reply, Session, State, Subject, etcd};
+use crate::state::txn::{self, TxnOperation};
+use crate::state::{
+    Command, CommandReply, IdempotencyKey, Key, LockFence, Session, SessionQuota, State, WatchSubject, WriteOrigin,
+    etcd,
+};
 use crate::store::{LiveSession, ReadOptions, WriteError, unlogged};
 use crate::world::{FaultPoint, World};
 use crate::{busy, limits};
@@ -33,7 +36,7 @@ pub(super) struct PermittedCommand {
 
 /// One attempt of a write, authorized and validated.
 struct WriteAttempt {
-    origin: Origin,
+    origin: WriteOrigin,
     /// The annotated form that takes the place of the command.
     annotated: Option<Command>,
     /// See [`PermittedCommand::unlogged`]. Locks and new sessions always need a permission, so they ignore it.
@@ -46,7 +49,7 @@ pub struct AuthorizedWriter<'a> {
     pub(super) store: &'a AuthorizedStore,
     pub(super) caller: &'a Caller,
     pub(super) request: Option<IdempotencyKey>,
-    pub(super) fence: Option<&'a Fence>,
+    pub(super) fence: Option<&'a LockFence>,
     options: &'a WriteOptions,
 }
 
@@ -80,7 +83,7 @@ impl<'a> AuthorizedWriter<'a> {
     /// # Errors
     /// The state refuses it, a permission is missing, or as `Raft::submit`. [`Error::Request`] if a value breaks the
     /// rule of its folder.
-    pub async fn write(&self, command: Command) -> Result<Reply, WriteError> {
+    pub async fn write(&self, command: Command) -> Result<CommandReply, WriteError> {
         // The permissions and the values of a stored draft are checked here, so this server must have it.
         let newest = matches!(
             command.folder_change(),
@@ -102,7 +105,7 @@ impl<'a> AuthorizedWriter<'a> {
                 None => self.store.unchecked().raft().submit_for(Some(self.caller.host()), origin, command).await?,
             };
             match response.reply.map_err(WriteError::Refused)? {
-                Reply::PermissionsChanged => Err(WriteError::PermissionsChanged(response.revision)),
+                CommandReply::PermissionsChanged => Err(WriteError::PermissionsChanged(response.revision)),
                 reply => Ok(reply),
             }
         };
@@ -130,7 +133,7 @@ impl<'a> AuthorizedWriter<'a> {
     pub async fn create_session(
         &self,
         mut new: NewSession,
-        quota: Option<Quota>,
+        quota: Option<SessionQuota>,
     ) -> Result<Option<LiveSession>, WriteError> {
         debug_assert!(self.fence.is_none(), "G3: a new session would drop its fence");
         if new.node.is_empty() {
@@ -157,7 +160,7 @@ impl<'a> AuthorizedWriter<'a> {
             let PermittedCommand { token, permissions_index, mut unlogged } =
                 store.permit(caller, command, newest).await?;
             // The reply tells of the lock, so a caller that exercises no permission to write must be able to read it.
-            if let (Some(Fence { lock, .. }), Some(state)) = (fence, &unlogged) {
+            if let (Some(LockFence { lock, .. }), Some(state)) = (fence, &unlogged) {
                 let authorizer = store.authorizer(caller, state)?;
                 authorizer.demand(AclResource::Key, lock.as_bytes(), AccessLevel::Read).map_err(AccessError::from)?;
             }
@@ -185,7 +188,7 @@ impl<'a> AuthorizedWriter<'a> {
                 }
             };
             let permissions_index = permissions_index.into_iter().chain(index).min();
-            let origin = Origin::new(self.request, token, permissions_index);
+            let origin = WriteOrigin::new(self.request, token, permissions_index);
             store.unchecked().world().stall_point(FaultPoint::AuthorizedWrite).await;
             let revision = match submit(WriteAttempt { origin, annotated, unlogged }).await {
                 Err(WriteError::PermissionsChanged(revision)) => revision,
@@ -216,7 +219,7 @@ impl AuthorizedStore {
         newest: bool,
     ) -> Result<PermittedCommand, AccessError> {
         // With this index, the state refuses a write that has missed `auth enable`.
-        let by_users = |state: &State| (caller.must_authenticate(state), Some(state.index_of(Subject::Revoked)));
+        let by_users = |state: &State| (caller.must_authenticate(state), Some(state.index_of(WatchSubject::Revoked)));
         let (must_authenticate, permissions_index) =
             if caller.may_be_user { self.0.store.read_local(by_users) } else { (false, None) };
         if !(must_authenticate || self.0.access.may_be_on()) {
@@ -239,7 +242,7 @@ impl AuthorizedStore {
             let unlogged = (!authorization?.may_propose).then(|| state.clone().into());
             Ok::<_, AccessError>(PermittedCommand {
                 token: authorizer.accessor(),
-                permissions_index: Some(state.index_of(Subject::Revoked)),
+                permissions_index: Some(state.index_of(WatchSubject::Revoked)),
                 unlogged,
             })
         };
@@ -288,14 +291,14 @@ impl AuthorizedStore {
         &self,
         caller: &Caller,
         options: &ReadOptions,
-        parts: &[Operation],
-    ) -> Result<Vec<txn::Failure>, AccessError> {
+        parts: &[TxnOperation],
+    ) -> Result<Vec<txn::TxnFailure>, AccessError> {
         let refused = |state: &State, authorizer: &Authorizer| {
             Ok::<_, AccessError>(acl::refused_parts(state, authorizer.permissions(), parts))
         };
         match self.0.access.may_be_on() {
             false => Ok(Vec::new()),
-            true if parts.iter().all(Operation::only_reads) => {
+            true if parts.iter().all(TxnOperation::only_reads) => {
                 Ok(self.read_once(caller, options, refused).await?.value.unwrap_or_default())
             }
             true if self.decide(caller, false, &refused).await?.is_empty() => Ok(Vec::new()),
@@ -327,7 +330,7 @@ impl AuthorizedStore {
         state: &State,
     ) -> Result<AuthorizationStamp, AccessError> {
         let token = if self.enforces(caller, state) { self.authorizer(caller, state)?.accessor() } else { None };
-        Ok(AuthorizationStamp { token, permissions_index: state.index_of(Subject::Revoked) })
+        Ok(AuthorizationStamp { token, permissions_index: state.index_of(WatchSubject::Revoked) })
     }
 }
 
@@ -345,7 +348,7 @@ fn needs_newest(state: &State, command: &Command) -> bool {
         Command::SessionDestroy { id } => is_unknown(id),
         Command::Etcd(change) => matches!(**change, etcd::EtcdChange::Revoke(_)),
         Command::Txn(operations) => {
-            operations.iter().any(|it| matches!(it, Operation::SessionDelete(id) if is_unknown(id)))
+            operations.iter().any(|it| matches!(it, TxnOperation::SessionDelete(id) if is_unknown(id)))
         }
         _ => false,
     }
@@ -356,8 +359,8 @@ fn changes_catalog(command: &Command) -> bool {
     match command {
         Command::Register(_) | Command::Deregister { .. } => true,
         Command::Txn(operations) => operations.iter().any(|operation| match operation {
-            Operation::Kv { .. } | Operation::GetRanges(_) | Operation::SessionDelete(_) => false,
-            Operation::Node { .. } | Operation::Service { .. } | Operation::Check { .. } => true,
+            TxnOperation::Kv { .. } | TxnOperation::GetRanges(_) | TxnOperation::SessionDelete(_) => false,
+            TxnOperation::Node { .. } | TxnOperation::Service { .. } | TxnOperation::Check { .. } => true,
         }),
         _ => false,
     }

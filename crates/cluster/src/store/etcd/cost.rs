@@ -62,15 +62,15 @@ pub(super) fn deletion_results(
 mod tests {
     use super::*;
     use crate::state::etcd::{EtcdChange, PutOp};
-    use crate::state::{Command, Entry, Reply, State};
+    use crate::state::{Command, CommandEntry, CommandReply, State};
 
     #[test]
     fn the_history_has_the_results_of_a_deletion() {
         let mut state = State::default();
         let mut apply = |operation| {
             let command = Command::Etcd(EtcdChange::Txn(EtcdTxn::of(operation)).into());
-            let entry = Entry::new(state.log_time(), command);
-            let Ok(Reply::Etcd(Ok(executed))) = state.apply(1, &entry, &mut Vec::new()).reply else {
+            let entry = CommandEntry::new(state.log_time(), command);
+            let Ok(CommandReply::Etcd(Ok(executed))) = state.apply(1, &entry, &mut Vec::new()).reply else {
                 panic!("refused")
             };
             (state.etcd().clone(), executed)

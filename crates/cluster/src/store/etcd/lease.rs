@@ -9,7 +9,7 @@ use crate::error::Error;
 use crate::leader::{LeasesResponse, RenewResponse, guarded, requests};
 use crate::limits;
 use crate::state::Key;
-use crate::state::cursor::{Cursor, etcd_leases, keys_of_lease};
+use crate::state::cursor::{TableCursor, etcd_leases, keys_of_lease};
 use crate::state::etcd::migration::check_lease_not_copied;
 use crate::state::etcd::{EtcdChange, EtcdLease};
 use crate::store::authorized::attempts_exhausted;
@@ -86,7 +86,7 @@ impl EtcdStore {
         caller: &Caller,
         id: i64,
         with_keys: bool,
-    ) -> Result<Option<(LeaseLeft, impl Cursor<Key> + use<>)>, EtcdError> {
+    ) -> Result<Option<(LeaseLeft, impl TableCursor<Key> + use<>)>, EtcdError> {
         let view = self.authorized.look(caller, &ReadOptions::default()).await?.view;
         let space = view.state.etcd();
         // Only the keys of a lease are secret.
@@ -108,7 +108,7 @@ impl EtcdStore {
     ///
     /// # Errors
     /// The caller may not read the keys of all leases, or there is no leader.
-    pub async fn lease_ids(&self, caller: &Caller) -> Result<impl Cursor<i64> + use<>, EtcdError> {
+    pub async fn lease_ids(&self, caller: &Caller) -> Result<impl TableCursor<i64> + use<>, EtcdError> {
         let view = self.authorized.look(caller, &ReadOptions::default()).await?.view;
         let (keys, authorizer) = (view.state.etcd(), self.authorized.authorizer(caller, &view.state)?);
         let ids = etcd_leases(keys).map(|lease| lease.id);

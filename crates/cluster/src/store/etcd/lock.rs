@@ -24,7 +24,7 @@ use crate::state::etcd::{
     CompareOperator, CompareTarget, EtcdChange, EtcdKeyRow, EtcdOp, EtcdOpResult, EtcdRefusal, EtcdTxn, KeyRange,
     PutOp, RangeQuery, SortTarget, TxnBlock, TxnCompare,
 };
-use crate::state::{Command, Key, State, Subject};
+use crate::state::{Command, Key, State, WatchSubject};
 use crate::store::{ReadConsistency, WatchScope, WriteError};
 use crate::world::FaultPoint;
 
@@ -172,7 +172,7 @@ impl EtcdWriter<'_> {
     ) -> Result<(), EtcdError> {
         let store = self.keys.store();
         store.world().stall_point(FaultPoint::EtcdLockWait).await;
-        let wait = |key: &Key| store.inner.watch.wait(WatchScope::Key(Subject::Etcd, key.clone()));
+        let wait = |key: &Key| store.inner.watch.wait(WatchScope::Key(WatchSubject::Etcd, key.clone()));
         let (own, other) = (wait(key)?, wait(&ahead.0)?);
         let may = |permissions: &Permissions| {
             permissions.demand_range(queue, AccessLevel::Read)?;

@@ -13,9 +13,9 @@ use super::{EtcdError, EtcdStore};
 use crate::acl::{AccessLevel, Authorizer};
 use crate::limits;
 use crate::state::State;
-use crate::state::cursor::{Cursor, etcd_changes};
+use crate::state::cursor::{TableCursor, etcd_changes};
 use crate::state::etcd::{EtcdEvent, EtcdKeyRow, EtcdKeySpace, KeyRange};
-use crate::state::history::History;
+use crate::state::history::KeyHistory;
 use crate::store::watch::WatchRegistration;
 use crate::store::{AccessError, Caller, ConfirmWithLeader};
 
@@ -52,7 +52,7 @@ pub enum EtcdWatchChanges {
 /// A revision with too many changes for a [`EtcdWatchBatch`]. It keeps its history in memory.
 pub struct LongRevision {
     pub revision: u64,
-    history: History<EtcdKeyRow>,
+    history: KeyHistory<EtcdKeyRow>,
     range: KeyRange,
     /// The revision whose old rows are gone.
     compacted: u64,
@@ -60,7 +60,7 @@ pub struct LongRevision {
 
 impl LongRevision {
     /// It has `None` for each change of another key, so that its reader can pause between any two changes.
-    pub fn events(self) -> impl Cursor<Option<Arc<EtcdEvent>>> {
+    pub fn events(self) -> impl TableCursor<Option<Arc<EtcdEvent>>> {
         let LongRevision { revision, history, range, compacted } = self;
         etcd_changes(&history, revision)
             .map(move |event| range.contains(event.key.as_bytes()).then(|| visible(&event, compacted)))
@@ -216,7 +216,7 @@ mod tests {
     use super::*;
     use crate::raft::{StateView, StateViewObserver};
     use crate::state::etcd::{EtcdChange, EtcdOp, EtcdTxn, PutOp};
-    use crate::state::{Command, Entry};
+    use crate::state::{Command, CommandEntry};
     use crate::store::watch::WatchIndex;
 
     #[test]
@@ -231,7 +231,7 @@ mod tests {
             let put = PutOp { key: key.into(), value: Some("v".into()), lease: Some(0), returns_old: false };
             let command = Command::Etcd(EtcdChange::Txn(EtcdTxn::of(EtcdOp::Put(put))).into());
             let mut touched = Vec::new();
-            state.apply(1, &Entry::new(state.log_time(), command), &mut touched);
+            state.apply(1, &CommandEntry::new(state.log_time(), command), &mut touched);
             if is_published {
                 let mut view = StateView::default();
                 view.state.clone_from(&state);
@@ -255,7 +255,7 @@ mod tests {
         let puts = (0..200).map(|number| put(format!("{}{number}", ["a", "b"][number % 2])));
         for operation in puts.chain([deletion, put("a".into())]) {
             let command = Command::Etcd(EtcdChange::Txn(EtcdTxn::of(operation)).into());
-            state.apply(1, &Entry::new(state.log_time(), command), &mut Vec::new());
+            state.apply(1, &CommandEntry::new(state.log_time(), command), &mut Vec::new());
         }
         let range = KeyRange::prefix(b"a");
         let wait = Arc::new(Arc::<WatchIndex>::default().wait_for_range(&range).unwrap());

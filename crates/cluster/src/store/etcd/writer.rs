@@ -4,7 +4,7 @@ use super::{EtcdError, EtcdStore, EtcdTxnResult, response_lost};
 use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
 use crate::error::Error;
 use crate::state::etcd::{EtcdChange, EtcdOpResult, EtcdTxn, ExecutedEtcdChange};
-use crate::state::{Command, Reply, users};
+use crate::state::{Command, CommandReply, users};
 use crate::store::{Caller, ReadConsistency, WriteError};
 
 /// The calls of one caller that can write. etcd's protocol has neither request ids nor options.
@@ -68,7 +68,7 @@ impl EtcdWriter<'_> {
     pub async fn write(&self, change: EtcdChange) -> Result<ExecutedEtcdChange, WriteError<EtcdError>> {
         let written = self.keys.authorized.writer(self.caller).write(Command::Etcd(change.into())).await;
         match written.map_err(WriteError::widen::<EtcdError>)? {
-            Reply::Etcd(outcome) => Ok(outcome.map_err(EtcdError::Refused)?),
+            CommandReply::Etcd(outcome) => Ok(outcome.map_err(EtcdError::Refused)?),
             other => Err(Error::Unknown(format!("the change may or may not be done: {other:?}")).into()),
         }
     }
@@ -80,7 +80,7 @@ impl EtcdWriter<'_> {
     pub async fn change_users(&self, change: users::EtcdAuthChange) -> Result<(), WriteError<EtcdError>> {
         let written = self.keys.authorized.writer(self.caller).write(Command::Users(change.into())).await;
         match written.map_err(WriteError::widen::<EtcdError>)? {
-            Reply::Done(true) => Ok(()),
+            CommandReply::Done(true) => Ok(()),
             other => Err(Error::Unknown(format!("the change may or may not be done: {other:?}")).into()),
         }
     }

@@ -17,7 +17,7 @@ use crate::state::zookeeper::{
     ZnodeOp, ZnodeWriteBatch, ZnodeWriteRequest, ZooKeeperChange, ZooKeeperCredentials, ZooKeeperOutcome,
     ZooKeeperSessionRow,
 };
-use crate::state::{Command, Origin, Reply, State};
+use crate::state::{Command, CommandReply, State, WriteOrigin};
 use crate::store::{Caller, unlogged};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, ProblemKind};
@@ -78,7 +78,7 @@ impl ZooKeeperStore {
         let command = Command::ZooKeeper(change.into());
         if !self.has_permission(caller) {
             let simulate =
-                |state: &State| outcome(unlogged::simulate(state, Origin::default(), command.clone()).reply?);
+                |state: &State| outcome(unlogged::simulate(state, WriteOrigin::default(), command.clone()).reply?);
             let predicted = match self.store().read_local(simulate)? {
                 connected @ ZooKeeperOutcome::Connected(_) => connected,
                 _ => simulate(&self.store().inner.raft.linearizable().await?.state)?,
@@ -133,7 +133,7 @@ impl ZooKeeperStore {
     pub(super) async fn propose_batch(
         &self,
         host: ClientHost,
-        origin: Origin,
+        origin: WriteOrigin,
         mut batch: ZnodeWriteBatch,
     ) -> Result<Option<ZooKeeperOutcome>> {
         let command = |batch| Command::ZooKeeper(ZooKeeperChange::Write(batch).into());
@@ -150,8 +150,8 @@ impl ZooKeeperStore {
         if !batch.requests.is_empty() {
             let view = Box::pin(self.store().inner.raft.linearizable()).await?;
             match unlogged::respond(&view.state, origin, command(batch))?.reply? {
-                Reply::ZooKeeper(ZooKeeperOutcome::Written(results)) => written = results,
-                Reply::PermissionsChanged => return Ok(None),
+                CommandReply::ZooKeeper(ZooKeeperOutcome::Written(results)) => written = results,
+                CommandReply::PermissionsChanged => return Ok(None),
                 ended => return outcome(ended).map(Some),
             }
         }
@@ -169,9 +169,9 @@ fn writes(request: &ZnodeWriteRequest) -> bool {
     matches!(request, ZnodeWriteRequest::Ops(ops) if ops.iter().any(|op| !matches!(op, ZnodeOp::Check { .. } | ZnodeOp::Refused(_))))
 }
 
-fn outcome(reply: Reply) -> Result<ZooKeeperOutcome> {
+fn outcome(reply: CommandReply) -> Result<ZooKeeperOutcome> {
     match reply {
-        Reply::ZooKeeper(outcome) => Ok(outcome),
+        CommandReply::ZooKeeper(outcome) => Ok(outcome),
         other => Err(Error::Bug(format!("{other:?} answers a request of ZooKeeper's protocol"))),
     }
 }

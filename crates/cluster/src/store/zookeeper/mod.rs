@@ -25,7 +25,7 @@ use super::{AccessError, AuthorizedStore, Caller, Store, WatchScope};
 use crate::budget::{BudgetAccount, ClientHost};
 use crate::error::{Error, Result};
 use crate::state::zookeeper::{SessionHandshake, ZooKeeperChange, ZooKeeperCredentials, ZooKeeperOutcome};
-use crate::state::{Command, Key, Origin, Quota, Reply, State, Subject};
+use crate::state::{Command, CommandReply, Key, SessionQuota, State, WatchSubject, WriteOrigin};
 use crate::world::ProblemKind;
 use crate::world::retry::Retry;
 use crate::{busy, limits};
@@ -98,7 +98,7 @@ impl ZooKeeperStore {
         self: &Arc<Self>,
         client: ZooKeeperCaller,
         handshake: SessionHandshake,
-        quota: Option<Quota>,
+        quota: Option<SessionQuota>,
     ) -> Result<Option<(ZooKeeperSession, ConnectionLease)>> {
         // The leader begins a lease when it applies the entry, so the entry is the first renewal.
         let asked = self.store().world().clock.now();
@@ -116,7 +116,7 @@ impl ZooKeeperStore {
             other => return Err(Error::Bug(format!("{other:?} answers a handshake"))),
         };
         let key = Key::from(&row.timer().as_bytes()[..]);
-        let end = self.store().inner.watch.wait(WatchScope::Key(Subject::ZooKeeperSession, key))?;
+        let end = self.store().inner.watch.wait(WatchScope::Key(WatchSubject::ZooKeeperSession, key))?;
         let table = &self.tables[self.connections.fetch_add(1, Relaxed) % self.tables.len()];
         let lease = ConnectionLease::new(self.clone(), &row, client.caller.clone(), asked, end);
         let watcher = table.watcher(row.id);
@@ -125,7 +125,7 @@ impl ZooKeeperStore {
 
     /// Writes a command once, also across an election, and waits until this server has applied it. `None` if the
     /// permissions of its origin have changed.
-    async fn propose(&self, origin: impl Into<Origin>, command: &Command) -> Result<Option<ZooKeeperOutcome>> {
+    async fn propose(&self, origin: impl Into<WriteOrigin>, command: &Command) -> Result<Option<ZooKeeperOutcome>> {
         self.propose_for(None, origin.into(), command).await
     }
 
@@ -133,7 +133,7 @@ impl ZooKeeperStore {
     async fn propose_for(
         &self,
         host: Option<ClientHost>,
-        origin: Origin,
+        origin: WriteOrigin,
         command: &Command,
     ) -> Result<Option<ZooKeeperOutcome>> {
         let raft = &self.store().inner.raft;
@@ -141,8 +141,8 @@ impl ZooKeeperStore {
         raft.reach(response.revision).await?;
         // The protocol has no status for a refused command, so every refusal ends the connection.
         match response.reply? {
-            Reply::ZooKeeper(outcome) => Ok(Some(outcome)),
-            Reply::PermissionsChanged => Ok(None),
+            CommandReply::ZooKeeper(outcome) => Ok(Some(outcome)),
+            CommandReply::PermissionsChanged => Ok(None),
             other => Err(Error::Unknown(format!("the change may or may not be done: {other:?}"))),
         }
     }
@@ -162,7 +162,7 @@ pub async fn reap(store: Store, interval: Duration) {
                 .await
                 .map(|response| response.reply)
             {
-                Ok(Ok(Reply::ZooKeeper(ZooKeeperOutcome::Done { has_more: true, .. }))) => {}
+                Ok(Ok(CommandReply::ZooKeeper(ZooKeeperOutcome::Done { has_more: true, .. }))) => {}
                 Ok(_) => break,
                 Err(error) => retry.fail(error).await,
             }

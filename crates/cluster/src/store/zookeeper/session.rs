@@ -16,12 +16,12 @@ use super::{
 use crate::acl::AccessLevel;
 use crate::budget::{BudgetPermit, BudgetResource};
 use crate::error::{Error, Result};
-use crate::state::cursor::{Cursor, ephemerals};
+use crate::state::cursor::{TableCursor, ephemerals};
 use crate::state::zookeeper::{
     self, FailedZnodeOp, ZnodeEvent, ZnodeOp, ZnodeWriteBatch, ZnodeWriteRequest, ZnodeWriteResult,
     ZooKeeperCredentials, ZooKeeperErrorCode, ZooKeeperOutcome,
 };
-use crate::state::{Origin, State, Subject};
+use crate::state::{State, WatchSubject, WriteOrigin};
 use crate::store::{Caller, ReadOptions};
 use crate::world::ProblemKind;
 use crate::{busy, limits};
@@ -37,7 +37,7 @@ pub struct ZooKeeperSession {
 
 impl ZooKeeperSession {
     /// The paths of its ephemeral nodes in the newest state of this server, and the zxid of that state.
-    pub fn ephemerals(&self) -> Result<(u64, impl Cursor<String> + use<>)> {
+    pub fn ephemerals(&self) -> Result<(u64, impl TableCursor<String> + use<>)> {
         let view = self.store.store().inner.raft.view();
         let namespace = self.reader(&view.state)?.namespace;
         Ok((namespace.zxid(), ephemerals(namespace, self.row.id)))
@@ -98,8 +98,8 @@ impl ZooKeeperSession {
         self.wait_for_token(caller).await?;
         let mut is_newest = false;
         for _ in self.store.authorized.attempts() {
-            let (permissions, index) =
-                store.read_local(|state| (self.store.permissions(caller, state), state.index_of(Subject::Revoked)));
+            let (permissions, index) = store
+                .read_local(|state| (self.store.permissions(caller, state), state.index_of(WatchSubject::Revoked)));
             let permissions = match permissions {
                 Err(_) if !is_newest => Permissions::of(None),
                 permissions => permissions?,
@@ -130,7 +130,7 @@ impl ZooKeeperSession {
                 credentials,
                 requests: permitted,
             };
-            let origin = Origin::new(None, permissions.accessor, access.may_be_on().then_some(index));
+            let origin = WriteOrigin::new(None, permissions.accessor, access.may_be_on().then_some(index));
             match self.store.propose_batch(self.client.caller.host(), origin, batch).await? {
                 Some(ZooKeeperOutcome::Written(written)) => return Ok(written),
                 Some(_) => return Err(ended()),

@@ -21,7 +21,7 @@ use crate::error::{Error, Result};
 use crate::raft::StateView;
 use crate::state::cursor::znode_events_after;
 use crate::state::zookeeper::{ZnodeEvent, ZnodeEventKind, ZooKeeperErrorCode};
-use crate::state::{Key, Subject};
+use crate::state::{Key, WatchSubject};
 use crate::store::{Store, WatchScope};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::retry::Retry;
@@ -204,7 +204,7 @@ impl ZnodeWatchTable {
             let mut retry =
                 Retry::urgent(self.store.world(), "watches of ZooKeeper's clients", limits::FULL_DISK_RETRY);
             let wait = loop {
-                let pause = match self.store.inner.watch.wait(WatchScope::Key(Subject::Znode, "".into())) {
+                let pause = match self.store.inner.watch.wait(WatchScope::Key(WatchSubject::Znode, "".into())) {
                     Ok(wait) => break wait,
                     Err(error) => retry.fail(error),
                 };

@@ -8,8 +8,8 @@ use super::messages::{Application, DatacenterResponse};
 use crate::enrollment::messages::{Base64Encoded, EnrollError};
 use crate::state::Command;
 use crate::state::enrollment::SecretHash;
-use crate::state::enrollment::datacenters::{Datacenter, DatacenterChange, DatacenterRow};
-use crate::state::enrollment::roll::{PublicKey, Roll};
+use crate::state::enrollment::datacenters::{DatacenterChange, DatacenterRow, FederatedDatacenter};
+use crate::state::enrollment::roll::{HostRoll, PublicKey};
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::refusal::Refusal;
 use crate::tls::enrollment::host::Proof;
@@ -68,7 +68,7 @@ fn next_step(
     }
 }
 
-fn has_reported(datacenter: &Datacenter) -> bool {
+fn has_reported(datacenter: &FederatedDatacenter) -> bool {
     datacenter.roll.version > 0
 }
 
@@ -95,8 +95,13 @@ impl OtherDatacenters {
             let change = match next_step(&application, &proof.key, seen)? {
                 DatacenterAdmissionStep::Bootstrap => {
                     self.wan.open().await?;
-                    let roll = Roll { servers: [(id, proof.key.clone())].into(), ..Roll::default() }.into();
-                    let datacenter = Datacenter { name: name.clone(), first_server: id, roll, ..Datacenter::default() };
+                    let roll = HostRoll { servers: [(id, proof.key.clone())].into(), ..HostRoll::default() }.into();
+                    let datacenter = FederatedDatacenter {
+                        name: name.clone(),
+                        first_server: id,
+                        roll,
+                        ..FederatedDatacenter::default()
+                    };
                     DatacenterChange::Bootstrap { token, now, datacenter }
                 }
                 DatacenterAdmissionStep::Welcome => {
@@ -133,7 +138,7 @@ mod tests {
         // By the version of its roll, the key of its first server, and the end of the applicant's ticket.
         let row = |version, key: u8, expires| {
             let mut row = DatacenterRow::default();
-            row.datacenter.roll = Roll { version, servers: [(id, vec![key])].into(), ..Roll::default() }.into();
+            row.datacenter.roll = HostRoll { version, servers: [(id, vec![key])].into(), ..HostRoll::default() }.into();
             row.issued = vec![JoinTokenRow { hash: ticket, server: true, expires, uses_left: Some(1) }];
             Some(row)
         };

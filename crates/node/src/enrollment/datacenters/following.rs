@@ -23,8 +23,8 @@ use crate::limits;
 use crate::rpc::enrollment::endorsements::server_in;
 use crate::rpc::enrollment::exchange::enroll_host;
 use crate::rpc::lineage::ForkSighting;
-use crate::state::enrollment::datacenters::{Datacenter, Report};
-use crate::state::enrollment::roll::Roll;
+use crate::state::enrollment::datacenters::{FederatedDatacenter, Report};
+use crate::state::enrollment::roll::HostRoll;
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::fork::{ForkChange, ForkView, is_same_cluster};
 use crate::state::{Command, State};
@@ -41,9 +41,9 @@ struct ContactedServer {
 /// `dialed` are the responses at the known addresses of a datacenter, and `offered` those at the addresses in the
 /// fork's report.
 fn sighting(
-    original: &Roll,
-    fork: &Roll,
-    rejected: Option<&Roll>,
+    original: &HostRoll,
+    fork: &HostRoll,
+    rejected: Option<&HostRoll>,
     dialed: &[ContactedServer],
     offered: &[ContactedServer],
 ) -> ForkSighting {
@@ -114,13 +114,13 @@ impl OtherDatacenters {
     }
 
     /// Asks the WAN ports at these addresses which cluster they belong to.
-    async fn identities(&self, datacenter: &Datacenter, addresses: &[String]) -> Vec<ContactedServer> {
+    async fn identities(&self, datacenter: &FederatedDatacenter, addresses: &[String]) -> Vec<ContactedServer> {
         let addresses = addresses.iter().take(limits::MAX_SERVERS).filter_map(|text| text.parse().ok());
         let calls = Vec::from_iter(addresses.map(|address| self.identity_at(datacenter, address)));
         join_all(calls).await.into_iter().flatten().collect()
     }
 
-    async fn identity_at(&self, datacenter: &Datacenter, address: SocketAddr) -> Option<ContactedServer> {
+    async fn identity_at(&self, datacenter: &FederatedDatacenter, address: SocketAddr) -> Option<ContactedServer> {
         let (own, name, proven) = (self.authenticators.presented(), server_name(&datacenter.name), OnceLock::new());
         let note = |proof: &Proof| {
             proven.get_or_init(|| proof.clone());
@@ -166,10 +166,10 @@ mod tests {
 
     #[test]
     fn a_fork_is_told_from_its_original_although_they_share_a_key() {
-        let roll = |keys: &[u8], recovered_at| Roll {
+        let roll = |keys: &[u8], recovered_at| HostRoll {
             servers: keys.iter().map(|key| (Uuid::from_u128((*key).into()), vec![*key])).collect(),
             recovered_at,
-            ..Roll::default()
+            ..HostRoll::default()
         };
         // By the server's key, and what it says.
         let response = |key: u8, says: Option<(u64, bool)>| ContactedServer {

@@ -28,7 +28,7 @@ use crate::gossip::{Gossip, GossipKeyring, MemberStatus};
 use crate::limits;
 use crate::rpc::enrollment::hosts::FederationHandler;
 use crate::state::State;
-use crate::state::enrollment::datacenters::{DatacenterRow, Datacenters, Report};
+use crate::state::enrollment::datacenters::{DatacenterRow, DatacenterTable, Report};
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::fork::ForkView;
 use crate::store::{ReadOptions, Store};
@@ -91,7 +91,7 @@ impl OtherDatacenters {
         tokio::join!(reports, forks, self.join_pool(), self.exclude_revoked(), self.spread_keys(lan));
     }
 
-    fn datacenters(&self) -> Datacenters {
+    fn datacenters(&self) -> DatacenterTable {
         self.store.read_local(|state| EnrollmentView::of(state).datacenters())
     }
 

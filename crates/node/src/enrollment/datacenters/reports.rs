@@ -22,11 +22,11 @@ use crate::limits;
 use crate::rpc::enrollment::endorsements::{is_rebuilt_from, server_in};
 use crate::rpc::enrollment::exchange::enroll_host;
 use crate::state::enrollment::datacenters::{
-    Datacenter, DatacenterChange, DatacenterRow, Datacenters, Directory, Report,
+    DatacenterChange, DatacenterRow, DatacenterTable, Directory, FederatedDatacenter, Report,
 };
-use crate::state::enrollment::roll::Roll;
+use crate::state::enrollment::roll::HostRoll;
 use crate::state::enrollment::view::EnrollmentView;
-use crate::state::{Command, Reply, State};
+use crate::state::{Command, CommandReply, State};
 use crate::tls::cluster_ca;
 use crate::tls::enrollment::host::Proof;
 use crate::world::{Instant, ProblemKind};
@@ -34,7 +34,7 @@ use crate::world::{Instant, ProblemKind};
 /// The last report to a datacenter.
 struct SentReport {
     /// With what was known of its receiver.
-    content: (Datacenter, Vec<u8>),
+    content: (FederatedDatacenter, Vec<u8>),
     repeat_at: Instant,
 }
 
@@ -50,7 +50,7 @@ impl<'a> DatacenterReporter<'a> {
     }
 
     /// Forgets the reports to all other datacenters, with their failures.
-    fn retain(&mut self, known: &Datacenters) {
+    fn retain(&mut self, known: &DatacenterTable) {
         for (name, _) in self.sent.extract_if(.., |name, _| known.get(name).is_none()) {
             self.datacenters.store.world().problems().resolve(ProblemKind::JoinFailed, subject(&name));
         }
@@ -72,7 +72,7 @@ impl LeaderDuty for DatacenterReporter<'_> {
     }
 
     fn resign(&mut self) {
-        self.retain(&Datacenters::default());
+        self.retain(&DatacenterTable::default());
     }
 }
 
@@ -107,27 +107,27 @@ impl OtherDatacenters {
     }
 
     /// This datacenter, as the others are to know it.
-    pub(super) async fn describe(&self, state: &State) -> Result<Datacenter> {
+    pub(super) async fn describe(&self, state: &State) -> Result<FederatedDatacenter> {
         let no_roll = || Error::Retry("it lacks the key of one of its servers".into());
         let (row, ca) = EnrollmentView::of(state).roll().zip(state.cluster_ca()).ok_or_else(no_roll)?;
         let servers = self.store.servers(true).await?.into_iter().map(|server| server.member.address);
-        Ok(Datacenter {
+        Ok(FederatedDatacenter {
             name: self.store.identity().datacenter.clone(),
             first_server: Uuid::nil(),
             wan: self.addresses_in_pool(&row.roll).iter().map(ToString::to_string).collect(),
-            roll: Roll { revoked: Vec::new(), ..Roll::clone(&row.roll) }.into(),
+            roll: HostRoll { revoked: Vec::new(), ..HostRoll::clone(&row.roll) }.into(),
             servers: servers.collect(),
             ca: cluster_ca::fingerprint(&ca.certificate)?,
         })
     }
 
-    fn addresses_in_pool(&self, roll: &Roll) -> BTreeSet<SocketAddr> {
+    fn addresses_in_pool(&self, roll: &HostRoll) -> BTreeSet<SocketAddr> {
         let members = self.wan.pool().map(|pool| pool.members()).unwrap_or_default();
         let servers = members.iter().filter(|it| it.life != MemberStatus::Left && roll.servers.contains_key(&it.id));
         servers.take(limits::MAX_SERVERS).map(|it| it.address).collect()
     }
 
-    pub(super) fn report_to(&self, state: &State, receiver: &str, sender: Datacenter) -> Report {
+    pub(super) fn report_to(&self, state: &State, receiver: &str, sender: FederatedDatacenter) -> Report {
         let known = EnrollmentView::of(state).datacenters();
         let directory = self.primary.is_none().then(|| Directory {
             others: known.admitted().map(|row| row.datacenter.clone()).filter(|it| it.name != receiver).collect(),
@@ -138,7 +138,7 @@ impl OtherDatacenters {
     }
 
     /// Returns the version of this datacenter's roll there, if that is newer.
-    async fn send(&self, to: &Datacenter, request: &[u8]) -> Result<Option<u64>, String> {
+    async fn send(&self, to: &FederatedDatacenter, request: &[u8]) -> Result<Option<u64>, String> {
         let mut addresses = self.addresses_in_pool(&to.roll);
         addresses.extend(to.wan.iter().take(limits::MAX_SERVERS).filter_map(|text| text.parse::<SocketAddr>().ok()));
         let (own, name) = (self.authenticators.presented(), server_name(&to.name));
@@ -205,7 +205,7 @@ impl OtherDatacenters {
         }
         if report.is_new(&state) {
             let change = DatacenterChange::Hear { report, seen: Some(roll.version), now: self.now() };
-            if self.store.submit(None, Command::from(change)).await?.reply? != Reply::Done(true) {
+            if self.store.submit(None, Command::from(change)).await?.reply? != CommandReply::Done(true) {
                 return Err(EnrollError::Unavailable("another report came in between".into()));
             }
         }

@@ -23,9 +23,9 @@ use crate::state::Command;
 use crate::state::enrollment::datacenters::{DatacenterChange, Report};
 use crate::state::enrollment::roll::RollChange;
 use crate::state::enrollment::rotation::OtherCas;
-use crate::state::enrollment::{CaRow, Change, SecretHash};
+use crate::state::enrollment::{CaRow, EnrollmentChange, SecretHash};
 use crate::state::refusal::Refusal;
-use crate::state::replica::{Dataset, ReplicaChange, Source};
+use crate::state::replica::{ReplicaChange, ReplicaSource, ReplicatedDataset};
 use crate::store::Store;
 use crate::tls::cluster_ca;
 use crate::tls::enrollment::host::{HostCertificate, HostKey, Proof};
@@ -133,12 +133,15 @@ impl HostEnrollment {
         let (name, hash, key) =
             (host.row.name.clone(), host.row.hash, Some(self.authenticators.presented().key.public()));
         // Replication would not begin by itself, because it takes the hosts' tokens for data that it could overwrite.
-        let source = Source { datacenter: report.sender.name.clone(), hashed: false };
+        let source = ReplicaSource { datacenter: report.sender.name.clone(), hashed: false };
         let commands = [
-            Command::Enrollment(Change::Init(ca, host).into()),
+            Command::Enrollment(EnrollmentChange::Init(ca, host).into()),
             RollChange::Identify { name, hash, id: self.id, key }.into(),
             RollChange::Start(leader::rebuild_key(&HostKey::generate(&self.world))).into(),
-            Command::Replica { dataset: Dataset::Acl, change: ReplicaChange::Start { source, overwrite: true }.into() },
+            Command::Replica {
+                dataset: ReplicatedDataset::Acl,
+                change: ReplicaChange::Start { source, overwrite: true }.into(),
+            },
             DatacenterChange::Hear { report, seen: None, now: self.world.clock.wall().0 }.into(),
         ];
         for command in commands {

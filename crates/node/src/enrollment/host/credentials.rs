@@ -15,7 +15,7 @@ use crate::error::{Error, Result};
 use crate::rpc::enrollment::endorsements::EndorsementChain;
 use crate::secret::Secret;
 use crate::state::enrollment::datacenters::Report;
-use crate::state::enrollment::roll::Roll;
+use crate::state::enrollment::roll::HostRoll;
 use crate::state::enrollment::rotation::OtherCas;
 use crate::state::enrollment::{JoinTokenRow, SecretHash};
 use crate::state::fork::BackupPosition;
@@ -62,7 +62,7 @@ pub(super) struct HostCredentials {
     /// Replaces `key` together with `next_secret`.
     pub next_key: Option<Secret>,
     /// From the last enrollment.
-    pub roll: Option<Base64Encoded<Arc<Roll>>>,
+    pub roll: Option<Base64Encoded<Arc<HostRoll>>>,
     /// The cluster that has issued `roll`.
     pub cluster: Option<Uuid>,
     pub attestation: Option<Base64Encoded<RevocationAttestation>>,

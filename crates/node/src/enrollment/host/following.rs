@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 
 use crate::rpc::enrollment::endorsements::{is_rebuilt_from, server_in};
 use crate::rpc::lineage::{ForkSighting, ReasonNotToFollow};
-use crate::state::enrollment::roll::Roll;
+use crate::state::enrollment::roll::HostRoll;
 use crate::tls::enrollment::host::Proof;
 
 /// What vouches for a server.
@@ -21,7 +21,7 @@ pub(super) enum TrustAnchor {
 
 /// Why a host with this roll trusts a server that has shown this proof.
 pub(super) fn voucher(
-    roll: Option<&Roll>,
+    roll: Option<&HostRoll>,
     proof: &Proof,
     is_server: bool,
     trusts_ca: bool,

@@ -25,7 +25,7 @@ use crate::rpc::enrollment::endorsements::EndorsementChain;
 use crate::secret::Secret;
 use crate::state::enrollment::roll::RollChange;
 use crate::state::enrollment::view::EnrollmentView;
-use crate::state::enrollment::{CaRow, Change};
+use crate::state::enrollment::{CaRow, EnrollmentChange};
 use crate::state::fork::{BackupPosition, ForkChange};
 use crate::state::{Command, State};
 use crate::store::Store;
@@ -170,7 +170,7 @@ impl HostEnrollment {
         let host = messages::new_host(world, identity, self.id, secret);
         let (name, hash, key) =
             (host.row.name.clone(), host.row.hash, Some(self.authenticators.presented().key.public()));
-        commit(store, Command::Enrollment(Change::Init(ca, host).into())).await?;
+        commit(store, Command::Enrollment(EnrollmentChange::Init(ca, host).into())).await?;
         probe!("a new cluster has its CA, but no roll and no admin token");
         if let Some(rebuild_key) = self.rebuild_key() {
             commit(store, RollChange::Identify { name, hash, id: self.id, key }.into()).await?;
@@ -180,7 +180,11 @@ impl HostEnrollment {
             commit(store, ForkChange::BeginRebuild(backup).into()).await?;
         }
         for token in self.credentials.first_join_tokens.clone() {
-            commit(store, Command::Enrollment(Change::CreateToken { token, now: world.clock.wall().0 }.into())).await?;
+            commit(
+                store,
+                Command::Enrollment(EnrollmentChange::CreateToken { token, now: world.clock.wall().0 }.into()),
+            )
+            .await?;
         }
         commit(store, Command::Acl(acl::initial_acl(Some(admin.clone()), world.clock.wall().0).into())).await
     }

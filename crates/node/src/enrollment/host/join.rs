@@ -16,7 +16,7 @@ use crate::gossip::{Encrypt, GossipKeyring};
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::enrollment::SecretHash;
-use crate::state::enrollment::recovery::Revocations;
+use crate::state::enrollment::recovery::HostRevocations;
 use crate::tls::enrollment::host::HostKey;
 use crate::world::problems::StartupWait;
 
@@ -213,7 +213,7 @@ impl HostEnrollment {
             former_cluster: self.former_cluster().await?,
             has_implied_deny: has_implied_deny(&self.settings),
             has_token_file: has_token_file(&self.settings),
-            revocations: attested.map(|(roll, signed)| Base64Encoded((Revocations::of(&roll.0), signed.0.clone()))),
+            revocations: attested.map(|(roll, signed)| Base64Encoded((HostRevocations::of(&roll.0), signed.0.clone()))),
             cluster: None,
         })
     }

@@ -10,11 +10,11 @@ use crate::enrollment::messages::{Base64Encoded, EnrollError, EnrollRequest};
 use crate::gossip::{GossipMember, MemberStatus};
 use crate::limits;
 use crate::secret::Secret;
-use crate::state::catalog::Status;
-use crate::state::enrollment::recovery::Revocations;
-use crate::state::enrollment::roll::{PublicKey, Roll, RollChange, RollRow};
+use crate::state::catalog::CheckStatus;
+use crate::state::enrollment::recovery::HostRevocations;
+use crate::state::enrollment::roll::{HostRoll, PublicKey, RollChange, RollRow};
 use crate::state::enrollment::view::EnrollmentView;
-use crate::state::enrollment::{Change, HostRow, JoinTokenRow, NewHost, SecretHash};
+use crate::state::enrollment::{EnrollmentChange, HostRow, JoinTokenRow, NewHost, SecretHash};
 use crate::state::refusal::Refusal;
 use crate::state::session::SERF_HEALTH;
 use crate::state::{AclMode, Command, State};
@@ -44,7 +44,7 @@ pub(super) enum EnrollmentDecision {
 /// What the state has for a host with a key. Empty for any other.
 #[derive(Default)]
 pub(super) struct HostRecord {
-    pub roll: Option<Arc<Roll>>,
+    pub roll: Option<Arc<HostRoll>>,
     pub agent_token: Option<Secret>,
     /// The first version of the roll with this server.
     pub since: u64,
@@ -139,7 +139,7 @@ fn admit(
     let (host, replaces) = (NewHost::clone(host), state.enrolled_host(&claimed.name).map(|old| old.accessor));
     Ok(match key {
         Some(key) => RollChange::Join { token, host, replaces, key: key.clone() }.into(),
-        None => Command::Enrollment(Change::Join { token, host, replaces }.into()),
+        None => Command::Enrollment(EnrollmentChange::Join { token, host, replaces }.into()),
     })
 }
 
@@ -188,7 +188,7 @@ fn serve(
 }
 
 /// The revocations in a request that a server has signed, and that this cluster has missed in a recovery.
-pub(super) fn missed_revocations<'a>(state: &State, request: &'a EnrollRequest) -> Option<&'a Revocations> {
+pub(super) fn missed_revocations<'a>(state: &State, request: &'a EnrollRequest) -> Option<&'a HostRevocations> {
     let Base64Encoded((revocations, attestation)) = request.revocations.as_ref()?;
     attestation.is_new(revocations, state).then_some(revocations)
 }
@@ -242,7 +242,7 @@ fn check_name(state: &State, members: &[GossipMember], host: &HostRow, source: I
     let is_starting = owner.is_some_and(|owner| {
         u128::from(host.joined.saturating_sub(owner.joined)) < limits::NAME_RESERVATION.as_millis()
     });
-    if is_starting || health.is_some_and(|status| status != Status::Critical) {
+    if is_starting || health.is_some_and(|status| status != CheckStatus::Critical) {
         let reason = format!("an earlier node is named {:?}, and it takes a minute to see that it is gone", host.name);
         return Err(EnrollError::Unavailable(reason));
     }

@@ -8,8 +8,8 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use crate::limits;
-use crate::state::enrollment::{Change, HostRow};
-use crate::state::{Command, Reply, State};
+use crate::state::enrollment::{EnrollmentChange, HostRow};
+use crate::state::{Command, CommandReply, State};
 use crate::store::{ReadOptions, Store};
 use crate::world::Instant;
 
@@ -28,9 +28,11 @@ pub(super) async fn run(store: Store, ttl: Duration) {
             let since = earlier.get(&accessor).copied().unwrap_or(now);
             absent_since.insert(accessor, since);
             let Some(term) = store.raft().leads_in().filter(|_| now.since(since) >= ttl) else { continue };
-            let command = Command::Enrollment(Change::ExpireHost { name: name.clone(), accessor }.into());
+            let command = Command::Enrollment(EnrollmentChange::ExpireHost { name: name.clone(), accessor }.into());
             match store.raft().propose_in(term, command).await.map(|response| response.reply) {
-                Ok(Ok(Reply::Done(true))) => tracing::info!(node = %name, "revoked a host after absent_host_ttl"),
+                Ok(Ok(CommandReply::Done(true))) => {
+                    tracing::info!(node = %name, "revoked a host after absent_host_ttl")
+                }
                 Ok(_) => {}
                 Err(error) => tracing::warn!(node = %name, %error, "cannot revoke an absent host; trying again"),
             }

@@ -14,7 +14,7 @@ use crate::etcd::messages::WatchResponse;
 use crate::etcd::transport::{ChunkStream, WireFormat, in_chunks};
 use crate::limits;
 use crate::serve::yield_now;
-use crate::state::cursor::Cursor;
+use crate::state::cursor::TableCursor;
 use crate::store::etcd::watch::LongRevision;
 
 const TOO_LONG: &str = "the events of one revision are larger than 2 GiB: watch with fragment, or without prev_kv";
@@ -56,7 +56,7 @@ impl LongRevisionSender {
 
 /// Takes the events of one message, and counts them. What is left is empty, or begins with an event.
 async fn next_message(
-    rest: &mut Peekable<impl Cursor<Option<RepeatedElement>>>,
+    rest: &mut Peekable<impl TableCursor<Option<RepeatedElement>>>,
     is_fragmented: bool,
 ) -> Option<(RepeatedField, usize)> {
     let (mut start, mut extent, mut size) = (None, FragmentSize { changes: 0, events: 0 }, 0);

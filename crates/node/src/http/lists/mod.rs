@@ -33,7 +33,7 @@ pub(super) use self::view::{MaterializedViews, ViewRequest};
 use crate::acl::{Authorizer, CatalogVisibility, Permissions};
 use crate::http::server::document::LazyJson;
 use crate::state::catalog::{NodeRow, ServiceRow, in_mesh, watch_key};
-use crate::state::{Catalog, Key, State, Subject};
+use crate::state::{Catalog, Key, State, WatchSubject};
 use crate::store::WatchScope;
 
 /// The parameters that change no row of a list.
@@ -66,7 +66,7 @@ pub(super) enum ListSource {
 impl ListSource {
     pub fn scope(&self) -> WatchScope {
         WatchScope::Prefix(
-            if matches!(self, ListSource::Nodes(_)) { Subject::Node } else { Subject::Service },
+            if matches!(self, ListSource::Nodes(_)) { WatchSubject::Node } else { WatchSubject::Service },
             self.prefix(),
         )
     }

@@ -12,14 +12,14 @@ use crate::http::extract::{KV, QueryParams};
 use crate::http::routes::HttpRoute;
 use crate::http::server::reply::{HttpError, Response};
 use crate::limits;
-use crate::state::{Fence, Key, Reply, State};
+use crate::state::{CommandReply, Key, LockFence, State};
 use crate::store::Caller;
 
 /// The fence under which the request writes. That of a release is not one: it names the hold to end (G5).
 ///
 /// # Errors
 /// The route cannot honour it, or it is incomplete or ambiguous.
-pub(super) fn of(route: &HttpRoute, query: &QueryParams) -> Result<Option<Fence>, HttpError> {
+pub(super) fn of(route: &HttpRoute, query: &QueryParams) -> Result<Option<LockFence>, HttpError> {
     for name in ["lock", "fence"] {
         let reason = match query.sent(name).count() {
             0 => continue,
@@ -33,7 +33,7 @@ pub(super) fn of(route: &HttpRoute, query: &QueryParams) -> Result<Option<Fence>
     match (query.sent("lock").next(), token) {
         (None, None) => Ok(None),
         (Some(b""), _) => Err(HttpError::bad_request("Missing key name: ?lock= names the lock that is held")),
-        (Some(lock), Some(token)) => Ok(Some(Fence { lock: Key::from(lock), token })),
+        (Some(lock), Some(token)) => Ok(Some(LockFence { lock: Key::from(lock), token })),
         (Some(_), None) => Err(HttpError::bad_request("Missing fence: ?lock= needs the &fence= that it is held under")),
         (None, Some(_)) if !route.declares("lock") || (route.declares("release") && query.has("release")) => Ok(None),
         (None, Some(_)) => {
@@ -45,7 +45,7 @@ pub(super) fn of(route: &HttpRoute, query: &QueryParams) -> Result<Option<Fence>
 /// Refuses a caller whose fence is outdated in this state. It is for a request that may get no entry in the log.
 pub(in crate::http) fn check(caller: &Caller, state: &State) -> Result<(), HttpError> {
     match caller.fence().and_then(|fence| state.fenced_off(&fence.lock, fence.token)) {
-        Some(Reply::FencedOff { current }) => Err(HttpError::fenced_off(current)),
+        Some(CommandReply::FencedOff { current }) => Err(HttpError::fenced_off(current)),
         _ => Ok(()),
     }
 }

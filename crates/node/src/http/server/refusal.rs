@@ -5,7 +5,7 @@ use http::StatusCode;
 use super::reply::HttpError;
 use crate::api::phrase;
 use crate::state::refusal::{Entity, Refusal};
-use crate::state::replica::Dataset;
+use crate::state::replica::ReplicatedDataset;
 use crate::store::WriteError;
 
 impl HttpError {
@@ -20,7 +20,7 @@ impl HttpError {
             Refusal::ReviewRequired { .. }
             | Refusal::LockHasTwin { .. }
             | Refusal::LockWithoutValue { .. }
-            | Refusal::ReadOnlyCopy { dataset: Dataset::Prefix(_), .. } => HttpError::bad_request(text),
+            | Refusal::ReadOnlyCopy { dataset: ReplicatedDataset::Prefix(_), .. } => HttpError::bad_request(text),
             Refusal::NotPublisher { .. } => HttpError::new(StatusCode::FORBIDDEN, text),
             Refusal::TxnReadsTooMuch { .. } | Refusal::CopiesTooMuch { .. } => {
                 HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text)
@@ -62,11 +62,11 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::state::{Key, Response};
+    use crate::state::{CommandResponse, Key};
 
     /// The failure at a follower. The endpoint responds to an invalid request with 418.
     fn forwarded(refusal: &Refusal) -> String {
-        let response = Response { revision: 1, reply: Err(refusal.clone()) }.encode().decode();
+        let response = CommandResponse { revision: 1, reply: Err(refusal.clone()) }.encode().decode();
         HttpError::refused(&response.reply.unwrap_err(), |text| HttpError::new(StatusCode::IM_A_TEAPOT, text))
             .to_string()
     }
@@ -77,8 +77,8 @@ mod tests {
             (Refusal::QuotaExceeded { bytes: 2, quota: 1 }, 500),
             (Refusal::ReviewRequired { prefix: "p".into(), key: "pk".into() }, 400),
             (Refusal::LockWithoutValue { key: "pk".into(), prefix: "p".into() }, 400),
-            (Refusal::ReadOnlyCopy { dataset: Dataset::Prefix("p".into()), source: "dc2".into() }, 400),
-            (Refusal::ReadOnlyCopy { dataset: Dataset::Acl, source: "dc2".into() }, 418),
+            (Refusal::ReadOnlyCopy { dataset: ReplicatedDataset::Prefix("p".into()), source: "dc2".into() }, 400),
+            (Refusal::ReadOnlyCopy { dataset: ReplicatedDataset::Acl, source: "dc2".into() }, 418),
             (Refusal::TxnReadsTooMuch { size: 1 }, 413),
             (Refusal::UploadLost, 409),
         ] {

@@ -35,11 +35,11 @@ use crate::http::{HandlerResult, HttpCall, ServerCall, extract};
 use crate::secret::Secret;
 use crate::state::acl::identity::create_token;
 use crate::state::acl::{
-    ANONYMOUS, Change, Extension, Grants, Identity, IdentityChange, Link, NodeIdentity, Owner, Policy, Role,
-    ServiceIdentity, Token, TokenRow,
+    ANONYMOUS, AclChange, AclExtension, AclExtensionOwner, AclGrants, AclLink, AclPolicy, AclRole, AclToken,
+    IdentityChange, NodeIdentity, ServiceIdentity, TokenPrincipal, TokenRow,
 };
-use crate::state::etag::Editable;
-use crate::state::{Acl, Command, Origin, Reply, Response, State, Subject};
+use crate::state::etag::EditableObject;
+use crate::state::{AclTables, Command, CommandReply, CommandResponse, State, WatchSubject, WriteOrigin};
 use crate::store::{ReadResult, WatchScope};
 use crate::world::WallTime;
 use crate::{acl, limits, tokens};
@@ -264,20 +264,20 @@ pub async fn bootstrap(call: ServerCall, body: Body) -> HandlerResult {
     let dir = &call.context.config.data_dir;
     let token = acl::manager(Secret(secret.clone()), "Bootstrap Token (Global Management)", world.clock.wall().0);
     let reset = tokens::reset(world, dir).await;
-    let change = Change::Bootstrap { accessor, token: token.clone(), reset };
+    let change = AclChange::Bootstrap { accessor, token: token.clone(), reset };
     // Nobody has a token yet, so no permission is checked.
-    let origin = Origin::new(request, None, None);
-    let Response { revision, reply } =
+    let origin = WriteOrigin::new(request, None, None);
+    let CommandResponse { revision, reply } =
         call.store.unchecked().write_if_effective(origin, Command::Acl(Box::new(change))).await?;
     match reply.map_err(|refusal| HttpError::refused(&refusal, HttpError::internal))? {
-        Reply::Done(true) => {
+        CommandReply::Done(true) => {
             tokens::has_reset(world, dir).await;
             // Nobody else knows the secret, so the response must not depend on another read.
             let row = TokenRow { token, until: None, create_index: revision, modify_index: revision };
             let created = call.store.unchecked().read_local(|state| token_of(state.acl(), accessor, &row, true));
             respond(&call, &api::Token { id: secret, ..created.base })
         }
-        Reply::Done(false) => {
+        CommandReply::Done(false) => {
             let index = call.store.unchecked().read_local(State::bootstrapped);
             Err(HttpError::new(
                 StatusCode::FORBIDDEN,
@@ -306,10 +306,10 @@ pub async fn tokens(call: ServerCall) -> HandlerResult {
     let all = move |state: &State, authorizer: &Authorizer| {
         // The first link is likely to have the fewest tokens.
         let links = [
-            service.as_deref().map(Link::Service),
-            role.map(Link::Role),
-            policy.map(Link::Policy),
-            method.as_deref().map(Link::AuthMethod),
+            service.as_deref().map(AclLink::Service),
+            role.map(AclLink::Role),
+            policy.map(AclLink::Policy),
+            method.as_deref().map(AclLink::AuthMethod),
         ];
         let links = Vec::from_iter(links.into_iter().flatten());
         let (acl, now, has_secrets) = (state.acl().clone(), context.access.time(), may_write(authorizer));
@@ -336,7 +336,7 @@ pub async fn own_token(call: ServerCall) -> HandlerResult {
         let mut token = token_of(acl, id, row, false);
         token.secret_id = call.caller.token().into();
         let body = if wants_subject { bodies::with_subject(acl, id, &token) } else { json_of(&token) };
-        Ok(ReadResult { value: Some(body), index: state.index_of(Subject::Acl) })
+        Ok(ReadResult { value: Some(body), index: state.index_of(WatchSubject::Acl) })
     };
     let response = call.read(&call.query.read_options()?, everything(), look).await?;
     Ok(reply::json(&call.head.headers, reply::indexed(&response), json::to_vec(&response.value, call.style())))
@@ -353,7 +353,10 @@ pub async fn token(call: ServerCall) -> HandlerResult {
             acl.token(id).filter(|row| !row.has_expired(state, || call.context.access.time())).ok_or_else(no_token)?;
         let token = token_of(acl, id, row, may_write(authorizer));
         let body = if expanded { behind(&call, acl, row, token) } else { LazyJson::value(&token) };
-        Ok(ReadResult { value: Some((body, state.etag(&Editable::Token(id)))), index: state.index_of(Subject::Acl) })
+        Ok(ReadResult {
+            value: Some((body, state.etag(&EditableObject::Token(id)))),
+            index: state.index_of(WatchSubject::Acl),
+        })
     };
     let response = call.read(&call.query.read_options()?, everything(), look).await?;
     let (headers, (body, etag)) = (reply::indexed(&response), response.value.ok_or_else(no_token)?);
@@ -401,7 +404,7 @@ pub async fn set_token(call: ServerCall, body: Body) -> HandlerResult {
         (false, Some(_)) if asked.secret_id == HIDDEN => String::new(),
         (false, Some(_)) => asked.secret_id,
     };
-    let token = Token {
+    let token = AclToken {
         secret: Secret(secret),
         description: asked.description,
         grants,
@@ -422,13 +425,13 @@ pub async fn set_token(call: ServerCall, body: Body) -> HandlerResult {
         ));
     }
     let change = match named {
-        Some(_) => Change::SetToken { accessor: id, new: false, token, life }.extended(extension),
+        Some(_) => AclChange::SetToken { accessor: id, new: false, token, life }.extended(extension),
         None => create_token((id, &asked.accessor_id), token, life, extension),
     };
     store_token(&call, change, id).await
 }
 
-fn publishes_a_secret(acl: &Acl, accessor: Uuid, secret: &str) -> bool {
+fn publishes_a_secret(acl: &AclTables, accessor: Uuid, secret: &str) -> bool {
     let is_accessor = Uuid::try_parse(secret).is_ok_and(|id| id == accessor || acl.token(id).is_some());
     is_accessor || acl.by_secret(&accessor.to_string()).is_some()
 }
@@ -436,7 +439,9 @@ fn publishes_a_secret(acl: &Acl, accessor: Uuid, secret: &str) -> bool {
 async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> HandlerResult {
     let api::Copied { description } = body::json(call, &read_bytes(call, body).await?, Unknown::Ignored)?;
     let (world, id) = (&call.context.world, call.new_id()?);
-    let find = |acl: &Acl| (acl.token(of).cloned(), acl.extension(Owner::Token(of)).cloned(), acl.principal(of));
+    let find = |acl: &AclTables| {
+        (acl.token(of).cloned(), acl.extension(AclExtensionOwner::Token(of)).cloned(), acl.principal(of))
+    };
     let (row, extension, principal) = resolve(call, find).await?;
     let (row, extension) = (row.ok_or_else(no_token)?, extension.as_deref().cloned().unwrap_or_default());
     if extension.auth_method.is_some() {
@@ -445,18 +450,18 @@ async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> HandlerResult {
     let description = if description.is_empty() { row.token.description.clone() } else { description };
     let (secret, created) = (Secret(world.entropy.uuid().to_string()), call.context.access.time());
     let life = row.token.ends.map(|ends| Duration::from_millis(ends.saturating_sub(created)));
-    let mut token = Token { secret, description, created, ..row.token.clone() };
+    let mut token = AclToken { secret, description, created, ..row.token.clone() };
     // A token keeps its links to what was deleted, and a new one may have none.
     call.store.unchecked().read_local(|state| {
         token.grants.policies.retain(|id| state.acl().policy(*id).is_some());
         token.grants.roles.retain(|id| state.acl().role(*id).is_some());
     });
-    let identity = Identity::new(principal, String::new());
+    let identity = TokenPrincipal::new(principal, String::new());
     let change = IdentityChange::CreateToken { accessor: id, token, life, extension, identity };
-    store_token(call, Change::Identity(change), id).await
+    store_token(call, AclChange::Identity(change), id).await
 }
 
-async fn store_token(call: &ServerCall, change: Change, id: Uuid) -> HandlerResult {
+async fn store_token(call: &ServerCall, change: AclChange, id: Uuid) -> HandlerResult {
     change_or_refuse(call, change).await?;
     let stored = made(call, |acl| acl.token(id).map(|row| token_of(acl, id, row, true))).await?;
     respond(call, &stored)
@@ -474,7 +479,7 @@ pub async fn delete_token(call: ServerCall) -> HandlerResult {
     {
         return Err(HttpError::internal("A token cannot delete itself: use another token with the right acl:write"));
     }
-    delete(&call, Change::DropToken(id), "token").await
+    delete(&call, AclChange::DropToken(id), "token").await
 }
 
 /// `GET /v1/acl/policies`
@@ -495,7 +500,7 @@ pub async fn policy(call: ServerCall) -> HandlerResult {
     one(&call, |acl| {
         let id =
             asked.strip_prefix("name/").map_or_else(|| Uuid::try_parse(&asked).ok(), |name| acl.policy_named(name))?;
-        Some((policy_of(id, acl.policy(id)?), Some(Editable::Policy(id))))
+        Some((policy_of(id, acl.policy(id)?), Some(EditableObject::Policy(id))))
     })
     .await
 }
@@ -517,7 +522,7 @@ pub async fn set_policy(call: ServerCall, body: Body) -> HandlerResult {
     fine_name("policy", &asked.name, "/-_")?;
     let rules = call.store.run_parser(&call.caller, asked.rules.len(), move || storable(asked.rules)).await?;
     let rules = rules.map_err(|reason| HttpError::internal(format!("The rules cannot be read: {reason}")))?;
-    let policy = Policy {
+    let policy = AclPolicy {
         name: asked.name.clone(),
         description: asked.description,
         rules,
@@ -529,7 +534,7 @@ pub async fn set_policy(call: ServerCall, body: Body) -> HandlerResult {
             "Changing the Datacenters of the builtin global-management policy is not permitted",
         ));
     }
-    change_or_refuse(&call, Change::SetPolicy { id, new, policy }).await?;
+    change_or_refuse(&call, AclChange::SetPolicy { id, new, policy }).await?;
     respond(&call, &made(&call, |acl| acl.policy(id).map(|row| policy_of(id, row))).await?)
 }
 
@@ -537,7 +542,7 @@ pub async fn set_policy(call: ServerCall, body: Body) -> HandlerResult {
 pub async fn delete_policy(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let id = accessor(&named(&call, POLICY, "policy ID")?)?;
-    delete(&call, Change::DropPolicy(id), "policy").await
+    delete(&call, AclChange::DropPolicy(id), "policy").await
 }
 
 /// `GET /v1/acl/roles`
@@ -561,7 +566,7 @@ pub async fn role(call: ServerCall) -> HandlerResult {
     one(&call, |acl| {
         let id =
             asked.strip_prefix("name/").map_or_else(|| Uuid::try_parse(&asked).ok(), |name| acl.role_named(name))?;
-        Some((role_of(acl, id, acl.role(id)?), Some(Editable::Role(id))))
+        Some((role_of(acl, id, acl.role(id)?), Some(EditableObject::Role(id))))
     })
     .await
 }
@@ -582,8 +587,8 @@ pub async fn set_role(call: ServerCall, body: Body) -> HandlerResult {
         ..Default::default()
     };
     let grants = resolve(&call, |acl| grants(acl, &links)).await?.map_err(HttpError::internal)?;
-    let role = Role { name: asked.name.clone(), description: asked.description, grants };
-    change_or_refuse(&call, Change::SetRole { id, new, role }.extended(extension)).await?;
+    let role = AclRole { name: asked.name.clone(), description: asked.description, grants };
+    change_or_refuse(&call, AclChange::SetRole { id, new, role }.extended(extension)).await?;
     respond(&call, &made(&call, |acl| acl.role(id).map(|row| role_of(acl, id, row))).await?)
 }
 
@@ -591,7 +596,7 @@ pub async fn set_role(call: ServerCall, body: Body) -> HandlerResult {
 pub async fn delete_role(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let id = accessor(&named(&call, ROLE, "role ID")?)?;
-    delete(&call, Change::DropRole(id), "role").await
+    delete(&call, AclChange::DropRole(id), "role").await
 }
 
 /// `PUT /v1/agent/token/:kind`
@@ -620,7 +625,7 @@ fn is_on(call: &HttpCall) -> Result<(), HttpError> {
 }
 
 fn everything() -> WatchScope {
-    WatchScope::Prefix(Subject::Acl, "".into())
+    WatchScope::Prefix(WatchSubject::Acl, "".into())
 }
 
 fn may_write(authorizer: &Authorizer) -> bool {
@@ -649,11 +654,11 @@ async fn read<T: DeserializeOwned>(call: &HttpCall, body: Body) -> Result<T, Htt
 }
 
 /// Reads a token or a role.
-async fn read_extended<T: DeserializeOwned>(call: &HttpCall, body: Body) -> Result<(T, Extension), HttpError> {
+async fn read_extended<T: DeserializeOwned>(call: &HttpCall, body: Body) -> Result<(T, AclExtension), HttpError> {
     let document = body::json(call, &read_bytes(call, body).await?, Unknown::Refused)?;
     let Extended { base, extension } = Extended::decode(document, Unknown::Refused)
         .map_err(|error| HttpError::bad_request(format!("Request decode failed: {error}")))?;
-    let extension = Extension::from(extension);
+    let extension = AclExtension::from(extension);
     extension.templates.iter().try_for_each(|templated| templated.rules().map(drop)).map_err(HttpError::internal)?;
     Ok((base, extension))
 }
@@ -661,11 +666,11 @@ async fn read_extended<T: DeserializeOwned>(call: &HttpCall, body: Body) -> Resu
 /// One object with its ETag, if it has one, or 404.
 async fn one<T: Serialize + Send + 'static>(
     call: &ServerCall,
-    find: impl Fn(&Acl) -> Option<(T, Option<Editable>)> + Sync,
+    find: impl Fn(&AclTables) -> Option<(T, Option<EditableObject>)> + Sync,
 ) -> HandlerResult {
     let look = |state: &State, _: &Authorizer| {
         let value = find(state.acl()).map(|(body, object)| (body, object.and_then(|object| state.etag(&object))));
-        Ok(ReadResult { value, index: state.index_of(Subject::Acl) })
+        Ok(ReadResult { value, index: state.index_of(WatchSubject::Acl) })
     };
     let response = call.read(&call.query.read_options()?, everything(), look).await?;
     let Some((found, etag)) = &response.value else {
@@ -675,18 +680,18 @@ async fn one<T: Serialize + Send + 'static>(
     Ok(reply::json(&call.head.headers, headers, json::to_vec(found, call.style())))
 }
 
-async fn change_or_refuse(call: &ServerCall, change: Change) -> Result<(), HttpError> {
+async fn change_or_refuse(call: &ServerCall, change: AclChange) -> Result<(), HttpError> {
     super::kv::done(write_change(call, change).await?).map(drop)
 }
 
 /// Consul responds with 500 to an invalid change.
-async fn write_change(call: &ServerCall, change: Change) -> Result<Reply, HttpError> {
+async fn write_change(call: &ServerCall, change: AclChange) -> Result<CommandReply, HttpError> {
     call.write_or(Command::Acl(Box::new(change)), HttpError::internal).await
 }
 
-async fn delete(call: &ServerCall, change: Change, what: &str) -> HandlerResult {
+async fn delete(call: &ServerCall, change: AclChange, what: &str) -> HandlerResult {
     match write_change(call, change).await? {
-        Reply::Done(false) => Err(HttpError::new(StatusCode::NOT_FOUND, phrase::nothing_to_delete(what))),
+        CommandReply::Done(false) => Err(HttpError::new(StatusCode::NOT_FOUND, phrase::nothing_to_delete(what))),
         reply => super::kv::done(reply),
     }
 }
@@ -746,7 +751,7 @@ fn fine_name(what: &str, name: &str, also: &str) -> Result<(), HttpError> {
 }
 
 /// The links of a token, with the ids that belong to the names.
-fn grants(acl: &Acl, asked: &api::Token) -> Result<Grants, String> {
+fn grants(acl: &AclTables, asked: &api::Token) -> Result<AclGrants, String> {
     let find = |links: &[api::Link], what: &str, named: &dyn Fn(&str) -> Option<Uuid>| {
         let mut ids = Vec::new();
         for link in links {
@@ -769,7 +774,7 @@ fn grants(acl: &Acl, asked: &api::Token) -> Result<Grants, String> {
     {
         return Err(format!("A node identity needs a NodeName and a Datacenter; found {:?}", wrong.node_name));
     }
-    Ok(Grants {
+    Ok(AclGrants {
         policies: find(&asked.policies, "policy", &|name| acl.policy_named(name))?,
         roles: find(&asked.roles, "role", &|name| acl.role_named(name))?,
         services: asked

@@ -16,7 +16,7 @@ use crate::http::server::reply::{self, HttpError};
 use crate::http::server_call::BodyReuse;
 use crate::http::{HandlerResult, ServerCall};
 use crate::leader::authority;
-use crate::state::{Authority, Command, Reply, RootRow, State, Subject};
+use crate::state::{CertificateAuthority, Command, CommandReply, RootRow, State, WatchSubject};
 use crate::store::{ReadOptions, WatchScope};
 use crate::tls::ca::{Description, colons};
 use crate::tls::issue::Wanted;
@@ -93,7 +93,7 @@ pub static ROUTES: &[HttpRoute] = &[
 async fn roots(call: ServerCall) -> HandlerResult {
     let world = cluster_world(&call);
     let roots = move |state: &State, _: &Authorizer| LazyJson::value(&to_api(&world, state.authority()));
-    call.respond_with_subject(WatchScope::Prefix(Subject::Root, "".into()), BodyReuse::Never, roots).await
+    call.respond_with_subject(WatchScope::Prefix(WatchSubject::Root, "".into()), BodyReuse::Never, roots).await
 }
 
 /// `GET /v1/connect/ca/roots`
@@ -118,7 +118,7 @@ fn cluster_world(call: &ServerCall) -> World {
     call.store.unchecked().raft().world_with_cluster_time()
 }
 
-fn to_api(world: &World, authority: &Authority) -> Roots {
+fn to_api(world: &World, authority: &CertificateAuthority) -> Roots {
     let (mut roots, row, Some(active)) = (Roots::default(), authority.row(), authority.root()) else {
         return Roots::default();
     };
@@ -141,7 +141,7 @@ fn root_to_api(RootRow { root, create_index }: &RootRow) -> Root {
     body
 }
 
-async fn newest(call: &ServerCall, options: &ReadOptions) -> Result<Authority, HttpError> {
+async fn newest(call: &ServerCall, options: &ReadOptions) -> Result<CertificateAuthority, HttpError> {
     call.require_mesh()?;
     Ok(call.read_once(options, |state, _| Ok(state.authority().clone())).await?.value.unwrap_or_default())
 }
@@ -172,8 +172,8 @@ async fn rotate(call: ServerCall) -> HandlerResult {
 async fn write(call: &ServerCall, command: Result<Command, Error>) -> Result<(), HttpError> {
     // Consul responds with 500 to an invalid configuration.
     match call.write_or(command.map_err(|error| HttpError::internal(error.to_string()))?, HttpError::internal).await? {
-        Reply::Done(true) => Ok(()),
-        Reply::Done(false) => {
+        CommandReply::Done(true) => Ok(()),
+        CommandReply::Done(false) => {
             Err(HttpError::new(StatusCode::CONFLICT, "Another change came in between; nothing was done"))
         }
         other => super::kv::done(other).map(drop),
@@ -196,7 +196,7 @@ async fn sign(call: ServerCall, body: Body) -> HandlerResult {
     let SignRequest { service, public_key } = read(&call, body).await?;
     let allowed = |state: &State, authorizer: &Authorizer| {
         authorizer.demand(AclResource::Service, &service, AccessLevel::Write)?;
-        Ok((state.authority().clone(), state.index_of(Subject::Root)))
+        Ok((state.authority().clone(), state.index_of(WatchSubject::Root)))
     };
     let (current, roots_index) = call.read_once(&ReadOptions::default(), allowed).await?.value.unwrap_or_default();
     check_service(&service)?;

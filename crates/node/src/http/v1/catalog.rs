@@ -25,7 +25,7 @@ use crate::http::server::reply::{self, HttpError};
 use crate::http::server_call::BodyReuse;
 use crate::http::{HandlerResult, HttpCall, ServerCall};
 use crate::state::catalog::{NodeRow, ServiceRow, first_id, in_mesh};
-use crate::state::{Catalog, Command, Key, State, Subject};
+use crate::state::{Catalog, Command, Key, State, WatchSubject};
 use crate::store::WatchScope;
 use crate::wan::Wan;
 
@@ -172,7 +172,8 @@ pub async fn services(call: ServerCall) -> HandlerResult {
         })
     };
     // Checks do not change the list, so they end no wait. They do raise its index.
-    call.respond_with_list((WatchScope::Prefix(Subject::NodeServices, "".into()), Subject::Service), services).await
+    call.respond_with_list((WatchScope::Prefix(WatchSubject::NodeServices, "".into()), WatchSubject::Service), services)
+        .await
 }
 
 /// The name and the tag in one of [`Catalog::offers`].
@@ -289,8 +290,8 @@ fn node_named(call: &HttpCall, route: &str) -> Result<String, HttpError> {
 fn on_node(name: &str) -> WatchScope {
     match first_id(name) {
         // Another node can get this id, so the query waits for all nodes.
-        Some(_) => WatchScope::Prefix(Subject::NodeServices, "".into()),
-        None => WatchScope::Key(Subject::NodeServices, Key::from(&*name.to_ascii_lowercase())),
+        Some(_) => WatchScope::Prefix(WatchSubject::NodeServices, "".into()),
+        None => WatchScope::Key(WatchSubject::NodeServices, Key::from(&*name.to_ascii_lowercase())),
     }
 }
 

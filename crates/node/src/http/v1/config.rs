@@ -17,8 +17,8 @@ use crate::http::server::reply::{self, HttpError};
 use crate::http::server_call::BodyReuse;
 use crate::http::{HandlerResult, ServerCall, extract};
 use crate::state::config::{self, ConfigChange};
-use crate::state::replica::Dataset;
-use crate::state::{Command, Reply, State, Subject};
+use crate::state::replica::ReplicatedDataset;
+use crate::state::{Command, CommandReply, State, WatchSubject};
 use crate::store::WatchScope;
 
 const CAS: QueryParameterSpec =
@@ -63,7 +63,9 @@ pub static ROUTES: &[HttpRoute] = &[
 /// Config entries belong to the primary datacenter. One that had entries before it became a secondary one keeps them
 /// until replication begins.
 pub(in crate::http) fn owner(request: &InSecondary<'_>) -> Result<Owner, HttpError> {
-    let is_copy = |state: &State| state.replicas().get(&Dataset::Config).is_some() || !state.has_own(&Dataset::Config);
+    let is_copy = |state: &State| {
+        state.replicas().get(&ReplicatedDataset::Config).is_some() || !state.has_own(&ReplicatedDataset::Config)
+    };
     let leaves = request.context.node.wan.is_some() && request.store.read_local(is_copy);
     Ok(if leaves { Owner::Primary { awaits_copy: false } } else { Owner::Local })
 }
@@ -98,7 +100,7 @@ async fn get(call: ServerCall) -> HandlerResult {
                 "Invalid filter: entries of the kind {kind} have no field {path}"
             )));
         }
-        let scope = WatchScope::Prefix(Subject::Config, config::key(&kind, ""));
+        let scope = WatchScope::Prefix(WatchSubject::Config, config::key(&kind, ""));
         let all = move |state: &State, authorizer: &Authorizer| {
             let seen = state.config().of_kind(&kind).filter(|own| authorizer.config_entry(&kind, &own.entry.name));
             let wanted = seen.filter(|own| selected.wants_all() || selected.wants(&own.entry.shown(own.indexes)));
@@ -117,7 +119,7 @@ async fn get(call: ServerCall) -> HandlerResult {
         Ok(state.config().get(&kind, &name).map(|own| own.entry.shown(own.indexes)))
     };
     let missing = || HttpError::new(StatusCode::NOT_FOUND, phrase::no_config_entry(&kind, &name));
-    call.respond_checked(&[WatchScope::Key(Subject::Config, config::key(&kind, &name))], one, missing).await
+    call.respond_checked(&[WatchScope::Key(WatchSubject::Config, config::key(&kind, &name))], one, missing).await
 }
 
 /// `PUT /v1/config`
@@ -140,7 +142,7 @@ async fn delete(call: ServerCall) -> HandlerResult {
 pub async fn write(call: &ServerCall, change: ConfigChange) -> Result<bool, HttpError> {
     // Consul responds with 500 to an entry that does not fit the others.
     match call.write_or(Command::Config(change.into()), HttpError::internal).await? {
-        Reply::Done(done) => Ok(done),
+        CommandReply::Done(done) => Ok(done),
         other => super::kv::done(other).map(|_| true),
     }
 }

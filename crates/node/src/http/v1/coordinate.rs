@@ -18,7 +18,7 @@ use crate::http::server::document::LazyJson;
 use crate::http::server::reply::{self, HttpError};
 use crate::http::server_call::BodyReuse;
 use crate::http::{HandlerResult, HttpCall, ServerCall, extract};
-use crate::state::{Key, State, Subject};
+use crate::state::{Key, State, WatchSubject};
 use crate::store::{ReadResult, WatchScope};
 use crate::wan::Wan;
 
@@ -120,7 +120,7 @@ pub async fn nodes(call: ServerCall) -> HandlerResult {
         let names = all.iter().map(|(node, _)| node.len()).sum();
         LazyJson::list(all, |(node, at)| to_api(node, at)).holding(names)
     };
-    call.respond_with_subject(WatchScope::Prefix(Subject::Coordinate, "".into()), BodyReuse::Watchers, nodes).await
+    call.respond_with_subject(WatchScope::Prefix(WatchSubject::Coordinate, "".into()), BodyReuse::Watchers, nodes).await
 }
 
 /// `GET /v1/coordinate/node/:node`
@@ -135,9 +135,12 @@ pub async fn node(call: ServerCall) -> HandlerResult {
             .node(&name)
             .filter(|row| in_segment && authorizer.node(&row.node.name))
             .and_then(|row| Some((&row.node.name, catalog.coordinate(&name)?)));
-        Ok(ReadResult { value: at.map(|(node, at)| [to_api(node, at)]), index: state.index_of(Subject::Coordinate) })
+        Ok(ReadResult {
+            value: at.map(|(node, at)| [to_api(node, at)]),
+            index: state.index_of(WatchSubject::Coordinate),
+        })
     };
-    let scope = WatchScope::Key(Subject::Coordinate, Key::from(&*name.to_ascii_lowercase()));
+    let scope = WatchScope::Key(WatchSubject::Coordinate, Key::from(&*name.to_ascii_lowercase()));
     let response = call.read(&call.query.read_options()?, scope, look).await?;
     let unknown = || HttpError::new(StatusCode::NOT_FOUND, format!("The node {name:?} has no coordinate"));
     let found = response.value.as_ref().ok_or_else(unknown)?;

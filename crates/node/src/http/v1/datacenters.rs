@@ -12,7 +12,7 @@ use crate::http::server::reply;
 use crate::http::{HandlerResult, HttpContext, ServerCall};
 use crate::replication::{ReplicaStatus, WanReplication};
 use crate::state::enrollment::view::EnrollmentView;
-use crate::state::replica::Dataset;
+use crate::state::replica::ReplicatedDataset;
 use crate::telemetry::log::timestamp;
 use crate::telemetry::metrics::MetricFamily;
 use crate::telemetry::metrics::MetricValue::{self, Gauge, Seconds};
@@ -55,9 +55,9 @@ fn replicas(context: &HttpContext) -> Vec<ReplicaStatus> {
 /// The kind of a replica, and its prefix.
 fn describe(replica: &ReplicaStatus) -> (String, String) {
     match &replica.dataset {
-        Dataset::Acl => (if replica.source.hashed { "policies" } else { "tokens" }.into(), String::new()),
-        Dataset::Config => ("config".into(), String::new()),
-        Dataset::Prefix(prefix) => ("keys".into(), String::from_utf8_lossy(prefix.as_bytes()).into_owned()),
+        ReplicatedDataset::Acl => (if replica.source.hashed { "policies" } else { "tokens" }.into(), String::new()),
+        ReplicatedDataset::Config => ("config".into(), String::new()),
+        ReplicatedDataset::Prefix(prefix) => ("keys".into(), String::from_utf8_lossy(prefix.as_bytes()).into_owned()),
     }
 }
 
@@ -96,7 +96,7 @@ async fn federation(call: ServerCall) -> HandlerResult {
 /// `GET /v1/acl/replication`
 async fn acl_replication(call: ServerCall) -> HandlerResult {
     let mut body = acl::Replication { last_success: NEVER.into(), last_error: NEVER.into(), ..Default::default() };
-    if let Some(status) = replicas(&call.context).into_iter().find(|status| status.dataset == Dataset::Acl) {
+    if let Some(status) = replicas(&call.context).into_iter().find(|status| status.dataset == ReplicatedDataset::Acl) {
         let (last_error, last_error_message) = status.health.last_error.clone().unzip();
         body = acl::Replication {
             enabled: true,

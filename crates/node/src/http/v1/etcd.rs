@@ -16,7 +16,7 @@ use crate::http::server_call::{BodyReuse, seen};
 use crate::http::{HandlerResult, ServerCall};
 use crate::limits;
 use crate::state::etcd::{self, EtcdChange, EtcdKeyRow, KeyRange, RangeQuery};
-use crate::state::{Command, Key, Reply, State, Subject};
+use crate::state::{Command, CommandReply, Key, State, WatchSubject};
 use crate::store::{ReadResult, WatchScope};
 
 pub static ROUTES: &[HttpRoute] = &[
@@ -69,9 +69,9 @@ async fn keys(call: ServerCall) -> HandlerResult {
     };
     let authorized = |state: &State, authorizer: &Authorizer| {
         authorizer.permissions().demand_range(&query.range, AccessLevel::Read)?;
-        Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(Subject::Etcd) })
+        Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(WatchSubject::Etcd) })
     };
-    let scope = WatchScope::Prefix(Subject::Etcd, query.range.common_prefix().into());
+    let scope = WatchScope::Prefix(WatchSubject::Etcd, query.range.common_prefix().into());
     let response = call.read(&call.query.read_options()?, scope, authorized).await?;
     let (headers, is_one) = (reply::indexed(&response), one.is_some());
     let select = move |state: &State, _: &Authorizer| {
@@ -112,7 +112,7 @@ async fn import(call: ServerCall, body: Body) -> HandlerResult {
     };
     let rows = keys.into_iter().map(row).collect::<Result<_, HttpError>>()?;
     match call.write(Command::Etcd(EtcdChange::Import(etcd::EtcdImport { revision, leases, rows }).into())).await? {
-        Reply::Etcd(Ok(done)) => {
+        CommandReply::Etcd(Ok(done)) => {
             Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&done.revision, call.style())))
         }
         other => super::kv::done(other),

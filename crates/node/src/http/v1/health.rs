@@ -17,8 +17,8 @@ use crate::http::server::document::LazyJson;
 use crate::http::server::reply::HttpError;
 use crate::http::server_call::BodyReuse;
 use crate::http::{HandlerResult, HttpCall, ServerCall};
-use crate::state::catalog::{CheckRow, ServiceRow, Status, watch_node};
-use crate::state::{Catalog, State, Subject};
+use crate::state::catalog::{CheckRow, CheckStatus, ServiceRow, watch_node};
+use crate::state::{Catalog, State, WatchSubject};
 use crate::store::WatchScope;
 
 pub static ROUTES: &[HttpRoute] = &[
@@ -91,7 +91,8 @@ const STATE: &str = "/v1/health/state/";
 /// `GET /v1/health/node/:node`
 pub async fn node(call: ServerCall) -> HandlerResult {
     let name = named(&call, NODE, "Missing node name")?;
-    let (scope, filter) = (WatchScope::Prefix(Subject::Check, watch_node(&name)), call.filter::<CheckRow>().await?);
+    let (scope, filter) =
+        (WatchScope::Prefix(WatchSubject::Check, watch_node(&name)), call.filter::<CheckRow>().await?);
     let checks = move |state: &State, authorizer: &Authorizer| {
         let mut visible = RowAuthorizer::new(authorizer);
         let checks = state.catalog().checks_on(&name).filter(|row| visible.check(row) && filter.wants(row));
@@ -139,7 +140,9 @@ async fn instances(call: &ServerCall, name: String) -> HandlerResult {
         let (catalog, mut visible) = (state.catalog(), RowAuthorizer::new(authorizer));
         let well = |row: &ServiceRow| {
             !passing
-                || catalog.checks_of(&row.node_name, &row.service.id).all(|row| row.check.status == Status::Passing)
+                || catalog
+                    .checks_of(&row.node_name, &row.service.id)
+                    .all(|row| row.check.status == CheckStatus::Passing)
         };
         let rows =
             part.instances(catalog, &name).filter(|row| wanted.has(catalog, row) && well(row) && visible.instance(row));
@@ -166,10 +169,10 @@ pub async fn state(call: ServerCall) -> HandlerResult {
     let name = named(&call, STATE, "Missing check state")?;
     let (wanted, filter, near) = (InstanceFilter::on_nodes(&call.query), call.filter::<CheckRow>().await?, call.near());
     let status = to_api::status_named(&name);
-    let failing = status.filter(|status| *status != Status::Passing);
+    let failing = status.filter(|status| *status != CheckStatus::Passing);
     let scope = match failing {
-        Some(status) => WatchScope::Key(Subject::FailingCheck, status.watch_key()),
-        None => WatchScope::Prefix(Subject::Check, "".into()),
+        Some(status) => WatchScope::Key(WatchSubject::FailingCheck, status.watch_key()),
+        None => WatchScope::Prefix(WatchSubject::Check, "".into()),
     };
     let checks = move |state: &State, authorizer: &Authorizer| {
         let (catalog, mut visible) = (state.catalog(), RowAuthorizer::new(authorizer));
@@ -184,7 +187,7 @@ pub async fn state(call: ServerCall) -> HandlerResult {
             candidates.filter(|row| in_state(row) && wanted.has_node(catalog, &row.node_name) && visible.check(row));
         LazyJson::rows(near.sorted(catalog, rows.filter(|row| filter.wants(row)), |row| &row.node_name), to_api::check)
     };
-    call.respond_with_list((scope, Subject::Check), checks).await
+    call.respond_with_list((scope, WatchSubject::Check), checks).await
 }
 
 fn named(call: &HttpCall, route: &str, missing: &'static str) -> Result<String, HttpError> {

@@ -30,10 +30,10 @@ use crate::http::server::document::LazyJson;
 use crate::http::server::reply::{self, HttpError};
 use crate::http::server_call::{BodyReuse, no_state, seen};
 use crate::http::{HandlerResult, HttpCall, HttpContext, ServerCall, extract};
-use crate::state::config::{self, ConfigChange, Selector};
-use crate::state::etag::Editable;
-use crate::state::replica::Dataset;
-use crate::state::{AclMode, State, Subject};
+use crate::state::config::{self, ConfigChange, IntentionSelector};
+use crate::state::etag::EditableObject;
+use crate::state::replica::ReplicatedDataset;
+use crate::state::{AclMode, State, WatchSubject};
 use crate::store::{ReadOptions, ReadResult, WatchScope};
 use crate::tls::mesh::ServiceId;
 
@@ -155,7 +155,7 @@ pub static ROUTES: &[HttpRoute] = &[
 ];
 
 fn scope() -> WatchScope {
-    WatchScope::Prefix(Subject::Config, config::key(SERVICE_INTENTIONS, ""))
+    WatchScope::Prefix(WatchSubject::Config, config::key(SERVICE_INTENTIONS, ""))
 }
 
 fn respond(call: &HttpCall, body: &impl serde::Serialize) -> HandlerResult {
@@ -183,12 +183,14 @@ fn pair(call: &HttpCall) -> Result<(String, String), HttpError> {
 fn allows_by_default(context: &HttpContext, state: &State) -> bool {
     let mesh = &context.config.mesh;
     // A restored backup brings back a copy that was complete.
-    let was_complete = || state.has_own(&Dataset::Config) || state.replicas().lineage(&Dataset::Config).is_some();
-    let is_complete = match state.replicas().get(&Dataset::Config) {
+    let was_complete =
+        || state.has_own(&ReplicatedDataset::Config) || state.replicas().lineage(&ReplicatedDataset::Config).is_some();
+    let is_complete = match state.replicas().get(&ReplicatedDataset::Config) {
         Some(copy) => copy.cursor.position.is_some() || was_complete(),
         None if context.config.primary.is_some() => was_complete(),
         None => {
-            state.index_of(Subject::Config) > 1 || mesh.bootstrap.iter().all(|entry| entry.kind != SERVICE_INTENTIONS)
+            state.index_of(WatchSubject::Config) > 1
+                || mesh.bootstrap.iter().all(|entry| entry.kind != SERVICE_INTENTIONS)
         }
     };
     is_complete
@@ -242,7 +244,8 @@ async fn matching(call: ServerCall) -> HandlerResult {
         return Err(HttpError::bad_request("Give by=source or by=destination, and one name or a few"));
     }
     let is_by_source = by == "source";
-    let of_destination = |name: &str| WatchScope::Key(Subject::Intention, name.to_ascii_lowercase().as_str().into());
+    let of_destination =
+        |name: &str| WatchScope::Key(WatchSubject::Intention, name.to_ascii_lowercase().as_str().into());
     let scopes = match &names[..] {
         // Every proxy waits like this.
         [name] if !is_by_source => vec![of_destination(service_in(name).unwrap_or(ANY)), of_destination(ANY)],
@@ -309,8 +312,10 @@ async fn find(call: &ServerCall, options: &ReadOptions) -> Result<(Intention, Op
         if !authorizer.intention(intention) {
             authorizer.demand(AclResource::Intention, &intention.destination_name, AccessLevel::Read)?;
         }
-        let object =
-            Editable::Intention(intention.destination_name.clone(), Selector::Source(intention.source_name.clone()));
+        let object = EditableObject::Intention(
+            intention.destination_name.clone(),
+            IntentionSelector::Source(intention.source_name.clone()),
+        );
         Ok((to_api(intention), state.etag(&object)))
     };
     call.read_once(options, find).await?.value.ok_or_else(missing)
@@ -324,7 +329,7 @@ async fn get(call: ServerCall) -> HandlerResult {
 }
 
 /// Puts an intention in the place of another, or adds it.
-async fn replace(call: &ServerCall, old: Option<Selector>, new: Intention) -> Result<(), HttpError> {
+async fn replace(call: &ServerCall, old: Option<IntentionSelector>, new: Intention) -> Result<(), HttpError> {
     let (destination, source) = new.into_source().map_err(HttpError::bad_request)?;
     // It takes the way of a config entry, so that both have the same rules.
     let entry = json!({"Kind": SERVICE_INTENTIONS, "Name": destination, "Sources": [source]});
@@ -355,7 +360,7 @@ async fn set(call: ServerCall, body: Body) -> HandlerResult {
     let (mut new, (source, destination)) = (read::<Intention>(&call, body).await?, pair(&call)?);
     (new.source_name, new.destination_name) = (source.clone(), destination);
     (new.id, new.created_at, new.updated_at) = Default::default();
-    replace(&call, Some(Selector::Source(source)), new).await.map(|()| reply::done(true))
+    replace(&call, Some(IntentionSelector::Source(source)), new).await.map(|()| reply::done(true))
 }
 
 /// `PUT /v1/connect/intentions/:id`
@@ -365,14 +370,14 @@ async fn update(call: ServerCall, body: Body) -> HandlerResult {
         return Err(HttpError::internal("Cannot modify DestinationName: delete the intention, and create another"));
     }
     (new.id, new.created_at, new.updated_at) = (old.id.clone(), old.created_at, now(&call));
-    replace(&call, Some(Selector::Id(old.id.clone())), new).await?;
+    replace(&call, Some(IntentionSelector::Id(old.id.clone())), new).await?;
     respond(&call, &json!({"ID": old.id}))
 }
 
 /// `DELETE /v1/connect/intentions/exact`
 async fn delete(call: ServerCall) -> HandlerResult {
     let (source, destination) = pair(&call)?;
-    write(&call, ConfigChange::Intention { destination, old: Some(Selector::Source(source)), new: None })
+    write(&call, ConfigChange::Intention { destination, old: Some(IntentionSelector::Source(source)), new: None })
         .await
         .map(reply::done)
 }
@@ -380,7 +385,9 @@ async fn delete(call: ServerCall) -> HandlerResult {
 /// `DELETE /v1/connect/intentions/:id`
 async fn delete_by_id(call: ServerCall) -> HandlerResult {
     let Intention { id, destination_name: destination, .. } = find(&call, &ReadOptions::default()).await?.0;
-    write(&call, ConfigChange::Intention { destination, old: Some(Selector::Id(id)), new: None }).await.map(reply::done)
+    write(&call, ConfigChange::Intention { destination, old: Some(IntentionSelector::Id(id)), new: None })
+        .await
+        .map(reply::done)
 }
 
 /// `POST /v1/agent/connect/authorize`. A client agent responds from its cache, also while no server does.

@@ -18,7 +18,7 @@ use crate::http::server::charging;
 use crate::http::server::reply::{self, HttpError};
 use crate::http::{HandlerResult, ServerCall};
 use crate::limits;
-use crate::state::{Command, Key, KvRow, KvTable, Reply, State, Subject};
+use crate::state::{Command, CommandReply, Key, KvRow, KvTable, State, WatchSubject};
 use crate::store::{ReadResponse, ReadResult, WatchScope};
 
 pub static ROUTES: &[HttpRoute] = &[
@@ -154,7 +154,7 @@ async fn one(call: &ServerCall, name: KeyLookupName) -> HandlerResult {
         then.map(|_| entry)
     } else {
         let scope = if name.cleaned.is_some() { WatchScope::Prefix } else { WatchScope::Key };
-        let reading = call.read(&options, scope(Subject::Kv, prefix.clone()), |state, authorizer| {
+        let reading = call.read(&options, scope(WatchSubject::Kv, prefix.clone()), |state, authorizer| {
             let value = find(state.kv(), authorizer)?;
             let index = match value.as_ref().map_or(name.cleaned.is_none(), |(key, _)| *key == name.exact) {
                 true => state.kv().key_index(name.exact.as_bytes()),
@@ -214,7 +214,7 @@ async fn list(call: &ServerCall, name: KeyLookupName, shape: KeyListFormat) -> H
         let listed = then.value.as_ref().map_or(Ok(None), |table| selected(table, &authorizer))?;
         then.map(|_| listed)
     } else {
-        let reading = call.read(&options, WatchScope::Prefix(Subject::Kv, prefix.clone()), |state, authorizer| {
+        let reading = call.read(&options, WatchScope::Prefix(WatchSubject::Kv, prefix.clone()), |state, authorizer| {
             let table = state.kv();
             let value = selected(table, authorizer)?;
             let is_exact = value.as_ref().is_some_and(|(_, selection)| selection.prefix == name.exact);
@@ -321,7 +321,7 @@ pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
     let invalid =
         if matches!(lock, Some(LockOperation::Acquire(_))) { HttpError::internal } else { HttpError::bad_request };
     match call.write_or(command, invalid).await? {
-        Reply::Done(false) if is_delayed => {
+        CommandReply::Done(false) if is_delayed => {
             call.context.world.sleep(limits::SEMAPHORE_PAUSE).await;
             Ok(reply::done(false))
         }
@@ -369,20 +369,20 @@ pub async fn delete(call: ServerCall) -> HandlerResult {
 }
 
 /// Turns the result of a write into a response.
-pub fn done(reply: Reply) -> HandlerResult {
+pub fn done(reply: CommandReply) -> HandlerResult {
     match reply {
-        Reply::Done(done) => Ok(reply::done(done)),
-        Reply::Granted { fence } => Ok(reply::fenced(reply::done(true), fence)),
-        Reply::FencedOff { current } => Ok(HttpError::fenced_off(current).into_response()),
-        Reply::Queued { .. }
-        | Reply::Session(_)
-        | Reply::Query(_)
-        | Reply::Committed(_)
-        | Reply::Etcd(_)
-        | Reply::Folder(_)
-        | Reply::ZooKeeper(_)
-        | Reply::PermissionsChanged => Err(HttpError::internal("bug: the answer to another kind of write")),
-        Reply::Forgotten => Err(HttpError::new(
+        CommandReply::Done(done) => Ok(reply::done(done)),
+        CommandReply::Granted { fence } => Ok(reply::fenced(reply::done(true), fence)),
+        CommandReply::FencedOff { current } => Ok(HttpError::fenced_off(current).into_response()),
+        CommandReply::Queued { .. }
+        | CommandReply::Session(_)
+        | CommandReply::Query(_)
+        | CommandReply::Committed(_)
+        | CommandReply::Etcd(_)
+        | CommandReply::Folder(_)
+        | CommandReply::ZooKeeper(_)
+        | CommandReply::PermissionsChanged => Err(HttpError::internal("bug: the answer to another kind of write")),
+        CommandReply::Forgotten => Err(HttpError::new(
             StatusCode::GATEWAY_TIMEOUT,
             "Unknown outcome: the request id is too old to be remembered. An earlier attempt may have been applied; this \
              one was not",

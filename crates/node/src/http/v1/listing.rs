@@ -240,14 +240,14 @@ mod tests {
 
     use super::*;
     use crate::limits;
-    use crate::state::{Command, Entry, LogTime, State};
+    use crate::state::{Command, CommandEntry, LogTime, State};
 
     fn table(keys: &[&[u8]], value: &[u8]) -> KvTable {
         let mut state = State::default();
         for key in keys {
             let (key, value) = (Key::from(*key), Bytes::copy_from_slice(value));
             let command = Command::KvSet { key, value, flags: 0, cas: None };
-            state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
+            state.apply(1, &CommandEntry::new(LogTime(0), command), &mut Vec::new());
         }
         state.kv().clone()
     }
@@ -266,7 +266,7 @@ mod tests {
                     true => Command::KvDelete { key: Key::from(&*key), cas: None },
                     false => Command::KvSet { key: Key::from(&*key), value: Bytes::new(), flags: number, cas: None },
                 };
-                state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
+                state.apply(1, &CommandEntry::new(LogTime(0), command), &mut Vec::new());
             }
             let selection = names("", &separator, Some(after.as_bytes()));
             let page = |table: KvTable| {

@@ -27,7 +27,7 @@ use crate::http::server::document::LazyJson;
 use crate::http::server::reply::{self, HttpError};
 use crate::http::{HandlerResult, HttpCall, HttpContext, extract};
 use crate::limits;
-use crate::state::catalog::Status;
+use crate::state::catalog::CheckStatus;
 
 pub static ROUTES: &[HttpRoute] = &[
     HttpRoute {
@@ -322,20 +322,20 @@ pub async fn deregister_check(call: HttpCall) -> HandlerResult {
 
 /// `PUT /v1/agent/check/pass/:id`
 pub async fn pass(call: HttpCall) -> HandlerResult {
-    report(&call, "/v1/agent/check/pass/", Status::Passing).await
+    report(&call, "/v1/agent/check/pass/", CheckStatus::Passing).await
 }
 
 /// `PUT /v1/agent/check/warn/:id`
 pub async fn warn(call: HttpCall) -> HandlerResult {
-    report(&call, "/v1/agent/check/warn/", Status::Warning).await
+    report(&call, "/v1/agent/check/warn/", CheckStatus::Warning).await
 }
 
 /// `PUT /v1/agent/check/fail/:id`
 pub async fn fail(call: HttpCall) -> HandlerResult {
-    report(&call, "/v1/agent/check/fail/", Status::Critical).await
+    report(&call, "/v1/agent/check/fail/", CheckStatus::Critical).await
 }
 
-async fn report(call: &HttpCall, route: &str, status: Status) -> HandlerResult {
+async fn report(call: &HttpCall, route: &str, status: CheckStatus) -> HandlerResult {
     let (query, id) = (&call.query, named(call, route, "check ID")?);
     let authorized = demand(call, Owner::Check(id.clone())).await?;
     let note = query.text("note").unwrap_or_default();
@@ -398,7 +398,7 @@ fn health(call: &HttpCall, local: &LocalState, own: &OwnService) -> ServiceHealt
     let maintained = |id: &str| id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE);
     let status = match local.checks_of(id).map(|check| check.status).max() {
         _ if local.checks_of(id).any(|check| maintained(&check.id)) => "maintenance",
-        worst => to_api::status(worst.unwrap_or(Status::Passing)),
+        worst => to_api::status(worst.unwrap_or(CheckStatus::Passing)),
     };
     let checks = local.checks_of(id).filter(|check| !check.service_id.is_empty());
     ServiceHealth {

@@ -19,7 +19,7 @@ use crate::http::routes::{Handler, HttpRoute, Permission, RequestBodyKind, Serve
 use crate::http::server::reply::{self, HttpError};
 use crate::http::{HandlerResult, HttpCall, ServerCall};
 use crate::limits;
-use crate::state::{Command, Key, State, Subject};
+use crate::state::{Command, Key, State, WatchSubject};
 use crate::store::{ReadResult, WatchScope, WriteError};
 
 pub static ROUTES: &[HttpRoute] = &[
@@ -63,10 +63,10 @@ pub async fn get(call: ServerCall) -> HandlerResult {
     let query = &call.query;
     let key = named(&call)?;
     let options = query.read_options()?;
-    let scope = WatchScope::Key(Subject::Lock, key.clone());
+    let scope = WatchScope::Key(WatchSubject::Lock, key.clone());
     let look = |state: &State, authorizer: &Authorizer| {
         authorizer.demand(AclResource::Key, key.as_bytes(), AccessLevel::Read)?;
-        Ok(ReadResult { value: to_api(state, &key), index: state.index_of(Subject::Lock) })
+        Ok(ReadResult { value: to_api(state, &key), index: state.index_of(WatchSubject::Lock) })
     };
     let response = call.read(&options, scope, look).await?;
     let headers = reply::indexed(&response);

@@ -22,7 +22,7 @@ use crate::http::{HandlerResult, HttpCall, HttpContext, extract};
 use crate::limits;
 use crate::meter::LatencyMeter;
 use crate::opaque::Opaque;
-use crate::state::catalog::Status;
+use crate::state::catalog::CheckStatus;
 use crate::telemetry::log;
 use crate::telemetry::metrics::MetricValue::{Counter, Gauge};
 use crate::telemetry::metrics::consul::{self, ConsulMetric};
@@ -202,7 +202,8 @@ fn of_dns(context: &HttpContext) -> Vec<MetricFamily> {
 fn of_agent(context: &HttpContext) -> Vec<MetricFamily> {
     let now = context.world.clock.now();
     let (services, checks, flapping) = context.node.agent.look(|local| {
-        let mut checks = BTreeMap::from([(Status::Passing, 0), (Status::Warning, 0), (Status::Critical, 0)]);
+        let mut checks =
+            BTreeMap::from([(CheckStatus::Passing, 0), (CheckStatus::Warning, 0), (CheckStatus::Critical, 0)]);
         local.checks().for_each(|own| *checks.entry(own.check.status).or_default() += 1);
         (local.services().count(), checks, local.checks().filter(|own| LocalState::flaps(own, now)).count())
     });

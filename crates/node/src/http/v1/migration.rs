@@ -17,7 +17,7 @@ use crate::http::{HandlerResult, ServerCall};
 use crate::state::etcd::KeyRange;
 use crate::state::migration::MigrationProtocol::{self, Etcd, ZooKeeper};
 use crate::state::migration::{MigrationAction, MigrationChange};
-use crate::state::{Command, Entry, State};
+use crate::state::{Command, CommandEntry, State};
 use crate::store::ReadOptions;
 use crate::{codec, limits};
 
@@ -167,7 +167,7 @@ async fn check(call: ServerCall, protocol: MigrationProtocol, body: Body) -> Han
     }
     let command = Command::Migration(change.into());
     let apply = |state: &State| {
-        let entry = Entry::new(state.log_time(), command);
+        let entry = CommandEntry::new(state.log_time(), command);
         state.clone().apply(0, &entry, &mut Vec::new())
     };
     let response = read(&call, protocol, apply).await?;

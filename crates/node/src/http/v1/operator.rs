@@ -16,7 +16,7 @@ use crate::http::server::reply;
 use crate::http::server::reply::HttpError;
 use crate::http::server_call::{no_state, whole};
 use crate::http::{HandlerResult, ServerCall};
-use crate::state::{Catalog, State, Subject};
+use crate::state::{Catalog, State, WatchSubject};
 use crate::store::{RaftServerInfo, ReadResult};
 
 pub static ROUTES: &[HttpRoute] = &[
@@ -140,7 +140,7 @@ pub async fn transfer_leader(call: ServerCall) -> HandlerResult {
 
 /// `GET /v1/operator/usage`
 pub async fn usage(call: ServerCall) -> HandlerResult {
-    let subjects = [Subject::Service, Subject::Node];
+    let subjects = [WatchSubject::Service, WatchSubject::Node];
     let look = |state: &State, _: &Authorizer| {
         let index = subjects.iter().map(|subject| state.index_of(*subject)).fold(0, u64::max);
         Ok(ReadResult { value: Some(state.catalog().clone()), index })

@@ -19,7 +19,7 @@ use crate::http::server_call::{BodyReuse, seen};
 use crate::http::{HandlerResult, HttpCall, ServerCall, extract};
 use crate::prepared_query::near::Asking;
 use crate::prepared_query::{self};
-use crate::state::{Command, Key, QueryRow, Reply, State, Subject, catalog};
+use crate::state::{Command, CommandReply, Key, PreparedQueryRow, State, WatchSubject, catalog};
 use crate::store::{ReadResponse, ReadResult, WatchScope};
 use crate::wan::instances::find_instances;
 use crate::wan::query::{fail_over, resolve_token};
@@ -119,7 +119,7 @@ pub async fn all(call: ServerCall) -> HandlerResult {
         let own = authorizer.clone();
         LazyJson::list(rows.map(|(id, row)| (id, row.clone())), move |(id, row)| to_api_for(&own, *id, row))
     };
-    call.respond_with_subject(WatchScope::Prefix(Subject::Query, "".into()), BodyReuse::Watchers, all).await
+    call.respond_with_subject(WatchScope::Prefix(WatchSubject::Query, "".into()), BodyReuse::Watchers, all).await
 }
 
 /// `POST /v1/query`
@@ -140,10 +140,10 @@ pub async fn get(call: ServerCall) -> HandlerResult {
         row.map_or(Ok(()), |row| readable(authorizer, &row.query.name, row.query.template))?;
         Ok(ReadResult {
             value: row.map(|row| [to_api_for(authorizer, id, row)]),
-            index: state.index_of(Subject::Query),
+            index: state.index_of(WatchSubject::Query),
         })
     };
-    let scope = WatchScope::Key(Subject::Query, Key::from(&id.as_bytes()[..]));
+    let scope = WatchScope::Key(WatchSubject::Query, Key::from(&id.as_bytes()[..]));
     let response = call.read(&call.query.read_options()?, scope, one).await?;
     let Some(query) = &response.value else { return Err(unknown()) };
     Ok(reply::json(&call.head.headers, reply::discovered(&response), json::to_vec(query, call.style())))
@@ -161,9 +161,9 @@ pub async fn update(call: ServerCall, body: Body) -> HandlerResult {
 pub async fn delete(call: ServerCall) -> HandlerResult {
     let id = id(&call)?;
     match call.write(Command::QueryDelete { id }).await? {
-        Reply::Done(true) => Ok(reply::empty(StatusCode::OK, HeaderMap::new())),
+        CommandReply::Done(true) => Ok(reply::empty(StatusCode::OK, HeaderMap::new())),
         // Consul responds with 500 here.
-        Reply::Done(false) => Err(HttpError::internal(format!("There is no query {id} to delete"))),
+        CommandReply::Done(false) => Err(HttpError::internal(format!("There is no query {id} to delete"))),
         reply => super::kv::done(reply),
     }
 }
@@ -270,7 +270,7 @@ fn readable(authorizer: &Authorizer, name: &str, template: bool) -> Result<(), H
 }
 
 /// A query, without its token if the client may not see it.
-fn to_api_for(authorizer: &Authorizer, id: Uuid, row: &QueryRow) -> Query {
+fn to_api_for(authorizer: &Authorizer, id: Uuid, row: &PreparedQueryRow) -> Query {
     let query = prepared_query::to_api(id, row);
     Query { token: hidden(authorizer, query.token), ..query }
 }
@@ -306,7 +306,7 @@ async fn store(call: &ServerCall, id: Uuid, new: bool, query: Query) -> Result<U
     let wrong = |reason: String| HttpError::internal(format!("Invalid prepared query: {reason}"));
     let query = Box::new(prepared_query::checked(query).map_err(wrong)?);
     match call.write_or(Command::QuerySet { id, new, query }, wrong).await? {
-        Reply::Query(id) => Ok(id),
+        CommandReply::Query(id) => Ok(id),
         reply => {
             super::kv::done(reply).and_then(|_| Err(HttpError::internal("bug: the answer to another kind of write")))
         }

@@ -20,7 +20,7 @@ use crate::http::server::document::LazyJson;
 use crate::http::server::reply::{self, HttpError};
 use crate::http::server_call::BodyReuse;
 use crate::http::{HandlerResult, HttpCall, ServerCall};
-use crate::state::{Command, Key, Quota, SessionRow, State, Subject};
+use crate::state::{Command, Key, SessionQuota, SessionRow, State, WatchSubject};
 use crate::store::{AccessError, WatchScope, WriteError};
 
 pub static ROUTES: &[HttpRoute] = &[
@@ -111,7 +111,7 @@ pub async fn create(call: ServerCall, body: Body) -> HandlerResult {
         }
         new.node = call.context.identity.name.clone();
         new.node_checks.get_or_insert_default();
-        quota = Some(Quota::remote(call.caller.datacenter(), quota));
+        quota = Some(SessionQuota::remote(call.caller.datacenter(), quota));
     }
     let alive = call.writer()?.create_session(new, quota).await.map_err(not_created)?;
     let alive = alive.ok_or_else(|| {
@@ -124,10 +124,13 @@ pub async fn create(call: ServerCall, body: Body) -> HandlerResult {
 
 /// The client's limit, if the operator has set one. Every host has the loopback addresses, so the programs that use
 /// them count under the name of their agent.
-fn quota(call: &HttpCall) -> Option<Quota> {
+fn quota(call: &HttpCall) -> Option<SessionQuota> {
     let sessions = call.context.config.sessions_per_client?;
     let address = call.caller.address().filter(|address| !address.is_loopback());
-    Some(Quota { client: address.map_or_else(|| call.caller.agent().into(), |address| address.to_string()), sessions })
+    Some(SessionQuota {
+        client: address.map_or_else(|| call.caller.agent().into(), |address| address.to_string()),
+        sessions,
+    })
 }
 
 /// Consul responds with 500 to an invalid session.
@@ -167,7 +170,7 @@ pub async fn renew(call: ServerCall) -> HandlerResult {
 /// `GET /v1/session/info/:id`
 pub async fn info(call: ServerCall) -> HandlerResult {
     let id = named(&call, INFO)?.unwrap_or_default();
-    let scope = WatchScope::Key(Subject::Session, Key::from(&id.as_bytes()[..]));
+    let scope = WatchScope::Key(WatchSubject::Session, Key::from(&id.as_bytes()[..]));
     let one =
         move |state: &State, authorizer: &Authorizer| list(authorizer, state.sessions().get(id).map(|row| (id, row)));
     // A session has one owner, so its watchers have nothing to share.
@@ -180,7 +183,7 @@ pub async fn node(call: ServerCall) -> HandlerResult {
     if node.is_empty() {
         return Err(HttpError::bad_request("Missing node name"));
     }
-    let scope = WatchScope::Key(Subject::NodeSessions, Key::from(&*node.to_ascii_lowercase()));
+    let scope = WatchScope::Key(WatchSubject::NodeSessions, Key::from(&*node.to_ascii_lowercase()));
     call.respond_with_subject(scope, BodyReuse::Watchers, move |state, authorizer| {
         list(authorizer, state.sessions().on_node(&node))
     })
@@ -189,7 +192,7 @@ pub async fn node(call: ServerCall) -> HandlerResult {
 
 /// `GET /v1/session/list`
 pub async fn all(call: ServerCall) -> HandlerResult {
-    let scope = WatchScope::Prefix(Subject::Session, "".into());
+    let scope = WatchScope::Prefix(WatchSubject::Session, "".into());
     call.respond_with_subject(scope, BodyReuse::Watchers, |state, authorizer| list(authorizer, state.sessions().iter()))
         .await
 }

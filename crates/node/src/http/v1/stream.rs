@@ -22,7 +22,7 @@ use crate::http::server::reply::{self, HttpError};
 use crate::http::{HandlerResult, HttpContext, ServerCall};
 use crate::limits;
 use crate::opaque::Opaque;
-use crate::state::{Change, Key, KvRow};
+use crate::state::{Key, KeyChange, KvRow};
 use crate::store::stream::{HistoryScanResult, LongChanges, ScanBudget};
 use crate::store::{AuthorizedStream, KeyStreamEvent};
 
@@ -123,7 +123,7 @@ struct EventStreamWriter {
     budget: ScanBudget,
     offload: BackgroundRunner,
     /// The remaining changes of the current record.
-    record: Option<std::vec::IntoIter<Arc<Change>>>,
+    record: Option<std::vec::IntoIter<Arc<KeyChange>>>,
     /// For those of a long revision.
     permit: BudgetPermit,
     /// A record that spans chunks keeps its values after the history has dropped them, so the backstop must know of it.
@@ -247,7 +247,7 @@ impl EventStreamWriter {
     }
 }
 
-fn change_object(change: &Change, prev: bool, writer: &mut Writer) {
+fn change_object(change: &KeyChange, prev: bool, writer: &mut Writer) {
     writer.element();
     writer.begin(b'{');
     writer.field("Key");

@@ -13,7 +13,7 @@ use crate::http::{HandlerResult, ServerCall, extract};
 use crate::serve::missing::missing_agents;
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::fork::{ForkChange, ForkView};
-use crate::state::{Reply, State};
+use crate::state::{CommandReply, State};
 use crate::store::ReadOptions;
 
 const WRITE: &[Permission] = &[Permission::Acl(AccessLevel::Write)];
@@ -113,7 +113,7 @@ async fn declare(call: ServerCall) -> HandlerResult {
 async fn unfollow(call: ServerCall) -> HandlerResult {
     let name = extract::rest(&call.head.uri, "/v1/operator/successor/")?.to_ascii_lowercase();
     match call.write(ForkChange::Unfollow(name).into()).await? {
-        Reply::Done(true) => Ok(reply::done(true)),
+        CommandReply::Done(true) => Ok(reply::done(true)),
         _ => Err(HttpError::new(
             StatusCode::NOT_FOUND,
             "This datacenter has followed no fork of that one, or is back already. Without join tokens, stop the fork and restart the servers here",

@@ -30,9 +30,9 @@ use crate::http::server::reply::{self, HttpError};
 use crate::http::server_call::{AuthorizedState, BodyReuse, no_state, seen, whole};
 use crate::http::{HandlerResult, HttpCall, ServerCall, extract};
 use crate::limits;
-use crate::state::catalog::{NodeRow, Status};
+use crate::state::catalog::{CheckStatus, NodeRow};
 use crate::state::folder::KeyVersionContent;
-use crate::state::{Key, KvRow, State, Subject};
+use crate::state::{Key, KvRow, State, WatchSubject};
 use crate::store::{ReadResponse, ReadResult, WatchScope};
 
 pub static ROUTES: &[HttpRoute] = &[
@@ -107,7 +107,8 @@ pub async fn overview(call: ServerCall) -> HandlerResult {
         let catalog = state.catalog();
         let offers = offers(catalog, authorizer, |_| true);
         let mut failing: Vec<_> = {
-            let failing = catalog.checks().filter(|row| row.check.status != Status::Passing && authorizer.check(row));
+            let failing =
+                catalog.checks().filter(|row| row.check.status != CheckStatus::Passing && authorizer.check(row));
             failing.collect()
         };
         failing.sort_by_key(|row| Reverse(row.modify_index));
@@ -130,7 +131,9 @@ pub async fn overview(call: ServerCall) -> HandlerResult {
         let failing = LazyJson::rows(failing.into_iter().take(limit), failing_check);
         Ok(LazyJson::envelope(&overview, [("Failing", failing)]))
     };
-    let scopes = [Subject::NodeServices, Subject::Check, Subject::Kv, Subject::Session, Subject::Lock].map(whole);
+    let scopes =
+        [WatchSubject::NodeServices, WatchSubject::Check, WatchSubject::Kv, WatchSubject::Session, WatchSubject::Lock]
+            .map(whole);
     look(&call, &scopes, BodyReuse::Watchers, overview).await
 }
 
@@ -154,7 +157,7 @@ pub async fn services(call: ServerCall) -> HandlerResult {
             },
         )
     };
-    look(&call, &[whole(Subject::Service)], BodyReuse::Watchers, services).await
+    look(&call, &[whole(WatchSubject::Service)], BodyReuse::Watchers, services).await
 }
 
 /// `GET /v1/summary/nodes`
@@ -183,7 +186,7 @@ pub async fn nodes(call: ServerCall) -> HandlerResult {
             }
         })
     };
-    look(&call, &[Subject::NodeServices, Subject::Check].map(whole), BodyReuse::Watchers, nodes).await
+    look(&call, &[WatchSubject::NodeServices, WatchSubject::Check].map(whole), BodyReuse::Watchers, nodes).await
 }
 
 /// `GET /v1/summary/keys`
@@ -216,7 +219,7 @@ pub async fn keys(call: ServerCall) -> HandlerResult {
             }
         })
     };
-    Box::pin(look(&call, &[WatchScope::Prefix(Subject::Kv, prefix)], BodyReuse::Watchers, keys)).await
+    Box::pin(look(&call, &[WatchScope::Prefix(WatchSubject::Kv, prefix)], BodyReuse::Watchers, keys)).await
 }
 
 /// `GET /v1/summary/locks`
@@ -224,7 +227,7 @@ pub async fn locks(call: ServerCall) -> HandlerResult {
     let part = SummaryPageQuery::of(&call)?;
     let prefix = extract::bounded(call.query.bytes("prefix").unwrap_or_default())?;
     let listing = KeyListPermission::new(&call, prefix.clone());
-    let (response, headers) = Box::pin(wait(&call, &[whole(Subject::Lock)])).await?;
+    let (response, headers) = Box::pin(wait(&call, &[whole(WatchSubject::Lock)])).await?;
     let seen = response.value.clone().ok_or_else(no_state)?;
     let own_part = part.clone();
     let select = move || {
@@ -290,7 +293,7 @@ fn is_visible(state: &State, authorizer: &Authorizer, session: Uuid) -> bool {
 pub async fn sessions(call: ServerCall) -> HandlerResult {
     let part = SummaryPageQuery::of(&call)?;
     let listing = KeyListPermission::new(&call, "".into());
-    let (response, headers) = wait(&call, &[Subject::Session, Subject::Lock].map(whole)).await?;
+    let (response, headers) = wait(&call, &[WatchSubject::Session, WatchSubject::Lock].map(whole)).await?;
     let (seen, own) = (response.value.clone().ok_or_else(no_state)?, part.clone());
     let select = move || {
         let (state, authorizer) = &*seen;
@@ -313,7 +316,7 @@ pub async fn versions(call: ServerCall) -> HandlerResult {
     if key.as_bytes().is_empty() {
         return Err(HttpError::bad_request("Missing key name"));
     }
-    let scope = WatchScope::Key(Subject::Kv, key.clone());
+    let scope = WatchScope::Key(WatchSubject::Kv, key.clone());
     let (context, now) = (call.context.clone(), call.context.world.clock.wall().0);
     let versions = move |state: &State, authorizer: &Authorizer| {
         if !authorizer.key(key.as_bytes()) {
@@ -353,7 +356,7 @@ pub async fn versions(call: ServerCall) -> HandlerResult {
         let all = kept.chain(earlier.into_iter().rev().map(|version| (version, false)));
         part.list(all, |(version, erased)| dated(version.clone(), *erased))
     };
-    look(&call, &[scope, whole(Subject::Folder)], BodyReuse::Never, versions).await
+    look(&call, &[scope, whole(WatchSubject::Folder)], BodyReuse::Never, versions).await
 }
 
 /// The versions of a key that the history of recent changes has, oldest first.
@@ -393,12 +396,12 @@ async fn wait(
 ) -> Result<(ReadResponse<AuthorizedState>, HeaderMap), HttpError> {
     let options = call.query.read_options()?;
     let index = |state: &State, scope: &WatchScope| match scope {
-        WatchScope::Prefix(Subject::Kv, prefix) => state.kv().prefix_index(prefix.as_bytes()),
-        WatchScope::Key(Subject::Kv, key) => state.kv().key_index(key.as_bytes()),
+        WatchScope::Prefix(WatchSubject::Kv, prefix) => state.kv().prefix_index(prefix.as_bytes()),
+        WatchScope::Key(WatchSubject::Kv, key) => state.kv().key_index(key.as_bytes()),
         other => state.index_of(other.subject()),
     };
     let evaluate = |state: &State, authorizer: &Authorizer| {
-        if let [WatchScope::Prefix(Subject::Kv, prefix)] = scopes {
+        if let [WatchScope::Prefix(WatchSubject::Kv, prefix)] = scopes {
             call.context.access.authorize_listing(authorizer, prefix.as_bytes())?;
         }
         let index = scopes.iter().map(|scope| index(state, scope)).fold(0, u64::max);
@@ -494,12 +497,12 @@ impl SummaryPageQuery {
     fn judged<R, T: Serialize>(
         &self,
         only_failing: bool,
-        rows: impl Iterator<Item = (Status, R)>,
+        rows: impl Iterator<Item = (CheckStatus, R)>,
         make: impl Fn(&R) -> T,
     ) -> Result<LazyJson, HttpError> {
         let (mut total, mut failing) = (0, 0);
         let wanted = rows.filter(|(status, _)| {
-            let fails = *status != Status::Passing;
+            let fails = *status != CheckStatus::Passing;
             total += 1;
             failing += usize::from(fails);
             fails || !only_failing

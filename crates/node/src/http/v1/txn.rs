@@ -30,8 +30,8 @@ use crate::http::{HandlerResult, HttpCall, ServerCall};
 use crate::limits::{self, MAX_TXN_OPERATIONS};
 use crate::state::etcd::KeyRange;
 use crate::state::refusal::{FailedOperation, Refusal};
-use crate::state::txn::{self, CatalogVerb, KvVerb, Operation, OperationResult};
-use crate::state::{Command, Key, KvRow, KvTable, Reply, State};
+use crate::state::txn::{self, CatalogVerb, KvVerb, OperationResult, TxnOperation};
+use crate::state::{Command, CommandReply, Key, KvRow, KvTable, State};
 use crate::store::authorized::DenialReporter;
 use crate::store::{AccessError, ReadConsistency, ReadOptions, WriteError};
 
@@ -61,7 +61,7 @@ pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
         Ok(operations) => operations,
         Err(failures) => return Ok(respond(&call, Err(failures))),
     };
-    let only_reads = operations.iter().all(Operation::only_reads);
+    let only_reads = operations.iter().all(TxnOperation::only_reads);
     let options = if only_reads { call.query.freshness()? } else { ReadOptions::default() };
     let refused = call.store.refused_parts(&call.caller, &options, &operations).await?;
     if !refused.is_empty() {
@@ -125,7 +125,7 @@ pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
             Ok(respond(&call, Err(failed.iter().map(worded).collect())))
         }
         // The transaction is done. An error because other clients read slowly would be wrong.
-        Ok(Reply::Committed(mut operation_results)) => {
+        Ok(CommandReply::Committed(mut operation_results)) => {
             match call.store.local_authorizer(&call.caller) {
                 Ok(authorizer) => operation_results.retain(|result| authorizer.shows_result(result)),
                 // The token was deleted since. Its owner may see nothing, but must learn that the transaction is done.
@@ -138,7 +138,7 @@ pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
 }
 
 /// A refused transaction is no [`HttpError`], because its response lists the operations.
-fn report_denial(call: &ServerCall, operations: Vec<Operation>) {
+fn report_denial(call: &ServerCall, operations: Vec<TxnOperation>) {
     let Ok(authorizer) = call.store.local_authorizer(&call.caller) else { return };
     let permit = |state: &State| acl::permit(state, authorizer.permissions(), &Command::Txn(operations));
     if let Err(denied) = call.store.unchecked().read_local(permit) {
@@ -148,7 +148,7 @@ fn report_denial(call: &ServerCall, operations: Vec<Operation>) {
 
 /// What a transaction executes for its caller.
 struct TxnPlan {
-    operations: Vec<Operation>,
+    operations: Vec<TxnOperation>,
     /// The bytes that they return. Until [`measure`], it counts only as many as make a plan long.
     size: usize,
 }
@@ -159,7 +159,7 @@ impl TxnPlan {
     }
 }
 
-fn plan(call: &HttpCall, state: &State, authorizer: &Authorizer, operations: &[Operation]) -> TxnPlan {
+fn plan(call: &HttpCall, state: &State, authorizer: &Authorizer, operations: &[TxnOperation]) -> TxnPlan {
     let restricted = acl::restricted_reads(authorizer.permissions(), operations);
     call.caller.filtered().set(restricted.is_some());
     let operations = restricted.unwrap_or_else(|| operations.to_vec());
@@ -183,18 +183,18 @@ async fn measure(call: &HttpCall, seen: Option<AuthorizedState>, plan: TxnPlan) 
     Ok(TxnPlan { operations, size })
 }
 
-fn worded(failed: &FailedOperation) -> txn::Failure {
+fn worded(failed: &FailedOperation) -> txn::TxnFailure {
     match failed.refusal {
         // Go programs compare the whole text.
         Refusal::LockSessionNotFound { session, .. } if session.is_nil() => {
-            txn::Failure { operation: failed.operation, reason: phrase::MISSING_SESSION.into() }
+            txn::TxnFailure { operation: failed.operation, reason: phrase::MISSING_SESSION.into() }
         }
         _ => failed.into(),
     }
 }
 
 /// The whole response, if it is small: that of a write, or the operations that have failed.
-fn respond(call: &HttpCall, outcome: Result<Vec<OperationResult>, Vec<txn::Failure>>) -> reply::Response {
+fn respond(call: &HttpCall, outcome: Result<Vec<OperationResult>, Vec<txn::TxnFailure>>) -> reply::Response {
     let (status, body) = match outcome {
         Ok(given) => (StatusCode::OK, committed(LazyJson::list(given, result), None)),
         Err(failures) => (StatusCode::CONFLICT, LazyJson::value(&rolled_back(failures, None))),
@@ -205,8 +205,8 @@ fn respond(call: &HttpCall, outcome: Result<Vec<OperationResult>, Vec<txn::Failu
     response
 }
 
-fn rolled_back(failures: Vec<txn::Failure>, filtered: Option<bool>) -> TxnAnswer {
-    let error = |txn::Failure { operation, reason }| TxnError { op_index: operation as usize, what: reason };
+fn rolled_back(failures: Vec<txn::TxnFailure>, filtered: Option<bool>) -> TxnAnswer {
+    let error = |txn::TxnFailure { operation, reason }| TxnError { op_index: operation as usize, what: reason };
     TxnAnswer { results: None, errors: Some(failures.into_iter().map(error).collect()), filtered }
 }
 
@@ -222,7 +222,7 @@ enum TxnResultBatch {
 }
 
 /// Reading a tree cannot fail, so its keys are read only when they are sent.
-fn results(seen: &AuthorizedState, operations: &[Operation]) -> Result<LazyJson, Vec<txn::Failure>> {
+fn results(seen: &AuthorizedState, operations: &[TxnOperation]) -> Result<LazyJson, Vec<txn::TxnFailure>> {
     let (state, authorizer) = &**seen;
     let (mut batches, mut failures, mut memory, mut position) = (Vec::new(), Vec::new(), 0, 0);
     for run in operations.chunk_by(|one, other| tree(one).is_none() && tree(other).is_none()) {
@@ -241,13 +241,14 @@ fn results(seen: &AuthorizedState, operations: &[Operation]) -> Result<LazyJson,
                 Ok(mut operation_results) => {
                     operation_results.retain(|result| authorizer.shows_result(result));
                     // Values are shared with the state, and the rows of the catalog are copies.
-                    let copies = Vec::from_iter(run.iter().filter(|it| !matches!(it, Operation::Kv { .. })).cloned());
+                    let copies =
+                        Vec::from_iter(run.iter().filter(|it| !matches!(it, TxnOperation::Kv { .. })).cloned());
                     let list = LazyJson::list(operation_results, result);
                     memory += list.memory() + state.returned_bytes(&copies, limits::MAX_TXN_ANSWER);
                     batches.push(TxnResultBatch::Results(list));
                 }
                 Err(failed) => failures
-                    .extend(failed.into_iter().map(|it| txn::Failure { operation: position + it.operation, ..it })),
+                    .extend(failed.into_iter().map(|it| txn::TxnFailure { operation: position + it.operation, ..it })),
             }
         }
         position += run.len() as u32;
@@ -268,10 +269,10 @@ fn results(seen: &AuthorizedState, operations: &[Operation]) -> Result<LazyJson,
 }
 
 /// The keys that an operation reads, if they can be many.
-fn tree(operation: &Operation) -> Option<Vec<KeyRange>> {
+fn tree(operation: &TxnOperation) -> Option<Vec<KeyRange>> {
     match operation {
-        Operation::Kv { key, verb: KvVerb::GetTree } => Some(vec![KeyRange::prefix(key.as_bytes())]),
-        Operation::GetRanges(ranges) => Some(ranges.clone()),
+        TxnOperation::Kv { key, verb: KvVerb::GetTree } => Some(vec![KeyRange::prefix(key.as_bytes())]),
+        TxnOperation::GetRanges(ranges) => Some(ranges.clone()),
         _ => None,
     }
 }
@@ -306,7 +307,7 @@ fn entry(key: &Key, row: &KvRow) -> KvEntry {
 fn translated(
     call: &HttpCall,
     asked: Vec<api::Operation>,
-) -> Result<Result<Vec<Operation>, Vec<txn::Failure>>, HttpError> {
+) -> Result<Result<Vec<TxnOperation>, Vec<txn::TxnFailure>>, HttpError> {
     let (mut operations, mut failures) = (Vec::new(), Vec::new());
     for (operation, number) in asked.into_iter().zip(0..) {
         if let api::Operation::Kv(KvOperation { key, value, .. }) = &operation {
@@ -314,7 +315,7 @@ fn translated(
         }
         match meant(operation, &call.context.identity.datacenter) {
             Ok(operation) => operations.push(operation),
-            Err(reason) => failures.push(txn::Failure { operation: number, reason }),
+            Err(reason) => failures.push(txn::TxnFailure { operation: number, reason }),
         }
     }
     Ok(if failures.is_empty() { Ok(operations) } else { Err(failures) })
@@ -328,26 +329,28 @@ fn check_size(key: &str, size: usize, most: usize) -> Result<(), HttpError> {
     Err(HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text))
 }
 
-fn meant(operation: api::Operation, datacenter: &str) -> Result<Operation, String> {
+fn meant(operation: api::Operation, datacenter: &str) -> Result<TxnOperation, String> {
     Ok(match operation {
-        api::Operation::Kv(operation) => Operation::Kv { key: Key::from(&*operation.key), verb: kv_verb(operation)? },
+        api::Operation::Kv(operation) => {
+            TxnOperation::Kv { key: Key::from(&*operation.key), verb: kv_verb(operation)? }
+        }
         api::Operation::Session(SessionOperation { verb, id }) => match verb.as_str() {
             // An invalid id names no session, and deleting a missing session succeeds.
-            "delete" => Operation::SessionDelete(Uuid::try_parse(&id).unwrap_or_default()),
+            "delete" => TxnOperation::SessionDelete(Uuid::try_parse(&id).unwrap_or_default()),
             other => return Err(format!("unknown session verb {other:?}: there is delete")),
         },
         api::Operation::Node(NodeOperation { verb, node }) => {
             let verb = catalog_verb("node", &verb, node.modify_index)?;
-            Operation::Node { node: to_state::node(node, datacenter)?, verb }
+            TxnOperation::Node { node: to_state::node(node, datacenter)?, verb }
         }
         api::Operation::Service(operation) => {
             let ServiceOperation { verb, node, service } = *operation;
             let verb = catalog_verb("service", &verb, service.modify_index)?;
-            Operation::Service { node, service: to_state::service(service)?, verb }
+            TxnOperation::Service { node, service: to_state::service(service)?, verb }
         }
         api::Operation::Check(CheckOperation { verb, check }) => {
             let (verb, node) = (catalog_verb("check", &verb, check.modify_index)?, check.node.clone());
-            Operation::Check { node, check: to_state::check(check), verb }
+            TxnOperation::Check { node, check: to_state::check(check), verb }
         }
     })
 }

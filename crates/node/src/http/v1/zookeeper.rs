@@ -19,7 +19,7 @@ use crate::limits;
 use crate::state::zookeeper::{
     self, Znode, ZnodeAcl, ZnodeAclEntry, ZnodeKind, ZooKeeperChange, ZooKeeperCredentials, ZooKeeperIdentity, path,
 };
-use crate::state::{Command, Reply, State, Subject};
+use crate::state::{Command, CommandReply, State, WatchSubject};
 use crate::store::zookeeper::Permissions;
 use crate::store::{ReadResult, WatchScope};
 
@@ -63,10 +63,10 @@ async fn nodes(call: ServerCall) -> HandlerResult {
     let limit = call.query.number("limit")?.map_or(most, |limit| limit.min(most as u64) as usize);
     let authorized = |state: &State, authorizer: &Authorizer| {
         readable(state, authorizer, &path)?;
-        Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(Subject::Znode) })
+        Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(WatchSubject::Znode) })
     };
     let response =
-        call.read(&call.query.read_options()?, WatchScope::Key(Subject::Znode, "".into()), authorized).await?;
+        call.read(&call.query.read_options()?, WatchScope::Key(WatchSubject::Znode, "".into()), authorized).await?;
     let (headers, account) = (reply::indexed(&response), call.account.clone());
     let select = move |state: &State, authorizer: &Authorizer| {
         let namespace = state.zookeeper();
@@ -118,7 +118,7 @@ async fn import(call: ServerCall, body: Body) -> HandlerResult {
     }
     let import = zookeeper::ZnodeImport { zxid, nodes: nodes.into_iter().map(imported).collect() };
     match call.write(Command::ZooKeeper(ZooKeeperChange::Import(import).into())).await? {
-        Reply::ZooKeeper(zookeeper::ZooKeeperOutcome::Done { zxid, .. }) => {
+        CommandReply::ZooKeeper(zookeeper::ZooKeeperOutcome::Done { zxid, .. }) => {
             Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&zxid, call.style())))
         }
         other => super::kv::done(other),

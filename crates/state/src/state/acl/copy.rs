@@ -8,12 +8,15 @@ use std::time::Duration;
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-use super::{Acl, Extension, Owner, Policy, PolicyRow, Role, RoleRow, Token, TokenRow, key_of, revoke, touch};
+use super::{
+    AclExtension, AclExtensionOwner, AclPolicy, AclRole, AclTables, AclToken, PolicyRow, RoleRow, TokenRow, key_of,
+    revoke, touch,
+};
 use crate::codec::hex;
 use crate::secret::Secret;
 use crate::state::formats::Semantics;
-use crate::state::replica::Item;
-use crate::state::{Key, Step};
+use crate::state::replica::ReplicaRecordId;
+use crate::state::{CommandExecution, Key};
 
 /// The beginning of a digest in the place of a secret.
 const HASHED: &str = "\0sha256:";
@@ -22,14 +25,14 @@ pub(in crate::state) fn hashed_secret(secret: &str) -> Secret {
     Secret(if secret.starts_with(HASHED) { secret.into() } else { format!("{HASHED}{}", hex(&Sha256::digest(secret))) })
 }
 
-impl Token {
-    /// Whether [`Token::secret`] is only a digest.
+impl AclToken {
+    /// Whether [`AclToken::secret`] is only a digest.
     pub fn is_hashed(&self) -> bool {
         self.secret.0.starts_with(HASHED)
     }
 }
 
-impl Acl {
+impl AclTables {
     /// The accessor id for a secret that a client sends. A digest is no secret.
     pub(super) fn accessor_of(&self, secret: &str) -> Option<Uuid> {
         if secret.starts_with(HASHED) {
@@ -52,16 +55,16 @@ impl Acl {
     pub(in crate::state) fn copy_token(
         &mut self,
         id: Uuid,
-        token: &Token,
+        token: &AclToken,
         life: Option<Duration>,
         semantics: Semantics,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) {
         let other = self.by_secret.get(token.secret.0.as_bytes()).copied().filter(|other| *other != id);
         // No batch has the extension of a local token.
-        for replaced in other.into_iter().chain([id]).map(Owner::Token) {
+        for replaced in other.into_iter().chain([id]).map(AclExtensionOwner::Token) {
             if semantics.copy_drops_local_extensions() && !self.is_global(replaced) {
-                self.extend(replaced, Extension::default());
+                self.extend(replaced, AclExtension::default());
                 self.identities.remove(replaced.id().as_bytes());
             }
         }
@@ -75,7 +78,7 @@ impl Acl {
         self.load_token(key_of(id), TokenRow { token: token.clone(), until, create_index, modify_index });
     }
 
-    pub(in crate::state) fn copy_policy(&mut self, id: Uuid, policy: &Policy, step: &mut Step<'_>) {
+    pub(in crate::state) fn copy_policy(&mut self, id: Uuid, policy: &AclPolicy, step: &mut CommandExecution<'_>) {
         if let Some(other) = self.policy_named(&policy.name).filter(|other| *other != id) {
             self.remove_policy(other);
             revoke(other, step);
@@ -84,7 +87,13 @@ impl Acl {
         self.load_policy(key_of(id), PolicyRow { policy: policy.clone(), create_index, modify_index });
     }
 
-    pub(in crate::state) fn copy_role(&mut self, id: Uuid, role: &Role, semantics: Semantics, step: &mut Step<'_>) {
+    pub(in crate::state) fn copy_role(
+        &mut self,
+        id: Uuid,
+        role: &AclRole,
+        semantics: Semantics,
+        step: &mut CommandExecution<'_>,
+    ) {
         if let Some(other) = self.role_named(&role.name).filter(|other| *other != id) {
             let _ =
                 if semantics.copy_keeps_role_extensions() { self.remove_role(other) } else { self.drop_role(other) };
@@ -95,16 +104,16 @@ impl Acl {
     }
 
     /// Whether the datacenters share the extension of this owner.
-    pub(in crate::state) fn is_global(&self, owner: Owner) -> bool {
-        !matches!(owner, Owner::Token(id) if self.token(id).is_some_and(|row| row.token.local))
+    pub(in crate::state) fn is_global(&self, owner: AclExtensionOwner) -> bool {
+        !matches!(owner, AclExtensionOwner::Token(id) if self.token(id).is_some_and(|row| row.token.local))
     }
 
     pub(in crate::state) fn copy_extension(
         &mut self,
-        owner: Owner,
-        extension: &Extension,
+        owner: AclExtensionOwner,
+        extension: &AclExtension,
         semantics: Semantics,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) {
         if self.is_global(owner) && self.extension(owner).map_or(!extension.is_empty(), |old| **old != *extension) {
             self.extend(owner, extension.clone());
@@ -116,28 +125,35 @@ impl Acl {
     }
 
     /// The index of a token or a role also stands for its extension.
-    fn mark_modified(&mut self, owner: Owner, modify_index: u64) {
+    fn mark_modified(&mut self, owner: AclExtensionOwner, modify_index: u64) {
         match owner {
-            Owner::Token(id) if let Some(row) = self.token(id) => {
+            AclExtensionOwner::Token(id) if let Some(row) = self.token(id) => {
                 self.load_token(key_of(id), TokenRow { modify_index, ..TokenRow::clone(row) });
             }
-            Owner::Role(id) if let Some(row) = self.role(id) => {
+            AclExtensionOwner::Role(id) if let Some(row) = self.role(id) => {
                 self.load_role(key_of(id), RoleRow { modify_index, ..RoleRow::clone(row) });
             }
-            Owner::Token(_) | Owner::Role(_) => {}
+            AclExtensionOwner::Token(_) | AclExtensionOwner::Role(_) => {}
         }
     }
 
-    pub(in crate::state) fn delete_copy(&mut self, item: &Item, semantics: Semantics, step: &mut Step<'_>) {
+    pub(in crate::state) fn delete_copy(
+        &mut self,
+        item: &ReplicaRecordId,
+        semantics: Semantics,
+        step: &mut CommandExecution<'_>,
+    ) {
         let removed = match *item {
-            Item::Token(id) => {
+            ReplicaRecordId::Token(id) => {
                 (self.token(id).is_some_and(|row| !row.token.local) && self.drop_token(id)).then_some(id)
             }
-            Item::Policy(id) => self.remove_policy(id).then_some(id),
-            Item::Role(id) => self.drop_role(id).then_some(id),
-            Item::Extension(owner) => return self.copy_extension(owner, &Extension::default(), semantics, step),
-            Item::Identity(id) => return self.copy_identity(id, None, step),
-            Item::Key(_) | Item::Config(..) | Item::Protection(_) => None,
+            ReplicaRecordId::Policy(id) => self.remove_policy(id).then_some(id),
+            ReplicaRecordId::Role(id) => self.drop_role(id).then_some(id),
+            ReplicaRecordId::Extension(owner) => {
+                return self.copy_extension(owner, &AclExtension::default(), semantics, step);
+            }
+            ReplicaRecordId::Identity(id) => return self.copy_identity(id, None, step),
+            ReplicaRecordId::Key(_) | ReplicaRecordId::Config(..) | ReplicaRecordId::Protection(_) => None,
         };
         if let Some(id) = removed {
             revoke(id, step);
@@ -146,7 +162,7 @@ impl Acl {
 }
 
 /// Notes the change of a row, and returns its two indexes.
-fn note_copy(id: Uuid, created: Option<u64>, step: &mut Step<'_>) -> (u64, u64) {
+fn note_copy(id: Uuid, created: Option<u64>, step: &mut CommandExecution<'_>) -> (u64, u64) {
     let _ = if created.is_some() { revoke(id, step) } else { touch(id, step) };
     (created.unwrap_or(step.revision), step.revision)
 }

@@ -7,15 +7,15 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Acl, Change, Extension, Owner, Token, bounded, key_of, touch};
+use super::{AclChange, AclExtension, AclExtensionOwner, AclTables, AclToken, bounded, key_of, touch};
 use crate::codec::stored;
 use crate::limits::MAX_DESCRIPTION;
 use crate::state::refusal::{Field, Result};
-use crate::state::table::{self, Row};
-use crate::state::{State, Step};
+use crate::state::table::{self, TableRow};
+use crate::state::{CommandExecution, State};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Identity {
+pub struct TokenPrincipal {
     /// A digest of the issuer and the subject of a login, or the accessor of the first token in a line of clones.
     pub principal: Uuid,
     /// The subject, for people. Empty for a clone, and for a credential that names none. A token that stands for itself
@@ -23,54 +23,60 @@ pub struct Identity {
     pub name: String,
 }
 
-impl Identity {
-    pub fn new(principal: Uuid, name: String) -> Identity {
-        Identity { principal, name }
+impl TokenPrincipal {
+    pub fn new(principal: Uuid, name: String) -> TokenPrincipal {
+        TokenPrincipal { principal, name }
     }
 }
 
-stored!(Identity, "identity of a token", version 1);
+stored!(TokenPrincipal, "identity of a token", version 1);
 
-impl Row for Identity {
+impl TableRow for TokenPrincipal {
     const TABLE: u8 = table::id::IDENTITIES;
 }
 
 /// Add new variants at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum IdentityChange {
-    CreateToken { accessor: Uuid, token: Token, life: Option<Duration>, extension: Extension, identity: Identity },
+    CreateToken {
+        accessor: Uuid,
+        token: AclToken,
+        life: Option<Duration>,
+        extension: AclExtension,
+        identity: TokenPrincipal,
+    },
 }
 
 /// Creates a token whose accessor was given as `spelling`. Capitals in it are kept, because scripts compare the text.
 pub fn create_token(
     (accessor, spelling): (Uuid, &str),
-    token: Token,
+    token: AclToken,
     life: Option<Duration>,
-    extension: Extension,
-) -> Change {
+    extension: AclExtension,
+) -> AclChange {
     let usual = accessor.to_string();
     if spelling == usual || !spelling.eq_ignore_ascii_case(&usual) {
-        return Change::SetToken { accessor, new: true, token, life }.extended(extension);
+        return AclChange::SetToken { accessor, new: true, token, life }.extended(extension);
     }
-    let identity = Identity::new(accessor, spelling.into());
-    Change::Identity(IdentityChange::CreateToken { accessor, token, life, extension, identity })
+    let identity = TokenPrincipal::new(accessor, spelling.into());
+    AclChange::Identity(IdentityChange::CreateToken { accessor, token, life, extension, identity })
 }
 
 /// The accessor of a token as [`create_token`] has got it.
-pub fn spelled_accessor(acl: &Acl, accessor: Uuid) -> String {
+pub fn spelled_accessor(acl: &AclTables, accessor: Uuid) -> String {
     let usual = accessor.to_string();
     let spelling = acl.identity(accessor).filter(|identity| identity.name.eq_ignore_ascii_case(&usual));
     spelling.map_or(usual, |identity| identity.name.clone())
 }
 
 /// The subject of the login that has created a token, if it names one.
-pub fn subject_of(acl: &Acl, accessor: Uuid) -> Option<&str> {
+pub fn subject_of(acl: &AclTables, accessor: Uuid) -> Option<&str> {
     let identity = acl.identity(accessor).filter(|identity| identity.principal != accessor)?;
     Some(identity.name.as_str()).filter(|name| !name.is_empty())
 }
 
-impl Acl {
-    pub fn identity(&self, accessor: Uuid) -> Option<&Identity> {
+impl AclTables {
+    pub fn identity(&self, accessor: Uuid) -> Option<&TokenPrincipal> {
         self.identities.get(accessor.as_bytes()).map(|row| &**row)
     }
 
@@ -85,8 +91,13 @@ impl Acl {
     }
 
     /// Follows the primary datacenter.
-    pub(in crate::state) fn copy_identity(&mut self, accessor: Uuid, identity: Option<&Identity>, step: &mut Step<'_>) {
-        if !self.is_global(Owner::Token(accessor)) || self.identity(accessor) == identity {
+    pub(in crate::state) fn copy_identity(
+        &mut self,
+        accessor: Uuid,
+        identity: Option<&TokenPrincipal>,
+        step: &mut CommandExecution<'_>,
+    ) {
+        if !self.is_global(AclExtensionOwner::Token(accessor)) || self.identity(accessor) == identity {
             return;
         }
         match identity {
@@ -98,7 +109,7 @@ impl Acl {
 }
 
 impl State {
-    pub(super) fn change_identity(&mut self, change: &IdentityChange, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn change_identity(&mut self, change: &IdentityChange, step: &mut CommandExecution<'_>) -> Result<bool> {
         let IdentityChange::CreateToken { accessor, token, life, extension, identity } = change;
         bounded(Field::Description, &identity.name, MAX_DESCRIPTION)?;
         self.extend_token(*accessor, true, extension)?;

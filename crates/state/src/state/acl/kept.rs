@@ -6,29 +6,32 @@
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-use super::{Acl, Extension, Grants, MANAGEMENT, Owner, Policy, PolicyRow, READ_ONLY, Role, RoleRow, Token, TokenRow};
+use super::{
+    AclExtension, AclExtensionOwner, AclGrants, AclPolicy, AclRole, AclTables, AclToken, MANAGEMENT, PolicyRow,
+    READ_ONLY, RoleRow, TokenRow,
+};
 use crate::state::session::key_of;
 
 /// Copies rows from the state before a restore into the state after it.
 struct RowCarrier<'a> {
-    before: &'a Acl,
-    after: &'a mut Acl,
+    before: &'a AclTables,
+    after: &'a mut AclTables,
     revision: u64,
 }
 
-impl Acl {
+impl AclTables {
     /// Does nothing if the token was deleted before the restore. It expires when it would have without the restore.
-    pub(in crate::state) fn keep_token(&mut self, before: &Acl, accessor: Uuid, revision: u64) {
+    pub(in crate::state) fn keep_token(&mut self, before: &AclTables, accessor: Uuid, revision: u64) {
         let Some(row) = before.token(accessor) else { return };
         let grants = RowCarrier { before, after: self, revision }.grants(&row.token.grants);
         if let Some((same_secret, _)) = self.by_secret(&row.token.secret.0) {
             self.drop_token(same_secret);
         }
         self.drop_token(accessor);
-        let token = Token { grants, ..row.token.clone() };
+        let token = AclToken { grants, ..row.token.clone() };
         let row = TokenRow { token, until: row.until, create_index: revision, modify_index: revision };
         self.load_token(key_of(accessor), row);
-        self.extend(Owner::Token(accessor), extension(before, Owner::Token(accessor)));
+        self.extend(AclExtensionOwner::Token(accessor), extension(before, AclExtensionOwner::Token(accessor)));
         if let Some(identity) = before.identity(accessor) {
             self.identities.insert(key_of(accessor), identity.clone());
         }
@@ -37,24 +40,24 @@ impl Acl {
 
 impl RowCarrier<'_> {
     /// Drops the links to deleted rows, which the restore may have brought back.
-    fn grants(&mut self, grants: &Grants) -> Grants {
+    fn grants(&mut self, grants: &AclGrants) -> AclGrants {
         let policies = grants.policies.iter().filter_map(|id| self.policy(*id)).collect();
         let roles = grants.roles.iter().filter_map(|id| self.role(*id)).collect();
-        Grants { policies, roles, ..grants.clone() }
+        AclGrants { policies, roles, ..grants.clone() }
     }
 
     /// The id of a policy that grants now what this one granted before.
     fn policy(&mut self, id: Uuid) -> Option<Uuid> {
         let policy = &self.before.policy(id)?.policy;
         // The text of a built-in policy depends on the program that has written it.
-        let has_rules = |other: &Policy| other.rules == policy.rules || [MANAGEMENT, READ_ONLY].contains(&id);
+        let has_rules = |other: &AclPolicy| other.rules == policy.rules || [MANAGEMENT, READ_ONLY].contains(&id);
         let id = match self.after.policy(id) {
             Some(row) if has_rules(&row.policy) && row.policy.datacenters == policy.datacenters => return Some(id),
             Some(_) => self.id_of_copy(id),
             None => id,
         };
         let name = free_name(&policy.name, self.after.policy_named(&policy.name), id);
-        let (policy, index) = (Policy { name, ..policy.clone() }, self.revision);
+        let (policy, index) = (AclPolicy { name, ..policy.clone() }, self.revision);
         self.after.load_policy(key_of(id), PolicyRow { policy, create_index: index, modify_index: index });
         Some(id)
     }
@@ -63,17 +66,17 @@ impl RowCarrier<'_> {
     fn role(&mut self, id: Uuid) -> Option<Uuid> {
         let before = self.before;
         let role = &before.role(id)?.role;
-        let (grants, templates) = (self.grants(&role.grants), extension(before, Owner::Role(id)));
-        let has_templates = extension(self.after, Owner::Role(id)) == templates;
+        let (grants, templates) = (self.grants(&role.grants), extension(before, AclExtensionOwner::Role(id)));
+        let has_templates = extension(self.after, AclExtensionOwner::Role(id)) == templates;
         let id = match self.after.role(id) {
             Some(row) if row.role.grants == grants && has_templates => return Some(id),
             Some(_) => self.id_of_copy(id),
             None => id,
         };
         let name = free_name(&role.name, self.after.role_named(&role.name), id);
-        let (role, index) = (Role { name, grants, description: role.description.clone() }, self.revision);
+        let (role, index) = (AclRole { name, grants, description: role.description.clone() }, self.revision);
         self.after.load_role(key_of(id), RoleRow { role, create_index: index, modify_index: index });
-        self.after.extend(Owner::Role(id), templates);
+        self.after.extend(AclExtensionOwner::Role(id), templates);
         Some(id)
     }
 
@@ -84,8 +87,8 @@ impl RowCarrier<'_> {
     }
 }
 
-fn extension(acl: &Acl, owner: Owner) -> Extension {
-    acl.extension(owner).map(|it| Extension::clone(it)).unwrap_or_default()
+fn extension(acl: &AclTables, owner: AclExtensionOwner) -> AclExtension {
+    acl.extension(owner).map(|it| AclExtension::clone(it)).unwrap_or_default()
 }
 
 /// Appends the id to a name that another row has. The result fits into the 128 characters that Consul allows.

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use twox_hash::XxHash3_128;
 use uuid::Uuid;
 
-use super::{Acl, BindingRule, Grants, Indexed, RoleRow, TokenRow, rows};
+use super::{AclGrants, AclTables, BindingRule, IndexedRow, RoleRow, TokenRow, rows};
 use crate::state::index::OrdSet;
-use crate::state::table::{Row, Table, id};
+use crate::state::table::{Table, TableRow, id};
 
 /// What a token, a role or a binding rule names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Link<'a> {
+pub enum AclLink<'a> {
     Policy(Uuid),
     Role(Uuid),
     /// A service identity.
@@ -20,51 +20,53 @@ pub enum Link<'a> {
     AuthMethod(&'a str),
 }
 
-impl Link<'_> {
+impl AclLink<'_> {
     fn hashed(self) -> u64 {
         let hash = match self {
-            Link::Policy(id) | Link::Role(id) => XxHash3_128::oneshot(id.as_bytes()),
-            Link::Service(name) | Link::AuthMethod(name) => XxHash3_128::oneshot(name.to_ascii_lowercase().as_bytes()),
+            AclLink::Policy(id) | AclLink::Role(id) => XxHash3_128::oneshot(id.as_bytes()),
+            AclLink::Service(name) | AclLink::AuthMethod(name) => {
+                XxHash3_128::oneshot(name.to_ascii_lowercase().as_bytes())
+            }
         };
         hash as u64
     }
 }
 
-impl Grants {
-    pub(super) fn links(&self) -> impl Iterator<Item = Link<'_>> {
-        let policies = self.policies.iter().copied().map(Link::Policy);
-        let roles = self.roles.iter().copied().map(Link::Role);
-        policies.chain(roles).chain(self.services.iter().map(|service| Link::Service(&service.name)))
+impl AclGrants {
+    pub(super) fn links(&self) -> impl Iterator<Item = AclLink<'_>> {
+        let policies = self.policies.iter().copied().map(AclLink::Policy);
+        let roles = self.roles.iter().copied().map(AclLink::Role);
+        policies.chain(roles).chain(self.services.iter().map(|service| AclLink::Service(&service.name)))
     }
 }
 
 /// The ids of rows, by their table and the hash of each link. Hashes can collide, so a reader tests the rows.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(super) struct Links(OrdSet<((u8, u64), Uuid)>);
+pub(super) struct AclLinkIndex(OrdSet<((u8, u64), Uuid)>);
 
-impl Links {
-    pub fn add<'a>(&mut self, table: u8, row: Uuid, links: impl IntoIterator<Item = Link<'a>>) {
+impl AclLinkIndex {
+    pub fn add<'a>(&mut self, table: u8, row: Uuid, links: impl IntoIterator<Item = AclLink<'a>>) {
         self.0.extend(links.into_iter().map(|link| ((table, link.hashed()), row)));
     }
 
-    pub fn remove<'a>(&mut self, table: u8, row: Uuid, links: impl IntoIterator<Item = Link<'a>>) {
+    pub fn remove<'a>(&mut self, table: u8, row: Uuid, links: impl IntoIterator<Item = AclLink<'a>>) {
         for link in links {
             self.0.remove(&((table, link.hashed()), row));
         }
     }
 
-    fn ids(&self, table: u8, link: Link<'_>) -> impl Iterator<Item = Uuid> + use<'_> {
+    fn ids(&self, table: u8, link: AclLink<'_>) -> impl Iterator<Item = Uuid> + use<'_> {
         self.0.group((table, link.hashed())).copied()
     }
 
     /// The rows that may have a link, or all rows, by id.
-    fn candidates<'a, R: Row>(
+    fn candidates<'a, R: TableRow>(
         &'a self,
         table: &'a Table<R>,
-        link: Option<Link<'_>>,
+        link: Option<AclLink<'_>>,
     ) -> impl Iterator<Item = (Uuid, &'a Arc<R>)> + use<'a, R> {
         let source = match (R::TABLE, link) {
-            (id::TOKENS, Some(Link::AuthMethod(_))) => id::ACL_EXTENSIONS,
+            (id::TOKENS, Some(AclLink::AuthMethod(_))) => id::ACL_EXTENSIONS,
             (own, _) => own,
         };
         let all = link.is_none().then(|| rows(table)).into_iter().flatten();
@@ -73,12 +75,12 @@ impl Links {
     }
 }
 
-impl Acl {
+impl AclTables {
     /// The tokens that have all these links, by accessor id. It visits those that have the first link.
-    pub fn tokens_with(&self, links: &[Link<'_>]) -> impl Iterator<Item = (Uuid, &Arc<TokenRow>)> {
+    pub fn tokens_with(&self, links: &[AclLink<'_>]) -> impl Iterator<Item = (Uuid, &Arc<TokenRow>)> {
         self.links.candidates(&self.tokens, links.first().copied()).filter(move |(accessor, row)| {
             links.iter().all(|link| match link {
-                Link::AuthMethod(name) => self.is_login_of(*accessor, name),
+                AclLink::AuthMethod(name) => self.is_login_of(*accessor, name),
                 _ => row.token.grants.links().any(|own| own == *link),
             })
         })
@@ -86,19 +88,22 @@ impl Acl {
 
     /// The roles that have a policy, or all, by id.
     pub fn roles_with(&self, policy: Option<Uuid>) -> impl Iterator<Item = (Uuid, &Arc<RoleRow>)> {
-        let candidates = self.links.candidates(&self.roles, policy.map(Link::Policy));
+        let candidates = self.links.candidates(&self.roles, policy.map(AclLink::Policy));
         candidates.filter(move |(_, row)| policy.is_none_or(|id| row.role.grants.policies.contains(&id)))
     }
 
     /// The rules of an auth method, or of all, by id.
-    pub fn binding_rules_of(&self, method: Option<&str>) -> impl Iterator<Item = (Uuid, &Arc<Indexed<BindingRule>>)> {
-        let candidates = self.links.candidates(&self.binding_rules, method.map(Link::AuthMethod));
+    pub fn binding_rules_of(
+        &self,
+        method: Option<&str>,
+    ) -> impl Iterator<Item = (Uuid, &Arc<IndexedRow<BindingRule>>)> {
+        let candidates = self.links.candidates(&self.binding_rules, method.map(AclLink::AuthMethod));
         candidates.filter(move |(_, row)| method.is_none_or(|name| row.value.auth_method.eq_ignore_ascii_case(name)))
     }
 
     /// The accessor ids whose extension names an auth method. In a copy, the token itself can be missing.
     pub(super) fn logins_of(&self, method: &str) -> impl Iterator<Item = Uuid> {
-        self.links.ids(id::ACL_EXTENSIONS, Link::AuthMethod(method)).filter(move |id| self.is_login_of(*id, method))
+        self.links.ids(id::ACL_EXTENSIONS, AclLink::AuthMethod(method)).filter(move |id| self.is_login_of(*id, method))
     }
 
     fn is_login_of(&self, accessor: Uuid, method: &str) -> bool {

@@ -9,13 +9,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Acl, Link, bounded, fresh_or_there, id_of, key_of, named, revoke, touch};
+use super::{AclLink, AclTables, bounded, fresh_or_there, id_of, key_of, named, revoke, touch};
 use crate::codec::stored;
 use crate::limits::{MAX_NAME, MAX_POLICY};
 use crate::state::catalog::node_key;
 use crate::state::refusal::{Entity, Field, Refusal, Result};
-use crate::state::table::{self, Row};
-use crate::state::{Key, State, Step};
+use crate::state::table::{self, TableRow};
+use crate::state::{CommandExecution, Key, State};
 
 /// A way to exchange a credential of another system for a token.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -49,55 +49,55 @@ pub struct BindingRule {
 
 /// A row with its indexes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Indexed<T> {
+pub struct IndexedRow<T> {
     pub value: T,
     pub create_index: u64,
     pub modify_index: u64,
 }
 
-impl<T: Clone> Indexed<T> {
+impl<T: Clone> IndexedRow<T> {
     fn after(old: Option<&Arc<Self>>, value: &T, revision: u64) -> Self {
         let create_index = old.map_or(revision, |old| old.create_index);
-        Indexed { value: value.clone(), create_index, modify_index: revision }
+        IndexedRow { value: value.clone(), create_index, modify_index: revision }
     }
 }
 
-stored!(Indexed<AuthMethod>, "auth method row", version 1);
+stored!(IndexedRow<AuthMethod>, "auth method row", version 1);
 
-stored!(Indexed<BindingRule>, "binding rule row", version 1);
+stored!(IndexedRow<BindingRule>, "binding rule row", version 1);
 
-impl Row for Indexed<AuthMethod> {
+impl TableRow for IndexedRow<AuthMethod> {
     const TABLE: u8 = table::id::AUTH_METHODS;
 }
 
-impl Row for Indexed<BindingRule> {
+impl TableRow for IndexedRow<BindingRule> {
     const TABLE: u8 = table::id::BINDING_RULES;
 }
 
-impl Acl {
-    pub fn auth_method(&self, name: &str) -> Option<&Arc<Indexed<AuthMethod>>> {
+impl AclTables {
+    pub fn auth_method(&self, name: &str) -> Option<&Arc<IndexedRow<AuthMethod>>> {
         self.auth_methods.get(node_key(name).as_bytes())
     }
 
     /// By name.
-    pub fn all_auth_methods(&self) -> impl Iterator<Item = &Arc<Indexed<AuthMethod>>> {
+    pub fn all_auth_methods(&self) -> impl Iterator<Item = &Arc<IndexedRow<AuthMethod>>> {
         self.auth_methods.prefix(b"", None).map(|(_, row)| row)
     }
 
-    pub fn binding_rule(&self, id: Uuid) -> Option<&Arc<Indexed<BindingRule>>> {
+    pub fn binding_rule(&self, id: Uuid) -> Option<&Arc<IndexedRow<BindingRule>>> {
         self.binding_rules.get(id.as_bytes())
     }
 
-    pub(in crate::state) fn load_binding_rule(&mut self, key: Key, row: Indexed<BindingRule>) {
+    pub(in crate::state) fn load_binding_rule(&mut self, key: Key, row: IndexedRow<BindingRule>) {
         let id = id_of(&key);
         self.remove_binding_rule(id);
-        self.links.add(table::id::BINDING_RULES, id, [Link::AuthMethod(&row.value.auth_method)]);
+        self.links.add(table::id::BINDING_RULES, id, [AclLink::AuthMethod(&row.value.auth_method)]);
         self.binding_rules.insert(key, row);
     }
 
     pub(super) fn remove_binding_rule(&mut self, id: Uuid) -> bool {
         let Some(old) = self.binding_rules.remove(id.as_bytes()) else { return false };
-        self.links.remove(table::id::BINDING_RULES, id, [Link::AuthMethod(&old.value.auth_method)]);
+        self.links.remove(table::id::BINDING_RULES, id, [AclLink::AuthMethod(&old.value.auth_method)]);
         true
     }
 
@@ -105,7 +105,7 @@ impl Acl {
         &mut self,
         method: &AuthMethod,
         max_description: usize,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<bool> {
         named(Entity::AuthMethod, &method.name)?;
         let texts = [&method.kind, &method.display_name, &method.token_locality];
@@ -116,7 +116,7 @@ impl Acl {
         if old.is_some_and(|old| old.value.kind != method.kind) {
             return Err(Refusal::AuthMethodTypeChanged);
         }
-        self.auth_methods.insert(node_key(&method.name), Indexed::after(old, method, step.revision));
+        self.auth_methods.insert(node_key(&method.name), IndexedRow::after(old, method, step.revision));
         Ok(touch(Uuid::nil(), step))
     }
 
@@ -125,7 +125,7 @@ impl Acl {
         (id, new): (Uuid, bool),
         rule: &BindingRule,
         max_description: usize,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<bool> {
         let old = fresh_or_there(Entity::BindingRule, id, new, self.binding_rule(id))?;
         self.require_auth_method(&rule.auth_method)?;
@@ -136,7 +136,7 @@ impl Acl {
         texts.try_for_each(|text| bounded(Field::BindingRuleText, text, MAX_NAME))?;
         bounded(Field::BindingRuleText, &rule.description, max_description)?;
         bounded(Field::Selector, &rule.selector, MAX_POLICY)?;
-        self.load_binding_rule(key_of(id), Indexed::after(old, rule, step.revision));
+        self.load_binding_rule(key_of(id), IndexedRow::after(old, rule, step.revision));
         Ok(touch(id, step))
     }
 
@@ -147,7 +147,7 @@ impl Acl {
 
 impl State {
     /// Also deletes its binding rules and its tokens.
-    pub(super) fn drop_auth_method(&mut self, name: &str, step: &mut Step<'_>) -> bool {
+    pub(super) fn drop_auth_method(&mut self, name: &str, step: &mut CommandExecution<'_>) -> bool {
         let (is_copy, acl) = (self.replicas.acl().is_some(), &mut self.acl);
         if acl.auth_methods.remove(node_key(name).as_bytes()).is_none() {
             return false;

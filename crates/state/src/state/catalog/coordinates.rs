@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use super::super::table::{Row, id};
-use super::super::{State, Step, Subject};
+use super::super::table::{TableRow, id};
+use super::super::{CommandExecution, State, WatchSubject};
 use super::{Catalog, node_key};
 use crate::coordinate::Coordinate;
 
-impl Row for Coordinate {
+impl TableRow for Coordinate {
     const TABLE: u8 = id::COORDINATES;
 }
 
@@ -44,13 +44,13 @@ impl State {
     pub(in crate::state) fn update_coordinates(
         &mut self,
         coordinates: &[(String, Coordinate)],
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> bool {
         for (node, at) in coordinates {
             let has_moved = self.catalog.coordinate(node).is_none_or(|old| **old != *at);
             if has_moved && at.check().is_ok() && self.catalog.node(node).is_some() {
                 self.catalog.coordinates.insert(node_key(node), *at);
-                step.touch(Subject::Coordinate, node_key(node));
+                step.touch(WatchSubject::Coordinate, node_key(node));
             }
         }
         true

@@ -20,8 +20,8 @@ use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_128;
 use uuid::Uuid;
 
-use super::footprint::{Collections, offer_footprint};
-use super::table::{self, Row, Table};
+use super::footprint::{CollectionFootprint, offer_footprint};
+use super::table::{self, Table, TableRow};
 use super::{GROWN, Key};
 use crate::api::catalog::Mesh;
 use crate::api::sidecar::PROXY;
@@ -33,7 +33,7 @@ pub use node_delta::NodeDelta;
 
 /// The status of a check. The best is the smallest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
-pub enum Status {
+pub enum CheckStatus {
     Passing,
     Warning,
     /// Also the status of a check that has not run yet.
@@ -41,7 +41,7 @@ pub enum Status {
     Critical,
 }
 
-impl Status {
+impl CheckStatus {
     /// Reads that wait for the checks with this status wait for this key of `Subject::FailingCheck`.
     pub fn watch_key(self) -> Key {
         Key::from(&[self as u8][..])
@@ -88,16 +88,16 @@ pub struct ServiceAddress {
 
 /// The share of requests that an instance gets, compared with the others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Weights {
+pub struct ServiceWeights {
     /// While all its checks pass.
     pub passing: u32,
     /// While a check warns.
     pub warning: u32,
 }
 
-impl Default for Weights {
+impl Default for ServiceWeights {
     fn default() -> Self {
-        Weights { passing: 1, warning: 1 }
+        ServiceWeights { passing: 1, warning: 1 }
     }
 }
 
@@ -115,7 +115,7 @@ pub struct Service {
     pub tagged_addresses: BTreeMap<String, ServiceAddress>,
     pub meta: BTreeMap<String, String>,
     pub port: u16,
-    pub weights: Weights,
+    pub weights: ServiceWeights,
     /// Whether other clients may change the tags in the catalog.
     pub enable_tag_override: bool,
     /// The role in a service mesh, such as `connect-proxy`. Empty for an ordinary service.
@@ -157,7 +157,7 @@ pub struct Check {
     pub id: String,
     /// For people.
     pub name: String,
-    pub status: Status,
+    pub status: CheckStatus,
     /// For people.
     pub notes: String,
     /// The output of the last run.
@@ -200,7 +200,7 @@ macro_rules! row {
             const GROWN: &'static [Grown] = GROWN;
         }
 
-        impl Row for $row {
+        impl TableRow for $row {
             const TABLE: u8 = table::id::$table;
 
             fn overhead(&self) -> u64 {
@@ -228,7 +228,7 @@ pub struct Catalog {
     pub(super) checks: Table<CheckRow>,
     /// The coordinates of nodes, by their names in lower case.
     pub(super) coordinates: Table<Coordinate>,
-    removals: node_delta::Removals,
+    removals: node_delta::RecentRemovals,
     /// Derived from the rows, like all fields below. They are not stored.
     by_id: OrdMap<Uuid, Key>,
     /// The instances of each service, by its name in lower case and their keys. Each has its number in `numbered`.
@@ -245,7 +245,7 @@ pub struct Catalog {
     /// The footprint of the entries for tags.
     pub(super) offered_bytes: u64,
     /// The keys of the checks that do not pass.
-    failing: OrdSet<(Status, Key)>,
+    failing: OrdSet<(CheckStatus, Key)>,
     /// The keys of the nodes, by the hash of each pair of their metadata.
     by_meta: OrdSet<(u64, Key)>,
 }
@@ -270,7 +270,7 @@ impl PartialEq for Catalog {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Counts {
+pub struct CatalogCounts {
     pub nodes: usize,
     pub instances: usize,
     pub checks: usize,
@@ -293,8 +293,8 @@ impl Catalog {
         catalog
     }
 
-    pub fn counts(&self) -> Counts {
-        Counts { nodes: self.nodes.len(), instances: self.services.len(), checks: self.checks.len() }
+    pub fn counts(&self) -> CatalogCounts {
+        CatalogCounts { nodes: self.nodes.len(), instances: self.services.len(), checks: self.checks.len() }
     }
 
     pub fn node(&self, name: &str) -> Option<&Arc<NodeRow>> {
@@ -436,8 +436,8 @@ impl Catalog {
     }
 
     /// By node and id. Nearly all checks pass, so those have no index.
-    pub fn checks_with_status(&self, status: Status) -> impl Iterator<Item = &Arc<CheckRow>> {
-        let all = (status == Status::Passing).then(|| self.checks()).into_iter().flatten();
+    pub fn checks_with_status(&self, status: CheckStatus) -> impl Iterator<Item = &Arc<CheckRow>> {
+        let all = (status == CheckStatus::Passing).then(|| self.checks()).into_iter().flatten();
         let failing = self.failing.group(status).filter_map(|key| self.checks.get(key.as_bytes()));
         all.filter(move |row| row.check.status == status).chain(failing)
     }
@@ -487,7 +487,7 @@ impl Catalog {
     pub(super) fn load_check(&mut self, key: Key, row: CheckRow) {
         self.forget_check(&key);
         self.by_target.insert((inner_key(&row.node_name, &row.check.service_id), key.clone()));
-        if row.check.status != Status::Passing {
+        if row.check.status != CheckStatus::Passing {
             self.failing.insert((row.check.status, key.clone()));
         }
         self.checks.insert(key, row);
@@ -505,7 +505,7 @@ impl Catalog {
     fn forget_check(&mut self, key: &Key) -> Option<Arc<CheckRow>> {
         let old = self.checks.remove(key.as_bytes())?;
         self.by_target.remove(&(inner_key(&old.node_name, &old.check.service_id), key.clone()));
-        if old.check.status != Status::Passing {
+        if old.check.status != CheckStatus::Passing {
             self.failing.remove(&(old.check.status, key.clone()));
         }
         Some(old)
@@ -542,7 +542,7 @@ fn meta_hash(name: &str, value: &str) -> u64 {
 }
 
 /// The number of a node's rows in a table. The cost does not depend on it.
-fn count_on<R: Row>(table: &Table<R>, node: &str) -> usize {
+fn count_on<R: TableRow>(table: &Table<R>, node: &str) -> usize {
     table.count(inner_key(node, "").as_bytes())
 }
 
@@ -606,7 +606,7 @@ impl Catalog {
                 .map(|(key, row)| (inner_key(&row.node_name, &row.check.service_id), key.clone())),
         );
         let statuses = self.checks.prefix(b"", None).map(|(key, row)| (row.check.status, key.clone()));
-        self.failing.assert_entries(statuses.filter(|(status, _)| *status != Status::Passing));
+        self.failing.assert_entries(statuses.filter(|(status, _)| *status != CheckStatus::Passing));
         self.offered.assert_counts(self.all_services().flat_map(|row| offers(&row.service)));
         debug_assert_eq!(
             self.offered_bytes,

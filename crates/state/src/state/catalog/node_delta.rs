@@ -1,7 +1,8 @@
 //! The changes of one node since a revision, with which an agent updates its copy of the node.
 //!
-//! A server keeps nothing for an agent. The tables know which rows are newer than a revision, and [`Removals`] has the
-//! recent deletions. A deletion that it lacks leaves a row too many in the copy, which the counts of the delta reveal.
+//! A server keeps nothing for an agent. The tables know which rows are newer than a revision, and [`RecentRemovals`]
+//! has the recent deletions. A deletion that it lacks leaves a row too many in the copy, which the counts of the delta
+//! reveal.
 //!
 //! An agent reads all rows of its node instead if it has no copy yet, the node was deleted since the copy, the changes
 //! exceed 256 KiB, a backup was restored, the server no longer remembers a deletion that the agent has missed, or
@@ -13,17 +14,17 @@ use super::{Catalog, CheckRow, NodeRow, ServiceRow, count_on, inner_key, node_ke
 use crate::limits::CATALOG_REMOVALS;
 use crate::state::Key;
 use crate::state::index::OrdSet;
-use crate::state::table::{Row, Table, encode};
+use crate::state::table::{Table, TableRow, encode};
 
 /// The ids of the last removed instances and checks. They are not stored, so servers differ in them.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Removals {
+pub(super) struct RecentRemovals {
     /// Node, revision and id.
     by_node: OrdSet<(Key, u64, Key)>,
     by_age: OrdSet<(u64, Key, Key)>,
 }
 
-impl Removals {
+impl RecentRemovals {
     pub fn record(&mut self, node: &str, id: &str, revision: u64) {
         let node = node_key(node);
         let id = Key::from(id);
@@ -72,7 +73,7 @@ impl Catalog {
         })
     }
 
-    fn table_delta<R: Row + Clone>(
+    fn table_delta<R: TableRow + Clone>(
         &self,
         table: &Table<R>,
         node: &str,
@@ -111,7 +112,7 @@ impl Catalog {
     }
 }
 
-fn changed_ids<R: Row>(table: &Table<R>, older: &Table<R>, node: &str) -> Vec<String> {
+fn changed_ids<R: TableRow>(table: &Table<R>, older: &Table<R>, node: &str) -> Vec<String> {
     let prefix = inner_key(node, "");
     let mut ids = Vec::new();
     table.changes(older, &mut |key, _| {

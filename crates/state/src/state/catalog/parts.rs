@@ -26,7 +26,7 @@ mod tests {
     use std::sync::Arc;
 
     use crate::state::catalog::{Node, Service};
-    use crate::state::{Command, Entry, LogTime, Registration, State};
+    use crate::state::{CatalogRegistration, Command, CommandEntry, LogTime, State};
 
     #[test]
     fn the_rows_on_a_node_are_shared_and_show_what_has_changed() {
@@ -34,8 +34,9 @@ mod tests {
         let mut register = |node: &str, id: &str| {
             let node = Node { name: node.into(), address: "10.0.0.1".into(), ..Node::default() };
             let service = Some(Service { id: id.into(), name: id.into(), ..Service::default() });
-            let command = Command::Register(Box::new(Registration { node, service, ..Registration::default() }));
-            state.apply(1, &Entry::new(LogTime(1), command), &mut Vec::new());
+            let command =
+                Command::Register(Box::new(CatalogRegistration { node, service, ..CatalogRegistration::default() }));
+            state.apply(1, &CommandEntry::new(LogTime(1), command), &mut Vec::new());
             state.catalog().clone()
         };
         let [older, _, newer] = [("n", "web"), ("n2", "other"), ("n", "db")].map(|(node, id)| register(node, id));

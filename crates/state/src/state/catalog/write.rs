@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use super::super::{Key, Registration, Reply, State, Step, Subject};
-use super::{Catalog, Check, CheckRow, Node, NodeRow, Service, ServiceRow, Status, inner_key, node_key, watch_key};
+use super::super::{CatalogRegistration, CommandExecution, CommandReply, Key, State, WatchSubject};
+use super::{
+    Catalog, Check, CheckRow, CheckStatus, Node, NodeRow, Service, ServiceRow, inner_key, node_key, watch_key,
+};
 use crate::error::Error;
 use crate::limits::{
     MAX_CHECK_OUTPUT, MAX_MESH, MAX_META_KEY, MAX_META_VALUE, MAX_NAME, MAX_PAIRS, MAX_TAG_BYTES, MAX_TAGS,
@@ -15,7 +17,11 @@ use crate::state::session::SERF_HEALTH;
 
 impl State {
     /// Registers a node and what is on it. If a part is refused, the caller undoes the rest.
-    pub(in crate::state) fn register(&mut self, all: &Registration, step: &mut Step<'_>) -> Result<Reply> {
+    pub(in crate::state) fn register(
+        &mut self,
+        all: &CatalogRegistration,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<CommandReply> {
         match all.skip_node {
             true => drop(self.registered(&all.node.name)?),
             // `SkipNodeUpdate` creates an unknown node, and needs no address for it.
@@ -28,7 +34,7 @@ impl State {
         for check in &all.checks {
             self.put_check(&all.node.name, check, step)?;
         }
-        Ok(Reply::Done(true))
+        Ok(CommandReply::Done(true))
     }
 
     /// Refuses a registration that would delay every server: each check copies the tags of its service, and can concern all
@@ -36,7 +42,7 @@ impl State {
     ///
     /// # Errors
     /// [`Error::TooLarge`].
-    pub fn check_work(&self, all: &Registration) -> Result<(), Error> {
+    pub fn check_work(&self, all: &CatalogRegistration) -> Result<(), Error> {
         self.check_copies_of(all).map_err(|refusal| Error::TooLarge(refusal.to_string()))
     }
 
@@ -46,7 +52,7 @@ impl State {
         node: &str,
         service: Option<&str>,
         check: Option<&str>,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> bool {
         match (service, check) {
             (_, Some(check)) => self.remove_check(node, check, step),
@@ -63,7 +69,7 @@ impl State {
     }
 
     /// Registers a node, which needs an address.
-    pub(in crate::state) fn put_node(&mut self, node: &Node, step: &mut Step<'_>) -> Result<()> {
+    pub(in crate::state) fn put_node(&mut self, node: &Node, step: &mut CommandExecution<'_>) -> Result<()> {
         if node.address.is_empty() {
             check_name(Entity::Node, &node.name)?;
             return Err(Refusal::NodeWithoutAddress);
@@ -73,7 +79,7 @@ impl State {
 
     /// If another node has this id, the node is renamed, and everything under its old name is removed. While a node is
     /// alive, no node with another id can take its name.
-    fn store_node(&mut self, node: &Node, step: &mut Step<'_>) -> Result<()> {
+    fn store_node(&mut self, node: &Node, step: &mut CommandExecution<'_>) -> Result<()> {
         check_node(node)?;
         if let Some(id) = node.id {
             self.make_way(node, id, step)?;
@@ -96,7 +102,7 @@ impl State {
     }
 
     /// Gives the instances and checks of a node its name in another case. Permissions and filters compare it exactly.
-    fn respell_node(&mut self, name: &str, step: &mut Step<'_>) {
+    fn respell_node(&mut self, name: &str, step: &mut CommandExecution<'_>) {
         let (Catalog { services, checks, .. }, modify_index) = (self.catalog.clone(), step.revision);
         for (key, row) in services.under(inner_key(name, "")) {
             let row = ServiceRow { node_name: name.into(), modify_index, ..ServiceRow::clone(row) };
@@ -105,17 +111,17 @@ impl State {
         for (key, row) in checks.under(inner_key(name, "")) {
             self.catalog
                 .load_check(key.clone(), CheckRow { node_name: name.into(), modify_index, ..CheckRow::clone(row) });
-            step.touch(Subject::Check, key.clone());
+            step.touch(WatchSubject::Check, key.clone());
             touch_status(row.check.status, step);
         }
     }
 
     /// Removes what stands in the way of a node's name and id.
-    fn make_way(&mut self, node: &Node, id: Uuid, step: &mut Step<'_>) -> Result<()> {
+    fn make_way(&mut self, node: &Node, id: Uuid, step: &mut CommandExecution<'_>) -> Result<()> {
         let before = self.catalog.node_by_id(id).map(|row| row.node.name.clone());
         if let Some(other) = self.catalog.node(&node.name).and_then(|row| row.node.id).filter(|other| *other != id) {
             let lives = self.catalog.check(&node.name, SERF_HEALTH);
-            if lives.is_some_and(|row| row.check.status != Status::Critical) {
+            if lives.is_some_and(|row| row.check.status != CheckStatus::Critical) {
                 return Err(Refusal::NodeNameTaken { name: node.name.clone(), other });
             }
         }
@@ -127,7 +133,12 @@ impl State {
     }
 
     /// Registers an instance on an existing node.
-    pub(in crate::state) fn put_service(&mut self, node: &str, service: &Service, step: &mut Step<'_>) -> Result<()> {
+    pub(in crate::state) fn put_service(
+        &mut self,
+        node: &str,
+        service: &Service,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<()> {
         let is_large = service.tags.len() > MAX_PAIRS || service.tags.iter().any(|tag| tag.len() > MAX_NAME);
         if is_large && !self.semantics().takes_many_tags() {
             check_name(Entity::Service, &service.name).and_then(|()| check_name(Entity::ServiceId, &service.id))?;
@@ -146,19 +157,27 @@ impl State {
         let former =
             Vec::from_iter(old.iter().flat_map(|old| old.service.listings()).filter(|name| !names.contains(name)));
         let (service, modify_index) = (service.clone(), step.revision);
-        names.iter().chain(&former).for_each(|name| step.touch(Subject::Service, watch_key(name, &node, &service.id)));
-        step.touch(Subject::NodeServices, node_key(&node));
+        names
+            .iter()
+            .chain(&former)
+            .for_each(|name| step.touch(WatchSubject::Service, watch_key(name, &node, &service.id)));
+        step.touch(WatchSubject::NodeServices, node_key(&node));
         let old = old.cloned();
         let adds_name = !self.catalog.offers_all_of(&service);
         self.catalog.load_service(key, ServiceRow { service, node_name: node, create_index, modify_index });
         if adds_name || old.is_some_and(|old| !self.catalog.offers_all_of(&old.service)) {
-            step.touch(Subject::ServiceNames, Key::default());
+            step.touch(WatchSubject::ServiceNames, Key::default());
         }
         Ok(())
     }
 
     /// Registers a check on an existing node. If the check names an instance, the instance must exist.
-    pub(in crate::state) fn put_check(&mut self, node: &str, check: &Check, step: &mut Step<'_>) -> Result<()> {
+    pub(in crate::state) fn put_check(
+        &mut self,
+        node: &str,
+        check: &Check,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<()> {
         check.check_limits()?;
         let node = self.registered(node)?;
         let mut check = check.clone();
@@ -177,7 +196,7 @@ impl State {
         }
         let create_index = old.map_or(step.revision, |old| old.create_index);
         let moved = old.map(|old| old.check.service_id.clone()).filter(|id| *id != check.service_id);
-        let critical = check.status == Status::Critical;
+        let critical = check.status == CheckStatus::Critical;
         self.touch_check(&node, &check.id, &check.service_id, step);
         if let Some(service_id) = moved {
             self.touch_check(&node, &check.id, &service_id, step);
@@ -193,7 +212,7 @@ impl State {
     }
 
     /// Deregisters a node with everything on it, if it exists.
-    pub(in crate::state) fn remove_node(&mut self, name: &str, step: &mut Step<'_>) {
+    pub(in crate::state) fn remove_node(&mut self, name: &str, step: &mut CommandExecution<'_>) {
         let key = node_key(name);
         if self.catalog.nodes.get(key.as_bytes()).is_none() {
             return;
@@ -202,30 +221,30 @@ impl State {
         let checks: Vec<Key> = self.catalog.checks.under(inner_key(name, "")).map(|(key, _)| key.clone()).collect();
         for check in checks {
             self.delete_check_row(&check, step);
-            step.touch(Subject::Check, check);
+            step.touch(WatchSubject::Check, check);
         }
         let services: Vec<Key> = self.catalog.services.under(inner_key(name, "")).map(|(key, _)| key.clone()).collect();
         services.iter().for_each(|service| drop(self.delete_service_row(service, step)));
         if self.catalog.coordinates.remove(key.as_bytes()).is_some() {
-            step.touch(Subject::Coordinate, key.clone());
+            step.touch(WatchSubject::Coordinate, key.clone());
         }
         self.catalog.forget_node(&key);
         self.end_sessions_of_node(name, step);
     }
 
     /// Deregisters an instance with its checks, if it exists.
-    pub(in crate::state) fn remove_service(&mut self, node: &str, id: &str, step: &mut Step<'_>) {
+    pub(in crate::state) fn remove_service(&mut self, node: &str, id: &str, step: &mut CommandExecution<'_>) {
         let key = inner_key(node, id);
         let Some(old) = self.delete_service_row(&key, step) else { return };
         touch_instance(&old, step);
-        step.touch(Subject::NodeServices, node_key(node));
+        step.touch(WatchSubject::NodeServices, node_key(node));
         self.catalog.removals.record(node, id, step.revision);
         let checks: Vec<String> = self.catalog.own_checks(node, id).map(|row| row.check.id.clone()).collect();
         checks.iter().for_each(|check| self.remove_check(node, check, step));
     }
 
     /// Deregisters a check, if it exists.
-    pub(in crate::state) fn remove_check(&mut self, node: &str, id: &str, step: &mut Step<'_>) {
+    pub(in crate::state) fn remove_check(&mut self, node: &str, id: &str, step: &mut CommandExecution<'_>) {
         let key = inner_key(node, id);
         let Some(old) = self.delete_check_row(&key, step) else { return };
         self.catalog.removals.record(node, id, step.revision);
@@ -233,15 +252,15 @@ impl State {
         self.end_sessions_of_check(key, step);
     }
 
-    fn delete_service_row(&mut self, key: &Key, step: &mut Step<'_>) -> Option<Arc<ServiceRow>> {
+    fn delete_service_row(&mut self, key: &Key, step: &mut CommandExecution<'_>) -> Option<Arc<ServiceRow>> {
         let old = self.catalog.forget_service(key)?;
         if !self.catalog.offers_all_of(&old.service) {
-            step.touch(Subject::ServiceNames, Key::default());
+            step.touch(WatchSubject::ServiceNames, Key::default());
         }
         Some(old)
     }
 
-    fn delete_check_row(&mut self, key: &Key, step: &mut Step<'_>) -> Option<Arc<CheckRow>> {
+    fn delete_check_row(&mut self, key: &Key, step: &mut CommandExecution<'_>) -> Option<Arc<CheckRow>> {
         self.catalog.forget_check(key).inspect(|old| touch_status(old.check.status, step))
     }
 
@@ -253,13 +272,13 @@ impl State {
     }
 
     /// A change of a node is also a change of every instance on it.
-    fn touch_node(&self, key: &Key, step: &mut Step<'_>) {
-        step.touch(Subject::Node, key.clone());
-        step.touch(Subject::NodeServices, key.clone());
+    fn touch_node(&self, key: &Key, step: &mut CommandExecution<'_>) {
+        step.touch(WatchSubject::Node, key.clone());
+        step.touch(WatchSubject::NodeServices, key.clone());
         self.touch_instances(key, step);
     }
 
-    fn touch_instances(&self, key: &Key, step: &mut Step<'_>) {
+    fn touch_instances(&self, key: &Key, step: &mut CommandExecution<'_>) {
         if !step.touched_nodes.insert(key.clone()) {
             return;
         }
@@ -271,8 +290,8 @@ impl State {
     }
 
     /// A change of a check is also a change of its instance, or of every instance on the node.
-    fn touch_check(&self, node: &str, id: &str, service_id: &str, step: &mut Step<'_>) {
-        step.touch(Subject::Check, inner_key(node, id));
+    fn touch_check(&self, node: &str, id: &str, service_id: &str, step: &mut CommandExecution<'_>) {
+        step.touch(WatchSubject::Check, inner_key(node, id));
         if service_id.is_empty() {
             self.touch_instances(&node_key(node), step);
         } else if let Some(row) = self.catalog.service(node, service_id) {
@@ -281,15 +300,15 @@ impl State {
     }
 }
 
-fn touch_status(status: Status, step: &mut Step<'_>) {
-    if status != Status::Passing {
-        step.touch(Subject::FailingCheck, status.watch_key());
+fn touch_status(status: CheckStatus, step: &mut CommandExecution<'_>) {
+    if status != CheckStatus::Passing {
+        step.touch(WatchSubject::FailingCheck, status.watch_key());
     }
 }
 
-fn touch_instance(row: &ServiceRow, step: &mut Step<'_>) {
+fn touch_instance(row: &ServiceRow, step: &mut CommandExecution<'_>) {
     for name in row.service.listings() {
-        step.touch(Subject::Service, watch_key(&name, &row.node_name, &row.service.id));
+        step.touch(WatchSubject::Service, watch_key(&name, &row.node_name, &row.service.id));
     }
 }
 

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Change;
-use crate::state::Step;
+use super::EnrollmentChange;
+use crate::state::CommandExecution;
 use crate::state::fork::ForkChange;
 use crate::state::refusal::Result;
 use crate::state::{Command, OLDEST_RUNNING_FORMAT, State, rivalry};
@@ -22,15 +22,17 @@ pub enum BookkeepingChange {
 
 impl From<BookkeepingChange> for Command {
     fn from(change: BookkeepingChange) -> Command {
-        Command::Enrollment(Change::Bookkeeping(change.into()).into())
+        Command::Enrollment(EnrollmentChange::Bookkeeping(change.into()).into())
     }
 }
 
-impl Change {
+impl EnrollmentChange {
     /// See [`Command::first_version`].
     pub(in crate::state) fn first_version(&self) -> u8 {
         match self {
-            Change::Bookkeeping(change) if matches!(**change, BookkeepingChange::Fork(ForkChange::Yield(_))) => {
+            EnrollmentChange::Bookkeeping(change)
+                if matches!(**change, BookkeepingChange::Fork(ForkChange::Yield(_))) =>
+            {
                 rivalry::FIRST_VERSION
             }
             _ => OLDEST_RUNNING_FORMAT,
@@ -40,7 +42,11 @@ impl Change {
 
 impl State {
     /// Returns whether the state has changed. The caller undoes a refused change.
-    pub(super) fn apply_bookkeeping(&mut self, change: &BookkeepingChange, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn apply_bookkeeping(
+        &mut self,
+        change: &BookkeepingChange,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<bool> {
         match change {
             BookkeepingChange::Fork(change) => self.change_fork(change, step),
             BookkeepingChange::CancelMove => Ok(self.cancel_move()),

@@ -11,25 +11,25 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::roll::{Roll, RollChange};
+use super::roll::{HostRoll, RollChange};
 use super::{HostRow, JoinTokenRow, SecretHash, is_rebuilt, saved, tables};
 use crate::codec::stored;
 use crate::limits::{MAX_ADMIN_TOKENS, MAX_DATACENTERS, MAX_REVOKED_HOSTS, MAX_TICKETS};
-use crate::state::declared::Rows;
-use crate::state::lifecycle::{Restore, Restoring};
+use crate::state::declared::TableDeclaration;
+use crate::state::lifecycle::{OnRestore, RestoreContext};
 use crate::state::refusal::{Refusal, Result};
-use crate::state::table::{self, Row, Table};
+use crate::state::table::{self, Table, TableRow};
 use crate::state::{Command, Key, State};
 
 /// What datacenters know of each other.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Datacenter {
+pub struct FederatedDatacenter {
     pub name: String,
     /// The node id of its first server, which tells it from a revoked one with the same name. Nil for the primary one.
     #[serde(rename = "founder")]
     pub first_server: Uuid,
     /// Without the revoked hosts. It has version 0 until the first report, and no servers after a revocation.
-    pub roll: Arc<Roll>,
+    pub roll: Arc<HostRoll>,
     /// The addresses of its WAN ports.
     pub wan: Vec<String>,
     /// Where further servers enroll, and the fingerprint of the CA that they find there.
@@ -39,7 +39,7 @@ pub struct Datacenter {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DatacenterRow {
-    pub datacenter: Datacenter,
+    pub datacenter: FederatedDatacenter,
     /// The servers that have left its roll, the newest last. They only take a server out of gossip.
     pub former: Vec<Uuid>,
     /// The *tickets* that the primary datacenter has issued for this one: join tokens for one further server each.
@@ -53,7 +53,7 @@ impl DatacenterRow {
         self.datacenter.roll.servers.is_empty()
     }
 
-    fn with(&self, mut datacenter: Datacenter) -> DatacenterRow {
+    fn with(&self, mut datacenter: FederatedDatacenter) -> DatacenterRow {
         let servers = &datacenter.roll.servers;
         let known = self.former.iter().chain(self.datacenter.roll.servers.keys());
         let mut former = Vec::from_iter(known.copied().filter(|id| !servers.contains_key(id)));
@@ -66,7 +66,7 @@ impl DatacenterRow {
     }
 
     fn revoked(&self) -> DatacenterRow {
-        let empty = Datacenter { name: self.datacenter.name.clone(), ..Datacenter::default() };
+        let empty = FederatedDatacenter { name: self.datacenter.name.clone(), ..FederatedDatacenter::default() };
         DatacenterRow { issued: Vec::new(), ..self.with(empty) }
     }
 }
@@ -74,7 +74,7 @@ impl DatacenterRow {
 /// What the leader of a datacenter tells another datacenter.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
-    pub sender: Datacenter,
+    pub sender: FederatedDatacenter,
     /// Only from the primary datacenter.
     pub directory: Option<Directory>,
 }
@@ -82,7 +82,7 @@ pub struct Report {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Directory {
     /// All but the sender and the receiver. Any other is revoked.
-    pub others: Vec<Datacenter>,
+    pub others: Vec<FederatedDatacenter>,
     pub tickets: Vec<JoinTokenRow>,
     /// See [`RollRow::admins`](super::roll::RollRow::admins). A secondary datacenter needs them in a restore, and once it is promoted.
     pub admins: Vec<Uuid>,
@@ -103,9 +103,9 @@ impl Report {
 
 /// The rows of one state.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Datacenters(pub(super) Table<DatacenterRow>);
+pub struct DatacenterTable(pub(super) Table<DatacenterRow>);
 
-impl Datacenters {
+impl DatacenterTable {
     /// Also the revoked ones.
     pub fn all(&self) -> impl Iterator<Item = &DatacenterRow> {
         self.0.prefix(b"", None).map(|(_, row)| &**row)
@@ -124,7 +124,7 @@ impl Datacenters {
         self.admitted().count() >= MAX_DATACENTERS
     }
 
-    fn replaced(&self, datacenter: Datacenter) -> DatacenterRow {
+    fn replaced(&self, datacenter: FederatedDatacenter) -> DatacenterRow {
         match self.0.get(datacenter.name.as_bytes()) {
             Some(row) => row.with(datacenter),
             None => DatacenterRow { datacenter, ..DatacenterRow::default() },
@@ -134,12 +134,12 @@ impl Datacenters {
     /// The rows that a report changes, the revoked ones first.
     fn changed_by(&self, Report { sender, directory }: &Report) -> Vec<DatacenterRow> {
         let first_server = self.get(&sender.name).map_or(sender.first_server, |row| row.datacenter.first_server);
-        let (mut own, mut rows) = (self.replaced(Datacenter { first_server, ..sender.clone() }), Vec::new());
+        let (mut own, mut rows) = (self.replaced(FederatedDatacenter { first_server, ..sender.clone() }), Vec::new());
         if let Some(Directory { others, tickets, .. }) = directory {
             own.received = tickets.iter().take(MAX_TICKETS).cloned().collect();
             let is_listed = |name: &String| *name == sender.name || others.iter().any(|other| other.name == *name);
             rows.extend(self.admitted().filter(|row| !is_listed(&row.datacenter.name)).map(DatacenterRow::revoked));
-            let is_new = |other: &&Datacenter| {
+            let is_new = |other: &&FederatedDatacenter| {
                 let known = self.get(&other.name).map(|row| &row.datacenter);
                 known.is_none_or(|known| {
                     known.first_server != other.first_server || known.roll.version < other.roll.version
@@ -160,7 +160,7 @@ pub enum DatacenterChange {
     Bootstrap {
         token: SecretHash,
         now: u64,
-        datacenter: Datacenter,
+        datacenter: FederatedDatacenter,
     },
     /// Uses a join token for a further server, whose ticket has this hash.
     Admit {
@@ -253,7 +253,7 @@ impl State {
     }
 
     /// Gives a datacenter an earlier roll again, unless it was revoked or bootstrapped anew since.
-    pub(in crate::state) fn put_back_datacenter(&mut self, former: Datacenter) -> bool {
+    pub(in crate::state) fn put_back_datacenter(&mut self, former: FederatedDatacenter) -> bool {
         let known = self.enrollment().datacenters();
         let is_same = known.get(&former.name).is_some_and(|row| row.datacenter.first_server == former.first_server);
         if is_same {
@@ -284,7 +284,7 @@ impl State {
     }
 
     /// As with hosts, only a rebuilt cluster adds those of the backup. Their tickets may have been used since.
-    fn merge_datacenters(&mut self, at: &Restoring<'_>) {
+    fn merge_datacenters(&mut self, at: &RestoreContext<'_>) {
         tables(self).datacenters = at.own.enrollment.datacenters.clone();
         for row in at.backup.enrollment().datacenters().all().filter(|_| is_rebuilt(at)) {
             if self.enrollment.datacenters.get(row.datacenter.name.as_bytes()).is_none() {
@@ -296,14 +296,14 @@ impl State {
 
 stored!(DatacenterRow, "other datacenter", version 11);
 
-impl Row for DatacenterRow {
+impl TableRow for DatacenterRow {
     const TABLE: u8 = table::id::DATACENTERS;
 }
 
-pub(in crate::state) static DATACENTERS: Rows<DatacenterRow> = Rows {
+pub(in crate::state) static DATACENTERS: TableDeclaration<DatacenterRow> = TableDeclaration {
     name: "rolls of other datacenters",
     kind: "Datacenter",
     of: |state| &state.enrollment.datacenters,
     load: |state, key, row| drop(tables(state).datacenters.insert(key, row)),
-    lifecycle: saved(Restore::Merge(State::merge_datacenters)),
+    lifecycle: saved(OnRestore::Merge(State::merge_datacenters)),
 };

@@ -1,7 +1,8 @@
 //! The cluster CA, the join tokens and the enrolled hosts of a cluster that `-init` has created.
 //!
 //! The state has only hashes of the secrets of join tokens and hosts. One entry uses a join token, records the host and
-//! creates its ACL token, so no crash leaves half a host. [`Change`] writes these tables, and `view.rs` reads them.
+//! creates its ACL token, so no crash leaves half a host. [`EnrollmentChange`] writes these tables, and `view.rs` reads
+//! them.
 
 mod bookkeeping;
 pub mod datacenters;
@@ -22,13 +23,15 @@ use uuid::Uuid;
 
 use self::roll::{HostKeyRow, PublicKey, RollRow};
 use self::view::EnrollmentView;
-use super::acl::{self, Extension, Grants, NodeIdentity, TemplatedPolicy, Token};
+use super::acl::{self, AclExtension, AclGrants, AclToken, NodeIdentity, TemplatedPolicy};
 use super::catalog::node_key;
-use super::declared::Rows;
-use super::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore, Restoring};
+use super::declared::TableDeclaration;
+use super::lifecycle::{
+    AtQuota, OnBackup, OnConsulImport, OnPromotion, OnReplication, OnRestore, RebuiltBy, RestoreContext, TableLifecycle,
+};
 use super::refusal::{Refusal, Result};
-use super::table::{self, Row, Table};
-use super::{Key, Reply, State, Step};
+use super::table::{self, Table, TableRow};
+use super::{CommandExecution, CommandReply, Key, State};
 use crate::codec::{self, stored};
 use crate::limits::MAX_JOIN_TOKENS;
 use crate::secret::Secret;
@@ -91,7 +94,7 @@ pub struct NewHost {
 
 /// Add new changes at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Change {
+pub enum EnrollmentChange {
     /// Records the CA and the first server. The reply is `false` if there is a CA.
     Init(CaRow, NewHost),
     /// Also deletes the join tokens that have expired.
@@ -123,7 +126,7 @@ pub enum Change {
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(super) struct Tables {
+pub(super) struct EnrollmentTables {
     /// At most one row, with the empty key.
     ca: Table<CaRow>,
     /// By id.
@@ -187,34 +190,38 @@ impl State {
     }
 
     /// The caller undoes a refused change.
-    pub(super) fn change_enrollment(&mut self, change: &Change, step: &mut Step<'_>) -> Result<Reply> {
+    pub(super) fn change_enrollment(
+        &mut self,
+        change: &EnrollmentChange,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<CommandReply> {
         let has_changed = match change {
-            Change::Init(..) if self.cluster_ca().is_some() => false,
-            Change::Init(ca, host) => {
+            EnrollmentChange::Init(..) if self.cluster_ca().is_some() => false,
+            EnrollmentChange::Init(ca, host) => {
                 tables(self).ca.insert(Key::from(""), ca.clone());
                 self.add_host(host, None, step)?
             }
-            Change::CreateToken { token, now } => self.create_join_token(token, *now)?,
-            Change::RevokeToken(id) => {
+            EnrollmentChange::CreateToken { token, now } => self.create_join_token(token, *now)?,
+            EnrollmentChange::RevokeToken(id) => {
                 let was_valid = tables(self).tokens.remove(id.as_bytes()).is_some();
                 if was_valid {
                     self.announce_change();
                 }
                 was_valid
             }
-            Change::RevokeHost(name) => self.remove_host(name, true, step)?,
-            Change::ExpireHost { name, accessor } => {
+            EnrollmentChange::RevokeHost(name) => self.remove_host(name, true, step)?,
+            EnrollmentChange::ExpireHost { name, accessor } => {
                 let is_due = self.enrolled_host(name).is_some_and(|host| host.accessor == *accessor);
                 is_due && self.catalog().node(name).is_none() && self.remove_host(name, false, step)?
             }
-            Change::Join { token, host, replaces } => self.join_host(token, host, *replaces, None, step)?,
-            Change::Roll(change) => self.change_roll(change, step)?,
-            Change::Rotate(change) => self.rotate(change, step)?,
-            Change::Bookkeeping(change) => self.apply_bookkeeping(change, step)?,
+            EnrollmentChange::Join { token, host, replaces } => self.join_host(token, host, *replaces, None, step)?,
+            EnrollmentChange::Roll(change) => self.change_roll(change, step)?,
+            EnrollmentChange::Rotate(change) => self.rotate(change, step)?,
+            EnrollmentChange::Bookkeeping(change) => self.apply_bookkeeping(change, step)?,
         };
         // No read waits for these tables.
         step.changed |= has_changed;
-        Ok(Reply::Done(has_changed))
+        Ok(CommandReply::Done(has_changed))
     }
 
     fn join_host(
@@ -223,7 +230,7 @@ impl State {
         host: &NewHost,
         replaces: Option<Uuid>,
         key: Option<&PublicKey>,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<bool> {
         if self.is_enrolled(&host.row) {
             return Ok(false);
@@ -260,7 +267,7 @@ impl State {
         Ok(())
     }
 
-    fn add_host(&mut self, host: &NewHost, key: Option<&PublicKey>, step: &mut Step<'_>) -> Result<bool> {
+    fn add_host(&mut self, host: &NewHost, key: Option<&PublicKey>, step: &mut CommandExecution<'_>) -> Result<bool> {
         self.remove_host(&host.row.name, false, step)?;
         tables(self).hosts.insert(node_key(&host.row.name), host.row.clone());
         self.add_key(&host.row, key)?;
@@ -268,30 +275,30 @@ impl State {
     }
 
     /// It may write its own node, and read what DNS serves.
-    fn create_agent_token(&mut self, host: &NewHost, step: &mut Step<'_>) -> Result<bool> {
+    fn create_agent_token(&mut self, host: &NewHost, step: &mut CommandExecution<'_>) -> Result<bool> {
         let NewHost { row, datacenter, agent_token } = host;
         let nodes = vec![NodeIdentity { name: row.name.clone(), datacenter: datacenter.clone() }];
-        let token = Token {
+        let token = AclToken {
             secret: agent_token.clone(),
             description: format!("Agent token of {}", row.name),
-            grants: Grants { nodes, ..Grants::default() },
+            grants: AclGrants { nodes, ..AclGrants::default() },
             local: true,
             created: row.joined,
             ends: None,
         };
         let templates = vec![TemplatedPolicy { template: "builtin/dns".into(), ..TemplatedPolicy::default() }];
-        let create = acl::Change::SetToken { accessor: row.accessor, new: true, token, life: None };
-        self.change_acl(&create.extended(Extension { templates, ..Extension::default() }), step)
+        let create = acl::AclChange::SetToken { accessor: row.accessor, new: true, token, life: None };
+        self.change_acl(&create.extended(AclExtension { templates, ..AclExtension::default() }), step)
     }
 
-    fn remove_host(&mut self, name: &str, by_operator: bool, step: &mut Step<'_>) -> Result<bool> {
+    fn remove_host(&mut self, name: &str, by_operator: bool, step: &mut CommandExecution<'_>) -> Result<bool> {
         let Some(old) = tables(self).hosts.remove(node_key(name).as_bytes()) else { return Ok(false) };
         if by_operator {
             self.note_revocation();
             self.record_revocation(old.id);
         }
         for accessor in self.remove_key(&old, by_operator).into_iter().chain([old.accessor]) {
-            self.change_acl(&acl::Change::DropToken(accessor), step)?;
+            self.change_acl(&acl::AclChange::DropToken(accessor), step)?;
         }
         Ok(true)
     }
@@ -299,7 +306,7 @@ impl State {
     /// A restore locks out neither a running host nor `admin.env`, so their ACL tokens are carried over. Only a rebuilt
     /// cluster, which has the backup's CA with another admin, adds the backup's hosts. For any other cluster, a host that
     /// only the backup has is revoked or foreign.
-    fn merge_hosts(&mut self, at: &Restoring<'_>) {
+    fn merge_hosts(&mut self, at: &RestoreContext<'_>) {
         let own_ca = at.own.cluster_ca();
         if is_rebuilt(at) {
             tables(self).hosts = at.backup.enrollment.hosts.clone();
@@ -328,25 +335,25 @@ impl State {
         }
     }
 
-    fn carry_over_token(&mut self, accessor: Uuid, at: &Restoring<'_>) {
+    fn carry_over_token(&mut self, accessor: Uuid, at: &RestoreContext<'_>) {
         let Some(row) = at.own.acl.token(accessor).and_then(|row| row.restored(at)) else { return };
         if let Some((same_secret, _)) = self.acl.by_secret(&row.token.secret.0) {
             self.acl.drop_token(same_secret);
         }
-        let owner = acl::Owner::Token(accessor);
+        let owner = acl::AclExtensionOwner::Token(accessor);
         self.acl.load_token(Key::from(&accessor.as_bytes()[..]), row);
-        self.acl.extend(owner, at.own.acl.extension(owner).map(|it| Extension::clone(it)).unwrap_or_default());
+        self.acl.extend(owner, at.own.acl.extension(owner).map(|it| AclExtension::clone(it)).unwrap_or_default());
     }
 }
 
 /// Also if this cluster has no CA. A backup without one has only the hosts that another backup has brought.
-fn is_rebuilt(at: &Restoring<'_>) -> bool {
+fn is_rebuilt(at: &RestoreContext<'_>) -> bool {
     let cas = at.own.cluster_ca().zip(at.backup.cluster_ca());
     let takes_any = at.own.cluster_ca().is_none() || !at.own.semantics().restore_needs_ca_for_hosts();
     cas.map_or(takes_any, |(own, saved)| own.certificate == saved.certificate && own.admin != saved.admin)
 }
 
-fn tables(state: &mut State) -> &mut Tables {
+fn tables(state: &mut State) -> &mut EnrollmentTables {
     Arc::make_mut(&mut state.enrollment)
 }
 
@@ -354,53 +361,53 @@ stored!(CaRow, "cluster CA", version 10);
 stored!(JoinTokenRow, "join token row", version 10);
 stored!(HostRow, "enrolled host", version 10);
 
-impl Row for CaRow {
+impl TableRow for CaRow {
     const TABLE: u8 = table::id::CLUSTER_CA;
 }
 
-impl Row for JoinTokenRow {
+impl TableRow for JoinTokenRow {
     const TABLE: u8 = table::id::JOIN_TOKENS;
 }
 
-impl Row for HostRow {
+impl TableRow for HostRow {
     const TABLE: u8 = table::id::HOSTS;
 }
 
-pub(super) const fn saved<R>(restore: Restore<R>) -> Lifecycle<R> {
-    Lifecycle {
-        backup: Backup::Saved,
+pub(super) const fn saved<R>(restore: OnRestore<R>) -> TableLifecycle<R> {
+    TableLifecycle {
+        backup: OnBackup::Saved,
         restore,
-        rebuild: Rebuild::Nobody,
-        import: Import::Skipped,
-        replication: Replication::Local,
-        promotion: Promotion::Unchanged,
+        rebuild: RebuiltBy::Nobody,
+        import: OnConsulImport::Skipped,
+        replication: OnReplication::Local,
+        promotion: OnPromotion::Unchanged,
         quota: AtQuota::Accepted,
     }
 }
 
-pub(super) static CLUSTER_CA: Rows<CaRow> = Rows {
+pub(super) static CLUSTER_CA: TableDeclaration<CaRow> = TableDeclaration {
     name: "cluster CA",
     kind: "ClusterCA",
     of: |state| &state.enrollment.ca,
     load: |state, key, row| drop(tables(state).ca.insert(key, row)),
-    lifecycle: saved(Restore::Keep(|state, at| tables(state).ca = at.own.enrollment.ca.clone())),
+    lifecycle: saved(OnRestore::Keep(|state, at| tables(state).ca = at.own.enrollment.ca.clone())),
 };
 
-pub(super) static JOIN_TOKENS: Rows<JoinTokenRow> = Rows {
+pub(super) static JOIN_TOKENS: TableDeclaration<JoinTokenRow> = TableDeclaration {
     name: "join tokens",
     kind: "JoinToken",
     of: |state| &state.enrollment.tokens,
     load: |state, key, row| drop(tables(state).tokens.insert(key, row)),
-    lifecycle: Lifecycle::unsaved(
+    lifecycle: TableLifecycle::unsaved(
         |state| tables(state).tokens = Table::default(),
-        Restore::Keep(|state, at| tables(state).tokens = at.own.enrollment.tokens.clone()),
+        OnRestore::Keep(|state, at| tables(state).tokens = at.own.enrollment.tokens.clone()),
     ),
 };
 
-pub(super) static HOSTS: Rows<HostRow> = Rows {
+pub(super) static HOSTS: TableDeclaration<HostRow> = TableDeclaration {
     name: "enrolled hosts",
     kind: "Host",
     of: |state| &state.enrollment.hosts,
     load: |state, key, row| drop(tables(state).hosts.insert(key, row)),
-    lifecycle: saved(Restore::Merge(State::merge_hosts)),
+    lifecycle: saved(OnRestore::Merge(State::merge_hosts)),
 };

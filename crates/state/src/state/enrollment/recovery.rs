@@ -1,17 +1,17 @@
 //! The roll after a recovery from a lost majority, whose last changes the survivor may have missed.
 //!
 //! Any lost server may have been revoked, so the recovery revokes them all. The other hosts still know which client agents
-//! were revoked, and tell the recovered cluster when they enroll ([`Revocations`]). Start with [`recover_roll`].
+//! were revoked, and tell the recovered cluster when they enroll ([`HostRevocations`]). Start with [`recover_roll`].
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::roll::{Revoked, Roll, RollChange};
+use super::roll::{HostRoll, RevokedRollEntry, RollChange};
 use super::tables;
 use crate::state::refusal::Result;
-use crate::state::{State, Step};
+use crate::state::{CommandExecution, State};
 
 /// The least step of the roll's version in a recovery. The lost servers cannot have made so many changes.
 const JUMP: u64 = 1 << 32;
@@ -19,8 +19,8 @@ const JUMP: u64 = 1 << 32;
 /// What is known of the roll that the lost servers had.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LostRoll {
-    /// The survivor's roll, with the [`Revocations`] that have arrived since.
-    pub roll: Arc<Roll>,
+    /// The survivor's roll, with the [`HostRevocations`] that have arrived since.
+    pub roll: Arc<HostRoll>,
     /// The newest version that a host has shown.
     pub(super) version: u64,
     /// Whether the lost servers had a newer roll than the survivor, in this recovery or in an earlier one.
@@ -32,22 +32,22 @@ impl LostRoll {
     fn record(&mut self, id: Uuid) {
         let (version, roll) = (self.roll.version, Arc::make_mut(&mut self.roll));
         roll.servers.remove(&id);
-        roll.revoke(Revoked { id, by_operator: true });
+        roll.revoke(RevokedRollEntry { id, by_operator: true });
         roll.version = version;
     }
 }
 
 /// The hosts that an operator had revoked in one version of a roll.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Revocations {
+pub struct HostRevocations {
     pub version: u64,
     pub ids: Vec<Uuid>,
 }
 
-impl Revocations {
-    pub fn of(roll: &Roll) -> Revocations {
+impl HostRevocations {
+    pub fn of(roll: &HostRoll) -> HostRevocations {
         let ids = roll.revoked.iter().filter(|revoked| revoked.by_operator).map(|revoked| revoked.id).collect();
-        Revocations { version: roll.version, ids }
+        HostRevocations { version: roll.version, ids }
     }
 }
 
@@ -59,7 +59,7 @@ impl Revocations {
 pub fn recover_roll(state: &mut State, kept: &[Uuid], time: u64) -> crate::error::Result<()> {
     let Some(row) = state.enrollment().roll().cloned() else { return Ok(()) };
     let mut touched = Vec::new();
-    let mut step = Step::new(state.revision, 0, state.log_time, &mut touched);
+    let mut step = CommandExecution::new(state.revision, 0, state.log_time, &mut touched);
     for id in row.roll.servers.keys().filter(|id| !kept.contains(id)) {
         let revoked =
             state.revoke_by_id(*id, &mut step).and_then(|()| state.change_roll(&RollChange::Dismiss(*id), &mut step));
@@ -86,7 +86,7 @@ pub fn recover_roll(state: &mut State, kept: &[Uuid], time: u64) -> crate::error
 impl State {
     /// Revokes the servers that a rebuilt cluster knows only from its backup. A new server may have the name of a lost one,
     /// so the keys in the roll tell them apart.
-    pub(in crate::state) fn revoke_lost_servers(&mut self, step: &mut Step<'_>) -> Result<()> {
+    pub(in crate::state) fn revoke_lost_servers(&mut self, step: &mut CommandExecution<'_>) -> Result<()> {
         let roll = self.enrollment().roll().filter(|_| self.semantics().declaration_revokes_lost_servers());
         let Some(roll) = roll.map(|row| row.roll.clone()) else { return Ok(()) };
         let lost = self.enrolled_hosts().filter(|host| host.server && !roll.servers.contains_key(&host.id));
@@ -97,11 +97,11 @@ impl State {
     }
 
     /// Also if the survivor has never heard of the host, which may still have a join token.
-    fn revoke_by_id(&mut self, id: Uuid, step: &mut Step<'_>) -> Result<()> {
+    fn revoke_by_id(&mut self, id: Uuid, step: &mut CommandExecution<'_>) -> Result<()> {
         match self.enrollment().host_key(id).map(|row| row.name.clone()) {
             Some(name) => self.remove_host(&name, true, step).map(drop),
             None => {
-                self.edit_roll(|_, roll| roll.revoke(Revoked { id, by_operator: true }));
+                self.edit_roll(|_, roll| roll.revoke(RevokedRollEntry { id, by_operator: true }));
                 self.record_revocation(id);
                 Ok(())
             }
@@ -118,7 +118,11 @@ impl State {
     }
 
     /// Each revocation counts once, so a host that was off for long undoes no readmission. The operator has chosen the servers.
-    pub(super) fn repeat_revocations(&mut self, revocations: &Revocations, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn repeat_revocations(
+        &mut self,
+        revocations: &HostRevocations,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<bool> {
         let Some(lost) = self.enrollment().lost_roll_before(revocations.version).cloned() else { return Ok(false) };
         for &id in revocations.ids.iter().filter(|id| !lost.revocation(**id).is_some_and(|known| known.by_operator)) {
             if self.enrollment().roll().is_some_and(|row| !row.roll.servers.contains_key(&id)) {

@@ -10,30 +10,30 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::in_place::NO_ADMIN;
-use super::recovery::{LostRoll, Revocations};
-use super::{Change, HostRow, NewHost, SecretHash, is_rebuilt, saved, tables};
+use super::recovery::{HostRevocations, LostRoll};
+use super::{EnrollmentChange, HostRow, NewHost, SecretHash, is_rebuilt, saved, tables};
 use crate::codec::stored;
 use crate::limits::{MAX_ADMIN_TOKENS, MAX_REVOKED_HOSTS};
 use crate::secret::Secret;
 use crate::state::catalog::node_key;
-use crate::state::declared::Rows;
-use crate::state::lifecycle::{Restore, Restoring};
+use crate::state::declared::TableDeclaration;
+use crate::state::lifecycle::{OnRestore, RestoreContext};
 use crate::state::refusal::{Refusal, Result};
-use crate::state::table::{self, Row, Table};
-use crate::state::{Command, Key, State, Step, acl};
+use crate::state::table::{self, Table, TableRow};
+use crate::state::{Command, CommandExecution, Key, State, acl};
 
 /// A point of the curve P-256.
 pub type PublicKey = Vec<u8>;
 
 /// What every host knows of the others. Only servers also know the keys of the client agents.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Roll {
+pub struct HostRoll {
     /// Rises with each change that all hosts must learn.
     pub version: u64,
     /// By their node ids.
     pub servers: BTreeMap<Uuid, PublicKey>,
     /// The newest last. They only take a host out of gossip: a host without a row is refused whether it is here or not.
-    pub revoked: Vec<Revoked>,
+    pub revoked: Vec<RevokedRollEntry>,
     /// Endorses the first server of a cluster that is rebuilt from a backup. `None` after the revocation of a server, until
     /// the leader has made one that this server does not know.
     pub rebuild_key: Option<PublicKey>,
@@ -42,18 +42,18 @@ pub struct Roll {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Revoked {
+pub struct RevokedRollEntry {
     pub id: Uuid,
     /// Otherwise it has expired, or was replaced, or was never enrolled.
     pub by_operator: bool,
 }
 
-impl Roll {
-    pub fn revocation(&self, id: Uuid) -> Option<Revoked> {
+impl HostRoll {
+    pub fn revocation(&self, id: Uuid) -> Option<RevokedRollEntry> {
         self.revoked.iter().copied().find(|revoked| revoked.id == id)
     }
 
-    pub(super) fn revoke(&mut self, revoked: Revoked) {
+    pub(super) fn revoke(&mut self, revoked: RevokedRollEntry) {
         self.revoked.retain(|other| other.id != revoked.id);
         if self.revoked.len() >= MAX_REVOKED_HOSTS {
             let oldest = self.revoked.iter().position(|other| !other.by_operator);
@@ -66,8 +66,8 @@ impl Roll {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RollRow {
-    pub roll: Arc<Roll>,
-    /// The private key of [`Roll::rebuild_key`], in PEM.
+    pub roll: Arc<HostRoll>,
+    /// The private key of [`HostRoll::rebuild_key`], in PEM.
     pub rebuild_secret: Option<Secret>,
     /// The revoked servers that Raft may still count on, and whether an operator has revoked them.
     pub leaving: BTreeMap<Uuid, bool>,
@@ -125,7 +125,7 @@ impl HostKeys {
     }
 }
 
-/// A [`Roll::rebuild_key`] with its private key.
+/// A [`HostRoll::rebuild_key`] with its private key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RebuildKey {
     pub public: PublicKey,
@@ -137,7 +137,7 @@ pub struct RebuildKey {
 pub enum RollChange {
     /// From now on, hosts are admitted by their rows.
     Start(RebuildKey),
-    /// [`Change::Join`] of a host that has proven its key.
+    /// [`EnrollmentChange::Join`] of a host that has proven its key.
     Join {
         token: SecretHash,
         host: NewHost,
@@ -174,12 +174,12 @@ pub enum RollChange {
         staying: Vec<Uuid>,
     },
     /// Repeats what the lost servers have done before a recovery. The proposer has checked their signature.
-    Repeat(Revocations),
+    Repeat(HostRevocations),
 }
 
 impl From<RollChange> for Command {
     fn from(change: RollChange) -> Command {
-        Command::Enrollment(Change::Roll(change).into())
+        Command::Enrollment(EnrollmentChange::Roll(change).into())
     }
 }
 
@@ -189,9 +189,9 @@ fn key(id: Uuid) -> Key {
 
 impl State {
     /// Does nothing if there is no roll.
-    pub(super) fn edit_roll(&mut self, edit: impl FnOnce(&mut RollRow, &mut Roll)) {
+    pub(super) fn edit_roll(&mut self, edit: impl FnOnce(&mut RollRow, &mut HostRoll)) {
         let Some(mut row) = self.enrollment().roll().cloned() else { return };
-        let mut roll = Roll::clone(&row.roll);
+        let mut roll = HostRoll::clone(&row.roll);
         edit(&mut row, &mut roll);
         tables(self).roll.insert(Key::from(""), RollRow { roll: roll.into(), ..row });
     }
@@ -201,7 +201,7 @@ impl State {
         self.edit_roll(|_, roll| roll.version += 1);
     }
 
-    pub(super) fn change_roll(&mut self, change: &RollChange, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn change_roll(&mut self, change: &RollChange, step: &mut CommandExecution<'_>) -> Result<bool> {
         match change {
             RollChange::Start(_) if self.enrollment().roll().is_some() => return Ok(false),
             RollChange::Start(rebuild) => self.start_roll(rebuild),
@@ -228,7 +228,7 @@ impl State {
                 self.edit_roll(|row, roll| {
                     row.leaving.remove(id);
                     roll.servers.remove(id);
-                    roll.revoke(Revoked { id: *id, by_operator });
+                    roll.revoke(RevokedRollEntry { id: *id, by_operator });
                     (row.rebuild_secret, roll.rebuild_key) = (None, None);
                 });
             }
@@ -237,7 +237,7 @@ impl State {
                 if strangers.is_empty() {
                     return Ok(false);
                 }
-                let revoked = strangers.into_iter().map(|id| Revoked { id: *id, by_operator: false });
+                let revoked = strangers.into_iter().map(|id| RevokedRollEntry { id: *id, by_operator: false });
                 self.edit_roll(|_, roll| revoked.for_each(|revoked| roll.revoke(revoked)));
             }
             RollChange::SetRebuildKey(_) if self.enrollment().roll().is_none_or(|row| !row.leaving.is_empty()) => {
@@ -257,7 +257,7 @@ impl State {
     }
 
     fn start_roll(&mut self, rebuild: &RebuildKey) {
-        let mut roll = Roll { version: 1, rebuild_key: Some(rebuild.public.clone()), ..Roll::default() };
+        let mut roll = HostRoll { version: 1, rebuild_key: Some(rebuild.public.clone()), ..HostRoll::default() };
         for (_, host) in self.enrollment.hosts.clone().prefix(b"", None) {
             match self.enrollment().key_of(host) {
                 Some(key) if host.server => drop(roll.servers.insert(host.id, key.clone())),
@@ -321,7 +321,7 @@ impl State {
         if self.enrollment().roll().is_some_and(|row| row.roll.servers.contains_key(&host.id)) {
             self.edit_roll(|row, _| _ = row.leaving.insert(host.id, by_operator));
         } else if by_operator {
-            self.edit_roll(|_, roll| roll.revoke(Revoked { id: host.id, by_operator }));
+            self.edit_roll(|_, roll| roll.revoke(RevokedRollEntry { id: host.id, by_operator }));
         }
         if by_operator && self.semantics().names_revoked_hosts() {
             self.edit_roll(|row, roll| {
@@ -350,31 +350,32 @@ impl State {
         self.add_key(&host, public).map(|()| true)
     }
 
-    fn replace_agent_token(&mut self, new: &NewHost, replaces: Uuid, step: &mut Step<'_>) -> Result<bool> {
+    fn replace_agent_token(&mut self, new: &NewHost, replaces: Uuid, step: &mut CommandExecution<'_>) -> Result<bool> {
         let old = self.enrollment().host_row(&new.row.name).filter(|row| row.accessor == replaces);
         let Some((old, row)) = old.and_then(|old| Some((old.clone(), self.enrollment().key_row_of(old)?.clone())))
         else {
             return Ok(false);
         };
         if let Some(former) = row.former_token {
-            self.change_acl(&acl::Change::DropToken(former), step)?;
+            self.change_acl(&acl::AclChange::DropToken(former), step)?;
         }
         let former_token = self.acl.token(replaces).map(|_| replaces);
         tables(self).keys.insert(key(old.id), HostKeyRow { former_token, ..row });
         tables(self).hosts.insert(node_key(&old.name), HostRow { accessor: new.row.accessor, ..old });
         let (former, extension) =
-            (self.acl.token(replaces).cloned(), self.acl.extension(acl::Owner::Token(replaces)).cloned());
+            (self.acl.token(replaces).cloned(), self.acl.extension(acl::AclExtensionOwner::Token(replaces)).cloned());
         let Some(former) = former else { return self.create_agent_token(new, step) };
         // It keeps what an operator has granted.
-        let mut token = acl::Token { secret: new.agent_token.clone(), created: new.row.joined, ..former.token.clone() };
+        let mut token =
+            acl::AclToken { secret: new.agent_token.clone(), created: new.row.joined, ..former.token.clone() };
         token.grants.policies.retain(|id| self.acl.policy(*id).is_some());
         token.grants.roles.retain(|id| self.acl.role(*id).is_some());
-        let create = acl::Change::SetToken { accessor: new.row.accessor, new: true, token, life: None };
+        let create = acl::AclChange::SetToken { accessor: new.row.accessor, new: true, token, life: None };
         self.change_acl(&create.extended(extension.as_deref().cloned().unwrap_or_default()), step)
     }
 
     /// Comes after [`State::merge_hosts`]. Each host has the key row of the state that it comes from.
-    fn merge_keys(&mut self, at: &Restoring<'_>) {
+    fn merge_keys(&mut self, at: &RestoreContext<'_>) {
         tables(self).keys = at.own.enrollment.keys.clone();
         for (name, host) in self.enrollment.hosts.clone().prefix(b"", None) {
             if at.own.enrollment.hosts.get(name.as_bytes()).is_none() && self.enrollment().host_key(host.id).is_none() {
@@ -392,13 +393,13 @@ impl State {
     }
 
     /// The tokens of `admin.env` stay as they are. Those of another cluster come with its backup, and join the list.
-    fn keep_roll(&mut self, at: &Restoring<'_>) {
+    fn keep_roll(&mut self, at: &RestoreContext<'_>) {
         tables(self).roll = at.own.enrollment.roll.clone();
         let Some(own) = at.own.enrollment().roll() else { return };
         // A rebuilt cluster keeps out the hosts that the backup has revoked.
         let revoked =
             at.backup.enrollment().roll().filter(|_| is_rebuilt(at)).into_iter().flat_map(|row| &row.roll.revoked);
-        let is_new = |it: &&Revoked| it.by_operator && self.is_stranger(it.id);
+        let is_new = |it: &&RevokedRollEntry| it.by_operator && self.is_stranger(it.id);
         let revoked = Vec::from_iter(revoked.filter(is_new).copied());
         self.edit_roll(|_, roll| revoked.into_iter().for_each(|revoked| roll.revoke(revoked)));
         let admin_of = |state: &State| state.cluster_ca().map(|ca| ca.admin);
@@ -421,26 +422,26 @@ impl State {
 
 stored!(HostKeyRow, "host key", version 11);
 
-impl Row for RollRow {
+impl TableRow for RollRow {
     const TABLE: u8 = table::id::ROLL;
 }
 
-impl Row for HostKeyRow {
+impl TableRow for HostKeyRow {
     const TABLE: u8 = table::id::HOST_KEYS;
 }
 
-pub(in crate::state) static ROLL: Rows<RollRow> = Rows {
+pub(in crate::state) static ROLL: TableDeclaration<RollRow> = TableDeclaration {
     name: "roll of servers and revoked hosts",
     kind: "Roll",
     of: |state| &state.enrollment.roll,
     load: |state, key, row| drop(tables(state).roll.insert(key, row)),
-    lifecycle: saved(Restore::Keep(State::keep_roll)),
+    lifecycle: saved(OnRestore::Keep(State::keep_roll)),
 };
 
-pub(in crate::state) static HOST_KEYS: Rows<HostKeyRow> = Rows {
+pub(in crate::state) static HOST_KEYS: TableDeclaration<HostKeyRow> = TableDeclaration {
     name: "public keys of hosts",
     kind: "HostKey",
     of: |state| &state.enrollment.keys,
     load: |state, key, row| drop(tables(state).keys.insert(key, row)),
-    lifecycle: saved(Restore::Merge(State::merge_keys)),
+    lifecycle: saved(OnRestore::Merge(State::merge_keys)),
 };

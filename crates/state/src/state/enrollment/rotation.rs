@@ -10,17 +10,17 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::roll::HostKeyRow;
-use super::{CaRow, Change, HostRow, is_rebuilt, saved, tables};
+use super::{CaRow, EnrollmentChange, HostRow, is_rebuilt, saved, tables};
 use crate::api::rotation::{RotatedSecret, RotationStep};
 use crate::codec::stored;
 use crate::limits::{MAX_FORMER_CAS, ROTATION_NAMES};
 use crate::secret::Secret;
-use crate::state::acl::{self, Token};
-use crate::state::declared::Rows;
-use crate::state::lifecycle::{Restore, Restoring};
+use crate::state::acl::{self, AclToken};
+use crate::state::declared::TableDeclaration;
+use crate::state::lifecycle::{OnRestore, RestoreContext};
 use crate::state::refusal::Result;
-use crate::state::table::{self, Row};
-use crate::state::{AuthorityChange, Command, Key, State, Step};
+use crate::state::table::{self, TableRow};
+use crate::state::{AuthorityChange, Command, CommandExecution, Key, State};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RotationRow {
@@ -119,7 +119,7 @@ pub enum RotationAction {
     /// Creates a token of the administrator, beside the former ones.
     AddAdmin {
         accessor: Uuid,
-        token: Token,
+        token: AclToken,
     },
     /// Deletes the administrator's other tokens. The reply is `false` if this is none of them.
     KeepAdmin(Uuid),
@@ -127,14 +127,14 @@ pub enum RotationAction {
 
 impl From<RotationAction> for Command {
     fn from(action: RotationAction) -> Command {
-        Command::Enrollment(Change::Rotate(action.into()).into())
+        Command::Enrollment(EnrollmentChange::Rotate(action.into()).into())
     }
 }
 
-impl Change {
+impl EnrollmentChange {
     /// Whether it can delete a token and rewrite a row of each host.
     pub(in crate::state) fn may_change_all_hosts(&self) -> bool {
-        matches!(self, Change::Rotate(change) if matches!(**change, RotationAction::Begin { .. } | RotationAction::Advance { .. }))
+        matches!(self, EnrollmentChange::Rotate(change) if matches!(**change, RotationAction::Begin { .. } | RotationAction::Advance { .. }))
     }
 }
 
@@ -169,7 +169,7 @@ impl RotationRow {
 }
 
 impl State {
-    pub(super) fn rotate(&mut self, action: &RotationAction, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn rotate(&mut self, action: &RotationAction, step: &mut CommandExecution<'_>) -> Result<bool> {
         let mut row = self.enrollment().rotation();
         match action {
             RotationAction::Begin { seen, .. }
@@ -224,7 +224,7 @@ impl State {
         }
     }
 
-    fn begin_rotation(&mut self, row: &mut RotationRow, step: &mut Step<'_>) -> Result<()> {
+    fn begin_rotation(&mut self, row: &mut RotationRow, step: &mut CommandExecution<'_>) -> Result<()> {
         if row.plan.compromised {
             self.drop_join_tokens();
             let keyless = Vec::from_iter(self.enrollment().keyless_hosts().map(String::from));
@@ -244,16 +244,16 @@ impl State {
     fn drop_agent_tokens(
         &mut self,
         choose: fn(&HostRow, &HostKeyRow) -> Option<Uuid>,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<()> {
         for (_, host) in self.enrollment.hosts.clone().prefix(b"", None) {
             // Of the copies of one host, only one has a key row.
             let Some(key) = self.enrollment().key_row_of(host).cloned() else {
-                self.change_acl(&acl::Change::DropToken(host.accessor), step)?;
+                self.change_acl(&acl::AclChange::DropToken(host.accessor), step)?;
                 continue;
             };
             if let Some(accessor) = choose(host, &key) {
-                self.change_acl(&acl::Change::DropToken(accessor), step)?;
+                self.change_acl(&acl::AclChange::DropToken(accessor), step)?;
             }
             if key.former_token.is_some() {
                 tables(self).keys.insert(Key::from(&host.id.as_bytes()[..]), HostKeyRow { former_token: None, ..key });
@@ -262,18 +262,18 @@ impl State {
         Ok(())
     }
 
-    fn add_admin_token(&mut self, accessor: Uuid, token: &Token, step: &mut Step<'_>) -> Result<bool> {
+    fn add_admin_token(&mut self, accessor: Uuid, token: &AclToken, step: &mut CommandExecution<'_>) -> Result<bool> {
         self.edit_roll(|row, _| row.add_admin(accessor));
-        self.change_acl(&acl::Change::SetToken { accessor, new: true, token: token.clone(), life: None }, step)
+        self.change_acl(&acl::AclChange::SetToken { accessor, new: true, token: token.clone(), life: None }, step)
     }
 
-    fn keep_admin_token(&mut self, kept: Uuid, step: &mut Step<'_>) -> Result<bool> {
+    fn keep_admin_token(&mut self, kept: Uuid, step: &mut CommandExecution<'_>) -> Result<bool> {
         let admins = self.enrollment().roll().map(|row| row.admins.clone()).unwrap_or_default();
         if !admins.contains(&kept) || self.acl.token(kept).is_none() {
             return Ok(false);
         }
         for accessor in admins.into_iter().filter(|accessor| *accessor != kept) {
-            self.change_acl(&acl::Change::DropToken(accessor), step)?;
+            self.change_acl(&acl::AclChange::DropToken(accessor), step)?;
         }
         self.announce_change();
         Ok(true)
@@ -301,7 +301,7 @@ impl State {
         }
     }
 
-    fn retire_former_secrets(&mut self, row: &mut RotationRow, step: &mut Step<'_>) -> Result<()> {
+    fn retire_former_secrets(&mut self, row: &mut RotationRow, step: &mut CommandExecution<'_>) -> Result<()> {
         row.step = RotationStep::Retire;
         row.distrust_stolen_cas();
         if row.plan.compromised && row.replaces(RotatedSecret::Mesh) {
@@ -330,7 +330,7 @@ impl State {
     }
 
     /// A rebuilt cluster continues the overlap of the backup's CAs, because clients may still trust only a former one.
-    fn keep_rotation(&mut self, at: &Restoring<'_>) {
+    fn keep_rotation(&mut self, at: &RestoreContext<'_>) {
         tables(self).rotation = at.own.enrollment.rotation.clone();
         let (mut own, mut saved) = (at.own.enrollment().rotation(), at.backup.enrollment().rotation());
         if at.own.cluster_ca().is_none() || !is_rebuilt(at) {
@@ -351,7 +351,7 @@ impl State {
 }
 
 /// Whether the backup may have a root of the mesh that a rotation has replaced.
-pub(in crate::state) fn would_undo_mesh(at: &Restoring<'_>) -> bool {
+pub(in crate::state) fn would_undo_mesh(at: &RestoreContext<'_>) -> bool {
     let trust_domain = |state: &State| state.authority.root().map(|row| row.root.trust_domain);
     let has_rotated = at.own.enrollment.rotation.get(b"").is_some_and(|row| row.has_rotated_mesh);
     has_rotated && trust_domain(at.own) == trust_domain(at.backup)
@@ -359,14 +359,14 @@ pub(in crate::state) fn would_undo_mesh(at: &Restoring<'_>) -> bool {
 
 stored!(RotationRow, "rotation of secrets", version 11);
 
-impl Row for RotationRow {
+impl TableRow for RotationRow {
     const TABLE: u8 = table::id::ROTATION;
 }
 
-pub(in crate::state) static ROTATION: Rows<RotationRow> = Rows {
+pub(in crate::state) static ROTATION: TableDeclaration<RotationRow> = TableDeclaration {
     name: "rotation of secrets",
     kind: "Rotation",
     of: |state| &state.enrollment.rotation,
     load: |state, key, row| drop(tables(state).rotation.insert(key, row)),
-    lifecycle: saved(Restore::Keep(State::keep_rotation)),
+    lifecycle: saved(OnRestore::Keep(State::keep_rotation)),
 };

@@ -1,9 +1,9 @@
 //! Tests the entries that race with each other, which no single server's check can decide, and pins the formats.
 
-use super::recovery::{Revocations, recover_roll};
+use super::recovery::{HostRevocations, recover_roll};
 use super::roll::{RebuildKey, RollChange};
 use super::*;
-use crate::state::{Command, Entry, LogTime, Response};
+use crate::state::{Command, CommandEntry, CommandResponse, LogTime};
 
 fn hash(secret: &str) -> SecretHash {
     SecretHash::of(&Secret(secret.into()))
@@ -16,12 +16,15 @@ fn host(name: &str, secret: &str, server: bool) -> NewHost {
     NewHost { row, datacenter: "dc1".into(), agent_token: Secret(hash.id()) }
 }
 
-fn create(secret: &str, expires: u64, uses_left: Option<u32>) -> Change {
-    Change::CreateToken { token: JoinTokenRow { hash: hash(secret), server: false, expires, uses_left }, now: 0 }
+fn create(secret: &str, expires: u64, uses_left: Option<u32>) -> EnrollmentChange {
+    EnrollmentChange::CreateToken {
+        token: JoinTokenRow { hash: hash(secret), server: false, expires, uses_left },
+        now: 0,
+    }
 }
 
-fn join(token: &str, host: NewHost) -> Change {
-    Change::Join { token: hash(token), host, replaces: None }
+fn join(token: &str, host: NewHost) -> EnrollmentChange {
+    EnrollmentChange::Join { token: hash(token), host, replaces: None }
 }
 
 /// Commands that fill the tables. The hosts lack the mark, because a restore carries their ACL tokens over.
@@ -30,9 +33,12 @@ pub(in crate::state) fn commands(mark: &str) -> [(u8, Command); 3] {
     let marked = SecretHash(mark.repeat(4).as_bytes().try_into().unwrap());
     let token = JoinTokenRow { hash: marked, server: false, expires: 9, uses_left: None };
     [
-        (table::id::CLUSTER_CA, Change::Init(ca, host("first", "first", true))),
-        (table::id::JOIN_TOKENS, Change::CreateToken { token, now: 0 }),
-        (table::id::HOSTS, Change::Join { token: marked, host: host(&hash(mark).id(), mark, false), replaces: None }),
+        (table::id::CLUSTER_CA, EnrollmentChange::Init(ca, host("first", "first", true))),
+        (table::id::JOIN_TOKENS, EnrollmentChange::CreateToken { token, now: 0 }),
+        (
+            table::id::HOSTS,
+            EnrollmentChange::Join { token: marked, host: host(&hash(mark).id(), mark, false), replaces: None },
+        ),
     ]
     .map(|(table, change)| (table, Command::Enrollment(change.into())))
 }
@@ -46,8 +52,8 @@ pub(in crate::state) fn roll_commands(mark: &str) -> [(u8, Command); 2] {
     ]
 }
 
-fn apply(state: &mut State, change: Change) -> Result<Reply> {
-    let entry = Entry::new(LogTime(0), Command::Enrollment(change.into()));
+fn apply(state: &mut State, change: EnrollmentChange) -> Result<CommandReply> {
+    let entry = CommandEntry::new(LogTime(0), Command::Enrollment(change.into()));
     state.apply(1, &entry, &mut Vec::new()).reply
 }
 
@@ -55,7 +61,7 @@ fn apply(state: &mut State, change: Change) -> Result<Reply> {
 fn a_name_and_a_use_go_to_one_host_and_a_repetition_is_free() {
     let state = &mut State::default();
     state.upgrade(10, true);
-    let done = |changed| Ok(Reply::Done(changed));
+    let done = |changed| Ok(CommandReply::Done(changed));
     for (change, expected) in [
         (create("twice", 6, Some(2)), done(true)),
         (create("expired", 5, None), done(true)),
@@ -81,8 +87,11 @@ fn expired_join_tokens_make_room() {
     for token in (1..=MAX_JOIN_TOKENS).map(token) {
         tables(state).tokens.insert(Key::from(&*token.hash.id()), token);
     }
-    assert_eq!(apply(state, Change::CreateToken { token: token(0), now: 8 }), Err(Refusal::TooManyJoinTokens));
-    apply(state, Change::CreateToken { token: token(0), now: 9 }).unwrap();
+    assert_eq!(
+        apply(state, EnrollmentChange::CreateToken { token: token(0), now: 8 }),
+        Err(Refusal::TooManyJoinTokens)
+    );
+    apply(state, EnrollmentChange::CreateToken { token: token(0), now: 9 }).unwrap();
     assert_eq!(state.join_tokens().count(), 1);
 }
 
@@ -90,11 +99,11 @@ fn expired_join_tokens_make_room() {
 fn commands_rows_and_refusals_keep_their_bytes() {
     let mut bytes = Sha256::new();
     for (_, command) in commands("12345678") {
-        bytes.update(codec::encode(&Entry::new(LogTime(0), command)).unwrap());
+        bytes.update(codec::encode(&CommandEntry::new(LogTime(0), command)).unwrap());
     }
     let taken = Refusal::HostNameTaken { name: "a".into() };
     for refusal in [Refusal::InvalidJoinToken, Refusal::JoinTokenForClients, taken, Refusal::TooManyJoinTokens] {
-        bytes.update(codec::encode(&Response { revision: 1, reply: Err(refusal) }.encode()).unwrap());
+        bytes.update(codec::encode(&CommandResponse { revision: 1, reply: Err(refusal) }.encode()).unwrap());
     }
     assert_eq!(codec::hex(&bytes.finalize()[..8]), "df8159307e22b3e9");
 }
@@ -104,8 +113,8 @@ fn a_recovered_cluster_repeats_each_missed_revocation_once() {
     let state = &mut State::default();
     state.upgrade(11, true);
     let run = |state: &mut State, command: Command| {
-        let entry = Entry::new(LogTime(0), command);
-        state.apply(1, &entry, &mut Vec::new()).reply.unwrap() == Reply::Done(true)
+        let entry = CommandEntry::new(LogTime(0), command);
+        state.apply(1, &entry, &mut Vec::new()).reply.unwrap() == CommandReply::Done(true)
     };
     commands("12345678").into_iter().chain(roll_commands("key")).for_each(|(_, command)| assert!(run(state, command)));
     let (server, client) = (host("first", "first", true).row.id, host("a", "1", false));
@@ -114,7 +123,7 @@ fn a_recovered_cluster_repeats_each_missed_revocation_once() {
     // A crash can repeat the recovery.
     (0..2).for_each(|_| recover_roll(state, &[server], 0).unwrap());
     let repeat =
-        |version| RollChange::Repeat(Revocations { version, ids: vec![client.row.id, server, Uuid::max()] }).into();
+        |version| RollChange::Repeat(HostRevocations { version, ids: vec![client.row.id, server, Uuid::max()] }).into();
     let recovered = state.enrollment().roll().unwrap().roll.version;
     assert!(!run(state, repeat(1)) && !run(state, repeat(recovered)), "the survivor has these versions");
     assert!(run(state, repeat(2)) && state.enrolled_host("a").is_none() && state.enrolled_host("first").is_some());

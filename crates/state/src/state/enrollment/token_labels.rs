@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{JoinTokenRow, tables};
 use crate::codec::stored;
-use crate::state::declared::Rows;
-use crate::state::lifecycle::{Lifecycle, Restore};
-use crate::state::table::{self, Row, Table};
+use crate::state::declared::TableDeclaration;
+use crate::state::lifecycle::{OnRestore, TableLifecycle};
+use crate::state::table::{self, Table, TableRow};
 use crate::state::{Key, State};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,17 +53,17 @@ impl State {
 
 stored!(LabelRow, "label of a join token", version 12);
 
-impl Row for LabelRow {
+impl TableRow for LabelRow {
     const TABLE: u8 = table::id::JOIN_TOKEN_LABELS;
 }
 
-pub(in crate::state) static JOIN_TOKEN_LABELS: Rows<LabelRow> = Rows {
+pub(in crate::state) static JOIN_TOKEN_LABELS: TableDeclaration<LabelRow> = TableDeclaration {
     name: "datacenters of join tokens",
     kind: "JoinTokenLabel",
     of: |state| &state.enrollment.token_labels,
     load: |state, key, row| drop(tables(state).token_labels.insert(key, row)),
-    lifecycle: Lifecycle::unsaved(
+    lifecycle: TableLifecycle::unsaved(
         |state| tables(state).token_labels = Table::default(),
-        Restore::Keep(|state, at| tables(state).token_labels = at.own.enrollment.token_labels.clone()),
+        OnRestore::Keep(|state, at| tables(state).token_labels = at.own.enrollment.token_labels.clone()),
     ),
 };

@@ -2,9 +2,9 @@
 
 use uuid::Uuid;
 
-use super::datacenters::{Datacenters, applicant};
+use super::datacenters::{DatacenterTable, applicant};
 use super::in_place::NO_ADMIN;
-use super::roll::{HostKeyRow, HostKeys, PublicKey, Roll, RollRow};
+use super::roll::{HostKeyRow, HostKeys, HostRoll, PublicKey, RollRow};
 use super::rotation::RotationRow;
 use super::{HostRow, JoinTokenRow, SecretHash};
 use crate::secret::Secret;
@@ -27,7 +27,7 @@ impl<'a> EnrollmentView<'a> {
     }
 
     /// The roll of the lost servers, if they have changed it to this version and the recovered cluster does not know that.
-    pub fn lost_roll_before(self, version: u64) -> Option<&'a Roll> {
+    pub fn lost_roll_before(self, version: u64) -> Option<&'a HostRoll> {
         let row = self.roll()?;
         let lost = row.lost.as_ref()?;
         (lost.version < version && version < row.roll.recovered_at).then_some(&*lost.roll)
@@ -92,8 +92,8 @@ impl<'a> EnrollmentView<'a> {
         self.0.enrollment.rotation.get(b"").map(|row| RotationRow::clone(row)).unwrap_or_default()
     }
 
-    pub fn datacenters(self) -> Datacenters {
-        Datacenters(self.0.enrollment.datacenters.clone())
+    pub fn datacenters(self) -> DatacenterTable {
+        DatacenterTable(self.0.enrollment.datacenters.clone())
     }
 
     /// Whether other datacenters have joined by token. Then the WAN port admits only the servers of the rolls.

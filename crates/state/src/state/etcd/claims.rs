@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use super::{CompareTarget, EtcdChange, EtcdKeySpace, EtcdLease, EtcdOp, EtcdRefusal, EtcdTxn, PutOp};
 use crate::limits::{ETCD_LOCK_LIFE, MAX_RECOVERY_DELAY};
-use crate::state::lifecycle::Restoring;
+use crate::state::lifecycle::RestoreContext;
 use crate::state::refusal::{self, Result};
-use crate::state::{Key, LogTime, Reply, SessionStatus, State, Step};
+use crate::state::{CommandExecution, CommandReply, Key, LogTime, SessionStatus, State};
 
 /// The beginning of the key of a directory's delay. Alone, it is the key of the delay of all claims.
 const DELAY: &[u8] = b"\0etcd\0";
@@ -100,7 +100,11 @@ impl State {
         if self.is_claim_delay(key) { Err(refusal::Refusal::ReservedLock) } else { Ok(()) }
     }
 
-    pub(in crate::state) fn change_etcd(&mut self, change: &EtcdChange, step: &mut Step<'_>) -> Result<Reply> {
+    pub(in crate::state) fn change_etcd(
+        &mut self,
+        change: &EtcdChange,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<CommandReply> {
         self.check_etcd_writable(change)?;
         let semantics = self.semantics();
         if let EtcdChange::Txn(txn) = change
@@ -109,11 +113,11 @@ impl State {
             let is_claim = txn.comparisons().any(|compare| !matches!(compare.target, CompareTarget::Modified(_)));
             for put in txn.conditional_puts() {
                 if let Some(refusal) = self.check_claim(put, is_claim, step.time)? {
-                    return Ok(Reply::Etcd(Err(refusal)));
+                    return Ok(CommandReply::Etcd(Err(refusal)));
                 }
             }
         }
-        self.etcd.change(change, semantics, step).map(Reply::Etcd)
+        self.etcd.change(change, semantics, step).map(CommandReply::Etcd)
     }
 
     /// Checks a conditional put, and returns the error of etcd's API if it gets one. A put that is no claim counts as one
@@ -142,7 +146,7 @@ impl State {
 
     /// Condemns leases and delays claims, once all tables are restored. After a foreign backup, its cluster may have
     /// passed any lock on to any lease.
-    pub(in crate::state) fn protect_etcd_holders(&mut self, at: &Restoring<'_>, is_foreign: bool) {
+    pub(in crate::state) fn protect_etcd_holders(&mut self, at: &RestoreContext<'_>, is_foreign: bool) {
         if !self.semantics().protects_etcd_holders() {
             return;
         }

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::limits::{ETCD_COMPARE_PASSES, ETCD_COMPARED_KEYS, ETCD_REPEATED_READS, ETCD_ROW_OVERHEAD, MAX_TXN_RESULTS};
 use crate::state::table::Table;
-use crate::state::{Key, Step};
+use crate::state::{CommandExecution, Key};
 
 /// What a change has done.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,7 +92,7 @@ fn read_budget(rows: &Table<EtcdKeyRow>, txn: &EtcdTxn) -> usize {
 }
 
 impl EtcdKeySpace {
-    pub(super) fn transact(&mut self, txn: &EtcdTxn, step: &mut Step<'_>) -> EtcdOutcome {
+    pub(super) fn transact(&mut self, txn: &EtcdTxn, step: &mut CommandExecution<'_>) -> EtcdOutcome {
         let (mut planned, base) = (Vec::new(), self.revision());
         plan(&self.rows, txn, 0, &mut planned);
         self.check_plan(&planned)?;

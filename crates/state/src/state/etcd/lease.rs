@@ -8,8 +8,8 @@ use uuid::Uuid;
 
 use super::{EtcdKeyRow, EtcdKeySpace, EtcdRefusal};
 use crate::codec::stored;
-use crate::state::table::{Row, id};
-use crate::state::{Key, Step, Subject};
+use crate::state::table::{TableRow, id};
+use crate::state::{CommandExecution, Key, WatchSubject};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EtcdLease {
@@ -28,7 +28,7 @@ impl EtcdLease {
 
 stored!(EtcdLease, "etcd lease", version 1);
 
-impl Row for EtcdLease {
+impl TableRow for EtcdLease {
     const TABLE: u8 = id::ETCD_LEASES;
 }
 
@@ -44,8 +44,8 @@ impl EtcdLease {
         Duration::from_secs(self.ttl)
     }
 
-    pub(super) fn touch(&self, step: &mut Step<'_>) {
-        step.touch(Subject::EtcdLease, Key::from(&self.timer().as_bytes()[..]));
+    pub(super) fn touch(&self, step: &mut CommandExecution<'_>) {
+        step.touch(WatchSubject::EtcdLease, Key::from(&self.timer().as_bytes()[..]));
     }
 }
 
@@ -77,7 +77,7 @@ impl EtcdKeySpace {
         self.attached.range((id, Key::from(from))..).next().filter(|(lease, _)| *lease == id).map(|(_, key)| key)
     }
 
-    pub(super) fn grant(&mut self, id: i64, ttl: u64, step: &mut Step<'_>) -> Result<(), EtcdRefusal> {
+    pub(super) fn grant(&mut self, id: i64, ttl: u64, step: &mut CommandExecution<'_>) -> Result<(), EtcdRefusal> {
         if self.lease(id).is_some() {
             return Err(EtcdRefusal::LeaseExists);
         }
@@ -87,7 +87,7 @@ impl EtcdKeySpace {
         Ok(())
     }
 
-    pub(super) fn revoke(&mut self, id: i64, step: &mut Step<'_>) -> Result<(), EtcdRefusal> {
+    pub(super) fn revoke(&mut self, id: i64, step: &mut CommandExecution<'_>) -> Result<(), EtcdRefusal> {
         self.leases.remove(&id.to_be_bytes()).ok_or(EtcdRefusal::LeaseNotFound)?.touch(step);
         let keys: Vec<Key> = self.keys_of(id).cloned().collect();
         let deleted = keys.into_iter().map(|key| (key.clone(), self.rows.remove(key.as_bytes()), None)).collect();

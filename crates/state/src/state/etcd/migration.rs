@@ -12,7 +12,7 @@ use super::{EtcdChange, EtcdKeyRow, EtcdKeySpace, EtcdLease, EtcdOp, KeySpaceHea
 use crate::limits::MAX_REVISION;
 use crate::state::migration::{MigrationProtocol, MigrationRecord, MigrationScope, MigrationTransaction};
 use crate::state::refusal::{Refusal, Result};
-use crate::state::{Key, State, Step};
+use crate::state::{CommandExecution, Key, State};
 
 pub(in crate::state) fn check_migrated(key: &Key, row: &EtcdKeyRow, ttl: u64) -> Result<()> {
     check_imported(key, row, MAX_REVISION)?;
@@ -35,7 +35,7 @@ impl EtcdKeySpace {
         &mut self,
         scope: &MigrationScope,
         transaction: &MigrationTransaction,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<()> {
         self.raise_revision(transaction.position().saturating_sub(1));
         let mut written = Vec::new();
@@ -65,7 +65,7 @@ impl EtcdKeySpace {
     }
 
     /// Starts the leases. One revision is left out, so that no watch of the source can continue here.
-    pub(in crate::state) fn cut_over(&mut self, scope: &MigrationScope, step: &mut Step<'_>) {
+    pub(in crate::state) fn cut_over(&mut self, scope: &MigrationScope, step: &mut CommandExecution<'_>) {
         for lease in Vec::from_iter(self.leases().filter(|lease| self.is_lease_within(lease.id, scope))) {
             self.regrant(lease.id, lease.ttl, step);
         }
@@ -93,7 +93,13 @@ impl EtcdKeySpace {
         self.keys_of(lease).next().is_some_and(|key| scope.covers(key.as_bytes()))
     }
 
-    fn adopt_lease(&mut self, id: i64, ttl: u64, scope: &MigrationScope, step: &mut Step<'_>) -> Result<()> {
+    fn adopt_lease(
+        &mut self,
+        id: i64,
+        ttl: u64,
+        scope: &MigrationScope,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<()> {
         self.check_lease_within(id, scope)?;
         let is_current = self.is_lease_within(id, scope) && self.lease(id).is_some_and(|lease| lease.ttl == ttl);
         if id != 0 && !is_current {
@@ -103,7 +109,7 @@ impl EtcdKeySpace {
     }
 
     /// Gives a lease a new timer, which no expiry under way can hit.
-    fn regrant(&mut self, id: i64, ttl: u64, step: &mut Step<'_>) {
+    fn regrant(&mut self, id: i64, ttl: u64, step: &mut CommandExecution<'_>) {
         let lease = EtcdLease { id, ttl, granted: step.revision };
         if let Some(old) = self.leases.insert(Key::from(&id.to_be_bytes()[..]), lease) {
             old.touch(step);

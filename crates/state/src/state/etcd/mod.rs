@@ -25,10 +25,10 @@ use uuid::Uuid;
 
 use super::digest::RowHash;
 use super::formats::Semantics;
-use super::history::{self, Bounds, Frame, History, Position, Recorded, Replaced};
-use super::lifecycle::Restoring;
-use super::table::{Row, Table, id};
-use super::{Key, Step, Subject};
+use super::history::{self, HistoryHeader, HistoryLimits, HistoryRow, KeyHistory, Position, StoredKeyChange};
+use super::lifecycle::RestoreContext;
+use super::table::{Table, TableRow, id};
+use super::{CommandExecution, Key, WatchSubject};
 use crate::codec::stored;
 use crate::limits::{
     DUE_ETCD_CHANGES, ETCD_COMPACTION_GRACE, ETCD_HISTORY_BYTES, MAX_ETCD_KEY, MAX_ETCD_REQUEST, MAX_ETCD_TTL,
@@ -58,7 +58,7 @@ pub struct EtcdKeyRow {
 
 stored!(EtcdKeyRow, "etcd key", version 1);
 
-impl Row for EtcdKeyRow {
+impl TableRow for EtcdKeyRow {
     const TABLE: u8 = id::ETCD_KEYS;
 
     fn fields(&self, hash: &mut RowHash) -> bool {
@@ -69,7 +69,7 @@ impl Row for EtcdKeyRow {
     }
 }
 
-impl Recorded for EtcdKeyRow {
+impl HistoryRow for EtcdKeyRow {
     const HISTORY: u8 = id::ETCD_HISTORY;
 
     fn value(&self) -> &[u8] {
@@ -78,7 +78,7 @@ impl Recorded for EtcdKeyRow {
 }
 
 /// A change of a key.
-pub type EtcdEvent = history::Change<EtcdKeyRow>;
+pub type EtcdEvent = history::KeyChange<EtcdKeyRow>;
 
 /// What belongs to no key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,7 +86,7 @@ pub(super) struct KeySpaceHeader {
     revision: u64,
     /// The oldest revision that clients can ask for. The history can reach further back.
     compacted: u64,
-    /// See [`History::floor`].
+    /// See [`KeyHistory::floor`].
     floor: u64,
     history_bytes: u64,
 }
@@ -98,14 +98,14 @@ impl Default for KeySpaceHeader {
 }
 
 impl KeySpaceHeader {
-    fn frame(self) -> Frame {
-        Frame { floor: self.floor, bounds: Bounds { revisions: u64::MAX, bytes: self.history_bytes } }
+    fn frame(self) -> HistoryHeader {
+        HistoryHeader { floor: self.floor, bounds: HistoryLimits { revisions: u64::MAX, bytes: self.history_bytes } }
     }
 }
 
 stored!(KeySpaceHeader, "etcd revision", version 1);
 
-impl Row for KeySpaceHeader {
+impl TableRow for KeySpaceHeader {
     const TABLE: u8 = id::ETCD_HEAD;
 
     fn fields(&self, hash: &mut RowHash) -> bool {
@@ -120,7 +120,7 @@ pub(super) struct EtcdEndpoint(String);
 
 stored!(EtcdEndpoint, "etcd endpoint", version 1);
 
-impl Row for EtcdEndpoint {
+impl TableRow for EtcdEndpoint {
     const TABLE: u8 = id::ETCD_ENDPOINTS;
 }
 
@@ -184,7 +184,7 @@ pub type EtcdOutcome = Result<ExecutedEtcdChange, EtcdRefusal>;
 pub struct EtcdKeySpace {
     pub(super) head: Table<KeySpaceHeader>,
     pub(super) rows: Table<EtcdKeyRow>,
-    pub(super) history: History<EtcdKeyRow>,
+    pub(super) history: KeyHistory<EtcdKeyRow>,
     pub(super) leases: Table<EtcdLease>,
     pub(super) endpoints: Table<EtcdEndpoint>,
     /// The keys of each lease. Derived from the rows, not stored.
@@ -194,7 +194,7 @@ pub struct EtcdKeySpace {
 impl Default for EtcdKeySpace {
     fn default() -> Self {
         let (head, rows, leases, endpoints, attached) = Default::default();
-        let history = History::beginning(0, KeySpaceHeader::default().frame().bounds);
+        let history = KeyHistory::beginning(0, KeySpaceHeader::default().frame().bounds);
         EtcdKeySpace { head, rows, history, leases, endpoints, attached }
     }
 }
@@ -210,7 +210,7 @@ impl EtcdKeySpace {
         self.head().compacted
     }
 
-    pub fn history(&self) -> &History<EtcdKeyRow> {
+    pub fn history(&self) -> &KeyHistory<EtcdKeyRow> {
         &self.history
     }
 
@@ -282,7 +282,7 @@ impl EtcdKeySpace {
         &mut self,
         change: &EtcdChange,
         semantics: Semantics,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<EtcdOutcome> {
         let done = match change {
             EtcdChange::Txn(txn) => {
@@ -337,7 +337,7 @@ impl EtcdKeySpace {
     }
 
     /// Records changes that the rows have already, as the next revision.
-    fn commit(&mut self, written: Vec<execute::WrittenKey>, step: &mut Step<'_>) {
+    fn commit(&mut self, written: Vec<execute::WrittenKey>, step: &mut CommandExecution<'_>) {
         if written.is_empty() {
             return;
         }
@@ -345,7 +345,7 @@ impl EtcdKeySpace {
         for (key, before, after) in written {
             self.attach(&key, before.as_deref(), after.as_deref());
             self.history.note(head.revision + 1, key.clone(), before, after);
-            step.touch(Subject::Etcd, key);
+            step.touch(WatchSubject::Etcd, key);
         }
         self.set_head(KeySpaceHeader { revision: head.revision + 1, ..head });
     }
@@ -362,7 +362,7 @@ impl EtcdKeySpace {
     fn skip_beyond(&mut self, revision: u64) {
         let head = self.head();
         let revision = head.revision.max(revision) + 2;
-        self.history = History::beginning(revision - 1, self.history.bounds());
+        self.history = KeyHistory::beginning(revision - 1, self.history.bounds());
         self.set_head(KeySpaceHeader { revision, ..head });
     }
 
@@ -370,7 +370,7 @@ impl EtcdKeySpace {
         &mut self,
         EtcdImport { revision, leases, rows }: &EtcdImport,
         semantics: Semantics,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<()> {
         if *revision >= MAX_REVISION {
             return Err(refusal::Refusal::EtcdRevisionTooHigh);
@@ -392,7 +392,7 @@ impl EtcdKeySpace {
         }
         for (key, row) in rows {
             self.load(key.clone(), row.clone());
-            step.touch(Subject::Etcd, key.clone());
+            step.touch(WatchSubject::Etcd, key.clone());
         }
         self.skip_beyond(*revision);
         Ok(())
@@ -400,7 +400,7 @@ impl EtcdKeySpace {
 
     /// Continues above the revisions of both key spaces. The keys of a backup keep theirs, because locks are ordered by
     /// them.
-    pub(super) fn restore_head(&mut self, at: &Restoring<'_>) {
+    pub(super) fn restore_head(&mut self, at: &RestoreContext<'_>) {
         let (own, backup) = (&at.own.etcd, &at.backup.etcd);
         if own.head.len() + own.endpoints.len() + backup.head.len() > 0 {
             (self.head, self.history) = (own.head.clone(), own.history.clone());
@@ -415,7 +415,7 @@ impl EtcdKeySpace {
 
     pub(super) fn forget_history(&mut self) {
         if self.head.len() > 0 {
-            self.history = History::beginning(self.revision(), self.history.bounds());
+            self.history = KeyHistory::beginning(self.revision(), self.history.bounds());
             self.set_head(self.head());
         }
     }
@@ -427,8 +427,8 @@ impl EtcdKeySpace {
     }
 
     /// Call it when the head and all keys are loaded.
-    pub(super) fn load_history(&mut self, stored: BTreeMap<Position, Replaced<EtcdKeyRow>>) {
-        self.history = History::load(self.head().frame(), stored, &self.rows);
+    pub(super) fn load_history(&mut self, stored: BTreeMap<Position, StoredKeyChange<EtcdKeyRow>>) {
+        self.history = KeyHistory::load(self.head().frame(), stored, &self.rows);
     }
 
     pub(super) fn assert_key(&self, key: &Key) {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::EtcdKeyRow;
 use crate::limits::ETCD_ROW_OVERHEAD;
 use crate::state::Key;
-use crate::state::digest::Digest;
+use crate::state::digest::StateDigest;
 use crate::state::table::Table;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -160,7 +160,7 @@ impl KeySpaceSnapshot {
     }
 
     /// The same on every server that has these keys, with these values, revisions and leases.
-    pub fn digest(&self) -> Digest {
+    pub fn digest(&self) -> StateDigest {
         self.0.digest()
     }
 }

@@ -4,8 +4,8 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
-use crate::state::restore::Stage;
-use crate::state::{ClusterChange, Command, Entry, LogTime, Reply, STATE_FORMAT, SessionStatus, State};
+use crate::state::restore::RestoreStage;
+use crate::state::{ClusterChange, Command, CommandEntry, CommandReply, LogTime, STATE_FORMAT, SessionStatus, State};
 
 fn state() -> State {
     let mut state = State::default();
@@ -13,13 +13,13 @@ fn state() -> State {
     state
 }
 
-fn run(state: &mut State, command: Command) -> crate::state::refusal::Result<Reply> {
-    state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new()).reply
+fn run(state: &mut State, command: Command) -> crate::state::refusal::Result<CommandReply> {
+    state.apply(1, &CommandEntry::new(LogTime(0), command), &mut Vec::new()).reply
 }
 
 fn apply(state: &mut State, change: EtcdChange) -> EtcdOutcome {
     match run(state, Command::Etcd(change.into())) {
-        Ok(Reply::Etcd(outcome)) => outcome,
+        Ok(CommandReply::Etcd(outcome)) => outcome,
         other => panic!("{other:?}"),
     }
 }
@@ -210,7 +210,7 @@ fn the_history_takes_the_free_quota_and_yields_to_the_data_of_any_protocol() {
     assert_eq!(mebibytes(&state), 22);
     for stored in 1..=9 {
         let set = Command::KvSet { key: stored.to_string().as_str().into(), value: value.clone(), flags: 0, cas: None };
-        assert_eq!(run(&mut state, set), Ok(Reply::Done(true)));
+        assert_eq!(run(&mut state, set), Ok(CommandReply::Done(true)));
         assert_eq!(mebibytes(&state), u64::max(22 - stored, 15), "the reserve stays");
     }
     assert_eq!(reloaded(&state).etcd().compacted(), state.etcd().revision() - 14);
@@ -257,11 +257,11 @@ fn a_restore_keeps_keys_and_leases_and_no_watch_can_continue_across_it() {
     let mut state = state();
     apply(&mut state, EtcdChange::Grant { lease: 7, ttl: 5 }).unwrap();
     write(&mut state, put(b"a", b"saved", 7));
-    let (saved, mut stages) = (read(&state, at(2)).unwrap(), vec![Stage::Begin { foreign: false }]);
-    state.backup().pack(&mut |rows| stages.push(Stage::Part { number: 0, rows }));
+    let (saved, mut stages) = (read(&state, at(2)).unwrap(), vec![RestoreStage::Begin { foreign: false }]);
+    state.backup().pack(&mut |rows| stages.push(RestoreStage::Part { number: 0, rows }));
     let last = write(&mut state, put(b"b", b"lost", 0)).revision;
-    for stage in stages.into_iter().chain([Stage::Seal { parts: 1 }, Stage::Switch]) {
-        assert_eq!(run(&mut state, Command::Restore { id: Uuid::nil(), stage }), Ok(Reply::Done(true)));
+    for stage in stages.into_iter().chain([RestoreStage::Seal { parts: 1 }, RestoreStage::Switch]) {
+        assert_eq!(run(&mut state, Command::Restore { id: Uuid::nil(), stage }), Ok(CommandReply::Done(true)));
     }
     let mut state = reloaded(&state);
     let etcd = state.etcd();
@@ -281,8 +281,8 @@ fn put_if(state: &State, target: Option<CompareTarget>, key: &str, lease: i64, s
     let range = KeyRange::new(key.as_bytes(), b"");
     let compare = Vec::from_iter(target.map(|target| TxnCompare { range, relation: CompareOperator::Equal, target }));
     let txn = EtcdTxn(vec![TxnBlock { compare, success: vec![put(key.as_bytes(), b"", lease)], failure: Vec::new() }]);
-    let entry = Entry::new(LogTime(second * 1_000), Command::Etcd(EtcdChange::Txn(txn).into()));
-    state.clone().apply(1, &entry, &mut Vec::new()).reply.map(|reply| matches!(reply, Reply::Etcd(Ok(_))))
+    let entry = CommandEntry::new(LogTime(second * 1_000), Command::Etcd(EtcdChange::Txn(txn).into()));
+    state.clone().apply(1, &entry, &mut Vec::new()).reply.map(|reply| matches!(reply, CommandReply::Etcd(Ok(_))))
 }
 
 const DELAYED: Result<bool> = Err(refusal::Refusal::EtcdClaimDelayed);
@@ -296,12 +296,12 @@ fn restored_locks(version: u8) -> State {
     }
     write(&mut state, put(b"a/1", b"", 1));
     write(&mut state, put(b"b/2", b"", 2));
-    let mut stages = vec![Stage::Begin { foreign: false }];
-    state.backup().pack(&mut |rows| stages.push(Stage::Part { number: 0, rows }));
+    let mut stages = vec![RestoreStage::Begin { foreign: false }];
+    state.backup().pack(&mut |rows| stages.push(RestoreStage::Part { number: 0, rows }));
     write(&mut state, EtcdOp::Delete { range: KeyRange::prefix(b"b/"), returns_old: false });
     write(&mut state, put(b"b/3", b"", 3));
-    for stage in stages.into_iter().chain([Stage::Seal { parts: 1 }, Stage::Switch]) {
-        assert_eq!(run(&mut state, Command::Restore { id: Uuid::nil(), stage }), Ok(Reply::Done(true)));
+    for stage in stages.into_iter().chain([RestoreStage::Seal { parts: 1 }, RestoreStage::Switch]) {
+        assert_eq!(run(&mut state, Command::Restore { id: Uuid::nil(), stage }), Ok(CommandReply::Done(true)));
     }
     reloaded(&state)
 }
@@ -329,11 +329,11 @@ fn restored_key(version: u8) -> State {
     state.upgrade(version, false);
     apply(&mut state, EtcdChange::Grant { lease: 1, ttl: 60 }).unwrap();
     write(&mut state, put(b"job/kept", b"", 1));
-    let mut stages = vec![Stage::Begin { foreign: false }];
-    state.backup().pack(&mut |rows| stages.push(Stage::Part { number: 0, rows }));
+    let mut stages = vec![RestoreStage::Begin { foreign: false }];
+    state.backup().pack(&mut |rows| stages.push(RestoreStage::Part { number: 0, rows }));
     write(&mut state, put(b"job/lock", b"", 1));
-    for stage in stages.into_iter().chain([Stage::Seal { parts: 1 }, Stage::Switch]) {
-        assert_eq!(run(&mut state, Command::Restore { id: Uuid::nil(), stage }), Ok(Reply::Done(true)));
+    for stage in stages.into_iter().chain([RestoreStage::Seal { parts: 1 }, RestoreStage::Switch]) {
+        assert_eq!(run(&mut state, Command::Restore { id: Uuid::nil(), stage }), Ok(CommandReply::Done(true)));
     }
     apply(&mut state, EtcdChange::Grant { lease: 2, ttl: 60 }).unwrap();
     reloaded(&state)
@@ -480,7 +480,7 @@ fn the_stored_bytes_stay_the_same() {
     ];
     let mut bytes = Vec::new();
     for change in changes {
-        let entry = Entry::new(LogTime(0), Command::Etcd(change.into()));
+        let entry = CommandEntry::new(LogTime(0), Command::Etcd(change.into()));
         bytes.extend(crate::codec::encode(&entry).unwrap());
         bytes.extend(crate::codec::encode(&state.apply(1, &entry, &mut Vec::new()).encode()).unwrap());
     }
@@ -498,7 +498,7 @@ fn no_lock_of_consul_has_the_key_of_a_delay_of_claims() {
         Command::KvAcquire { key: key.clone(), value: Default::default(), flags: 0, session },
         Command::LockQueue { lock: key, session, wait: Default::default() },
     ] {
-        let entry = Entry::new(LogTime(0), command);
+        let entry = CommandEntry::new(LogTime(0), command);
         let response = state.apply(1, &entry, &mut Vec::new());
         assert_eq!(response.reply, Err(crate::state::refusal::Refusal::ReservedLock));
         assert_eq!(crate::codec::encode(&response.encode()).unwrap().last(), Some(&179));

@@ -17,10 +17,10 @@ use crate::limits::{
 };
 use crate::state::index::OrdMap;
 use crate::state::kv::{check_key, check_length};
-use crate::state::lifecycle::Restoring;
+use crate::state::lifecycle::RestoreContext;
 use crate::state::refusal::{Entity, Refusal, Result};
 use crate::state::table::Table;
-use crate::state::{Key, LogTime, State, Step, Subject};
+use crate::state::{CommandExecution, Key, LogTime, State, WatchSubject};
 
 /// Writes a key, or deletes it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,7 +81,7 @@ row!(FolderDraft, DRAFTS, "draft");
 
 impl FolderDraft {
     /// A restore gives all keys its revision. A draft that could be published before still can.
-    pub(super) fn restored(&self, at: &Restoring<'_>) -> Option<FolderDraft> {
+    pub(super) fn restored(&self, at: &RestoreContext<'_>) -> Option<FolderDraft> {
         Some(FolderDraft { base: if at.backup.is_base_of(self) { at.revision } else { self.base }, ..self.clone() })
     }
 }
@@ -211,7 +211,13 @@ impl State {
         }
     }
 
-    pub(super) fn stage(&mut self, upload: Uuid, part: u32, edits: &[KeyEdit], step: &mut Step<'_>) -> Result<()> {
+    pub(super) fn stage(
+        &mut self,
+        upload: Uuid,
+        part: u32,
+        edits: &[KeyEdit],
+        step: &mut CommandExecution<'_>,
+    ) -> Result<()> {
         let (client, parts) = (step.stamp.clone().unwrap_or_default().client(), &self.folders.uploads.parts);
         let bytes = edits.iter().map(KeyEdit::size).sum::<usize>() as u64;
         let staged = || parts.prefix(b"", None).map(|(_, part)| part);
@@ -236,7 +242,11 @@ impl State {
         Ok(staged)
     }
 
-    pub(super) fn commit(&mut self, commit: &FolderCommit, step: &mut Step<'_>) -> Result<FolderCommitOutcome> {
+    pub(super) fn commit(
+        &mut self,
+        commit: &FolderCommit,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<FolderCommitOutcome> {
         let FolderCommit { prefix, base, upload, edits, draft } = commit;
         check_length(prefix)?;
         let staged = self.take_upload(*upload)?;
@@ -275,7 +285,7 @@ impl State {
         &mut self,
         prefix: &Key,
         mut edits: Vec<&KeyEdit>,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<FolderCommitOutcome> {
         let skipped = self.leave_out(&mut edits, State::skips);
         for KeyEdit { key, value } in edits {
@@ -294,7 +304,7 @@ impl State {
         prefix: &Key,
         new: &NewDraft,
         mut edits: Vec<&KeyEdit>,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<FolderCommitOutcome> {
         check_name(Entity::Draft, &new.name)?;
         if new.canary.len() > FILTER_TEXT {
@@ -330,7 +340,7 @@ impl State {
             drafts.edits.insert(edit_key(id, &edit.key), KeyEdit::clone(edit));
         }
         self.store_bases(id, &edits);
-        step.touch(Subject::Folder, prefix.clone());
+        step.touch(WatchSubject::Folder, prefix.clone());
         Ok(skipped.outcome(id))
     }
 
@@ -348,7 +358,7 @@ impl State {
         prefix: &Key,
         name: &str,
         revision: u64,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<FolderCommitOutcome> {
         let Some(draft) = self.reviewed(prefix, name, revision)? else { return Ok(FolderCommitOutcome::NoDraft) };
         let has_same_files =
@@ -365,7 +375,7 @@ impl State {
         &mut self,
         draft: &FolderDraft,
         edits: &[KeyEdit],
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<FolderCommitOutcome> {
         let FolderDraft { prefix, name, .. } = draft;
         let publisher = step.stamp.clone().unwrap_or_default();
@@ -385,18 +395,18 @@ impl State {
         self.write_edits(prefix, edits.iter().collect(), step)
     }
 
-    pub(super) fn discard(&mut self, prefix: &Key, name: &str, step: &mut Step<'_>) {
+    pub(super) fn discard(&mut self, prefix: &Key, name: &str, step: &mut CommandExecution<'_>) {
         let drafts = &mut self.folders_mut().drafts;
         let Some(draft) = drafts.remove_head(&row_key(prefix.as_bytes(), name.as_bytes())) else { return };
         for key in Vec::from_iter(drafts.edits.prefix(&draft.id.to_be_bytes(), None).map(|(key, _)| key.clone())) {
             drafts.edits.remove(key.as_bytes());
             drafts.bases.remove(key.as_bytes());
         }
-        step.touch(Subject::Folder, prefix.clone());
+        step.touch(WatchSubject::Folder, prefix.clone());
     }
 
     /// Discards the drafts that have these keys. The rest of a draft would be a change that nobody has written.
-    pub(super) fn erase_drafts(&mut self, keys: &[(Key, u64)], step: &mut Step<'_>) {
+    pub(super) fn erase_drafts(&mut self, keys: &[(Key, u64)], step: &mut CommandExecution<'_>) {
         let DraftTables { heads, edits, .. } = self.folders.drafts.clone();
         let found = keys.iter().filter(|(key, id)| edits.get(edit_key(*id, key).as_bytes()).is_some());
         let ids = BTreeSet::from_iter(found.map(|(_, id)| *id));

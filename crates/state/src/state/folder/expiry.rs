@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 use super::{KeyChangeTracking, row};
 use crate::limits::{DUE_KEYS, EXPIRY_TICK};
 use crate::state::index::OrdSet;
-use crate::state::lifecycle::Restoring;
+use crate::state::lifecycle::RestoreContext;
 use crate::state::table::Table;
-use crate::state::{Key, LogTime, State, Step};
+use crate::state::{CommandExecution, Key, LogTime, State};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::state) struct Expiry {
@@ -21,7 +21,7 @@ row!(Expiry, EXPIRIES, "expiry of a key");
 
 impl Expiry {
     /// The key has the time left that it had in the backup.
-    pub(super) fn restored(&self, at: &Restoring<'_>) -> Option<Expiry> {
+    pub(super) fn restored(&self, at: &RestoreContext<'_>) -> Option<Expiry> {
         Some(Expiry { until: at.now + Duration::from_millis(self.until.0.saturating_sub(at.backup.log_time.0)) })
     }
 }
@@ -56,7 +56,7 @@ impl State {
         self.kv.tracking.expiries.rows.get(key.as_bytes()).is_some()
     }
 
-    pub(super) fn set_expiry(&mut self, key: &Key, life: Duration, step: &mut Step<'_>) {
+    pub(super) fn set_expiry(&mut self, key: &Key, life: Duration, step: &mut CommandExecution<'_>) {
         if self.kv.get(key.as_bytes()).is_some() {
             KeyChangeTracking::clear_expiry(&mut self.kv.tracking, key);
             self.wake_at(step.time + life.min(EXPIRY_TICK), step);
@@ -77,7 +77,7 @@ impl State {
         self.kv.tracking.expiries.by_end.get_min().map(|(until, _)| (self.log_time + EXPIRY_TICK).min(*until))
     }
 
-    pub(super) fn expire_keys(&mut self, step: &mut Step<'_>) {
+    pub(super) fn expire_keys(&mut self, step: &mut CommandExecution<'_>) {
         let due = self.kv.tracking.expiries.by_end.iter().take_while(|(until, _)| *until <= step.time);
         // A revision grants a lock only once, so the next waiter needs the next entry.
         let due = due.filter(|(_, key)| !(step.granted.contains(key) && self.queues.waited_for(key)));

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::{ReportRow, RolloutReport, row_key, split};
 use crate::limits::{INCIDENTS_PER_CLIENT, MAX_INCIDENTS};
 use crate::state::index::{OrdMap, OrdSet};
-use crate::state::table::{Row, Table, id};
-use crate::state::{Key, State, Step, Subject};
+use crate::state::table::{Table, TableRow, id};
+use crate::state::{CommandExecution, Key, State, WatchSubject};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::state) struct Incident {
@@ -20,7 +20,7 @@ pub(in crate::state) struct Incident {
     revision: u64,
 }
 
-impl Row for Incident {
+impl TableRow for Incident {
     const TABLE: u8 = id::INCIDENTS;
 
     fn changed(&self) -> u64 {
@@ -55,7 +55,7 @@ impl RolloutIncidentTable {
         self.rows.insert(key, row);
     }
 
-    fn remove(&mut self, key: &Key, step: &mut Step<'_>) {
+    fn remove(&mut self, key: &Key, step: &mut CommandExecution<'_>) {
         let Some(row) = self.rows.remove(key.as_bytes()) else { return };
         let position = (row.revision, key.clone());
         self.by_age.remove(&position);
@@ -63,11 +63,11 @@ impl RolloutIncidentTable {
             Some(own) if own.len() > 1 => drop(own.remove(&position)),
             _ => drop(self.by_client.remove(&row.last.client)),
         }
-        step.touch(Subject::Report, split(key).0);
+        step.touch(WatchSubject::Report, split(key).0);
     }
 
     /// At a limit, the oldest incident goes, because a refusal would hide the newest.
-    fn insert(&mut self, key: Key, row: Incident, step: &mut Step<'_>) {
+    fn insert(&mut self, key: Key, row: Incident, step: &mut CommandExecution<'_>) {
         self.remove(&key, step);
         let own = self.by_client.get(&row.last.client).filter(|own| own.len() >= INCIDENTS_PER_CLIENT);
         let full = own.or((self.rows.len() >= MAX_INCIDENTS).then_some(&self.by_age));
@@ -80,7 +80,7 @@ impl RolloutIncidentTable {
 
 impl State {
     /// Follows a report that differs from the host's last one.
-    pub(super) fn track_report(&mut self, prefix: &Key, host: &str, row: &ReportRow, step: &mut Step<'_>) {
+    pub(super) fn track_report(&mut self, prefix: &Key, host: &str, row: &ReportRow, step: &mut CommandExecution<'_>) {
         let RolloutReport { revision, draft, error } = &row.report;
         if !draft.is_empty() && !error.is_empty() {
             for key in self.failures_of_former_drafts(prefix, host) {
@@ -108,7 +108,13 @@ impl State {
     }
 
     /// Follows the end of a report. A host that leaves with nothing to apply leaves no trace.
-    pub(super) fn track_departure(&mut self, prefix: &Key, host: &str, last: &ReportRow, step: &mut Step<'_>) {
+    pub(super) fn track_departure(
+        &mut self,
+        prefix: &Key,
+        host: &str,
+        last: &ReportRow,
+        step: &mut CommandExecution<'_>,
+    ) {
         let RolloutReport { revision, draft, error } = &last.report;
         let is_current = draft.is_empty() && error.is_empty() && *revision >= self.folder_revision(prefix.as_bytes());
         if !is_current || self.drafts_around(prefix.as_bytes()).next().is_some() {
@@ -116,7 +122,14 @@ impl State {
         }
     }
 
-    fn record_incident(&mut self, prefix: &Key, host: &str, is_dropout: bool, last: &ReportRow, step: &mut Step<'_>) {
+    fn record_incident(
+        &mut self,
+        prefix: &Key,
+        host: &str,
+        is_dropout: bool,
+        last: &ReportRow,
+        step: &mut CommandExecution<'_>,
+    ) {
         let fits = self.check_name_fits(&self.folders.incidents.rows, prefix).is_ok();
         if !self.semantics().records_incidents() || !fits {
             return;
@@ -132,8 +145,8 @@ impl State {
         self.folders.incidents.rows.under(dropout_key(prefix, host)).next().is_some()
     }
 
-    pub(super) fn forget_incidents(&mut self, prefix: &Key, host: &str, step: &mut Step<'_>) {
-        step.touch(Subject::Report, prefix.clone());
+    pub(super) fn forget_incidents(&mut self, prefix: &Key, host: &str, step: &mut CommandExecution<'_>) {
+        step.touch(WatchSubject::Report, prefix.clone());
         let incidents = &mut self.folders_mut().incidents;
         for (key, _) in incidents.rows.clone().under(dropout_key(prefix, host)) {
             incidents.remove(key, step);

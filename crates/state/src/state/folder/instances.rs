@@ -7,7 +7,7 @@
 use super::{ReportRow, RolloutReport, check_name, row_key};
 use crate::limits::MAX_NAME;
 use crate::state::refusal::{Entity, Result};
-use crate::state::{Key, State, Step};
+use crate::state::{CommandExecution, Key, State};
 
 fn alias(host: &str, instance: u64) -> String {
     let suffix = format!("#{instance}");
@@ -30,7 +30,7 @@ impl State {
         host: &str,
         (instance, previous): (u64, Option<u64>),
         report: Option<&RolloutReport>,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<()> {
         check_name(Entity::Host, host)?;
         let key = |name: &str| row_key(prefix.as_bytes(), name.as_bytes());

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{FolderCommitOutcome, KeyEdit};
 use crate::limits::SKIPPED_NAMES;
-use crate::state::history::Change;
+use crate::state::history::KeyChange;
 use crate::state::{Key, KvRow, State};
 
 /// The flags that Consul's clients give the key of a lock, and the keys of a semaphore.
@@ -56,7 +56,7 @@ impl State {
     }
 
     /// Whether a change has written or removed a file. Taking or releasing its lock does neither.
-    pub(super) fn changes_file(&self, change: &Change) -> bool {
+    pub(super) fn changes_file(&self, change: &KeyChange) -> bool {
         let [before, after] = [&change.before, &change.after]
             .map(|row| row.as_ref().filter(|row| !row.belongs_to_lock()).map(|row| (row.flags, &row.value)));
         before != after || !self.semantics().folders_spare_locks()

@@ -12,8 +12,8 @@ use super::drafts::edit_key;
 use super::{FlaggedValue, FolderCommit, FolderCommitOutcome, FolderDraft, KeyEdit, row_key};
 use crate::codec::stored;
 use crate::state::refusal::{Refusal, Result};
-use crate::state::table::{Row, id};
-use crate::state::{Key, State, Step, Subject};
+use crate::state::table::{TableRow, id};
+use crate::state::{CommandExecution, Key, State, WatchSubject};
 
 /// `None` if the key did not exist.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,7 +21,7 @@ pub(in crate::state) struct Base(Option<FlaggedValue>);
 
 stored!(Base, "base of a draft", version 10);
 
-impl Row for Base {
+impl TableRow for Base {
     const TABLE: u8 = id::DRAFT_BASES;
 }
 
@@ -71,10 +71,10 @@ impl State {
         }
     }
 
-    pub(super) fn erase_bases(&mut self, bases: &[(Key, u64)], step: &mut Step<'_>) {
+    pub(super) fn erase_bases(&mut self, bases: &[(Key, u64)], step: &mut CommandExecution<'_>) {
         for (key, draft) in bases {
             self.folders_mut().drafts.bases.remove(edit_key(*draft, key).as_bytes());
-            step.touch(Subject::Folder, key.clone());
+            step.touch(WatchSubject::Folder, key.clone());
         }
     }
 
@@ -84,7 +84,7 @@ impl State {
         name: &str,
         revision: u64,
         merged: &FolderCommit,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<FolderCommitOutcome> {
         let staged = self.take_upload(merged.upload)?;
         let Some(draft) = self.reviewed(&merged.prefix, name, revision)? else {

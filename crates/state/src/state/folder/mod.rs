@@ -30,8 +30,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::table::{Row, Table};
-use super::{Key, KvRow, LogTime, Reply, State, Step};
+use super::table::{Table, TableRow};
+use super::{CommandExecution, CommandReply, Key, KvRow, LogTime, State};
 use crate::limits::{DRAFTS_BEYOND_QUOTA, MAX_DRAFTS, MAX_NAME, MAX_REPORTS, MAX_UPLOADS, UPLOADS_PER_CLIENT};
 use crate::state::refusal::{Entity, Refusal, Result};
 
@@ -162,7 +162,7 @@ pub(super) struct KeyChangeTracking {
 
 impl KeyChangeTracking {
     /// Notes that a key has another value or other flags, or is deleted.
-    pub fn changed(this: &mut Arc<KeyChangeTracking>, key: &Key, row: Option<&KvRow>, step: &mut Step<'_>) {
+    pub fn changed(this: &mut Arc<KeyChangeTracking>, key: &Key, row: Option<&KvRow>, step: &mut CommandExecution<'_>) {
         KeyChangeTracking::clear_expiry(this, key);
         this.note_change(key, step);
         let most = this.rules.versions_of(key.as_bytes());
@@ -172,7 +172,12 @@ impl KeyChangeTracking {
     }
 
     /// Notes that the rows with a prefix are deleted. Without a rule, only those with an expiry matter.
-    pub fn deleted_tree(this: &mut Arc<KeyChangeTracking>, prefix: &Key, rows: &Table<KvRow>, step: &mut Step<'_>) {
+    pub fn deleted_tree(
+        this: &mut Arc<KeyChangeTracking>,
+        prefix: &Key,
+        rows: &Table<KvRow>,
+        step: &mut CommandExecution<'_>,
+    ) {
         if KeyWrite::DeleteTree(prefix).has_rule(&this.rules) {
             rows.under(prefix.clone()).for_each(|(key, _)| KeyChangeTracking::changed(this, key, None, step));
         } else {
@@ -183,13 +188,13 @@ impl KeyChangeTracking {
     }
 
     /// Notes that a write has left a key as it was. That still ends its expiry.
-    pub fn rewritten(this: &mut Arc<KeyChangeTracking>, key: &Key, step: &mut Step<'_>) {
+    pub fn rewritten(this: &mut Arc<KeyChangeTracking>, key: &Key, step: &mut CommandExecution<'_>) {
         if KeyChangeTracking::clear_expiry(this, key) {
             this.note_change(key, step);
         }
     }
 
-    fn note_change(&self, key: &Key, step: &mut Step<'_>) {
+    fn note_change(&self, key: &Key, step: &mut CommandExecution<'_>) {
         if self.rules.review_of(key.as_bytes()).is_some() {
             step.under_review.get_or_insert_with(|| key.clone());
         }
@@ -237,15 +242,19 @@ impl State {
         Arc::make_mut(&mut self.folders)
     }
 
-    pub(super) fn change_folder(&mut self, change: &FolderChange, step: &mut Step<'_>) -> Result<Reply> {
+    pub(super) fn change_folder(
+        &mut self,
+        change: &FolderChange,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<CommandReply> {
         if !self.semantics().has_folders() {
             return Err(Refusal::FoldersNeedUpgrade);
         }
         self.all_or_nothing(step, |state, step| {
             match change {
-                FolderChange::Commit(commit) => return state.commit(commit, step).map(Reply::Folder),
+                FolderChange::Commit(commit) => return state.commit(commit, step).map(CommandReply::Folder),
                 FolderChange::Publish { prefix, name, revision } => {
-                    return state.publish(prefix, name, *revision, step).map(Reply::Folder);
+                    return state.publish(prefix, name, *revision, step).map(CommandReply::Folder);
                 }
                 FolderChange::SetRule { prefix, rule } => {
                     state.set_rule(prefix, rule.as_ref().zip(Some(&RuleExtension::default())), step)?
@@ -254,7 +263,7 @@ impl State {
                     state.set_rule(prefix, Some((rule, extension)), step)?
                 }
                 FolderChange::Merge { name, revision, merged } => {
-                    return state.merge(name, *revision, merged, step).map(Reply::Folder);
+                    return state.merge(name, *revision, merged, step).map(CommandReply::Folder);
                 }
                 FolderChange::EraseCopies { keys, bases } => {
                     state.erase_bases(bases, step);
@@ -275,7 +284,7 @@ impl State {
                     state.forget_incidents(prefix, host, step);
                 }
             }
-            Ok(Reply::Done(true))
+            Ok(CommandReply::Done(true))
         })
     }
 
@@ -305,7 +314,7 @@ impl State {
     }
 
     /// Ends the keys, uploads and reports whose time is over.
-    pub(super) fn pass_folders(&mut self, step: &mut Step<'_>) {
+    pub(super) fn pass_folders(&mut self, step: &mut CommandExecution<'_>) {
         if self.folders_due().is_some_and(|due| due <= step.time) {
             self.expire_keys(step);
             self.continue_trim(step);
@@ -315,7 +324,7 @@ impl State {
     }
 
     /// Tells the leader of something that is due, unless it wakes before that anyway.
-    fn wake_at(&self, due: LogTime, step: &mut Step<'_>) {
+    fn wake_at(&self, due: LogTime, step: &mut CommandExecution<'_>) {
         if self.folders_due().is_none_or(|next| due < next) {
             self.wake_timekeeper(step);
         }
@@ -359,7 +368,7 @@ fn number_of(bytes: &[u8]) -> u64 {
 }
 
 /// The number of rows with a prefix. The cost does not depend on it.
-fn count<R: Row>(table: &Table<R>, prefix: &[u8]) -> usize {
+fn count<R: TableRow>(table: &Table<R>, prefix: &[u8]) -> usize {
     let last = prefix.iter().rposition(|byte| *byte < u8::MAX);
     let beyond = last.map_or(0, |last| table.count_from(&[&prefix[..last], &[prefix[last] + 1]].concat()));
     table.count_from(prefix) - beyond
@@ -373,7 +382,7 @@ macro_rules! row {
             const VERSION: u8 = 9;
         }
 
-        impl crate::state::table::Row for $type {
+        impl crate::state::table::TableRow for $type {
             const TABLE: u8 = crate::state::table::id::$table;
         }
     };

@@ -13,11 +13,11 @@ use super::{FolderRuleTable, VersionErasure};
 use crate::codec::stored;
 use crate::limits::MAX_ERASURES;
 use crate::state::index::OrdMap;
-use crate::state::lifecycle::Records;
-use crate::state::replica::{Dataset, Record};
+use crate::state::lifecycle::ReplicaRecordIter;
+use crate::state::replica::{ReplicaRecord, ReplicatedDataset};
 use crate::state::revocations::rule_key;
-use crate::state::table::{Row, Table, id, row_digest};
-use crate::state::{Digest, Key, State, Step, Subject};
+use crate::state::table::{Table, TableRow, id, row_digest};
+use crate::state::{CommandExecution, Key, State, StateDigest, WatchSubject};
 
 /// The first bytes of the keys of rows.
 const SECRECY: u8 = b's';
@@ -33,7 +33,7 @@ pub enum ReplicatedKeyProtection {
 
 stored!(ReplicatedKeyProtection, "protection of keys", version 10);
 
-impl Row for ReplicatedKeyProtection {
+impl TableRow for ReplicatedKeyProtection {
     const TABLE: u8 = id::PROTECTIONS;
 }
 
@@ -55,7 +55,7 @@ impl ReplicatedKeyProtection {
 
     /// The digest of a set. That of the empty one is 0.
     pub fn digest<'a>(all: impl Iterator<Item = &'a ReplicatedKeyProtection>) -> u128 {
-        let mut digest = Digest::default();
+        let mut digest = StateDigest::default();
         all.for_each(|protection| digest.add(row_digest(protection.key(), protection)));
         digest.0
     }
@@ -121,7 +121,7 @@ impl FolderRuleTable {
     }
 
     /// It changes with each rule and each protection.
-    pub fn digest(&self) -> Digest {
+    pub fn digest(&self) -> StateDigest {
         let mut digest = self.rows.digest();
         digest.add(self.protections.rows.digest());
         digest
@@ -129,19 +129,19 @@ impl FolderRuleTable {
 }
 
 impl State {
-    pub(super) fn protection_records<'a>(&'a self, dataset: &Dataset) -> Option<Records<'a>> {
-        let Dataset::Prefix(prefix) = dataset else { return None };
-        Some(Box::new(self.rules().stored_protections(prefix).cloned().map(Record::Protection)))
+    pub(super) fn protection_records<'a>(&'a self, dataset: &ReplicatedDataset) -> Option<ReplicaRecordIter<'a>> {
+        let ReplicatedDataset::Prefix(prefix) = dataset else { return None };
+        Some(Box::new(self.rules().stored_protections(prefix).cloned().map(ReplicaRecord::Protection)))
     }
 
     /// Remembers an erasure for the copies of these keys. A copy passes on only those of its source.
-    pub(super) fn record_erasures(&mut self, keys: &[Key], step: &mut Step<'_>) {
+    pub(super) fn record_erasures(&mut self, keys: &[Key], step: &mut CommandExecution<'_>) {
         for key in keys {
             if self.check_own_key(key).is_ok() {
                 let erasure = ReplicatedKeyProtection::Erasure { revision: step.revision, key: key.clone() };
                 self.tracking_mut().rules.protections.load(erasure.row_key(), erasure);
             }
-            step.touch(Subject::Folder, key.clone());
+            step.touch(WatchSubject::Folder, key.clone());
         }
         let protections = &self.rules().protections;
         if protections.rows.count(&[ERASURE]) > MAX_ERASURES {
@@ -165,14 +165,14 @@ impl State {
         &mut self,
         removed: &[&ReplicatedKeyProtection],
         added: &[&ReplicatedKeyProtection],
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) {
         removed.iter().for_each(|old| self.tracking_mut().rules.protections.remove(old));
         added.iter().for_each(|&new| self.tracking_mut().rules.protections.load(new.row_key(), new.clone()));
         for changed in removed.iter().chain(added) {
-            step.touch(Subject::Folder, changed.key().clone());
+            step.touch(WatchSubject::Folder, changed.key().clone());
             if let ReplicatedKeyProtection::Secrecy { prefix, .. } = changed {
-                step.touch(Subject::Revoked, rule_key(prefix.as_bytes()));
+                step.touch(WatchSubject::Revoked, rule_key(prefix.as_bytes()));
             }
         }
         let erased = added.iter().filter(|new| matches!(new, ReplicatedKeyProtection::Erasure { .. }));

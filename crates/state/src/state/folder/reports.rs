@@ -9,8 +9,8 @@ use crate::limits::{DUE_KEYS, MAX_NAME, MAX_REPORT_ERROR, MAX_REPORTS, REPORT_TT
 use crate::state::index::{OrdMap, OrdSet};
 use crate::state::kv::check_length;
 use crate::state::refusal::{Entity, Refusal, Result};
-use crate::state::table::{Row, Table, id};
-use crate::state::{Key, LogTime, State, Step, Subject};
+use crate::state::table::{Table, TableRow, id};
+use crate::state::{CommandExecution, Key, LogTime, State, WatchSubject};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct RolloutReport {
@@ -39,7 +39,7 @@ pub struct ReportRow {
     pub(super) instance: u64,
 }
 
-impl Row for ReportRow {
+impl TableRow for ReportRow {
     const TABLE: u8 = id::REPORTS;
 }
 
@@ -75,18 +75,18 @@ impl RolloutReportTable {
 }
 
 impl State {
-    pub(super) fn expire_reports(&mut self, step: &mut Step<'_>) {
+    pub(super) fn expire_reports(&mut self, step: &mut CommandExecution<'_>) {
         let due = self.folders.reports.by_end.iter().take_while(|(until, _)| *until <= step.time);
         for key in Vec::from_iter(due.take(DUE_KEYS).map(|(_, key)| key.clone())) {
             self.end_report(&key, step);
         }
     }
 
-    fn end_report(&mut self, key: &Key, step: &mut Step<'_>) {
+    fn end_report(&mut self, key: &Key, step: &mut CommandExecution<'_>) {
         let Some(last) = self.folders_mut().reports.remove(key) else { return };
         let (prefix, host) = split(key);
         self.track_departure(&prefix, &String::from_utf8_lossy(host), &last, step);
-        step.touch(Subject::Report, prefix);
+        step.touch(WatchSubject::Report, prefix);
     }
 
     /// The reports about exactly this prefix, by host.
@@ -102,7 +102,7 @@ impl State {
         host: &str,
         instance: u64,
         report: Option<&RolloutReport>,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<()> {
         check_length(prefix)?;
         check_name(Entity::Host, host)?;
@@ -135,7 +135,7 @@ impl State {
         }
         let row = ReportRow { report: report.clone(), time: stamp.time, client, until, instance };
         if is_new {
-            step.touch(Subject::Report, prefix.clone());
+            step.touch(WatchSubject::Report, prefix.clone());
             self.track_report(prefix, host, &row, step);
         }
         self.folders_mut().reports.load(key, row);

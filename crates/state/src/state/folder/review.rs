@@ -5,9 +5,9 @@ use uuid::Uuid;
 
 use super::{AppliedRule, FolderChange, FolderRuleTable, KeyEdit, ValueFormat};
 use crate::state::refusal::{Refusal, Result};
-use crate::state::session::Behavior;
-use crate::state::txn::{KvVerb, Operation};
-use crate::state::{Command, Key, Reply, State, Step};
+use crate::state::session::SessionBehavior;
+use crate::state::txn::{KvVerb, TxnOperation};
+use crate::state::{Command, CommandExecution, CommandReply, Key, State};
 
 /// The beginning of the refusal.
 pub const REVIEW_REQUIRED: &str = "Review required";
@@ -50,7 +50,7 @@ impl Command {
             Command::KvDeleteTree { prefix } => visit(KeyWrite::DeleteTree(prefix)),
             Command::KvFenced { key, verb, .. } => verb_writes(key, verb, visit),
             Command::Txn(operations) => operations.iter().for_each(|operation| {
-                if let Operation::Kv { key, verb } = operation {
+                if let TxnOperation::Kv { key, verb } = operation {
                     verb_writes(key, verb, visit);
                 }
             }),
@@ -116,7 +116,11 @@ fn verb_writes<'a>(key: &'a Key, verb: &'a KvVerb, visit: &mut dyn FnMut(KeyWrit
 
 impl State {
     /// [`State::dispatch_within_quota`], unless the command changes a value that needs a review.
-    pub(in crate::state) fn dispatch_reviewed(&mut self, command: &Command, step: &mut Step<'_>) -> Result<Reply> {
+    pub(in crate::state) fn dispatch_reviewed(
+        &mut self,
+        command: &Command,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<CommandReply> {
         if matches!(command, Command::Folder(_)) || !command.has_rule(self.rules()) {
             return self.dispatch_within_quota(command, step);
         }
@@ -125,7 +129,7 @@ impl State {
         command.key_writes(&mut |write| {
             if let (KeyWrite::Lock(key, session), Ok(())) = (write, &later)
                 && (self.kv.get(key.as_bytes()).is_none()
-                    || self.sessions.get(session).is_some_and(|row| row.session.behavior == Behavior::Delete))
+                    || self.sessions.get(session).is_some_and(|row| row.session.behavior == SessionBehavior::Delete))
             {
                 later = self.check_unreviewed(key);
             }

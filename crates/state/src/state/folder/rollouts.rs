@@ -9,7 +9,7 @@ use std::iter;
 use super::incidents::Incident;
 use super::{FolderDraft, ReportRow, RolloutReport, escaped, row_key, split};
 use crate::api::rollout::HostState;
-use crate::state::table::{Row, Table};
+use crate::state::table::{Table, TableRow};
 use crate::state::{Key, State};
 
 /// A host of a rollout.
@@ -23,7 +23,7 @@ pub struct ExpectedHost<'a> {
 }
 
 /// The folders under a prefix that have rows, in a table whose keys are [`row_key`]s.
-fn folders_under<'a, R: Row>(table: &'a Table<R>, prefix: &[u8]) -> impl Iterator<Item = Key> + use<'a, R> {
+fn folders_under<'a, R: TableRow>(table: &'a Table<R>, prefix: &[u8]) -> impl Iterator<Item = Key> + use<'a, R> {
     let prefix = escaped(prefix);
     let first_after = move |after: Option<&[u8]>| table.prefix(&prefix, after).next().map(|(key, _)| split(key).0);
     // No text has the byte 255.
@@ -31,7 +31,7 @@ fn folders_under<'a, R: Row>(table: &'a Table<R>, prefix: &[u8]) -> impl Iterato
 }
 
 /// The same with the folders above the prefix.
-fn folders_around<'a, R: Row>(table: &'a Table<R>, prefix: &[u8]) -> impl Iterator<Item = Key> + use<'a, R> {
+fn folders_around<'a, R: TableRow>(table: &'a Table<R>, prefix: &[u8]) -> impl Iterator<Item = Key> + use<'a, R> {
     let mut above = Vec::new();
     let mut length = 0;
     while length < prefix.len()

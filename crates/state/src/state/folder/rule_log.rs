@@ -7,8 +7,8 @@ use super::{AppliedRule, AuthorStamp, escaped, row_key, split};
 use crate::codec::{self, stored};
 use crate::limits::{CHANGES_PER_RULE, MAX_RULE_CHANGES};
 use crate::state::index::OrdSet;
-use crate::state::table::{Row, Table, id};
-use crate::state::{Key, State, Step};
+use crate::state::table::{Table, TableRow, id};
+use crate::state::{CommandExecution, Key, State};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RuleChange {
@@ -21,7 +21,7 @@ pub struct RuleChange {
 
 stored!(RuleChange, "change of a rule", version 10);
 
-impl Row for RuleChange {
+impl TableRow for RuleChange {
     const TABLE: u8 = id::RULE_CHANGES;
 }
 
@@ -86,7 +86,7 @@ impl State {
     }
 
     /// Logs that the rule of a prefix had these [`settings`] until now.
-    pub(super) fn log_rule(&mut self, prefix: &Key, before: Vec<String>, step: &Step<'_>) {
+    pub(super) fn log_rule(&mut self, prefix: &Key, before: Vec<String>, step: &CommandExecution<'_>) {
         if self.semantics().logs_rules() {
             let after = self.rules().at(prefix).map(settings).unwrap_or_default();
             let stamp = step.stamp.as_deref().cloned().unwrap_or_default();

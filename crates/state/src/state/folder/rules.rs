@@ -15,8 +15,8 @@ use crate::state::index::OrdMap;
 use crate::state::kv::check_length;
 use crate::state::refusal::{Refusal, Result};
 use crate::state::revocations::rule_key;
-use crate::state::table::{Row, Table, id};
-use crate::state::{Key, State, Step, Subject};
+use crate::state::table::{Table, TableRow, id};
+use crate::state::{CommandExecution, Key, State, WatchSubject};
 
 /// The beginning of the refusal of a value that breaks its rule.
 pub const INVALID_VALUE: &str = "Invalid value";
@@ -194,7 +194,7 @@ impl RuleRow {
     }
 }
 
-impl Row for RuleRow {
+impl TableRow for RuleRow {
     const TABLE: u8 = id::RULES;
 
     fn overhead(&self) -> u64 {
@@ -339,7 +339,7 @@ impl State {
         &mut self,
         prefix: &Key,
         rule: Option<(&FolderRule, &RuleExtension)>,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<()> {
         check_length(prefix)?;
         let (bytes, rules) = (prefix.as_bytes(), self.rules());
@@ -402,8 +402,8 @@ impl State {
             self.folders_mut().uploads = Default::default();
         }
         self.folders_mut().uploads.drop_under(bytes);
-        step.touch(Subject::Revoked, rule_key(bytes));
-        step.touch(Subject::Folder, prefix.clone());
+        step.touch(WatchSubject::Revoked, rule_key(bytes));
+        step.touch(WatchSubject::Folder, prefix.clone());
         Ok(())
     }
 }

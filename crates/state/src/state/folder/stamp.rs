@@ -12,8 +12,8 @@ use super::row;
 use crate::codec;
 use crate::error::Error;
 use crate::limits::{MAX_DESCRIPTION, MAX_EXPIRY, MAX_MESSAGE};
-use crate::state::refusal::{Diagnostic, Refusal, Result};
-use crate::state::{Command, Entry, LogTime, Reply, State, Step};
+use crate::state::refusal::{DecodeDiagnostic, Refusal, Result};
+use crate::state::{Command, CommandEntry, CommandExecution, CommandReply, LogTime, State};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct AuthorStamp {
@@ -50,7 +50,7 @@ impl StampedCommand {
         stamp: AuthorStamp,
         expire: Option<Duration>,
     ) -> Result<StampedCommand, Error> {
-        let entry = Entry::new(LogTime(0), command);
+        let entry = CommandEntry::new(LogTime(0), command);
         let entry = codec::encode(&entry).map_err(|error| Error::TooLarge(error.to_string()))?.into();
         Ok(StampedCommand { stamp: stamp.into(), expire, entry })
     }
@@ -62,7 +62,7 @@ impl StampedCommand {
     /// # Errors
     /// [`Error::Request`] if it does not contain one.
     pub fn command(&self) -> Result<Command, Error> {
-        codec::decode::<Entry>(&self.entry)
+        codec::decode::<CommandEntry>(&self.entry)
             .map(|entry| entry.command)
             .map_err(|error| Error::Request(error.to_string()))
     }
@@ -119,8 +119,8 @@ impl State {
     pub(in crate::state) fn dispatch_annotated(
         &mut self,
         annotated: &StampedCommand,
-        step: &mut Step<'_>,
-    ) -> Result<Reply> {
+        step: &mut CommandExecution<'_>,
+    ) -> Result<CommandReply> {
         let StampedCommand { stamp, expire, .. } = annotated;
         if !self.semantics().has_folders() || step.stamp.is_some() {
             return Err(Refusal::AnnotationNotAllowed);
@@ -129,7 +129,7 @@ impl State {
             return Err(Refusal::MessageTooLong);
         }
         let command =
-            annotated.command().map_err(|error| Refusal::UnreadableCommand { cause: Diagnostic::of(&error) })?;
+            annotated.command().map_err(|error| Refusal::UnreadableCommand { cause: DecodeDiagnostic::of(&error) })?;
         step.stamp = Some(stamp.clone());
         let Some(life) = *expire else { return self.dispatch_reviewed(&command, step) };
         let (Command::KvSet { key, .. }
@@ -144,7 +144,7 @@ impl State {
         }
         self.check_unreviewed(key)?;
         let reply = self.dispatch_reviewed(&command, step)?;
-        if matches!(reply, Reply::Done(true) | Reply::Granted { .. }) {
+        if matches!(reply, CommandReply::Done(true) | CommandReply::Granted { .. }) {
             self.set_expiry(key, life, step);
         }
         Ok(reply)

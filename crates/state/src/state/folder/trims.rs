@@ -10,8 +10,8 @@ use super::{KeyChangeTracking, escaped, row_key, split};
 use crate::codec::stored;
 use crate::limits::DUE_VERSIONS;
 use crate::state::refusal::{Refusal, Result};
-use crate::state::table::{Row, Table, id};
-use crate::state::{Key, LogTime, State, Step, Subject};
+use crate::state::table::{Table, TableRow, id};
+use crate::state::{CommandExecution, Key, LogTime, State, WatchSubject};
 
 /// The key of the row is the prefix of the rule.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,7 +22,7 @@ pub(in crate::state) struct Trim {
 
 stored!(Trim, "trim of versions", version 10);
 
-impl Row for Trim {
+impl TableRow for Trim {
     const TABLE: u8 = id::TRIMS;
 }
 
@@ -43,12 +43,12 @@ impl State {
     }
 
     /// Trims the next keys of one prefix, each by the rule that it has now.
-    pub(super) fn continue_trim(&mut self, step: &mut Step<'_>) {
+    pub(super) fn continue_trim(&mut self, step: &mut CommandExecution<'_>) {
         let first = self.kv.tracking.trims.prefix(b"", None).next();
         let Some((prefix, mut after)) = first.map(|(prefix, trim)| (prefix.clone(), trim.after.clone())) else {
             return;
         };
-        step.touch(Subject::Folder, prefix.clone());
+        step.touch(WatchSubject::Folder, prefix.clone());
         let KeyChangeTracking { rules, versions, trims, .. } = Arc::make_mut(&mut self.kv.tracking);
         let folder = escaped(prefix.as_bytes());
         let mut work = 0;

@@ -14,9 +14,9 @@ use crate::limits::VERSIONS_AT_ONCE;
 use crate::state::digest::RowHash;
 use crate::state::index::OrdSet;
 use crate::state::refusal::{Refusal, Result};
-use crate::state::relocation::{self, Portion};
-use crate::state::table::{self, Row, Table};
-use crate::state::{Key, KvRow, State, Step, Subject};
+use crate::state::relocation::{self, RelocationPortion};
+use crate::state::table::{self, Table, TableRow};
+use crate::state::{CommandExecution, Key, KvRow, State, WatchSubject};
 
 /// What a client writes into a key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,7 +43,7 @@ pub struct KeyVersionRow {
 
 stored!(KeyVersionRow, "version of a key", version 9);
 
-impl Row for KeyVersionRow {
+impl TableRow for KeyVersionRow {
     const TABLE: u8 = table::id::VERSIONS;
 
     fn fields(&self, hash: &mut RowHash) -> bool {
@@ -90,7 +90,7 @@ pub struct KeyVersionTable {
 }
 
 impl KeyVersionTable {
-    pub(in crate::state) fn relocate(&mut self, portion: Portion<'_>) {
+    pub(in crate::state) fn relocate(&mut self, portion: RelocationPortion<'_>) {
         self.rows.relocate(portion, &|version| {
             let value =
                 version.value().map(|value| FlaggedValue { bytes: relocation::copy(&value.bytes), ..*value })?;
@@ -103,7 +103,7 @@ impl KeyVersionTable {
 pub(in crate::state) type Displaced = Vec<(KeyVersionRow, Option<Arc<AuthorStamp>>)>;
 
 /// Whether the versions of a key take it for one that exists.
-pub(super) fn is_versioned(rows: &Table<KvRow>, key: &Key, step: &Step<'_>) -> bool {
+pub(super) fn is_versioned(rows: &Table<KvRow>, key: &Key, step: &CommandExecution<'_>) -> bool {
     rows.get(key.as_bytes()).is_some_and(|row| !(step.spares_locks && row.belongs_to_lock()))
 }
 
@@ -150,7 +150,7 @@ impl KeyVersionTable {
     }
 
     /// Adds a version, and drops those beyond the most that the key keeps.
-    pub(super) fn record(&mut self, key: &Key, row: Option<&KvRow>, most: u32, step: &mut Step<'_>) {
+    pub(super) fn record(&mut self, key: &Key, row: Option<&KvRow>, most: u32, step: &mut CommandExecution<'_>) {
         let revision = step.revision;
         let is_lock_key = step.spares_locks && row.is_some_and(KvRow::belongs_to_lock);
         let row = if is_lock_key { None } else { row };
@@ -218,7 +218,7 @@ impl State {
         prefix: &Key,
         before: u32,
         work: &mut usize,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<()> {
         let (rows, bytes) = (&self.kv.rows, prefix.as_bytes());
         let KeyChangeTracking { rules, versions, trims, .. } = Arc::make_mut(&mut self.kv.tracking);
@@ -267,7 +267,7 @@ impl State {
     }
 
     /// Records the deletion of the keys that a restore has left out, because they ended with their sessions.
-    pub(in crate::state) fn record_unrestored(&mut self, backup: &State, step: &mut Step<'_>) {
+    pub(in crate::state) fn record_unrestored(&mut self, backup: &State, step: &mut CommandExecution<'_>) {
         for (_, key) in backup.kv.holds() {
             if self.kv.get(key.as_bytes()).is_none() {
                 KeyChangeTracking::changed(&mut self.kv.tracking, key, None, step);
@@ -275,7 +275,7 @@ impl State {
         }
     }
 
-    pub(super) fn erase(&mut self, erasure: &VersionErasure, step: &mut Step<'_>) {
+    pub(super) fn erase(&mut self, erasure: &VersionErasure, step: &mut CommandExecution<'_>) {
         let versions = &mut self.tracking_mut().versions;
         for (key, revision) in &erasure.versions {
             let (row, all) = (version_key(key.as_bytes(), *revision), row_key(key.as_bytes(), b""));
@@ -287,6 +287,6 @@ impl State {
         }
         self.erase_drafts(&erasure.drafts, step);
         self.kv.history.forget(erasure.history, usize::MAX);
-        step.touch(Subject::Folder, Key::from(""));
+        step.touch(WatchSubject::Folder, Key::from(""));
     }
 }

@@ -10,10 +10,10 @@ use crate::codec::{self, CodecError, Grown, Stored};
 use crate::state::enrollment::roll::RollRow;
 use crate::state::folder::{Incident, ReportRow, RuleRow};
 use crate::state::metadata::ClusterMetadata;
-use crate::state::stored::Header;
-use crate::state::subject::Indexes;
+use crate::state::stored::StateHeader;
+use crate::state::subject::SubjectIndexes;
 use crate::state::table::id;
-use crate::state::{Entry, KvRow, LogTime, SessionRow, history, restore};
+use crate::state::{CommandEntry, KvRow, LogTime, SessionRow, history, restore};
 
 /// The structs that have gained fields, and that entries, rows or messages contain.
 pub const GROWN: &[Grown] = &[
@@ -26,7 +26,7 @@ pub const GROWN: &[Grown] = &[
     Grown { name: "KvRow", until: 12, fields: 6 },
 ];
 
-impl Stored for Entry {
+impl Stored for CommandEntry {
     const NAME: &'static str = "log entry";
     const VERSION: u8 = 10;
     const GROWN: &'static [Grown] = GROWN;
@@ -58,7 +58,7 @@ pub(in crate::state) fn check_layout(format: u8, table: u8, row: &[u8]) -> Resul
     Ok(())
 }
 
-impl<R: Stored> Stored for history::Replaced<R> {
+impl<R: Stored> Stored for history::StoredKeyChange<R> {
     const NAME: &'static str = "change of a key";
     const VERSION: u8 = 13;
     const OLDEST: u8 = 1;
@@ -115,7 +115,7 @@ impl Stored for ClusterMetadata {
     const GROWN: &'static [Grown] = &[Grown { name: "Facts", until: 12, fields: 4 }];
 }
 
-impl Stored for Header {
+impl Stored for StateHeader {
     const NAME: &'static str = "state header";
     const VERSION: u8 = 9;
     const OLDEST: u8 = 7;
@@ -130,7 +130,7 @@ impl Stored for Header {
     }
 }
 
-/// [`Header`] in format 6, which had the indexes as an array.
+/// [`StateHeader`] in format 6, which had the indexes as an array.
 #[derive(Deserialize)]
 struct SixthHeader {
     revision: u64,
@@ -139,18 +139,18 @@ struct SixthHeader {
     kv_floor: u64,
     forgotten_before: u64,
     indexes: [u64; 8],
-    history: history::Frame,
+    history: history::HistoryHeader,
     epoch: u64,
-    restore: Option<restore::Head>,
+    restore: Option<restore::RestoreHeader>,
     digest: u128,
 }
 
-impl From<SixthHeader> for Header {
+impl From<SixthHeader> for StateHeader {
     fn from(header: SixthHeader) -> Self {
         let SixthHeader { revision, entries, log_time, kv_floor, forgotten_before, indexes, .. } = header;
         let SixthHeader { history, epoch, restore, digest, .. } = header;
-        let indexes = Indexes::from(BTreeMap::from_iter((0..).zip(indexes)));
-        Header {
+        let indexes = SubjectIndexes::from(BTreeMap::from_iter((0..).zip(indexes)));
+        StateHeader {
             revision,
             entries,
             log_time,

@@ -1,4 +1,4 @@
-//! The stored form of a [`Response`]: in a remembered row, or on its way from the leader.
+//! The stored form of a [`CommandResponse`]: in a remembered row, or on its way from the leader.
 //!
 //! A refusal is stored as its code and its fields. Before format 10 it was stored as its sentence. No other code of a server
 //! looks into a sentence.
@@ -10,16 +10,16 @@ use uuid::Uuid;
 use super::{GROWN, Semantics};
 use crate::codec::{self, Grown, Stored, stored};
 use crate::state::refusal::{Entity, FailedOperation, Refusal};
-use crate::state::replica::Dataset;
+use crate::state::replica::ReplicatedDataset;
 use crate::state::txn::OperationResult;
-use crate::state::{Reply, Response, etcd, folder, zookeeper};
+use crate::state::{CommandReply, CommandResponse, etcd, folder, zookeeper};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EncodedResponse {
     revision: u64,
     /// [`StoredReply::Forgotten`] if there is a code.
     reply: StoredReply,
-    /// An encoded [`Code`], or empty. As bytes, it lets the crates above do without the codec of all refusals.
+    /// An encoded [`StoredRefusal`], or empty. As bytes, it lets the crates above do without the codec of all refusals.
     #[serde(default)]
     code: Bytes,
 }
@@ -31,7 +31,7 @@ impl Stored for EncodedResponse {
     const GROWN: &'static [Grown] = GROWN;
 }
 
-/// A [`Reply`], or the sentence of a refusal. Add new replies at the end.
+/// A [`CommandReply`], or the sentence of a refusal. Add new replies at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 enum StoredReply {
     Done(bool),
@@ -62,14 +62,14 @@ enum StoredOutcome {
 }
 
 #[derive(Serialize, Deserialize)]
-enum Code {
+enum StoredRefusal {
     Refused(Refusal),
     RolledBack(Vec<FailedOperation>),
 }
 
-stored!(Code, "code of a refusal", version 1);
+stored!(StoredRefusal, "code of a refusal", version 1);
 
-impl Response {
+impl CommandResponse {
     pub fn encode(self) -> EncodedResponse {
         self.encode_under(Semantics::NEWEST)
     }
@@ -83,8 +83,8 @@ impl Response {
             Err(refusal) if !semantics.stores_refusal_codes() || lacks_code(&refusal) => {
                 return without_code(StoredReply::sentence(&refusal));
             }
-            Err(Refusal::RolledBack(failed)) => Code::RolledBack(failed),
-            Err(refusal) => Code::Refused(refusal),
+            Err(Refusal::RolledBack(failed)) => StoredRefusal::RolledBack(failed),
+            Err(refusal) => StoredRefusal::Refused(refusal),
         };
         // A code that is too large is forgotten, like every response of that size.
         EncodedResponse {
@@ -96,40 +96,40 @@ impl Response {
 }
 
 impl EncodedResponse {
-    /// A code that this program does not know gives [`Reply::Forgotten`].
-    pub fn decode(self) -> Response {
+    /// A code that this program does not know gives [`CommandReply::Forgotten`].
+    pub fn decode(self) -> CommandResponse {
         let reply = match (!self.code.is_empty()).then(|| codec::decode(&self.code)) {
             None => self.reply.decode(),
-            Some(Ok(Code::Refused(refusal))) => Err(refusal),
-            Some(Ok(Code::RolledBack(failed))) => Err(Refusal::RolledBack(failed)),
-            Some(Err(_)) => Ok(Reply::Forgotten),
+            Some(Ok(StoredRefusal::Refused(refusal))) => Err(refusal),
+            Some(Ok(StoredRefusal::RolledBack(failed))) => Err(Refusal::RolledBack(failed)),
+            Some(Err(_)) => Ok(CommandReply::Forgotten),
         };
-        Response { revision: self.revision, reply }
+        CommandResponse { revision: self.revision, reply }
     }
 }
 
-impl From<Reply> for StoredReply {
-    fn from(reply: Reply) -> StoredReply {
+impl From<CommandReply> for StoredReply {
+    fn from(reply: CommandReply) -> StoredReply {
         match reply {
-            Reply::Done(done) => StoredReply::Done(done),
-            Reply::Forgotten => StoredReply::Forgotten,
-            Reply::Granted { fence } => StoredReply::Granted(fence),
-            Reply::Session(id) => StoredReply::Session(id),
-            Reply::Committed(results) => StoredReply::Committed(results),
-            Reply::FencedOff { current } => StoredReply::FencedOff(current),
-            Reply::Queued { position } => StoredReply::Queued(position),
-            Reply::Query(id) => StoredReply::Query(id),
-            Reply::PermissionsChanged => StoredReply::PermissionsChanged,
-            Reply::Etcd(outcome) => StoredReply::Etcd(outcome),
-            Reply::Folder(folder::FolderCommitOutcome::Written(revision)) => {
+            CommandReply::Done(done) => StoredReply::Done(done),
+            CommandReply::Forgotten => StoredReply::Forgotten,
+            CommandReply::Granted { fence } => StoredReply::Granted(fence),
+            CommandReply::Session(id) => StoredReply::Session(id),
+            CommandReply::Committed(results) => StoredReply::Committed(results),
+            CommandReply::FencedOff { current } => StoredReply::FencedOff(current),
+            CommandReply::Queued { position } => StoredReply::Queued(position),
+            CommandReply::Query(id) => StoredReply::Query(id),
+            CommandReply::PermissionsChanged => StoredReply::PermissionsChanged,
+            CommandReply::Etcd(outcome) => StoredReply::Etcd(outcome),
+            CommandReply::Folder(folder::FolderCommitOutcome::Written(revision)) => {
                 StoredReply::Folder(StoredOutcome::Written(revision))
             }
-            Reply::Folder(folder::FolderCommitOutcome::WrittenInPart(revision, skipped)) => {
+            CommandReply::Folder(folder::FolderCommitOutcome::WrittenInPart(revision, skipped)) => {
                 StoredReply::Folder(StoredOutcome::WrittenInPart(revision, skipped))
             }
-            Reply::Folder(folder::FolderCommitOutcome::OwnDraft) => StoredReply::Folder(StoredOutcome::OwnDraft),
-            Reply::Folder(folder::FolderCommitOutcome::NoDraft) => StoredReply::Folder(StoredOutcome::NoDraft),
-            Reply::ZooKeeper(outcome) => StoredReply::ZooKeeper(outcome),
+            CommandReply::Folder(folder::FolderCommitOutcome::OwnDraft) => StoredReply::Folder(StoredOutcome::OwnDraft),
+            CommandReply::Folder(folder::FolderCommitOutcome::NoDraft) => StoredReply::Folder(StoredOutcome::NoDraft),
+            CommandReply::ZooKeeper(outcome) => StoredReply::ZooKeeper(outcome),
         }
     }
 }
@@ -145,27 +145,31 @@ impl StoredReply {
         }
     }
 
-    fn decode(self) -> Result<Reply, Refusal> {
+    fn decode(self) -> Result<CommandReply, Refusal> {
         match self {
-            StoredReply::Done(done) => Ok(Reply::Done(done)),
-            StoredReply::Forgotten => Ok(Reply::Forgotten),
-            StoredReply::Granted(fence) => Ok(Reply::Granted { fence }),
-            StoredReply::Session(id) => Ok(Reply::Session(id)),
-            StoredReply::Committed(results) => Ok(Reply::Committed(results)),
-            StoredReply::FencedOff(current) => Ok(Reply::FencedOff { current }),
-            StoredReply::Queued(position) => Ok(Reply::Queued { position }),
-            StoredReply::Query(id) => Ok(Reply::Query(id)),
-            StoredReply::PermissionsChanged => Ok(Reply::PermissionsChanged),
-            StoredReply::Etcd(outcome) => Ok(Reply::Etcd(outcome)),
+            StoredReply::Done(done) => Ok(CommandReply::Done(done)),
+            StoredReply::Forgotten => Ok(CommandReply::Forgotten),
+            StoredReply::Granted(fence) => Ok(CommandReply::Granted { fence }),
+            StoredReply::Session(id) => Ok(CommandReply::Session(id)),
+            StoredReply::Committed(results) => Ok(CommandReply::Committed(results)),
+            StoredReply::FencedOff(current) => Ok(CommandReply::FencedOff { current }),
+            StoredReply::Queued(position) => Ok(CommandReply::Queued { position }),
+            StoredReply::Query(id) => Ok(CommandReply::Query(id)),
+            StoredReply::PermissionsChanged => Ok(CommandReply::PermissionsChanged),
+            StoredReply::Etcd(outcome) => Ok(CommandReply::Etcd(outcome)),
             StoredReply::Folder(StoredOutcome::Written(revision)) => {
-                Ok(Reply::Folder(folder::FolderCommitOutcome::Written(revision)))
+                Ok(CommandReply::Folder(folder::FolderCommitOutcome::Written(revision)))
             }
             StoredReply::Folder(StoredOutcome::WrittenInPart(revision, skipped)) => {
-                Ok(Reply::Folder(folder::FolderCommitOutcome::WrittenInPart(revision, skipped)))
+                Ok(CommandReply::Folder(folder::FolderCommitOutcome::WrittenInPart(revision, skipped)))
             }
-            StoredReply::Folder(StoredOutcome::OwnDraft) => Ok(Reply::Folder(folder::FolderCommitOutcome::OwnDraft)),
-            StoredReply::Folder(StoredOutcome::NoDraft) => Ok(Reply::Folder(folder::FolderCommitOutcome::NoDraft)),
-            StoredReply::ZooKeeper(outcome) => Ok(Reply::ZooKeeper(outcome)),
+            StoredReply::Folder(StoredOutcome::OwnDraft) => {
+                Ok(CommandReply::Folder(folder::FolderCommitOutcome::OwnDraft))
+            }
+            StoredReply::Folder(StoredOutcome::NoDraft) => {
+                Ok(CommandReply::Folder(folder::FolderCommitOutcome::NoDraft))
+            }
+            StoredReply::ZooKeeper(outcome) => Ok(CommandReply::ZooKeeper(outcome)),
             StoredReply::Refused(sentence) => Err(read_sentence(sentence)),
             StoredReply::Folder(StoredOutcome::Conflict(sentence)) => Err(Refusal::LegacyConflict(sentence)),
             StoredReply::RolledBack(sentences) => {
@@ -203,7 +207,7 @@ fn read_sentence(sentence: String) -> Refusal {
         |text| {
             let (prefix, source) =
                 between(text, "\"", ": write them in ")?.rsplit_once("\" are a read-only copy from datacenter ")?;
-            Some(Refusal::ReadOnlyCopy { dataset: Dataset::Prefix(prefix.into()), source: source.into() })
+            Some(Refusal::ReadOnlyCopy { dataset: ReplicatedDataset::Prefix(prefix.into()), source: source.into() })
         },
         |text| Some(Refusal::TxnReadsTooMuch { size: between(text, "this one read ", ":")?.parse().ok()? }),
         |text| {

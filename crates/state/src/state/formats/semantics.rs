@@ -7,7 +7,7 @@ use crate::limits::{
     KIB, MAX_DESCRIPTION, MAX_ETCD_NESTED_OPERATIONS, MAX_ETCD_OPERATIONS, MAX_KEY, MAX_NAME, MAX_PORTABLE_ENCODING,
     MAX_VALUE_CEILING, MAX_ZNODE_DATA, MAX_ZNODE_PATH,
 };
-use crate::state::{State, Subject};
+use crate::state::{State, WatchSubject};
 
 /// The rules of one cluster version.
 #[derive(Debug, Clone, Copy)]
@@ -186,15 +186,15 @@ impl Semantics {
     }
 
     /// The subjects that did not exist yet, so that a restore gave them no index.
-    pub fn unknown_subjects(self) -> impl Iterator<Item = Subject> {
+    pub fn unknown_subjects(self) -> impl Iterator<Item = WatchSubject> {
         let added = [
-            (8, Subject::Config),
-            (8, Subject::Etcd),
-            (8, Subject::EtcdLease),
-            (9, Subject::Folder),
-            (9, Subject::Report),
-            (9, Subject::Znode),
-            (9, Subject::ZooKeeperSession),
+            (8, WatchSubject::Config),
+            (8, WatchSubject::Etcd),
+            (8, WatchSubject::EtcdLease),
+            (9, WatchSubject::Folder),
+            (9, WatchSubject::Report),
+            (9, WatchSubject::Znode),
+            (9, WatchSubject::ZooKeeperSession),
         ];
         added.into_iter().filter(move |(format, _)| self.version < *format).map(|(_, subject)| subject)
     }

@@ -18,11 +18,13 @@ use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::declared::Rows;
-use super::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore};
+use super::declared::TableDeclaration;
+use super::lifecycle::{
+    AtQuota, OnBackup, OnConsulImport, OnPromotion, OnReplication, OnRestore, RebuiltBy, TableLifecycle,
+};
 use super::refusal::{Refusal, Result};
-use super::table::{Row, id};
-use super::{Key, Reply, State, Step};
+use super::table::{TableRow, id};
+use super::{CommandExecution, CommandReply, Key, State};
 use crate::codec::stored;
 use crate::limits::{MAX_MIGRATION_BYTES, MAX_MIGRATIONS, MIGRATION_BATCH, MIGRATION_BATCH_BYTES};
 
@@ -58,7 +60,7 @@ pub struct MigrationProgress {
 
 stored!(Migration, "import", version 10);
 
-impl Row for Migration {
+impl TableRow for Migration {
     const TABLE: u8 = id::MIGRATIONS;
 }
 
@@ -67,21 +69,21 @@ impl Row for Migration {
 const CUT_OVER: u8 = b'c';
 
 /// A backup has them, so that a partial copy never comes back writable. Its importer then compares everything again.
-pub(super) static MIGRATIONS: Rows<Migration> = Rows {
+pub(super) static MIGRATIONS: TableDeclaration<Migration> = TableDeclaration {
     name: "imports from etcd and ZooKeeper",
     kind: "Import",
     of: |state| &state.migrations,
     load: |state, key, row| drop(Arc::make_mut(&mut state.migrations).insert(key, row)),
-    lifecycle: Lifecycle {
-        backup: Backup::Saved,
-        restore: Restore::Replace(|row, _| {
+    lifecycle: TableLifecycle {
+        backup: OnBackup::Saved,
+        restore: OnRestore::Replace(|row, _| {
             let progress = MigrationProgress { position: None, ..row.progress };
             Some(Migration { importer: Uuid::nil(), progress, ..row.clone() })
         }),
-        rebuild: Rebuild::Nobody,
-        import: Import::Skipped,
-        replication: Replication::Local,
-        promotion: Promotion::Unchanged,
+        rebuild: RebuiltBy::Nobody,
+        import: OnConsulImport::Skipped,
+        replication: OnReplication::Local,
+        promotion: OnPromotion::Unchanged,
         quota: AtQuota::Accepted,
     },
 };
@@ -206,7 +208,11 @@ impl State {
     }
 
     /// A refusal can leave changes behind, so the caller must undo them.
-    pub(super) fn change_migration(&mut self, change: &MigrationChange, step: &mut Step<'_>) -> Result<Reply> {
+    pub(super) fn change_migration(
+        &mut self,
+        change: &MigrationChange,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<CommandReply> {
         let key = Key::from(&[&[change.protocol as u8], change.root.as_bytes()].concat()[..]);
         let current = self.migrations.get(key.as_bytes()).map(|row| Migration::clone(row));
         let next = match (&change.action, current) {
@@ -220,7 +226,7 @@ impl State {
                 let progress = MigrationProgress::default();
                 Some(Migration { scope, source: source.clone(), importer: change.importer, batches: 0, progress })
             }
-            (_, Some(row)) if row.importer != change.importer => return Ok(Reply::Done(false)),
+            (_, Some(row)) if row.importer != change.importer => return Ok(CommandReply::Done(false)),
             (MigrationAction::TakeOver(importer), Some(row)) => {
                 Some(Migration { importer: *importer, batches: 0, ..row })
             }
@@ -247,7 +253,7 @@ impl State {
                 self.restore_originals(&row.scope, step);
                 None
             }
-            _ => return Ok(Reply::Done(false)),
+            _ => return Ok(CommandReply::Done(false)),
         };
         probe!(matches!(change.action, MigrationAction::TakeOver(_)), "another importer takes an import over");
         let table = Arc::make_mut(&mut self.migrations);
@@ -255,7 +261,7 @@ impl State {
             Some(row) => table.insert(key, row),
             None => table.remove(key.as_bytes()),
         };
-        Ok(Reply::Done(true))
+        Ok(CommandReply::Done(true))
     }
 
     /// Lets a follower tell a cutover from a cancellation or a restore, which also remove its migration.
@@ -293,7 +299,7 @@ impl State {
         &mut self,
         scope: &MigrationScope,
         transaction: &MigrationTransaction,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<()> {
         for (name, record) in &transaction.updates {
             let is_inside = scope.covers(name.as_bytes()) || (record.is_some() && scope.is_below(name.as_bytes()));
@@ -314,7 +320,7 @@ impl State {
     }
 
     /// Raises the counter of the key space to a position of the source, so that it goes back for no client that moves.
-    fn advance_copy(&mut self, before: &Migration, position: u64, step: &mut Step<'_>) -> Result<()> {
+    fn advance_copy(&mut self, before: &Migration, position: u64, step: &mut CommandExecution<'_>) -> Result<()> {
         before.scope.protocol.check_position(position)?;
         match before.scope.protocol {
             // The earlier revisions show a partial copy.

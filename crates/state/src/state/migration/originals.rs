@@ -10,20 +10,22 @@ use twox_hash::XxHash3_128;
 
 use super::{MigrationProtocol, MigrationRecord, MigrationScope, MigrationTransaction};
 use crate::codec::stored;
-use crate::state::declared::Rows;
-use crate::state::footprint::Collections;
-use crate::state::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore};
+use crate::state::declared::TableDeclaration;
+use crate::state::footprint::CollectionFootprint;
+use crate::state::lifecycle::{
+    AtQuota, OnBackup, OnConsulImport, OnPromotion, OnReplication, OnRestore, RebuiltBy, TableLifecycle,
+};
 use crate::state::refusal::{Refusal, Result};
-use crate::state::table::{Row, id};
+use crate::state::table::{TableRow, id};
 use crate::state::zookeeper::{Znode, ZnodeKind};
-use crate::state::{Key, State, Step};
+use crate::state::{CommandExecution, Key, State};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::state) struct Original(Znode);
 
 stored!(Original, "node saved by an import", version 11);
 
-impl Row for Original {
+impl TableRow for Original {
     const TABLE: u8 = id::ORIGINALS;
 
     fn overhead(&self) -> u64 {
@@ -31,18 +33,18 @@ impl Row for Original {
     }
 }
 
-pub(in crate::state) static ORIGINALS: Rows<Original> = Rows {
+pub(in crate::state) static ORIGINALS: TableDeclaration<Original> = TableDeclaration {
     name: "nodes that a cancelled import puts back",
     kind: "ImportOriginal",
     of: |state| &state.originals,
     load: |state, key, row| drop(Arc::make_mut(&mut state.originals).insert(key, row)),
-    lifecycle: Lifecycle {
-        backup: Backup::Saved,
-        restore: Restore::Replace(|row, _| Some(row.clone())),
-        rebuild: Rebuild::Nobody,
-        import: Import::Skipped,
-        replication: Replication::Local,
-        promotion: Promotion::Unchanged,
+    lifecycle: TableLifecycle {
+        backup: OnBackup::Saved,
+        restore: OnRestore::Replace(|row, _| Some(row.clone())),
+        rebuild: RebuiltBy::Nobody,
+        import: OnConsulImport::Skipped,
+        replication: OnReplication::Local,
+        promotion: OnPromotion::Unchanged,
         quota: AtQuota::Accepted,
     },
 };
@@ -62,7 +64,7 @@ impl State {
     }
 
     /// Saves the nodes of a vacant scope. A node that can end by itself is refused, because it could not be put back.
-    pub(super) fn save_shared_nodes(&mut self, scope: &MigrationScope, step: &mut Step<'_>) -> Result<()> {
+    pub(super) fn save_shared_nodes(&mut self, scope: &MigrationScope, step: &mut CommandExecution<'_>) -> Result<()> {
         if !self.saves_originals(scope) {
             return Ok(());
         }
@@ -85,7 +87,7 @@ impl State {
         &mut self,
         scope: &MigrationScope,
         transaction: &MigrationTransaction,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<()> {
         let names = transaction.updates.iter().map(|(name, _)| name);
         let is_missing = |name: &&Key| self.zookeeper.get(&name.to_string()).is_none();
@@ -117,7 +119,7 @@ impl State {
     }
 
     /// Puts back the shared nodes, and deletes the ancestors that nothing but this import has needed.
-    pub(super) fn restore_originals(&mut self, scope: &MigrationScope, step: &mut Step<'_>) {
+    pub(super) fn restore_originals(&mut self, scope: &MigrationScope, step: &mut CommandExecution<'_>) {
         for (path, node) in self.take_originals(scope).into_iter().rev() {
             let name = path.as_bytes();
             let needs = |other: &MigrationScope| other != scope && (other.covers(name) || other.is_below(name));

@@ -8,7 +8,7 @@ use crate::state::Key;
 use crate::state::etcd::{self, EtcdKeyRow};
 use crate::state::formats::Semantics;
 use crate::state::refusal::{Refusal, Result};
-use crate::state::table::{Row, Table};
+use crate::state::table::{Table, TableRow};
 use crate::state::zookeeper::{self, Znode};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,7 +66,7 @@ impl MigrationRecord {
 
     /// What the quota counts for it.
     pub fn footprint(&self, name: &Key) -> u64 {
-        fn of<R: Row + Clone>(name: &Key, row: &R) -> u64 {
+        fn of<R: TableRow + Clone>(name: &Key, row: &R) -> u64 {
             let mut table = Table::<R>::default();
             table.insert(name.clone(), row.clone());
             table.footprint() + table.rounding()

@@ -3,8 +3,8 @@
 use super::*;
 use crate::codec;
 use crate::state::etcd::{self, EtcdKeyRow};
-use crate::state::restore::Stage;
-use crate::state::{Command, Entry, Response, STATE_FORMAT, SessionStatus};
+use crate::state::restore::RestoreStage;
+use crate::state::{Command, CommandEntry, CommandResponse, STATE_FORMAT, SessionStatus};
 
 const FIRST: Uuid = Uuid::from_u128(1);
 const SECOND: Uuid = Uuid::from_u128(2);
@@ -40,8 +40,8 @@ fn put(key: &str, lease: i64) -> Command {
 
 /// Whether it was done.
 fn run(state: &mut State, command: Command) -> Result<bool> {
-    let entry = Entry::new(state.log_time, command);
-    state.apply(1, &entry, &mut Vec::new()).reply.map(|reply| reply != Reply::Done(false))
+    let entry = CommandEntry::new(state.log_time, command);
+    state.apply(1, &entry, &mut Vec::new()).reply.map(|reply| reply != CommandReply::Done(false))
 }
 
 fn following() -> State {
@@ -102,7 +102,7 @@ fn a_lease_of_the_copy_runs_only_after_the_cutover() {
 #[test]
 fn a_restored_copy_is_read_only_and_has_no_cutover_until_it_is_compared() {
     let state = &mut following();
-    run(state, Command::Restore { id: Uuid::max(), stage: Stage::Again }).unwrap();
+    run(state, Command::Restore { id: Uuid::max(), stage: RestoreStage::Again }).unwrap();
     assert!(run(state, put("a/1", 0)).is_err());
     assert_eq!(run(state, step(FIRST, event(1, "a/2", 11))), Ok(false));
     assert_eq!(run(state, step(Uuid::nil(), MigrationAction::Cutover { writes: 10 })), Ok(false));
@@ -139,7 +139,7 @@ fn the_refusals_have_pinned_bytes() {
         (Refusal::ImportedLeaseInUse { lease: 7, key: "a".into() }, "03ee0e0161"),
         (Refusal::ImportedLeaseExists { lease: 7 }, "02fbfb000e"),
     ] {
-        let response = Response { revision: 1, reply: Err(refusal) }.encode();
+        let response = CommandResponse { revision: 1, reply: Err(refusal) }.encode();
         let found = codec::hex(&codec::encode(&response).unwrap());
         assert!(found.ends_with(pinned), "{found}");
     }
@@ -171,7 +171,7 @@ fn an_import_goes_on_with_a_lease_whose_last_key_a_restore_has_taken() {
     state.upgrade(STATE_FORMAT, true);
     run(state, begin(MigrationProtocol::Etcd, "a/")).unwrap();
     run(state, step(FIRST, event(0, "a/7", 10))).unwrap();
-    run(state, Command::Restore { id: Uuid::max(), stage: Stage::Again }).unwrap();
+    run(state, Command::Restore { id: Uuid::max(), stage: RestoreStage::Again }).unwrap();
     assert_eq!((state.etcd.key_count(), state.etcd.lease_count()), (0, 1));
     assert_eq!(run(state, step(Uuid::nil(), MigrationAction::TakeOver(SECOND))), Ok(true));
     assert_eq!(run(state, step(SECOND, event(0, "a/7", 10))), Ok(true));
@@ -180,10 +180,10 @@ fn an_import_goes_on_with_a_lease_whose_last_key_a_restore_has_taken() {
 #[test]
 fn a_backup_from_before_the_cutover_and_a_cancellation_free_no_lock() {
     let state = &mut following();
-    let mut stages = vec![Stage::Begin { foreign: false }];
-    state.backup().pack(&mut |rows| stages.push(Stage::Part { number: 0, rows }));
+    let mut stages = vec![RestoreStage::Begin { foreign: false }];
+    state.backup().pack(&mut |rows| stages.push(RestoreStage::Part { number: 0, rows }));
     run(state, step(FIRST, MigrationAction::Cutover { writes: 10 })).unwrap();
-    for stage in stages.into_iter().chain([Stage::Seal { parts: 1 }, Stage::Switch]) {
+    for stage in stages.into_iter().chain([RestoreStage::Seal { parts: 1 }, RestoreStage::Switch]) {
         assert_eq!(run(state, Command::Restore { id: Uuid::max(), stage }), Ok(true));
     }
     let transactions = vec![MigrationTransaction { revision: None, updates: vec![("a/1".into(), None)] }];

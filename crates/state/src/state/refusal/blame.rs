@@ -7,7 +7,7 @@ use crate::limits::MAX_MIGRATIONS;
 use crate::state::State;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Blame {
+pub enum RefusalBlame {
     /// The request is invalid, has lost a race, or exceeds the client's own share. A healthy cluster refuses it too.
     Client,
     /// The resource with this name, which all clients share, is used up.
@@ -24,16 +24,16 @@ pub enum Blame {
 }
 
 /// Who is to blame for a refusal that this state, or one shortly before or after it, has given.
-pub fn blame(state: &State, refusal: &Refusal) -> Blame {
+pub fn blame(state: &State, refusal: &Refusal) -> RefusalBlame {
     state.blame(refusal)
 }
 
 impl State {
     // One variant on each line would hide the decisions.
     #[rustfmt::skip]
-    fn blame(&self, refusal: &Refusal) -> Blame {
+    fn blame(&self, refusal: &Refusal) -> RefusalBlame {
         use Refusal::*;
-        let full_if = |is_full: bool, resource| if is_full { Blame::Full(resource) } else { Blame::Client };
+        let full_if = |is_full: bool, resource| if is_full { RefusalBlame::Full(resource) } else { RefusalBlame::Client };
         match refusal {
             // The ceiling also refuses one huge write to a cluster that has room for all others.
             QuotaExceeded { .. } => full_if(self.is_half_full(), "storage quota"),
@@ -42,56 +42,56 @@ impl State {
             TooManyUploads => full_if(self.folders.is_full_of_uploads(), "pushes"),
             TooManyReports => full_if(self.folders.is_full_of_reports(), "reports of hosts"),
             TooManyImports => full_if(self.migrations_under_way() >= MAX_MIGRATIONS, "imports"),
-            TooManyWaiters => Blame::Full("waits for locks"),
-            NoSpaceForLongName => Blame::Full("long names"),
-            TooManyRules => Blame::Full("rules"),
-            TooManyJoinTokens => Blame::Full("join tokens"),
-            TooManyRetiredRoots => Blame::Full("root certificates"),
-            RevisionsExhausted => Blame::Full("indexes"),
-            SettingsNeedUpgrade | FactsNeedUpgrade | TagsNeedUpgrade | FoldersNeedUpgrade => Blame::OldVersion,
-            ReadOnlyImport { .. } => Blame::Import,
-            EtcdClaimDelayed => Blame::LockDelay,
+            TooManyWaiters => RefusalBlame::Full("waits for locks"),
+            NoSpaceForLongName => RefusalBlame::Full("long names"),
+            TooManyRules => RefusalBlame::Full("rules"),
+            TooManyJoinTokens => RefusalBlame::Full("join tokens"),
+            TooManyRetiredRoots => RefusalBlame::Full("root certificates"),
+            RevisionsExhausted => RefusalBlame::Full("indexes"),
+            SettingsNeedUpgrade | FactsNeedUpgrade | TagsNeedUpgrade | FoldersNeedUpgrade => RefusalBlame::OldVersion,
+            ReadOnlyImport { .. } => RefusalBlame::Import,
+            EtcdClaimDelayed => RefusalBlame::LockDelay,
             TooManyReplicas { .. } | ReplicaOverlaps { .. } | ReplicaCoversLock { .. }
-            | ReplicaCoversOwnData { .. } | UpdateOutsideDataset { .. } => Blame::Replication,
-            PartlyApplied => Blame::Bug,
+            | ReplicaCoversOwnData { .. } | UpdateOutsideDataset { .. } => RefusalBlame::Replication,
+            PartlyApplied => RefusalBlame::Bug,
             // Each failed operation has its own refusal.
-            RolledBack(_) => Blame::Client,
+            RolledBack(_) => RefusalBlame::Client,
             // A sentence does not say more.
-            Legacy(_) | LegacyConflict(_) => Blame::Client,
+            Legacy(_) | LegacyConflict(_) => RefusalBlame::Client,
 
             // In the order of `table.rs`.
             SequenceZero | IncarnationFromFuture | TooManyOpenRequests | RequestIdReused
-            | RequestIdOfAnotherToken | ClusterLockDelayTooLong | ClusterYields => Blame::Client,
+            | RequestIdOfAnotherToken | ClusterLockDelayTooLong | ClusterYields => RefusalBlame::Client,
             EmptyKey | KeyTooLong { .. } | ValueTooLarge { .. } | VerbNotFenceable
-            | LockedTwice { .. } | LockWaitTooLong { .. } | LockHasTwin { .. } => Blame::Client,
+            | LockedTwice { .. } | LockWaitTooLong { .. } | LockHasTwin { .. } => RefusalBlame::Client,
             SessionNotFound { .. } | SessionEnded { .. } | SessionIdTaken { .. }
             | NodeNotFound { .. } | SessionCheckNotFound { .. } | SessionCheckCritical { .. }
             | SessionTtlTooLong { .. } | SessionLockDelayTooLong { .. } | TooManySessionChecks
-            | SessionNameTooLong | ClientNameTooLong => Blame::Client,
+            | SessionNameTooLong | ClientNameTooLong => RefusalBlame::Client,
             TooManyOperations { .. } | TxnReadsTooMuch { .. } | StaleSet { .. } | StaleDelete { .. }
             | LockSessionNotFound { .. } | LockDelayed { .. } | LockHeld { .. } | LockNotHeld { .. }
             | KeyNotFound { .. } | KeyExists { .. } | FenceCheckNotHeld { .. }
             | FenceCheckFailed { .. } | SessionCheckKeyNotFound { .. } | SessionCheckFailed { .. }
             | IndexCheckKeyNotFound { .. } | IndexCheckFailed { .. } | StaleCatalogSet { .. }
-            | StaleCatalogDelete { .. } | CatalogRowNotFound { .. } => Blame::Client,
+            | StaleCatalogDelete { .. } | CatalogRowNotFound { .. } => RefusalBlame::Client,
             NodeWithoutAddress | NodeNameTaken { .. } | ServiceNotFound { .. } | TooManyTags
             | TooManyTaggedAddresses | MeshSettingsTooLarge | CheckTooLarge | CopiesTooMuch { .. }
-            | EmptyCatalogName { .. } | InvalidCatalogName { .. } | PairsTooLarge { .. } => Blame::Client,
+            | EmptyCatalogName { .. } | InvalidCatalogName { .. } | PairsTooLarge { .. } => RefusalBlame::Client,
             TooManyAclLinks | PolicyNotFound { .. } | RoleNotFound { .. } | AnonymousTokenDeleted
             | BuiltInPolicyDeleted | BuiltInPolicyChanged | InvalidSecretLength | SecretTaken
             | SecretChanged | TokenLocalityChanged | TooManyPolicyDatacenters | RoleWithRoles
             | AclIdTaken { .. } | AclRowNotFound { .. } | EmptyAclName { .. }
             | AclFieldTooLong { .. } | AclNameTaken { .. } | TooManyTemplatedPolicies
-            | AuthMethodTypeChanged | BindingRuleMethodChanged | AuthMethodNotFound { .. } => Blame::Client,
-            RootTooLarge { .. } | AuthorityTooLarge => Blame::Client,
+            | AuthMethodTypeChanged | BindingRuleMethodChanged | AuthMethodNotFound { .. } => RefusalBlame::Client,
+            RootTooLarge { .. } | AuthorityTooLarge => RefusalBlame::Client,
             QueryNameTooLong | QueryTooLong | QueryIdTaken { .. } | QueryNotFound { .. }
-            | QueryNameTaken { .. } | QueryNameIsId { .. } => Blame::Client,
+            | QueryNameTaken { .. } | QueryNameIsId { .. } => RefusalBlame::Client,
             ConfigEntryTooLarge | MalformedConfigEntry | UnmetRequirement { .. }
-            | MalformedIntention | IntentionIdTaken | InvalidIntentions { .. } => Blame::Client,
+            | MalformedIntention | IntentionIdTaken | InvalidIntentions { .. } => RefusalBlame::Client,
             BackupPartOutOfOrder { .. } | BackupTooLarge | BackupExceedsMemory { .. }
             | BackupIncomplete { .. } | BackupNotSealed | BackupExhaustsRevisions
-            | UnreadableBackup { .. } => Blame::Client,
-            ReadOnlyCopy { .. } | DatacenterNameTooLong => Blame::Client,
+            | UnreadableBackup { .. } => RefusalBlame::Client,
+            ReadOnlyCopy { .. } | DatacenterNameTooLong => RefusalBlame::Client,
             InvalidName { .. } | RuleTooLarge | TooManyFirstVersions { .. }
             | TooManyTrimmedVersions { .. } | VersionsBeingTrimmed { .. } | LockWithoutValue { .. }
             | ReviewRequired { .. } | InvalidFileRules | PublisherWithoutReview
@@ -99,15 +99,15 @@ impl State {
             | KeyOutsideFolder { .. } | EditTooLarge { .. } | LossyKey { .. } | CanaryFilterTooLong
             | UploadLost | FolderChanged { .. } | DraftChanged { .. } | DraftNotAsReviewed { .. }
             | ReportFromFuture { .. } | ReportTooLarge | AnnotationNotAllowed
-            | UnreadableCommand { .. } | MessageTooLong | ExpiryNotAllowed | InvalidExpiry => Blame::Client,
-            InvalidJoinToken | JoinTokenForClients | HostNameTaken { .. } => Blame::Client,
+            | UnreadableCommand { .. } | MessageTooLong | ExpiryNotAllowed | InvalidExpiry => RefusalBlame::Client,
+            InvalidJoinToken | JoinTokenForClients | HostNameTaken { .. } => RefusalBlame::Client,
             InvalidEtcdTxn { .. } | EtcdUrlTooLong | InvalidEtcdLease | EtcdRevisionTooHigh
-            | EtcdImport { .. } | ReservedLock => Blame::Client,
-            InvalidUserChange { .. } | UserTooLarge | RoleTooLarge | AuthenticationRequired => Blame::Client,
+            | EtcdImport { .. } | ReservedLock => RefusalBlame::Client,
+            InvalidUserChange { .. } | UserTooLarge | RoleTooLarge | AuthenticationRequired => RefusalBlame::Client,
             InvalidHandshake | InvalidZooKeeperSession | MultiResultsTooLarge | ZxidTooHigh
-            | ZnodeImport { .. } => Blame::Client,
+            | ZnodeImport { .. } => RefusalBlame::Client,
             ImportsOverlap { .. } | ImportConflict { .. } | ImportedLeaseInUse { .. }
-            | ImportedLeaseExists { .. } => Blame::Client,
+            | ImportedLeaseExists { .. } => RefusalBlame::Client,
         }
     }
 
@@ -126,7 +126,7 @@ mod tests {
         let too_large = Refusal::QuotaExceeded { bytes: 2 << 30, quota: 1 << 30 };
         let own = [Refusal::TooManyDrafts, Refusal::TooManyUploads, Refusal::TooManyReports, Refusal::TooManyImports];
         for refusal in own.iter().chain([&too_large]) {
-            assert_eq!(blame(&State::default(), refusal), Blame::Client, "{refusal}");
+            assert_eq!(blame(&State::default(), refusal), RefusalBlame::Client, "{refusal}");
         }
     }
 }

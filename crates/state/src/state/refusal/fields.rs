@@ -90,18 +90,18 @@ worded! {
 /// What a decoder says about damaged bytes. Its words depend on a library and on the release, so they are not stored
 /// with a code, and a repeated or forwarded write gets a general reason.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Diagnostic {
+pub struct DecodeDiagnostic {
     #[serde(skip)]
     message: Option<String>,
 }
 
-impl Diagnostic {
-    pub(in crate::state) fn of(error: &Error) -> Diagnostic {
-        Diagnostic { message: Some(error.to_string()) }
+impl DecodeDiagnostic {
+    pub(in crate::state) fn of(error: &Error) -> DecodeDiagnostic {
+        DecodeDiagnostic { message: Some(error.to_string()) }
     }
 }
 
-impl fmt::Display for Diagnostic {
+impl fmt::Display for DecodeDiagnostic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.message.as_deref().unwrap_or("the data is damaged, or from a newer version"))
     }

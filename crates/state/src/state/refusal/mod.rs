@@ -10,10 +10,10 @@ mod table;
 
 use serde::{Deserialize, Serialize};
 
-use super::txn::Failure;
+use super::txn::TxnFailure;
 use crate::error::Error;
 
-pub use fields::{Diagnostic, Entity, Field, InvalidEtcdKey, InvalidZnode, Unmet};
+pub use fields::{DecodeDiagnostic, Entity, Field, InvalidEtcdKey, InvalidZnode, Unmet};
 pub use table::Refusal;
 
 pub(super) type Result<T, E = Refusal> = std::result::Result<T, E>;
@@ -50,8 +50,8 @@ impl From<Refusal> for Error {
     }
 }
 
-impl From<&FailedOperation> for Failure {
-    fn from(failed: &FailedOperation) -> Failure {
-        Failure { operation: failed.operation, reason: failed.refusal.to_string() }
+impl From<&FailedOperation> for TxnFailure {
+    fn from(failed: &FailedOperation) -> TxnFailure {
+        TxnFailure { operation: failed.operation, reason: failed.refusal.to_string() }
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use super::declare::refusals;
-use super::{Diagnostic, Entity, FailedOperation, Field, InvalidEtcdKey, InvalidZnode, Unmet};
+use super::{DecodeDiagnostic, Entity, FailedOperation, Field, InvalidEtcdKey, InvalidZnode, Unmet};
 use crate::api::intention::InvalidSources;
 use crate::limits::{
     DRAFTS_PER_CLIENT, FILTER_TEXT, MAX_ACL_LINKS, MAX_CHECK_OUTPUT, MAX_CONFIG_ENTRY, MAX_DRAFTS, MAX_ETCD_TTL,
@@ -21,7 +21,7 @@ use crate::limits::{
 };
 use crate::state::etcd::InvalidTxn;
 use crate::state::folder::{INVALID_VALUE, REVIEW_REQUIRED};
-use crate::state::replica::{Dataset, READ_ONLY_COPY};
+use crate::state::replica::{READ_ONLY_COPY, ReplicatedDataset};
 use crate::state::txn::READS_TOO_MUCH;
 use crate::state::{Key, QUOTA_EXCEEDED};
 
@@ -178,21 +178,21 @@ refusals! {
     95 BackupIncomplete { parts: u32, staged: u64 } => "a backup of {parts} parts has {staged}";
     96 BackupNotSealed => "a backup is restored only once it is sealed";
     97 BackupExhaustsRevisions => "the backup's indexes leave none below {MAX_REVISION}";
-    98 UnreadableBackup { cause: Diagnostic } => "the backup cannot be restored: {cause}";
+    98 UnreadableBackup { cause: DecodeDiagnostic } => "the backup cannot be restored: {cause}";
 
     // Replicas.
-    99 ReadOnlyCopy { dataset: Dataset, source: String } =>
+    99 ReadOnlyCopy { dataset: ReplicatedDataset, source: String } =>
         "{dataset} {READ_ONLY_COPY} {source}: write them in {source}, or {} on the servers", dataset.how_to_end();
-    100 TooManyReplicas { dataset: Dataset } =>
+    100 TooManyReplicas { dataset: ReplicatedDataset } =>
         "{dataset} are not replicated: a datacenter has at most {MAX_REPLICAS} replicas";
-    101 ReplicaOverlaps { dataset: Dataset, other: Dataset } =>
+    101 ReplicaOverlaps { dataset: ReplicatedDataset, other: ReplicatedDataset } =>
         "{dataset} are not replicated: they overlap with {other}";
-    102 ReplicaCoversLock { dataset: Dataset, lock: Key } =>
+    102 ReplicaCoversLock { dataset: ReplicatedDataset, lock: Key } =>
         "{dataset} are not replicated: \"{lock}\" is in use as a lock";
-    103 ReplicaCoversOwnData { dataset: Dataset } =>
+    103 ReplicaCoversOwnData { dataset: ReplicatedDataset } =>
         "{dataset} are not replicated: this datacenter has its own. Save a backup, and restart with \
          replication.overwrite";
-    104 UpdateOutsideDataset { dataset: Dataset } => "a batch for {dataset} has other data";
+    104 UpdateOutsideDataset { dataset: ReplicatedDataset } => "a batch for {dataset} has other data";
     105 DatacenterNameTooLong => "the name of a datacenter has at most {MAX_NAME} bytes";
 
     // Folders.
@@ -250,7 +250,7 @@ refusals! {
         "too many reports: a token or an address has at most {REPORTS_PER_CLIENT}, and the cluster {MAX_REPORTS}. \
          Sync fewer folders on each host, or use more tokens";
     127 AnnotationNotAllowed => "a write has one author, and only from cluster version 9 on";
-    128 UnreadableCommand { cause: Diagnostic } => "{cause}";
+    128 UnreadableCommand { cause: DecodeDiagnostic } => "{cause}";
     129 MessageTooLong => "a message has at most {MAX_MESSAGE} bytes: shorten it";
     130 ExpiryNotAllowed => "only the write of one key can expire";
     131 InvalidExpiry => "a key expires after more than 0s and at most {}h", MAX_EXPIRY.as_secs() / 3600;

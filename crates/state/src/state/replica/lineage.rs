@@ -6,15 +6,15 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Dataset, Replicas};
+use super::{ReplicaTables, ReplicatedDataset};
 use crate::codec::stored;
 use crate::limits::{MAX_ANCESTORS, MAX_LINEAGES, MAX_NAME};
 use crate::state::refusal::{Refusal, Result};
-use crate::state::table::{self, Row};
+use crate::state::table::{self, TableRow};
 
 /// A datacenter in which a dataset was the original.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Ancestor {
+pub struct DatasetAncestor {
     pub datacenter: String,
     /// For the first one, the cluster in which its data began. A promotion makes a new id.
     pub id: Uuid,
@@ -22,28 +22,28 @@ pub struct Ancestor {
 
 /// The ancestors of a dataset. The last one has the original.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Lineage(pub Vec<Ancestor>);
+pub struct DatasetLineage(pub Vec<DatasetAncestor>);
 
-stored!(Lineage, "lineage of a copy", version 9);
+stored!(DatasetLineage, "lineage of a copy", version 9);
 
-impl Row for Lineage {
+impl TableRow for DatasetLineage {
     const TABLE: u8 = table::id::LINEAGES;
 }
 
-impl Replicas {
+impl ReplicaTables {
     /// `None` for data that have never been a complete copy.
-    pub fn lineage(&self, dataset: &Dataset) -> Option<&Lineage> {
+    pub fn lineage(&self, dataset: &ReplicatedDataset) -> Option<&DatasetLineage> {
         self.lineages.get(dataset.key().as_bytes()).map(|row| &**row)
     }
 
     /// The same, or else the lineage of the longest prefix that contains this one.
-    pub fn inherited_lineage(&self, dataset: &Dataset) -> Option<&Lineage> {
+    pub fn inherited_lineage(&self, dataset: &ReplicatedDataset) -> Option<&DatasetLineage> {
         let own = dataset.key();
         let around = self.lineages.prefix(b"", None).filter(|(key, _)| own.as_bytes().starts_with(key.as_bytes()));
         around.last().map(|(_, row)| &**row)
     }
 
-    pub(super) fn set_lineage(&mut self, dataset: &Dataset, ancestors: &[Ancestor]) -> Result<()> {
+    pub(super) fn set_lineage(&mut self, dataset: &ReplicatedDataset, ancestors: &[DatasetAncestor]) -> Result<()> {
         let ancestors = &ancestors[ancestors.len().saturating_sub(MAX_ANCESTORS)..];
         if ancestors.iter().any(|ancestor| ancestor.datacenter.len() > MAX_NAME) {
             return Err(Refusal::DatacenterNameTooLong);
@@ -53,7 +53,7 @@ impl Replicas {
             let ended = keys.find(|key| self.rows.get(key.as_bytes()).is_none()).cloned();
             ended.and_then(|key| self.lineages.remove(key.as_bytes()));
         }
-        self.lineages.insert(dataset.key(), Lineage(ancestors.into()));
+        self.lineages.insert(dataset.key(), DatasetLineage(ancestors.into()));
         Ok(())
     }
 }

@@ -12,25 +12,25 @@ use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::acl::{ANONYMOUS, Change, INITIAL_TOKEN};
-use super::table::{self, Row, Table};
-use super::txn::{KvVerb, Operation};
-use super::{Command, Key, State, Step, Subject};
+use super::acl::{ANONYMOUS, AclChange, INITIAL_TOKEN};
+use super::table::{self, Table, TableRow};
+use super::txn::{KvVerb, TxnOperation};
+use super::{Command, CommandExecution, Key, State, WatchSubject};
 use crate::api::config_entry::SERVICE_INTENTIONS;
 use crate::codec::stored;
 use crate::error::Error;
 use crate::limits::MAX_REPLICAS;
 use crate::state::refusal::{Refusal, Result};
 
-pub use lineage::{Ancestor, Lineage};
-pub use records::{Item, Record, Update};
+pub use lineage::{DatasetAncestor, DatasetLineage};
+pub use records::{ReplicaRecord, ReplicaRecordId, ReplicaUpdate};
 
 /// A part of the refusal of a write to a replica.
 pub const READ_ONLY_COPY: &str = "are a read-only copy from datacenter";
 
 /// What a replica is a copy of.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Dataset {
+pub enum ReplicatedDataset {
     /// Policies, roles, and the tokens that are not local.
     Acl,
     /// The keys with a prefix.
@@ -39,20 +39,20 @@ pub enum Dataset {
     Config,
 }
 
-impl Dataset {
+impl ReplicatedDataset {
     /// What an operator does to end its replication.
     pub fn how_to_end(&self) -> &'static str {
         match self {
-            Dataset::Acl | Dataset::Config => "name this datacenter in primary_datacenter",
-            Dataset::Prefix(_) => "set their source in replication.prefixes to \"\"",
+            ReplicatedDataset::Acl | ReplicatedDataset::Config => "name this datacenter in primary_datacenter",
+            ReplicatedDataset::Prefix(_) => "set their source in replication.prefixes to \"\"",
         }
     }
 
     fn key(&self) -> Key {
         match self {
-            Dataset::Acl => Key::from("a"),
-            Dataset::Config => Key::from("c"),
-            Dataset::Prefix(prefix) => Key::from(&[b"k", prefix.as_bytes()].concat()[..]),
+            ReplicatedDataset::Acl => Key::from("a"),
+            ReplicatedDataset::Config => Key::from("c"),
+            ReplicatedDataset::Prefix(prefix) => Key::from(&[b"k", prefix.as_bytes()].concat()[..]),
         }
     }
 
@@ -63,19 +63,19 @@ impl Dataset {
     }
 }
 
-impl std::fmt::Display for Dataset {
+impl std::fmt::Display for ReplicatedDataset {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Dataset::Acl => f.write_str("tokens, policies and roles"),
-            Dataset::Config => f.write_str("config entries and intentions"),
-            Dataset::Prefix(prefix) => write!(f, "the keys under \"{prefix}\""),
+            ReplicatedDataset::Acl => f.write_str("tokens, policies and roles"),
+            ReplicatedDataset::Config => f.write_str("config entries and intentions"),
+            ReplicatedDataset::Prefix(prefix) => write!(f, "the keys under \"{prefix}\""),
         }
     }
 }
 
 /// Where a replica comes from.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Source {
+pub struct ReplicaSource {
     pub datacenter: String,
     /// Whether tokens come with the digests of their secrets only.
     pub hashed: bool,
@@ -83,34 +83,34 @@ pub struct Source {
 
 /// A state of the source. Indexes of different clusters cannot be compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Position {
+pub struct ReplicaPosition {
     pub cluster: Uuid,
     pub index: u64,
 }
 
-impl Position {
+impl ReplicaPosition {
     /// Whether this state has all changes of the other one.
-    pub fn includes(self, other: Position) -> bool {
+    pub fn includes(self, other: ReplicaPosition) -> bool {
         self.cluster == other.cluster && self.index >= other.index
     }
 }
 
 /// What a batch must follow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Cursor {
+pub struct ReplicaCursor {
     /// The number of the entry that began the replica, or began it anew.
     pub generation: u64,
     /// `None` until the first complete copy, and after a restore.
-    pub position: Option<Position>,
+    pub position: Option<ReplicaPosition>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaRow {
-    pub dataset: Dataset,
-    pub source: Source,
-    pub cursor: Cursor,
+    pub dataset: ReplicatedDataset,
+    pub source: ReplicaSource,
+    pub cursor: ReplicaCursor,
     /// The batch whose parts are staged.
-    staged: Option<Staged>,
+    staged: Option<StagedReplicaBatch>,
 }
 
 impl ReplicaRow {
@@ -122,7 +122,7 @@ impl ReplicaRow {
 
 /// A batch that comes in parts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Staged {
+pub struct StagedReplicaBatch {
     /// The proposer drew it at random.
     pub batch: Uuid,
     /// The number of its parts so far.
@@ -130,17 +130,17 @@ pub struct Staged {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Part(Vec<Update>);
+pub(super) struct ReplicaBatchPart(Vec<ReplicaUpdate>);
 
 stored!(ReplicaRow, "replica row", version 1);
 
-stored!(Part, "part of a replicated batch", version 1);
+stored!(ReplicaBatchPart, "part of a replicated batch", version 1);
 
-impl Row for ReplicaRow {
+impl TableRow for ReplicaRow {
     const TABLE: u8 = table::id::REPLICAS;
 }
 
-impl Row for Part {
+impl TableRow for ReplicaBatchPart {
     const TABLE: u8 = table::id::REPLICA_PARTS;
 }
 
@@ -149,31 +149,36 @@ impl Row for Part {
 pub enum ReplicaChange {
     /// Makes the data read-only, or changes its source.
     Start {
-        source: Source,
+        source: ReplicaSource,
         /// Whether the copy may replace data of this datacenter.
         overwrite: bool,
     },
     /// Makes the data this datacenter's own.
     Stop,
     /// Stages the part that follows `staged`. The first part of a batch drops those of another.
-    Stage { staged: Staged, updates: Vec<Update> },
+    Stage { staged: StagedReplicaBatch, updates: Vec<ReplicaUpdate> },
     /// Applies the staged parts, if there are any, and these updates.
-    Apply { after: Cursor, position: Position, staged: Option<Staged>, updates: Vec<Update> },
+    Apply {
+        after: ReplicaCursor,
+        position: ReplicaPosition,
+        staged: Option<StagedReplicaBatch>,
+        updates: Vec<ReplicaUpdate>,
+    },
     /// Stores the lineage of a complete copy, if that is from this cluster.
-    SetLineage { cluster: Uuid, lineage: Lineage },
+    SetLineage { cluster: Uuid, lineage: DatasetLineage },
     /// [`ReplicaChange::Stop`], after which the lineage of the data ends with this datacenter.
-    Promote(Ancestor),
+    Promote(DatasetAncestor),
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Replicas {
+pub struct ReplicaTables {
     pub(super) rows: Table<ReplicaRow>,
-    pub(super) parts: Table<Part>,
-    pub(super) lineages: Table<Lineage>,
+    pub(super) parts: Table<ReplicaBatchPart>,
+    pub(super) lineages: Table<DatasetLineage>,
 }
 
-impl Replicas {
-    pub fn get(&self, dataset: &Dataset) -> Option<&ReplicaRow> {
+impl ReplicaTables {
+    pub fn get(&self, dataset: &ReplicatedDataset) -> Option<&ReplicaRow> {
         self.rows.get(dataset.key().as_bytes()).map(|row| &**row)
     }
 
@@ -190,8 +195,10 @@ impl Replicas {
     fn of_key(&self, key: &Key, tree: bool) -> Option<&ReplicaRow> {
         let key = key.as_bytes();
         self.iter().find(|row| match &row.dataset {
-            Dataset::Prefix(own) => key.starts_with(own.as_bytes()) || (tree && own.as_bytes().starts_with(key)),
-            Dataset::Acl | Dataset::Config => false,
+            ReplicatedDataset::Prefix(own) => {
+                key.starts_with(own.as_bytes()) || (tree && own.as_bytes().starts_with(key))
+            }
+            ReplicatedDataset::Acl | ReplicatedDataset::Config => false,
         })
     }
 
@@ -199,26 +206,26 @@ impl Replicas {
         self.rows.insert(row.dataset.key(), row);
     }
 
-    fn take_parts(&mut self, dataset: &Dataset) -> Vec<Update> {
+    fn take_parts(&mut self, dataset: &ReplicatedDataset) -> Vec<ReplicaUpdate> {
         let keys: Vec<Key> = self.parts.prefix(&dataset.staging_key(), None).map(|(key, _)| key.clone()).collect();
         keys.iter().filter_map(|key| self.parts.remove(key.as_bytes())).flat_map(|part| part.0.clone()).collect()
     }
 
-    fn stop(&mut self, dataset: &Dataset) {
+    fn stop(&mut self, dataset: &ReplicatedDataset) {
         self.take_parts(dataset);
         self.rows.remove(dataset.key().as_bytes());
     }
 
     /// Begins these replicas anew, because a restore has replaced their content.
-    pub(super) fn restart(&mut self, replicas: &Replicas, generation: u64) {
+    pub(super) fn restart(&mut self, replicas: &ReplicaTables, generation: u64) {
         probe!(replicas.rows.len() > 0, "a restore begins the replicas anew");
-        let cursor = Cursor { generation, position: None };
+        let cursor = ReplicaCursor { generation, position: None };
         replicas.iter().for_each(|row| self.set(ReplicaRow { cursor, staged: None, ..row.clone() }));
     }
 }
 
 impl State {
-    pub fn replicas(&self) -> &Replicas {
+    pub fn replicas(&self) -> &ReplicaTables {
         &self.replicas
     }
 
@@ -226,18 +233,18 @@ impl State {
     ///
     /// # Errors
     /// [`Error::Request`] with the cause and the cure.
-    pub fn check_replica(&self, dataset: &Dataset, overwrite: bool) -> Result<(), Error> {
+    pub fn check_replica(&self, dataset: &ReplicatedDataset, overwrite: bool) -> Result<(), Error> {
         Ok(self.admit_replica(dataset, overwrite)?)
     }
 
-    fn admit_replica(&self, dataset: &Dataset, overwrite: bool) -> Result<()> {
+    fn admit_replica(&self, dataset: &ReplicatedDataset, overwrite: bool) -> Result<()> {
         if self.replicas.get(dataset).is_some() {
             return Ok(());
         }
         if self.replicas.rows.len() >= MAX_REPLICAS {
             return Err(Refusal::TooManyReplicas { dataset: dataset.clone() });
         }
-        if let Dataset::Prefix(prefix) = dataset {
+        if let ReplicatedDataset::Prefix(prefix) = dataset {
             if let Some(other) = self.replicas.of_key(prefix, true) {
                 return Err(Refusal::ReplicaOverlaps { dataset: dataset.clone(), other: other.dataset.clone() });
             }
@@ -253,16 +260,16 @@ impl State {
     }
 
     /// Whether a first copy would replace more than the configuration has created.
-    pub fn has_own(&self, dataset: &Dataset) -> bool {
+    pub fn has_own(&self, dataset: &ReplicatedDataset) -> bool {
         match dataset {
-            Dataset::Acl => {
+            ReplicatedDataset::Acl => {
                 let created =
                     self.acl.all_tokens().any(|(id, row)| id != ANONYMOUS && row.token.description != INITIAL_TOKEN);
                 // Two policies are built in.
                 created || self.acl.policies.len() > 2 || self.acl.roles.len() > 0
             }
-            Dataset::Config => !self.config.is_empty(),
-            Dataset::Prefix(prefix) => self.kv.prefix(prefix.as_bytes()).next().is_some(),
+            ReplicatedDataset::Config => !self.config.is_empty(),
+            ReplicatedDataset::Prefix(prefix) => self.kv.prefix(prefix.as_bytes()).next().is_some(),
         }
     }
 
@@ -285,23 +292,23 @@ impl State {
             Command::KvDeleteTree { prefix } => replicas.of_key(prefix, true),
             Command::KvFenced { key, verb, .. } => replicas.of_key(key, *verb == KvVerb::DeleteTree),
             Command::Txn(operations) => operations.iter().find_map(|operation| match operation {
-                Operation::Kv { key, verb } if !operation.only_reads() => {
+                TxnOperation::Kv { key, verb } if !operation.only_reads() => {
                     replicas.of_key(key, *verb == KvVerb::DeleteTree)
                 }
                 _ => None,
             }),
-            Command::Config(_) => replicas.get(&Dataset::Config),
+            Command::Config(_) => replicas.get(&ReplicatedDataset::Config),
             Command::Acl(change) => replicas.acl().filter(|row| match &**change {
-                Change::SetToken { token, .. }
-                | Change::SetExtendedToken { token, .. }
-                | Change::Identity(super::acl::IdentityChange::CreateToken { token, .. }) => {
+                AclChange::SetToken { token, .. }
+                | AclChange::SetExtendedToken { token, .. }
+                | AclChange::Identity(super::acl::IdentityChange::CreateToken { token, .. }) => {
                     !token.local || row.source.hashed
                 }
-                Change::SetAuthMethod(_)
-                | Change::DropAuthMethod(_)
-                | Change::SetBindingRule { .. }
-                | Change::DropBindingRule(_) => false,
-                Change::DropToken(accessor) => self.acl.token(*accessor).is_some_and(|row| !row.token.local),
+                AclChange::SetAuthMethod(_)
+                | AclChange::DropAuthMethod(_)
+                | AclChange::SetBindingRule { .. }
+                | AclChange::DropBindingRule(_) => false,
+                AclChange::DropToken(accessor) => self.acl.token(*accessor).is_some_and(|row| !row.token.local),
                 _ => true,
             }),
             _ => None,
@@ -316,16 +323,16 @@ impl State {
 
     pub(super) fn change_replica(
         &mut self,
-        dataset: &Dataset,
+        dataset: &ReplicatedDataset,
         change: &ReplicaChange,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<bool> {
         match (change, self.replicas.get(dataset).cloned()) {
             (ReplicaChange::Start { source, .. }, Some(row)) if row.source == *source => {}
             (ReplicaChange::Start { source, overwrite }, _) => {
                 self.admit_replica(dataset, *overwrite)?;
                 self.replicas.take_parts(dataset);
-                let cursor = Cursor { generation: self.entries, position: None };
+                let cursor = ReplicaCursor { generation: self.entries, position: None };
                 self.replicas.set(ReplicaRow {
                     dataset: dataset.clone(),
                     source: source.clone(),
@@ -336,7 +343,7 @@ impl State {
             (ReplicaChange::Stop, _) => self.replicas.stop(dataset),
             (ReplicaChange::Promote(owner), _) => {
                 probe!("a replica is promoted");
-                if let Some(Lineage(ancestors)) = self.replicas.lineage(dataset).cloned() {
+                if let Some(DatasetLineage(ancestors)) = self.replicas.lineage(dataset).cloned() {
                     self.replicas.set_lineage(dataset, &[ancestors, vec![owner.clone()]].concat())?;
                 }
                 self.replicas.stop(dataset);
@@ -353,8 +360,8 @@ impl State {
                     self.replicas.take_parts(dataset);
                 }
                 let key = [&dataset.staging_key()[..], &staged.parts.to_be_bytes()].concat();
-                self.replicas.parts.insert(Key::from(&key[..]), Part(updates.clone()));
-                let staged = Some(Staged { parts: staged.parts.saturating_add(1), ..*staged });
+                self.replicas.parts.insert(Key::from(&key[..]), ReplicaBatchPart(updates.clone()));
+                let staged = Some(StagedReplicaBatch { parts: staged.parts.saturating_add(1), ..*staged });
                 self.replicas.set(ReplicaRow { staged, ..row });
             }
             (ReplicaChange::Apply { after, position, staged, updates }, Some(row))
@@ -365,18 +372,18 @@ impl State {
                 parts.retain(|_| staged.is_some());
                 self.apply_updates(dataset, parts.iter().chain(updates), step)?;
                 // Otherwise anybody could create a first token when this datacenter becomes the primary one.
-                if *dataset == Dataset::Acl && self.bootstrapped() == 0 {
-                    step.touch(Subject::Bootstrap, Key::from(""));
+                if *dataset == ReplicatedDataset::Acl && self.bootstrapped() == 0 {
+                    step.touch(WatchSubject::Bootstrap, Key::from(""));
                 }
                 // A copy ends when its source says so, also after a later promotion.
-                if let (Dataset::Prefix(prefix), None) = (dataset, after.position) {
+                if let (ReplicatedDataset::Prefix(prefix), None) = (dataset, after.position) {
                     self.keep_keys(prefix);
                 }
                 // A proxy denies until the first copy is there, so it must hear of one that changes nothing.
-                if *dataset == Dataset::Config && after.position.is_none() {
-                    step.touch(Subject::Config, super::config::key(SERVICE_INTENTIONS, ""));
+                if *dataset == ReplicatedDataset::Config && after.position.is_none() {
+                    step.touch(WatchSubject::Config, super::config::key(SERVICE_INTENTIONS, ""));
                 }
-                let cursor = Cursor { position: Some(*position), ..*after };
+                let cursor = ReplicaCursor { position: Some(*position), ..*after };
                 self.replicas.set(ReplicaRow { cursor, staged: None, ..row });
             }
             (ReplicaChange::Stage { .. } | ReplicaChange::Apply { .. } | ReplicaChange::SetLineage { .. }, _) => {
@@ -387,7 +394,7 @@ impl State {
     }
 }
 
-impl Replicas {
+impl ReplicaTables {
     pub(super) fn assert_consistent(&self) {
         let mut parts = 0;
         for row in self.iter() {

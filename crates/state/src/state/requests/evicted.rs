@@ -11,24 +11,26 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_128;
 
-use super::shares::Owner;
+use super::shares::RequestIdOwner;
 use crate::codec::stored;
 use crate::limits::{EVICTED_ID_BYTES, EVICTED_ID_ROW_BYTES, EVICTED_ID_TOKENS, REQUEST_MEMORY};
-use crate::state::declared::Rows;
+use crate::state::declared::TableDeclaration;
 use crate::state::digest::RowHash;
-use crate::state::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore};
-use crate::state::table::{self, Row, Table};
+use crate::state::lifecycle::{
+    AtQuota, OnBackup, OnConsulImport, OnPromotion, OnReplication, OnRestore, RebuiltBy, TableLifecycle,
+};
+use crate::state::table::{self, Table, TableRow};
 use crate::state::{Key, LogTime};
 
 /// The hash of an id has its first bit set, and the mark of a token has not.
-type Hash = [u8; 4];
+type EvictedIdHash = [u8; 4];
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(in crate::state) struct Hashes(Bytes);
 
 stored!(Hashes, "hashes of evicted request ids", version 1);
 
-impl Row for Hashes {
+impl TableRow for Hashes {
     const TABLE: u8 = table::id::EVICTED_IDS;
 
     fn fields(&self, hash: &mut RowHash) -> bool {
@@ -37,18 +39,18 @@ impl Row for Hashes {
     }
 }
 
-pub(in crate::state) static EVICTED_IDS: Rows<Hashes> = Rows {
+pub(in crate::state) static EVICTED_IDS: TableDeclaration<Hashes> = TableDeclaration {
     name: "hashes of evicted request ids",
     kind: "Request",
     of: |state| &state.requests.evicted.rows,
     load: |state, key, row| drop(state.requests.evicted.rows.insert(key, row)),
-    lifecycle: Lifecycle {
-        backup: Backup::Omitted(|state| state.requests = Default::default()),
-        restore: Restore::Keep(|state, at| state.requests = at.own.requests.clone()),
-        rebuild: Rebuild::Nobody,
-        import: Import::Skipped,
-        replication: Replication::Local,
-        promotion: Promotion::Unchanged,
+    lifecycle: TableLifecycle {
+        backup: OnBackup::Omitted(|state| state.requests = Default::default()),
+        restore: OnRestore::Keep(|state, at| state.requests = at.own.requests.clone()),
+        rebuild: RebuiltBy::Nobody,
+        import: OnConsulImport::Skipped,
+        replication: OnReplication::Local,
+        promotion: OnPromotion::Unchanged,
         quota: AtQuota::Accepted,
     },
 };
@@ -68,21 +70,21 @@ fn key(period: u64, incarnation: &[u8]) -> [u8; 9] {
     key
 }
 
-fn id_hash(incarnation: &[u8], sequence: u64) -> Hash {
+fn id_hash(incarnation: &[u8], sequence: u64) -> EvictedIdHash {
     (XxHash3_128::oneshot_with_seed(sequence, incarnation) as u32 | (1 << 31)).to_be_bytes()
 }
 
-fn token_mark(owner: Owner) -> Hash {
+fn token_mark(owner: RequestIdOwner) -> EvictedIdHash {
     (XxHash3_128::oneshot(owner.unwrap_or_default().as_bytes()) as u32 % EVICTED_ID_TOKENS).to_be_bytes()
 }
 
-fn contains(hashes: &[u8], hash: Hash) -> bool {
+fn contains(hashes: &[u8], hash: EvictedIdHash) -> bool {
     hashes.as_chunks().0.contains(&hash)
 }
 
 impl Evicted {
     /// Adds the sequences of an incarnation that was last used at this time, each with its token.
-    pub(super) fn add(&mut self, incarnation: &[u8], time: LogTime, ids: impl Iterator<Item = (u64, Owner)>) {
+    pub(super) fn add(&mut self, incarnation: &[u8], time: LogTime, ids: impl Iterator<Item = (u64, RequestIdOwner)>) {
         let key = key(period(time), incarnation);
         let mut hashes = self.rows.get(&key).map_or_else(Vec::new, |row| row.0.to_vec());
         let before = hashes.len();
@@ -103,11 +105,11 @@ impl Evicted {
     }
 
     /// Whether ids of this token were evicted without a hash, perhaps of this incarnation.
-    pub(super) fn has_overflowed(&self, incarnation: &[u8], owner: Owner, now: LogTime) -> bool {
+    pub(super) fn has_overflowed(&self, incarnation: &[u8], owner: RequestIdOwner, now: LogTime) -> bool {
         self.has(incarnation, now, || token_mark(owner))
     }
 
-    fn has(&self, incarnation: &[u8], now: LogTime, hash: impl Fn() -> Hash) -> bool {
+    fn has(&self, incarnation: &[u8], now: LogTime, hash: impl Fn() -> EvictedIdHash) -> bool {
         let is_in = |period| self.rows.get(&key(period, incarnation)).is_some_and(|row| contains(&row.0, hash()));
         self.rows.len() > 0 && (period(now).saturating_sub(1)..=period(now)).any(is_in)
     }

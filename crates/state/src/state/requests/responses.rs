@@ -7,12 +7,12 @@ use std::cmp::Reverse;
 
 use uuid::Uuid;
 
-use super::shares::Owner;
+use super::shares::RequestIdOwner;
 use crate::limits::{MAX_RESPONSE_BYTES, SMALL_RESPONSE};
 use crate::state::formats::Semantics;
 use crate::state::index::{OrdMap, OrdSet};
 use crate::state::table::Table;
-use crate::state::{EncodedResponse, EntryCaller, Key, Reply, RequestId, Response};
+use crate::state::{CommandReply, CommandResponse, EncodedResponse, EntryCaller, Key, RequestId};
 
 /// The length of an incarnation and a sequence.
 const ID: usize = 24;
@@ -23,10 +23,10 @@ pub(in crate::state) struct Responses {
     /// The rows above [`SMALL_RESPONSE`], by size. Derived from the rows, not stored.
     large: OrdSet<(u64, Key)>,
     /// The same rows by their token, with the largest first.
-    large_by_owner: OrdSet<(Owner, Reverse<u64>, Key)>,
+    large_by_owner: OrdSet<(RequestIdOwner, Reverse<u64>, Key)>,
     /// The size of those rows for each token, and the tokens by that size.
-    large_bytes: OrdMap<Owner, u64>,
-    owners_by_bytes: OrdSet<(u64, Owner)>,
+    large_bytes: OrdMap<RequestIdOwner, u64>,
+    owners_by_bytes: OrdSet<(u64, RequestIdOwner)>,
 }
 
 fn id_bytes(id: &RequestId) -> [u8; ID] {
@@ -58,7 +58,7 @@ impl Responses {
     }
 
     /// The sequences and tokens of an incarnation's responses. None if the incarnation is a server's own.
-    pub(super) fn of_client(&self, incarnation: &[u8]) -> impl Iterator<Item = (u64, Owner)> {
+    pub(super) fn of_client(&self, incarnation: &[u8]) -> impl Iterator<Item = (u64, RequestIdOwner)> {
         self.rows.prefix(incarnation, None).map_while(|(key, _)| {
             let sequence = key.as_bytes().get(..ID)?.last_chunk()?;
             let EntryCaller { token, fingerprint } = caller_of(key);
@@ -119,7 +119,7 @@ impl Responses {
 
     fn forget(&mut self, (size, key): (u64, Key), revision: u64) {
         self.unindex(size, key.clone());
-        self.rows.insert(key, Response { revision, reply: Ok(Reply::Forgotten) }.encode());
+        self.rows.insert(key, CommandResponse { revision, reply: Ok(CommandReply::Forgotten) }.encode());
     }
 
     fn unindex(&mut self, size: u64, key: Key) {
@@ -130,7 +130,7 @@ impl Responses {
         }
     }
 
-    fn count(&mut self, owner: Owner, change: impl FnOnce(u64) -> u64) {
+    fn count(&mut self, owner: RequestIdOwner, change: impl FnOnce(u64) -> u64) {
         let before = self.large_bytes.remove(&owner).unwrap_or(0);
         self.owners_by_bytes.remove(&(before, owner));
         let bytes = change(before);

@@ -11,37 +11,37 @@ use crate::state::Key;
 use crate::state::index::{OrdMap, OrdSet};
 
 /// The accessor id of a token. All writes without a token have one owner.
-pub(super) type Owner = Option<Uuid>;
+pub(super) type RequestIdOwner = Option<Uuid>;
 
 /// What one incarnation takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Share {
-    pub owner: Owner,
+pub(super) struct IncarnationUsage {
+    pub owner: RequestIdOwner,
     /// The last entry that used it. No two incarnations have the same.
     pub used: u64,
     pub responses: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-struct Totals {
+struct RequestIdTotals {
     incarnations: usize,
     responses: usize,
 }
 
 /// For each owner, a count and the last use of its idlest incarnation. Among equal counts, the idlest one is the greatest.
-type Ranking = OrdSet<(usize, Reverse<u64>)>;
+type OwnerRanking = OrdSet<(usize, Reverse<u64>)>;
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(super) struct Shares {
-    by_incarnation: OrdMap<Key, Share>,
-    by_owner: OrdSet<(Owner, u64)>,
-    totals: OrdMap<Owner, Totals>,
-    by_incarnations: Ranking,
-    by_responses: Ranking,
+pub(super) struct RequestIdUsage {
+    by_incarnation: OrdMap<Key, IncarnationUsage>,
+    by_owner: OrdSet<(RequestIdOwner, u64)>,
+    totals: OrdMap<RequestIdOwner, RequestIdTotals>,
+    by_incarnations: OwnerRanking,
+    by_responses: OwnerRanking,
 }
 
-impl Shares {
-    pub fn set(&mut self, incarnation: &[u8], share: Option<Share>) {
+impl RequestIdUsage {
+    pub fn set(&mut self, incarnation: &[u8], share: Option<IncarnationUsage>) {
         let old = self.by_incarnation.get(incarnation).copied();
         if old == share {
             return;
@@ -74,7 +74,11 @@ impl Shares {
         self.by_responses.get_max().map(|(_, Reverse(used))| *used)
     }
 
-    fn change(&mut self, owner: Owner, change: impl FnOnce(&mut OrdSet<(Owner, u64)>, &mut Totals)) {
+    fn change(
+        &mut self,
+        owner: RequestIdOwner,
+        change: impl FnOnce(&mut OrdSet<(RequestIdOwner, u64)>, &mut RequestIdTotals),
+    ) {
         let mut totals = self.totals.remove(&owner).unwrap_or_default();
         if let Some(idlest) = self.idlest(owner) {
             self.by_incarnations.remove(&(totals.incarnations, idlest));
@@ -88,16 +92,16 @@ impl Shares {
         }
     }
 
-    fn idlest(&self, owner: Owner) -> Option<Reverse<u64>> {
+    fn idlest(&self, owner: RequestIdOwner) -> Option<Reverse<u64>> {
         self.by_owner.group(owner).next().copied().map(Reverse)
     }
 }
 
-impl Shares {
-    pub(super) fn assert_consistent(&self, shares: impl Iterator<Item = (Key, Share)>) {
+impl RequestIdUsage {
+    pub(super) fn assert_consistent(&self, shares: impl Iterator<Item = (Key, IncarnationUsage)>) {
         self.by_incarnation.assert_entries(shares);
         self.by_owner.assert_entries(self.by_incarnation.values().map(|share| (share.owner, share.used)));
-        let mut totals = std::collections::BTreeMap::<Owner, Totals>::new();
+        let mut totals = std::collections::BTreeMap::<RequestIdOwner, RequestIdTotals>::new();
         for share in self.by_incarnation.values() {
             let own = totals.entry(share.owner).or_default();
             own.incarnations += 1;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::fork::BackupPosition;
 use crate::state::metadata::ClusterMetadata;
-use crate::state::{Acl, State};
+use crate::state::{AclTables, State};
 
 /// The cluster version from which on a restore can do that.
 pub const KEEPS_ACCESS_SINCE: u8 = 13;
@@ -39,7 +39,7 @@ impl State {
     /// Prepares this backup, so that its restore leaves a cluster its access control, users, intentions and protections.
     pub fn take_access_of(&mut self, cluster: &State) {
         // A restore keeps the cluster's tokens, policies and roles if its backup has no token.
-        self.acl = Acl::default();
+        self.acl = AclTables::default();
         self.users = cluster.users.clone();
         self.config.take_intentions_of(&cluster.config);
         self.add_protections(cluster.rules());

@@ -14,12 +14,12 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::staged::saved_table;
-use super::{Jump, Rows, Staging, unpack, unreadable};
+use super::{BackupPartRows, RestoreStaging, RevisionJump, unpack, unreadable};
 use crate::limits::{MAX_ARCHIVE_DATA, MAX_CHECKPOINT_KEY, MAX_DRAFTS};
-use crate::state::lifecycle::{Lifecycle, Restore};
+use crate::state::lifecycle::{OnRestore, TableLifecycle};
 use crate::state::refusal::{Refusal, Result};
-use crate::state::table::{self, Row};
-use crate::state::{Key, State, Step, declared};
+use crate::state::table::{self, TableRow};
+use crate::state::{CommandExecution, Key, State, declared};
 
 /// What the state must know to reserve the revision of a restore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,19 +53,19 @@ pub(in crate::state) struct Plan {
     pub keeps_access: bool,
 }
 
-impl Row for Plan {
+impl TableRow for Plan {
     const TABLE: u8 = table::id::RESTORE_PLAN;
 }
 
-pub(in crate::state) static PLAN: declared::Rows<Plan> = declared::Rows {
+pub(in crate::state) static PLAN: declared::TableDeclaration<Plan> = declared::TableDeclaration {
     name: "plan of a restore",
     kind: "Restore",
     of: |state| &state.staging.plan,
     load: |state, key, row| drop(Arc::make_mut(&mut state.staging.plan).insert(key, row)),
-    lifecycle: Lifecycle::unsaved(|state| state.staging = Staging::default(), Restore::Clear),
+    lifecycle: TableLifecycle::unsaved(|state| state.staging = RestoreStaging::default(), OnRestore::Clear),
 };
 
-impl Staging {
+impl RestoreStaging {
     fn set_plan(&mut self, plan: Plan) {
         Arc::make_mut(&mut self.plan).insert(Key::from(""), plan);
     }
@@ -73,10 +73,10 @@ impl Staging {
 
 impl State {
     /// Returns `false` unless this restore has just begun.
-    pub(in crate::state) fn plan_restore(&mut self, plan: RestorePlan, step: &Step<'_>) -> bool {
+    pub(in crate::state) fn plan_restore(&mut self, plan: RestorePlan, step: &CommandExecution<'_>) -> bool {
         let head = self.staging.head.filter(|head| head.id == plan.id && self.staging.parts.len() == 0);
         let Some(head) = head else { return false };
-        let jump = Jump::new(head.foreign, plan.backup_jumped_at, self.origin_of(plan.id));
+        let jump = RevisionJump::new(head.foreign, plan.backup_jumped_at, self.origin_of(plan.id));
         let revision = jump.revision(step.revision.saturating_add(plan.headroom), plan.backup_revision);
         self.staging.set_plan(Plan { revision, ..Plan::default() });
         true
@@ -97,8 +97,8 @@ impl State {
     pub(super) fn stage_part(&mut self, number: u32, part: &Bytes) -> Result<Bytes> {
         let Some(mut plan) = self.staging.plan.get(b"").map(|plan| Plan::clone(plan)) else { return Ok(part.clone()) };
         let had_keys = !self.staging.rows().kv.is_empty();
-        let mut rest = Rows(Vec::new());
-        for (id, key, row) in Rows::decode(part).map_err(unreadable)?.0 {
+        let mut rest = BackupPartRows(Vec::new());
+        for (id, key, row) in BackupPartRows::decode(part).map_err(unreadable)?.0 {
             if id == table::id::DRAFTS && had_keys {
                 return Err(Refusal::BackupPartOutOfOrder { number, staged: number.into() });
             }
@@ -124,7 +124,7 @@ impl State {
     }
 
     fn staged_footprint(&self) -> u64 {
-        let (Staging { parts, plan, .. }, rows) = (&self.staging, self.staging.rows());
+        let (RestoreStaging { parts, plan, .. }, rows) = (&self.staging, self.staging.rows());
         let rounding = parts.rounding() + plan.rounding() + rows.rounding();
         parts.footprint() + plan.footprint() + rows.footprint() + self.counted_rounding(rounding)
     }

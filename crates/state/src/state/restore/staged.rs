@@ -3,15 +3,15 @@
 
 use std::sync::{Arc, LazyLock};
 
-use super::Staging;
+use super::RestoreStaging;
 use crate::error::{Error, Result};
-use crate::state::declared::{Decisions, Declared, Insert};
-use crate::state::lifecycle::{Lifecycle, Restore, Restoring};
+use crate::state::declared::{DeclaredTable, InsertableTable, LifecycleDecisions};
+use crate::state::lifecycle::{OnRestore, RestoreContext, TableLifecycle};
 use crate::state::table::id;
 use crate::state::tables::TABLES;
-use crate::state::{Digest, Key, Loader, State, StoredRow};
+use crate::state::{Key, State, StateDigest, StateLoader, StoredRow};
 
-impl Staging {
+impl RestoreStaging {
     pub(super) fn rows(&self) -> &State {
         static EMPTY: LazyLock<State> = LazyLock::new(State::default);
         self.rows.as_deref().unwrap_or(&EMPTY)
@@ -23,13 +23,13 @@ impl Staging {
 }
 
 /// Only the tables of a backup are staged, so no staged state has another one.
-pub(super) fn saved_table(id: u8) -> Option<&'static dyn Insert> {
+pub(super) fn saved_table(id: u8) -> Option<&'static dyn InsertableTable> {
     TABLES.iter().find(|table| table.id() == id)?.saved()
 }
 
 pub(in crate::state) struct StagedRows;
 
-impl Declared for StagedRows {
+impl DeclaredTable for StagedRows {
     fn id(&self) -> u8 {
         id::STAGED
     }
@@ -38,13 +38,13 @@ impl Declared for StagedRows {
         "Restore"
     }
 
-    fn decisions(&self) -> Decisions {
-        Lifecycle::<()>::unsaved(|state| state.staging = Staging::default(), Restore::Clear)
+    fn decisions(&self) -> LifecycleDecisions {
+        TableLifecycle::<()>::unsaved(|state| state.staging = RestoreStaging::default(), OnRestore::Clear)
             .decisions("decoded rows of a restore")
     }
 
-    fn digest(&self, state: &State) -> Digest {
-        let Some(rows) = &state.staging.rows else { return Digest::default() };
+    fn digest(&self, state: &State) -> StateDigest {
+        let Some(rows) = &state.staging.rows else { return StateDigest::default() };
         nest_digest(TABLES.iter().map(|table| table.digest(rows)).sum())
     }
 
@@ -72,7 +72,7 @@ impl Declared for StagedRows {
         }
     }
 
-    fn load(&self, loader: &mut Loader, key: Key, bytes: &[u8]) -> Result<()> {
+    fn load(&self, loader: &mut StateLoader, key: Key, bytes: &[u8]) -> Result<()> {
         let damaged = || Error::Operator(format!("the stored state is damaged: {key:?} is not a staged row"));
         let (table, key) = key.as_bytes().split_first().ok_or_else(damaged)?;
         let table = saved_table(*table).ok_or_else(damaged)?;
@@ -80,7 +80,7 @@ impl Declared for StagedRows {
         Ok(())
     }
 
-    fn restore(&self, _: &mut State, _: &Restoring<'_>) {}
+    fn restore(&self, _: &mut State, _: &RestoreContext<'_>) {}
 }
 
 fn nest_row(StoredRow { table, mut key, row }: StoredRow) -> StoredRow {
@@ -89,6 +89,6 @@ fn nest_row(StoredRow { table, mut key, row }: StoredRow) -> StoredRow {
 }
 
 /// A staged row must not hash like the same row in the content. An odd factor loses no bit, and keeps the digest a sum.
-fn nest_digest(digest: Digest) -> Digest {
-    Digest(digest.0.wrapping_mul(0x9e37_79b9_7f4a_7c15))
+fn nest_digest(digest: StateDigest) -> StateDigest {
+    StateDigest(digest.0.wrapping_mul(0x9e37_79b9_7f4a_7c15))
 }

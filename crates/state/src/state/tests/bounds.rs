@@ -8,12 +8,12 @@ use crate::limits::{
     TRANSIENT_TABLE_BYTES,
 };
 use crate::state::folder::{AuthorStamp, FolderChange, RolloutReport};
-use crate::state::txn::{CatalogVerb, KvVerb, Operation};
+use crate::state::txn::{CatalogVerb, KvVerb, TxnOperation};
 
 const A: Uuid = Uuid::from_u128(0xa);
 const B: Uuid = Uuid::from_u128(0xb);
 
-fn apply(state: &mut State, command: Command) -> Result<Reply, Refusal> {
+fn apply(state: &mut State, command: Command) -> Result<CommandReply, Refusal> {
     state.apply(1, &entry(command), &mut Vec::new()).reply
 }
 
@@ -69,7 +69,8 @@ fn at_the_ceiling_an_ephemeral_node_gets_the_error_of_its_protocol() {
         command(ZooKeeperChange::Import(ZnodeImport { zxid: 1, nodes: vec![(format!("/{number}"), node)] }))
     });
     let handshake = SessionHandshake { session: 1, password: [0; 32], timeout: Duration::from_secs(9), zxid: 0 };
-    apply(&mut state, command(ZooKeeperChange::Open(handshake, Quota { client: String::new(), sessions: 1 }))).unwrap();
+    apply(&mut state, command(ZooKeeperChange::Open(handshake, SessionQuota { client: String::new(), sessions: 1 })))
+        .unwrap();
     let timer = state.zookeeper().sessions().next().unwrap().timer();
     for (version, expected) in [(9, None), (10, Some(ZooKeeperErrorCode::QuotaExceeded))] {
         state.upgrade(version, false);
@@ -83,7 +84,7 @@ fn at_the_ceiling_an_ephemeral_node_gets_the_error_of_its_protocol() {
             requests: vec![ZnodeWriteRequest::Ops(vec![create])],
         };
         let reply = apply(&mut state, command(ZooKeeperChange::Write(batch)));
-        let Ok(Reply::ZooKeeper(ZooKeeperOutcome::Written(written))) = reply else { panic!("{reply:?}") };
+        let Ok(CommandReply::ZooKeeper(ZooKeeperOutcome::Written(written))) = reply else { panic!("{reply:?}") };
         assert_eq!(written[0].result.as_ref().err().map(|failure| failure.code), expected);
     }
 }
@@ -145,14 +146,15 @@ fn every_verb_that_returns_a_row_counts_its_size() {
     let check = catalog::Check { id: "c".into(), output: large.clone(), ..Default::default() };
     let on_catalog = |verb| {
         vec![
-            Operation::Service { node: "n".into(), service: service.clone(), verb },
-            Operation::Check { node: "n".into(), check: check.clone(), verb },
+            TxnOperation::Service { node: "n".into(), service: service.clone(), verb },
+            TxnOperation::Check { node: "n".into(), check: check.clone(), verb },
         ]
     };
     apply(&mut state, set("k", &large)).unwrap();
     apply(&mut state, Command::Txn(on_catalog(CatalogVerb::Set))).unwrap();
-    let on_key = [KvVerb::Get, KvVerb::GetOrEmpty, KvVerb::GetTree].map(|verb| Operation::Kv { key: "k".into(), verb });
-    let ranges = Operation::GetRanges(vec![etcd::KeyRange::prefix(b"")]);
+    let on_key =
+        [KvVerb::Get, KvVerb::GetOrEmpty, KvVerb::GetTree].map(|verb| TxnOperation::Kv { key: "k".into(), verb });
+    let ranges = TxnOperation::GetRanges(vec![etcd::KeyRange::prefix(b"")]);
     for (number, read) in on_catalog(CatalogVerb::Get).into_iter().chain(on_key).chain([ranges]).enumerate() {
         assert_eq!(state.returned_bytes(&vec![read; 3], usize::MAX) / large.len(), 3, "read {number}");
     }
@@ -167,13 +169,13 @@ fn a_command_that_fails_after_it_has_granted_and_freed_a_lock_stops_no_server() 
     }
     let mut touched = Vec::new();
     state.revision += 1;
-    let mut step = Step::new(state.revision, 1, LogTime(0), &mut touched);
+    let mut step = CommandExecution::new(state.revision, 1, LogTime(0), &mut touched);
     step.grant(&"l".into()).unwrap();
     state.kv.let_go(&"l".into(), &mut step);
     assert_eq!(state.conclude(Err(Refusal::EmptyKey), &mut step), Err(Refusal::PartlyApplied));
     assert!(load(rows(&state)).unwrap() == state);
 
     let time = state.next_due().unwrap();
-    state.apply(1, &Entry { time, ..entry(Command::LockPass) }, &mut Vec::new());
-    assert_eq!(state.kv.get(b"l").unwrap().holder, Some(Holder { session: B, fence: step.revision + 1 }));
+    state.apply(1, &CommandEntry { time, ..entry(Command::LockPass) }, &mut Vec::new());
+    assert_eq!(state.kv.get(b"l").unwrap().holder, Some(LockHolder { session: B, fence: step.revision + 1 }));
 }

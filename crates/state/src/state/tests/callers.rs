@@ -4,7 +4,7 @@ use super::*;
 use crate::codec;
 use crate::limits::MAX_REVOCATIONS;
 use crate::secret::Secret;
-use crate::state::acl::{Change, Grants, Policy, Role, Token};
+use crate::state::acl::{AclChange, AclGrants, AclPolicy, AclRole, AclToken};
 use crate::state::folder::{FolderChange, FolderCommit, FolderRule, KeyEdit};
 
 const TOKEN: Uuid = Uuid::from_u128(10);
@@ -15,22 +15,22 @@ const POLICY_OF_ROLE: Uuid = Uuid::from_u128(13);
 const OTHER: Uuid = Uuid::from_u128(20);
 const CALLER: EntryCaller = EntryCaller { token: Some(TOKEN), fingerprint: Some(1) };
 
-fn acl(change: Change) -> Command {
+fn acl(change: AclChange) -> Command {
     Command::Acl(change.into())
 }
 
 fn policy(id: Uuid, new: bool) -> Command {
-    acl(Change::SetPolicy { id, new, policy: Policy { name: id.to_string(), ..Policy::default() } })
+    acl(AclChange::SetPolicy { id, new, policy: AclPolicy { name: id.to_string(), ..AclPolicy::default() } })
 }
 
 fn role(id: Uuid, new: bool, policies: &[Uuid]) -> Command {
-    let grants = Grants { policies: policies.into(), ..Grants::default() };
-    acl(Change::SetRole { id, new, role: Role { name: id.to_string(), grants, ..Role::default() } })
+    let grants = AclGrants { policies: policies.into(), ..AclGrants::default() };
+    acl(AclChange::SetRole { id, new, role: AclRole { name: id.to_string(), grants, ..AclRole::default() } })
 }
 
-fn token(accessor: Uuid, new: bool, grants: Grants) -> Command {
-    let token = Token { secret: Secret(format!("of {accessor}")), grants, ..Token::default() };
-    acl(Change::SetToken { accessor, new, token, life: None })
+fn token(accessor: Uuid, new: bool, grants: AclGrants) -> Command {
+    let token = AclToken { secret: Secret(format!("of {accessor}")), grants, ..AclToken::default() };
+    acl(AclChange::SetToken { accessor, new, token, life: None })
 }
 
 fn rule(prefix: &str, exists: bool) -> Command {
@@ -48,37 +48,40 @@ fn cluster(version: u8) -> State {
     state.upgrade(version, true);
     apply_all(&mut state, [POLICY, POLICY_OF_ROLE, OTHER].map(|id| policy(id, true)));
     apply_all(&mut state, [role(ROLE, true, &[POLICY_OF_ROLE]), role(OTHER, true, &[POLICY])]);
-    let grants = Grants { policies: vec![POLICY], roles: vec![ROLE], ..Grants::default() };
+    let grants = AclGrants { policies: vec![POLICY], roles: vec![ROLE], ..AclGrants::default() };
     apply_all(&mut state, [TOKEN, OTHER].map(|id| token(id, true, grants.clone())));
     state
 }
 
 /// Whether a write of [`TOKEN`] is refused if these commands overtake it.
 fn is_outdated(mut state: State, write: Command, overtaking: impl IntoIterator<Item = Command>) -> bool {
-    let write =
-        Entry { permissions_index: Some(state.index_of(Subject::Revoked)), caller: Some(CALLER), ..entry(write) };
+    let write = CommandEntry {
+        permissions_index: Some(state.index_of(WatchSubject::Revoked)),
+        caller: Some(CALLER),
+        ..entry(write)
+    };
     apply_all(&mut state, overtaking);
-    load(rows(&state)).unwrap().apply(1, &write, &mut Vec::new()).reply == Ok(Reply::PermissionsChanged)
+    load(rows(&state)).unwrap().apply(1, &write, &mut Vec::new()).reply == Ok(CommandReply::PermissionsChanged)
 }
 
 #[test]
 fn a_revocation_refuses_only_the_writes_that_it_concerns() {
     let unrelated =
-        [acl(Change::DropToken(OTHER)), policy(OTHER, false), acl(Change::DropRole(OTHER)), rule("b/", true)];
+        [acl(AclChange::DropToken(OTHER)), policy(OTHER, false), acl(AclChange::DropRole(OTHER)), rule("b/", true)];
     assert!(!is_outdated(cluster(STATE_FORMAT), set("a/k", ""), unrelated.clone()));
     for own in [
-        acl(Change::DropToken(TOKEN)),
-        token(TOKEN, false, Grants::default()),
+        acl(AclChange::DropToken(TOKEN)),
+        token(TOKEN, false, AclGrants::default()),
         policy(POLICY, false),
-        acl(Change::DropPolicy(POLICY)),
+        acl(AclChange::DropPolicy(POLICY)),
         role(ROLE, false, &[]),
-        acl(Change::DropRole(ROLE)),
+        acl(AclChange::DropRole(ROLE)),
         policy(POLICY_OF_ROLE, false),
-        acl(Change::DropPolicy(POLICY_OF_ROLE)),
+        acl(AclChange::DropPolicy(POLICY_OF_ROLE)),
         rule("a/", true),
         rule("", true),
         Command::Cluster(ClusterChange::RaiseAcl(AclMode::Deny)),
-        Command::Restore { id: OTHER, stage: restore::Stage::Again },
+        Command::Restore { id: OTHER, stage: restore::RestoreStage::Again },
     ] {
         for position in [0, 2, 4] {
             let mut overtaking = unrelated.to_vec();
@@ -130,7 +133,7 @@ fn a_rule_drops_only_the_uploads_with_its_keys() {
 fn a_request_id_belongs_to_one_request_and_one_token() {
     let request = Some(RequestId { incarnation: OTHER, born: 0, sequence: 1, acknowledged_below: 1 });
     let mut state = cluster(STATE_FORMAT);
-    let first = state.apply(1, &Entry { request, caller: Some(CALLER), ..entry(set("a", "")) }, &mut Vec::new());
+    let first = state.apply(1, &CommandEntry { request, caller: Some(CALLER), ..entry(set("a", "")) }, &mut Vec::new());
     let mut state = load(rows(&state)).unwrap();
     for (caller, reply) in [
         (Some(EntryCaller { fingerprint: Some(2), ..CALLER }), Err(Refusal::RequestIdReused)),
@@ -139,8 +142,8 @@ fn a_request_id_belongs_to_one_request_and_one_token() {
         (Some(CALLER), first.reply.clone()),
         (None, first.reply.clone()),
     ] {
-        let second = state.apply(1, &Entry { request, caller, ..entry(set("b", "")) }, &mut Vec::new());
-        assert_eq!(second, Response { revision: first.revision, reply }, "{caller:?}");
+        let second = state.apply(1, &CommandEntry { request, caller, ..entry(set("b", "")) }, &mut Vec::new());
+        assert_eq!(second, CommandResponse { revision: first.revision, reply }, "{caller:?}");
     }
     assert!(state.kv().get(b"b").is_none());
 }
@@ -150,7 +153,7 @@ fn a_guard_follows_the_bytes_of_its_entry() {
     let plain = codec::encode(&entry(set("a", "1"))).unwrap();
     let pinned = "0101100000000000000000000000000000000a0101";
     for (caller, version, tail) in [(None, 4, ""), (Some(CALLER), 10, pinned)] {
-        let guarded = Entry { caller, ..entry(set("a", "1")) };
+        let guarded = CommandEntry { caller, ..entry(set("a", "1")) };
         let bytes = codec::encode(&guarded).unwrap();
         assert_eq!((bytes[0], codec::hex(&bytes[5..])), (version, codec::hex(&plain[5..]) + tail));
         assert_eq!(codec::decode(&bytes), Ok(guarded));
@@ -165,7 +168,7 @@ fn a_revocation_and_the_refusals_of_an_id_have_pinned_bytes() {
     assert_eq!(codec::hex(&row.key), "00000000000000090000000000000000");
     assert_eq!(&row.row.unwrap()[5..], b"\x00\x06rule:a");
     for (refusal, code) in [(Refusal::RequestIdReused, 142), (Refusal::RequestIdOfAnotherToken, 143)] {
-        let bytes = codec::encode(&Response { revision: 1, reply: Err(refusal) }.encode()).unwrap();
+        let bytes = codec::encode(&CommandResponse { revision: 1, reply: Err(refusal) }.encode()).unwrap();
         assert_eq!(bytes.last(), Some(&code));
     }
 }

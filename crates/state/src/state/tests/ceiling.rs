@@ -6,14 +6,14 @@ use quorate_testkit::memory::Measurement;
 use super::lifecycle::{commands, empty, must};
 use super::*;
 use crate::limits::{KIB, MAX_CHECK_OUTPUT, MIB, MIN_RESERVE, MIN_SERVER_MEMORY, REGISTRATION_WORK};
-use crate::state::acl::{Change, Policy};
-use crate::state::catalog::{Check, Node, Service, Status};
+use crate::state::acl::{AclChange, AclPolicy};
+use crate::state::catalog::{Check, CheckStatus, Node, Service};
 use crate::state::memory_plan::MemoryPlan;
-use crate::state::txn::{CatalogVerb, Operation};
+use crate::state::txn::{CatalogVerb, TxnOperation};
 
 const SESSION: Uuid = Uuid::from_u128(0xa);
 
-fn apply(state: &mut State, command: Command) -> Result<Reply, Refusal> {
+fn apply(state: &mut State, command: Command) -> Result<CommandReply, Refusal> {
     state.apply(1, &entry(command), &mut Vec::new()).reply
 }
 
@@ -33,17 +33,17 @@ fn with_memory(mut state: State, memory: u64) -> State {
 
 fn on_node(service: Option<Service>, checks: Vec<Check>) -> Command {
     let node = Node { name: "n".into(), address: "10.0.0.1".into(), ..Node::default() };
-    Command::Register(Registration { node, skip_node: false, service, checks }.into())
+    Command::Register(CatalogRegistration { node, skip_node: false, service, checks }.into())
 }
 
 fn check(id: &str, output: usize) -> Command {
-    let check = Check { id: id.into(), output: "o".repeat(output), status: Status::Passing, ..Check::default() };
+    let check = Check { id: id.into(), output: "o".repeat(output), status: CheckStatus::Passing, ..Check::default() };
     on_node(None, vec![check])
 }
 
 fn policy(number: u128) -> Command {
-    let policy = Policy { name: format!("p{number}"), rules: "#".repeat(128 * KIB), ..Policy::default() };
-    Command::Acl(Change::SetPolicy { id: Uuid::from_u128(1000 + number), new: true, policy }.into())
+    let policy = AclPolicy { name: format!("p{number}"), rules: "#".repeat(128 * KIB), ..AclPolicy::default() };
+    Command::Acl(AclChange::SetPolicy { id: Uuid::from_u128(1000 + number), new: true, policy }.into())
 }
 
 fn session(id: Uuid) -> Command {
@@ -86,10 +86,11 @@ fn floods_of_all_kinds_stay_below_the_ceiling_and_leave_room_for_the_others() {
     let mut state = with_quota(&state, 1);
     flood(&mut state, |number| check(&format!("_service_maintenance:{number}"), MAX_CHECK_OUTPUT));
     flood(&mut state, lock);
-    let failed = Check { id: "old".into(), output: "timeout".into(), status: Status::Critical, ..Check::default() };
+    let failed =
+        Check { id: "old".into(), output: "timeout".into(), status: CheckStatus::Critical, ..Check::default() };
     must(&mut state, on_node(None, vec![failed]));
     let stored = &state.catalog.check("n", "old").unwrap().check;
-    assert_eq!((stored.status, stored.output.as_str()), (Status::Critical, "tim"));
+    assert_eq!((stored.status, stored.output.as_str()), (CheckStatus::Critical, "tim"));
     flood(&mut state, policy);
     must(&mut state, session(Uuid::max()));
     assert!(state.stored_bytes() > MIN_RESERVE / 2);
@@ -141,8 +142,8 @@ fn a_write_that_multiplies_tags_by_checks_is_refused_before_it_copies_them() {
     let service = Service { id: "s".into(), name: "s".into(), tags: vec!["t".repeat(250 * KIB)], ..Service::default() };
     let check = |number: usize| Check { id: number.to_string(), service_id: "s".into(), ..Check::default() };
     let verb = CatalogVerb::Set;
-    let set_service = Operation::Service { node: "n".into(), service: service.clone(), verb };
-    let set_checks = (0..127).map(|number| Operation::Check { node: "n".into(), check: check(number), verb });
+    let set_service = TxnOperation::Service { node: "n".into(), service: service.clone(), verb };
+    let set_checks = (0..127).map(|number| TxnOperation::Check { node: "n".into(), check: check(number), verb });
     let mut state = with_memory(empty(), MIN_SERVER_MEMORY);
     must(&mut state, on_node(None, Vec::new()));
     for command in [
@@ -182,11 +183,12 @@ fn checks_of_a_node_touch_each_of_its_instances_once() {
         must(&mut state, on_node(Some(service), Vec::new()));
     }
     let checks = Vec::from_iter((0..50).map(|number| Check { id: number.to_string(), ..Check::default() }));
-    let delete = |check: &Check| Operation::Check { node: "n".into(), check: check.clone(), verb: CatalogVerb::Delete };
+    let delete =
+        |check: &Check| TxnOperation::Check { node: "n".into(), check: check.clone(), verb: CatalogVerb::Delete };
     for command in [on_node(None, checks.clone()), Command::Txn(checks.iter().map(delete).collect())] {
         let mut touched = Vec::new();
         state.apply(1, &entry(command), &mut touched).reply.unwrap();
-        assert_eq!(touched.iter().filter(|change| change.subject == Subject::Service).count(), 50);
+        assert_eq!(touched.iter().filter(|change| change.subject == WatchSubject::Service).count(), 50);
     }
 }
 

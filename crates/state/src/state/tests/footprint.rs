@@ -59,7 +59,7 @@ fn wide_rows(width: u32) -> State {
     let fields = serde_json::json!({"Sources": sources}).to_string();
     for number in 0..ROWS {
         let entry =
-            config::StoredEntry { kind: "service-intentions".into(), name: name(number), fields: fields.clone() };
+            config::StoredConfigEntry { kind: "service-intentions".into(), name: name(number), fields: fields.clone() };
         state.config.load(name(number).as_str().into(), config::ConfigRow { entry, create_index: 1, modify_index: 1 });
         let id = name(number).repeat(5);
         let address = format!("10.0.0.{number}");
@@ -76,7 +76,7 @@ fn wide_rows(width: u32) -> State {
         };
         must(
             &mut state,
-            Command::Register(Registration { node, skip_node: false, service: Some(service), checks }.into()),
+            Command::Register(CatalogRegistration { node, skip_node: false, service: Some(service), checks }.into()),
         );
     }
     state
@@ -94,7 +94,7 @@ fn long_lists_count() {
 
 #[test]
 fn a_small_row_does_not_pin_the_entry_that_wrote_it() {
-    let put = |key: &str, size| txn::Operation::Kv {
+    let put = |key: &str, size| txn::TxnOperation::Kv {
         key: key.into(),
         verb: txn::KvVerb::Set { value: vec![0; size].into(), flags: 0 },
     };

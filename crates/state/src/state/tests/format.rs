@@ -10,11 +10,11 @@ use super::*;
 use crate::codec::{self, Stored};
 use crate::coordinate::Coordinate;
 use crate::state::catalog::CheckRow;
-use crate::state::history::Bounds;
+use crate::state::history::HistoryLimits;
 use crate::state::requests::Incarnation;
-use crate::state::restore::Stage;
-use crate::state::stored::Header;
-use crate::state::subject::Indexes;
+use crate::state::restore::RestoreStage;
+use crate::state::stored::StateHeader;
+use crate::state::subject::SubjectIndexes;
 use crate::state::tombstones::Tombstone;
 
 fn check<T: Stored + PartialEq + std::fmt::Debug>(value: T, hex: &str) {
@@ -47,7 +47,7 @@ fn id() -> Uuid {
 
 #[test]
 fn a_fenced_command_keeps_its_format() {
-    let fence = crate::state::Fence { lock: "l".into(), token: 300 };
+    let fence = crate::state::LockFence { lock: "l".into(), token: 300 };
     let command = fence.around(Command::LockPass, Default::default()).unwrap();
     assert_eq!(command.first_version(), 13);
     check(entry(command), "04d35c5487000025016cfb2c01000000000009040439f29a0000100000");
@@ -58,11 +58,17 @@ fn entries_keep_their_format() {
     let request = RequestId { incarnation: id(), born: 300, sequence: 7, acknowledged_below: 5 };
     let set = Command::KvSet { key: "web/a".into(), value: Bytes::from_static(b"v"), flags: 42, cas: Some(0) };
     since_the_first(
-        Entry { time: LogTime(1000), request: Some(request), command: set, permissions_index: None, caller: None },
+        CommandEntry {
+            time: LogTime(1000),
+            request: Some(request),
+            command: set,
+            permissions_index: None,
+            caller: None,
+        },
         "01f500e39efbe80301100102030405060708090a0b0c0d0e0f10fb2c01070500057765622f6101762a0100",
     );
     let delete = Command::KvDelete { key: "web/a".into(), cas: Some(9) };
-    since_the_first(Entry::new(LogTime(1), delete), "014005d28d010001057765622f610109");
+    since_the_first(CommandEntry::new(LogTime(1), delete), "014005d28d010001057765622f610109");
     let verb = crate::state::txn::KvVerb::DeleteCas(9);
     since_the_first(
         entry(Command::KvFenced { lock: "l".into(), fence: 300, key: "k".into(), verb }),
@@ -81,16 +87,25 @@ fn entries_keep_their_format() {
         "01d0ae5d5e00000f016c100102030405060708090a0b0c0d0e0f1001fb2c01",
     );
     since_the_first(entry(Command::LockPass), "0110267c85000010");
-    since_the_first(entry(Command::KeepHistory(Bounds { revisions: 9, bytes: 300 })), "015b45830800001109fb2c01");
-    let restore = |stage| entry(Command::Restore { id: id(), stage });
-    since_the_first(restore(Stage::Begin { foreign: true }), "01705ad39a000012100102030405060708090a0b0c0d0e0f100001");
     since_the_first(
-        restore(Stage::Part { number: 300, rows: Bytes::from_static(b"r") }),
+        entry(Command::KeepHistory(HistoryLimits { revisions: 9, bytes: 300 })),
+        "015b45830800001109fb2c01",
+    );
+    let restore = |stage| entry(Command::Restore { id: id(), stage });
+    since_the_first(
+        restore(RestoreStage::Begin { foreign: true }),
+        "01705ad39a000012100102030405060708090a0b0c0d0e0f100001",
+    );
+    since_the_first(
+        restore(RestoreStage::Part { number: 300, rows: Bytes::from_static(b"r") }),
         "010c2dca00000012100102030405060708090a0b0c0d0e0f1001fb2c010172",
     );
-    since_the_first(restore(Stage::Seal { parts: 300 }), "0145377c3f000012100102030405060708090a0b0c0d0e0f1002fb2c01");
-    since_the_first(restore(Stage::Switch), "01ae3a2811000012100102030405060708090a0b0c0d0e0f1003");
-    since_the_first(restore(Stage::Abandon), "01455ee2c5000012100102030405060708090a0b0c0d0e0f1004");
+    since_the_first(
+        restore(RestoreStage::Seal { parts: 300 }),
+        "0145377c3f000012100102030405060708090a0b0c0d0e0f1002fb2c01",
+    );
+    since_the_first(restore(RestoreStage::Switch), "01ae3a2811000012100102030405060708090a0b0c0d0e0f1003");
+    since_the_first(restore(RestoreStage::Abandon), "01455ee2c5000012100102030405060708090a0b0c0d0e0f1004");
     since_the_first(entry(Command::KvDeleteTree { prefix: "web/".into() }), "01b8083c3c000002047765622f");
 }
 
@@ -100,7 +115,7 @@ fn rows_keep_their_format() {
         value: Bytes::from_static(b"v"),
         flags: 42,
         lock_index: 1,
-        holder: Some(Holder { session: id(), fence: 4 }),
+        holder: Some(LockHolder { session: id(), fence: 4 }),
         create_index: 2,
         modify_index: 300,
         is_made_by_lock: false,
@@ -111,29 +126,29 @@ fn rows_keep_their_format() {
     );
     check(row, "0188ce35e401762a0101100102030405060708090a0b0c0d0e0f100402fb2c01");
     let skipped = crate::state::folder::SkippedKeys { keys: vec!["k".into()], more: 2 };
-    let in_part = Reply::Folder(crate::state::folder::FolderCommitOutcome::WrittenInPart(7, skipped));
-    check(Response { revision: 7, reply: Ok(in_part) }.encode(), "0329660d19070c040701016b02");
+    let in_part = CommandReply::Folder(crate::state::folder::FolderCommitOutcome::WrittenInPart(7, skipped));
+    check(CommandResponse { revision: 7, reply: Ok(in_part) }.encode(), "0329660d19070c040701016b02");
     check(
-        crate::state::queue::Waiter { session: id(), until: LogTime(300), asked: 7 },
+        crate::state::queue::LockWaiter { session: id(), until: LogTime(300), asked: 7 },
         "01646af434100102030405060708090a0b0c0d0e0f10fb2c0107",
     );
     let before = Some(KvRow { flags: 300, ..KvRow::default() }.into());
-    check(crate::state::history::Replaced { key: "k".into(), before }, "017890fdf3016b0100fb2c0100000000");
+    check(crate::state::history::StoredKeyChange { key: "k".into(), before }, "017890fdf3016b0100fb2c0100000000");
     since_the_first(
-        Response { revision: 1, reply: Ok(Reply::Queued { position: 300 }) }.encode(),
+        CommandResponse { revision: 1, reply: Ok(CommandReply::Queued { position: 300 }) }.encode(),
         "010e56ea270108fb2c01",
     );
     check(Tombstone { revision: 300, time: LogTime(5) }, "01882dda4ffb2c0105");
     check(Incarnation { watermark: 5, used: 6, time: LogTime(7) }, "01c2e2b813050607");
     check(crate::state::requests::Hashes::default(), "01a5efc3e200");
-    since_the_first(Response { revision: 1, reply: Ok(Reply::Done(true)) }.encode(), "0102f008c2010001");
-    since_the_first(Response { revision: 1, reply: Ok(Reply::Forgotten) }.encode(), "01702aec240101");
+    since_the_first(CommandResponse { revision: 1, reply: Ok(CommandReply::Done(true)) }.encode(), "0102f008c2010001");
+    since_the_first(CommandResponse { revision: 1, reply: Ok(CommandReply::Forgotten) }.encode(), "01702aec240101");
     since_the_first(
-        Response { revision: 1, reply: Err(Refusal::Legacy("no".into())) }.encode(),
+        CommandResponse { revision: 1, reply: Err(Refusal::Legacy("no".into())) }.encode(),
         "017911913b0102026e6f",
     );
     since_the_first(
-        Response { revision: 1, reply: Ok(Reply::FencedOff { current: Some(300) }) }.encode(),
+        CommandResponse { revision: 1, reply: Ok(CommandReply::FencedOff { current: Some(300) }) }.encode(),
         "0197c49b18010701fb2c01",
     );
 }
@@ -149,26 +164,26 @@ fn a_check_is_read_that_was_stored_before_it_had_an_interval() {
 #[test]
 fn the_header_keeps_its_format_and_its_former_one_is_read() {
     let (revision, entries, log_time) = (2, 3, LogTime(4));
-    let header = Header {
+    let header = StateHeader {
         revision,
         entries,
         log_time,
         kv_floor: 5,
         forgotten_before: 6,
-        indexes: Indexes::default(),
-        history: crate::state::history::Frame { floor: 8, bounds: Bounds { revisions: 9, bytes: 300 } },
+        indexes: SubjectIndexes::default(),
+        history: crate::state::history::HistoryHeader { floor: 8, bounds: HistoryLimits { revisions: 9, bytes: 300 } },
         epoch: 10,
         restore: None,
         digest: 7 << 64,
         cluster: None,
     };
     let sixth = "069576b5e4020304050600000000000000000809fb2c010a00fe00000000000000000700000000000000";
-    assert_eq!(codec::decode::<Header>(&bytes(sixth)).unwrap(), header);
+    assert_eq!(codec::decode::<StateHeader>(&bytes(sixth)).unwrap(), header);
     let cluster = Some(cluster::ClusterSettings { version: 8, enforce_agent_tokens: true, quota: 5 });
-    let eighth = Header { cluster, ..header.clone() };
+    let eighth = StateHeader { cluster, ..header.clone() };
     let (before, after) = (codec::encode(&header).unwrap(), codec::encode(&eighth).unwrap());
     assert_eq!((after[0], after[5..].strip_prefix(&before[5..])), (8, Some(&[1, 8, 1, 5][..])));
-    assert_eq!(codec::decode::<Header>(&after).unwrap(), eighth);
+    assert_eq!(codec::decode::<StateHeader>(&after).unwrap(), eighth);
     // Each new subject makes the header longer.
     let with_fewer_subjects = [
         "075e051cdb020304050608000001000200030004000500060007000809fb2c010a00fe00000000000000000700000000000000",
@@ -176,7 +191,7 @@ fn the_header_keeps_its_format_and_its_former_one_is_read() {
         "07350cc37202030405060d00000100020003000400050006000700080009000a000b000c000809fb2c010a00fe00000000000000000700000000000000",
     ];
     for former in with_fewer_subjects {
-        assert_eq!(codec::decode::<Header>(&bytes(former)).unwrap(), header);
+        assert_eq!(codec::decode::<StateHeader>(&bytes(former)).unwrap(), header);
     }
     check(
         header,
@@ -184,8 +199,8 @@ fn the_header_keeps_its_format_and_its_former_one_is_read() {
     );
 }
 
-pub(super) fn root() -> Root {
-    Root {
+pub(super) fn root() -> CaRoot {
+    CaRoot {
         id: "0a:0b".into(),
         name: "n".into(),
         serial: 7,
@@ -211,9 +226,9 @@ fn the_root_keeps_its_format() {
 
 #[test]
 fn prepared_queries_keep_their_format() {
-    let query = Query { name: "q".into(), template: true, session: Some(id()), definition: "{}".into() };
+    let query = PreparedQuery { name: "q".into(), template: true, session: Some(id()), definition: "{}".into() };
     check(
-        QueryRow { query: query.clone(), create_index: 2, modify_index: 300 },
+        PreparedQueryRow { query: query.clone(), create_index: 2, modify_index: 300 },
         "012dfae94801710101100102030405060708090a0b0c0d0e0f10027b7d02fb2c01",
     );
     since_the_first(
@@ -222,7 +237,7 @@ fn prepared_queries_keep_their_format() {
     );
     since_the_first(entry(Command::QueryDelete { id: id() }), "015ba2da06000014100102030405060708090a0b0c0d0e0f10");
     since_the_first(
-        Response { revision: 1, reply: Ok(Reply::Query(id())) }.encode(),
+        CommandResponse { revision: 1, reply: Ok(CommandReply::Query(id())) }.encode(),
         "012c6b22480109100102030405060708090a0b0c0d0e0f10",
     );
 }
@@ -260,8 +275,8 @@ fn coordinates_keep_their_format() {
 
 #[test]
 fn quotas_keep_their_format() {
-    check(crate::state::quota::Owner { client: "a".into() }, "0112b92a450161");
-    let quota = Quota { client: "a".into(), sessions: 2 };
+    check(crate::state::quota::SessionOwner { client: "a".into() }, "0112b92a450161");
+    let quota = SessionQuota { client: "a".into(), sessions: 2 };
     check(
         entry(Command::SessionCreateWithin { id: id(), session: Box::default(), quota }),
         "04c1e779a5000018100102030405060708090a0b0c0d0e0f100000000000000000000001610200",
@@ -274,7 +289,7 @@ fn digests_keep_their_meaning() {
     let request = RequestId { incarnation: id(), born: 0, sequence: 1, acknowledged_below: 1 };
     state.apply(
         1,
-        &Entry {
+        &CommandEntry {
             time: LogTime(9),
             request: Some(request),
             command: set("a", "1"),
@@ -291,8 +306,10 @@ fn digests_keep_their_meaning() {
 #[test]
 fn tokens_policies_and_roles_keep_their_format() {
     use crate::secret::Secret;
-    use crate::state::acl::{Change, Grants, NodeIdentity, PolicyRow, RoleRow, ServiceIdentity, Token, TokenRow};
-    let grants = Grants {
+    use crate::state::acl::{
+        AclChange, AclGrants, AclToken, NodeIdentity, PolicyRow, RoleRow, ServiceIdentity, TokenRow,
+    };
+    let grants = AclGrants {
         policies: vec![id()],
         roles: vec![],
         services: vec![ServiceIdentity { name: "w".into(), datacenters: vec!["d".into()] }],
@@ -300,9 +317,9 @@ fn tokens_policies_and_roles_keep_their_format() {
     };
     let secret = Secret("s".into());
     let token =
-        Token { secret, description: "t".into(), grants: grants.clone(), local: true, created: 300, ends: Some(9) };
-    let policy = acl::Policy { name: "p".into(), description: "t".into(), rules: "r".into(), datacenters: vec![] };
-    let role = acl::Role { name: "r".into(), description: "t".into(), grants };
+        AclToken { secret, description: "t".into(), grants: grants.clone(), local: true, created: 300, ends: Some(9) };
+    let policy = acl::AclPolicy { name: "p".into(), description: "t".into(), rules: "r".into(), datacenters: vec![] };
+    let role = acl::AclRole { name: "r".into(), description: "t".into(), grants };
     check(
         TokenRow { token: token.clone(), until: Some(LogTime(7)), create_index: 1, modify_index: 2 },
         "01406e93ac0173017401100102030405060708090a0b0c0d0e0f100001017701016401016e016401fb2c01010901070102",
@@ -312,37 +329,43 @@ fn tokens_policies_and_roles_keep_their_format() {
         RoleRow { role, create_index: 1, modify_index: 2 },
         "014026e6f10172017401100102030405060708090a0b0c0d0e0f100001017701016401016e01640102",
     );
-    let entry = |change| Entry { permissions_index: Some(8), ..entry(Command::Acl(Box::new(change))) };
+    let entry = |change| CommandEntry { permissions_index: Some(8), ..entry(Command::Acl(Box::new(change))) };
     check(
-        entry(Change::Bootstrap { accessor: id(), token, reset: Some(3) }),
+        entry(AclChange::Bootstrap { accessor: id(), token, reset: Some(3) }),
         "041fc0941900001501100102030405060708090a0b0c0d0e0f100173017401100102030405060708090a0b0c0d0e0f100001017701016401016e016401fb2c01010901030108",
     );
     check(
-        entry(Change::SetPolicy { id: id(), new: true, policy }),
+        entry(AclChange::SetPolicy { id: id(), new: true, policy }),
         "047fc5724700001503100102030405060708090a0b0c0d0e0f1001017001740172000108",
     );
-    check(entry(Change::DropRole(id())), "0421c6ccdc00001507100102030405060708090a0b0c0d0e0f100108");
+    check(entry(AclChange::DropRole(id())), "0421c6ccdc00001507100102030405060708090a0b0c0d0e0f100108");
 }
 
 #[test]
 fn replicas_keep_their_format() {
-    use crate::state::replica::{Dataset, Item, Position, Record, ReplicaChange, Source, Staged, Update};
-    let command = |change| Command::Replica { dataset: Dataset::Prefix("g".into()), change: Box::new(change) };
+    use crate::state::replica::{
+        ReplicaChange, ReplicaPosition, ReplicaRecord, ReplicaRecordId, ReplicaSource, ReplicaUpdate,
+        ReplicatedDataset, StagedReplicaBatch,
+    };
+    let command =
+        |change| Command::Replica { dataset: ReplicatedDataset::Prefix("g".into()), change: Box::new(change) };
     let updates = vec![
-        Update::Put(Record::Key { key: "g".into(), value: "v".into(), flags: 1 }),
-        Update::Put(Record::Token { accessor: id(), token: Box::default(), life: None }),
-        Update::Put(Record::Policy(id(), Box::default())),
-        Update::Delete(Item::Role(id())),
+        ReplicaUpdate::Put(ReplicaRecord::Key { key: "g".into(), value: "v".into(), flags: 1 }),
+        ReplicaUpdate::Put(ReplicaRecord::Token { accessor: id(), token: Box::default(), life: None }),
+        ReplicaUpdate::Put(ReplicaRecord::Policy(id(), Box::default())),
+        ReplicaUpdate::Delete(ReplicaRecordId::Role(id())),
     ];
-    let start =
-        command(ReplicaChange::Start { source: Source { datacenter: "d".into(), hashed: true }, overwrite: false });
-    let stage = command(ReplicaChange::Stage { staged: Staged { batch: id(), parts: 0 }, updates });
+    let start = command(ReplicaChange::Start {
+        source: ReplicaSource { datacenter: "d".into(), hashed: true },
+        overwrite: false,
+    });
+    let stage = command(ReplicaChange::Stage { staged: StagedReplicaBatch { batch: id(), parts: 0 }, updates });
     let mut state = State::default();
     for command in [&start, &stage] {
         state.apply(1, &entry(command.clone()), &mut Vec::new());
     }
     let row = state.replicas().iter().next().unwrap().clone();
-    let (after, position) = (row.cursor, Position { cluster: id(), index: 9 });
+    let (after, position) = (row.cursor, ReplicaPosition { cluster: id(), index: 9 });
     let apply = command(ReplicaChange::Apply { after, position, staged: None, updates: Vec::new() });
     let hex = |bytes: Vec<u8>| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     let entries = [start, stage, apply].map(|command| hex(codec::encode(&entry(command)).unwrap()));
@@ -358,12 +381,12 @@ fn replicas_keep_their_format() {
 
 #[test]
 fn identities_keep_their_format() {
-    use crate::state::acl::{Change, Extension, Identity, IdentityChange, Token};
-    let token = Token { secret: crate::secret::Secret("s".into()), ..Token::default() };
-    let identity = Identity::new(id(), "n".into());
-    let extension = Extension::default();
+    use crate::state::acl::{AclChange, AclExtension, AclToken, IdentityChange, TokenPrincipal};
+    let token = AclToken { secret: crate::secret::Secret("s".into()), ..AclToken::default() };
+    let identity = TokenPrincipal::new(id(), "n".into());
+    let extension = AclExtension::default();
     let change = IdentityChange::CreateToken { accessor: id(), token, life: None, extension, identity };
-    let encoded = codec::encode(&entry(Command::Acl(Change::Identity(change).into()))).unwrap();
+    let encoded = codec::encode(&entry(Command::Acl(AclChange::Identity(change).into()))).unwrap();
     // Behind the version and the checksum. The identity is also the row.
     assert_eq!(
         codec::hex(&encoded[5..]),
@@ -373,21 +396,21 @@ fn identities_keep_their_format() {
 
 #[test]
 fn login_keeps_its_format() {
-    use crate::state::acl::{AuthMethod, BindingRule, Change, Extension, TemplatedPolicy};
+    use crate::state::acl::{AclChange, AclExtension, AuthMethod, BindingRule, TemplatedPolicy};
     let method = AuthMethod { name: "m".into(), kind: "jwt".into(), config: "{}".into(), ..AuthMethod::default() };
     let rule = BindingRule { auth_method: "m".into(), bind_variable: Some("v".into()), ..BindingRule::default() };
     let templates = vec![TemplatedPolicy { template: "t".into(), name: "n".into(), datacenters: vec!["d".into()] }];
-    let token = crate::state::acl::Token { secret: crate::secret::Secret("s".into()), ..Default::default() };
-    let extension = Extension { auth_method: Some("m".into()), templates };
+    let token = crate::state::acl::AclToken { secret: crate::secret::Secret("s".into()), ..Default::default() };
+    let extension = AclExtension { auth_method: Some("m".into()), templates };
     let mut state = State::default();
     let entries = [
-        Change::SetAuthMethod(method),
-        Change::SetBindingRule { id: id(), new: true, rule },
-        Change::SetExtendedToken { accessor: id(), new: true, token, life: None, extension },
+        AclChange::SetAuthMethod(method),
+        AclChange::SetBindingRule { id: id(), new: true, rule },
+        AclChange::SetExtendedToken { accessor: id(), new: true, token, life: None, extension },
     ]
     .map(|change| {
         let entry = entry(Command::Acl(change.into()));
-        assert_eq!(state.apply(1, &entry, &mut Vec::new()).reply, Ok(Reply::Done(true)));
+        assert_eq!(state.apply(1, &entry, &mut Vec::new()).reply, Ok(CommandReply::Done(true)));
         codec::hex(&codec::encode(&entry).unwrap())
     });
     assert_eq!(
@@ -401,14 +424,14 @@ fn login_keeps_its_format() {
 #[test]
 fn the_mesh_keeps_its_format() {
     use crate::secret::Secret;
-    use crate::state::config::{ConfigChange, Selector, StoredEntry};
-    use crate::state::{AuthorityChange, Rotation};
-    let defaults = StoredEntry { kind: "service-defaults".into(), name: "w".into(), fields: "{}".into() };
-    let (old, new) = (Some(Selector::Source("w".into())), Some(r#"{"Name":"w","Action":"deny"}"#.into()));
+    use crate::state::config::{ConfigChange, IntentionSelector, StoredConfigEntry};
+    use crate::state::{AuthorityChange, CaRootRotation};
+    let defaults = StoredConfigEntry { kind: "service-defaults".into(), name: "w".into(), fields: "{}".into() };
+    let (old, new) = (Some(IntentionSelector::Source("w".into())), Some(r#"{"Name":"w","Action":"deny"}"#.into()));
     let key = Secret("k".into());
-    let root2 = crate::state::Root { id: "2".into(), ..root() };
+    let root2 = crate::state::CaRoot { id: "2".into(), ..root() };
     let rotation =
-        Some(Rotation { root: root2, key: key.clone(), cross_signed: "c".into(), retire_until: Some(9) }.into());
+        Some(CaRootRotation { root: root2, key: key.clone(), cross_signed: "c".into(), retire_until: Some(9) }.into());
     let set = AuthorityChange::Set { seen: (root().id, 0), configuration: Some((Secret("{}".into()), 7)), rotation };
     let mut state = State::default();
     let entries = [
@@ -418,7 +441,7 @@ fn the_mesh_keeps_its_format() {
         Command::Authority(set.into()),
     ]
     .map(|command| {
-        assert_eq!(state.apply(1, &entry(command.clone()), &mut Vec::new()).reply, Ok(Reply::Done(true)));
+        assert_eq!(state.apply(1, &entry(command.clone()), &mut Vec::new()).reply, Ok(CommandReply::Done(true)));
         codec::hex(&codec::encode(&entry(command)).unwrap())
     });
     assert_eq!(load(rows(&state)).unwrap().config().intentions().count(), 1);
@@ -447,11 +470,12 @@ fn the_delay_of_a_restore_keeps_its_format() {
 #[test]
 fn facts_and_lineages_keep_their_format() {
     use crate::state::metadata::{ClusterMetadata, RestoreOrigin};
-    use crate::state::replica::{Ancestor, Dataset, Lineage, ReplicaChange};
+    use crate::state::replica::{DatasetAncestor, DatasetLineage, ReplicaChange, ReplicatedDataset};
     use crate::state::{AclMode, ClusterChange};
-    let owner = Ancestor { datacenter: "d".into(), id: id() };
-    let lineage = Lineage(vec![owner.clone()]);
-    let replica = |change: ReplicaChange| Command::Replica { dataset: Dataset::Config, change: change.into() };
+    let owner = DatasetAncestor { datacenter: "d".into(), id: id() };
+    let lineage = DatasetLineage(vec![owner.clone()]);
+    let replica =
+        |change: ReplicaChange| Command::Replica { dataset: ReplicatedDataset::Config, change: change.into() };
     let entries = [
         Command::Cluster(ClusterChange::RaiseAcl(AclMode::Deny)),
         Command::Cluster(ClusterChange::LowerAcl(AclMode::Allow)),
@@ -588,7 +612,7 @@ fn zookeepers_key_space_keeps_its_format() {
         vec![ZnodeOp::Refused(ZooKeeperErrorCode::QuotaExceeded), ZnodeOp::Delete { path: path(), version: -1 }];
     let credentials = ZooKeeperCredentials { address: Some([10, 0, 0, 1].into()), ..ZooKeeperCredentials::default() };
     let changes = [
-        ZooKeeperChange::Open(handshake, Quota { client: "c".into(), sessions: 1 }),
+        ZooKeeperChange::Open(handshake, SessionQuota { client: "c".into(), sessions: 1 }),
         ZooKeeperChange::Resume(handshake),
         ZooKeeperChange::Write(ZnodeWriteBatch {
             timer,

@@ -2,13 +2,13 @@
 
 use super::*;
 use crate::limits::{HISTORY_OVERHEAD, LARGE_REVISION, TOUCHED_KEYS};
-use crate::state::history::Bounds;
-use crate::state::txn::{KvVerb, Operation};
+use crate::state::history::HistoryLimits;
+use crate::state::txn::{KvVerb, TxnOperation};
 
 const MANY: usize = TOUCHED_KEYS + 1;
 const SESSION: Uuid = Uuid::from_u128(1);
 
-fn apply(state: &mut State, command: Command) -> Vec<Touched> {
+fn apply(state: &mut State, command: Command) -> Vec<TouchedRow> {
     let mut touched = Vec::new();
     state.apply(1, &entry(command), &mut touched).reply.unwrap();
     touched
@@ -48,7 +48,7 @@ fn the_estimate_counts_the_rows_that_a_command_does_not_name() {
     for heavy in [
         delete_tree("a/"),
         delete_tree("a/").annotated(Default::default(), None).unwrap(),
-        Command::Txn(vec![Operation::Kv { key: "a".into(), verb: KvVerb::DeleteTree }]),
+        Command::Txn(vec![TxnOperation::Kv { key: "a".into(), verb: KvVerb::DeleteTree }]),
         Command::SessionDestroy { id: SESSION },
         Command::Deregister { node: "N".into(), service: None, check: None },
         etcd(etcd::EtcdChange::Revoke(7)),
@@ -66,7 +66,7 @@ fn a_small_write_is_heavy_if_it_pushes_a_large_revision_out_of_the_history() {
     let mut state = State::default();
     (0..3 * LARGE_REVISION).for_each(|_| state.kv.history.note(1, "a".into(), None, None));
     assert_eq!(state.work(&entry(set("a", "v")), MANY), 1);
-    state.kv.history.bind(Bounds { revisions: 1, ..Bounds::default() });
+    state.kv.history.bind(HistoryLimits { revisions: 1, ..HistoryLimits::default() });
     assert_eq!(state.work(&entry(set("a", "v")), MANY), MANY);
 }
 
@@ -76,16 +76,19 @@ fn a_large_deletion_touches_its_prefix_and_leaves_what_single_deletions_would() 
     let exact: usize = locked.kv.prefix(b"a/").map(|(key, _)| HISTORY_OVERHEAD + key.as_bytes().len() + 1).sum();
     for (bytes, changes) in [(exact - 1, 0), (exact, MANY)] {
         let mut state = locked.clone();
-        state.kv.history.bind(Bounds { bytes: bytes as u64, ..Bounds::default() });
+        state.kv.history.bind(HistoryLimits { bytes: bytes as u64, ..HistoryLimits::default() });
         let mut single = state.kv.clone();
         let mut touched = apply(&mut state, delete_tree("a/"));
-        touched.retain(|change| change.subject != Subject::Lock);
-        assert_eq!(touched, [Touched { revision: locked.revision + 1, subject: Subject::KvTree, key: "a/".into() }]);
+        touched.retain(|change| change.subject != WatchSubject::Lock);
+        assert_eq!(
+            touched,
+            [TouchedRow { revision: locked.revision + 1, subject: WatchSubject::KvTree, key: "a/".into() }]
+        );
 
-        let mut step = Step::new(state.revision, 1, LogTime(0), &mut touched);
+        let mut step = CommandExecution::new(state.revision, 1, LogTime(0), &mut touched);
         locked.kv.prefix(b"a/").for_each(|(key, _)| single.take(key, &mut step));
         assert!(state.kv.rows == single.rows && state.kv.history == single.history);
-        assert_eq!((state.kv.history.len(), state.indexes.of(Subject::Kv)), (changes, state.revision));
+        assert_eq!((state.kv.history.len(), state.indexes.of(WatchSubject::Kv)), (changes, state.revision));
         assert!(load(rows(&state)).unwrap() == state);
     }
 }
@@ -95,7 +98,8 @@ fn the_estimate_counts_the_tags_that_checks_copy() {
     let work = |tags: usize| {
         let service = catalog::Service { id: "web".into(), tags: vec!["tag".into(); tags], ..Default::default() };
         let checks = vec![catalog::Check { service_id: "web".into(), ..Default::default() }; 100];
-        let registration = Registration { skip_node: true, service: Some(service), checks, ..Default::default() };
+        let registration =
+            CatalogRegistration { skip_node: true, service: Some(service), checks, ..Default::default() };
         State::default().own_work(&Command::Register(registration.into()), 2_000)
     };
     assert_eq!([work(3), work(4_000)], [101, 2_000]);

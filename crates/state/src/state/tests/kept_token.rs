@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::lifecycle::{empty, must, run};
 use super::*;
 use crate::secret::Secret;
-use crate::state::acl::{Change, Grants, Policy, Role, Token};
-use crate::state::restore::{Parts, RestorePlan, Stage};
+use crate::state::acl::{AclChange, AclGrants, AclPolicy, AclRole, AclToken};
+use crate::state::restore::{BackupParts, RestorePlan, RestoreStage};
 
 const RESTORE: Uuid = Uuid::max();
 const ADMIN: Uuid = Uuid::from_u128(100);
@@ -17,28 +17,28 @@ const LATER: Uuid = Uuid::from_u128(103);
 const TEAM: Uuid = Uuid::from_u128(104);
 const DROPPED: Uuid = Uuid::from_u128(105);
 
-fn change(state: &mut State, change: Change) {
+fn change(state: &mut State, change: AclChange) {
     must(state, Command::Acl(change.into()));
 }
 
 fn policy(state: &mut State, id: Uuid, name: &str, rules: &str) {
-    let policy = Policy { name: name.into(), rules: rules.into(), ..Policy::default() };
+    let policy = AclPolicy { name: name.into(), rules: rules.into(), ..AclPolicy::default() };
     let new = state.acl().policy(id).is_none();
-    change(state, Change::SetPolicy { id, new, policy });
+    change(state, AclChange::SetPolicy { id, new, policy });
 }
 
 fn token(state: &mut State, accessor: Uuid, secret: &str, policies: &[Uuid]) {
-    let grants = Grants { policies: policies.into(), roles: vec![TEAM], ..Grants::default() };
-    let token = Token { secret: Secret(secret.into()), grants, ..Token::default() };
-    change(state, Change::SetToken { accessor, new: true, token, life: Some(Duration::from_secs(3600)) });
+    let grants = AclGrants { policies: policies.into(), roles: vec![TEAM], ..AclGrants::default() };
+    let token = AclToken { secret: Secret(secret.into()), grants, ..AclToken::default() };
+    change(state, AclChange::SetToken { accessor, new: true, token, life: Some(Duration::from_secs(3600)) });
 }
 
 fn with_a_team() -> State {
     let mut state = empty();
     policy(&mut state, SHARED, "shared", "old");
-    let grants = Grants { policies: vec![SHARED], ..Grants::default() };
-    let role = Role { name: "team".into(), grants, ..Role::default() };
-    change(&mut state, Change::SetRole { id: TEAM, new: true, role });
+    let grants = AclGrants { policies: vec![SHARED], ..AclGrants::default() };
+    let role = AclRole { name: "team".into(), grants, ..AclRole::default() };
+    change(&mut state, AclChange::SetRole { id: TEAM, new: true, role });
     token(&mut state, OTHER, "other", &[]);
     state
 }
@@ -47,21 +47,21 @@ fn keep(restore: Uuid) -> Command {
     Command::Cluster(ClusterChange::KeepToken { restore, accessor: ADMIN })
 }
 
-fn step(stage: Stage) -> Command {
+fn step(stage: RestoreStage) -> Command {
     Command::Restore { id: RESTORE, stage }
 }
 
 fn stage(state: &mut State, backup: &State) {
-    must(state, step(Stage::Begin { foreign: false }));
+    must(state, step(RestoreStage::Begin { foreign: false }));
     must(state, Command::Cluster(ClusterChange::PlanRestore(RestorePlan::new(RESTORE, backup, 9))));
     must(state, keep(RESTORE));
-    must(state, step(Stage::Part { number: 0, rows: Parts::new(backup.clone()).next().unwrap() }));
-    must(state, step(Stage::Seal { parts: 1 }));
+    must(state, step(RestoreStage::Part { number: 0, rows: BackupParts::new(backup.clone()).next().unwrap() }));
+    must(state, step(RestoreStage::Seal { parts: 1 }));
 }
 
 fn restore(state: &mut State, backup: &State) {
     stage(state, backup);
-    must(state, step(Stage::Switch));
+    must(state, step(RestoreStage::Switch));
 }
 
 fn rules_of(state: &State, accessor: Uuid) -> BTreeSet<&str> {
@@ -78,7 +78,7 @@ fn it_gets_copies_of_the_policies_and_roles_that_differ() {
     policy(&mut state, DROPPED, "renamed", "dropped");
     policy(&mut state, LATER, "reused", "later");
     token(&mut state, ADMIN, "admin", &[SHARED, LATER, DROPPED]);
-    change(&mut state, Change::DropPolicy(DROPPED));
+    change(&mut state, AclChange::DropPolicy(DROPPED));
     let until = state.acl().token(ADMIN).unwrap().until;
     for _ in 0..2 {
         restore(&mut state, &backup);
@@ -109,18 +109,18 @@ fn a_token_that_is_deleted_during_the_restore_stays_deleted() {
     let backup = state.backup();
     token(&mut state, ADMIN, "admin", &[]);
     stage(&mut state, &backup);
-    change(&mut state, Change::DropToken(ADMIN));
-    must(&mut state, step(Stage::Switch));
+    change(&mut state, AclChange::DropToken(ADMIN));
+    must(&mut state, step(RestoreStage::Switch));
     assert_eq!(state.acl().token(ADMIN), None);
 }
 
 #[test]
 fn the_command_belongs_to_one_restore_and_keeps_its_format() {
     let mut state = with_a_team();
-    assert_eq!(run(&mut state, keep(RESTORE)), Ok(Reply::Done(false)));
+    assert_eq!(run(&mut state, keep(RESTORE)), Ok(CommandReply::Done(false)));
     let backup = state.backup();
     stage(&mut state, &backup);
-    assert_eq!(run(&mut state, keep(Uuid::nil())), Ok(Reply::Done(false)));
+    assert_eq!(run(&mut state, keep(Uuid::nil())), Ok(CommandReply::Done(false)));
     let encoded = crate::codec::hex(&table::encode(&entry(keep(RESTORE))));
     assert_eq!(&encoded[10..], format!("0000190710{}10{}00", RESTORE.simple(), ADMIN.simple()));
 }

@@ -8,18 +8,23 @@ use std::time::Duration;
 use super::*;
 use crate::coordinate::Coordinate;
 use crate::secret::Secret;
-use crate::state::acl::{AuthMethod, BindingRule, Change, Extension, Identity, IdentityChange, Policy, Role, Token};
+use crate::state::acl::{
+    AclChange, AclExtension, AclPolicy, AclRole, AclToken, AuthMethod, BindingRule, IdentityChange, TokenPrincipal,
+};
 use crate::state::catalog::{Check, Node, Service};
-use crate::state::config::{ConfigChange, StoredEntry};
-use crate::state::declared::{Decisions, Declared, RestoreKind};
+use crate::state::config::{ConfigChange, StoredConfigEntry};
+use crate::state::declared::{DeclaredTable, LifecycleDecisions, RestoreKind};
 use crate::state::folder::{
     AuthorStamp, FlaggedValue, FolderChange, FolderCommit, FolderRule, KeyEdit, NewDraft, RolloutReport,
 };
 use crate::state::fork::ForkChange;
-use crate::state::lifecycle::{AtQuota, Backup, Import, Promotion, Replication};
-use crate::state::replica::{Ancestor, Dataset, Lineage, Position, ReplicaChange, Source, Staged, Update};
-use crate::state::restore::{Parts, RestorePlan, Stage};
-use crate::state::rivalry::Rival;
+use crate::state::lifecycle::{AtQuota, OnBackup, OnConsulImport, OnPromotion, OnReplication};
+use crate::state::replica::{
+    DatasetAncestor, DatasetLineage, ReplicaChange, ReplicaPosition, ReplicaSource, ReplicaUpdate, ReplicatedDataset,
+    StagedReplicaBatch,
+};
+use crate::state::restore::{BackupParts, RestorePlan, RestoreStage};
+use crate::state::rivalry::RivalCluster;
 use crate::state::table::id;
 use crate::state::tables::TABLES;
 use crate::state::timeline::TimelineCause;
@@ -33,13 +38,13 @@ fn uuid(mark: &str, number: u8) -> Uuid {
     Uuid::from_slice(&[mark.as_bytes(), &[number; 8]].concat()).unwrap()
 }
 
-pub(super) fn run(state: &mut State, command: Command) -> Result<Reply, Refusal> {
+pub(super) fn run(state: &mut State, command: Command) -> Result<CommandReply, Refusal> {
     state.apply(1, &entry(command), &mut Vec::new()).reply
 }
 
 pub(super) fn must(state: &mut State, command: Command) {
     let reply = run(state, command.clone());
-    assert!(!matches!(reply, Err(_) | Ok(Reply::Done(false))), "{command:?}: {reply:?}");
+    assert!(!matches!(reply, Err(_) | Ok(CommandReply::Done(false))), "{command:?}: {reply:?}");
 }
 
 pub(super) fn empty() -> State {
@@ -48,19 +53,19 @@ pub(super) fn empty() -> State {
     state
 }
 
-fn replica(dataset: &Dataset, change: ReplicaChange) -> Command {
+fn replica(dataset: &ReplicatedDataset, change: ReplicaChange) -> Command {
     Command::Replica { dataset: dataset.clone(), change: change.into() }
 }
 
 /// Gives a state a complete copy with a lineage, and a part of the next batch.
-fn copy(state: &mut State, dataset: &Dataset, mark: &str, updates: Vec<Update>) {
-    let (source, cluster) = (Source { datacenter: mark.into(), hashed: false }, uuid(mark, 0));
+fn copy(state: &mut State, dataset: &ReplicatedDataset, mark: &str, updates: Vec<ReplicaUpdate>) {
+    let (source, cluster) = (ReplicaSource { datacenter: mark.into(), hashed: false }, uuid(mark, 0));
     must(state, replica(dataset, ReplicaChange::Start { source, overwrite: false }));
-    let (after, position) = (state.replicas().get(dataset).unwrap().cursor, Position { cluster, index: 1 });
+    let (after, position) = (state.replicas().get(dataset).unwrap().cursor, ReplicaPosition { cluster, index: 1 });
     must(state, replica(dataset, ReplicaChange::Apply { after, position, staged: None, updates }));
-    let lineage = Lineage(vec![Ancestor { datacenter: mark.into(), id: cluster }]);
+    let lineage = DatasetLineage(vec![DatasetAncestor { datacenter: mark.into(), id: cluster }]);
     must(state, replica(dataset, ReplicaChange::SetLineage { cluster, lineage }));
-    let staged = Staged { batch: cluster, parts: 0 };
+    let staged = StagedReplicaBatch { batch: cluster, parts: 0 };
     must(state, replica(dataset, ReplicaChange::Stage { staged, updates: Vec::new() }));
 }
 
@@ -69,9 +74,9 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
     let (name, bytes) = (mark.to_owned(), <[u8; 8]>::try_from(mark.as_bytes()).unwrap());
     let node = Node { name: name.clone(), address: "10.0.0.1".into(), ..Node::default() };
     let on_node = |service, checks| {
-        Command::Register(Registration { node: node.clone(), skip_node: false, service, checks }.into())
+        Command::Register(CatalogRegistration { node: node.clone(), skip_node: false, service, checks }.into())
     };
-    let departing = Registration {
+    let departing = CatalogRegistration {
         node: Node { name: format!("{mark}-left"), id: Some(uuid(mark, 9)), ..node.clone() },
         skip_node: false,
         service: Some(Service { id: name.clone(), name: name.clone(), ..Service::default() }),
@@ -85,7 +90,7 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         wait,
     };
     let exact = Session { exact: true, ttl: Duration::from_secs(9), lock_delay: Duration::ZERO, ..session.clone() };
-    let root = Root {
+    let root = CaRoot {
         id: name.clone(),
         name: name.clone(),
         serial: 1,
@@ -108,16 +113,16 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         server_stabilization_time: Duration::ZERO,
     };
     let (acl, etcd) =
-        (|change: Change| Command::Acl(change.into()), |change: etcd::EtcdChange| Command::Etcd(change.into()));
-    let token = |number| Change::SetToken {
+        (|change: AclChange| Command::Acl(change.into()), |change: etcd::EtcdChange| Command::Etcd(change.into()));
+    let token = |number| AclChange::SetToken {
         accessor: uuid(mark, number),
         new: true,
-        token: Token { secret: Secret(format!("{mark}{number}")), ..Token::default() },
+        token: AclToken { secret: Secret(format!("{mark}{number}")), ..AclToken::default() },
         life: None,
     };
     let (id, new) = (uuid(mark, 0), true);
-    let query = Query { name: name.clone(), template: false, session: None, definition: "{}".into() };
-    let defaults = StoredEntry { kind: "service-defaults".into(), name: name.clone(), fields: "{}".into() };
+    let query = PreparedQuery { name: name.clone(), template: false, session: None, definition: "{}".into() };
+    let defaults = StoredConfigEntry { kind: "service-defaults".into(), name: name.clone(), fields: "{}".into() };
     let put = etcd::EtcdOp::Put(etcd::PutOp {
         key: mark.into(),
         value: Some("v".into()),
@@ -143,7 +148,7 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
     let rule = Some(FolderRule { versions: 9, ..FolderRule::default() });
     let handshake =
         zookeeper::SessionHandshake { session: 1, password: [0; 32], timeout: Duration::from_secs(9), zxid: 0 };
-    let open = zookeeper::ZooKeeperChange::Open(handshake, Quota { client: name.clone(), sessions: 1 });
+    let open = zookeeper::ZooKeeperChange::Open(handshake, SessionQuota { client: name.clone(), sessions: 1 });
     let znodes = zookeeper::ZnodeImport { zxid: 1, nodes: vec![(format!("/{mark}"), Default::default())] };
     let users = |change: users::EtcdAuthChange| Command::Users(change.into());
     let add_user = |user: &str, number| {
@@ -202,7 +207,7 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
             Command::SessionCreateWithin {
                 id: uuid(mark, 3),
                 session: session.clone().into(),
-                quota: Quota { client: name.clone(), sessions: 1 },
+                quota: SessionQuota { client: name.clone(), sessions: 1 },
             },
         ),
         (id::WAITERS, lock("held", 1, Duration::ZERO)),
@@ -228,12 +233,15 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         dialed,
         followed,
         label,
-        (id::POLICIES, acl(Change::SetPolicy { id, new, policy: Policy { name: name.clone(), ..Policy::default() } })),
-        (id::ROLES, acl(Change::SetRole { id, new, role: Role { name: name.clone(), ..Role::default() } })),
-        (id::AUTH_METHODS, acl(Change::SetAuthMethod(AuthMethod { name: name.clone(), ..AuthMethod::default() }))),
+        (
+            id::POLICIES,
+            acl(AclChange::SetPolicy { id, new, policy: AclPolicy { name: name.clone(), ..AclPolicy::default() } }),
+        ),
+        (id::ROLES, acl(AclChange::SetRole { id, new, role: AclRole { name: name.clone(), ..AclRole::default() } })),
+        (id::AUTH_METHODS, acl(AclChange::SetAuthMethod(AuthMethod { name: name.clone(), ..AuthMethod::default() }))),
         (
             id::BINDING_RULES,
-            acl(Change::SetBindingRule {
+            acl(AclChange::SetBindingRule {
                 id,
                 new,
                 rule: BindingRule { auth_method: name.clone(), ..BindingRule::default() },
@@ -241,16 +249,16 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         ),
         (
             id::ACL_EXTENSIONS,
-            acl(token(2).extended(Extension { auth_method: Some(name.clone()), templates: Vec::new() })),
+            acl(token(2).extended(AclExtension { auth_method: Some(name.clone()), templates: Vec::new() })),
         ),
         (
             id::IDENTITIES,
-            acl(Change::Identity(IdentityChange::CreateToken {
+            acl(AclChange::Identity(IdentityChange::CreateToken {
                 accessor: uuid(mark, 74),
-                token: Token { secret: Secret(uuid(mark, 75).to_string()), ..Token::default() },
+                token: AclToken { secret: Secret(uuid(mark, 75).to_string()), ..AclToken::default() },
                 life: None,
-                extension: Extension::default(),
-                identity: Identity::new(uuid(mark, 0), name.clone()),
+                extension: AclExtension::default(),
+                identity: TokenPrincipal::new(uuid(mark, 0), name.clone()),
             })),
         ),
         (id::CONFIG_ENTRIES, Command::Config(ConfigChange::Set { entry: defaults, cas: None }.into())),
@@ -262,11 +270,14 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         (id::ETCD_KEYS, etcd(etcd::EtcdChange::Txn(etcd::EtcdTxn::of(put)))),
         (id::ETCD_LEASES, etcd(etcd::EtcdChange::Grant { lease: i64::from_be_bytes(bytes), ttl: 9 })),
         (id::ETCD_ENDPOINTS, etcd(etcd::EtcdChange::Advertise { server: id, url: Some(name) })),
-        (id::PARTS, Command::Restore { id, stage: Stage::Begin { foreign: false } }),
+        (id::PARTS, Command::Restore { id, stage: RestoreStage::Begin { foreign: false } }),
         (id::RESTORE_PLAN, Command::Cluster(ClusterChange::PlanRestore(RestorePlan::new(id, &backup, 0)))),
         (
             id::STAGED,
-            Command::Restore { id, stage: Stage::Part { number: 0, rows: Parts::new(backup).next().unwrap() } },
+            Command::Restore {
+                id,
+                stage: RestoreStage::Part { number: 0, rows: BackupParts::new(backup).next().unwrap() },
+            },
         ),
         (
             id::TIMELINES,
@@ -276,7 +287,10 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
                 cause: TimelineCause::Election,
             }),
         ),
-        (id::RIVALRY, ForkChange::Yield(Rival { cluster: id, taken_hosts: Vec::new(), epoch: 0, accepted: 0 }).into()),
+        (
+            id::RIVALRY,
+            ForkChange::Yield(RivalCluster { cluster: id, taken_hosts: Vec::new(), epoch: 0, accepted: 0 }).into(),
+        ),
         (id::SIZING, Command::Cluster(ClusterChange::ServerMemory(u64::from_le_bytes(bytes)))),
     ]
 }
@@ -286,25 +300,25 @@ pub(super) fn filled(mark: &str) -> State {
     commands(mark).into_iter().for_each(|(_, command)| must(&mut state, command));
     state.begin_trim(&mark.into());
     state.requests.evicted.rows.insert(mark.into(), std::sync::Arc::default());
-    copy(&mut state, &Dataset::Prefix(format!("{mark}/copy/").as_str().into()), mark, Vec::new());
+    copy(&mut state, &ReplicatedDataset::Prefix(format!("{mark}/copy/").as_str().into()), mark, Vec::new());
     let request = Some(RequestId { incarnation: uuid(mark, 0), born: 0, sequence: 1, acknowledged_below: 0 });
-    state.apply(1, &Entry { request, ..entry(set(mark, "again")) }, &mut Vec::new());
-    for (table, Decisions { name, .. }) in tables() {
+    state.apply(1, &CommandEntry { request, ..entry(set(mark, "again")) }, &mut Vec::new());
+    for (table, LifecycleDecisions { name, .. }) in tables() {
         assert!(!rows_of(&state, table).is_empty(), "this test leaves the table of {name} empty");
     }
     state
 }
 
-fn tables() -> impl Iterator<Item = (&'static dyn Declared, Decisions)> {
+fn tables() -> impl Iterator<Item = (&'static dyn DeclaredTable, LifecycleDecisions)> {
     TABLES.iter().map(|table| (*table, table.decisions()))
 }
 
-fn rows_of(state: &State, table: &dyn Declared) -> Vec<StoredRow> {
+fn rows_of(state: &State, table: &dyn DeclaredTable) -> Vec<StoredRow> {
     table.rows_after(state, None).collect()
 }
 
 /// Whose rows a table has.
-fn marks(state: &State, table: &dyn Declared) -> Vec<&'static str> {
+fn marks(state: &State, table: &dyn DeclaredTable) -> Vec<&'static str> {
     let bytes = Vec::from_iter(rows_of(state, table).into_iter().flat_map(|row| [row.key, row.row.unwrap()].concat()));
     [OWN, SAVED].into_iter().filter(|mark| bytes.windows(8).any(|window| window == mark.as_bytes())).collect()
 }
@@ -312,9 +326,9 @@ fn marks(state: &State, table: &dyn Declared) -> Vec<&'static str> {
 pub(super) fn restored(mut state: State, backup: &State) -> State {
     let (id, mut parts) = (Uuid::max(), Vec::new());
     backup.backup().pack(&mut |part| parts.push(part));
-    let seal = Stage::Seal { parts: parts.len() as u32 };
-    let parts = (0..).zip(parts).map(|(number, rows)| Stage::Part { number, rows });
-    for stage in [Stage::Begin { foreign: true }].into_iter().chain(parts).chain([seal, Stage::Switch]) {
+    let seal = RestoreStage::Seal { parts: parts.len() as u32 };
+    let parts = (0..).zip(parts).map(|(number, rows)| RestoreStage::Part { number, rows });
+    for stage in [RestoreStage::Begin { foreign: true }].into_iter().chain(parts).chain([seal, RestoreStage::Switch]) {
         must(&mut state, Command::Restore { id, stage });
     }
     load(rows(&state)).unwrap()
@@ -324,10 +338,10 @@ pub(super) fn restored(mut state: State, backup: &State) -> State {
 fn a_backup_has_the_tables_that_are_saved() {
     let state = filled(OWN);
     let backup = load(rows(&state.backup())).unwrap();
-    for (table, Decisions { name, backup: declared, import, .. }) in tables() {
-        let is_saved = matches!(declared, Backup::Saved);
+    for (table, LifecycleDecisions { name, backup: declared, import, .. }) in tables() {
+        let is_saved = matches!(declared, OnBackup::Saved);
         assert_eq!(rows_of(&backup, table).len(), if is_saved { rows_of(&state, table).len() } else { 0 }, "{name}");
-        assert!(is_saved || import == Import::Skipped, "an import of {name} is a backup");
+        assert!(is_saved || import == OnConsulImport::Skipped, "an import of {name} is a backup");
     }
 }
 
@@ -337,7 +351,7 @@ fn restores_rebuilds_and_recoveries_do_what_each_table_declares() {
     let mut recovered = own.clone();
     recovered.recover().unwrap();
     let results = [restored(own.clone(), &backup), restored(own, &empty()), restored(empty(), &backup), recovered];
-    for (table, Decisions { name, restore, .. }) in tables() {
+    for (table, LifecycleDecisions { name, restore, .. }) in tables() {
         // After a restore, that of an empty backup, a rebuild, and a recovery.
         let expected: [&[&str]; 4] = match restore {
             RestoreKind::Replace => [&[SAVED], &[], &[SAVED], &[OWN]],
@@ -362,19 +376,19 @@ fn restores_rebuilds_and_recoveries_do_what_each_table_declares() {
 #[test]
 fn replication_and_promotion_do_what_each_table_declares() {
     let (source, mut copied) = (filled(SAVED), empty());
-    let datasets = [Dataset::Acl, Dataset::Config, Dataset::Prefix("mark".into())];
+    let datasets = [ReplicatedDataset::Acl, ReplicatedDataset::Config, ReplicatedDataset::Prefix("mark".into())];
     for dataset in &datasets {
-        copy(&mut copied, dataset, "a source", source.records(dataset).map(Update::Put).collect());
+        copy(&mut copied, dataset, "a source", source.records(dataset).map(ReplicaUpdate::Put).collect());
     }
     let mut promoted = copied.clone();
     for dataset in &datasets {
         must(
             &mut promoted,
-            replica(dataset, ReplicaChange::Promote(Ancestor { datacenter: OWN.into(), id: Uuid::max() })),
+            replica(dataset, ReplicaChange::Promote(DatasetAncestor { datacenter: OWN.into(), id: Uuid::max() })),
         );
     }
-    for (table, Decisions { name, replication, promotion, .. }) in tables() {
-        let is_copied = matches!(replication, Replication::Copied(_));
+    for (table, LifecycleDecisions { name, replication, promotion, .. }) in tables() {
+        let is_copied = matches!(replication, OnReplication::Copied(_));
         assert_eq!(marks(&copied.backup(), table) == [SAVED], is_copied, "{name}");
 
         let (before, after) = (rows_of(&copied, table), rows_of(&promoted, table));
@@ -384,12 +398,12 @@ fn replication_and_promotion_do_what_each_table_declares() {
             !replies.iter().any(|(id, reply)| *id == table.id() && reply.is_err())
         };
         let found = match () {
-            () if before != after && after.is_empty() => Promotion::Removed,
-            () if before != after && marks(&promoted, table) == [OWN] => Promotion::Extended,
+            () if before != after && after.is_empty() => OnPromotion::Removed,
+            () if before != after && marks(&promoted, table) == [OWN] => OnPromotion::Extended,
             () if before == after && is_copied && !is_writable(&copied) && is_writable(&promoted) => {
-                Promotion::Writable
+                OnPromotion::Writable
             }
-            () if before == after => Promotion::Unchanged,
+            () if before == after => OnPromotion::Unchanged,
             () => panic!("{name}"),
         };
         assert!(found == promotion, "{name}");
@@ -423,7 +437,7 @@ fn the_quota_refuses_what_each_table_declares() {
         }
         must(&mut state, command);
     }
-    for (table, Decisions { name, quota, .. }) in tables() {
+    for (table, LifecycleDecisions { name, quota, .. }) in tables() {
         let expected = match quota {
             AtQuota::Refused => [true, true],
             // A node alone is always accepted, so that it can have sessions.
@@ -476,7 +490,7 @@ fn every_table_has_a_bound_in_bytes() {
         for (table, _) in tables().filter(|(table, _)| crate::state::bounds::ceiling(*table, 1).is_some()) {
             let mut full = state.clone();
             let mut touched = Vec::new();
-            let mut step = Step::new(state.revision + 2, 1, LogTime(0), &mut touched);
+            let mut step = CommandExecution::new(state.revision + 2, 1, LogTime(0), &mut touched);
             if let Err(refusal) = full.dispatch_without_growth(&[table], &command, &mut step) {
                 assert!(matches!(refusal, Refusal::QuotaExceeded { .. }) && full == state, "{command:?}");
                 stopped.insert(table.id());
@@ -484,7 +498,7 @@ fn every_table_has_a_bound_in_bytes() {
         }
         must(&mut state, command);
     }
-    for (table, Decisions { name, .. }) in tables() {
+    for (table, LifecycleDecisions { name, .. }) in tables() {
         let is_listed = OTHER_BOUNDS.iter().any(|(id, _)| *id == table.id());
         assert!(
             is_listed != stopped.contains(&table.id()),

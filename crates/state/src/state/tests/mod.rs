@@ -46,18 +46,18 @@ fn set(key: &str, value: &str) -> Command {
 /// Registers a node without services and checks.
 fn register(name: &str) -> Command {
     let node = catalog::Node { name: name.into(), address: "10.0.0.1".into(), ..Default::default() };
-    Command::Register(Registration { node, ..Default::default() }.into())
+    Command::Register(CatalogRegistration { node, ..Default::default() }.into())
 }
 
-fn entry(command: Command) -> Entry {
-    Entry::new(LogTime(0), command)
+fn entry(command: Command) -> CommandEntry {
+    CommandEntry::new(LogTime(0), command)
 }
 
 #[test]
 fn the_last_index_is_used_and_then_writes_are_refused() {
     let mut state = State { revision: MAX_REVISION - 2, ..State::default() };
     let last = state.apply(1, &entry(set("a", "1")), &mut Vec::new());
-    assert_eq!(last, Response { revision: MAX_REVISION - 1, reply: Ok(Reply::Done(true)) });
+    assert_eq!(last, CommandResponse { revision: MAX_REVISION - 1, reply: Ok(CommandReply::Done(true)) });
 
     let mut touched = Vec::new();
     let refused = state.apply(1, &entry(set("a", "2")), &mut touched);
@@ -74,7 +74,7 @@ fn keys_and_values_beyond_their_limits_are_refused_and_those_at_them_are_not() {
     let delete_tree = |key: usize| Command::KvDeleteTree { prefix: "k".repeat(key).as_str().into() };
 
     for fits in [with(MAX_KEY, MAX_VALUE_CEILING), with(1, 0), delete(MAX_KEY), delete_tree(MAX_KEY), delete_tree(0)] {
-        assert_eq!(apply(fits), Ok(Reply::Done(true)));
+        assert_eq!(apply(fits), Ok(CommandReply::Done(true)));
     }
     for beyond in [with(MAX_KEY + 1, 0), with(0, 0), with(1, MAX_VALUE_CEILING + 1), delete(MAX_KEY + 1), delete(0)] {
         assert!(apply(beyond).is_err());
@@ -101,15 +101,15 @@ fn the_state_of_a_newer_cluster_is_refused() {
 
 #[test]
 fn the_first_root_stays() {
-    let root = |id: &str| Root { id: id.into(), ..format::root() };
+    let root = |id: &str| CaRoot { id: id.into(), ..format::root() };
     let mut state = State::default();
     let mut keep = |id: &str| {
         let response = state.apply(1, &entry(Command::KeepRoot(root(id).into())), &mut Vec::new());
         let kept = load(rows(&state)).unwrap().authority().root().map(|row| (row.root.id.clone(), row.create_index));
-        (response.reply, kept, state.index_of(Subject::Root))
+        (response.reply, kept, state.index_of(WatchSubject::Root))
     };
-    assert_eq!(keep("a"), (Ok(Reply::Done(true)), Some(("a".into(), 2)), 2));
-    assert_eq!(keep("b"), (Ok(Reply::Done(false)), Some(("a".into(), 2)), 2));
+    assert_eq!(keep("a"), (Ok(CommandReply::Done(true)), Some(("a".into(), 2)), 2));
+    assert_eq!(keep("b"), (Ok(CommandReply::Done(false)), Some(("a".into(), 2)), 2));
 }
 
 #[test]
@@ -149,14 +149,14 @@ fn every_field_of_the_header_is_in_the_digest() {
     let mut requests = base.requests.clone();
     requests.load_forgotten_before(1);
     let mut indexes = base.indexes.clone();
-    indexes.raise(Subject::Session, 1);
+    indexes.raise(WatchSubject::Session, 1);
     let mut later = base.indexes.clone();
-    later.raise(Subject::Query, 1);
+    later.raise(WatchSubject::Query, 1);
     let mut floor = base.kv.clone();
-    floor.history.bind(history::Bounds { revisions: 1, bytes: u64::MAX });
+    floor.history.bind(history::HistoryLimits { revisions: 1, bytes: u64::MAX });
     let mut bytes = base.kv.clone();
-    bytes.history.bind(history::Bounds { bytes: 1, ..history::Bounds::default() });
-    let stage = restore::Stage::Begin { foreign: false };
+    bytes.history.bind(history::HistoryLimits { bytes: 1, ..history::HistoryLimits::default() });
+    let stage = restore::RestoreStage::Begin { foreign: false };
     let mut begun = base.clone();
     begun.apply(1, &entry(Command::Restore { id: Uuid::nil(), stage }), &mut Vec::new());
     let begun = begun.staging;

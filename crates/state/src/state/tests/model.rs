@@ -12,8 +12,8 @@ use uuid::Uuid;
 use super::past::Past;
 use super::*;
 use crate::limits::{OPEN_REQUESTS, REQUEST_MEMORY, TOMBSTONE_TTL};
-use crate::state::history::Bounds;
-use crate::state::session::Behavior;
+use crate::state::history::HistoryLimits;
+use crate::state::session::SessionBehavior;
 use crate::state::txn::KvVerb;
 
 /// Few and similar keys, so that commands affect each other.
@@ -30,7 +30,7 @@ struct Row {
     flags: u64,
     created: u64,
     modified: u64,
-    holder: Option<Holder>,
+    holder: Option<LockHolder>,
     locks: u64,
 }
 
@@ -54,11 +54,11 @@ struct Writer {
     watermark: u64,
     used: u64,
     time: LogTime,
-    responses: BTreeMap<u64, Response>,
+    responses: BTreeMap<u64, CommandResponse>,
 }
 
 impl Model {
-    fn apply(&mut self, entry: &Entry) -> (Response, Vec<Key>) {
+    fn apply(&mut self, entry: &CommandEntry) -> (CommandResponse, Vec<Key>) {
         self.entries += 1;
         self.time = self.time.max(entry.time);
         let idle = self.writers.iter().filter(|(_, writer)| writer.time + REQUEST_MEMORY <= self.time);
@@ -67,7 +67,7 @@ impl Model {
             self.gone.push(id);
         }
         let Some(id) = &entry.request else { return self.execute(&entry.command) };
-        let forgotten = Response { revision: self.revision, reply: Ok(Reply::Forgotten) };
+        let forgotten = CommandResponse { revision: self.revision, reply: Ok(CommandReply::Forgotten) };
         if self.gone.contains(&id.incarnation) {
             return (forgotten, Vec::new());
         }
@@ -78,7 +78,7 @@ impl Model {
         }
         if id.sequence >= watermark + OPEN_REQUESTS as u64 {
             let reply = Err(Refusal::TooManyOpenRequests);
-            return (Response { revision: self.revision, reply }, Vec::new());
+            return (CommandResponse { revision: self.revision, reply }, Vec::new());
         }
         let mut responses = known.map_or_else(BTreeMap::new, |writer| writer.responses.clone());
         let (response, touched) = match responses.get(&id.sequence) {
@@ -91,7 +91,7 @@ impl Model {
         (response, touched)
     }
 
-    fn execute(&mut self, command: &Command) -> (Response, Vec<Key>) {
+    fn execute(&mut self, command: &Command) -> (CommandResponse, Vec<Key>) {
         let next = self.revision.max(1) + 1;
         let mut touched = Vec::new();
         let mut changed = false;
@@ -100,19 +100,19 @@ impl Model {
         // Locks that this command may pass on, if they are free then.
         let mut candidates: Vec<Key> = Vec::new();
         let revision = self.revision;
-        let refused = |refusal| (Response { revision, reply: Err(refusal) }, Vec::new());
+        let refused = |refusal| (CommandResponse { revision, reply: Err(refusal) }, Vec::new());
         let reply = match command {
             Command::LockQueue { lock, session, wait } => {
                 let holder = self.holder(lock);
                 if !self.sessions.contains_key(session) {
                     return refused(Refusal::SessionNotFound { session: *session });
                 } else if let Some(holder) = holder.filter(|holder| holder.session == *session) {
-                    Reply::Granted { fence: holder.fence }
+                    CommandReply::Granted { fence: holder.fence }
                 } else if holder.is_none() && self.free_for(lock, *session) {
                     self.grant(lock, *session, next, &mut touched);
-                    Reply::Granted { fence: next }
+                    CommandReply::Granted { fence: next }
                 } else if wait.is_zero() {
-                    Reply::Done(false)
+                    CommandReply::Done(false)
                 } else {
                     let queue = self.queues.entry(lock.clone()).or_default();
                     let until = self.time + *wait;
@@ -121,11 +121,11 @@ impl Model {
                     match queue.iter_mut().find(|waiter| waiter.1 == *session) {
                         Some(waiter) => {
                             (waiter.2, waiter.3) = (until, next);
-                            Reply::Queued { position: waiter.0 }
+                            CommandReply::Queued { position: waiter.0 }
                         }
                         None => {
                             queue.push((next, *session, until, next));
-                            Reply::Queued { position: next }
+                            CommandReply::Queued { position: next }
                         }
                     }
                 }
@@ -135,17 +135,18 @@ impl Model {
                 let before = queue.len();
                 queue.retain(|waiter| (waiter.3, waiter.1) != (*asked, *session));
                 changed = queue.len() < before;
-                Reply::Done(changed)
+                CommandReply::Done(changed)
             }
             Command::LockRelease { lock, session, fence } => {
-                let holds = |held: Holder| held.session == *session && fence.is_none_or(|fence| fence == held.fence);
+                let holds =
+                    |held: LockHolder| held.session == *session && fence.is_none_or(|fence| fence == held.fence);
                 let done = self.holder(lock).is_some_and(holds);
                 if done {
                     let row = self.rows.get_mut(lock).unwrap();
                     (row.holder, row.modified) = (None, next);
                     touched.push(lock.clone());
                 }
-                Reply::Done(done)
+                CommandReply::Done(done)
             }
             Command::LockPass => {
                 for queue in self.queues.values_mut() {
@@ -155,7 +156,7 @@ impl Model {
                 }
                 candidates = self.queues.keys().cloned().collect();
                 candidates.sort_by_key(|lock| (self.delays.get(lock).copied(), lock.clone()));
-                Reply::Done(false)
+                CommandReply::Done(false)
             }
             Command::KvAcquire { key, value, flags, session } => {
                 let old = self.rows.get(key).cloned();
@@ -165,20 +166,20 @@ impl Model {
                 } else if holder.is_some_and(|holder| holder.session != *session)
                     || (holder.is_none() && !self.free_for(key, *session))
                 {
-                    Reply::Done(false)
+                    CommandReply::Done(false)
                 } else {
                     let fence = holder.map_or(next, |holder| holder.fence);
                     let locks = old.as_ref().map_or(0, |row| row.locks) + u64::from(holder.is_none());
                     let same = old.as_ref().is_some_and(|row| row.value == *value && row.flags == *flags);
                     if holder.is_none() || !same {
                         let created = old.map_or(next, |row| row.created);
-                        let holder = Some(Holder { session: *session, fence });
+                        let holder = Some(LockHolder { session: *session, fence });
                         let row = Row { value: value.clone(), flags: *flags, created, modified: next, holder, locks };
                         self.rows.insert(key.clone(), row);
                         touched.push(key.clone());
                     }
                     self.queues.entry(key.clone()).or_default().retain(|waiter| waiter.1 != *session);
-                    Reply::Granted { fence }
+                    CommandReply::Granted { fence }
                 }
             }
             Command::KvRelease { key, value, flags, session, fence } => {
@@ -191,34 +192,34 @@ impl Model {
                     *row = Row { value: value.clone(), flags: *flags, modified: next, holder: None, ..row.clone() };
                     touched.push(key.clone());
                 }
-                Reply::Done(done)
+                CommandReply::Done(done)
             }
             Command::SessionCreate { id, session } => {
                 changed = !self.sessions.contains_key(id);
                 if changed {
                     self.sessions.insert(*id, session.clone());
-                    Reply::Session(*id)
+                    CommandReply::Session(*id)
                 } else {
                     return refused(Refusal::SessionIdTaken { id: *id });
                 }
             }
             Command::SessionDestroy { id } => {
                 changed = self.end(*id, next, &mut touched);
-                Reply::Done(true)
+                CommandReply::Done(true)
             }
             Command::SessionExpire { id, term } => {
                 changed = *term == TERM && self.end(*id, next, &mut touched);
-                Reply::Done(changed)
+                CommandReply::Done(changed)
             }
             Command::KvFenced { lock, fence, key, verb } => {
                 let current = self.rows.get(lock).and_then(|row| row.holder).map(|holder| holder.fence);
                 if current == Some(*fence) {
-                    Reply::Done(self.write(&unfenced(key, verb), next, &mut touched))
+                    CommandReply::Done(self.write(&unfenced(key, verb), next, &mut touched))
                 } else {
-                    Reply::FencedOff { current }
+                    CommandReply::FencedOff { current }
                 }
             }
-            command => Reply::Done(self.write(command, next, &mut touched)),
+            command => CommandReply::Done(self.write(command, next, &mut touched)),
         };
         candidates.extend(held_before.into_iter().filter(|key| self.holder(key).is_none()));
         for lock in candidates {
@@ -232,11 +233,11 @@ impl Model {
         if changed {
             self.revision = next;
         }
-        let reply = if *command == Command::LockPass { Reply::Done(changed) } else { reply };
-        (Response { revision: self.revision, reply: Ok(reply) }, touched)
+        let reply = if *command == Command::LockPass { CommandReply::Done(changed) } else { reply };
+        (CommandResponse { revision: self.revision, reply: Ok(reply) }, touched)
     }
 
-    fn holder(&self, key: &Key) -> Option<Holder> {
+    fn holder(&self, key: &Key) -> Option<LockHolder> {
         self.rows.get(key).and_then(|row| row.holder)
     }
 
@@ -248,7 +249,7 @@ impl Model {
     fn grant(&mut self, lock: &Key, session: Uuid, next: u64, touched: &mut Vec<Key>) {
         let new = Row { value: Bytes::new(), flags: 0, created: next, modified: next, holder: None, locks: 0 };
         let row = self.rows.entry(lock.clone()).or_insert(new);
-        (row.holder, row.modified) = (Some(Holder { session, fence: next }), next);
+        (row.holder, row.modified) = (Some(LockHolder { session, fence: next }), next);
         row.locks += 1;
         self.queues.entry(lock.clone()).or_default().retain(|waiter| waiter.1 != session);
         touched.push(lock.clone());
@@ -265,8 +266,8 @@ impl Model {
             .collect();
         for key in held {
             match session.behavior {
-                Behavior::Delete => drop(self.rows.remove(&key)),
-                Behavior::Release => {
+                SessionBehavior::Delete => drop(self.rows.remove(&key)),
+                SessionBehavior::Release => {
                     let row = self.rows.get_mut(&key).unwrap();
                     (row.holder, row.modified) = (None, next);
                 }
@@ -365,7 +366,7 @@ pub(super) fn draw() -> impl Strategy<Value = Draw> {
         1 => session().prop_map(|id| Command::SessionDestroy { id }),
         1 => (session(), TERM - 1..TERM + 2).prop_map(|(id, term)| Command::SessionExpire { id, term }),
         1 => prefix.prop_map(|prefix| Command::KvDeleteTree { prefix }),
-        1 => (0..20u64, 0..5_000u64).prop_map(|(revisions, bytes)| Command::KeepHistory(Bounds { revisions, bytes })),
+        1 => (0..20u64, 0..5_000u64).prop_map(|(revisions, bytes)| Command::KeepHistory(HistoryLimits { revisions, bytes })),
     ];
     let sequence = prop_oneof![20 => 1..8u64, 1 => 4090..4110u64];
     let request = proptest::option::of((0..4u8, sequence, 0..4u64));
@@ -395,7 +396,7 @@ pub(super) fn lock_draw() -> impl Strategy<Value = Draw> {
 }
 
 fn create(number: u128, delete: bool, delay: u128) -> Command {
-    let behavior = if delete { Behavior::Delete } else { Behavior::Release };
+    let behavior = if delete { SessionBehavior::Delete } else { SessionBehavior::Release };
     let lock_delay = Duration::from_millis(delay as u64);
     let session =
         Session { node: NODE.into(), ttl: Duration::from_secs(10), behavior, lock_delay, ..Session::default() };
@@ -469,7 +470,7 @@ fn compare_reads(state: &State, model: &Model) {
 }
 
 /// The response without the reason of a refusal.
-fn wordless(response: Response) -> (u64, Option<Reply>) {
+fn wordless(response: CommandResponse) -> (u64, Option<CommandReply>) {
     (response.revision, response.reply.ok())
 }
 
@@ -530,7 +531,7 @@ fn compare(draws: Vec<Draw>, reload: usize) {
     let mut past = Past::default();
     for (n, draw) in draws.into_iter().enumerate() {
         let request = draw.request.map(|request| writer(&mut births, &state, request));
-        let entry = Entry {
+        let entry = CommandEntry {
             time: LogTime(model.time.0 + draw.elapsed),
             request,
             command: draw.command,
@@ -545,7 +546,7 @@ fn compare(draws: Vec<Draw>, reload: usize) {
         assert_eq!(wordless(response.clone()), wordless(expected), "{entry:?}");
         let found: Vec<Key> = touched
             .iter()
-            .filter(|touched| touched.subject == Subject::Kv)
+            .filter(|touched| touched.subject == WatchSubject::Kv)
             .map(|touched| touched.key.clone())
             .collect();
         assert!(touched.iter().all(|touched| touched.revision == response.revision));

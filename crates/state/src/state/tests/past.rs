@@ -36,7 +36,7 @@ impl Past {
 
     /// The rows that a reader of the stream has at the end, if it starts with `rows`. Checks every record.
     fn replayed(&self, table: &KvTable, prefix: &str, at: u64, mut rows: Rows) -> Rows {
-        let mut revisions: BTreeMap<u64, Vec<std::sync::Arc<Change>>> = BTreeMap::new();
+        let mut revisions: BTreeMap<u64, Vec<std::sync::Arc<KeyChange>>> = BTreeMap::new();
         let changes = table.history().after(at).filter(|change| change.key.as_bytes().starts_with(prefix.as_bytes()));
         changes.for_each(|change| revisions.entry(change.revision).or_default().push(change.clone()));
         for (revision, changes) in revisions {
@@ -66,7 +66,7 @@ fn under(rows: &Rows, prefix: &str) -> impl Iterator<Item = (Key, KvRow)> {
 #[test]
 fn a_revision_that_is_larger_than_the_history_is_not_kept_in_part() {
     let mut state = State::default();
-    let bounds = history::Bounds { revisions: 10, bytes: 3 * (crate::limits::HISTORY_OVERHEAD as u64 + 10) };
+    let bounds = history::HistoryLimits { revisions: 10, bytes: 3 * (crate::limits::HISTORY_OVERHEAD as u64 + 10) };
     state.apply(1, &entry(Command::KeepHistory(bounds)), &mut Vec::new());
     // Enough deletions, so that more follow after the one that exceeds the limit.
     for key in ["a", "b", "c", "d", "e", "f"] {
@@ -83,7 +83,7 @@ fn a_revision_that_is_larger_than_the_history_is_not_kept_in_part() {
 
 #[test]
 fn a_key_that_comes_and_goes_in_a_transaction_is_no_change() {
-    let verb = |verb| txn::Operation::Kv { key: "a".into(), verb };
+    let verb = |verb| txn::TxnOperation::Kv { key: "a".into(), verb };
     let set = |value: &'static [u8]| verb(txn::KvVerb::Set { value: value.into(), flags: 0 });
     let mut state = State::default();
     let mut apply = |operations| {

@@ -6,25 +6,25 @@ use quorate_testkit::memory::Measurement;
 use super::lifecycle::{commands, empty, filled, must, run};
 use super::*;
 use crate::limits::{KIB, MIB};
-use crate::state::restore::{Parts, RestorePlan, Stage};
+use crate::state::restore::{BackupParts, RestorePlan, RestoreStage};
 
 const ID: Uuid = Uuid::max();
 const HEADROOM: u64 = 500;
 
-fn step(stage: Stage) -> Command {
+fn step(stage: RestoreStage) -> Command {
     Command::Restore { id: ID, stage }
 }
 
 /// All commands before the switch.
 fn steps(backup: &State, parts: Vec<Bytes>, foreign: bool) -> Vec<Command> {
     let plan = Command::Cluster(ClusterChange::PlanRestore(RestorePlan::new(ID, backup, HEADROOM)));
-    let seal = step(Stage::Seal { parts: parts.len() as u32 });
-    let parts = (0..).zip(parts).map(|(number, rows)| step(Stage::Part { number, rows }));
-    [step(Stage::Begin { foreign }), plan].into_iter().chain(parts).chain([seal]).collect()
+    let seal = step(RestoreStage::Seal { parts: parts.len() as u32 });
+    let parts = (0..).zip(parts).map(|(number, rows)| step(RestoreStage::Part { number, rows }));
+    [step(RestoreStage::Begin { foreign }), plan].into_iter().chain(parts).chain([seal]).collect()
 }
 
 fn last_to_first(backup: &State) -> Vec<Bytes> {
-    let mut parts = Vec::from_iter(Parts::new(backup.clone()));
+    let mut parts = Vec::from_iter(BackupParts::new(backup.clone()));
     parts.reverse();
     parts
 }
@@ -49,7 +49,7 @@ fn small_keys() -> State {
 }
 
 fn first_refusal(state: &mut State, commands: Vec<Command>) -> Option<Refusal> {
-    let mut commands = commands.into_iter().chain([step(Stage::Switch)]);
+    let mut commands = commands.into_iter().chain([step(RestoreStage::Switch)]);
     commands.find_map(|command| state.apply(1, &entry(command), &mut Vec::new()).reply.err())
 }
 
@@ -62,7 +62,7 @@ fn the_result_is_that_of_a_restore_without_a_plan_also_if_writes_overtake_it() {
             let mut state = filled("mark-own");
             commands.iter().for_each(|command| must(&mut state, command.clone()));
             state.revision += writes;
-            must(&mut state, step(Stage::Switch));
+            must(&mut state, step(RestoreStage::Switch));
             state
         };
         let planned = restored(&commands, writes);
@@ -81,7 +81,7 @@ fn checkpoints_and_snapshots_work_after_every_step() {
     let backup = mixed_backup();
     let mut state = empty();
     let mut disk = BTreeMap::new();
-    for command in steps(&backup, last_to_first(&backup), false).into_iter().chain([step(Stage::Switch)]) {
+    for command in steps(&backup, last_to_first(&backup), false).into_iter().chain([step(RestoreStage::Switch)]) {
         let older = state.clone();
         must(&mut state, command);
         let mut changes = Vec::new();
@@ -111,7 +111,7 @@ fn the_backup_is_in_memory_once_and_the_switch_copies_no_key() {
 
     must(&mut state, set("bystander", "v"));
     let switch = Measurement::start();
-    must(&mut state, step(Stage::Switch));
+    must(&mut state, step(RestoreStage::Switch));
     assert!(switch.peak() < 64 * KIB, "{}", switch.peak());
     assert_eq!(state.kv.prefix(b"").filter(|(_, row)| row.modify_index == state.epoch()).count(), 10_000);
 }
@@ -120,19 +120,19 @@ fn the_backup_is_in_memory_once_and_the_switch_copies_no_key() {
 fn the_switch_copies_no_policy_and_no_lease() {
     let mut backup = empty();
     for number in 1..=1_000 {
-        let policy = acl::Policy { name: format!("p{number}"), description: "d".repeat(KIB), ..Default::default() };
+        let policy = acl::AclPolicy { name: format!("p{number}"), description: "d".repeat(KIB), ..Default::default() };
         must(
             &mut backup,
-            Command::Acl(acl::Change::SetPolicy { id: Uuid::from_u128(100 + number), new: true, policy }.into()),
+            Command::Acl(acl::AclChange::SetPolicy { id: Uuid::from_u128(100 + number), new: true, policy }.into()),
         );
         must(&mut backup, Command::Etcd(etcd::EtcdChange::Grant { lease: number as i64, ttl: 60 }.into()));
     }
-    let token = acl::Token { secret: crate::secret::Secret("secret".into()), ..Default::default() };
-    must(&mut backup, Command::Acl(acl::Change::SetToken { accessor: ID, new: true, token, life: None }.into()));
+    let token = acl::AclToken { secret: crate::secret::Secret("secret".into()), ..Default::default() };
+    must(&mut backup, Command::Acl(acl::AclChange::SetToken { accessor: ID, new: true, token, life: None }.into()));
     let (mut state, backup) = (backup.clone(), backup.backup());
     steps(&backup, last_to_first(&backup), false).into_iter().for_each(|command| must(&mut state, command));
     let (_published, switch) = (state.clone(), Measurement::start());
-    must(&mut state, step(Stage::Switch));
+    must(&mut state, step(RestoreStage::Switch));
     assert!(switch.peak() < 64 * KIB, "{}", switch.peak());
     assert_eq!(state.acl().all_policies().filter(|(_, row)| row.modify_index == state.epoch()).count(), 1_000);
 }
@@ -162,14 +162,14 @@ fn missing_damaged_and_misordered_parts_are_refused() {
 #[test]
 fn the_commands_the_rows_and_the_refusal_keep_their_format() {
     let mut state = empty();
-    must(&mut state, step(Stage::Begin { foreign: false }));
+    must(&mut state, step(RestoreStage::Begin { foreign: false }));
     let mut encoded = Vec::new();
     for change in [ClusterChange::PlanRestore(RestorePlan::new(ID, &state, 7)), ClusterChange::ServerMemory(9)] {
         must(&mut state, Command::Cluster(change));
         encoded.push(table::encode(&entry(Command::Cluster(change))));
     }
     encoded.extend(rows(&state).into_iter().skip(1).filter_map(|row| row.row));
-    let refused = Response { revision: 1, reply: Err(Refusal::BackupExceedsMemory { capacity: 5 }) };
+    let refused = CommandResponse { revision: 1, reply: Err(Refusal::BackupExceedsMemory { capacity: 5 }) };
     encoded.push(table::encode(&refused.encode()));
     assert_eq!(
         Vec::from_iter(encoded.iter().map(|bytes| crate::codec::hex(bytes))),

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use super::*;
 use crate::secret::Secret;
-use crate::state::acl::{Change, Extension, Owner, TemplatedPolicy, Token};
-use crate::state::restore::Stage;
+use crate::state::acl::{AclChange, AclExtension, AclExtensionOwner, AclToken, TemplatedPolicy};
+use crate::state::restore::RestoreStage;
 
 const NOW: u64 = 1_800_000_000_000;
 
-fn run_at(state: &mut State, seconds: u64, command: Command) -> Result<Reply, Refusal> {
-    state.apply(1, &Entry { time: LogTime(seconds * 1000), ..entry(command) }, &mut Vec::new()).reply
+fn run_at(state: &mut State, seconds: u64, command: Command) -> Result<CommandReply, Refusal> {
+    state.apply(1, &CommandEntry { time: LogTime(seconds * 1000), ..entry(command) }, &mut Vec::new()).reply
 }
 
 fn cluster(version: u8) -> State {
@@ -25,9 +25,9 @@ fn restore(mut state: State, backup: &State, time: u64) -> State {
     backup.backup().pack(&mut |part| parts.push(part));
     // Format 8 refuses this.
     let _ = run_at(&mut state, 0, Command::Cluster(ClusterChange::PrepareRestore { id, time, cluster: None }));
-    let part = Stage::Part { number: 0, rows: parts.remove(0) };
-    for stage in [Stage::Begin { foreign: true }, part, Stage::Seal { parts: 1 }, Stage::Switch] {
-        assert_eq!(run_at(&mut state, 0, Command::Restore { id, stage }), Ok(Reply::Done(true)));
+    let part = RestoreStage::Part { number: 0, rows: parts.remove(0) };
+    for stage in [RestoreStage::Begin { foreign: true }, part, RestoreStage::Seal { parts: 1 }, RestoreStage::Switch] {
+        assert_eq!(run_at(&mut state, 0, Command::Restore { id, stage }), Ok(CommandReply::Done(true)));
     }
     state
 }
@@ -39,14 +39,15 @@ fn contend(state: &mut State, number: u128) -> Uuid {
     run_at(state, 0, Command::SessionCreate { id, session }).unwrap();
     let (key, flags) = (format!("pool/{id}").as_str().into(), 0xe0f6_9a2b_aa41_4de0);
     let reply = run_at(state, 0, Command::KvAcquire { key, value: "".into(), flags, session: id });
-    assert!(matches!(reply, Ok(Reply::Granted { .. })), "{reply:?}");
+    assert!(matches!(reply, Ok(CommandReply::Granted { .. })), "{reply:?}");
     id
 }
 
 fn list(state: &mut State, seconds: u64, holders: &[Uuid]) -> bool {
     let cas = Some(state.kv().get(b"pool/.lock").map_or(0, |row| row.modify_index));
     let value = serde_json::json!({"Limit": 2, "Holders": holders}).to_string().into();
-    run_at(state, seconds, Command::KvSet { key: "pool/.lock".into(), value, flags: 0, cas }) == Ok(Reply::Done(true))
+    run_at(state, seconds, Command::KvSet { key: "pool/.lock".into(), value, flags: 0, cas })
+        == Ok(CommandReply::Done(true))
 }
 
 #[test]
@@ -168,8 +169,8 @@ fn each_rebuild_from_one_backup_continues_above_the_one_before() {
 #[test]
 fn a_token_ends_by_the_clock_or_by_log_time() {
     let mut state = cluster(STATE_FORMAT);
-    let token = Token { secret: Secret("s".into()), ends: Some(NOW + 60_000), ..Token::default() };
-    let change = Change::SetToken { accessor: Uuid::max(), new: true, token, life: Some(Duration::from_secs(60)) };
+    let token = AclToken { secret: Secret("s".into()), ends: Some(NOW + 60_000), ..AclToken::default() };
+    let change = AclChange::SetToken { accessor: Uuid::max(), new: true, token, life: Some(Duration::from_secs(60)) };
     run_at(&mut state, 0, Command::Acl(change.into())).unwrap();
     let mut state = restore(cluster(STATE_FORMAT), &state, NOW);
     let expired = |state: &State, now| state.acl().token(Uuid::max()).unwrap().has_expired(state, || now);
@@ -181,23 +182,23 @@ fn a_token_ends_by_the_clock_or_by_log_time() {
 #[test]
 fn a_token_that_is_deleted_or_expires_leaves_no_extension() {
     let (mut state, accessor) = (cluster(STATE_FORMAT), Uuid::max());
-    let token = Token { secret: Secret("s".into()), ..Token::default() };
+    let token = AclToken { secret: Secret("s".into()), ..AclToken::default() };
     let templates = vec![TemplatedPolicy { template: "builtin/dns".into(), ..TemplatedPolicy::default() }];
-    let change = Change::SetToken { accessor, new: true, token, life: Some(Duration::from_secs(60)) };
-    run_at(&mut state, 0, Command::Acl(change.extended(Extension { auth_method: None, templates }).into())).unwrap();
+    let change = AclChange::SetToken { accessor, new: true, token, life: Some(Duration::from_secs(60)) };
+    run_at(&mut state, 0, Command::Acl(change.extended(AclExtension { auth_method: None, templates }).into())).unwrap();
     let (mut deleted, mut expired) = (state.clone(), state.clone());
-    run_at(&mut deleted, 0, Command::Acl(Change::DropToken(accessor).into())).unwrap();
+    run_at(&mut deleted, 0, Command::Acl(AclChange::DropToken(accessor).into())).unwrap();
     run_at(&mut expired, 60, Command::LockPass).unwrap();
-    let is_extended = |state: State| state.acl().extension(Owner::Token(accessor)).is_some();
+    let is_extended = |state: State| state.acl().extension(AclExtensionOwner::Token(accessor)).is_some();
     assert_eq!([state, deleted, expired].map(is_extended), [true, false, false]);
 }
 
 #[test]
 fn after_a_restore_only_a_cluster_that_never_had_a_first_token_gives_one() {
     let bootstrap = |state: &mut State, number: u128| {
-        let token = Token { secret: Secret(number.to_string()), ..Token::default() };
-        let change = Change::Bootstrap { accessor: Uuid::from_u128(number), token, reset: None };
-        run_at(state, 0, Command::Acl(change.into())) == Ok(Reply::Done(true))
+        let token = AclToken { secret: Secret(number.to_string()), ..AclToken::default() };
+        let change = AclChange::Bootstrap { accessor: Uuid::from_u128(number), token, reset: None };
+        run_at(state, 0, Command::Acl(change.into())) == Ok(CommandReply::Done(true))
     };
     let (open, mut closed) = (cluster(STATE_FORMAT), cluster(STATE_FORMAT));
     assert!(bootstrap(&mut closed, 10));

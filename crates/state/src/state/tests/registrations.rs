@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use uuid::Uuid;
 
 use super::*;
-use crate::state::catalog::{Check, CheckRow, Node, NodeRow, Service, ServiceRow, Status, watch_key, watch_node};
+use crate::state::catalog::{Check, CheckRow, CheckStatus, Node, NodeRow, Service, ServiceRow, watch_key, watch_node};
 
 /// Different spellings, so that commands affect each other.
 const NODES: [&str; 4] = ["a", "A", "b", "ab"];
@@ -49,19 +49,19 @@ impl Model {
             Command::SessionCreate { id, session } => {
                 let key = (low(&session.node), low(&session.node_checks[0]));
                 let check = model.checks.get(&key).filter(|_| model.nodes.contains_key(&key.0))?;
-                if check.status == Status::Critical || model.sessions.contains_key(id) {
+                if check.status == CheckStatus::Critical || model.sessions.contains_key(id) {
                     return None;
                 }
                 model.sessions.insert(*id, key);
             }
             other => panic!("not drawn: {other:?}"),
         }
-        let passing = |check: &Check| check.status != Status::Critical;
+        let passing = |check: &Check| check.status != CheckStatus::Critical;
         model.sessions.retain(|_, key| model.checks.get(key).is_some_and(passing));
         Some(model)
     }
 
-    fn register(&mut self, all: &Registration) -> Option<()> {
+    fn register(&mut self, all: &CatalogRegistration) -> Option<()> {
         let name = low(&all.node.name);
         if all.skip_node {
             self.nodes.get(&name)?;
@@ -137,30 +137,33 @@ fn compare(state: &State, model: &Model) {
 type Rows = (Vec<NodeRow>, Vec<ServiceRow>, Vec<CheckRow>);
 
 /// Everything that a read can wait for, with its rows.
-fn views(state: &State) -> BTreeMap<(Subject, Key), Rows> {
+fn views(state: &State) -> BTreeMap<(WatchSubject, Key), Rows> {
     let catalog = state.catalog();
     let mut views = BTreeMap::new();
     let checks: Vec<CheckRow> = catalog.checks().map(|row| (**row).clone()).collect();
-    views.insert((Subject::Node, "".into()), (catalog.nodes().map(|row| (**row).clone()).collect(), vec![], vec![]));
-    for status in [Status::Warning, Status::Critical] {
+    views.insert(
+        (WatchSubject::Node, "".into()),
+        (catalog.nodes().map(|row| (**row).clone()).collect(), vec![], vec![]),
+    );
+    for status in [CheckStatus::Warning, CheckStatus::Critical] {
         let failing = Vec::from_iter(checks.iter().filter(|row| row.check.status == status).cloned());
         assert!(catalog.checks_with_status(status).map(|row| &**row).eq(&failing));
-        views.insert((Subject::FailingCheck, status.watch_key()), (vec![], vec![], failing));
+        views.insert((WatchSubject::FailingCheck, status.watch_key()), (vec![], vec![], failing));
     }
-    views.insert((Subject::Check, "".into()), (vec![], vec![], checks));
+    views.insert((WatchSubject::Check, "".into()), (vec![], vec![], checks));
     for node in ["a", "b", "ab"] {
         let row = || catalog.node(node).map(|row| (**row).clone()).into_iter().collect();
         let services = catalog.services_on(node).map(|row| (**row).clone()).collect();
         let checks = catalog.checks_on(node).map(|row| (**row).clone()).collect();
-        views.insert((Subject::NodeServices, node.into()), (row(), services, vec![]));
-        views.insert((Subject::Check, watch_node(node)), (vec![], vec![], checks));
+        views.insert((WatchSubject::NodeServices, node.into()), (row(), services, vec![]));
+        views.insert((WatchSubject::Check, watch_node(node)), (vec![], vec![], checks));
     }
     for name in ["web", "db"] {
         let instances: Vec<ServiceRow> = catalog.instances(name).map(|row| (**row).clone()).collect();
         let nodes = instances.iter().filter_map(|row| Some((**catalog.node(&row.node_name)?).clone())).collect();
         let checks = instances.iter().flat_map(|row| catalog.checks_of(&row.node_name, &row.service.id));
         let checks = checks.map(|row| (**row).clone()).collect();
-        views.insert((Subject::Service, watch_key(name, "", "")), (nodes, instances, checks));
+        views.insert((WatchSubject::Service, watch_key(name, "", "")), (nodes, instances, checks));
     }
     views
 }
@@ -174,7 +177,7 @@ fn command() -> impl Strategy<Value = Command> {
     let tags = proptest::collection::vec(pick(&["", "v1", "v2"]), 0..3);
     let service = (pick(&IDS), pick(&SERVICES), 0..2u16, tags);
     let service = service.prop_map(|(id, name, port, tags)| Service { id, name, port, tags, ..Service::default() });
-    let status = proptest::sample::select(&[Status::Passing, Status::Warning, Status::Critical][..]);
+    let status = proptest::sample::select(&[CheckStatus::Passing, CheckStatus::Warning, CheckStatus::Critical][..]);
     let of = prop_oneof![Just(String::new()), pick(&IDS)];
     let check = (pick(&CHECKS), status, of);
     let check = check.prop_map(|(id, status, service_id)| Check { id, status, service_id, ..Check::default() });
@@ -186,7 +189,7 @@ fn command() -> impl Strategy<Value = Command> {
     });
     prop_oneof![
         8 => (node, any::<bool>(), proptest::option::of(service), checks).prop_map(|(node, skip_node, service, checks)| {
-            Command::Register(Registration { node, skip_node, service, checks }.into())
+            Command::Register(CatalogRegistration { node, skip_node, service, checks }.into())
         }),
         3 => (pick(&NODES), proptest::option::of(pick(&IDS)), proptest::option::of(pick(&CHECKS)))
             .prop_map(|(node, service, check)| Command::Deregister { node, service, check }),
@@ -243,11 +246,11 @@ proptest! {
                 if before.get(&(subject, key.clone())) == Some(&view) {
                     continue;
                 }
-                let woken = |it: &Touched| it.subject == subject && it.key.as_bytes().starts_with(key.as_bytes());
+                let woken = |it: &TouchedRow| it.subject == subject && it.key.as_bytes().starts_with(key.as_bytes());
                 assert!(touched.iter().any(woken), "{command:?} wakes nobody at {subject:?} {key:?}: {touched:?}");
                 assert_eq!(state.index_of(subject), state.revision());
             }
-            assert!(state.catalog().services() == names || touched.iter().any(|it| it.subject == Subject::ServiceNames));
+            assert!(state.catalog().services() == names || touched.iter().any(|it| it.subject == WatchSubject::ServiceNames));
             let loaded = load(rows(&state)).unwrap();
             assert_eq!(loaded, state);
             compare(&loaded, &model);

@@ -8,11 +8,11 @@ use proptest::prelude::*;
 use super::model::{self, Draw};
 use super::*;
 use crate::limits::FOREIGN_JUMP;
-use crate::state::restore::Stage;
-use crate::state::session::Behavior;
+use crate::state::restore::RestoreStage;
+use crate::state::session::SessionBehavior;
 
-fn apply(state: &mut State, time: u64, command: Command) -> Response {
-    state.apply(model::TERM, &Entry::new(LogTime(time), command), &mut Vec::new())
+fn apply(state: &mut State, time: u64, command: Command) -> CommandResponse {
+    state.apply(model::TERM, &CommandEntry::new(LogTime(time), command), &mut Vec::new())
 }
 
 /// Runs commands from a moment on, and returns the time of the last one.
@@ -52,11 +52,11 @@ fn check(before: Vec<Draw>, after: Vec<Draw>, foreign: bool) {
     }
 
     let id = Uuid::from_u128(7);
-    let stages = (0..).zip(parts.clone()).map(|(number, rows)| Stage::Part { number, rows });
-    let stages = [Stage::Begin { foreign }].into_iter().chain(stages);
-    for stage in stages.chain([Stage::Seal { parts: parts.len() as u32 }, Stage::Switch]) {
+    let stages = (0..).zip(parts.clone()).map(|(number, rows)| RestoreStage::Part { number, rows });
+    let stages = [RestoreStage::Begin { foreign }].into_iter().chain(stages);
+    for stage in stages.chain([RestoreStage::Seal { parts: parts.len() as u32 }, RestoreStage::Switch]) {
         let response = apply(&mut state, now, Command::Restore { id, stage });
-        assert_eq!(response.reply, Ok(Reply::Done(true)));
+        assert_eq!(response.reply, Ok(CommandReply::Done(true)));
     }
 
     let revision = state.revision();
@@ -66,7 +66,7 @@ fn check(before: Vec<Draw>, after: Vec<Draw>, foreign: bool) {
     assert!(model::indexes(&state).iter().all(|index| *index == revision), "everything is as new as the restore");
     let ephemeral = |row: &KvRow| {
         let session = row.holder.and_then(|holder| then.sessions().get(holder.session));
-        session.is_some_and(|row| row.session.behavior == Behavior::Delete)
+        session.is_some_and(|row| row.session.behavior == SessionBehavior::Delete)
     };
     let content = |state: &State| -> Vec<_> {
         let rows = state.kv().prefix(b"").map(|(key, row)| (key.clone(), row.value.clone(), row.flags, row.lock_index));
@@ -91,12 +91,12 @@ fn check(before: Vec<Draw>, after: Vec<Draw>, foreign: bool) {
         if until > state.log_time().0 + 1 {
             assert_eq!(
                 apply(&mut state, until - 1, acquire()).reply,
-                Ok(Reply::Done(false)),
+                Ok(CommandReply::Done(false)),
                 "{key} is granted too early"
             );
         }
         let granted = apply(&mut state, until, acquire()).reply;
-        assert!(matches!(granted, Ok(Reply::Granted { fence }) if fence > revision), "{key}: {granted:?}");
+        assert!(matches!(granted, Ok(CommandReply::Granted { fence }) if fence > revision), "{key}: {granted:?}");
     }
 }
 

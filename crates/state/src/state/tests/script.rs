@@ -51,8 +51,8 @@ use uuid::Uuid;
 
 use super::*;
 use crate::coordinate::Coordinate;
-use crate::state::Fence;
-use crate::state::restore::Stage;
+use crate::state::LockFence;
+use crate::state::restore::RestoreStage;
 
 type Output = std::result::Result<String, Box<dyn Error>>;
 
@@ -126,7 +126,7 @@ impl goldenscript::Runner for Runner {
             }
             "queue" => {
                 let lock = Key::from(args.next_pos().ok_or("of what?")?);
-                let show = |(position, waiter): (u64, &std::sync::Arc<queue::Waiter>)| {
+                let show = |(position, waiter): (u64, &std::sync::Arc<queue::LockWaiter>)| {
                     format!("{} at {position} until {} ms\n", name_of(waiter.session), waiter.until.0)
                 };
                 self.state.queues().of(&lock).map(show).collect()
@@ -146,8 +146,8 @@ impl goldenscript::Runner for Runner {
                 self.state.sessions().iter().map(show).collect()
             }
             "queries" => {
-                let show = |(id, row): (Uuid, &std::sync::Arc<QueryRow>)| {
-                    let QueryRow { query, create_index, modify_index } = &**row;
+                let show = |(id, row): (Uuid, &std::sync::Arc<PreparedQueryRow>)| {
+                    let PreparedQueryRow { query, create_index, modify_index } = &**row;
                     format!(
                         "{} {:?} asks {:?} created {create_index} modified {modify_index}\n",
                         name_of(id),
@@ -177,10 +177,10 @@ impl goldenscript::Runner for Runner {
                 let (from, catalog) = (next(&mut args)?, self.state.catalog());
                 let mut nodes: Vec<&str> = catalog.nodes().map(|row| row.node.name.as_str()).collect();
                 catalog.sort_by_distance(&from, &mut nodes, |node| node);
-                format!("{}, index {}", nodes.join(" "), self.state.index_of(Subject::Coordinate))
+                format!("{}, index {}", nodes.join(" "), self.state.index_of(WatchSubject::Coordinate))
             }
             "indexes" => {
-                use Subject::{Check, Kv, Node, NodeServices, Service, Session};
+                use WatchSubject::{Check, Kv, Node, NodeServices, Service, Session};
                 let show = |subject| format!("{subject:?} {}", self.state.index_of(subject));
                 [Kv, Session, Node, NodeServices, Service, Check].map(show).join(", ")
             }
@@ -246,17 +246,17 @@ impl goldenscript::Runner for Runner {
 }
 
 impl Runner {
-    fn stage(&self, args: Args<'_, '_>) -> Parsed<Stage> {
+    fn stage(&self, args: Args<'_, '_>) -> Parsed<RestoreStage> {
         Ok(match &*next(args)? {
-            "begin" => Stage::Begin { foreign: args.next_pos() == Some("foreign") },
+            "begin" => RestoreStage::Begin { foreign: args.next_pos() == Some("foreign") },
             "part" => {
                 let number = next(args)?.parse()?;
-                Stage::Part { number, rows: self.backup.get(number as usize).cloned().unwrap_or_default() }
+                RestoreStage::Part { number, rows: self.backup.get(number as usize).cloned().unwrap_or_default() }
             }
-            "seal" => Stage::Seal { parts: args.parse_key("parts")?.unwrap_or(self.backup.len() as u32) },
-            "switch" => Stage::Switch,
-            "abandon" => Stage::Abandon,
-            "again" => Stage::Again,
+            "seal" => RestoreStage::Seal { parts: args.parse_key("parts")?.unwrap_or(self.backup.len() as u32) },
+            "switch" => RestoreStage::Switch,
+            "abandon" => RestoreStage::Abandon,
+            "again" => RestoreStage::Again,
             other => return Err(format!("unknown stage {other}").into()),
         })
     }
@@ -264,38 +264,38 @@ impl Runner {
     /// Returns the response of the last step.
     fn restore(&mut self, foreign: bool) -> Output {
         let id = id_of("restore");
-        let parts = (0..).zip(self.backup.clone()).map(|(number, rows)| Stage::Part { number, rows });
-        let seal = Stage::Seal { parts: self.backup.len() as u32 };
-        let before = [Stage::Begin { foreign }].into_iter().chain(parts).chain([seal]);
+        let parts = (0..).zip(self.backup.clone()).map(|(number, rows)| RestoreStage::Part { number, rows });
+        let seal = RestoreStage::Seal { parts: self.backup.len() as u32 };
+        let before = [RestoreStage::Begin { foreign }].into_iter().chain(parts).chain([seal]);
         for stage in before.collect::<Vec<_>>() {
             let output = self.write(None, Command::Restore { id, stage })?;
             assert!(output.starts_with("true"), "{output}");
         }
-        self.write(None, Command::Restore { id, stage: Stage::Switch })
+        self.write(None, Command::Restore { id, stage: RestoreStage::Switch })
     }
 
     fn write(&mut self, request: Option<RequestId>, command: Command) -> Output {
         let mut touched = Vec::new();
         let response = self.state.apply(
             self.term.max(1),
-            &Entry { time: self.time, request, command, permissions_index: None, caller: None },
+            &CommandEntry { time: self.time, request, command, permissions_index: None, caller: None },
             &mut touched,
         );
         let mut output = match response.reply {
-            Ok(Reply::PermissionsChanged) => "rights changed".into(),
-            Ok(Reply::Session(_) | Reply::Query(_)) => "true".into(),
-            Ok(Reply::Granted { fence }) => format!("granted under fence {fence}"),
-            Ok(Reply::Committed(results)) => format!("{}committed", show_results(&results)),
-            Ok(Reply::Done(done)) => done.to_string(),
-            Ok(Reply::FencedOff { current: Some(fence) }) => format!("fenced off (held under {fence})"),
-            Ok(Reply::FencedOff { current: None }) => "fenced off (not held)".into(),
-            Ok(Reply::Queued { position }) => format!("waits at {position}"),
-            Ok(Reply::Etcd(outcome)) => format!("{outcome:?}"),
-            Ok(Reply::ZooKeeper(outcome)) => format!("{outcome:?}"),
-            Ok(Reply::Folder(outcome)) => format!("{outcome:?}"),
-            Ok(Reply::Forgotten) => "forgotten".into(),
+            Ok(CommandReply::PermissionsChanged) => "rights changed".into(),
+            Ok(CommandReply::Session(_) | CommandReply::Query(_)) => "true".into(),
+            Ok(CommandReply::Granted { fence }) => format!("granted under fence {fence}"),
+            Ok(CommandReply::Committed(results)) => format!("{}committed", show_results(&results)),
+            Ok(CommandReply::Done(done)) => done.to_string(),
+            Ok(CommandReply::FencedOff { current: Some(fence) }) => format!("fenced off (held under {fence})"),
+            Ok(CommandReply::FencedOff { current: None }) => "fenced off (not held)".into(),
+            Ok(CommandReply::Queued { position }) => format!("waits at {position}"),
+            Ok(CommandReply::Etcd(outcome)) => format!("{outcome:?}"),
+            Ok(CommandReply::ZooKeeper(outcome)) => format!("{outcome:?}"),
+            Ok(CommandReply::Folder(outcome)) => format!("{outcome:?}"),
+            Ok(CommandReply::Forgotten) => "forgotten".into(),
             Err(Refusal::RolledBack(failed)) => {
-                format!("{}rolled back", show_failures(&Vec::from_iter(failed.iter().map(txn::Failure::from))))
+                format!("{}rolled back", show_failures(&Vec::from_iter(failed.iter().map(txn::TxnFailure::from))))
             }
             Err(refusal) if refusal.is_conflict() => format!("Conflict({:?})", refusal.to_string()),
             Err(refusal) => format!("refused ({refusal})"),
@@ -304,10 +304,10 @@ impl Runner {
         for (n, touched) in touched.iter().filter(|change| change.subject == change.subject.parent()).enumerate() {
             assert_eq!(touched.revision, response.revision);
             let what = match touched.subject {
-                Subject::Kv => touched.key.to_string(),
-                Subject::Lock => format!("queue:{}", touched.key),
-                Subject::Session => format!("session:{}", name_of(Uuid::from_slice(touched.key.as_bytes())?)),
-                Subject::Query => format!("query:{}", name_of(Uuid::from_slice(touched.key.as_bytes())?)),
+                WatchSubject::Kv => touched.key.to_string(),
+                WatchSubject::Lock => format!("queue:{}", touched.key),
+                WatchSubject::Session => format!("session:{}", name_of(Uuid::from_slice(touched.key.as_bytes())?)),
+                WatchSubject::Query => format!("query:{}", name_of(Uuid::from_slice(touched.key.as_bytes())?)),
                 other => format!("{other:?}:{}", touched.key).replace('\0', "|"),
             };
             write!(output, "{}{what}", if n == 0 { ", wakes " } else { " " })?;
@@ -316,10 +316,10 @@ impl Runner {
     }
 }
 
-fn fence(args: &mut goldenscript::ArgumentConsumer<'_>) -> std::result::Result<Option<Fence>, Box<dyn Error>> {
+fn fence(args: &mut goldenscript::ArgumentConsumer<'_>) -> std::result::Result<Option<LockFence>, Box<dyn Error>> {
     let Some(under) = args.take_key("under") else { return Ok(None) };
     let (lock, token) = under.rsplit_once(':').ok_or("which fence?")?;
-    Ok(Some(Fence { lock: lock.into(), token: token.parse()? }))
+    Ok(Some(LockFence { lock: lock.into(), token: token.parse()? }))
 }
 
 fn request(args: &mut goldenscript::ArgumentConsumer<'_>) -> std::result::Result<Option<RequestId>, Box<dyn Error>> {
@@ -378,7 +378,7 @@ fn command(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
         "delete-tree" => Command::KvDeleteTree { prefix: Key::from(args.next_pos().unwrap_or("")) },
         "fenced" => {
             let (lock, fence) = (Key::from(&*next(args)?), next(args)?.parse()?);
-            let txn::Operation::Kv { key, verb } = operation(&next(args)?)? else { return Err("of no key".into()) };
+            let txn::TxnOperation::Kv { key, verb } = operation(&next(args)?)? else { return Err("of no key".into()) };
             Command::KvFenced { lock, fence, key, verb }
         }
         "lock" => {
@@ -396,7 +396,10 @@ fn command(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
         "pass" => Command::LockPass,
         "keep-history" => {
             let revisions = args.parse_key("revisions")?.ok_or("how many?")?;
-            Command::KeepHistory(history::Bounds { revisions, bytes: args.parse_key("bytes")?.unwrap_or(1 << 20) })
+            Command::KeepHistory(history::HistoryLimits {
+                revisions,
+                bytes: args.parse_key("bytes")?.unwrap_or(1 << 20),
+            })
         }
         "acquire" => {
             let (key, session) = (Key::from(&*next(args)?), id_of(&next(args)?));
@@ -409,7 +412,7 @@ fn command(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
         "session" => {
             let (ttl, lock_delay) = (seconds(args, "ttl")?, seconds(args, "delay")?);
             let deletes = args.take_key("behavior") == Some("delete");
-            let behavior = if deletes { session::Behavior::Delete } else { session::Behavior::Release };
+            let behavior = if deletes { session::SessionBehavior::Delete } else { session::SessionBehavior::Release };
             let node = args.take_key("node").unwrap_or("n").to_string();
             let node_checks = list(args, "checks");
             let service_checks = list(args, "service-checks");
@@ -418,15 +421,17 @@ fn command(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
             let session = Session { name, node, lock_delay, behavior, ttl, node_checks, service_checks, exact };
             let id = id_of(&next(args)?);
             match (args.parse_key("client")?, args.parse_key("most")?) {
-                (Some(client), Some(sessions)) => {
-                    Command::SessionCreateWithin { id, session: session.into(), quota: Quota { client, sessions } }
-                }
+                (Some(client), Some(sessions)) => Command::SessionCreateWithin {
+                    id,
+                    session: session.into(),
+                    quota: SessionQuota { client, sessions },
+                },
                 _ => Command::SessionCreate { id, session },
             }
         }
         "query" | "requery" => {
             let id = id_of(&next(args)?);
-            let query = Query {
+            let query = PreparedQuery {
                 name: args.next_pos().unwrap_or("").into(),
                 template: args.parse_key("template")?.unwrap_or(false),
                 session: args.take_key("session").map(id_of),
@@ -462,16 +467,18 @@ fn command(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
             let term = args.parse_key("term")?.ok_or("which term?")?;
             Command::SessionExpire { id: id_of(&next(args)?), term }
         }
-        "node" => Command::Register(Registration { node: node(args)?, ..Default::default() }.into()),
+        "node" => Command::Register(CatalogRegistration { node: node(args)?, ..Default::default() }.into()),
         "service" => {
             let (named, service) = (next(args)?, service(args)?);
             let node = catalog::Node { name: named, ..Default::default() };
-            Command::Register(Registration { node, skip_node: true, service: Some(service), checks: Vec::new() }.into())
+            Command::Register(
+                CatalogRegistration { node, skip_node: true, service: Some(service), checks: Vec::new() }.into(),
+            )
         }
         "check" => {
             let (named, check) = (next(args)?, check(args)?);
             let node = catalog::Node { name: named, ..Default::default() };
-            Command::Register(Registration { node, skip_node: true, service: None, checks: vec![check] }.into())
+            Command::Register(CatalogRegistration { node, skip_node: true, service: None, checks: vec![check] }.into())
         }
         "deregister" => {
             let text = |args: Args<'_, '_>, name| args.take_key(name).map(str::to_owned);
@@ -500,9 +507,9 @@ fn service(args: Args<'_, '_>) -> Parsed<catalog::Service> {
 
 fn check(args: Args<'_, '_>) -> Parsed<catalog::Check> {
     let status = match args.take_key("status") {
-        Some("passing") => catalog::Status::Passing,
-        Some("warning") => catalog::Status::Warning,
-        _ => catalog::Status::Critical,
+        Some("passing") => catalog::CheckStatus::Passing,
+        Some("warning") => catalog::CheckStatus::Warning,
+        _ => catalog::CheckStatus::Critical,
     };
     let service_id = args.take_key("service").unwrap_or("").to_string();
     let output = args.take_key("output").unwrap_or("").to_string();
@@ -510,17 +517,17 @@ fn check(args: Args<'_, '_>) -> Parsed<catalog::Check> {
 }
 
 /// Each argument is `VERB KEY [VALUE] [NUMBER]`. The number is an index, a fence or flags.
-fn operations(args: Args<'_, '_>) -> Parsed<Vec<txn::Operation>> {
+fn operations(args: Args<'_, '_>) -> Parsed<Vec<txn::TxnOperation>> {
     args.rest_pos().into_iter().map(self::operation).collect()
 }
 
-fn operation(text: &str) -> Parsed<txn::Operation> {
-    use txn::{CatalogVerb, KvVerb, Operation};
+fn operation(text: &str) -> Parsed<txn::TxnOperation> {
+    use txn::{CatalogVerb, KvVerb, TxnOperation};
     let words: Vec<&str> = text.split(' ').collect();
     let word = |n: usize| words.get(n).copied().unwrap_or_default();
     let value = bytes::Bytes::from(word(2).to_owned());
     let number = |n: usize| word(n).parse::<u64>();
-    let kv = |verb| Operation::Kv { key: word(1).into(), verb };
+    let kv = |verb| TxnOperation::Kv { key: word(1).into(), verb };
     let node = || catalog::Node { name: word(1).into(), address: word(2).into(), ..Default::default() };
     let service = || catalog::Service { id: word(2).into(), name: word(2).into(), ..Default::default() };
     let check = || catalog::Check { id: word(2).into(), ..Default::default() };
@@ -542,19 +549,21 @@ fn operation(text: &str) -> Parsed<txn::Operation> {
         "check-index" => kv(KvVerb::CheckIndex(number(2)?)),
         "check-not-exists" => kv(KvVerb::CheckNotExists),
         "check-fence" => kv(KvVerb::CheckFence(number(2)?)),
-        "session-delete" => Operation::SessionDelete(id_of(word(1))),
-        "node-set" => Operation::Node { node: node(), verb: CatalogVerb::Set },
-        "node-cas" => Operation::Node { node: node(), verb: CatalogVerb::Cas(number(3)?) },
-        "node-get" => Operation::Node { node: node(), verb: CatalogVerb::Get },
-        "node-delete" => Operation::Node { node: node(), verb: CatalogVerb::Delete },
-        "node-delete-cas" => Operation::Node { node: node(), verb: CatalogVerb::DeleteCas(number(2)?) },
-        "node-delete-at" => Operation::Node { node: node(), verb: CatalogVerb::DeleteAt(number(2)?) },
-        "service-set" => Operation::Service { node: word(1).into(), service: service(), verb: CatalogVerb::Set },
-        "service-get" => Operation::Service { node: word(1).into(), service: service(), verb: CatalogVerb::Get },
-        "service-delete" => Operation::Service { node: word(1).into(), service: service(), verb: CatalogVerb::Delete },
-        "check-set" => Operation::Check { node: word(1).into(), check: check(), verb: CatalogVerb::Set },
-        "check-get" => Operation::Check { node: word(1).into(), check: check(), verb: CatalogVerb::Get },
-        "check-delete" => Operation::Check { node: word(1).into(), check: check(), verb: CatalogVerb::Delete },
+        "session-delete" => TxnOperation::SessionDelete(id_of(word(1))),
+        "node-set" => TxnOperation::Node { node: node(), verb: CatalogVerb::Set },
+        "node-cas" => TxnOperation::Node { node: node(), verb: CatalogVerb::Cas(number(3)?) },
+        "node-get" => TxnOperation::Node { node: node(), verb: CatalogVerb::Get },
+        "node-delete" => TxnOperation::Node { node: node(), verb: CatalogVerb::Delete },
+        "node-delete-cas" => TxnOperation::Node { node: node(), verb: CatalogVerb::DeleteCas(number(2)?) },
+        "node-delete-at" => TxnOperation::Node { node: node(), verb: CatalogVerb::DeleteAt(number(2)?) },
+        "service-set" => TxnOperation::Service { node: word(1).into(), service: service(), verb: CatalogVerb::Set },
+        "service-get" => TxnOperation::Service { node: word(1).into(), service: service(), verb: CatalogVerb::Get },
+        "service-delete" => {
+            TxnOperation::Service { node: word(1).into(), service: service(), verb: CatalogVerb::Delete }
+        }
+        "check-set" => TxnOperation::Check { node: word(1).into(), check: check(), verb: CatalogVerb::Set },
+        "check-get" => TxnOperation::Check { node: word(1).into(), check: check(), verb: CatalogVerb::Get },
+        "check-delete" => TxnOperation::Check { node: word(1).into(), check: check(), verb: CatalogVerb::Delete },
         verb => return Err(format!("unknown verb {verb}").into()),
     })
 }
@@ -569,7 +578,7 @@ fn show_results(results: &[txn::OperationResult]) -> String {
     results.iter().map(show).collect()
 }
 
-fn show_failures(failures: &[txn::Failure]) -> String {
+fn show_failures(failures: &[txn::TxnFailure]) -> String {
     failures.iter().map(|failure| format!("  operation {}: {}\n", failure.operation, failure.reason)).collect()
 }
 
@@ -601,7 +610,7 @@ fn show(row: &KvRow) -> String {
     let flags = if *flags == 0 { String::new() } else { format!(" flags {flags}") };
     let locks = if *lock_index == 0 { String::new() } else { format!(" locks {lock_index}") };
     let holder = holder
-        .map_or(String::new(), |Holder { session, fence }| format!(" held by {} fence {fence}", name_of(session)));
+        .map_or(String::new(), |LockHolder { session, fence }| format!(" held by {} fence {fence}", name_of(session)));
     format!("\"{}\"{flags} created {create_index} modified {modify_index}{locks}{holder}", value.escape_ascii())
 }
 

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 
 use crate::limits::MAX_KEY;
 use crate::state::Key;
-use crate::state::tree::{Dated, Tree};
+use crate::state::tree::{HasModifyIndex, PersistentTree};
 
 /// A value that consists of its revision, and counts how often it is read.
 #[derive(Debug, Clone, Copy, Eq)]
@@ -18,7 +18,7 @@ thread_local! {
     static LOOKS: Cell<usize> = const { Cell::new(0) };
 }
 
-impl Dated for Value {
+impl HasModifyIndex for Value {
     fn changed(&self) -> u64 {
         LOOKS.set(LOOKS.get() + 1);
         self.0
@@ -41,8 +41,8 @@ fn looks<T>(at: impl FnOnce() -> T) -> (usize, T) {
 
 type Model = BTreeMap<Vec<u8>, u64>;
 
-fn tree(model: &Model) -> Tree<Value> {
-    let mut tree = Tree::default();
+fn tree(model: &Model) -> PersistentTree<Value> {
+    let mut tree = PersistentTree::default();
     model.iter().for_each(|(key, value)| assert_eq!(tree.insert(Key::from(&key[..]), Value(*value)), None));
     tree
 }
@@ -52,7 +52,7 @@ fn key() -> impl Strategy<Value = Vec<u8>> {
     vec(proptest::sample::select(&[0x00, 0x0f, 0x10, 0x61, 0x62, 0xff][..]), 0..5)
 }
 
-fn compare(tree: &Tree<Value>, model: &Model, prefix: &[u8], after: &[u8]) {
+fn compare(tree: &PersistentTree<Value>, model: &Model, prefix: &[u8], after: &[u8]) {
     let under = || model.iter().filter(|(key, _)| key.starts_with(prefix));
     let given = |after| tree.range(prefix, after).map(|(key, value)| (key.as_bytes(), value.0));
     assert!(given(None).eq(under().map(|(key, value)| (&key[..], *value))));
@@ -65,7 +65,7 @@ fn compare(tree: &Tree<Value>, model: &Model, prefix: &[u8], after: &[u8]) {
     assert!((0..).map_while(|position| tree.nth_key(position)).map(Key::as_bytes).eq(model.keys()));
 }
 
-fn check_split(whole: &Tree<Value>, model: &Model, prefix: &[u8]) {
+fn check_split(whole: &PersistentTree<Value>, model: &Model, prefix: &[u8]) {
     let (inside, outside): (Model, Model) = model.clone().into_iter().partition(|(key, _)| key.starts_with(prefix));
     let mut remaining = whole.clone();
     let removed = remaining.split_off(prefix);
@@ -74,7 +74,7 @@ fn check_split(whole: &Tree<Value>, model: &Model, prefix: &[u8]) {
 }
 
 /// A list that shows only the first of all keys that share `length` bytes.
-fn check_skipping(tree: &Tree<Value>, model: &Model, length: usize) {
+fn check_skipping(tree: &PersistentTree<Value>, model: &Model, length: usize) {
     let mut expected: Vec<&[u8]> = model.keys().map(|key| &key[..]).collect();
     expected.dedup_by_key(|key| key.get(..length).unwrap_or(key));
     let mut rows = tree.range(b"", None);
@@ -88,7 +88,10 @@ fn check_skipping(tree: &Tree<Value>, model: &Model, length: usize) {
     assert_eq!(found, expected);
 }
 
-fn check_changes((new, new_model): (&Tree<Value>, &Model), (old, old_model): (&Tree<Value>, &Model)) {
+fn check_changes(
+    (new, new_model): (&PersistentTree<Value>, &Model),
+    (old, old_model): (&PersistentTree<Value>, &Model),
+) {
     let mut expected: BTreeMap<&[u8], Option<u64>> = BTreeMap::new();
     let written = new_model.iter().filter(|(key, value)| old_model.get(*key) != Some(value));
     expected.extend(old_model.keys().filter(|key| !new_model.contains_key(*key)).map(|key| (&key[..], None)));
@@ -108,7 +111,7 @@ proptest! {
         changes in vec((key(), proptest::option::weighted(0.7, 1..50u64)), 1..60),
         looked_at in vec((key(), key()), 1..5),
     ) {
-        let (mut now, mut model) = (Tree::default(), Model::new());
+        let (mut now, mut model) = (PersistentTree::default(), Model::new());
         let mut versions = vec![(now.clone(), model.clone())];
         for (number, (key, value)) in changes.into_iter().enumerate() {
             let (old, expected) = match value {
@@ -151,7 +154,7 @@ fn a_look_costs_the_depth_and_not_the_size() {
 #[test]
 fn the_longest_path_takes_no_more_stack_than_the_shortest() {
     let key = vec![b'a'; MAX_KEY];
-    let mut tree = Tree::default();
+    let mut tree = PersistentTree::default();
     for length in (1..=MAX_KEY).rev() {
         tree.insert(Key::from(&key[..length]), Value(length as u64));
     }

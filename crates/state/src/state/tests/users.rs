@@ -45,12 +45,13 @@ fn revocations(name: &str) -> [EtcdAuthChange; 5] {
 #[test]
 fn a_change_refuses_the_writes_under_way_of_the_users_that_it_concerns() {
     let state = changed(empty(), [add("shop", SHOP), add(ROOT, ADMIN)].concat());
-    let write = Entry { permissions_index: Some(state.index_of(Subject::Revoked)), ..entry(set("k", "")) };
+    let write = CommandEntry { permissions_index: Some(state.index_of(WatchSubject::Revoked)), ..entry(set("k", "")) };
     let is_outdated = |change: &EtcdAuthChange, token| {
         let mut state = changed(state.clone(), [change.clone()]);
         assert!(state == load(rows(&state)).unwrap(), "{change:?}");
         let caller = Some(EntryCaller { token, fingerprint: None });
-        state.apply(1, &Entry { caller, ..write.clone() }, &mut Vec::new()).reply == Ok(Reply::PermissionsChanged)
+        state.apply(1, &CommandEntry { caller, ..write.clone() }, &mut Vec::new()).reply
+            == Ok(CommandReply::PermissionsChanged)
     };
     for change in revocations("shop") {
         assert!(is_outdated(&change, Some(SHOP)) && !is_outdated(&change, Some(ADMIN)), "{change:?}");

@@ -12,7 +12,7 @@ use crate::secret::Secret;
 use crate::state::etcd::{KeyRange, RangeEnd};
 use crate::state::refusal::Refusal;
 use crate::state::session::key_of;
-use crate::state::{AclMode, Key, Reply, State, Step, Subject};
+use crate::state::{AclMode, CommandExecution, CommandReply, Key, State, WatchSubject};
 
 /// In place of the hash, it marks a user who never gets a password. No password has this hash.
 pub const NO_PASSWORD: &str = "!";
@@ -110,8 +110,8 @@ impl State {
     pub(in crate::state) fn change_users(
         &mut self,
         change: &EtcdAuthChange,
-        step: &mut Step<'_>,
-    ) -> Result<Reply, Refusal> {
+        step: &mut CommandExecution<'_>,
+    ) -> Result<CommandReply, Refusal> {
         let disables = matches!(change, EtcdAuthChange::Disable | EtcdAuthChange::DisableAndLogOut(_));
         require(!disables || self.acl_mode() != AclMode::Deny, Refusal::AuthenticationRequired)?;
         if let EtcdAuthChange::SetPassword { user, .. } = change
@@ -122,14 +122,14 @@ impl State {
         }
         require(!(change.removes_root() && self.users.is_enabled()), InvalidAuthChange::RootRequired)?;
         self.users_mut().change(change, step)?;
-        step.touch(Subject::Acl, key_of(Uuid::nil()));
-        Ok(Reply::Done(true))
+        step.touch(WatchSubject::Acl, key_of(Uuid::nil()));
+        Ok(CommandReply::Done(true))
     }
 }
 
 impl EtcdAuthTables {
     /// A refusal comes before the first write.
-    fn change(&mut self, change: &EtcdAuthChange, step: &mut Step<'_>) -> Result<(), Refusal> {
+    fn change(&mut self, change: &EtcdAuthChange, step: &mut CommandExecution<'_>) -> Result<(), Refusal> {
         match change {
             EtcdAuthChange::Enable => {
                 require(
@@ -137,7 +137,7 @@ impl EtcdAuthTables {
                     InvalidAuthChange::NoRootRole,
                 )?;
                 self.enabled.insert(Key::default(), AuthEnabledRow);
-                step.touch(Subject::Revoked, Key::default());
+                step.touch(WatchSubject::Revoked, Key::default());
             }
             EtcdAuthChange::Disable => drop(self.enabled.remove(b"")),
             EtcdAuthChange::DisableAndLogOut(salt) => {
@@ -155,7 +155,7 @@ impl EtcdAuthTables {
             }
             EtcdAuthChange::DeleteUser { user } => {
                 let old = self.remove_user(&user.as_str().into()).ok_or(InvalidAuthChange::UserNotFound)?;
-                step.touch(Subject::Revoked, key_of(old.id));
+                step.touch(WatchSubject::Revoked, key_of(old.id));
             }
             EtcdAuthChange::GrantRole { user, role } => {
                 let mut row = self.existing_user(user)?;
@@ -194,18 +194,18 @@ impl EtcdAuthTables {
         Ok(())
     }
 
-    fn log_out_all(&mut self, salt: Uuid, step: &mut Step<'_>) {
+    fn log_out_all(&mut self, salt: Uuid, step: &mut CommandExecution<'_>) {
         let before = self.users.clone();
         for (name, user) in before.prefix(b"", None) {
             let Some(EtcdPassword { hash, secret }) = &user.password else { continue };
             let digest = Sha256::new().chain_update(salt.as_bytes()).chain_update(&secret.0).finalize();
             let password = Some(EtcdPassword { hash: hash.clone(), secret: Secret(codec::hex(&digest[..16])) });
-            step.touch(Subject::Revoked, key_of(user.id));
+            step.touch(WatchSubject::Revoked, key_of(user.id));
             self.users.insert(name.clone(), EtcdUser { password, ..EtcdUser::clone(user) });
         }
     }
 
-    fn revoke_role(&mut self, user: &str, role: &str, step: &mut Step<'_>) -> Result<(), Refusal> {
+    fn revoke_role(&mut self, user: &str, role: &str, step: &mut CommandExecution<'_>) -> Result<(), Refusal> {
         let mut row = self.existing_user(user)?;
         require(row.has_role(role), InvalidAuthChange::RoleNotGranted)?;
         row.roles.retain(|own| own != role);
@@ -220,15 +220,15 @@ impl EtcdAuthTables {
         self.role(name).map(|row| EtcdRole::clone(row)).ok_or(InvalidAuthChange::RoleNotFound)
     }
 
-    fn put_user(&mut self, name: &str, user: EtcdUser, step: &mut Step<'_>) -> Result<(), Refusal> {
+    fn put_user(&mut self, name: &str, user: EtcdUser, step: &mut CommandExecution<'_>) -> Result<(), Refusal> {
         let password = user.password.as_ref().map_or(0, |it| it.hash.0.len() + it.secret.0.len());
         require(name.len().max(password) <= MAX_NAME && user.roles.len() <= MAX_ACL_LINKS, Refusal::UserTooLarge)?;
-        step.touch(Subject::Revoked, key_of(user.id));
+        step.touch(WatchSubject::Revoked, key_of(user.id));
         self.load_user(name.into(), user);
         Ok(())
     }
 
-    fn put_role(&mut self, name: &str, role: EtcdRole, step: &mut Step<'_>) -> Result<(), Refusal> {
+    fn put_role(&mut self, name: &str, role: EtcdRole, step: &mut CommandExecution<'_>) -> Result<(), Refusal> {
         let bytes = |KeyRangePermission { range, .. }: &KeyRangePermission| {
             range.from.as_bytes().len() + if let RangeEnd::Before(end) = &range.end { end.as_bytes().len() } else { 0 }
         };
@@ -237,7 +237,7 @@ impl EtcdAuthTables {
             && role.permissions.iter().map(bytes).sum::<usize>() <= MAX_ROLE_BYTES;
         require(fits, Refusal::RoleTooLarge)?;
         for user in self.members(name).filter_map(|user| self.user(user)) {
-            step.touch(Subject::Revoked, key_of(user.id));
+            step.touch(WatchSubject::Revoked, key_of(user.id));
         }
         self.roles.insert(name.into(), role);
         Ok(())

@@ -3,12 +3,12 @@
 use super::{AuthEnabledRow, EtcdRole, EtcdUser};
 use crate::codec::stored;
 use crate::state::Key;
-use crate::state::declared::Rows;
-use crate::state::footprint::Collections;
+use crate::state::declared::TableDeclaration;
+use crate::state::footprint::CollectionFootprint;
 use crate::state::lifecycle::{
-    AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore, Restoring,
+    AtQuota, OnBackup, OnConsulImport, OnPromotion, OnReplication, OnRestore, RebuiltBy, RestoreContext, TableLifecycle,
 };
-use crate::state::table::{Row, id};
+use crate::state::table::{TableRow, id};
 
 stored!(EtcdUser, "user", version 10);
 
@@ -16,61 +16,61 @@ stored!(EtcdRole, "role of users", version 10);
 
 stored!(AuthEnabledRow, "enabled authentication", version 10);
 
-impl Row for EtcdUser {
+impl TableRow for EtcdUser {
     const TABLE: u8 = id::USERS;
 
     fn overhead(&self) -> u64 {
-        Collections::overhead(self)
+        CollectionFootprint::overhead(self)
     }
 }
 
-impl Row for EtcdRole {
+impl TableRow for EtcdRole {
     const TABLE: u8 = id::USER_ROLES;
 
     fn overhead(&self) -> u64 {
-        Collections::overhead(self)
+        CollectionFootprint::overhead(self)
     }
 }
 
-impl Row for AuthEnabledRow {
+impl TableRow for AuthEnabledRow {
     const TABLE: u8 = id::AUTHENTICATION;
 }
 
-const fn lifecycle<R>(restore: Restore<R>) -> Lifecycle<R> {
-    Lifecycle {
-        backup: Backup::Saved,
+const fn lifecycle<R>(restore: OnRestore<R>) -> TableLifecycle<R> {
+    TableLifecycle {
+        backup: OnBackup::Saved,
         restore,
-        rebuild: Rebuild::Nobody,
-        import: Import::Skipped,
-        replication: Replication::Local,
-        promotion: Promotion::Unchanged,
+        rebuild: RebuiltBy::Nobody,
+        import: OnConsulImport::Skipped,
+        replication: OnReplication::Local,
+        promotion: OnPromotion::Unchanged,
         quota: AtQuota::Accepted,
     }
 }
 
-pub(in crate::state) static USERS: Rows<EtcdUser> = Rows {
+pub(in crate::state) static USERS: TableDeclaration<EtcdUser> = TableDeclaration {
     name: "etcd's users",
     kind: "EtcdUser",
     of: |state| &state.users.users,
     load: |state, key, row| state.users_mut().load_user(key, row),
-    lifecycle: lifecycle(Restore::ReplaceUnless(keeps_users, |row, _| Some(row.clone()))),
+    lifecycle: lifecycle(OnRestore::ReplaceUnless(keeps_users, |row, _| Some(row.clone()))),
 };
 
-pub(in crate::state) static ROLES: Rows<EtcdRole> = Rows {
+pub(in crate::state) static ROLES: TableDeclaration<EtcdRole> = TableDeclaration {
     name: "etcd's roles",
     kind: "EtcdRole",
     of: |state| &state.users.roles,
     load: |state, key, row| drop(state.users_mut().roles.insert(key, row)),
-    lifecycle: lifecycle(Restore::ReplaceUnless(keeps_users, |row, _| Some(row.clone()))),
+    lifecycle: lifecycle(OnRestore::ReplaceUnless(keeps_users, |row, _| Some(row.clone()))),
 };
 
 /// No restore disables it.
-pub(in crate::state) static AUTHENTICATION: Rows<AuthEnabledRow> = Rows {
+pub(in crate::state) static AUTHENTICATION: TableDeclaration<AuthEnabledRow> = TableDeclaration {
     name: "etcd's `auth enable`",
     kind: "EtcdAuth",
     of: |state| &state.users.enabled,
     load: |state, key, row| drop(state.users_mut().enabled.insert(key, row)),
-    lifecycle: lifecycle(Restore::Merge(|state, at| {
+    lifecycle: lifecycle(OnRestore::Merge(|state, at| {
         if at.own.users.is_enabled() || at.backup.users.is_enabled() {
             state.users_mut().enabled.insert(Key::default(), AuthEnabledRow);
         }
@@ -81,7 +81,7 @@ pub(in crate::state) static AUTHENTICATION: Rows<AuthEnabledRow> = Rows {
 /// cluster but not in the backup.
 ///
 /// A backup from before the users, or from before they had to include `root`, must not shut everybody out.
-fn keeps_users(at: &Restoring<'_>) -> bool {
+fn keeps_users(at: &RestoreContext<'_>) -> bool {
     let saved = &at.backup.users;
     saved.users.len() + saved.roles.len() == 0 || (at.own.users.is_enabled() && !saved.is_enabled())
 }

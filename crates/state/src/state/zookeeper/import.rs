@@ -6,7 +6,7 @@ use super::write::{ZnodeWriter, check_size};
 use super::{Znode, ZnodeKind, ZnodeTreeHeader, ZooKeeperOutcome, path};
 use crate::limits::{MAX_IMPORTED_ZXID, MAX_VALUE_CEILING};
 use crate::state::refusal::{InvalidZnode, Refusal, Result};
-use crate::state::{Reply, State, Step};
+use crate::state::{CommandExecution, CommandReply, State};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ZnodeImport {
@@ -17,7 +17,7 @@ pub struct ZnodeImport {
 }
 
 impl ZnodeImport {
-    pub(super) fn apply(&self, state: &mut State, step: &mut Step<'_>) -> Result<Reply> {
+    pub(super) fn apply(&self, state: &mut State, step: &mut CommandExecution<'_>) -> Result<CommandReply> {
         if self.zxid >= MAX_IMPORTED_ZXID {
             return Err(Refusal::ZxidTooHigh);
         }
@@ -25,14 +25,14 @@ impl ZnodeImport {
         let namespace = state.zookeeper_mut();
         namespace.nodes.initialize();
         namespace.set_head(ZnodeTreeHeader { zxid: namespace.zxid().max(self.zxid), ..namespace.head() });
-        step.touch(crate::state::Subject::Znode, "".into());
+        step.touch(crate::state::WatchSubject::Znode, "".into());
         namespace.write(step, |writer| {
             for (path, node) in &self.nodes {
                 let refuse = |reason| Refusal::ZnodeImport { path: path.clone(), reason };
                 self.add(writer, path, node, longest).map_err(refuse)?;
             }
             writer.commit();
-            Ok(Reply::ZooKeeper(ZooKeeperOutcome::Done { zxid: writer.zxid(), has_more: false }))
+            Ok(CommandReply::ZooKeeper(ZooKeeperOutcome::Done { zxid: writer.zxid(), has_more: false }))
         })
     }
 

@@ -11,7 +11,7 @@ use crate::limits::{MAX_IMPORTED_ZXID, MAX_MIGRATED_ZNODE};
 use crate::state::formats::Semantics;
 use crate::state::migration::{MigrationProtocol, MigrationRecord, MigrationScope, MigrationTransaction};
 use crate::state::refusal::{InvalidZnode, Refusal, Result};
-use crate::state::{Key, State, Step, Subject};
+use crate::state::{CommandExecution, Key, State, WatchSubject};
 
 pub(in crate::state) fn check_migrated(name: &Key, node: &Znode, semantics: Semantics) -> Result<()> {
     let path = name.to_string();
@@ -47,7 +47,7 @@ impl ZooKeeperTree {
         scope: &MigrationScope,
         transaction: &MigrationTransaction,
         original: &dyn Fn(&str) -> Option<Znode>,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<()> {
         self.raise_zxid(transaction.position().saturating_sub(1), step);
         self.write(step, |writer| {
@@ -68,7 +68,7 @@ impl ZooKeeperTree {
         })
     }
 
-    pub(in crate::state) fn put_back(&mut self, path: &str, original: &Znode, step: &mut Step<'_>) {
+    pub(in crate::state) fn put_back(&mut self, path: &str, original: &Znode, step: &mut CommandExecution<'_>) {
         self.write(step, |writer| {
             put_back(writer, path, original);
             writer.commit();
@@ -76,21 +76,21 @@ impl ZooKeeperTree {
     }
 
     /// Deletes a node that has no children, and that no client has changed since it was `created`.
-    pub(in crate::state) fn remove_if_unused(&mut self, path: &str, created: &Znode, step: &mut Step<'_>) {
+    pub(in crate::state) fn remove_if_unused(&mut self, path: &str, created: &Znode, step: &mut CommandExecution<'_>) {
         let identity = |node: &Znode| (node.czxid, node.mzxid, node.aversion);
         if self.get(path).is_some_and(|node| node.children == 0 && identity(node) == identity(created)) {
             self.write(step, |writer| writer.remove_all([path]));
         }
     }
 
-    pub(in crate::state) fn cut_over(&mut self, step: &mut Step<'_>) {
+    pub(in crate::state) fn cut_over(&mut self, step: &mut CommandExecution<'_>) {
         self.raise_zxid(self.zxid() + 1, step);
     }
 
-    pub(in crate::state) fn raise_zxid(&mut self, zxid: u64, step: &mut Step<'_>) {
+    pub(in crate::state) fn raise_zxid(&mut self, zxid: u64, step: &mut CommandExecution<'_>) {
         self.nodes.initialize();
         self.set_head(ZnodeTreeHeader { zxid: zxid.max(self.zxid()), ..self.head() });
-        step.touch(Subject::Znode, Key::default());
+        step.touch(WatchSubject::Znode, Key::default());
     }
 }
 

@@ -37,10 +37,10 @@ use self::session::ZooKeeperSessionTable;
 use self::write::{QuotaFullness, ZnodeWriter};
 use super::digest::RowHash;
 use super::formats::Semantics;
-use super::lifecycle::Restoring;
+use super::lifecycle::RestoreContext;
 use super::memory_plan::MemoryPlan;
-use super::table::{Row, Table, id};
-use super::{Key, LogTime, Quota, Reply, State, Step, Subject};
+use super::table::{Table, TableRow, id};
+use super::{CommandExecution, CommandReply, Key, LogTime, SessionQuota, State, WatchSubject};
 use crate::codec::stored;
 use crate::limits::{DUE_ZNODES, MAX_ZXID};
 use crate::state::refusal::Result;
@@ -61,7 +61,7 @@ pub use write::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ZooKeeperChange {
     /// Creates a session.
-    Open(SessionHandshake, Quota),
+    Open(SessionHandshake, SessionQuota),
     /// Gives a session to a new connection. The writes of the earlier one do not count any more.
     Resume(SessionHandshake),
     Write(ZnodeWriteBatch),
@@ -105,7 +105,7 @@ pub(super) struct ZnodeTreeHeader {
 
 stored!(ZnodeTreeHeader, "zxid", version 1);
 
-impl Row for ZnodeTreeHeader {
+impl TableRow for ZnodeTreeHeader {
     const TABLE: u8 = id::ZXID;
 
     fn fields(&self, hash: &mut RowHash) -> bool {
@@ -131,7 +131,7 @@ impl PartialEq for ZooKeeperTree {
 }
 
 impl ZooKeeperTree {
-    pub(super) fn relocate(&mut self, portion: super::relocation::Portion<'_>) {
+    pub(super) fn relocate(&mut self, portion: super::relocation::RelocationPortion<'_>) {
         let copy = |data: &ZnodeData| super::relocation::copy(data).into();
         self.nodes.rows.relocate(portion, &|node| Some(Znode { data: node.data.as_ref().map(copy), ..node.clone() }));
     }
@@ -224,26 +224,26 @@ impl ZooKeeperTree {
     }
 
     /// Runs writes, and stores the zxid that they have reached.
-    fn write<T>(&mut self, step: &mut Step<'_>, writes: impl FnOnce(&mut ZnodeWriter<'_>) -> T) -> T {
+    fn write<T>(&mut self, step: &mut CommandExecution<'_>, writes: impl FnOnce(&mut ZnodeWriter<'_>) -> T) -> T {
         let head = self.head();
         let mut writer = ZnodeWriter::new(&mut self.nodes, &mut self.events, head.zxid, step.time);
         let result = writes(&mut writer);
         let zxid = writer.zxid();
         if zxid != head.zxid {
             self.set_head(ZnodeTreeHeader { zxid, ..head });
-            step.touch(Subject::Znode, Key::from(""));
+            step.touch(WatchSubject::Znode, Key::from(""));
         }
         result
     }
 
-    fn reap(&mut self, step: &mut Step<'_>) -> ZooKeeperOutcome {
+    fn reap(&mut self, step: &mut CommandExecution<'_>) -> ZooKeeperOutcome {
         let due = Vec::from_iter(self.nodes.due(step.time).take(DUE_ZNODES).map(path::of));
         self.write(step, |writer| due.iter().for_each(|path| writer.remove_all([path.as_str()])));
         ZooKeeperOutcome::Done { zxid: self.zxid(), has_more: due.len() == DUE_ZNODES }
     }
 
     /// Continues above the zxids of both states, without the ephemeral nodes of the backup.
-    fn restore_head(&mut self, at: &Restoring<'_>) {
+    fn restore_head(&mut self, at: &RestoreContext<'_>) {
         let (own, backup) = (&at.own.zookeeper, &at.backup.zookeeper);
         let zxid = (at.jump.beyond(own.zxid(), backup.zxid()) + 1).min(MAX_ZXID);
         let semantics = at.own.semantics();
@@ -291,7 +291,11 @@ impl State {
         Arc::make_mut(&mut self.zookeeper)
     }
 
-    pub(super) fn change_zookeeper(&mut self, change: &ZooKeeperChange, step: &mut Step<'_>) -> Result<Reply> {
+    pub(super) fn change_zookeeper(
+        &mut self,
+        change: &ZooKeeperChange,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<CommandReply> {
         let change = &*self.without_writes_to_copies(change)?;
         let is_delayed = self.delays_zookeeper();
         let space = match self
@@ -310,7 +314,7 @@ impl State {
         let event_memory = self.server_memory().map(|memory| MemoryPlan::of(memory).clients / 2);
         let namespace = self.zookeeper_mut();
         namespace.events.memory = event_memory;
-        Ok(Reply::ZooKeeper(match change {
+        Ok(CommandReply::ZooKeeper(match change {
             ZooKeeperChange::Open(..) if is_delayed => ZooKeeperOutcome::Delayed,
             ZooKeeperChange::Open(handshake, quota) => namespace.open(handshake, quota, step)?,
             ZooKeeperChange::Resume(handshake) => namespace.resume(handshake, step)?,

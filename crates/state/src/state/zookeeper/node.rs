@@ -12,9 +12,9 @@ use crate::api::zookeeper as api;
 use crate::codec::stored;
 use crate::state::LogTime;
 use crate::state::digest::RowHash;
-use crate::state::footprint::Collections;
-use crate::state::lifecycle::Restoring;
-use crate::state::table::{Row, id};
+use crate::state::footprint::CollectionFootprint;
+use crate::state::lifecycle::RestoreContext;
+use crate::state::table::{TableRow, id};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Znode {
@@ -93,7 +93,7 @@ pub struct ZnodeStat {
 
 stored!(Znode, "znode", version 1);
 
-impl Row for Znode {
+impl TableRow for Znode {
     const TABLE: u8 = id::ZNODES;
 
     fn overhead(&self) -> u64 {
@@ -191,7 +191,7 @@ impl Znode {
     }
 
     /// It keeps its Stat, and the time that it had left in the backup.
-    pub(super) fn restored(&self, at: &Restoring<'_>) -> Option<Znode> {
+    pub(super) fn restored(&self, at: &RestoreContext<'_>) -> Option<Znode> {
         let mut node = self.clone();
         if let ZnodeKind::Ttl { until, .. } = &mut node.kind {
             *until = at.now + Duration::from_millis(until.0.saturating_sub(at.backup.log_time.0));

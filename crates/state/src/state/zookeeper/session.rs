@@ -15,8 +15,8 @@ use crate::codec::stored;
 use crate::limits::{MAX_NAME, MAX_ZOOKEEPER_TIMEOUT};
 use crate::state::index::OrdMap;
 use crate::state::refusal::{Refusal, Result};
-use crate::state::table::{Row, Table, id};
-use crate::state::{Key, Quota, Step, Subject};
+use crate::state::table::{Table, TableRow, id};
+use crate::state::{CommandExecution, Key, SessionQuota, WatchSubject};
 
 /// The hash of no known password.
 const NO_PASSWORD: [u8; 32] = [0xff; 32];
@@ -45,7 +45,7 @@ pub struct ZooKeeperSessionRow {
 
 stored!(ZooKeeperSessionRow, "ZooKeeper session", version 1);
 
-impl Row for ZooKeeperSessionRow {
+impl TableRow for ZooKeeperSessionRow {
     const TABLE: u8 = id::ZOOKEEPER_SESSIONS;
 }
 
@@ -61,8 +61,8 @@ impl ZooKeeperSessionRow {
         self.timeout + self.timeout / 6
     }
 
-    fn touch(&self, step: &mut Step<'_>) {
-        step.touch(Subject::ZooKeeperSession, Key::from(&self.timer().as_bytes()[..]));
+    fn touch(&self, step: &mut CommandExecution<'_>) {
+        step.touch(WatchSubject::ZooKeeperSession, Key::from(&self.timer().as_bytes()[..]));
     }
 }
 
@@ -111,8 +111,8 @@ impl ZooKeeperTree {
     pub(super) fn open(
         &mut self,
         handshake: &SessionHandshake,
-        quota: &Quota,
-        step: &mut Step<'_>,
+        quota: &SessionQuota,
+        step: &mut CommandExecution<'_>,
     ) -> Result<ZooKeeperOutcome> {
         let SessionHandshake { session: id, password, timeout, zxid } = *handshake;
         handshake.check()?;
@@ -131,7 +131,11 @@ impl ZooKeeperTree {
             .connect(ZooKeeperSessionRow { id, generation: 1, timeout, password, client: quota.client.clone() }, step))
     }
 
-    pub(super) fn resume(&mut self, handshake: &SessionHandshake, step: &mut Step<'_>) -> Result<ZooKeeperOutcome> {
+    pub(super) fn resume(
+        &mut self,
+        handshake: &SessionHandshake,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<ZooKeeperOutcome> {
         handshake.check()?;
         let is_known = |session: &&Arc<ZooKeeperSessionRow>| {
             session.password == handshake.password && handshake.zxid <= self.zxid()
@@ -154,14 +158,14 @@ impl ZooKeeperTree {
         ZooKeeperOutcome::Done { zxid: self.zxid(), has_more: false }
     }
 
-    fn connect(&mut self, session: ZooKeeperSessionRow, step: &mut Step<'_>) -> ZooKeeperOutcome {
+    fn connect(&mut self, session: ZooKeeperSessionRow, step: &mut CommandExecution<'_>) -> ZooKeeperOutcome {
         session.touch(step);
         self.sessions.load(session.clone());
         ZooKeeperOutcome::Connected(session)
     }
 
     /// Ends a session, and deletes its nodes in one write (Z3). Returns the zxid after that.
-    pub(super) fn close(&mut self, session: &ZooKeeperSessionRow, step: &mut Step<'_>) -> u64 {
+    pub(super) fn close(&mut self, session: &ZooKeeperSessionRow, step: &mut CommandExecution<'_>) -> u64 {
         self.sessions.remove(session);
         session.touch(step);
         let owned = Vec::from_iter(self.nodes.owned_by(session.id).map(path::of));

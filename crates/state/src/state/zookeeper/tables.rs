@@ -2,47 +2,50 @@
 
 use super::{Znode, ZnodeKind, ZnodeTreeHeader, ZooKeeperSessionRow};
 use crate::state::State;
-use crate::state::declared::Rows;
+use crate::state::declared::TableDeclaration;
 use crate::state::lifecycle::{
-    AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore, Restoring,
+    AtQuota, OnBackup, OnConsulImport, OnPromotion, OnReplication, OnRestore, RebuiltBy, RestoreContext, TableLifecycle,
 };
 
-const fn lifecycle<R>(restore: Restore<R>, quota: AtQuota) -> Lifecycle<R> {
-    Lifecycle {
-        backup: Backup::Saved,
+const fn lifecycle<R>(restore: OnRestore<R>, quota: AtQuota) -> TableLifecycle<R> {
+    TableLifecycle {
+        backup: OnBackup::Saved,
         restore,
-        rebuild: Rebuild::Nobody,
-        import: Import::Skipped,
-        replication: Replication::Local,
-        promotion: Promotion::Unchanged,
+        rebuild: RebuiltBy::Nobody,
+        import: OnConsulImport::Skipped,
+        replication: OnReplication::Local,
+        promotion: OnPromotion::Unchanged,
         quota,
     }
 }
 
-pub(in crate::state) static NODES: Rows<Znode> = Rows {
+pub(in crate::state) static NODES: TableDeclaration<Znode> = TableDeclaration {
     name: "ZooKeeper's nodes",
     kind: "Znode",
     of: |state| &state.zookeeper.nodes.rows,
     load: |state, key, row| state.zookeeper_mut().nodes.load(key, Some(row)),
-    lifecycle: lifecycle(Restore::Adopt { renew: Znode::restored, stamp: None, adopt: adopt_nodes }, AtQuota::Refused),
+    lifecycle: lifecycle(
+        OnRestore::Adopt { renew: Znode::restored, stamp: None, adopt: adopt_nodes },
+        AtQuota::Refused,
+    ),
 };
 
-pub(in crate::state) static SESSIONS: Rows<ZooKeeperSessionRow> = Rows {
+pub(in crate::state) static SESSIONS: TableDeclaration<ZooKeeperSessionRow> = TableDeclaration {
     name: "ZooKeeper's sessions",
     kind: "ZooKeeperSession",
     of: |state| &state.zookeeper.sessions.rows,
     load: |state, _, row| state.zookeeper_mut().sessions.load(row),
-    lifecycle: lifecycle(Restore::Clear, AtQuota::Accepted),
+    lifecycle: lifecycle(OnRestore::Clear, AtQuota::Accepted),
 };
 
 /// It follows the nodes, because its restore deletes the ephemeral ones.
-pub(in crate::state) static ZXID: Rows<ZnodeTreeHeader> = Rows {
+pub(in crate::state) static ZXID: TableDeclaration<ZnodeTreeHeader> = TableDeclaration {
     name: "ZooKeeper's zxid",
     kind: "Zxid",
     of: |state| &state.zookeeper.head,
     load: |state, _, row| state.zookeeper_mut().load_head(row),
     lifecycle: lifecycle(
-        Restore::Merge(|state, at| {
+        OnRestore::Merge(|state, at| {
             if at.own.zookeeper.head.len() + at.backup.zookeeper.head.len() > 0 {
                 state.zookeeper_mut().restore_head(at);
             }
@@ -51,7 +54,7 @@ pub(in crate::state) static ZXID: Rows<ZnodeTreeHeader> = Rows {
     ),
 };
 
-fn adopt_nodes(state: &mut State, at: &Restoring<'_>) {
+fn adopt_nodes(state: &mut State, at: &RestoreContext<'_>) {
     let staged = &at.backup.zookeeper.nodes;
     let nodes = &mut state.zookeeper_mut().nodes;
     *nodes = staged.clone();

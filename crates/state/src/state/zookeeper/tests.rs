@@ -10,8 +10,8 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::limits::{EPHEMERALS_ABOVE_QUOTA, LOCK_VALUE_ABOVE_QUOTA, ZNODE_EVENT_BYTES, ZNODE_EVENT_GRACE};
-use crate::state::restore::Stage;
-use crate::state::{ClusterChange, Command, Entry, STATE_FORMAT};
+use crate::state::restore::RestoreStage;
+use crate::state::{ClusterChange, Command, CommandEntry, STATE_FORMAT};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -29,19 +29,19 @@ impl Cluster {
         Cluster { state, now: LogTime(0) }
     }
 
-    fn run(&mut self, command: Command) -> crate::state::refusal::Result<Reply> {
-        self.state.apply(1, &Entry::new(self.now, command), &mut Vec::new()).reply
+    fn run(&mut self, command: Command) -> crate::state::refusal::Result<CommandReply> {
+        self.state.apply(1, &CommandEntry::new(self.now, command), &mut Vec::new()).reply
     }
 
     fn change(&mut self, change: ZooKeeperChange) -> ZooKeeperOutcome {
         match self.run(Command::ZooKeeper(change.into())) {
-            Ok(Reply::ZooKeeper(outcome)) => outcome,
+            Ok(CommandReply::ZooKeeper(outcome)) => outcome,
             other => panic!("{other:?}"),
         }
     }
 
     fn try_open(&mut self, session: i64) -> ZooKeeperOutcome {
-        self.change(ZooKeeperChange::Open(handshake(session), Quota { client: "c".into(), sessions: 3 }))
+        self.change(ZooKeeperChange::Open(handshake(session), SessionQuota { client: "c".into(), sessions: 3 }))
     }
 
     fn open(&mut self, session: i64) -> Uuid {
@@ -92,10 +92,12 @@ impl Cluster {
     fn restore(&mut self, backup: &State) {
         let mut parts = Vec::new();
         backup.backup().pack(&mut |part| parts.push(part));
-        let seal = Stage::Seal { parts: parts.len() as u32 };
-        let parts = (0..).zip(parts).map(|(number, rows)| Stage::Part { number, rows });
-        for stage in [Stage::Begin { foreign: false }].into_iter().chain(parts).chain([seal, Stage::Switch]) {
-            assert_eq!(self.run(Command::Restore { id: Uuid::max(), stage }), Ok(Reply::Done(true)));
+        let seal = RestoreStage::Seal { parts: parts.len() as u32 };
+        let parts = (0..).zip(parts).map(|(number, rows)| RestoreStage::Part { number, rows });
+        for stage in
+            [RestoreStage::Begin { foreign: false }].into_iter().chain(parts).chain([seal, RestoreStage::Switch])
+        {
+            assert_eq!(self.run(Command::Restore { id: Uuid::max(), stage }), Ok(CommandReply::Done(true)));
         }
     }
 }

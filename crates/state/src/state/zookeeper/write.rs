@@ -16,11 +16,11 @@ use super::{
 use crate::limits::{
     CONTAINER_RESERVE, EPHEMERALS_ABOVE_QUOTA, LOCK_VALUE_ABOVE_QUOTA, MAX_ENTRY, MAX_ZNODE_ACL, MAX_ZNODE_GRANTS,
 };
-use crate::state::footprint::{Collections, row_overhead};
+use crate::state::footprint::{CollectionFootprint, row_overhead};
 use crate::state::formats::Semantics;
 use crate::state::refusal::Refusal;
 use crate::state::table::id;
-use crate::state::{LogTime, Step};
+use crate::state::{CommandExecution, LogTime};
 
 /// Consecutive writes of one connection. Each has its own result and its own zxid.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -210,7 +210,7 @@ impl ZooKeeperTree {
         batch: &ZnodeWriteBatch,
         space: QuotaFullness,
         semantics: Semantics,
-        step: &mut Step<'_>,
+        step: &mut CommandExecution<'_>,
     ) -> Result<ZooKeeperOutcome, Refusal> {
         let writes =
             batch.requests.iter().map_while(|it| if let ZnodeWriteRequest::Ops(ops) = it { Some(ops) } else { None });

@@ -31,21 +31,21 @@ fn the_exit_code_decides_and_both_outputs_are_shown() {
         for (script, status, output) in [
             (
                 "echo all is well; echo a warning >&2; echo and more",
-                Status::Passing,
+                CheckStatus::Passing,
                 "all is well\na warning\nand more\n",
             ),
-            ("echo hm; exit 1", Status::Warning, "hm\n"),
-            ("echo no; exit 2", Status::Critical, "no\n"),
-            ("kill -9 $$", Status::Critical, ""),
+            ("echo hm; exit 1", CheckStatus::Warning, "hm\n"),
+            ("echo no; exit 2", CheckStatus::Critical, "no\n"),
+            ("kill -9 $$", CheckStatus::Critical, ""),
             // The input of a command is empty. A command may close its outputs.
-            ("cat; readlink /proc/self/fd/0", Status::Passing, "/dev/null\n"),
-            ("exec >&- 2>&-; sleep 0.05; exit 1", Status::Warning, ""),
+            ("cat; readlink /proc/self/fd/0", CheckStatus::Passing, "/dev/null\n"),
+            ("exec >&- 2>&-; sleep 0.05; exit 1", CheckStatus::Warning, ""),
         ] {
             assert_eq!(see(&world, shell(script)).await, (status, output.to_owned()), "{script}");
         }
         for (words, reason) in [(vec!["/no/such/program".to_owned()], "No such file"), (Vec::new(), "cannot run")] {
             let (status, output) = see(&world, ProbeTarget::Command { words }).await;
-            assert!(status == Status::Critical && output.contains(reason), "{output}");
+            assert!(status == CheckStatus::Critical && output.contains(reason), "{output}");
         }
     })
     .unwrap();
@@ -67,9 +67,12 @@ fn long_output_is_cut_and_endless_output_ends_the_command() {
         let short = |script| CheckProbe { output: 8, ..probe(shell(script)) };
         let result = look(&world, &short("head -c 3000000 /dev/zero | tr '\\0' x; echo end")).await;
         let cut = "Captured 8 of 3000004 bytes\n...\nxxxxend\n".to_owned();
-        assert_eq!(result, ProbeResult { status: Status::Passing, output: cut });
+        assert_eq!(result, ProbeResult { status: CheckStatus::Passing, output: cut });
         let result = look(&world, &short("exec yes 1234567")).await;
-        assert!(result.status == Status::Critical && result.output.starts_with("it printed more than"), "{result:?}");
+        assert!(
+            result.status == CheckStatus::Critical && result.output.starts_with("it printed more than"),
+            "{result:?}"
+        );
     })
     .unwrap();
 }
@@ -81,7 +84,7 @@ fn a_command_that_hangs_ends_with_all_its_children() {
         let mark = format!("987{}", world.entropy.below(1 << 40));
         let script =
             format!("trap '' TERM HUP; sleep {mark} & (sleep {mark} &) ; timeout {mark} sleep {mark} & echo on; wait");
-        let late = (Status::Critical, "Timed out (300ms) running check".to_owned());
+        let late = (CheckStatus::Critical, "Timed out (300ms) running check".to_owned());
         assert_eq!(see_shortly(&world, shell(&script)).await, (late.0, format!("{}\n\non\n", late.1)));
         until(&world, "all are gone", || with_word(&mark).is_empty()).await;
         // The program has ended, but its child could still write output.
@@ -115,8 +118,8 @@ fn what_a_command_leaves_running_on_purpose_runs_on() {
         let mark = format!("986{}", world.entropy.below(1 << 40));
         let script = format!("sleep {mark} > /dev/null 2>&1 & echo $!");
         let (status, id) = see(&world, shell(&script)).await;
-        assert_eq!((status, with_word(&mark).len()), (Status::Passing, 1));
-        assert_eq!(see(&world, shell(&format!("kill {id}"))).await.0, Status::Passing);
+        assert_eq!((status, with_word(&mark).len()), (CheckStatus::Passing, 1));
+        assert_eq!(see(&world, shell(&format!("kill {id}"))).await.0, CheckStatus::Passing);
     })
     .unwrap();
 }

@@ -39,11 +39,11 @@ fn machine(world: &World, docker: &str, systemctl: Option<&'static str>) -> Worl
 fn a_service_of_the_operating_system_is_active_or_critical() {
     block_on(async |world| {
         for (systemctl, status, output) in [
-            (Some("echo active"), Status::Passing, "active"),
-            (Some("echo activating; exit 3"), Status::Critical, "activating"),
-            (Some("echo inactive; exit 3"), Status::Critical, "inactive"),
-            (Some("exec sleep 600"), Status::Critical, "no answer within 300ms"),
-            (None, Status::Critical, "cannot ask systemd: entity not found"),
+            (Some("echo active"), CheckStatus::Passing, "active"),
+            (Some("echo activating; exit 3"), CheckStatus::Critical, "activating"),
+            (Some("echo inactive; exit 3"), CheckStatus::Critical, "inactive"),
+            (Some("exec sleep 600"), CheckStatus::Critical, "no answer within 300ms"),
+            (None, CheckStatus::Critical, "cannot ask systemd: entity not found"),
         ] {
             let target = ProbeTarget::OsService { name: "web".into() };
             let result = see_shortly(&machine(&world, "", systemctl), target).await;
@@ -118,19 +118,21 @@ fn a_command_runs_in_a_container() {
         let run =
             |container: &str, word: &str| ProbeTarget::Docker { container: container.into(), words: vec![word.into()] };
         for world in [unix, tcp] {
-            for (word, status) in [("good", Status::Passing), ("warn", Status::Warning), ("fail", Status::Critical)] {
+            for (word, status) in
+                [("good", CheckStatus::Passing), ("warn", CheckStatus::Warning), ("fail", CheckStatus::Critical)]
+            {
                 assert_eq!(see(&world, run("web-1", word)).await, (status, "out\nerr\n".into()), "{word}");
             }
             let unknown = "Docker container db: No such container: db".to_owned();
-            assert_eq!(see(&world, run("db", "good")).await, (Status::Critical, unknown));
+            assert_eq!(see(&world, run("db", "good")).await, (CheckStatus::Critical, unknown));
             let late = "Timed out (300ms) running check".to_owned();
-            assert_eq!(see_shortly(&world, run("web-1", "hang")).await, (Status::Critical, late));
+            assert_eq!(see_shortly(&world, run("web-1", "hang")).await, (CheckStatus::Critical, late));
         }
         for (host, reason) in
             [("unix:///no/such", "no daemon at unix:///no/such: No such file"), ("ssh://a", "only unix://")]
         {
             let (status, output) = see(&machine(&world, host, None), run("web-1", "good")).await;
-            assert!(status == Status::Critical && output.contains(reason), "{output}");
+            assert!(status == CheckStatus::Critical && output.contains(reason), "{output}");
         }
     })
     .unwrap();

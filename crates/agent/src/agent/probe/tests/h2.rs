@@ -66,10 +66,10 @@ fn a_server_says_by_grpc_whether_a_service_is_serving() {
     block_on(async |world| {
         let address = serve_grpc(&world).await;
         let (status, output) = see(&world, health(&address, "", None)).await;
-        assert_eq!((status, output), (Status::Passing, format!("gRPC health {address}: Success")));
+        assert_eq!((status, output), (CheckStatus::Passing, format!("gRPC health {address}: Success")));
         for service in ["web", "new", &"x".repeat(200)] {
             let success = format!("gRPC health {address}/{service}: Success");
-            assert_eq!(see(&world, health(&address, service, None)).await, (Status::Passing, success));
+            assert_eq!(see(&world, health(&address, service, None)).await, (CheckStatus::Passing, success));
         }
         for (service, reason) in [
             ("off", "it is not serving"),
@@ -81,7 +81,7 @@ fn a_server_says_by_grpc_whether_a_service_is_serving() {
             ("o", "it answered with gRPC status 14: try later"),
         ] {
             let failure = format!("gRPC health {address}/{service}: {reason}");
-            assert_eq!(see(&world, health(&address, service, None)).await, (Status::Critical, failure));
+            assert_eq!(see(&world, health(&address, service, None)).await, (CheckStatus::Critical, failure));
         }
     })
     .unwrap();
@@ -92,7 +92,7 @@ fn a_ping_of_http2_is_answered() {
     block_on(async |world| {
         let address = serve_grpc(&world).await;
         let success = format!("HTTP/2 ping {address}: Success");
-        assert_eq!(see(&world, ping(&address, None)).await, (Status::Passing, success));
+        assert_eq!(see(&world, ping(&address, None)).await, (CheckStatus::Passing, success));
     })
     .unwrap();
 }
@@ -109,12 +109,12 @@ fn http2_needs_a_server_that_speaks_it() {
         let (old, rude) = (old.await, serve(&world, async |stream| drop(stream)).await);
         for make in [|address: &str| health(address, "web", None), |address: &str| ping(address, None)] {
             let (status, output) = see_shortly(&world, make(&silent)).await;
-            assert!(status == Status::Critical && output.ends_with("no answer within 300ms"), "{output}");
+            assert!(status == CheckStatus::Critical && output.ends_with("no answer within 300ms"), "{output}");
             let (status, output) = see(&world, make(&gone)).await;
-            assert!(status == Status::Critical && output.ends_with("Connection refused"), "{output}");
+            assert!(status == CheckStatus::Critical && output.ends_with("Connection refused"), "{output}");
             for address in [&old, &rude] {
                 let (status, output) = see(&world, make(address)).await;
-                assert_eq!(status, Status::Critical, "{output}");
+                assert_eq!(status, CheckStatus::Critical, "{output}");
             }
         }
     })
@@ -140,12 +140,12 @@ fn http2_is_agreed_on_in_tls() {
             health(&address, "web", Some(ProbeTlsOptions::default())),
             ping(&address, Some(ProbeTlsOptions::default())),
         ] {
-            assert_eq!(see(&trusting, target.clone()).await.0, Status::Passing);
+            assert_eq!(see(&trusting, target.clone()).await.0, CheckStatus::Passing);
             let (status, output) = see(&world, target).await;
-            assert!(status == Status::Critical && output.contains("certificate"), "{output}");
+            assert!(status == CheckStatus::Critical && output.contains("certificate"), "{output}");
         }
         let careless = ProbeTlsOptions { skip_verify: true, ..ProbeTlsOptions::default() };
-        assert_eq!(see(&world, ping(&address, Some(careless))).await.0, Status::Passing);
+        assert_eq!(see(&world, ping(&address, Some(careless))).await.0, CheckStatus::Passing);
     })
     .unwrap();
 }

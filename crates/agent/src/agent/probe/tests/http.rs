@@ -75,15 +75,15 @@ fn the_status_decides_and_the_body_is_shown() {
         ];
         let (address, _) = responding(&world, &responses).await;
         for (path, status, output) in [
-            ("/good?raw", Status::Passing, "200 OK Output: yes"),
-            ("/made", Status::Passing, "201 Well Made Output: by a check"),
-            ("/busy", Status::Warning, "429 Too Many Requests Output: warning"),
-            ("/bad", Status::Critical, "500 Internal Server Error Output: no"),
-            ("/none", Status::Critical, "404 Not Found Output: "),
-            ("/moved", Status::Critical, "302 Found Output: "),
-            ("/spaced", Status::Passing, "200 OK Output: a  b"),
-            ("?bare", Status::Passing, "200 OK Output: root"),
-            ("/cut", Status::Passing, "200 OK Output: half"),
+            ("/good?raw", CheckStatus::Passing, "200 OK Output: yes"),
+            ("/made", CheckStatus::Passing, "201 Well Made Output: by a check"),
+            ("/busy", CheckStatus::Warning, "429 Too Many Requests Output: warning"),
+            ("/bad", CheckStatus::Critical, "500 Internal Server Error Output: no"),
+            ("/none", CheckStatus::Critical, "404 Not Found Output: "),
+            ("/moved", CheckStatus::Critical, "302 Found Output: "),
+            ("/spaced", CheckStatus::Passing, "200 OK Output: a  b"),
+            ("?bare", CheckStatus::Passing, "200 OK Output: root"),
+            ("/cut", CheckStatus::Passing, "200 OK Output: half"),
         ] {
             let url = format!("http://{address}{path}");
             assert_eq!(see(&world, get(&url)).await, (status, format!("HTTP GET {url}: {output}")));
@@ -99,7 +99,10 @@ fn a_request_says_what_the_check_says() {
     block_on(async |world| {
         let (address, heard) = responding(&world, &[("/", "HTTP/1.1 200 OK\r\n\r\n")]).await;
         let (status, output) = see(&world, get(&format!("http://joe:s%20e@{address}"))).await;
-        assert_eq!((status, output), (Status::Passing, format!("HTTP GET http://joe:@{address}: 200 OK Output: ")));
+        assert_eq!(
+            (status, output),
+            (CheckStatus::Passing, format!("HTTP GET http://joe:@{address}: 200 OK Output: "))
+        );
         let headers =
             [("X-A", "1"), ("x-a", "Zürich"), ("Host", "web"), ("user-agent", "me"), ("content-length", "99")];
         let asked = ProbeTarget::Http {
@@ -167,13 +170,13 @@ fn redirections_are_followed_unless_they_are_off_or_go_on_and_on() {
         assert!(there.contains("x-mine") && !there.contains("secret"), "{there}");
 
         let (status, output) = see(&world, ask("/away", false)).await;
-        assert!(status == Status::Critical && output.contains(": 307 Temporary Redirect"), "{output}");
+        assert!(status == CheckStatus::Critical && output.contains(": 307 Temporary Redirect"), "{output}");
         heard.lock().unwrap().clear();
         let (status, output) = see(&world, ask("/round", true)).await;
-        assert!(status == Status::Critical && output.ends_with("it redirects more than 10 times"), "{output}");
+        assert!(status == CheckStatus::Critical && output.ends_with("it redirects more than 10 times"), "{output}");
         assert_eq!(heard.lock().unwrap().len(), 11);
         let (status, output) = see(&world, ask("/odd", true)).await;
-        assert!(status == Status::Critical && output.contains("ftp://a/ does not begin with http://"), "{output}");
+        assert!(status == CheckStatus::Critical && output.contains("ftp://a/ does not begin with http://"), "{output}");
     })
     .unwrap();
 }
@@ -182,7 +185,7 @@ fn redirections_are_followed_unless_they_are_off_or_go_on_and_on() {
 fn a_server_that_hangs_or_hangs_up_is_critical() {
     block_on(async |world| {
         let silent = format!("http://{}/", serve(&world, silence).await);
-        let late = (Status::Critical, format!("HTTP GET {silent}: no answer within 300ms"));
+        let late = (CheckStatus::Critical, format!("HTTP GET {silent}: no answer within 300ms"));
         assert_eq!(see_shortly(&world, get(&silent)).await, late);
         for words in ["", "HTTP/1.1 200", "\0\0\0"] {
             let rude = serve(&world, move |mut stream| async move {
@@ -190,10 +193,10 @@ fn a_server_that_hangs_or_hangs_up_is_critical() {
                 let _ = stream.write_all(words.as_bytes()).await;
             });
             let (status, output) = see(&world, get(&format!("http://{}/", rude.await))).await;
-            assert_eq!(status, Status::Critical, "{words:?}: {output}");
+            assert_eq!(status, CheckStatus::Critical, "{words:?}: {output}");
         }
         for url in ["/x", "http://", "ftp://a/", "http://a b/", "127.0.0.1:80"] {
-            assert_eq!(see(&world, get(url)).await.0, Status::Critical, "{url}");
+            assert_eq!(see(&world, get(url)).await.0, CheckStatus::Critical, "{url}");
         }
     })
     .unwrap();
@@ -218,7 +221,7 @@ fn a_body_without_end_is_read_as_far_as_its_bound_or_its_time() {
         })
         .await;
         let (status, output) = see(&world, get(&format!("http://{endless}/"))).await;
-        assert!(status == Status::Passing && output.ends_with(&"x".repeat(4096)) && output.len() < 4200);
+        assert!(status == CheckStatus::Passing && output.ends_with(&"x".repeat(4096)) && output.len() < 4200);
         while sent.load(SeqCst) < 1 << 40 {
             world.sleep(Duration::from_millis(1)).await;
         }
@@ -232,7 +235,7 @@ fn a_body_without_end_is_read_as_far_as_its_bound_or_its_time() {
             silence(stream).await;
         });
         let (status, output) = see_shortly(&world, get(&format!("http://{}/", slow.await))).await;
-        assert!(status == Status::Passing && output.ends_with("200 OK Output: events:"), "{output}");
+        assert!(status == CheckStatus::Passing && output.ends_with("200 OK Output: events:"), "{output}");
     })
     .unwrap();
 }
@@ -253,14 +256,14 @@ fn https_is_http_on_tls() {
         .await;
         let url = format!("https://{address}/");
         let (status, output) = see(&trusting, get(&url)).await;
-        assert_eq!((status, output), (Status::Passing, format!("HTTP GET {url}: 200 OK Output: secret")));
+        assert_eq!((status, output), (CheckStatus::Passing, format!("HTTP GET {url}: 200 OK Output: secret")));
         let (status, output) = see(&world, get(&url)).await;
-        assert!(status == Status::Critical && output.contains("certificate"), "{output}");
+        assert!(status == CheckStatus::Critical && output.contains("certificate"), "{output}");
         let mut careless = get(&url);
         if let ProbeTarget::Http { tls, .. } = &mut careless {
             tls.skip_verify = true;
         }
-        assert_eq!(see(&world, careless).await.0, Status::Passing);
+        assert_eq!(see(&world, careless).await.0, CheckStatus::Passing);
     })
     .unwrap();
 }

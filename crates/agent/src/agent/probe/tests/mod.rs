@@ -33,12 +33,12 @@ async fn look(world: &World, probe: &CheckProbe) -> ProbeResult {
     super::look(world, probe, &Certificates::default()).await
 }
 
-async fn see(world: &World, target: ProbeTarget) -> (Status, String) {
+async fn see(world: &World, target: ProbeTarget) -> (CheckStatus, String) {
     let result = look(world, &probe(target)).await;
     (result.status, result.output)
 }
 
-async fn see_shortly(world: &World, target: ProbeTarget) -> (Status, String) {
+async fn see_shortly(world: &World, target: ProbeTarget) -> (CheckStatus, String) {
     let result = look(world, &CheckProbe { timeout: SHORT, ..probe(target) }).await;
     (result.status, result.output)
 }
@@ -77,17 +77,17 @@ fn tcp(address: &str) -> ProbeTarget {
 fn a_tcp_connection_is_enough() {
     block_on(async |world| {
         let address = serve(&world, silence).await;
-        assert_eq!(see(&world, tcp(&address)).await, (Status::Passing, format!("TCP connect {address}: Success")));
+        assert_eq!(see(&world, tcp(&address)).await, (CheckStatus::Passing, format!("TCP connect {address}: Success")));
         let port = address.rsplit(':').next().unwrap();
-        assert_eq!(see(&world, tcp(&format!("localhost:{port}"))).await.0, Status::Passing);
+        assert_eq!(see(&world, tcp(&format!("localhost:{port}"))).await.0, CheckStatus::Passing);
         let gone = nobody(&world).await;
         let refused = format!("TCP connect {gone}: Connection refused");
-        assert_eq!(see(&world, tcp(&gone)).await, (Status::Critical, refused));
+        assert_eq!(see(&world, tcp(&gone)).await, (CheckStatus::Critical, refused));
         for (address, reason) in
             [("127.0.0.1", "not of the form HOST:PORT"), ("no.such.host.invalid:80", "no.such.host.invalid:80: ")]
         {
             let (status, output) = see(&world, tcp(address)).await;
-            assert!(status == Status::Critical && output.contains(reason), "{output}");
+            assert!(status == CheckStatus::Critical && output.contains(reason), "{output}");
         }
     })
     .unwrap();
@@ -108,17 +108,17 @@ fn tls_is_spoken_where_it_is_asked_for() {
             tls: Some(ProbeTlsOptions { server_name: server_name.into(), skip_verify }),
         };
         for name in ["", "web.test"] {
-            assert_eq!(see(&trusting, with(name, false)).await.0, Status::Passing, "{name}");
+            assert_eq!(see(&trusting, with(name, false)).await.0, CheckStatus::Passing, "{name}");
         }
-        assert_eq!(see(&trusting, with("db.test", false)).await.0, Status::Critical);
+        assert_eq!(see(&trusting, with("db.test", false)).await.0, CheckStatus::Critical);
         let (status, output) = see(&world, with("", false)).await;
-        assert!(status == Status::Critical && output.contains("certificate"), "{output}");
-        assert_eq!(see(&world, with("", true)).await.0, Status::Passing);
+        assert!(status == CheckStatus::Critical && output.contains("certificate"), "{output}");
+        assert_eq!(see(&world, with("", true)).await.0, CheckStatus::Passing);
         // A server that does not speak TLS.
         let silent = serve(&world, silence).await;
         let silent = ProbeTarget::Tcp { address: silent, tls: Some(ProbeTlsOptions::default()) };
         let (status, output) = see_shortly(&world, silent).await;
-        assert!(status == Status::Critical && output.ends_with("no answer within 300ms"), "{output}");
+        assert!(status == CheckStatus::Critical && output.ends_with("no answer within 300ms"), "{output}");
     })
     .unwrap();
 }
@@ -129,7 +129,7 @@ fn a_datagram_that_is_refused_is_critical() {
         let udp = |address: &str| ProbeTarget::Udp { address: address.into() };
         let silent = world.net.bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
         let address = silent.local_addr().unwrap().to_string();
-        let success = (Status::Passing, format!("UDP connect {address}: Success"));
+        let success = (CheckStatus::Passing, format!("UDP connect {address}: Success"));
         assert_eq!(see_shortly(&world, udp(&address)).await, success);
         // Each probe has sent one datagram, and ends with a response.
         let response = async {
@@ -143,7 +143,7 @@ fn a_datagram_that_is_refused_is_critical() {
         assert_eq!(result, success);
         // Closing the socket would not do: a child that another test has just forked keeps it open for a moment.
         let address = format!("127.0.0.2:{}", silent.local_addr().unwrap().port());
-        let refused = (Status::Critical, format!("UDP connect {address}: Connection refused"));
+        let refused = (CheckStatus::Critical, format!("UDP connect {address}: Connection refused"));
         assert_eq!(see(&world, udp(&address)).await, refused);
     })
     .unwrap();

@@ -18,7 +18,7 @@ use crate::gossip::{Gossip, GossipMember, GossipMembers, MemberStatus};
 use crate::limits;
 use crate::raft::RaftServerInfo;
 use crate::secret::Secret;
-use crate::state::enrollment::roll::{RebuildKey, Roll, RollChange};
+use crate::state::enrollment::roll::{HostRoll, RebuildKey, RollChange};
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::{Command, State};
 use crate::store::Store;
@@ -124,13 +124,13 @@ impl<'a> RollUpdater<'a> {
 }
 
 /// The names of the revoked hosts that the catalog still has.
-fn revoked_nodes(state: &State, roll: &Roll) -> Vec<String> {
+fn revoked_nodes(state: &State, roll: &HostRoll) -> Vec<String> {
     let gone = roll.revoked.iter().filter(|revoked| EnrollmentView::of(state).host_key(revoked.id).is_none());
     gone.filter_map(|revoked| Some(state.catalog().node_by_id(revoked.id)?.node.name.clone())).collect()
 }
 
 /// The first live members of gossip that are neither enrolled nor revoked.
-fn strangers(state: &State, roll: &Roll, members: &[GossipMember]) -> Vec<Uuid> {
+fn strangers(state: &State, roll: &HostRoll, members: &[GossipMember]) -> Vec<Uuid> {
     let alive = members.iter().filter(|member| member.life == MemberStatus::Alive).map(|member| member.id);
     let unknown =
         alive.filter(|id| EnrollmentView::of(state).host_key(*id).is_none() && roll.revocation(*id).is_none());

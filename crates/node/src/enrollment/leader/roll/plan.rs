@@ -78,7 +78,7 @@ fn is_safe_to_start(servers: &[RaftMember]) -> bool {
 mod tests {
     use super::*;
     use crate::secret::Secret;
-    use crate::state::enrollment::roll::Roll;
+    use crate::state::enrollment::roll::HostRoll;
 
     const IDS: [Uuid; 3] = [Uuid::from_u128(1), Uuid::from_u128(2), Uuid::from_u128(3)];
 
@@ -93,7 +93,8 @@ mod tests {
     }
 
     fn row(servers: &[Uuid], leaving: &[Uuid]) -> RollRow {
-        let roll = Roll { servers: servers.iter().map(|id| (*id, Vec::new())).collect(), ..Roll::default() }.into();
+        let roll =
+            HostRoll { servers: servers.iter().map(|id| (*id, Vec::new())).collect(), ..HostRoll::default() }.into();
         let leaving = leaving.iter().map(|id| (*id, true)).collect();
         RollRow { roll, leaving, rebuild_secret: Some(Secret::default()), ..RollRow::default() }
     }

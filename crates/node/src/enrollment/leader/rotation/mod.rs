@@ -23,7 +23,7 @@ use crate::error::{Error, Result};
 use crate::gossip::{Gossip, KeyringOperation, MemberStatus};
 use crate::limits;
 use crate::state::State;
-use crate::state::enrollment::roll::Roll;
+use crate::state::enrollment::roll::HostRoll;
 use crate::state::enrollment::rotation::{RotationAction, RotationProgress, RotationRow};
 use crate::state::enrollment::view::EnrollmentView;
 use crate::store::{ReadOptions, Store};
@@ -98,7 +98,7 @@ impl<'a> RotationDriver<'a> {
         &self,
         term: u64,
         row: &RotationRow,
-        (state, roll): (&State, &Roll),
+        (state, roll): (&State, &HostRoll),
         wait: &mut StepWait,
     ) -> Result<()> {
         let (clock, mut has_spread_key) = (&self.store.world().clock, false);

@@ -9,10 +9,11 @@ use crate::api::acl as api;
 use crate::api::login::Extended;
 use crate::http::HttpCall;
 use crate::http::server::document::LazyJson;
-use crate::state::Acl;
+use crate::state::AclTables;
 use crate::state::acl::identity::{spelled_accessor, subject_of};
 use crate::state::acl::{
-    Extension, Grants, NodeIdentity, Owner, Policy, PolicyRow, Role, RoleRow, ServiceIdentity, Token, TokenRow,
+    AclExtension, AclExtensionOwner, AclGrants, AclPolicy, AclRole, AclToken, NodeIdentity, PolicyRow, RoleRow,
+    ServiceIdentity, TokenRow,
 };
 use crate::telemetry::log::timestamp;
 use crate::world::WallTime;
@@ -22,8 +23,8 @@ fn hash(id: Uuid, modify_index: u64) -> String {
     format!("{:032x}", XxHash3_128::oneshot(&[id.as_bytes().as_slice(), &modify_index.to_le_bytes()].concat()))
 }
 
-pub(super) fn token_of(acl: &Acl, id: Uuid, row: &TokenRow, secret: bool) -> Extended<api::Token> {
-    let Token { description, grants, local, created, ends, .. } = &row.token;
+pub(super) fn token_of(acl: &AclTables, id: Uuid, row: &TokenRow, secret: bool) -> Extended<api::Token> {
+    let AclToken { description, grants, local, created, ends, .. } = &row.token;
     let role = |id: &Uuid| acl.role(*id).map(|row| api::Link { id: id.to_string(), name: row.role.name.clone() });
     let base = api::Token {
         id: String::new(),
@@ -42,11 +43,11 @@ pub(super) fn token_of(acl: &Acl, id: Uuid, row: &TokenRow, secret: bool) -> Ext
         create_index: row.create_index,
         modify_index: row.modify_index,
     };
-    extended(acl, Owner::Token(id), base)
+    extended(acl, AclExtensionOwner::Token(id), base)
 }
 
 /// A token for its bearer, who also learns the name that logs have for its login.
-pub(super) fn with_subject(acl: &Acl, id: Uuid, token: &Extended<api::Token>) -> Value {
+pub(super) fn with_subject(acl: &AclTables, id: Uuid, token: &Extended<api::Token>) -> Value {
     let mut body = json_of(token);
     if let Some(subject) = subject_of(acl, id) {
         body["Subject"] = subject.into();
@@ -54,12 +55,12 @@ pub(super) fn with_subject(acl: &Acl, id: Uuid, token: &Extended<api::Token>) ->
     body
 }
 
-fn extended<T>(acl: &Acl, owner: Owner, base: T) -> Extended<T> {
-    Extended { base, extension: acl.extension(owner).map(|own| Extension::clone(own).into()).unwrap_or_default() }
+fn extended<T>(acl: &AclTables, owner: AclExtensionOwner, base: T) -> Extended<T> {
+    Extended { base, extension: acl.extension(owner).map(|own| AclExtension::clone(own).into()).unwrap_or_default() }
 }
 
 pub(super) fn policy_of(id: Uuid, row: &PolicyRow) -> api::Policy {
-    let Policy { name, description, rules, datacenters } = row.policy.clone();
+    let AclPolicy { name, description, rules, datacenters } = row.policy.clone();
     api::Policy {
         id: id.to_string(),
         name,
@@ -72,8 +73,8 @@ pub(super) fn policy_of(id: Uuid, row: &PolicyRow) -> api::Policy {
     }
 }
 
-pub(super) fn role_of(acl: &Acl, id: Uuid, row: &RoleRow) -> Extended<api::Role> {
-    let Role { name, description, grants } = &row.role;
+pub(super) fn role_of(acl: &AclTables, id: Uuid, row: &RoleRow) -> Extended<api::Role> {
+    let AclRole { name, description, grants } = &row.role;
     let base = api::Role {
         id: id.to_string(),
         name: name.clone(),
@@ -85,16 +86,16 @@ pub(super) fn role_of(acl: &Acl, id: Uuid, row: &RoleRow) -> Extended<api::Role>
         create_index: row.create_index,
         modify_index: row.modify_index,
     };
-    extended(acl, Owner::Role(id), base)
+    extended(acl, AclExtensionOwner::Role(id), base)
 }
 
 /// The policies of a token that still exist.
-fn links(acl: &Acl, grants: &Grants) -> Vec<api::Link> {
+fn links(acl: &AclTables, grants: &AclGrants) -> Vec<api::Link> {
     let link = |id: &Uuid| acl.policy(*id).map(|row| api::Link { id: id.to_string(), name: row.policy.name.clone() });
     grants.policies.iter().filter_map(link).collect()
 }
 
-fn services(grants: &Grants) -> Vec<api::ServiceIdentity> {
+fn services(grants: &AclGrants) -> Vec<api::ServiceIdentity> {
     let own = |own: &ServiceIdentity| api::ServiceIdentity {
         service_name: own.name.clone(),
         datacenters: own.datacenters.clone(),
@@ -102,14 +103,14 @@ fn services(grants: &Grants) -> Vec<api::ServiceIdentity> {
     grants.services.iter().map(own).collect()
 }
 
-fn nodes(grants: &Grants) -> Vec<api::NodeIdentity> {
+fn nodes(grants: &AclGrants) -> Vec<api::NodeIdentity> {
     let own =
         |own: &NodeIdentity| api::NodeIdentity { node_name: own.name.clone(), datacenter: own.datacenter.clone() };
     grants.nodes.iter().map(own).collect()
 }
 
 /// A token with its policies and roles in full.
-pub(super) fn behind(call: &HttpCall, acl: &Acl, row: &TokenRow, token: Extended<api::Token>) -> LazyJson {
+pub(super) fn behind(call: &HttpCall, acl: &AclTables, row: &TokenRow, token: Extended<api::Token>) -> LazyJson {
     let grants = &row.token.grants;
     let roles = owned(grants.roles.iter().filter_map(|id| Some((*id, acl.role(*id)?))));
     let ids = grants.policies.iter().chain(roles.iter().flat_map(|(_, row)| &row.role.grants.policies));

@@ -29,9 +29,11 @@ use crate::login::binding::{self, LoginBindings};
 use crate::login::unbound::unbound_reason;
 use crate::login::{VerifiedCredential, accepts_any_audience};
 use crate::secret::Secret;
-use crate::state::acl::{AuthMethod, BindingRule, Change, Extension, IdentityChange, Indexed, Link, Token};
-use crate::state::replica::Dataset;
-use crate::state::{Acl, Command, Reply, State};
+use crate::state::acl::{
+    AclChange, AclExtension, AclLink, AclToken, AuthMethod, BindingRule, IdentityChange, IndexedRow,
+};
+use crate::state::replica::ReplicatedDataset;
+use crate::state::{AclTables, Command, CommandReply, State};
 
 const METHOD: &str = "/v1/acl/auth-method/";
 const RULE: &str = "/v1/acl/binding-rule/";
@@ -139,7 +141,7 @@ pub(super) fn method_changed(call: &ServerCall, method: &str) -> HttpError {
 }
 
 /// The method of a login, if this datacenter can store its tokens.
-pub(super) async fn usable_method(call: &ServerCall, name: &str) -> Result<Arc<Indexed<AuthMethod>>, HttpError> {
+pub(super) async fn usable_method(call: &ServerCall, name: &str) -> Result<Arc<IndexedRow<AuthMethod>>, HttpError> {
     let unknown = || HttpError::new(StatusCode::FORBIDDEN, format!("ACL not found: auth method {name:?} not found"));
     let row = stored(call, |acl| acl.auth_method(name).cloned()).await.map_err(HttpError::from);
     let row = row.and_then(|row| row.ok_or_else(unknown)).map_err(|failure| logged(call, name, failure))?;
@@ -151,7 +153,7 @@ pub(super) async fn usable_method(call: &ServerCall, name: &str) -> Result<Arc<I
 /// since `row`.
 pub(super) async fn issue_token(
     call: &ServerCall,
-    row: &Indexed<AuthMethod>,
+    row: &IndexedRow<AuthMethod>,
     verified: VerifiedCredential,
     meta: &BTreeMap<String, String>,
 ) -> Result<Option<Response>, HttpError> {
@@ -175,7 +177,7 @@ enum LoginOutcome {
 
 async fn try_issue_token(
     call: &ServerCall,
-    row: &Indexed<AuthMethod>,
+    row: &IndexedRow<AuthMethod>,
     VerifiedCredential { claims, identity, .. }: VerifiedCredential,
     meta: &BTreeMap<String, String>,
 ) -> Result<LoginOutcome, HttpError> {
@@ -183,7 +185,7 @@ async fn try_issue_token(
     let method = &row.value;
     let datacenter = &call.context.identity.datacenter;
     // The verification can take seconds.
-    let is_current = |acl: &Acl| {
+    let is_current = |acl: &AclTables| {
         acl.auth_method(&method.name).is_some_and(|now| (now.create_index, &now.value) == (row.create_index, method))
     };
     let Some(acl) = stored(call, |acl| is_current(acl).then(|| Box::new(acl.clone()))).await? else {
@@ -205,7 +207,7 @@ async fn try_issue_token(
     let (id, created) = (world.entropy.uuid(), call.context.access.time());
     let life = crate::login::token_life(method);
     let meta = if meta.is_empty() { String::new() } else { format!(": {}", super::json_of(meta)) };
-    let token = Token {
+    let token = AclToken {
         secret: Secret(world.entropy.uuid().to_string()),
         description: format!("token created via login{meta}"),
         grants: bound.grants,
@@ -213,28 +215,29 @@ async fn try_issue_token(
         created,
         ends: life.map(|life| created.saturating_add(u64::try_from(life.as_millis()).unwrap_or(u64::MAX))),
     };
-    let extension = Extension { auth_method: Some(method.name.clone()), templates: bound.templates };
+    let extension = AclExtension { auth_method: Some(method.name.clone()), templates: bound.templates };
     let change = IdentityChange::CreateToken { accessor: id, token, life, extension, identity };
-    write_unchecked(call, Change::Identity(change)).await?;
+    write_unchecked(call, AclChange::Identity(change)).await?;
     respond(call, &made(call, |acl| acl.token(id).map(|row| token_of(acl, id, row, true))).await?)
         .map(LoginOutcome::Token)
 }
 
 async fn logout(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
-    let find = |acl: &Acl| acl.by_secret(call.caller.token()).map(|(id, _)| (id, acl.auth_method_of(id).is_some()));
+    let find =
+        |acl: &AclTables| acl.by_secret(call.caller.token()).map(|(id, _)| (id, acl.auth_method_of(id).is_some()));
     match stored(&call, find).await?.ok_or_else(no_token)? {
-        (id, true) => write_unchecked(&call, Change::DropToken(id)).await,
+        (id, true) => write_unchecked(&call, AclChange::DropToken(id)).await,
         (_, false) => Err(HttpError::new(StatusCode::FORBIDDEN, "Permission denied: token wasn't created via login")),
     }
 }
 
 /// The credential or the token itself is the permission. A repeated login must not return another client's token, so
 /// there is no request id.
-async fn write_unchecked(call: &ServerCall, change: Change) -> HandlerResult {
+async fn write_unchecked(call: &ServerCall, change: AclChange) -> HandlerResult {
     let response = call.store.unchecked().submit(None, Command::Acl(Box::new(change))).await?;
     match response.reply.map_err(|refusal| HttpError::refused(&refusal, HttpError::internal))? {
-        Reply::Done(false) => Err(no_token()),
+        CommandReply::Done(false) => Err(no_token()),
         reply => kv::done(reply),
     }
 }
@@ -255,7 +258,7 @@ fn check_locality(call: &ServerCall, method: &AuthMethod) -> Result<(), HttpErro
 
 /// Refuses a login in a secondary datacenter that waits for its first copy. With a token of its own, it would take none.
 fn check_copy(call: &ServerCall) -> Result<(), HttpError> {
-    let awaits_copy = |state: &State| state.replicas().acl().is_none() && !state.has_own(&Dataset::Acl);
+    let awaits_copy = |state: &State| state.replicas().acl().is_none() && !state.has_own(&ReplicatedDataset::Acl);
     match &call.context.access.primary {
         Some(primary) if call.store.unchecked().read_local(awaits_copy) => Err(HttpError::internal(format!(
             "Local tokens are disabled until this datacenter has a copy of the tokens of {primary}: set \
@@ -317,13 +320,14 @@ async fn set_method(call: ServerCall, body: Body) -> HandlerResult {
     crate::login::check(&method).map_err(invalid_method)?;
     check_audience(&call, &method).await?;
     let name = method.name.clone();
-    change_or_refuse(&call, Change::SetAuthMethod(method)).await?;
+    change_or_refuse(&call, AclChange::SetAuthMethod(method)).await?;
     respond(&call, &made(&call, |acl| acl.auth_method(&name).map(|row| auth_method(row))).await?)
 }
 
 /// Refuses a method that takes the JWTs of other services, unless it did so before.
 async fn check_audience(call: &ServerCall, method: &AuthMethod) -> Result<(), HttpError> {
-    let did_before = |acl: &Acl| acl.auth_method(&method.name).is_some_and(|old| accepts_any_audience(&old.value));
+    let did_before =
+        |acl: &AclTables| acl.auth_method(&method.name).is_some_and(|old| accepts_any_audience(&old.value));
     if accepts_any_audience(method) && !resolve(call, did_before).await? {
         let reason = "set BoundAudiences, because otherwise a JWT that is meant for any other service would log in";
         return Err(invalid_method(reason.into()));
@@ -349,18 +353,18 @@ async fn delete_method(call: ServerCall) -> HandlerResult {
     if !exists && !stranded.is_empty() {
         return Ok(reply::done(true));
     }
-    delete(&call, Change::DropAuthMethod(name), "auth method").await
+    delete(&call, AclChange::DropAuthMethod(name), "auth method").await
 }
 
 /// The global tokens of an auth method that a promotion has parted from them. The method stays in the former primary
 /// datacenter, or is lost with it, and the tokens belong to the new one.
-fn stranded_tokens(call: &ServerCall, acl: &Acl, name: &str) -> Vec<Uuid> {
+fn stranded_tokens(call: &ServerCall, acl: &AclTables, name: &str) -> Vec<Uuid> {
     let is_stranded = match (acl.auth_method(name), &call.context.access.primary) {
         (Some(method), Some(_)) => method.value.token_locality == "global",
         (None, None) => true,
         _ => false,
     };
-    let links = [Link::AuthMethod(name)];
+    let links = [AclLink::AuthMethod(name)];
     let tokens = acl.tokens_with(&links).take_while(|_| is_stranded).filter(|(_, row)| !row.token.local);
     tokens.map(|(id, _)| id).collect()
 }
@@ -386,7 +390,7 @@ async fn set_rule(call: ServerCall, body: Body) -> HandlerResult {
     is_on(&call)?;
     let asked: api::BindingRule = read(&call, body).await?;
     let ((id, new), mut rule) = (id_to_set(&call, RULE, &asked.id).await?, BindingRule::from(asked));
-    let find = |acl: &Acl| {
+    let find = |acl: &AclTables| {
         let old = acl.binding_rule(id).map(|row| &row.value.auth_method).filter(|_| rule.auth_method.is_empty());
         acl.auth_method(old.unwrap_or(&rule.auth_method)).cloned()
     };
@@ -396,12 +400,12 @@ async fn set_rule(call: ServerCall, body: Body) -> HandlerResult {
     let checked = rule.clone();
     let checked = call.offload().run_if_costly(move || binding::check(&checked, &method.value)).await?;
     checked.map_err(|reason| HttpError::internal(format!("Invalid Binding Rule: {reason}")))?;
-    change_or_refuse(&call, Change::SetBindingRule { id, new, rule }).await?;
+    change_or_refuse(&call, AclChange::SetBindingRule { id, new, rule }).await?;
     respond(&call, &made(&call, |acl| acl.binding_rule(id).map(|row| binding_rule(id, row))).await?)
 }
 
 async fn delete_rule(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let id = accessor(&named(&call, RULE, "binding rule ID")?)?;
-    delete(&call, Change::DropBindingRule(id), "binding rule").await
+    delete(&call, AclChange::DropBindingRule(id), "binding rule").await
 }

@@ -4,11 +4,11 @@ use crate::acl::{AccessLevel, AclResource, Authorizer};
 use crate::error::Error;
 use crate::http::ServerCall;
 use crate::http::server::reply::HttpError;
-use crate::state::{Acl, State};
+use crate::state::{AclTables, State};
 use crate::store::ReadOptions;
 
 /// Prepares a write of an administrator. A refusal can reveal what was found, so the same state must authorize the caller (A1).
-pub(super) async fn resolve<T>(call: &ServerCall, look: impl Fn(&Acl) -> T) -> Result<T, HttpError> {
+pub(super) async fn resolve<T>(call: &ServerCall, look: impl Fn(&AclTables) -> T) -> Result<T, HttpError> {
     let authorized = |state: &State, authorizer: &Authorizer| {
         authorizer.demand(AclResource::Acl, "", AccessLevel::Write)?;
         Ok::<_, HttpError>(look(state.acl()))
@@ -18,13 +18,13 @@ pub(super) async fn resolve<T>(call: &ServerCall, look: impl Fn(&Acl) -> T) -> R
 }
 
 /// Looks at the newest tokens, policies and roles, without a check of permissions.
-pub(super) async fn stored<T>(call: &ServerCall, look: impl Fn(&Acl) -> T) -> Result<T, Error> {
+pub(super) async fn stored<T>(call: &ServerCall, look: impl Fn(&AclTables) -> T) -> Result<T, Error> {
     let response = call.store.unchecked().read_once(&ReadOptions::default(), |state| look(state.acl())).await?;
     response.value.ok_or_else(empty_read)
 }
 
 /// Shows what a change has stored. The change is done, so an error must not say that nothing was done (R3).
-pub(super) async fn made<T>(call: &ServerCall, look: impl Fn(&Acl) -> Option<T>) -> Result<T, HttpError> {
+pub(super) async fn made<T>(call: &ServerCall, look: impl Fn(&AclTables) -> Option<T>) -> Result<T, HttpError> {
     let response = match stored(call, look).await {
         Ok(response) => response,
         Err(reason) => return Err(Error::Unknown(format!("It was changed, but cannot be shown: {reason}")).into()),

@@ -10,7 +10,7 @@ use crate::api::login::{OidcAuthUrlRequest, OidcAuthUrlResponse, OidcCallbackReq
 use crate::http::routes::{Handler, HttpRoute, RequestBodyKind, ServedBy, boxed};
 use crate::http::server::reply::HttpError;
 use crate::http::{HandlerResult, ServerCall};
-use crate::state::Acl;
+use crate::state::AclTables;
 
 pub static ROUTES: &[HttpRoute] = &[
     HttpRoute {
@@ -64,7 +64,7 @@ async fn callback(call: ServerCall, body: Body) -> HandlerResult {
 
 async fn methods(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
-    let names = |acl: &Acl| {
+    let names = |acl: &AclTables| {
         let methods = acl.all_auth_methods().map(|row| &row.value).filter(|method| method.kind == "oidc");
         Vec::from_iter(methods.map(|method| json!({"Name": method.name, "DisplayName": method.display_name})))
     };

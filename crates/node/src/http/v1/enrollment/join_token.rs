@@ -34,8 +34,8 @@ use crate::state::enrollment::datacenters::DatacenterChange;
 use crate::state::enrollment::roll::{RollChange, RollRow};
 use crate::state::enrollment::token_labels::datacenter_of_token;
 use crate::state::enrollment::view::EnrollmentView;
-use crate::state::enrollment::{BookkeepingChange, Change, HostRow, JoinTokenRow, SecretHash};
-use crate::state::{Command, Reply, State};
+use crate::state::enrollment::{BookkeepingChange, EnrollmentChange, HostRow, JoinTokenRow, SecretHash};
+use crate::state::{Command, CommandReply, State};
 use crate::store::{ReadOptions, Store};
 use crate::tls::cluster_ca;
 
@@ -179,7 +179,7 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
     let row = JoinTokenRow { hash, server, expires: now + ttl.as_millis() as u64, uses_left: uses };
     let created = JoinTokenInfo { token: Some(text), ..describe(&row) };
     // Without the request id: no server could repeat the first secret, so a retry creates another join token.
-    let command = Command::Enrollment(Change::CreateToken { token: row, now }.into());
+    let command = Command::Enrollment(EnrollmentChange::CreateToken { token: row, now }.into());
     let written = call.store.writer(&call.caller).write(command).await;
     written.map_err(|error| Failure::of_write(error, Failure::bad_request))?;
     if let Some(datacenter) = datacenter {
@@ -277,8 +277,8 @@ async fn list(
 
 async fn revoke_token(call: ServerCall) -> Outcome {
     let id = extract::rest(&call.head.uri, "/v1/operator/join-token/")?;
-    match call.write(Command::Enrollment(Change::RevokeToken(id).into())).await? {
-        Reply::Done(true) => Ok(reply::done(true)),
+    match call.write(Command::Enrollment(EnrollmentChange::RevokeToken(id).into())).await? {
+        CommandReply::Done(true) => Ok(reply::done(true)),
         _ => Err(Failure::new(StatusCode::NOT_FOUND, "There is no such join-token")),
     }
 }
@@ -286,7 +286,7 @@ async fn revoke_token(call: ServerCall) -> Outcome {
 async fn revoke_datacenter(call: ServerCall) -> Outcome {
     let name = extract::rest(&call.head.uri, "/v1/operator/datacenter/")?.to_ascii_lowercase();
     match call.write(DatacenterChange::Revoke(name).into()).await? {
-        Reply::Done(true) => Ok(reply::done(true)),
+        CommandReply::Done(true) => Ok(reply::done(true)),
         _ => Err(Failure::new(StatusCode::NOT_FOUND, "No such secondary datacenter has joined with a token")),
     }
 }
@@ -311,7 +311,7 @@ async fn revoke_host(call: ServerCall) -> Outcome {
         Some((id, roll)) => {
             check_quorum_without(store, id, roll).await?;
             let reply = call.write(RollChange::RevokeServer { name, staying: roll.staying() }.into()).await?;
-            if reply != Reply::Done(true) {
+            if reply != CommandReply::Done(true) {
                 return Err(Failure::new(
                     StatusCode::CONFLICT,
                     "The servers have just changed, so nothing was done: try again",
@@ -319,9 +319,9 @@ async fn revoke_host(call: ServerCall) -> Outcome {
             }
             reply
         }
-        None => call.write(Command::Enrollment(Change::RevokeHost(name).into())).await?,
+        None => call.write(Command::Enrollment(EnrollmentChange::RevokeHost(name).into())).await?,
     };
-    let Some(id) = id.filter(|_| reply == Reply::Done(true)) else {
+    let Some(id) = id.filter(|_| reply == CommandReply::Done(true)) else {
         return Err(Failure::new(StatusCode::NOT_FOUND, "There is no such host"));
     };
     let mut response = reply::done(true);

@@ -28,7 +28,7 @@ use crate::secret::Secret;
 use crate::state::enrollment::CaRow;
 use crate::state::enrollment::rotation::{FormerCa, NextCa, RotationAction, RotationPlan, RotationRow};
 use crate::state::enrollment::view::EnrollmentView;
-use crate::state::{AuthorityChange, Command, Reply, State};
+use crate::state::{AuthorityChange, Command, CommandReply, State};
 use crate::store::ReadOptions;
 use crate::tls::cluster_ca;
 use crate::tls::enrollment::lineage::Lineage;
@@ -231,7 +231,7 @@ async fn delete_former_admins(call: ServerCall) -> Outcome {
     let own = |state: &State, authorizer: &Authorizer| require_roll(state).map(|_| authorizer.accessor());
     let own = call.read_once(&ReadOptions::default(), own).await?.value.flatten();
     if let Some(own) = own
-        && call.write(RotationAction::KeepAdmin(own).into()).await? == Reply::Done(true)
+        && call.write(RotationAction::KeepAdmin(own).into()).await? == CommandReply::Done(true)
     {
         return Ok(reply::done(true));
     }
@@ -285,7 +285,7 @@ async fn begin(call: ServerCall, body: Body) -> Outcome {
             plan: RotationPlan { id, secrets, compromised, gossip_key, ca },
             mesh,
         };
-        if !request.dry_run && call.write(action.into()).await? != Reply::Done(true) {
+        if !request.dry_run && call.write(action.into()).await? != CommandReply::Done(true) {
             return Err(Failure::internal("Another change came in between, so nothing was done: try again"));
         }
     }

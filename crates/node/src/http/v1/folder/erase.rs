@@ -18,7 +18,7 @@ use crate::http::v1::kv;
 use crate::http::{HandlerResult, ServerCall};
 use crate::limits;
 use crate::state::folder::{FolderChange, KeyEdit, VersionErasure};
-use crate::state::{Command, Key, Reply, State};
+use crate::state::{Command, CommandReply, Key, State};
 use crate::store::ReadOptions;
 
 /// `PUT /v1/folder/erase/:key`
@@ -65,8 +65,8 @@ pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
     let commands = Vec::from_iter(copies.chain(versions.chain(drafts).chain(history).map(command)));
     for (done, command) in commands.into_iter().enumerate() {
         match call.store.writer(&call.caller).write(command).await? {
-            Reply::Done(true) => {}
-            Reply::FencedOff { .. } if done > 0 => {
+            CommandReply::Done(true) => {}
+            CommandReply::FencedOff { .. } if done > 0 => {
                 let text = format!("{FENCED_OFF}: the lock was lost after a part was erased. Repeat the request");
                 return Err(HttpError::new(StatusCode::CONFLICT, text));
             }

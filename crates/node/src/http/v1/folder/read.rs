@@ -15,9 +15,9 @@ use crate::http::server::reply::{self, HttpError};
 use crate::http::server_call::{AuthorizedState, BodyReuse, no_state, seen};
 use crate::http::{HandlerResult, ServerCall, extract};
 use crate::limits;
-use crate::state::etag::Editable;
+use crate::state::etag::EditableObject;
 use crate::state::folder::{AuthorStamp, FolderDraft, FolderRule, FolderRuleTable, RuleExtension};
-use crate::state::{Key, KvRow, State, Subject};
+use crate::state::{Key, KvRow, State, WatchSubject};
 use crate::store::{ReadConsistency, ReadOptions, ReadResponse, ReadResult, WatchScope};
 
 /// What a read of a folder waits for, beside its keys.
@@ -45,20 +45,22 @@ async fn wait(
 ) -> Result<(ReadResponse<AuthorizedState>, HeaderMap), HttpError> {
     let options = call.query.read_options()?;
     let other = match also {
-        ExtraWatchScope::RulesAndDrafts => WatchScope::Prefix(Subject::Folder, prefix.clone()),
-        ExtraWatchScope::Reports => WatchScope::Key(Subject::Report, prefix.clone()),
-        ExtraWatchScope::Rollouts => WatchScope::Prefix(Subject::Report, prefix.clone()),
+        ExtraWatchScope::RulesAndDrafts => WatchScope::Prefix(WatchSubject::Folder, prefix.clone()),
+        ExtraWatchScope::Reports => WatchScope::Key(WatchSubject::Report, prefix.clone()),
+        ExtraWatchScope::Rollouts => WatchScope::Prefix(WatchSubject::Report, prefix.clone()),
     };
     let evaluate = |state: &State, authorizer: &Authorizer| {
         call.context.access.authorize_listing(authorizer, prefix.as_bytes())?;
         // With the revocations, because a change of permissions changes what the client sees.
-        let others = [other.subject(), Subject::Folder, Subject::Revoked].map(|subject| state.index_of(subject));
+        let others =
+            [other.subject(), WatchSubject::Folder, WatchSubject::Revoked].map(|subject| state.index_of(subject));
         let index = others.into_iter().fold(state.folder_index(prefix.as_bytes()), u64::max);
         Ok(ReadResult { value: Some(seen(state, authorizer)), index })
     };
-    let keys = Box::pin(call.read(&options, WatchScope::Prefix(Subject::Kv, prefix.clone()), &evaluate));
-    let drafts =
-        async { Box::pin(call.read(&options, WatchScope::Prefix(Subject::Folder, prefix.clone()), &evaluate)).await };
+    let keys = Box::pin(call.read(&options, WatchScope::Prefix(WatchSubject::Kv, prefix.clone()), &evaluate));
+    let drafts = async {
+        Box::pin(call.read(&options, WatchScope::Prefix(WatchSubject::Folder, prefix.clone()), &evaluate)).await
+    };
     Ok(with_headers(tokio::select! {
         biased;
         respond = keys => respond?,
@@ -116,7 +118,8 @@ pub async fn rules(call: ServerCall) -> HandlerResult {
     let (response, headers) = wait_for_rules(&call).await?;
     let (state, authorizer) = response.value.as_deref().ok_or_else(no_state)?;
     let tagged = only.clone().filter(|prefix| may_read_rule(authorizer, prefix));
-    let headers = reply::with_etag(headers, tagged.and_then(|prefix| state.etag(&Editable::Rule(prefix))).as_deref());
+    let headers =
+        reply::with_etag(headers, tagged.and_then(|prefix| state.etag(&EditableObject::Rule(prefix))).as_deref());
     let rules = move |state: &State, authorizer: &Authorizer| {
         let wanted = state.rules().under(b"").filter(|(prefix, _)| only.as_ref().is_none_or(|only| only == *prefix));
         let readable = wanted.filter(|(prefix, _)| may_read_rule(authorizer, prefix));
@@ -137,10 +140,10 @@ pub async fn rules(call: ServerCall) -> HandlerResult {
 
 async fn wait_for_rules(call: &ServerCall) -> Result<(ReadResponse<AuthorizedState>, HeaderMap), HttpError> {
     let evaluate = |state: &State, authorizer: &Authorizer| {
-        Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(Subject::Folder) })
+        Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(WatchSubject::Folder) })
     };
     let response =
-        call.read(&call.query.read_options()?, WatchScope::Prefix(Subject::Folder, "".into()), evaluate).await?;
+        call.read(&call.query.read_options()?, WatchScope::Prefix(WatchSubject::Folder, "".into()), evaluate).await?;
     Ok(with_headers(response))
 }
 
@@ -226,7 +229,7 @@ impl FolderKeysQuery {
         let folder = self.prefix.as_bytes();
         let overlaps = |rule: &[u8]| rule.starts_with(folder) || folder.starts_with(rule);
         // The indexes reach further back than the revocations, but do not tell one folder from another.
-        let is_current = permissions.unwrap_or(u64::MAX).max(state.index_of(Subject::Folder)) <= seen
+        let is_current = permissions.unwrap_or(u64::MAX).max(state.index_of(WatchSubject::Folder)) <= seen
             || !state.is_revoked_since(seen, authorizer.accessor(), &overlaps);
         is_current.then_some(since)
     }

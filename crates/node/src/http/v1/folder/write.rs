@@ -20,7 +20,7 @@ use crate::state::folder::{
     self, FlaggedValue, FolderChange, FolderCommit, FolderRule, KeyEdit, NewDraft, RolloutReport, SkippedKeys,
     ValueFormat,
 };
-use crate::state::{Key, Reply, State};
+use crate::state::{CommandReply, Key, State};
 use crate::store::{ReadOptions, WriteOptions};
 
 async fn change(call: &ServerCall, change: FolderChange) -> HandlerResult {
@@ -187,16 +187,16 @@ fn without_values(error: &serde_json::Error) -> String {
     }
 }
 
-pub(super) fn written(call: &ServerCall, reply: Reply, draft: &str) -> HandlerResult {
+pub(super) fn written(call: &ServerCall, reply: CommandReply, draft: &str) -> HandlerResult {
     match reply {
-        Reply::Folder(folder::FolderCommitOutcome::Written(revision)) => {
+        CommandReply::Folder(folder::FolderCommitOutcome::Written(revision)) => {
             Ok(succeeded(call, revision, &SkippedKeys::default()))
         }
-        Reply::Folder(folder::FolderCommitOutcome::WrittenInPart(revision, skipped)) => {
+        CommandReply::Folder(folder::FolderCommitOutcome::WrittenInPart(revision, skipped)) => {
             Ok(succeeded(call, revision, &skipped))
         }
-        Reply::Folder(folder::FolderCommitOutcome::NoDraft) => Err(no_draft(&prefix(call)?, draft)),
-        Reply::Folder(folder::FolderCommitOutcome::OwnDraft) => Err(HttpError::new(
+        CommandReply::Folder(folder::FolderCommitOutcome::NoDraft) => Err(no_draft(&prefix(call)?, draft)),
+        CommandReply::Folder(folder::FolderCommitOutcome::OwnDraft) => Err(HttpError::new(
             StatusCode::FORBIDDEN,
             format!(
                 "{}: you have written draft {draft:?}, so another token must publish it, or without access control \

@@ -9,27 +9,27 @@ use crate::convert::to_api;
 use crate::http::v1::visible::RowAuthorizer;
 use crate::limits;
 use crate::state::Catalog;
-use crate::state::catalog::{Check, CheckRow, ServiceRow, Status};
+use crate::state::catalog::{Check, CheckRow, CheckStatus, ServiceRow};
 
 /// A status that tells a planned maintenance from a failure. It is the worst one, because it explains any other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum HealthCondition {
-    Checked(Status),
+    Checked(CheckStatus),
     Maintenance,
 }
 
 impl HealthCondition {
-    const PASSING: HealthCondition = HealthCondition::Checked(Status::Passing);
+    const PASSING: HealthCondition = HealthCondition::Checked(CheckStatus::Passing);
 
     pub fn of(check: &Check) -> HealthCondition {
-        let is_planned = check.is_maintenance() && check.status == Status::Critical;
+        let is_planned = check.is_maintenance() && check.status == CheckStatus::Critical;
         if is_planned { HealthCondition::Maintenance } else { HealthCondition::Checked(check.status) }
     }
 
-    pub fn status(self) -> Status {
+    pub fn status(self) -> CheckStatus {
         match self {
             HealthCondition::Checked(status) => status,
-            HealthCondition::Maintenance => Status::Critical,
+            HealthCondition::Maintenance => CheckStatus::Critical,
         }
     }
 }
@@ -49,8 +49,8 @@ impl ServiceRollup<'_> {
             Health { passing: 0, warning: 0, critical, maintenance } if maintenance == critical => {
                 HealthCondition::Maintenance
             }
-            Health { passing: 0, warning: 0, .. } => HealthCondition::Checked(Status::Critical),
-            _ => HealthCondition::Checked(Status::Warning),
+            Health { passing: 0, warning: 0, .. } => HealthCondition::Checked(CheckStatus::Critical),
+            _ => HealthCondition::Checked(CheckStatus::Warning),
         }
     }
 }
@@ -94,9 +94,9 @@ pub(super) fn health(all: impl Iterator<Item = HealthCondition>) -> Health {
 fn count(health: &mut Health, condition: HealthCondition) {
     health.maintenance += usize::from(condition == HealthCondition::Maintenance);
     *match condition.status() {
-        Status::Passing => &mut health.passing,
-        Status::Warning => &mut health.warning,
-        Status::Critical => &mut health.critical,
+        CheckStatus::Passing => &mut health.passing,
+        CheckStatus::Warning => &mut health.warning,
+        CheckStatus::Critical => &mut health.critical,
     } += 1;
 }
 
@@ -121,7 +121,7 @@ mod tests {
 
     use super::*;
     use crate::state::catalog::{Node, Service};
-    use crate::state::{Command, Entry, Registration, State};
+    use crate::state::{CatalogRegistration, Command, CommandEntry, State};
 
     #[test]
     #[cfg_attr(not(debug_assertions), ignore = "only a build with debug assertions counts visits")]
@@ -129,15 +129,15 @@ mod tests {
         let mut state = State::default();
         for number in 0..100 {
             let (id, name) = (number.to_string(), "web".to_owned());
-            let status = if number == 50 { Status::Warning } else { Status::Passing };
-            let registration = Registration {
+            let status = if number == 50 { CheckStatus::Warning } else { CheckStatus::Passing };
+            let registration = CatalogRegistration {
                 node: Node { name: "rack".into(), address: "10.0.0.1".into(), ..Node::default() },
                 service: Some(Service { id: id.clone(), name: name.clone(), ..Service::default() }),
                 checks: vec![Check { id, name, status, ..Check::default() }],
                 skip_node: false,
             };
             let command = Command::Register(registration.into());
-            state.apply(1, &Entry::new(state.log_time(), command), &mut Vec::new());
+            state.apply(1, &CommandEntry::new(state.log_time(), command), &mut Vec::new());
         }
         let before = visits::total();
         let offered = offers(state.catalog(), &Authorizer::open(), |_| true);

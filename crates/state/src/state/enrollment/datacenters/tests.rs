@@ -2,13 +2,14 @@
 
 use super::*;
 use crate::secret::Secret;
-use crate::state::Step;
+use crate::state::CommandExecution;
 use crate::state::fork::ForkChange;
-use crate::state::{Entry, LogTime, Reply};
+use crate::state::{CommandEntry, CommandReply, LogTime};
 
-fn datacenter(name: &str, version: u64, server: u8) -> Datacenter {
-    let roll = Roll { version, servers: [(Uuid::from_u128(server.into()), vec![server])].into(), ..Roll::default() };
-    Datacenter { name: name.into(), roll: roll.into(), ..Datacenter::default() }
+fn datacenter(name: &str, version: u64, server: u8) -> FederatedDatacenter {
+    let roll =
+        HostRoll { version, servers: [(Uuid::from_u128(server.into()), vec![server])].into(), ..HostRoll::default() };
+    FederatedDatacenter { name: name.into(), roll: roll.into(), ..FederatedDatacenter::default() }
 }
 
 /// A command that fills the table.
@@ -32,13 +33,13 @@ pub(in crate::state) fn fork_commands(mark: &str) -> [(u8, Command); 4] {
     ]
 }
 
-fn hear(state: &mut State, seen: Option<u64>, others: &[Datacenter], tickets: &[JoinTokenRow]) -> bool {
+fn hear(state: &mut State, seen: Option<u64>, others: &[FederatedDatacenter], tickets: &[JoinTokenRow]) -> bool {
     state.upgrade(11, true);
     let directory = Some(Directory { others: others.into(), tickets: tickets.into(), admins: Vec::new() });
     let command =
         DatacenterChange::Hear { report: Report { sender: datacenter("dc1", 1, 1), directory }, seen, now: 0 };
-    let entry = Entry::new(LogTime(0), command.into());
-    state.apply(1, &entry, &mut Vec::new()).reply.unwrap() == Reply::Done(true)
+    let entry = CommandEntry::new(LogTime(0), command.into());
+    state.apply(1, &entry, &mut Vec::new()).reply.unwrap() == CommandReply::Done(true)
 }
 
 #[test]
@@ -59,7 +60,7 @@ fn a_directory_brings_back_no_server_and_revokes_what_it_omits() {
     hear(state, None, &[datacenter("dc3", 5, 2)], &[]);
     hear(state, Some(1), &[datacenter("dc3", 4, 3)], &[]);
     assert_eq!(third(state).datacenter, datacenter("dc3", 5, 2));
-    let successor = Datacenter { first_server: Uuid::max(), ..datacenter("dc3", 0, 4) };
+    let successor = FederatedDatacenter { first_server: Uuid::max(), ..datacenter("dc3", 0, 4) };
     hear(state, Some(1), std::slice::from_ref(&successor), &[]);
     assert_eq!(third(state).datacenter, successor);
     hear(state, Some(1), &[], &[]);
@@ -68,7 +69,7 @@ fn a_directory_brings_back_no_server_and_revokes_what_it_omits() {
 }
 
 fn change_fork(state: &mut State, change: &ForkChange) -> bool {
-    state.change_fork(change, &mut Step::new(2, 1, state.log_time, &mut Vec::new())).unwrap()
+    state.change_fork(change, &mut CommandExecution::new(2, 1, state.log_time, &mut Vec::new())).unwrap()
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Tests the entries of proposers that race with each other, and the hosts that no test with nodes can have.
 
 use super::*;
-use crate::state::{Entry, LogTime, Reply, enrollment};
+use crate::state::{CommandEntry, CommandReply, LogTime, enrollment};
 
 fn begin(id: Uuid, compromised: bool) -> RotationAction {
     let plan = RotationPlan { id, secrets: vec![RotatedSecret::Hosts], compromised, ..RotationPlan::default() };
@@ -15,8 +15,8 @@ pub(in crate::state) fn command(mark: &str) -> (u8, Command) {
 }
 
 fn apply(state: &mut State, command: impl Into<Command>) -> bool {
-    let entry = Entry::new(LogTime(0), command.into());
-    state.apply(1, &entry, &mut Vec::new()).reply.unwrap() == Reply::Done(true)
+    let entry = CommandEntry::new(LogTime(0), command.into());
+    state.apply(1, &entry, &mut Vec::new()).reply.unwrap() == CommandReply::Done(true)
 }
 
 /// It has a server with a key, and a client agent without one.

@@ -9,25 +9,29 @@ use uuid::Uuid;
 use crate::codec::{self, Stored};
 use crate::limits::*;
 use crate::secret::Secret;
-use crate::state::acl::{self, AuthMethod, BindingRule, Grants, Policy, Role, TemplatedPolicy, Token};
-use crate::state::catalog::{Check, Node, Service, Status};
-use crate::state::config::{ConfigChange, StoredEntry};
+use crate::state::acl::{self, AclGrants, AclPolicy, AclRole, AclToken, AuthMethod, BindingRule, TemplatedPolicy};
+use crate::state::catalog::{Check, CheckStatus, Node, Service};
+use crate::state::config::{ConfigChange, StoredConfigEntry};
 use crate::state::folder::{
     AuthorStamp, FlaggedValue, FolderChange, FolderCommit, FolderRule, KeyEdit, NewDraft, RolloutReport, ValueFormat,
 };
-use crate::state::replica::{Ancestor, Dataset, Item, Lineage, Position, ReplicaChange, Source, Update};
-use crate::state::restore::{Parts, Stage};
+use crate::state::replica::{
+    DatasetAncestor, DatasetLineage, ReplicaChange, ReplicaPosition, ReplicaRecordId, ReplicaSource, ReplicaUpdate,
+    ReplicatedDataset,
+};
+use crate::state::restore::{BackupParts, RestoreStage};
 use crate::state::tests::{entry, register, set};
-use crate::state::txn::{CatalogVerb, KvVerb, Operation};
+use crate::state::txn::{CatalogVerb, KvVerb, TxnOperation};
 use crate::state::{
-    AclMode, AuthorityChange, ClusterChange, Command, Entry, Key, KvRow, LogTime, Query, Quota, Registration, Reply,
-    RequestId, Root, Rotation, Session, State, Waiter, etcd, zookeeper,
+    AclMode, AuthorityChange, CaRoot, CaRootRotation, CatalogRegistration, ClusterChange, Command, CommandEntry,
+    CommandReply, Key, KvRow, LockWaiter, LogTime, PreparedQuery, RequestId, Session, SessionQuota, State, etcd,
+    zookeeper,
 };
 
 pub struct Case {
     pub state: State,
     /// Has a request id.
-    pub entry: Entry,
+    pub entry: CommandEntry,
 }
 
 pub static CASES: LazyLock<Vec<Case>> = LazyLock::new(|| {
@@ -82,7 +86,7 @@ impl Script {
     #[track_caller]
     fn given(&mut self, command: impl Into<Command>) {
         let reply = self.state.apply(1, &entry(command.into()), &mut Vec::new()).reply;
-        assert!(!matches!(reply, Err(_) | Ok(Reply::Done(false))), "{reply:?}");
+        assert!(!matches!(reply, Err(_) | Ok(CommandReply::Done(false))), "{reply:?}");
     }
 
     fn refuses(&mut self, command: impl Into<Command>) {
@@ -90,7 +94,8 @@ impl Script {
     }
 
     fn refuses_request(&mut self, id: RequestId, command: Command) {
-        self.cases.push(Case { state: self.state.clone(), entry: Entry { request: Some(id), ..entry(command) } });
+        self.cases
+            .push(Case { state: self.state.clone(), entry: CommandEntry { request: Some(id), ..entry(command) } });
     }
 }
 
@@ -116,19 +121,19 @@ fn configure(lock_delay: Option<Duration>, quota: Option<u64>) -> Command {
     Command::Cluster(ClusterChange::Configure { enforce_agent_tokens: None, lock_delay, quota })
 }
 
-fn node(change: fn(&mut Registration)) -> Registration {
+fn node(change: fn(&mut CatalogRegistration)) -> CatalogRegistration {
     let node = Node { name: "n".into(), address: "10.0.0.1".into(), ..Node::default() };
-    changed(Registration { node, ..Registration::default() }, change)
+    changed(CatalogRegistration { node, ..CatalogRegistration::default() }, change)
 }
 
 fn service(change: fn(&mut Service)) -> Command {
     let service = Some(changed(Service { id: "s".into(), name: "web".into(), ..Service::default() }, change));
-    Command::Register(Registration { service, ..node(|_| {}) }.into())
+    Command::Register(CatalogRegistration { service, ..node(|_| {}) }.into())
 }
 
 fn check(change: fn(&mut Check)) -> Command {
     let checks = vec![changed(Check { id: "c".into(), ..Check::default() }, change)];
-    Command::Register(Registration { checks, ..node(|_| {}) }.into())
+    Command::Register(CatalogRegistration { checks, ..node(|_| {}) }.into())
 }
 
 fn rule(prefix: &str, change: fn(&mut FolderRule)) -> FolderChange {
@@ -168,7 +173,7 @@ fn keys_and_locks(script: &mut Script) {
         verb: KvVerb::Get,
     });
     script.given(session(B, |_| {}));
-    let waiter = Arc::new(Waiter { session: A, until: LogTime(1), asked: 1 });
+    let waiter = Arc::new(LockWaiter { session: A, until: LogTime(1), asked: 1 });
     for number in 0..MAX_WAITERS as u64 {
         script.state.queues.rows.insert(Key::from(&number.to_be_bytes()[..]), waiter.clone());
     }
@@ -185,20 +190,20 @@ fn sessions(script: &mut Script) {
     script.refuses(session(B, |it| it.node_checks = vec!["c".into()]));
     script.given(check(|_| {}));
     script.refuses(session(B, |it| it.node_checks = vec!["c".into()]));
-    let quota = Quota { client: above(MAX_NAME), sessions: 1 };
+    let quota = SessionQuota { client: above(MAX_NAME), sessions: 1 };
     script.refuses(Command::SessionCreateWithin { id: B, session: Box::default(), quota });
 }
 
 fn transactions(script: &mut Script) {
     let on = |key: &str, verbs: &[KvVerb]| {
-        Command::Txn(verbs.iter().map(|verb| Operation::Kv { key: key.into(), verb: verb.clone() }).collect())
+        Command::Txn(verbs.iter().map(|verb| TxnOperation::Kv { key: key.into(), verb: verb.clone() }).collect())
     };
     let lock = |session| KvVerb::Lock { value: Bytes::new(), flags: 0, session };
     let unlock = KvVerb::Unlock { value: Bytes::new(), flags: 0, session: A, fence: None };
     script.refuses(on("k", &vec![KvVerb::Get; MAX_TXN_OPERATIONS + 1]));
     script.refuses(on("k", &[lock(A), unlock.clone(), lock(A)]));
     script.refuses(on("k", &[lock(B), unlock]));
-    script.refuses(Command::Txn(vec![Operation::Kv { key: Key::from(&b"\"\xff"[..]), verb: KvVerb::Get }]));
+    script.refuses(Command::Txn(vec![TxnOperation::Kv { key: Key::from(&b"\"\xff"[..]), verb: KvVerb::Get }]));
     let checks = [KvVerb::CheckFence(77), KvVerb::CheckSession(Some(A)), KvVerb::CheckIndex(77)];
     script.refuses(on("k", &checks));
     script.given(set("k", &above(MAX_TXN_RESULTS / 100)));
@@ -213,9 +218,9 @@ fn transactions(script: &mut Script) {
     script.refuses(on("k", &[lock(A)]));
     for verb in [CatalogVerb::Cas(77), CatalogVerb::DeleteAt(77), CatalogVerb::Get, CatalogVerb::Set] {
         script.refuses(Command::Txn(vec![
-            Operation::Node { node: Node { name: "m".into(), ..Node::default() }, verb },
-            Operation::Service { node: "m".into(), service: Service { id: "s".into(), ..Service::default() }, verb },
-            Operation::Check { node: "m".into(), check: Check { id: "c".into(), ..Check::default() }, verb },
+            TxnOperation::Node { node: Node { name: "m".into(), ..Node::default() }, verb },
+            TxnOperation::Service { node: "m".into(), service: Service { id: "s".into(), ..Service::default() }, verb },
+            TxnOperation::Check { node: "m".into(), check: Check { id: "c".into(), ..Check::default() }, verb },
         ]));
     }
 }
@@ -236,19 +241,19 @@ fn catalog(script: &mut Script) {
     script.refuses(check(|it| it.service_id = "s".into()));
     script.given(node(|it| {
         it.node.id = Some(A);
-        it.checks.push(Check { id: "serfHealth".into(), status: Status::Passing, ..Check::default() });
+        it.checks.push(Check { id: "serfHealth".into(), status: CheckStatus::Passing, ..Check::default() });
     }));
     script.refuses(node(|it| it.node.id = Some(B)));
 }
 
-fn access(change: acl::Change) -> Command {
+fn access(change: acl::AclChange) -> Command {
     Command::Acl(change.into())
 }
 
 fn tokens(script: &mut Script) {
     let token = |accessor, new, change| {
-        let token = changed(Token { secret: Secret("s".into()), ..Token::default() }, change);
-        access(acl::Change::SetToken { accessor, new, token, life: None })
+        let token = changed(AclToken { secret: Secret("s".into()), ..AclToken::default() }, change);
+        access(acl::AclChange::SetToken { accessor, new, token, life: None })
     };
     script.given(token(A, true, |_| {}));
     script.refuses(token(A, true, |_| {}));
@@ -263,19 +268,19 @@ fn tokens(script: &mut Script) {
     script.refuses(token(A, false, |it| it.grants.roles.push(B)));
     script.refuses(token(A, false, |it| it.grants.services.push(Default::default())));
     script.refuses(token(A, false, |it| it.grants.nodes.push(Default::default())));
-    script.refuses(access(acl::Change::DropToken(acl::ANONYMOUS)));
+    script.refuses(access(acl::AclChange::DropToken(acl::ANONYMOUS)));
 }
 
 fn policies_and_roles(script: &mut Script) {
     let policy = |id, new, change| {
-        access(acl::Change::SetPolicy {
+        access(acl::AclChange::SetPolicy {
             id,
             new,
-            policy: changed(Policy { name: "p".into(), ..Policy::default() }, change),
+            policy: changed(AclPolicy { name: "p".into(), ..AclPolicy::default() }, change),
         })
     };
     script.given(policy(acl::MANAGEMENT, true, |_| {}));
-    script.refuses(access(acl::Change::DropPolicy(acl::MANAGEMENT)));
+    script.refuses(access(acl::AclChange::DropPolicy(acl::MANAGEMENT)));
     script.refuses(policy(acl::MANAGEMENT, false, |it| it.rules.push('x')));
     script.refuses(policy(B, false, |_| {}));
     script.refuses(policy(B, true, |_| {}));
@@ -284,9 +289,12 @@ fn policies_and_roles(script: &mut Script) {
     script.refuses(policy(B, true, |it| it.rules = above(MAX_POLICY)));
     script.refuses(policy(B, true, |it| it.datacenters = vec![String::new(); MAX_ACL_LINKS + 1]));
     let role = |id, name: &str, roles: &[Uuid], templates| {
-        let role =
-            Role { name: name.into(), grants: Grants { roles: roles.into(), ..Grants::default() }, ..Role::default() };
-        access(acl::Change::SetExtendedRole {
+        let role = AclRole {
+            name: name.into(),
+            grants: AclGrants { roles: roles.into(), ..AclGrants::default() },
+            ..AclRole::default()
+        };
+        access(acl::AclChange::SetExtendedRole {
             id,
             new: true,
             role,
@@ -304,11 +312,11 @@ fn policies_and_roles(script: &mut Script) {
 
 fn login(script: &mut Script) {
     let method = |change| {
-        access(acl::Change::SetAuthMethod(changed(AuthMethod { name: "m".into(), ..AuthMethod::default() }, change)))
+        access(acl::AclChange::SetAuthMethod(changed(AuthMethod { name: "m".into(), ..AuthMethod::default() }, change)))
     };
     let rule = |new, change| {
         let rule = changed(BindingRule { auth_method: "m".into(), ..BindingRule::default() }, change);
-        access(acl::Change::SetBindingRule { id: A, new, rule })
+        access(acl::AclChange::SetBindingRule { id: A, new, rule })
     };
     script.refuses(rule(true, |_| {}));
     script.given(method(|_| {}));
@@ -325,7 +333,7 @@ fn login(script: &mut Script) {
 }
 
 fn authority(script: &mut Script) {
-    let root = |number: usize| Root {
+    let root = |number: usize| CaRoot {
         id: number.to_string(),
         name: String::new(),
         serial: 1,
@@ -337,7 +345,7 @@ fn authority(script: &mut Script) {
     };
     let install = |number| Command::InstallRoot { root: root(number).into(), key: Secret::default() };
     let rotate = |state: &State, from: usize| {
-        let rotation = Rotation {
+        let rotation = CaRootRotation {
             root: root(from + 1),
             key: Secret::default(),
             cross_signed: String::new(),
@@ -357,7 +365,7 @@ fn queries(script: &mut Script) {
     let query = |id, new, change| Command::QuerySet {
         id,
         new,
-        query: changed(Query { name: "q".into(), ..Query::default() }, change).into(),
+        query: changed(PreparedQuery { name: "q".into(), ..PreparedQuery::default() }, change).into(),
     };
     script.given(query(A, true, |_| {}));
     script.refuses(query(A, true, |_| {}));
@@ -369,7 +377,7 @@ fn queries(script: &mut Script) {
 }
 
 fn config_entry(kind: &str, fields: &str) -> Command {
-    let entry = StoredEntry { kind: kind.into(), name: "web".into(), fields: fields.into() };
+    let entry = StoredConfigEntry { kind: kind.into(), name: "web".into(), fields: fields.into() };
     Command::Config(ConfigChange::Set { entry, cas: None }.into())
 }
 
@@ -409,15 +417,15 @@ fn restores(script: &mut Script) {
         const VERSION: u8 = 1;
     }
     let restore = |stage| Command::Restore { id: A, stage };
-    script.given(restore(Stage::Begin { foreign: false }));
-    script.refuses(restore(Stage::Part { number: 3, rows: Bytes::new() }));
-    script.refuses(restore(Stage::Seal { parts: 3 }));
-    script.refuses(restore(Stage::Switch));
+    script.given(restore(RestoreStage::Begin { foreign: false }));
+    script.refuses(restore(RestoreStage::Part { number: 3, rows: Bytes::new() }));
+    script.refuses(restore(RestoreStage::Seal { parts: 3 }));
+    script.refuses(restore(RestoreStage::Switch));
     script.state.staging.bytes = MAX_RESTORE;
-    script.refuses(restore(Stage::Part { number: 0, rows: "x".into() }));
+    script.refuses(restore(RestoreStage::Part { number: 0, rows: "x".into() }));
 
     let part = |rows| Bytes::from(codec::encode(&Rows(rows)).unwrap());
-    let backup = |change| Parts::new(changed(State::default(), change)).next().unwrap();
+    let backup = |change| BackupParts::new(changed(State::default(), change)).next().unwrap();
     let header = script.state.rows_after(None).next().unwrap().row.unwrap();
     for rows in [
         backup(|it| it.revision = MAX_REVISION),
@@ -432,34 +440,41 @@ fn restores(script: &mut Script) {
         part(vec![(12, vec![], vec![])]),
         part(vec![(200, vec![], vec![])]),
     ] {
-        for stage in [Stage::Begin { foreign: false }, Stage::Part { number: 0, rows }, Stage::Seal { parts: 1 }] {
+        for stage in [
+            RestoreStage::Begin { foreign: false },
+            RestoreStage::Part { number: 0, rows },
+            RestoreStage::Seal { parts: 1 },
+        ] {
             script.given(restore(stage));
         }
-        script.refuses(restore(Stage::Switch));
+        script.refuses(restore(RestoreStage::Switch));
     }
 }
 
 fn replicas(script: &mut Script) {
     let change = |dataset, change: ReplicaChange| Command::Replica { dataset, change: change.into() };
-    let source = Source { datacenter: "dc2".into(), hashed: false };
+    let source = ReplicaSource { datacenter: "dc2".into(), hashed: false };
     let start = |dataset| change(dataset, ReplicaChange::Start { source: source.clone(), overwrite: false });
-    let keys = |prefix: &str| Dataset::Prefix(prefix.into());
-    [keys("p/"), Dataset::Acl, Dataset::Config].into_iter().for_each(|dataset| script.given(start(dataset)));
+    let keys = |prefix: &str| ReplicatedDataset::Prefix(prefix.into());
+    [keys("p/"), ReplicatedDataset::Acl, ReplicatedDataset::Config]
+        .into_iter()
+        .for_each(|dataset| script.given(start(dataset)));
     script.refuses(set("p/k", ""));
-    script.refuses(access(acl::Change::DropRole(A)));
+    script.refuses(access(acl::AclChange::DropRole(A)));
     script.refuses(config_entry("mesh", "{}"));
     script.refuses(start(keys("p/q/")));
     script.given(set("own/k", ""));
     script.refuses(start(keys("own/")));
     script.given(queue("own/l", A, Duration::ZERO));
     script.refuses(start(keys("own/")));
-    let after = script.state.replicas.get(&Dataset::Config).unwrap().cursor;
-    let position = Position { cluster: A, index: 1 };
-    let apply = |updates| change(Dataset::Config, ReplicaChange::Apply { after, position, staged: None, updates });
-    script.refuses(apply(vec![Update::Delete(Item::Role(A))]));
+    let after = script.state.replicas.get(&ReplicatedDataset::Config).unwrap().cursor;
+    let position = ReplicaPosition { cluster: A, index: 1 };
+    let apply =
+        |updates| change(ReplicatedDataset::Config, ReplicaChange::Apply { after, position, staged: None, updates });
+    script.refuses(apply(vec![ReplicaUpdate::Delete(ReplicaRecordId::Role(A))]));
     script.given(apply(vec![]));
-    let lineage = Lineage(vec![Ancestor { datacenter: above(MAX_NAME), id: A }]);
-    script.refuses(change(Dataset::Config, ReplicaChange::SetLineage { cluster: A, lineage }));
+    let lineage = DatasetLineage(vec![DatasetAncestor { datacenter: above(MAX_NAME), id: A }]);
+    script.refuses(change(ReplicatedDataset::Config, ReplicaChange::SetLineage { cluster: A, lineage }));
     (3..MAX_REPLICAS).for_each(|number| script.given(start(keys(&format!("{number}/")))));
     script.refuses(start(keys("q/")));
 }
@@ -495,7 +510,7 @@ fn bounds(script: &mut Script) {
     script.given(session(B, |_| {}));
     script.given(queue(&above(MAX_NAME), A, Duration::ZERO));
     let filler = Key::from(&*above(TRANSIENT_TABLE_BYTES as usize));
-    script.state.queues.rows.insert(filler, Waiter { session: A, until: LogTime(1), asked: 1 });
+    script.state.queues.rows.insert(filler, LockWaiter { session: A, until: LogTime(1), asked: 1 });
     script.refuses(queue(&above(MAX_NAME), B, MAX_LOCK_WAIT));
 }
 
@@ -524,8 +539,8 @@ fn merges(script: &mut Script) {
     script.given(set("p/k", ""));
     script.refuses(merge.clone());
     script.given(Command::KvDelete { key: "p/k".into(), cas: None });
-    let role = crate::state::acl::Role { name: "r".into(), ..Default::default() };
-    script.given(Command::Acl(crate::state::acl::Change::SetRole { id: B, new: true, role }.into()));
+    let role = crate::state::acl::AclRole { name: "r".into(), ..Default::default() };
+    script.given(Command::Acl(crate::state::acl::AclChange::SetRole { id: B, new: true, role }.into()));
     script.given(rule(true, Vec::new()));
     script.refuses(merge);
 }
@@ -637,10 +652,12 @@ fn znodes(script: &mut Script) {
     let command = |change: ZooKeeperChange| Command::ZooKeeper(change.into());
     let open = |session| {
         let handshake = SessionHandshake { session, password: [0; 32], timeout: MAX_ZOOKEEPER_TIMEOUT, zxid: 0 };
-        command(ZooKeeperChange::Open(handshake, Quota { client: String::new(), sessions: 9 }))
+        command(ZooKeeperChange::Open(handshake, SessionQuota { client: String::new(), sessions: 9 }))
     };
     let opened = script.state.apply(1, &entry(open(1)), &mut Vec::new()).reply;
-    let Ok(Reply::ZooKeeper(zookeeper::ZooKeeperOutcome::Connected(session))) = opened else { panic!("{opened:?}") };
+    let Ok(CommandReply::ZooKeeper(zookeeper::ZooKeeperOutcome::Connected(session))) = opened else {
+        panic!("{opened:?}")
+    };
     let create = |path: &str| {
         let op = ZnodeOp::Create {
             path: path.into(),

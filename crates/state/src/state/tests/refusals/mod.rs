@@ -7,7 +7,7 @@ use super::*;
 use crate::codec;
 use crate::state::formats::Semantics;
 use crate::state::refusal::{Entity, FailedOperation};
-use crate::state::replica::Dataset;
+use crate::state::replica::ReplicatedDataset;
 
 use cases::{CASES, Case};
 
@@ -18,7 +18,7 @@ fn assert_pinned(pinned: &str, found: &[String]) {
     assert_eq!(found.len(), pinned.lines().count(), "not pinned: {:#?}", found.get(pinned.lines().count()..));
 }
 
-fn sentence(response: &Response) -> String {
+fn sentence(response: &CommandResponse) -> String {
     match &response.reply {
         Err(Refusal::RolledBack(failed)) => {
             Vec::from_iter(failed.iter().map(|it| format!("operation {}: {}", it.operation, it.refusal))).join(" | ")
@@ -45,7 +45,7 @@ fn up_to_format_9() -> impl Iterator<Item = &'static Case> {
 }
 
 /// The cases of cluster version 9, at version 10.
-fn upgraded() -> impl Iterator<Item = (State, &'static Entry)> {
+fn upgraded() -> impl Iterator<Item = (State, &'static CommandEntry)> {
     CASES.iter().filter(|case| case.state.cluster_version() == 9).map(|case| {
         let mut state = case.state.clone();
         state.upgrade(10, false);
@@ -54,7 +54,7 @@ fn upgraded() -> impl Iterator<Item = (State, &'static Entry)> {
 }
 
 /// What a server reads from the bytes that a cluster of this version stores.
-fn stored(response: &Response, version: u8) -> Response {
+fn stored(response: &CommandResponse, version: u8) -> CommandResponse {
     codec::decode::<EncodedResponse>(&codec::encode(&response.clone().encode_under(Semantics::of(version))).unwrap())
         .unwrap()
         .decode()
@@ -144,14 +144,14 @@ fn a_remembered_sentence_survives_the_upgrade() {
 fn rows_of_both_formats_are_loaded_and_outlive_a_restore() {
     let refused = |sequence| {
         let request = Some(RequestId { incarnation: Uuid::max(), born: 0, sequence, acknowledged_below: 1 });
-        Entry { request, ..entry(set("", "")) }
+        CommandEntry { request, ..entry(set("", "")) }
     };
     let mut state = State::default();
     for (sequence, version) in [(1, 9), (2, 10)] {
         state.upgrade(version, false);
         state.apply(1, &refused(sequence), &mut Vec::new());
     }
-    state.apply(1, &entry(Command::Restore { id: Uuid::max(), stage: restore::Stage::Again }), &mut Vec::new());
+    state.apply(1, &entry(Command::Restore { id: Uuid::max(), stage: restore::RestoreStage::Again }), &mut Vec::new());
     let mut state = load(rows(&state)).unwrap();
     assert!(state.epoch() > 0);
     for sequence in [1, 2] {
@@ -164,12 +164,12 @@ fn rows_of_both_formats_are_loaded_and_outlive_a_restore() {
 fn a_code_that_is_too_large_for_a_row_is_forgotten() {
     let request = Some(RequestId { incarnation: Uuid::max(), born: 0, sequence: 1, acknowledged_below: 1 });
     for length in [codec::MAX_ENCODED - 100, codec::MAX_ENCODED] {
-        let get = txn::Operation::Kv { key: Key::from(&*"k".repeat(length)), verb: txn::KvVerb::Get };
-        let entry = Entry { request, ..entry(Command::Txn(vec![get])) };
+        let get = txn::TxnOperation::Kv { key: Key::from(&*"k".repeat(length)), verb: txn::KvVerb::Get };
+        let entry = CommandEntry { request, ..entry(Command::Txn(vec![get])) };
         let mut state = State::default();
         state.upgrade(10, false);
         assert!(state.apply(1, &entry, &mut Vec::new()).reply.is_err());
-        assert!(state.apply(1, &entry, &mut Vec::new()).reply == Ok(Reply::Forgotten));
+        assert!(state.apply(1, &entry, &mut Vec::new()).reply == Ok(CommandReply::Forgotten));
     }
 }
 
@@ -179,7 +179,7 @@ fn decisive(key: &str) -> Vec<Refusal> {
         Refusal::QuotaExceeded { bytes: 7, quota: 5 },
         Refusal::ReviewRequired { prefix: "p/".into(), key: key.into() },
         Refusal::LockWithoutValue { key: key.into(), prefix: "p/".into() },
-        Refusal::ReadOnlyCopy { dataset: Dataset::Prefix(key.into()), source: "dc2".into() },
+        Refusal::ReadOnlyCopy { dataset: ReplicatedDataset::Prefix(key.into()), source: "dc2".into() },
         Refusal::TxnReadsTooMuch { size: 7 },
         Refusal::LockSessionNotFound { key: key.into(), session: Uuid::nil() },
         Refusal::AclNameTaken { name: "role".into(), what: Entity::Policy, owner: Uuid::max() },
@@ -189,7 +189,8 @@ fn decisive(key: &str) -> Vec<Refusal> {
 
 #[test]
 fn remembered_sentences_give_their_types_whatever_a_key_says() {
-    let read = |refusal: &Refusal| stored(&Response { revision: 1, reply: Err(refusal.clone()) }, 9).reply.unwrap_err();
+    let read =
+        |refusal: &Refusal| stored(&CommandResponse { revision: 1, reply: Err(refusal.clone()) }, 9).reply.unwrap_err();
     for refusal in decisive("p/k") {
         assert_eq!(read(&refusal), refusal);
         let sentence = refusal.to_string();

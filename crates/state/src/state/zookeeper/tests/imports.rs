@@ -6,7 +6,7 @@ use crate::state::migration::{
 };
 
 impl Cluster {
-    fn migrate(&mut self, root: &str, action: MigrationAction) -> crate::state::refusal::Result<Reply> {
+    fn migrate(&mut self, root: &str, action: MigrationAction) -> crate::state::refusal::Result<CommandReply> {
         let change = migration::MigrationChange {
             protocol: MigrationProtocol::ZooKeeper,
             root: root.into(),
@@ -16,7 +16,7 @@ impl Cluster {
         self.run(Command::Migration(change.into()))
     }
 
-    fn begin_import(&mut self, root: &str, local: &[&str]) -> crate::state::refusal::Result<Reply> {
+    fn begin_import(&mut self, root: &str, local: &[&str]) -> crate::state::refusal::Result<CommandReply> {
         let local = local.iter().map(|path| path.to_string()).collect();
         self.migrate(
             root,
@@ -28,7 +28,10 @@ impl Cluster {
         let updates = paths.iter().map(|path| (Key::from(*path), record.clone())).collect();
         let transactions = vec![MigrationTransaction { revision: None, updates }];
         let progress = MigrationProgress { position: Some(90), ..MigrationProgress::default() };
-        assert_eq!(self.migrate(root, MigrationAction::Apply { batch, transactions, progress }), Ok(Reply::Done(true)));
+        assert_eq!(
+            self.migrate(root, MigrationAction::Apply { batch, transactions, progress }),
+            Ok(CommandReply::Done(true))
+        );
     }
 
     /// The first batch. Its nodes differ in all that a client can see.
@@ -41,7 +44,7 @@ impl Cluster {
 
     fn cancel(&mut self, root: &str, paths: &[&str]) {
         self.apply(root, 1, paths, None);
-        assert_eq!(self.migrate(root, MigrationAction::Cancel), Ok(Reply::Done(true)));
+        assert_eq!(self.migrate(root, MigrationAction::Cancel), Ok(CommandReply::Done(true)));
     }
 
     /// All nodes, without the counters that only rise.
@@ -64,7 +67,7 @@ fn a_cancellation_puts_back_the_shared_nodes_also_after_a_restart_and_a_restore(
         cluster.write(session, op).unwrap();
     }
     let before = cluster.contents();
-    assert_eq!(cluster.begin_import("/", &["/a/b/own"]), Ok(Reply::Done(true)));
+    assert_eq!(cluster.begin_import("/", &["/a/b/own"]), Ok(CommandReply::Done(true)));
     cluster.copy("/", &["/", "/a", "/a/b", "/a/b/copy"]);
     cluster.reload();
     let mut restored = cluster.clone();
@@ -140,7 +143,7 @@ fn a_cutover_forgets_the_saved_nodes_and_version_10_saves_none() {
         cluster.begin_import("/a", &[]).unwrap();
         cluster.copy("/a", &["/a"]);
         assert_eq!(cluster.state.originals.len(), saved);
-        assert_eq!(cluster.migrate("/a", MigrationAction::Cutover { writes: 0 }), Ok(Reply::Done(true)));
+        assert_eq!(cluster.migrate("/a", MigrationAction::Cutover { writes: 0 }), Ok(CommandReply::Done(true)));
         assert_eq!((cluster.state.originals.len(), cluster.state.zookeeper.get("/a").unwrap().version), (0, 3));
     }
 }
