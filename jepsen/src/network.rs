@@ -153,8 +153,8 @@ impl Carrier {
     /// Waits until a host sends a packet, or one is due.
     fn wait(&self, ports: &[Arc<Port>]) {
         let next = self.under_way.first_key_value().map(|((due, _), _)| due.saturating_sub(self.time.elapsed()));
-        let most = next.unwrap_or(POLL_INTERVAL).min(POLL_INTERVAL);
-        let timeout = Timespec { tv_sec: 0, tv_nsec: most.subsec_nanos().into() };
+        let max = next.unwrap_or(POLL_INTERVAL).min(POLL_INTERVAL);
+        let timeout = Timespec { tv_sec: 0, tv_nsec: max.subsec_nanos().into() };
         let mut devices: Vec<PollFd<'_>> = ports.iter().map(|port| PollFd::new(&port.device, PollFlags::IN)).collect();
         // An error only means that the devices are read too early.
         let _ = poll(&mut devices, Some(&timeout));

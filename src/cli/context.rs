@@ -156,8 +156,8 @@ impl CliContext {
         if arg == "-" {
             let mut bytes = Vec::new();
             // One more byte than allowed shows that there is too much data.
-            let most = limits::MAX_INPUT as u64 + 1;
-            self.input.by_ref().take(most).read_to_end(&mut bytes).context("cannot read standard input")?;
+            let max = limits::MAX_INPUT as u64 + 1;
+            self.input.by_ref().take(max).read_to_end(&mut bytes).context("cannot read standard input")?;
             if bytes.len() > limits::MAX_INPUT {
                 bail!("standard input is larger than {} MiB", limits::MAX_INPUT / limits::MIB);
             }

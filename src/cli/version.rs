@@ -21,7 +21,7 @@ pub fn run(cx: &mut CliContext, _: &VersionArgs) -> anyhow::Result<ExitCode> {
     // Only release builds set these variables.
     let revision = option_env!("QUORATE_REVISION").unwrap_or("");
     let date = option_env!("QUORATE_BUILD_DATE");
-    let (least, most) = PROTOCOL;
+    let (min, max) = PROTOCOL;
     if cx.is_json() {
         let document = json!({
             "Version": VERSION,
@@ -29,7 +29,7 @@ pub fn run(cx: &mut CliContext, _: &VersionArgs) -> anyhow::Result<ExitCode> {
             "Prerelease": env!("CARGO_PKG_VERSION_PRE"),
             // Programs parse this field, so it must be a valid time.
             "BuildDate": date.unwrap_or("1970-01-01T00:00:00Z"),
-            "RPC": { "Default": most, "Min": least, "Max": most },
+            "RPC": { "Default": max, "Min": min, "Max": max },
         });
         cx.print_json(&document)?;
         return Ok(ExitCode::SUCCESS);
@@ -41,6 +41,6 @@ pub fn run(cx: &mut CliContext, _: &VersionArgs) -> anyhow::Result<ExitCode> {
     if let Some(date) = date {
         writeln!(cx.out, "Build Date {date}")?;
     }
-    writeln!(cx.out, "Protocol {most} spoken by default, understands {least} to {most}")?;
+    writeln!(cx.out, "Protocol {max} spoken by default, understands {min} to {max}")?;
     Ok(ExitCode::SUCCESS)
 }

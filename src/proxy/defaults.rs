@@ -43,8 +43,8 @@ impl DefaultsEntries {
         config.extend(own.clone());
         // HCL makes a list of a block.
         let limits = field(own, "limits").and_then(|limits| limits.get(0).unwrap_or(limits).as_object());
-        let most = limits.and_then(|limits| field(limits, "max_connections"));
-        fill(&mut config, "max_connections", most.unwrap_or_default());
+        let max = limits.and_then(|limits| field(limits, "max_connections"));
+        fill(&mut config, "max_connections", max.unwrap_or_default());
         config
     }
 }
@@ -119,11 +119,11 @@ mod tests {
         let inbound = |own| Value::from(defaults.of_proxy(&fields(own)));
         assert_eq!(inbound(json!({})), json!({"max_inbound_connections": 2, "local_connect_timeout_ms": 7}));
         assert_eq!(inbound(json!({"max_inbound_connections": 3}))["max_inbound_connections"], 3);
-        let most = |name, own| defaults.of_upstream(Some(name), &fields(own))["max_connections"].clone();
+        let max = |name, own| defaults.of_upstream(Some(name), &fields(own))["max_connections"].clone();
         let own = json!({"max_connections": 3});
-        assert_eq!([most("api", json!({})), most("db", json!({}))], [1, 2]);
-        assert_eq!([most("db", json!({"limits": own})), most("db", json!({"Limits": [own]}))], [3, 3]);
-        assert_eq!(most("db", json!({"limits": {"max_connections": 0}})), 0);
+        assert_eq!([max("api", json!({})), max("db", json!({}))], [1, 2]);
+        assert_eq!([max("db", json!({"limits": own})), max("db", json!({"Limits": [own]}))], [3, 3]);
+        assert_eq!(max("db", json!({"limits": {"max_connections": 0}})), 0);
         assert_eq!(
             Value::from(defaults.of_upstream(None, &JsonObject::new())),
             json!({"connect_timeout_ms": 7, "max_connections": 1})

@@ -65,14 +65,14 @@ pub(crate) async fn run(client: Http, source: ProxySettingsSource, ready: onesho
     let identity = identity::follow(&client.another(), &service).await?;
     let policy = inbound::follow(&client, &service);
     // Each connection has two sockets.
-    let most = affordable(world.disk.open_files(), limits::PROXY_CONNECTIONS, 4);
+    let max = affordable(world.disk.open_files(), limits::PROXY_CONNECTIONS, 4);
     let proxy = Arc::new(MeshProxy {
         world,
         client,
         service,
         identity,
-        connections: Arc::new(Semaphore::new(most)),
-        handshakes: Semaphore::new(most.div_ceil(2)),
+        connections: Arc::new(Semaphore::new(max)),
+        handshakes: Semaphore::new(max.div_ceil(2)),
         open: OpenConnections::default(),
         discoveries: DiscoveryRegistry::default(),
     });

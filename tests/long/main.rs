@@ -91,16 +91,16 @@ fn disk_use_stays_bounded_under_a_days_overwrites() {
     let dir = tempfile::tempdir().unwrap();
     let agent = start(dir.path());
     let load = bench(&agent, &["-clients=64", "-keys=1000", "-count=864000", "-reads=0"]);
-    let mut most = 0;
+    let mut max = 0;
     let mut samples = 0;
     while stat(&agent, "state", "revision").parse::<u64>().unwrap() < 800_000 {
-        most = most.max(disk_use(dir.path()));
+        max = max.max(disk_use(dir.path()));
         samples += 1;
         thread::sleep(Duration::from_millis(200));
     }
     println!("{}", report(load));
-    println!("at most {most} bytes on disk in {samples} samples");
-    assert!(most < 300 << 20, "{most} bytes on disk");
+    println!("at most {max} bytes on disk in {samples} samples");
+    assert!(max < 300 << 20, "{max} bytes on disk");
 }
 
 /// The data and its history take 215 MB, so a second checkpoint never fits.

@@ -326,12 +326,12 @@ fn an_import_above_the_quota_writes_nothing() {
 
 #[test]
 fn the_limit_of_operations_can_be_raised() {
-    for (settings, most) in [(&[][..], 128), (&["-hcl=etcd { max_txn_ops = 512 }"], 512)] {
+    for (settings, max) in [(&[][..], 128), (&["-hcl=etcd { max_txn_ops = 512 }"], 512)] {
         let etcd = Etcd::start(settings);
         let put = |number: usize| json!({"request_put": {"key": STANDARD.encode(number.to_string())}});
         let txn = |count| etcd.call("kv/txn", json!({"success": Vec::from_iter((0..count).map(put))}));
-        assert_eq!(txn(most)["succeeded"], true);
-        assert_eq!(txn(most + 1)["error"], "etcdserver: too many operations in txn request");
+        assert_eq!(txn(max)["succeeded"], true);
+        assert_eq!(txn(max + 1)["error"], "etcdserver: too many operations in txn request");
     }
 }
 

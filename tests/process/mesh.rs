@@ -174,8 +174,8 @@ fn limits_of_both_services_count_the_open_connections() {
     mesh.run("intention create", &["web", "db"]);
     wait_until("a connection", || connect(local).is_some());
     let outbound =
-        |most: u8| json!({"Name": "web", "UpstreamConfig": {"Defaults": {"Limits": {"MaxConnections": most}}}});
-    let inbound = |most: u8| json!({"Name": "db", "MaxInboundConnections": most});
+        |max: u8| json!({"Name": "web", "UpstreamConfig": {"Defaults": {"Limits": {"MaxConnections": max}}}});
+    let inbound = |max: u8| json!({"Name": "db", "MaxInboundConnections": max});
     let set = |mut entry: Value| {
         entry["Kind"] = "service-defaults".into();
         assert_eq!(mesh.host.put("/v1/config?token=root", entry.to_string()).status, 200);

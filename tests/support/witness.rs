@@ -170,21 +170,21 @@ impl Shared {
 
     /// Reads a key and checks the response. Returns `false` without a response.
     fn look(&self, turn: &mut Turn, server: SocketAddr, key: &Register) -> bool {
-        let (least, index) = (key.known.load(SeqCst), key.index.load(SeqCst));
+        let (min, index) = (key.known.load(SeqCst), key.index.load(SeqCst));
         let Some(response) = turn.request(server, "GET", &format!("{}?raw", key.path), b"") else { return false };
         let number = match response.status {
             200 => response.text().parse().unwrap_or(u64::MAX),
             404 => 0,
             _ => return false,
         };
-        let most = key.begun.load(SeqCst);
-        if !(least..=most).contains(&number) {
-            self.wrong(format!("{server} {}: {number} read, between {least} and {most} is right", key.path));
+        let max = key.begun.load(SeqCst);
+        if !(min..=max).contains(&number) {
+            self.wrong(format!("{server} {}: {number} read, between {min} and {max} is right", key.path));
         }
         if response.index() < index {
             self.wrong(format!("{server} {}: index {} after {index}", key.path, response.index()));
         }
-        key.known.fetch_max(number.min(most), SeqCst);
+        key.known.fetch_max(number.min(max), SeqCst);
         key.index.fetch_max(response.index(), SeqCst);
         self.reads.fetch_add(1, SeqCst);
         true
@@ -192,11 +192,11 @@ impl Shared {
 
     /// Lists all keys, and checks the index.
     fn list(&self, turn: &mut Turn, server: SocketAddr) {
-        let least = self.folder.load(SeqCst);
+        let min = self.folder.load(SeqCst);
         let response = turn.request(server, "GET", &format!("{FOLDER}?keys"), b"");
         let Some(response) = response.filter(|response| matches!(response.status, 200 | 404)) else { return };
-        if response.index() < least {
-            self.wrong(format!("{server} {FOLDER}: index {} after {least}", response.index()));
+        if response.index() < min {
+            self.wrong(format!("{server} {FOLDER}: index {} after {min}", response.index()));
         }
         self.folder.fetch_max(response.index(), SeqCst);
     }

@@ -283,8 +283,8 @@ impl<'a> HclParser<'a> {
             rest = after;
         }
         let blanks = |line: &&str| line.len() - line.trim_start().len();
-        let least = lines.iter().filter(|line| !line.trim().is_empty()).map(blanks).min();
-        let cut = if indented { least.unwrap_or(0) } else { 0 };
+        let min = lines.iter().filter(|line| !line.trim().is_empty()).map(blanks).min();
+        let cut = if indented { min.unwrap_or(0) } else { 0 };
         Ok(lines.iter().map(|line| format!("{}\n", line.get(cut..).unwrap_or_default())).collect())
     }
 }

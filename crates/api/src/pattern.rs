@@ -201,8 +201,8 @@ fn is_set(part: &str, is_replaced: bool) -> bool {
 /// Whether the text begins with `{3}`, `{3,}` or `{3,5}`.
 fn is_repetition(text: &str) -> bool {
     let Some((bounds, _)) = text[1..].split_once('}') else { return false };
-    let (least, most) = bounds.split_once(',').unwrap_or((bounds, ""));
-    !least.is_empty() && least.bytes().chain(most.bytes()).all(|byte| byte.is_ascii_digit())
+    let (min, max) = bounds.split_once(',').unwrap_or((bounds, ""));
+    !min.is_empty() && min.bytes().chain(max.bytes()).all(|byte| byte.is_ascii_digit())
 }
 
 #[cfg(test)]

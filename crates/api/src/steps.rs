@@ -47,9 +47,9 @@ pub fn is_exhausted() -> bool {
     SPENT.get() > LIMIT.get()
 }
 
-/// Runs `work`, and returns its result with the steps that it took. There is no result if it needs more than `most`
+/// Runs `work`, and returns its result with the steps that it took. There is no result if it needs more than `max`
 /// steps, or has noticed that it is `cancelled`. A meter around this one is charged too, but does not stop the work.
-pub fn metered<T>(most: u64, cancelled: Option<Arc<AtomicBool>>, work: impl FnOnce() -> T) -> (Option<T>, u64) {
+pub fn metered<T>(max_steps: u64, cancelled: Option<Arc<AtomicBool>>, work: impl FnOnce() -> T) -> (Option<T>, u64) {
     /// Restores the outer meter, also after a panic.
     struct Outer(u64, Option<Arc<AtomicBool>>);
     impl Drop for Outer {
@@ -59,12 +59,12 @@ pub fn metered<T>(most: u64, cancelled: Option<Arc<AtomicBool>>, work: impl FnOn
         }
     }
     let began = SPENT.get();
-    let _outer = Outer(LIMIT.replace(began.saturating_add(most)), CANCELLED.replace(cancelled));
+    let _outer = Outer(LIMIT.replace(began.saturating_add(max_steps)), CANCELLED.replace(cancelled));
     let result = work();
     ((!is_exhausted()).then_some(result), SPENT.get() - began)
 }
 
-/// The result of `work`, unless it needs more than `most` steps.
-pub fn within<T>(most: u64, work: impl FnOnce() -> T) -> Option<T> {
-    metered(most, None, work).0
+/// The result of `work`, unless it needs more than `max` steps.
+pub fn within<T>(max_steps: u64, work: impl FnOnce() -> T) -> Option<T> {
+    metered(max_steps, None, work).0
 }

@@ -16,7 +16,7 @@ pub fn affordable(open_files: usize, wanted: usize, eighths: usize) -> usize {
 }
 
 pub struct ConnectionLimiter {
-    most: usize,
+    max: usize,
     per_client: usize,
     counts: Mutex<Counts>,
 }
@@ -38,12 +38,12 @@ pub enum Admission {
 }
 
 impl ConnectionLimiter {
-    pub fn new(most: usize, per_client: usize) -> Arc<Self> {
-        Arc::new(ConnectionLimiter { most, per_client, counts: Mutex::default() })
+    pub fn new(max: usize, per_client: usize) -> Arc<Self> {
+        Arc::new(ConnectionLimiter { max, per_client, counts: Mutex::default() })
     }
 
     pub fn capacity(&self) -> usize {
-        self.most
+        self.max
     }
 
     pub fn used(&self) -> usize {
@@ -55,13 +55,13 @@ impl ConnectionLimiter {
         // A client can use IPv4 on an IPv6 socket.
         let client = client.to_canonical();
         let mut counts = self.counts.locked();
-        if counts.total >= self.most {
+        if counts.total >= self.max {
             return Admission::Full;
         }
         counts.total += 1;
         let own = counts.clients.get(&client).copied().unwrap_or_default();
         // With few open files, `per_client` can be more than the port has.
-        if own >= self.per_client || own / limits::CONNECTION_SHARE > self.most - counts.total {
+        if own >= self.per_client || own / limits::CONNECTION_SHARE > self.max - counts.total {
             return Admission::ClientFull(ConnectionPermit { limiter: self.clone(), client: None });
         }
         counts.clients.insert(client, own + 1);

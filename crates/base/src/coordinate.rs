@@ -53,9 +53,9 @@ impl Coordinate {
     /// # Errors
     /// What is wrong.
     pub fn check(&self) -> Result<(), String> {
-        let most = limits::FARTHEST.as_secs_f64();
-        if !self.numbers().all(|number| number.is_finite() && number.abs() <= most) {
-            return Err(format!("a coordinate is made of seconds, and each of them is at most {most}"));
+        let max = limits::FARTHEST.as_secs_f64();
+        if !self.numbers().all(|number| number.is_finite() && number.abs() <= max) {
+            return Err(format!("a coordinate is made of seconds, and each of them is at most {max}"));
         }
         if self.height < 0.0 || self.error < 0.0 {
             return Err("neither the height nor the error of a coordinate can be below 0".into());

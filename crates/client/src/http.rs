@@ -372,9 +372,9 @@ impl Http {
 
     async fn body(&self, mut body: Incoming) -> std::result::Result<Bytes, RequestFailure> {
         let too_large = || {
-            let (address, most) = (&self.address, limits::CLIENT_REPLY / limits::MIB);
+            let (address, max) = (&self.address, limits::CLIENT_REPLY / limits::MIB);
             RequestFailure::Known(Error::TooLarge(format!(
-                "the answer of {address} is larger than {most} MiB: ask for less"
+                "the answer of {address} is larger than {max} MiB: ask for less"
             )))
         };
         let announced = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);

@@ -288,8 +288,8 @@ fn require_gossip(config: &Config) -> Result<()> {
 
 /// How many threads serve clients. One processor is left for raft and gossip.
 fn worker_threads(world: &World, config: &Config) -> usize {
-    let most = if config.server { limits::SERVER_WORKERS } else { limits::CLIENT_WORKERS };
-    config.worker_threads.unwrap_or_else(|| world.spawn.processors().saturating_sub(1).clamp(1, most))
+    let max_threads = if config.server { limits::SERVER_WORKERS } else { limits::CLIENT_WORKERS };
+    config.worker_threads.unwrap_or_else(|| world.spawn.processors().saturating_sub(1).clamp(1, max_threads))
 }
 
 fn pool(world: &World, config: &Config, pool: Pool) -> Result<World> {
@@ -328,7 +328,7 @@ async fn gossip(
         join: join.retry_join.iter().chain(&join.start_join).cloned().collect(),
         port: if port == 0 { limits::GOSSIP_PORT } else { port },
         interval: join.retry_interval,
-        most: join.retry_max,
+        max_attempts: join.retry_max,
         reconnect: join.reconnect,
         known: config.data_dir.as_ref().map(|dir| dir.join(crate::fork::LAN_MEMBERS)),
         rejoin: join.rejoin_after_leave,

@@ -120,9 +120,9 @@ async fn direct(scene: Scene) -> RunStage {
 }
 
 /// Madsim draws evenly, turmoil mostly near the least: a third of the range makes the same mean.
-fn latency(most: Duration) -> std::ops::Range<Duration> {
-    let least = Duration::from_millis(1);
-    least..(most / 3).max(least + least)
+fn latency(max_latency: Duration) -> std::ops::Range<Duration> {
+    let min = Duration::from_millis(1);
+    min..(max_latency / 3).max(min + min)
 }
 
 fn primitives(ip: IpAddr, machine: &Machine, wires: &Arc<SimConnections>, timers: &Arc<Timers>) -> Primitives {
@@ -166,8 +166,8 @@ impl HostControl for MadsimHosts {
         self.net.unclog_link(self.nodes[&from], self.nodes[&to]);
     }
 
-    fn set_latency(&mut self, most: Duration) {
-        self.net.update_config(|config| config.send_latency = latency(most));
+    fn set_latency(&mut self, max_latency: Duration) {
+        self.net.update_config(|config| config.send_latency = latency(max_latency));
     }
 }
 

@@ -72,8 +72,8 @@ pub fn is_blank(value: &Value) -> bool {
     value.as_object().map_or_else(|| is_empty(value), |fields| fields.values().all(is_blank))
 }
 
-pub fn at_least(least: u64) -> Value {
-    json!({AT_LEAST: least})
+pub fn at_least(min: u64) -> Value {
+    json!({AT_LEAST: min})
 }
 
 impl ExpectedResponse {
@@ -145,7 +145,7 @@ impl ExpectedResponse {
                     && fields.iter().all(|(name, field)| self.matches(field, &actual[name]))
             }
             (Value::Object(_), Value::Number(_) | Value::String(_)) => {
-                pattern[AT_LEAST].as_u64().is_some_and(|least| least <= number(actual))
+                pattern[AT_LEAST].as_u64().is_some_and(|min| min <= number(actual))
             }
             (Value::Object(fields), Value::Null) => fields.values().all(|field| self.matches(field, actual)),
             (Value::Array(items), Value::Array(others)) if self.unordered => {

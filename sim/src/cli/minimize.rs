@@ -134,9 +134,9 @@ impl Search<'_> {
 
     /// The smallest power of four that is enough.
     fn drop_operations(&mut self) {
-        let before = self.best.most.unwrap_or(u32::MAX);
-        for most in [1, 4, 16, 64, 256].into_iter().filter(|most| *most < before) {
-            if self.try_it(SceneOptions { most: Some(most), ..self.best.clone() }) {
+        let before = self.best.max_operations.unwrap_or(u32::MAX);
+        for max_operations in [1, 4, 16, 64, 256].into_iter().filter(|max_operations| *max_operations < before) {
+            if self.try_it(SceneOptions { max_operations: Some(max_operations), ..self.best.clone() }) {
                 return;
             }
         }
@@ -163,9 +163,11 @@ fn reduce<T: Clone>(mut kept: Vec<T>, mut suffices: impl FnMut(&[T], &[T]) -> bo
 
 fn size(scene: &Scene) -> String {
     let clients = count(scene.cast().iter().filter(|player| !player.is_staff()).count(), "client");
-    let most = scene.most.map(|most| format!(" with at most {} each", count(most as usize, "operation")));
+    let max_operations = scene
+        .max_operations
+        .map(|max_operations| format!(" with at most {} each", count(max_operations as usize, "operation")));
     let faults = count(scene.draw.plan.len(), "fault");
-    format!("{:>6.1} s, {faults}, {clients}{}", scene.span.as_secs_f64(), most.unwrap_or_default())
+    format!("{:>6.1} s, {faults}, {clients}{}", scene.span.as_secs_f64(), max_operations.unwrap_or_default())
 }
 
 #[cfg(test)]
@@ -199,7 +201,8 @@ mod tests {
         let mut fails = |options: &SceneOptions| {
             let kept = |fault: usize| options.only.as_ref().is_none_or(|only| only.contains(&fault));
             let scene = Scene::draw(seed, options);
-            let long = scene.span >= Duration::from_secs(4) && options.most.is_none_or(|most| most >= 3);
+            let long = scene.span >= Duration::from_secs(4)
+                && options.max_operations.is_none_or(|max_operations| max_operations >= 3);
             long && kept(1) && kept(6) && needed(&scene)
         };
         assert!(fails(&SceneOptions::of_everything()));
@@ -207,7 +210,7 @@ mod tests {
         search.search(20, None);
         let best = search.best;
         assert_eq!(best.only, Some(BTreeSet::from([1, 6])));
-        assert_eq!(best.most, Some(4));
+        assert_eq!(best.max_operations, Some(4));
         assert!(best.span.is_some_and(|span| (4.0..6.0).contains(&span.as_secs_f64())), "{:?}", best.span);
         let small = Scene::draw(seed, &best);
         let names: Vec<String> = small.cast().iter().map(RecordedClient::to_string).collect();
@@ -224,7 +227,7 @@ mod tests {
         };
         let mut search = Search { seed, best: all.clone(), runs: 0, attempts: 1, fails: &mut fails };
         search.search(0, Some("registers"));
-        assert_eq!((search.clients(|_| true), search.best.most), (vec!["c2".into()], Some(1)));
+        assert_eq!((search.clients(|_| true), search.best.max_operations), (vec!["c2".into()], Some(1)));
     }
 
     #[test]

@@ -184,7 +184,7 @@ impl Args {
             faults,
             only: self.only.clone().map(BTreeSet::from_iter),
             without: self.without.iter().cloned().collect(),
-            most: self.most,
+            max_operations: self.most,
             pause: self.pause,
             sabotage: self.sabotage.clone(),
             example: self.example.clone(),
@@ -273,7 +273,7 @@ fn meta<E: Engine>(args: &Args, options: &SceneOptions, count: u64) -> io::Resul
 
 /// `found SEED RUNS SECONDS CHECKER`, or `missed RUNS SECONDS`. The seconds are CPU time, so other work on the machine
 /// does not hide a bug.
-fn hunt<E: Engine>(args: &Args, options: &SceneOptions, most: Duration) -> String {
+fn hunt<E: Engine>(args: &Args, options: &SceneOptions, max: Duration) -> String {
     let began = Stopwatch::start();
     let mut runs = 0;
     for seed in args.from.. {
@@ -283,7 +283,7 @@ fn hunt<E: Engine>(args: &Args, options: &SceneOptions, most: Duration) -> Strin
         if let Some(alarm) = report.alarms.first() {
             return format!("found {seed} {runs} {seconds:.2} {} {}", alarm.source.unwrap_or("-"), alarm.checker);
         }
-        if began.took().busy >= most {
+        if began.took().busy >= max {
             break;
         }
     }

@@ -489,7 +489,7 @@ impl fmt::Display for NemesisSummary {
 }
 
 fn draw_fault(kind: FaultKind, size: &HostCounts, rng: &mut Rng) -> Fault {
-    let Spec { target, sizes: (least, most), .. } = kind.spec();
+    let Spec { target, sizes: (min, max), .. } = kind.spec();
     let among = match target {
         Target::Node => 0..size.nodes,
         Target::Server | Target::Everyone => 0..size.servers,
@@ -497,7 +497,7 @@ fn draw_fault(kind: FaultKind, size: &HostCounts, rng: &mut Rng) -> Fault {
         Target::Site => 0..size.sites,
     };
     let node_index = among.start + rng.below(among.len() as u64) as usize;
-    let drawn = least + rng.below((most - least + 1) as u64) as i64;
+    let drawn = min + rng.below((max - min + 1) as u64) as i64;
     let cuts = if kind == FaultKind::Partition { partition(size, rng) } else { Vec::new() };
     Fault { kind, node_index, size: drawn, cuts, trap: (kind == FaultKind::Trap).then(|| Trap::draw(rng)) }
 }

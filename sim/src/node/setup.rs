@@ -192,11 +192,11 @@ impl SimNode {
         if self.setup.dns_cache {
             scalars.push(set("dns_config.use_cache", json!(true)));
         }
-        if let Some(most) = self.setup.max_stale {
-            scalars.extend(["discovery_max_stale", "dns_config.max_stale"].map(|key| set(key, time(most))));
+        if let Some(max) = self.setup.max_stale {
+            scalars.extend(["discovery_max_stale", "dns_config.max_stale"].map(|key| set(key, time(max))));
         }
-        if let Some(most) = self.setup.sessions_per_client.filter(|_| self.is_server()) {
-            scalars.push(set("limits.sessions_per_client", json!(most)));
+        if let Some(max) = self.setup.sessions_per_client.filter(|_| self.is_server()) {
+            scalars.push(set("limits.sessions_per_client", json!(max)));
         }
         if let Some(Autopilot { cleanup, min_quorum, stabilization }) = self.setup.autopilot {
             scalars.extend([

@@ -42,7 +42,7 @@ pub trait HostControl {
     /// Ends that.
     fn heal(&mut self, from: IpAddr, to: IpAddr);
     /// Longest latency of a message.
-    fn set_latency(&mut self, most: Duration);
+    fn set_latency(&mut self, max_latency: Duration);
 }
 
 /// A host of clients.
@@ -219,9 +219,9 @@ impl SimCluster {
         self.set_latency(hosts, self.usual_latency);
     }
 
-    fn set_latency(&self, hosts: &mut dyn HostControl, most: Duration) {
-        hosts.set_latency(most);
-        self.wires.set_latency(most);
+    fn set_latency(&self, hosts: &mut dyn HostControl, max_latency: Duration) {
+        hosts.set_latency(max_latency);
+        self.wires.set_latency(max_latency);
     }
 
     /// Ends all that runs on a host, and closes its sockets.

@@ -158,9 +158,9 @@ fn all_vote(view: &NodeView, shared: &SharedRunState, servers: &[Arc<SimNode>]) 
     let stay =
         initial_servers().filter(|server| !lost(server) && !shared.machines.is_removed(server.ip)).count() as u64;
     let quorum = shared.setup.autopilot().min_quorum.min(initial_servers().count() as u64);
-    let least = if servers.iter().any(|server| lost(&server)) { stay } else { stay.max(quorum) };
-    if view.state == "Leader" && view.voters < least {
-        shared.contradict("N6", format!("at least {least} servers must vote, but fewer do: {view}"));
+    let min = if servers.iter().any(|server| lost(&server)) { stay } else { stay.max(quorum) };
+    if view.state == "Leader" && view.voters < min {
+        shared.contradict("N6", format!("at least {min} servers must vote, but fewer do: {view}"));
     }
 }
 
@@ -237,11 +237,11 @@ async fn let_go(world: &World, nodes: &[Arc<SimNode>], cached: usize) -> Result<
             })?;
             world.sleep(INTERVAL).await;
         }
-        let most = idle_tasks(node, nodes.len() - agents, agents) + TASKS_FOR_CACHED * cached;
-        event!("idle", "{} has {} tasks, and may keep {most}", node.machine.name, node.machine.gate.tasks());
-        while node.machine.gate.tasks() > most {
+        let max = idle_tasks(node, nodes.len() - agents, agents) + TASKS_FOR_CACHED * cached;
+        event!("idle", "{} has {} tasks, and may keep {max}", node.machine.name, node.machine.gate.tasks());
+        while node.machine.gate.tasks() > max {
             let tasks = node.machine.gate.tasks();
-            held(world, began, || format!("{} still has {tasks} tasks, above {most}", node.machine.name))?;
+            held(world, began, || format!("{} still has {tasks} tasks, above {max}", node.machine.name))?;
             world.sleep(INTERVAL).await;
         }
     }

@@ -92,8 +92,13 @@ impl RunStage {
         let nodes = SimNode::all(&machines, of_nodes, &scene.setup);
         let outsiders = scene.outsiders().iter().zip(of_outsiders);
         let outsiders = Vec::from_iter(outsiders.map(|(name, ip)| SimNode::outsider(machine(name), *ip, &scene.setup)));
-        let shared =
-            SharedRunState::new(nodes.clone(), outsiders.clone(), registers, scene.most, scene.progress.clone());
+        let shared = SharedRunState::new(
+            nodes.clone(),
+            outsiders.clone(),
+            registers,
+            scene.max_operations,
+            scene.progress.clone(),
+        );
         RunStage {
             cluster: SimCluster::new(
                 &scene,

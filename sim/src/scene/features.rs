@@ -86,8 +86,8 @@ impl Feature {
 }
 
 /// A time between so many seconds, and above zero.
-fn time(rng: &mut Rng, least: u64, most: u64) -> Duration {
-    Duration::from_millis(rng.between(least * 1_000 + 1, most * 1_000))
+fn time(rng: &mut Rng, min: u64, max: u64) -> Duration {
+    Duration::from_millis(rng.between(min * 1_000 + 1, max * 1_000))
 }
 
 fn agents(scene: &mut Scene, rng: &mut Rng) {

@@ -127,8 +127,8 @@ impl Lasting {
         if scene.limits != Limits::Real || !self.rng.chance(500) {
             return;
         }
-        let most = (ROUND_TRIP / 2).saturating_sub(scene.latency + scene.tick).as_millis() as u64;
-        let delay = if self.rng.chance(500) { most } else { self.rng.between(most / 4, most) };
+        let max = (ROUND_TRIP / 2).saturating_sub(scene.latency + scene.tick).as_millis() as u64;
+        let delay = if self.rng.chance(500) { max } else { self.rng.between(max / 4, max) };
         let at = if self.rng.chance(500) { Duration::ZERO } else { self.rng.within(self.from) };
         let fault = Fault::of_links(FaultKind::Delay, delay.cast_signed(), scene.servers(), &|_, _| true);
         self.plan.push(PlannedFault { at, until: self.until, fault });
@@ -163,13 +163,13 @@ impl Lasting {
     }
 
     /// A fault of the links between a server and all other nodes or some, in both directions or in one.
-    fn links(&mut self, kind: FaultKind, (least, most): (u64, u64), node_index: usize, scene: &Scene) -> Fault {
+    fn links(&mut self, kind: FaultKind, (min, max): (u64, u64), node_index: usize, scene: &Scene) -> Fault {
         let (all, one) = (self.rng.chance(600), (node_index + 1) % scene.initial_servers);
         let others: Vec<bool> = (0..scene.nodes()).map(|other| all || other == one || self.rng.chance(300)).collect();
         let (out, back) = *self.rng.pick(&[(true, true), (true, true), (true, false), (false, true)]);
         let struck =
             |from, to: usize| (out && from == node_index && others[to]) || (back && to == node_index && others[from]);
-        Fault::of_links(kind, self.rng.between(least, most).cast_signed(), scene.nodes(), &struck)
+        Fault::of_links(kind, self.rng.between(min, max).cast_signed(), scene.nodes(), &struck)
     }
 
     /// The fault comes and goes.

@@ -71,7 +71,7 @@ pub struct SceneOptions {
     /// Clients that do nothing, by name.
     pub without: BTreeSet<String>,
     /// How many operations each client begins at most.
-    pub most: Option<u32>,
+    pub max_operations: Option<u32>,
     /// The longest pause between two of a client of registers, in milliseconds.
     pub pause: Option<u64>,
     /// The bug that `cargo sim` planted into this build. A run does not ask: it is for the command that replays it.
@@ -93,7 +93,7 @@ impl SceneOptions {
             faults: FaultKind::value_variants().iter().copied().collect(),
             only: None,
             without: BTreeSet::new(),
-            most: None,
+            max_operations: None,
             pause: None,
             sabotage: None,
             example: None,
@@ -143,7 +143,7 @@ impl SceneOptions {
             add("--only", list(only.iter().map(usize::to_string).collect()));
         }
         add("--without", list(self.without.iter().cloned().collect()));
-        add("--most", self.most.map(|most| most.to_string()));
+        add("--most", self.max_operations.map(|max_operations| max_operations.to_string()));
         add("--pause", self.pause.map(|pause| pause.to_string()));
         arguments.extend(nothing.then(|| "--no-faults".into()));
         arguments
@@ -185,7 +185,7 @@ pub struct Scene {
     /// What the clients do, in the order of the cast.
     pub workloads: Vec<Arc<dyn Workload>>,
     /// How many operations each client begins at most.
-    pub most: Option<u32>,
+    pub max_operations: Option<u32>,
     /// Hosts that the clients share. A host costs an engine time at every step, whatever runs on it.
     pub sites: usize,
     /// So many of them, the last ones, are other datacenters.
@@ -260,7 +260,7 @@ impl Scene {
             limits: if Rng::named(seed, "portions").chance(300) { Limits::Tiny } else { Limits::Real },
             draw: NemesisSummary::default(),
             workloads: WORKLOADS.iter().map(|draw| draw(seed)).collect(),
-            most: options.most,
+            max_operations: options.max_operations,
             script,
             progress: Arc::default(),
             sites: Rng::named(seed, "sites").between(1, 3) as usize,

@@ -17,12 +17,12 @@ pub const AROUND_OUTAGE: Duration = Duration::from_secs(8);
 pub fn held_leaders(scene: &mut Scene) {
     let plan = &mut scene.draw.plan;
     // Longer than an election takes, and not so long that the leader gives up waiting.
-    let (least, most) = (Duration::from_millis(2_000), Duration::from_millis(4_500));
-    plan.retain(|planned| planned.until - planned.at >= least);
+    let (min, max) = (Duration::from_millis(2_000), Duration::from_millis(4_500));
+    plan.retain(|planned| planned.until - planned.at >= min);
     for planned in plan {
         // The responses must come before the news of who leads now.
         planned.fault.hold_leader(1 + u64::from(planned.at.subsec_millis()));
-        planned.until = planned.until.min(planned.at + most);
+        planned.until = planned.until.min(planned.at + max);
     }
 }
 

@@ -56,7 +56,7 @@ impl WorkloadClient {
     ) -> Self {
         let nodes = shared.nodes.clone();
         let http = Http::new(&world, nodes[player.number as usize % nodes.len()]);
-        let left = shared.most.unwrap_or(u32::MAX);
+        let left = shared.max_operations.unwrap_or(u32::MAX);
         WorkloadClient { player, world, machine, shared, rng, http, nodes, left }
     }
 
@@ -93,8 +93,8 @@ impl WorkloadClient {
     }
 
     /// Waits for some milliseconds.
-    pub async fn pause(&mut self, least: u64, most: u64) {
-        let pause = Duration::from_millis(self.rng.between(least, most));
+    pub async fn pause(&mut self, min: u64, max: u64) {
+        let pause = Duration::from_millis(self.rng.between(min, max));
         self.world.sleep(pause).await;
     }
 

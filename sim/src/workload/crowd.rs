@@ -234,7 +234,7 @@ pub(super) async fn start(client: &WorkloadClient, name: String, id: Uuid) -> Op
         join: shared.hosts.iter().map(|node| node.gossip_addr().to_string()).collect(),
         port: limits::GOSSIP_PORT,
         interval: Duration::from_secs(1),
-        most: 0,
+        max_attempts: 0,
         reconnect: limits::RECONNECT,
         known: None,
         rejoin: true,

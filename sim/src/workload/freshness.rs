@@ -163,9 +163,9 @@ impl Workload for FreshnessWorkload {
 
 impl Mode {
     fn draw(rng: &mut Rng) -> Mode {
-        let most = Duration::from_millis(rng.between(1, 2_000));
+        let max = Duration::from_millis(rng.between(1, 2_000));
         let control = *rng.pick(&["", "", "max-age=2", "no-cache", "max-age=1, stale-if-error=60"]);
-        *rng.pick(&[Mode::Consistent, Mode::Stale, Mode::MaxStale(most), Mode::Cached(control)])
+        *rng.pick(&[Mode::Consistent, Mode::Stale, Mode::MaxStale(max), Mode::Cached(control)])
     }
 
     /// How old a response with this `X-Consul-LastContact` and this `Age` of a cache may be.
@@ -236,7 +236,7 @@ impl FreshnessWorkload {
         let (mut path, control) = match mode {
             Mode::Consistent => (format!("{PATH}?consistent"), ""),
             Mode::Stale => (format!("{PATH}?stale"), ""),
-            Mode::MaxStale(most) => (format!("{PATH}?max_stale={}ms", most.as_millis()), ""),
+            Mode::MaxStale(max) => (format!("{PATH}?max_stale={}ms", max.as_millis()), ""),
             Mode::Cached(control) => {
                 shared.asks_cache(&client.machine.name, node, PATH);
                 (format!("{PATH}?cached"), control)
@@ -252,7 +252,7 @@ impl FreshnessWorkload {
             probe!("a cache answers without a server");
         }
         let is_too_old = match mode {
-            Mode::MaxStale(most) => contact > most,
+            Mode::MaxStale(max) => contact > max,
             Mode::Cached("max-age=2") => blocks.is_none() && age.is_some_and(|age| age.as_secs() > 2),
             Mode::Consistent | Mode::Stale | Mode::Cached(_) => false,
         };

@@ -106,7 +106,7 @@ impl Workload for LocksWorkload {
             let (http, began) = (client.library(), trace::now());
             let key = format!("lock/{}", client.rng.below(self.locks));
             let [ttl, wait, timeout] = [(1_000, self.ttl * 1_000), (0, 2_500), (1_000, 8_000)]
-                .map(|(least, most)| Duration::from_millis(client.rng.between(least, most)));
+                .map(|(min, max)| Duration::from_millis(client.rng.between(min, max)));
             // The audit knows these sessions by their empty name. Some clients hang up while they wait.
             let lock = Lock::new(&http, &key).session("", ttl);
             if let Some(Ok(Some(guard))) = client.world.timeout(timeout, lock.acquire(Some(wait))).await
@@ -151,8 +151,8 @@ impl Workload for LocksWorkload {
         if self.has_meddler {
             passes_on_in_time(&mut client).await?;
         }
-        if let Some(most) = calm.shared.setup.sessions_per_client {
-            limit_holds(&mut client, most as usize).await?;
+        if let Some(max) = calm.shared.setup.sessions_per_client {
+            limit_holds(&mut client, max as usize).await?;
         }
         for lock in (0..self.locks).map(|number| format!("lock/{number}")) {
             let session = loop {
@@ -445,16 +445,16 @@ async fn leave(client: &mut WorkloadClient, lock: &str, session: &str) {
 }
 
 /// A client gets no more sessions than `limits.sessions_per_client`, whichever nodes it asks.
-async fn limit_holds(client: &mut WorkloadClient, most: usize) -> Result<(), String> {
+async fn limit_holds(client: &mut WorkloadClient, max: usize) -> Result<(), String> {
     let mut sessions = Vec::new();
-    for _ in 0..most + client.nodes.len() {
+    for _ in 0..max + client.nodes.len() {
         client.switch_server();
         sessions.extend(session(client, "60s").await);
     }
     for id in &sessions {
         client.put(&format!("/v1/session/destroy/{id}"), Value::Null).await?;
     }
-    if sessions.len() <= most { Ok(()) } else { Err(format!("a client has {} sessions, above {most}", sessions.len())) }
+    if sessions.len() <= max { Ok(()) } else { Err(format!("a client has {} sessions, above {max}", sessions.len())) }
 }
 
 /// Makes a session that nobody renews.

@@ -132,8 +132,8 @@ impl MajorityWorkload {
             if let Some(id) = &session {
                 self.request(&mut client, Method::PUT, &format!("/v1/session/renew/{id}")).await;
             }
-            let (least, most) = if self.is_idle { (5_000, 12_000) } else { (100, 600) };
-            client.pause(least, most).await;
+            let (min, max) = if self.is_idle { (5_000, 12_000) } else { (100, 600) };
+            client.pause(min, max).await;
         }
         if let Some(id) = session {
             let _ = client.put(&format!("/v1/session/destroy/{id}"), serde_json::Value::Null).await;

@@ -210,7 +210,7 @@ impl Program<'_> {
             taken: false,
         };
         self.change(&mut instance, Change::Register).await?;
-        let most = if lively { 400 } else { 1_500 };
+        let max = if lively { 400 } else { 1_500 };
         for _ in 0..self.client.rng.between(1, 9) {
             let change = match self.client.rng.below(10) {
                 0..5 => Change::Report(*self.client.rng.pick(&[Status::Passing, Status::Warning, Status::Critical])),
@@ -221,7 +221,7 @@ impl Program<'_> {
             };
             self.change(&mut instance, change).await?;
             self.look(&instance.service).await;
-            self.client.pause(10, most).await;
+            self.client.pause(10, max).await;
             self.look(&instance.service).await;
         }
         if self.client.rng.chance(800) {

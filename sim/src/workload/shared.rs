@@ -37,7 +37,7 @@ pub struct SharedRunState {
     /// The names of all registers.
     pub registers: Vec<String>,
     /// How many operations each client begins at most.
-    pub most: Option<u32>,
+    pub max_operations: Option<u32>,
     /// What was done to registers, and what came of it.
     pub history: Mutex<HistoryRecorder>,
     /// What contradicts itself already in what one client saw.
@@ -81,7 +81,7 @@ impl SharedRunState {
         hosts: Vec<Arc<SimNode>>,
         outsiders: Vec<Arc<SimNode>>,
         registers: Vec<String>,
-        most: Option<u32>,
+        max_operations: Option<u32>,
         progress: Arc<RunProgress>,
     ) -> Arc<Self> {
         let setup = hosts[0].setup.clone();
@@ -93,7 +93,7 @@ impl SharedRunState {
             setup,
             cached: Mutex::default(),
             registers,
-            most,
+            max_operations,
             history: Mutex::default(),
             contradictions: Mutex::default(),
             restores: Mutex::default(),

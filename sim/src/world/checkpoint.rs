@@ -140,8 +140,8 @@ impl SimCheckpoint {
         }
     }
 
-    async fn rest(&self, most_millis: u64) -> Result<()> {
-        let millis = self.powered()?.rng.below(most_millis);
+    async fn rest(&self, max_millis: u64) -> Result<()> {
+        let millis = self.powered()?.rng.below(max_millis);
         self.time.sleep(Duration::from_millis(millis)).await;
         self.powered().map(drop)
     }

@@ -115,8 +115,8 @@ mod tests {
         for _ in 0..10_000 {
             let drift = ClockDrift::default();
             drift.set_rate(rng.between(0, 20_000) as i64 - 10_000);
-            let mut below = |most: u64| {
-                let magnitude = rng.between(1, most);
+            let mut below = |max: u64| {
+                let magnitude = rng.between(1, max);
                 Duration::from_nanos(rng.below(1 << magnitude))
             };
             let (began, wanted) = (below(60), below(60));

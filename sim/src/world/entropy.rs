@@ -77,11 +77,11 @@ impl Entropy for SimEntropy {
         Some(fault)
     }
 
-    fn portion(&self, most: usize) -> usize {
-        let root = most.isqrt() as u64;
+    fn portion(&self, max: usize) -> usize {
+        let root = max.isqrt() as u64;
         match self.limits {
-            Limits::Real => most,
-            Limits::Scaled => (most / 64).max(16).min(most),
+            Limits::Real => max,
+            Limits::Scaled => (max / 64).max(16).min(max),
             Limits::Tiny => hold(&self.rng).between(root.div_ceil(8), root) as usize,
         }
     }

@@ -174,8 +174,8 @@ impl HostControl for TurmoilHosts<'_> {
         self.sim.repair_oneway(from, to);
     }
 
-    fn set_latency(&mut self, most: Duration) {
-        self.sim.set_max_message_latency(most);
+    fn set_latency(&mut self, max_latency: Duration) {
+        self.sim.set_max_message_latency(max_latency);
     }
 }
 

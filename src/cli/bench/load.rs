@@ -78,7 +78,7 @@ pub async fn run(plan: &BenchPlan, pids: &[u32], bar: &ProgressBar) -> anyhow::R
         bar.set_message("writing the keys to read");
         fill(plan, &mut clients).await?;
     }
-    let latencies = || Histogram::new_with_bounds(LEAST, MOST, 3);
+    let latencies = || Histogram::new_with_bounds(MIN_LATENCY_NANOS, MAX_LATENCY_NANOS, 3);
     let tally = LoadResults { writes: latencies()?, reads: latencies()?, errors: BTreeMap::new() };
     let meter = CpuMeter::start(plan, pids)?;
     let deadline = match plan.until {
@@ -99,9 +99,9 @@ pub async fn run(plan: &BenchPlan, pids: &[u32], bar: &ProgressBar) -> anyhow::R
 }
 
 /// A microsecond. No request is faster.
-const LEAST: u64 = 1_000;
+const MIN_LATENCY_NANOS: u64 = 1_000;
 /// Longer than any client waits.
-const MOST: u64 = 600_000_000_000;
+const MAX_LATENCY_NANOS: u64 = 600_000_000_000;
 
 /// Writes all keys once, without measuring.
 async fn fill(plan: &BenchPlan, clients: &mut [LoadClient]) -> anyhow::Result<()> {
@@ -148,7 +148,7 @@ impl LoadClient {
             let end = self.world.clock.now();
             match outcome {
                 Ok(()) => shared.tally(|tally| {
-                    let nanos = u64::try_from(end.since(now).as_nanos()).unwrap_or(MOST);
+                    let nanos = u64::try_from(end.since(now).as_nanos()).unwrap_or(MAX_LATENCY_NANOS);
                     if reads { &mut tally.reads } else { &mut tally.writes }.saturating_record(nanos);
                 }),
                 Err(kind) => {

@@ -146,9 +146,9 @@ async fn remove(cx: &CliContext, bench: &BenchArgs, folder: &str) -> anyhow::Res
 }
 
 async fn plan(cx: &CliContext, bench: &BenchArgs, seed: u64, folder: &str) -> anyhow::Result<BenchPlan> {
-    let within = |flag: &str, value: u64, most: u64| match (1..=most).contains(&value) {
+    let within = |flag: &str, value: u64, max: u64| match (1..=max).contains(&value) {
         true => Ok(()),
-        false => bail!("{flag}: {value} is not between 1 and {most}"),
+        false => bail!("{flag}: {value} is not between 1 and {max}"),
     };
     within("-clients", bench.clients as u64, limits::MAX_BENCH_CLIENTS as u64)?;
     within("-keys", bench.keys, limits::MAX_BENCH_KEYS)?;

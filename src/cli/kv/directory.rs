@@ -158,9 +158,9 @@ impl DirectoryReader<'_> {
                 }
                 entries += 1;
                 if entries > limits::DIRECTORY_ENTRIES || size > limits::MAX_INPUT {
-                    let (most, size) = (limits::DIRECTORY_ENTRIES, limits::MAX_INPUT / limits::MIB);
+                    let (max, size) = (limits::DIRECTORY_ENTRIES, limits::MAX_INPUT / limits::MIB);
                     bail!(
-                        "{} has more than {most} entries or {size} MiB: name a smaller directory",
+                        "{} has more than {max} entries or {size} MiB: name a smaller directory",
                         self.root.display()
                     );
                 }

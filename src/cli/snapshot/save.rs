@@ -69,8 +69,8 @@ pub async fn run(cx: &mut CliContext, save: SnapshotSaveArgs) -> anyhow::Result<
     check_plain(download.needs_encryption(), "the servers encrypt their backups, and this one has the same secrets")?;
     let meta = Box::pin(write_backup(cx, &path, download, recipients.as_ref())).await?;
     if meta.size > limits::MAX_ARCHIVE {
-        let (size, most) = (meta.size, limits::MAX_ARCHIVE);
-        writeln!(cx.err, "Warning: the data takes {size} bytes, and a restore accepts {most}. Delete data.")?;
+        let (size, max) = (meta.size, limits::MAX_ARCHIVE);
+        writeln!(cx.err, "Warning: the data takes {size} bytes, and a restore accepts {max}. Delete data.")?;
     }
     let saved = json!({ "File": path.display().to_string(), "ID": meta.id, "Index": meta.index, "Term": meta.term });
     cx.print(&saved, |out| writeln!(out, "Saved and verified snapshot to index {}", meta.index))?;

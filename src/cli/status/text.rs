@@ -48,9 +48,9 @@ pub fn clean(text: &str) -> String {
 }
 
 /// The same with at most so many characters.
-pub fn clip(text: &str, most: usize) -> String {
-    match text.chars().count() > most {
-        true => clean(&String::from_iter(text.chars().take(most.saturating_sub(1)))) + "…",
+pub fn clip(text: &str, max: usize) -> String {
+    match text.chars().count() > max {
+        true => clean(&String::from_iter(text.chars().take(max.saturating_sub(1)))) + "…",
         false => clean(text),
     }
 }

@@ -147,11 +147,11 @@ fn every_call_needs_the_permission_that_it_needs_in_etcd() {
         etcd.log_in(name, "secret");
         tokens.push((who, etcd.token.clone()));
     }
-    for (call, path, own, least) in CALLS {
-        for (who, token) in tokens.iter().filter(|(who, _)| who <= least) {
+    for (call, path, own, min) in CALLS {
+        for (who, token) in tokens.iter().filter(|(who, _)| who <= min) {
             etcd.token.clone_from(token);
             let expected = match who {
-                _ if who == least => 0,
+                _ if who == min => 0,
                 Stranger => 3,
                 _ => 7,
             };

@@ -289,9 +289,9 @@ pub(super) async fn schedule_sync(agent: Opaque<AgentInner>) {
         let now = agent.world.clock.now();
         let (batches, failures, upto) = {
             let mut local = agent.local();
-            let most = agent.world.entropy.portion(limits::SYNC_CONCURRENCY);
-            let failures = local.unsent_failures(now, most);
-            let items = if failures.is_empty() { local.unsent(now, most) } else { failures.clone() };
+            let max = agent.world.entropy.portion(limits::SYNC_CONCURRENCY);
+            let failures = local.unsent_failures(now, max);
+            let items = if failures.is_empty() { local.unsent(now, max) } else { failures.clone() };
             items.iter().for_each(|item| local.verify_later(item));
             // All changes up to now are being sent, unless some have to wait for the next round.
             let upto = local.next_unsent().is_none_or(|next| next > now).then(|| local.changes());

@@ -157,9 +157,9 @@ async fn run(
             Ok(Some(text)) => {
                 printed += text.len();
                 if printed > limits::EXEC_OUTPUT {
-                    let most = limits::EXEC_OUTPUT / limits::MIB;
+                    let max = limits::EXEC_OUTPUT / limits::MIB;
                     let reason =
-                        format!("\nended, because it has printed more than {most} MiB: have it write to a file\n");
+                        format!("\nended, because it has printed more than {max} MiB: have it write to a file\n");
                     return responses.print(reason.into()).await.then_some(FAILED);
                 }
                 // Dropping the program kills it.

@@ -93,11 +93,11 @@ pub fn expired(output: &str) -> String {
 }
 
 /// The first bytes of a report, with a note if it was longer.
-pub fn beginning(output: &str, most: usize) -> String {
-    if output.len() <= most {
+pub fn beginning(output: &str, max_bytes: usize) -> String {
+    if output.len() <= max_bytes {
         return output.into();
     }
-    let end = (0..=most).rev().find(|end| output.is_char_boundary(*end)).unwrap_or_default();
+    let end = (0..=max_bytes).rev().find(|end| output.is_char_boundary(*end)).unwrap_or_default();
     format!("{} ... (captured {end} of {} bytes)", &output[..end], output.len())
 }
 

@@ -291,11 +291,11 @@ impl LocalState {
         let CheckMethod::Report { within } = own.work else {
             return Err(RegistrationError::Denied(phrase::no_ttl(id)));
         };
-        let most = match own.definition.output_max_size {
+        let max = match own.definition.output_max_size {
             0 => self.rules.output,
-            most => self.rules.output.min(most as usize),
+            max => self.rules.output.min(max as usize),
         };
-        let output = judge::beginning(output, most);
+        let output = judge::beginning(output, max);
         self.plan(&key, Some(now + within));
         self.stand(&key, status, output, now);
         self.follow(now);
@@ -389,10 +389,10 @@ impl LocalState {
         self.schedule.get_min().map(|(at, _)| *at)
     }
 
-    /// Returns the checks that are due, but not more than `most`. A check whose TTL has expired becomes critical.
-    pub fn due(&mut self, now: Instant, most: usize) -> Vec<DueCheck> {
+    /// Returns the checks that are due, but not more than `max`. A check whose TTL has expired becomes critical.
+    pub fn due(&mut self, now: Instant, max: usize) -> Vec<DueCheck> {
         let mut due = Vec::new();
-        while due.len() < most
+        while due.len() < max
             && let Some((at, id)) = self.schedule.get_min().cloned()
             && at <= now
         {

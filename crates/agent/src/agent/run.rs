@@ -21,8 +21,8 @@ pub(super) async fn run(agent: Opaque<AgentInner>) {
         affordable(agent.world.disk.open_files(), NodeMemory::of(&agent.world).connections(), limits::RPC_FILES);
     let ports = limits::HTTP_CONNECTIONS + limits::DNS_CONNECTIONS + 2 * nodes;
     let files = agent.world.disk.open_files().saturating_sub(ports + limits::RESERVED_FILES);
-    let most = limits::PROBES.min(files).max(limits::COMMANDS);
-    let (permits, commands) = (Arc::new(Semaphore::new(most)), Arc::new(Semaphore::new(limits::COMMANDS)));
+    let max = limits::PROBES.min(files).max(limits::COMMANDS);
+    let (permits, commands) = (Arc::new(Semaphore::new(max)), Arc::new(Semaphore::new(limits::COMMANDS)));
     let mut swept = agent.world.clock.now();
     loop {
         // Waits until one more check can run. A TTL needs no permit.

@@ -106,36 +106,37 @@ impl BackupScheduler {
         let (world, interval) = (&self.world, self.schedule.interval);
         let saved = SavedSecrets::load(world, &self.schedule.secrets_file).await;
         self.status().saved = saved;
-        let (mut least, mut pause) = self.resume().await;
+        let (mut min, mut pause) = self.resume().await;
         let mut retry = Backoff::new(limits::BACKUP_RETRY, limits::MAX_BACKUP_RETRY);
         loop {
-            self.wait(least, pause).await;
+            self.wait(min, pause).await;
             let saved = self.save_while_it_moves().await;
             world.problems().observe(ProblemKind::BackupFailed, self.schedule.dir.display(), &saved);
             match saved {
                 // Servers that started together drift apart, and do not need the memory at the same time.
                 Ok(()) => {
                     let early = interval / 1000 * u32::try_from(world.entropy.below(100)).unwrap_or_default();
-                    (least, pause) = (Duration::ZERO, interval - early);
+                    (min, pause) = (Duration::ZERO, interval - early);
                     retry.reset();
                 }
                 Err(_) => {
                     self.status().failures += 1;
                     pause = retry.advance().min(interval);
-                    least = pause;
+                    min = pause;
                 }
             }
         }
     }
 
-    /// Waits until the pause is over, or until the cluster has new secrets and `least` is over. Meanwhile it keeps the list
-    /// of the files true. A file that disappears is not replaced early, because an operator's script may move each one away.
-    async fn wait(&self, least: Duration, pause: Duration) {
+    /// Waits until the pause is over, or until the cluster has new secrets and `min` is over. Meanwhile it keeps the
+    /// list of the files true. A file that disappears is not replaced early, because an operator's script may move each
+    /// one away.
+    async fn wait(&self, min: Duration, pause: Duration) {
         let (clock, began) = (&self.world.clock, self.world.clock.now());
         loop {
             self.world.sleep(pause.saturating_sub(clock.now().since(began)).min(limits::BACKUP_POLL)).await;
             let waited = clock.now().since(began);
-            if waited >= pause || (waited >= least && self.has_new_secrets()) {
+            if waited >= pause || (waited >= min && self.has_new_secrets()) {
                 return;
             }
             self.world.timeout(limits::BACKUP_TIME, Box::pin(self.check_files())).await;

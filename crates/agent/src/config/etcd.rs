@@ -38,13 +38,13 @@ pub(super) fn read(read: &SettingReader, server: bool, warnings: &mut Vec<String
     else {
         return Ok(None);
     };
-    let most = limits::MAX_HISTORY_BYTES.cast_signed();
+    let max = limits::MAX_HISTORY_BYTES.cast_signed();
     let history_bytes = match read.value(HISTORY) {
-        Some(_) => read.number(HISTORY, most, limits::MIN_ETCD_HISTORY_BYTES, most)?.unsigned_abs(),
+        Some(_) => read.number(HISTORY, max, limits::MIN_ETCD_HISTORY_BYTES, max)?.unsigned_abs(),
         None => EtcdKeySpace::HISTORY_WITHIN_QUOTA,
     };
     // The default is also the least, because locks and other recipes of clients need several operations.
-    let [fewest_ops, most_ops] = [limits::MAX_ETCD_OPERATIONS, limits::MAX_ETCD_NESTED_OPERATIONS].map(|it| it as i64);
+    let [fewest_ops, max_ops] = [limits::MAX_ETCD_OPERATIONS, limits::MAX_ETCD_NESTED_OPERATIONS].map(|it| it as i64);
     Ok(Some(Etcd {
         port,
         addresses,
@@ -52,7 +52,7 @@ pub(super) fn read(read: &SettingReader, server: bool, warnings: &mut Vec<String
         certificate_tokens,
         advertise_url: read.parsed(URL, url)?,
         history_bytes,
-        max_txn_ops: read.number("etcd.max_txn_ops", fewest_ops, fewest_ops, most_ops)? as usize,
+        max_txn_ops: read.number("etcd.max_txn_ops", fewest_ops, fewest_ops, max_ops)? as usize,
     }))
 }
 

@@ -47,8 +47,8 @@ async fn directory(
     layers: &mut Vec<Layer>,
 ) -> Result<()> {
     if names.len() > limits::MAX_CONFIG_FILES {
-        let (count, most) = (names.len(), limits::MAX_CONFIG_FILES);
-        return Err(Error::Operator(format!("{}: holds {count} files, more than {most}", path.display())));
+        let (count, max) = (names.len(), limits::MAX_CONFIG_FILES);
+        return Err(Error::Operator(format!("{}: holds {count} files, more than {max}", path.display())));
     }
     for name in names {
         let path = path.join(&name);

@@ -9,10 +9,10 @@ use crate::limits;
 
 pub(super) fn read(read: &SettingReader, section: &str, default: GossipLan) -> Result<GossipLan> {
     let key = |name: &str| format!("{section}.{name}");
-    let number = |name: &str, most: u32| -> Result<Option<u32>> {
+    let number = |name: &str, max: u32| -> Result<Option<u32>> {
         read.value(&key(name))
             .filter(|value| !value.is_null())
-            .map(|_| Ok(read.number(&key(name), 1, 1, most.into())?.unsigned_abs() as u32))
+            .map(|_| Ok(read.number(&key(name), 1, 1, max.into())?.unsigned_abs() as u32))
             .transpose()
     };
     let time = |name: &str, default: Duration| match read.duration(&key(name), default)? {

@@ -369,18 +369,18 @@ fn ports(read: &SettingReader, warnings: &mut Vec<String>) -> Result<Ports> {
 }
 
 fn client_limits(read: &SettingReader, server: bool, warnings: &mut Vec<String>) -> Result<Limits> {
-    let most = |bound: usize| i64::try_from(bound).expect("limits are far below 2^63");
+    let max = |bound: usize| i64::try_from(bound).expect("limits are far below 2^63");
     let size = |key, default| -> Result<usize> {
-        let bytes = read.number(key, most(default), 1, most(limits::MAX_VALUE_CEILING))?;
+        let bytes = read.number(key, max(default), 1, max(limits::MAX_VALUE_CEILING))?;
         Ok(bytes.unsigned_abs() as usize)
     };
     const PER_CLIENT: &str = "limits.http_max_conns_per_client";
-    let per_client = read.limit(PER_CLIENT, most(limits::HTTP_CONNECTIONS_PER_CLIENT), i64::MAX)?;
-    if per_client > most(limits::HTTP_CONNECTIONS) {
+    let per_client = read.limit(PER_CLIENT, max(limits::HTTP_CONNECTIONS_PER_CLIENT), i64::MAX)?;
+    if per_client > max(limits::HTTP_CONNECTIONS) {
         let (source, all) = (read.source_of(PER_CLIENT), limits::HTTP_CONNECTIONS);
         warnings.push(format!("{source}: an agent takes at most {all} HTTP connections from all clients together"));
     }
-    let per_client = per_client.min(most(limits::HTTP_CONNECTIONS));
+    let per_client = per_client.min(max(limits::HTTP_CONNECTIONS));
     let sessions = read.number("limits.sessions_per_client", 0, 0, u32::MAX.into())?;
     if sessions > 0 && !server {
         return Err(read.wrong("limits.sessions_per_client", "only servers count sessions: set it on the servers"));
@@ -458,15 +458,15 @@ pub(super) fn networks(read: &SettingReader, key: &str) -> Result<Vec<IpNet>> {
 
 fn log_segment_bytes(read: &SettingReader) -> Result<usize> {
     let in_mib = |bytes: usize| (bytes / limits::MIB) as i64;
-    let (least, most) = (in_mib(limits::MIN_SEGMENT_BYTES), in_mib(limits::MAX_SEGMENT_BYTES));
-    let mib = read.number("raft_logstore.wal.segment_size_mb", in_mib(limits::SEGMENT_BYTES), least, most)?;
+    let (min, max) = (in_mib(limits::MIN_SEGMENT_BYTES), in_mib(limits::MAX_SEGMENT_BYTES));
+    let mib = read.number("raft_logstore.wal.segment_size_mb", in_mib(limits::SEGMENT_BYTES), min, max)?;
     Ok(mib.unsigned_abs() as usize * limits::MIB)
 }
 
 fn history(read: &SettingReader) -> Result<History> {
-    let number = |key, default: u64, most: u64| -> Result<u64> {
+    let number = |key, default: u64, max: u64| -> Result<u64> {
         let signed = |bound: u64| i64::try_from(bound).expect("limits are far below 2^63");
-        Ok(read.number(key, signed(default), 0, signed(most))?.unsigned_abs())
+        Ok(read.number(key, signed(default), 0, signed(max))?.unsigned_abs())
     };
     Ok(History {
         revisions: number("history.revisions", limits::HISTORY_REVISIONS, limits::MAX_HISTORY_REVISIONS)?,
@@ -478,13 +478,13 @@ fn autopilot(read: &SettingReader, bootstrap_expect: u32) -> Result<Autopilot> {
     // With three voters, a dead one stays: removing it would not help the others, and it may come back.
     let initial_servers = if bootstrap_expect >= FEW { i64::from(FEW) } else { 0 };
     let trailing = i64::try_from(limits::MAX_TRAILING_LOGS).unwrap_or(i64::MAX);
-    let most = i64::try_from(limits::MAX_SERVERS).unwrap_or(i64::MAX);
+    let max = i64::try_from(limits::MAX_SERVERS).unwrap_or(i64::MAX);
     let stable = read.parsed("autopilot.server_stabilization_time", |text| Ok(time(text)?.unwrap_or_default()))?;
     Ok(Autopilot {
         cleanup_dead_servers: read.flag("autopilot.cleanup_dead_servers", true),
         last_contact_threshold: read.duration("autopilot.last_contact_threshold", limits::LAST_CONTACT_THRESHOLD)?,
         max_trailing_logs: read.number("autopilot.max_trailing_logs", trailing, 0, i64::MAX)?.unsigned_abs(),
-        min_quorum: read.number("autopilot.min_quorum", initial_servers, 0, most)?.unsigned_abs(),
+        min_quorum: read.number("autopilot.min_quorum", initial_servers, 0, max)?.unsigned_abs(),
         server_stabilization_time: stable.unwrap_or(limits::STABILIZATION_TIME),
     })
 }
@@ -496,8 +496,8 @@ fn worker_threads(read: &SettingReader) -> Result<Option<usize>> {
 }
 
 fn raft_multiplier(read: &SettingReader) -> Result<u32> {
-    let (least, most) = (*limits::RAFT_MULTIPLIER.start(), *limits::RAFT_MULTIPLIER.end());
-    let value = read.number("performance.raft_multiplier", 1, i64::from(least), i64::from(most))?;
+    let (min, max) = (*limits::RAFT_MULTIPLIER.start(), *limits::RAFT_MULTIPLIER.end());
+    let value = read.number("performance.raft_multiplier", 1, i64::from(min), i64::from(max))?;
     Ok(value.unsigned_abs() as u32)
 }
 
@@ -616,18 +616,18 @@ impl<'a> SettingReader<'a> {
         Ok(all)
     }
 
-    pub fn number(&self, key: &str, default: i64, least: i64, most: i64) -> Result<i64> {
+    pub fn number(&self, key: &str, default: i64, min: i64, max: i64) -> Result<i64> {
         let value = self.or_default(key, self.value(key).and_then(Value::as_i64), default);
-        if value < least || value > most {
-            return Err(self.wrong(key, format!("{value} is not between {least} and {most}")));
+        if value < min || value > max {
+            return Err(self.wrong(key, format!("{value} is not between {min} and {max}")));
         }
         Ok(value)
     }
 
     /// A limit, where 0 means that there is none. As in Consul, so does a negative number.
-    pub fn limit(&self, key: &str, default: i64, most: i64) -> Result<i64> {
+    pub fn limit(&self, key: &str, default: i64, max: i64) -> Result<i64> {
         let is_negative = self.value(key).and_then(Value::as_i64).is_some_and(i64::is_negative);
-        if is_negative { Ok(0) } else { self.number(key, default, 0, most) }
+        if is_negative { Ok(0) } else { self.number(key, default, 0, max) }
     }
 
     pub fn port(&self, key: &str, default: Option<u16>) -> Result<Option<u16>> {

@@ -138,7 +138,7 @@ fn call(name: &str, arguments: &[TemplateValue], all: &[Link]) -> Result<Templat
             Links(select(by, wanted, links, name == "include")?)
         }
         ("sort", [Text(by), Links(links)]) => Links(sorted(by, links)?),
-        ("limit", [Text(most), Links(links)]) => Links(links.iter().take(count(most)?).cloned().collect()),
+        ("limit", [Text(max), Links(links)]) => Links(links.iter().take(count(max)?).cloned().collect()),
         ("offset", [Text(from), Links(links)]) => {
             let skipped = count(from.trim_start_matches('-'))?.min(links.len());
             Links(links[if from.starts_with('-') { links.len() - skipped } else { skipped }..].into())

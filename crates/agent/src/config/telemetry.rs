@@ -128,7 +128,7 @@ pub(super) fn log_targets(read: &SettingReader) -> Result<LogTargets> {
             age: read.optional_duration("log_rotate_duration")?.unwrap_or(Duration::from_secs(24 * 3600)),
             files: match read.number("log_rotate_max_files", 0, -1, i64::MAX)? {
                 0 => usize::MAX,
-                most => usize::try_from(most).unwrap_or(0),
+                max => usize::try_from(max).unwrap_or(0),
             },
         })
     };

@@ -70,9 +70,9 @@ pub(super) fn read(read: &SettingReader, server: bool, warnings: &mut Vec<String
         return Err(read.wrong(TLS_PORT, "TLS is off: set tls.zookeeper.cert_file and tls.zookeeper.key_file"));
     }
     let duration = |key: &str, default: Duration| {
-        let (least, most) = (limits::MIN_ZOOKEEPER_TIME, limits::MAX_ZOOKEEPER_TIMEOUT);
-        let time = Some(read.duration(key, default)?).filter(|time| (least..=most).contains(time));
-        time.ok_or_else(|| read.wrong(key, format!("must be between {least:?} and {most:?}")))
+        let (min, max) = (limits::MIN_ZOOKEEPER_TIME, limits::MAX_ZOOKEEPER_TIMEOUT);
+        let time = Some(read.duration(key, default)?).filter(|time| (min..=max).contains(time));
+        time.ok_or_else(|| read.wrong(key, format!("must be between {min:?} and {max:?}")))
     };
     let (shortest, longest) = limits::ZOOKEEPER_TIMEOUTS;
     let (min_session_timeout, max_session_timeout) =
@@ -81,7 +81,7 @@ pub(super) fn read(read: &SettingReader, server: bool, warnings: &mut Vec<String
         let key = if read.value(MAX_TIMEOUT).is_some() { MAX_TIMEOUT } else { MIN_TIMEOUT };
         return Err(read.wrong(key, format!("{MIN_TIMEOUT} is above {MAX_TIMEOUT}: set both")));
     }
-    let [default, most] = [limits::ZOOKEEPER_REQUEST, limits::MAX_ZNODE_DATA].map(|bytes| bytes as i64);
+    let [default, max] = [limits::ZOOKEEPER_REQUEST, limits::MAX_ZNODE_DATA].map(|bytes| bytes as i64);
     let reads_locally = read.parsed("zookeeper.reads", |text| match text {
         "linearizable" | "local" => Ok(text == "local"),
         _ => Err(format!("{text:?} is neither \"linearizable\" nor \"local\"")),
@@ -93,7 +93,7 @@ pub(super) fn read(read: &SettingReader, server: bool, warnings: &mut Vec<String
         certificate_tokens,
         min_session_timeout,
         max_session_timeout,
-        max_request_bytes: read.number("zookeeper.max_request_bytes", default, 1024, most)? as usize,
+        max_request_bytes: read.number("zookeeper.max_request_bytes", default, 1024, max)? as usize,
         reads_locally: reads_locally.unwrap_or(false),
         reap_interval: duration("zookeeper.reap_interval", limits::ZOOKEEPER_REAP_INTERVAL)?,
         tls_port,

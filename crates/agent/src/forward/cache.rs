@@ -97,7 +97,7 @@ struct CachedResponse {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct CacheAgeLimits {
     /// The largest age. Zero means that a server must respond.
-    most: Option<Duration>,
+    max: Option<Duration>,
     /// The largest age if no server responds.
     without_server: Option<Duration>,
 }
@@ -118,9 +118,9 @@ impl CacheAgeLimits {
                 seconds.map(Some).map_err(|_| Error::Request(text()))
             };
             match name.to_ascii_lowercase().as_str() {
-                "max-age" => age.most = seconds()?,
+                "max-age" => age.max = seconds()?,
                 "stale-if-error" => age.without_server = seconds()?,
-                "must-revalidate" | "no-cache" => age.most = Some(Duration::ZERO),
+                "must-revalidate" | "no-cache" => age.max = Some(Duration::ZERO),
                 _ => {}
             }
         }
@@ -181,10 +181,10 @@ impl ResponseCache {
             _ => None,
         };
         let old = || there.as_ref().map(|(response, lost)| response.age(*lost, forwarder));
-        if age.most.is_some_and(|most| most.is_zero() || old().is_some_and(|old| old > most)) {
+        if age.max.is_some_and(|max| max.is_zero() || old().is_some_and(|old| old > max)) {
             let fresh = forwarder.send(head.clone(), ForwardedBody::nothing()).await;
             let failed = fresh.as_ref().map_or(true, |fresh| fresh.status().is_server_error());
-            let good = old().filter(|old| failed && age.without_server.is_some_and(|most| *old <= most));
+            let good = old().filter(|old| failed && age.without_server.is_some_and(|max| *old <= max));
             probe!(good.is_some(), "stale-if-error answers from the cache");
             return match (&there, good) {
                 (Some((response, _)), Some(age)) => Ok(response.to_response(Some(age))),
@@ -430,9 +430,9 @@ mod tests {
 
     #[test]
     fn cache_control_is_read_with_commas_and_without() {
-        let seconds = |most: Option<u64>, without: Option<u64>| {
+        let seconds = |max: Option<u64>, without: Option<u64>| {
             let seconds = |number: Option<u64>| number.map(Duration::from_secs);
-            Ok(CacheAgeLimits { most: seconds(most), without_server: seconds(without) })
+            Ok(CacheAgeLimits { max: seconds(max), without_server: seconds(without) })
         };
         assert_eq!(CacheAgeLimits::asked(&HeaderMap::new()), seconds(None, None));
         assert_eq!(asked("max-age=30"), seconds(Some(30), None));

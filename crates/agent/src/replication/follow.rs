@@ -92,7 +92,7 @@ impl DatasetReplica {
     /// Refuses a batch as soon as it is too large for this datacenter.
     fn check_size(&self, attempt: &mut FollowProgress) -> Result<()> {
         attempt.exceeded = self.node.store.read_local(|state| {
-            capacity(state, &self.dataset).filter(|most| attempt.fetched > *most).and(state.storage_quota())
+            capacity(state, &self.dataset).filter(|max_bytes| attempt.fetched > *max_bytes).and(state.storage_quota())
         });
         let Some(quota) = attempt.exceeded else { return Ok(()) };
         Err(Error::Operator(format!(

@@ -47,12 +47,12 @@ fn checks<S: Serializer>((catalog, row): &(&Catalog, &ServiceRow), serializer: S
 
 struct Bounded {
     bytes: Vec<u8>,
-    most: usize,
+    max_bytes: usize,
 }
 
 impl io::Write for Bounded {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.bytes.len() + bytes.len() > self.most {
+        if self.bytes.len() + bytes.len() > self.max_bytes {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
         self.bytes.write(bytes)
@@ -66,15 +66,17 @@ impl io::Write for Bounded {
 /// The JSON array of instances.
 ///
 /// # Errors
-/// [`Error::TooLarge`] as soon as it has more than `most` bytes.
-pub(super) fn encode(catalog: &Catalog, rows: &[Arc<ServiceRow>], most: usize) -> Result<Vec<u8>> {
+/// [`Error::TooLarge`] as soon as it has more than `max_bytes` bytes.
+pub(super) fn encode(catalog: &Catalog, rows: &[Arc<ServiceRow>], max_bytes: usize) -> Result<Vec<u8>> {
     let entries = rows.iter().filter_map(|row| {
         let node = to_api::node(catalog.node(&row.node_name)?);
         Some(Entry { node, service: to_api::service(row), checks: (catalog, row) })
     });
-    let mut json = Bounded { bytes: Vec::new(), most };
+    let mut json = Bounded { bytes: Vec::new(), max_bytes };
     serde_json::Serializer::new(&mut json).collect_seq(entries).map_err(|_| {
-        Error::TooLarge(format!("The instances of this query have more than {most} bytes: execute it with a limit"))
+        Error::TooLarge(format!(
+            "The instances of this query have more than {max_bytes} bytes: execute it with a limit"
+        ))
     })?;
     Ok(json.bytes)
 }

@@ -111,7 +111,7 @@ impl Default for NewSession {
 /// Consul's default.
 const LOCK_DELAY: Duration = Duration::from_secs(15);
 /// Consul's maximum. A longer lock-delay becomes this one.
-const LOCK_DELAY_MOST: Duration = Duration::from_secs(60);
+const MAX_LOCK_DELAY: Duration = Duration::from_secs(60);
 /// A numeric lock-delay below this limit is in seconds, and otherwise in nanoseconds. This is Consul's rule.
 const LOCK_DELAY_SECONDS: f64 = 1000.0;
 
@@ -124,7 +124,7 @@ fn lock_delay<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D:
         }
         other => GoDuration::deserialize(other).map_err(D::Error::custom)?,
     };
-    Ok(delay.to_std().unwrap_or_default().min(LOCK_DELAY_MOST))
+    Ok(delay.to_std().unwrap_or_default().min(MAX_LOCK_DELAY))
 }
 
 impl NewSession {

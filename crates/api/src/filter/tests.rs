@@ -124,9 +124,9 @@ fn rows_without_a_type_lack_what_is_empty() {
 fn a_filter_has_bounds() {
     let deep = |open: &str, close: &str, times| format!("{}Name == a{}", open.repeat(times), close.repeat(times));
     for (open, close) in [("(", ")"), ("not ", ""), ("not(", ")")] {
-        let most = limits::FILTER_DEPTH / if open == "not(" { 2 } else { 1 };
-        assert_eq!(said(&deep(open, close, most)), "");
-        assert!(said(&deep(open, close, most + 1)).contains("inside each other"));
+        let max = limits::FILTER_DEPTH / if open == "not(" { 2 } else { 1 };
+        assert_eq!(said(&deep(open, close, max)), "");
+        assert!(said(&deep(open, close, max + 1)).contains("inside each other"));
     }
     let long = |length| format!("Name == \"{}\"", "a".repeat(length - 10));
     assert_eq!(said(&long(limits::FILTER_TEXT)), "");

@@ -33,8 +33,8 @@ impl Lines {
         let fresh = self.buffer.get(self.searched..).unwrap_or_default();
         let end = fresh.iter().position(|byte| *byte == b'\n').map(|at| self.searched + at);
         if end.unwrap_or(self.buffer.len()) > self.longest {
-            let most = self.longest / limits::MIB;
-            return Err(Error::TooLarge(format!("a record of the event stream is larger than {most} MiB: watch less")));
+            let max = self.longest / limits::MIB;
+            return Err(Error::TooLarge(format!("a record of the event stream is larger than {max} MiB: watch less")));
         }
         self.searched = if end.is_some() { 0 } else { self.buffer.len() };
         Ok(end.map(|end| {

@@ -90,8 +90,8 @@ impl BackstopPolicy {
     /// The next reading comes before the fastest growth can reach the first level.
     pub fn pause(&self, used: u64) -> Duration {
         let free = MemoryPressure::Caches.threshold(self.limit).saturating_sub(used);
-        let (least, most) = limits::BACKSTOP_POLL.into_inner();
-        Duration::from_millis(free / (limits::FASTEST_GROWTH / 1000)).clamp(least, most)
+        let (min, max) = limits::BACKSTOP_POLL.into_inner();
+        Duration::from_millis(free / (limits::FASTEST_GROWTH / 1000)).clamp(min, max)
     }
 
     pub fn drops_caches(&mut self, used: u64, now: Instant) -> bool {

@@ -33,12 +33,12 @@ impl From<MemoryNearlyFull> for Error {
 pub(super) struct OpenWaits {
     pub count: AtomicUsize,
     /// Their number when the node became nearly full.
-    most: AtomicUsize,
+    max: AtomicUsize,
 }
 
 impl Default for OpenWaits {
     fn default() -> OpenWaits {
-        OpenWaits { count: 0.into(), most: usize::MAX.into() }
+        OpenWaits { count: 0.into(), max: usize::MAX.into() }
     }
 }
 
@@ -47,8 +47,8 @@ impl ClientBudgets {
     pub(crate) fn set_memory_used(&self, used: u64, limit: u64) {
         self.gauge.set(used, limit);
         if !is_nearly_full(self) {
-            self.waits.most.store(usize::MAX, Relaxed);
-        } else if self.waits.most.load(Relaxed) == usize::MAX {
+            self.waits.max.store(usize::MAX, Relaxed);
+        } else if self.waits.max.load(Relaxed) == usize::MAX {
             self.limit_waits();
         }
     }
@@ -60,7 +60,7 @@ impl ClientBudgets {
 
     /// Allows no more waits than there are now, until the node has capacity again.
     pub(crate) fn limit_waits(&self) {
-        self.waits.most.fetch_min(self.waits.count.load(Relaxed), Relaxed);
+        self.waits.max.fetch_min(self.waits.count.load(Relaxed), Relaxed);
     }
 }
 
@@ -136,7 +136,7 @@ impl BudgetAccount {
         let Open { is_late, has_waited, allowed, .. } = &*self.connection;
         // Another client could take the place between two queries.
         let repeats = has_waited.load(Relaxed) && allowed[BudgetResource::Waits as usize].load(Relaxed) == 0;
-        if !repeats && (is_late.load(Relaxed) || waits.count.load(Relaxed) >= waits.most.load(Relaxed)) {
+        if !repeats && (is_late.load(Relaxed) || waits.count.load(Relaxed) >= waits.max.load(Relaxed)) {
             admit_work(budgets, "a watch or a blocking query")?;
         }
         has_waited.store(true, Relaxed);

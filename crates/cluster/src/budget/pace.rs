@@ -23,7 +23,7 @@ pub(crate) struct WorkPacer {
     /// The steps until the next reading. Threads can miss a few of each other's. Without a backstop, they never run out.
     steps: AtomicU64,
     /// The use at which the connections pause.
-    most: AtomicU64,
+    pause_at: AtomicU64,
     is_paused: AtomicBool,
     /// Tells the backstop that they have paused.
     pub paused: Notify,
@@ -33,16 +33,16 @@ pub(crate) struct WorkPacer {
 impl Default for WorkPacer {
     fn default() -> WorkPacer {
         let (is_paused, paused, resumed) = Default::default();
-        WorkPacer { steps: u64::MAX.into(), most: u64::MAX.into(), is_paused, paused, resumed }
+        WorkPacer { steps: u64::MAX.into(), pause_at: u64::MAX.into(), is_paused, paused, resumed }
     }
 }
 
 impl WorkPacer {
     /// Lets the connections go on, after the backstop has acted on this reading.
     pub fn resume(&self, used: u64, limit: u64) {
-        let most = MemoryPressure::Growth.threshold(limit).max(used + limit / limits::PACE_DIVISOR);
-        self.most.store(most, Relaxed);
-        self.steps.store((most - used) / limits::STEP_MEMORY, Relaxed);
+        let pause_at = MemoryPressure::Growth.threshold(limit).max(used + limit / limits::PACE_DIVISOR);
+        self.pause_at.store(pause_at, Relaxed);
+        self.steps.store((pause_at - used) / limits::STEP_MEMORY, Relaxed);
         if self.is_paused.swap(false, Relaxed) {
             self.resumed.notify_waiters();
         }
@@ -52,7 +52,7 @@ impl WorkPacer {
 impl ClientBudgets {
     /// Counts a step, and says whether it must wait.
     fn must_pause(&self) -> bool {
-        let WorkPacer { steps, most, is_paused, paused, .. } = &self.pace;
+        let WorkPacer { steps, pause_at, is_paused, paused, .. } = &self.pace;
         if is_paused.load(Relaxed) {
             return true;
         }
@@ -62,7 +62,7 @@ impl ClientBudgets {
         }
         let (last, limit) = self.gauge.reading();
         let used = self.world.spawn.memory_used(limit).unwrap_or(last);
-        let Some(free) = most.load(Relaxed).checked_sub(used) else {
+        let Some(free) = pause_at.load(Relaxed).checked_sub(used) else {
             probe!("connections pause for the backstop");
             is_paused.store(true, Relaxed);
             paused.notify_one();

@@ -93,7 +93,7 @@ async fn first_join(inner: &GossipInner, mut known: &[SocketAddr]) -> Result<()>
         }
         let failed = failed.join("; ");
         // A restarted node does not give up if it found nodes that it knew before.
-        if settings.most > 0 && rounds > settings.most && !settings.join.is_empty() && alone {
+        if settings.max_attempts > 0 && rounds > settings.max_attempts && !settings.join.is_empty() && alone {
             let (area, suffix) = (inner.area.name(), if inner.area.is_wan() { "_wan" } else { "" });
             return Err(Error::Operator(format!(
                 "no node to join has answered in {rounds} rounds (retry_max{suffix}, retry_interval{suffix}): {failed}. Look whether they run, and \

@@ -139,7 +139,7 @@ pub struct GossipSettings {
     /// The pause between failed attempts to join.
     pub interval: Duration,
     /// The number of failed attempts after which the node gives up. 0 means never.
-    pub most: u32,
+    pub max_attempts: u32,
     /// How long a failed node is remembered.
     pub reconnect: Duration,
     /// The file with the addresses of known members, which the node joins after a restart.

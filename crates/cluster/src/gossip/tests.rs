@@ -30,7 +30,7 @@ fn settings(join: Vec<String>, known: Option<PathBuf>) -> GossipSettings {
         join,
         port: 0,
         interval: Duration::from_millis(100),
-        most: 0,
+        max_attempts: 0,
         reconnect: limits::RECONNECT,
         known,
         rejoin: false,

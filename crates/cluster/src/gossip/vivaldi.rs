@@ -138,8 +138,8 @@ mod tests {
             let mut network = Network::new(36, seed);
             (0..300).for_each(|_| network.round());
             let errors = network.errors();
-            let (middle, most) = (errors[errors.len() / 2], errors[errors.len() * 7 / 10]);
-            assert!(middle < 0.15 && most < 0.25, "seed {seed}: half within {middle}, most within {most}");
+            let (middle, p70) = (errors[errors.len() / 2], errors[errors.len() * 7 / 10]);
+            assert!(middle < 0.15 && p70 < 0.25, "seed {seed}: half within {middle}, most within {p70}");
             // Whatever is at the same site is nearer than anything elsewhere.
             for (one, node) in network.nodes.iter().enumerate() {
                 let to = |other: usize| node.own().round_trip(&network.nodes[other].own());

@@ -87,17 +87,17 @@ impl LeaseDeadlines {
         LeaseDeadlines { term: Some(term), loading: Some(LeaseLoadCursor { last: None }), ..LeaseDeadlines::default() }
     }
 
-    /// Loads up to `most` further sessions. `after` lists those behind one, in the newest state. A session that is
+    /// Loads up to `max` further sessions. `after` lists those behind one, in the newest state. A session that is
     /// created meanwhile may lie before that one, and must be [learned](Leases::learn).
-    pub(super) fn load<I>(&mut self, most: usize, now: Instant, after: impl FnOnce(Option<Uuid>) -> I)
+    pub(super) fn load<I>(&mut self, max: usize, now: Instant, after: impl FnOnce(Option<Uuid>) -> I)
     where
         I: Iterator<Item = (Uuid, SessionStatus)>,
     {
         let Some(LeaseLoadCursor { last }) = self.loading.take() else { return };
         probe!(last.is_some(), "a leader loads its leases in several steps");
-        for (count, (session, status)) in (1..=most).zip(after(last)) {
+        for (count, (session, status)) in (1..=max).zip(after(last)) {
             self.learn(session, status, now);
-            self.loading = (count == most).then_some(LeaseLoadCursor { last: Some(session) });
+            self.loading = (count == max).then_some(LeaseLoadCursor { last: Some(session) });
         }
     }
 
@@ -166,12 +166,12 @@ impl LeaseDeadlines {
         }
     }
 
-    /// Returns up to `most` sessions whose leases have run out. Each is returned only once, because the log then
+    /// Returns up to `max` sessions whose leases have run out. Each is returned only once, because the log then
     /// decides.
-    pub fn expire(&mut self, now: Instant, most: usize) -> Vec<ExpiredLease> {
+    pub fn expire(&mut self, now: Instant, max: usize) -> Vec<ExpiredLease> {
         let Some(term) = self.term else { return Vec::new() };
         let mut expired = Vec::new();
-        while expired.len() < most
+        while expired.len() < max
             && self.next().is_some_and(|until| until <= now)
             && let Some((_, session)) = self.queue.pop_first()
         {
@@ -183,7 +183,7 @@ impl LeaseDeadlines {
         }
         debug_assert!(self.queue.len() <= self.leases.len(), "a lease that is gone still has a timer");
         debug_assert!(
-            expired.len() == most || self.next().is_none_or(|next| now < next),
+            expired.len() == max || self.next().is_none_or(|next| now < next),
             "G4: a lease that has run out is passed over"
         );
         expensive_check(|| self.assert_timers());
@@ -476,8 +476,8 @@ mod tests {
                             model.insert(number, now + TTL);
                         }
                     }
-                    Step::Expire(most) => {
-                        for expiry in leases.expire(now, most) {
+                    Step::Expire(max) => {
+                        for expiry in leases.expire(now, max) {
                             prop_assert_eq!(expiry.term, term);
                             prop_assert!(model[&expiry.session.as_u128()] <= now, "early");
                             prop_assert!(!undecided.contains(&expiry), "twice");

@@ -554,12 +554,12 @@ impl RaftInner {
             false => command,
         };
         let version = command.first_version();
-        let most = max_entry(&command);
+        let max_bytes = max_entry(&command);
         let entry =
             CommandEntry { time: clock.at(self.world.clock.now()), request, command, permissions_index, caller };
         let encoded = codec::encode(&entry).map_err(|e| Error::TooLarge(e.to_string()))?;
         // The message that carries it to a follower has the same limit, and a head.
-        if encoded.len() > most - limits::KIB {
+        if encoded.len() > max_bytes - limits::KIB {
             return Err(Error::TooLarge(format!("the write has {} bytes in the log: split it", encoded.len())));
         }
         upgrade::require(&self.published.view().state, version.max(codec::version(&encoded)))?;

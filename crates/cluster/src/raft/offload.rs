@@ -100,13 +100,13 @@ mod tests {
     #[test]
     fn states_that_are_due_together_take_one_thread() {
         static RUNNING: AtomicUsize = AtomicUsize::new(0);
-        static MOST: AtomicUsize = AtomicUsize::new(0);
+        static PEAK: AtomicUsize = AtomicUsize::new(0);
         static FREED: AtomicUsize = AtomicUsize::new(0);
         struct SlowState;
         impl Drop for SlowState {
             #[allow(clippy::disallowed_methods, reason = "it stands for the work of freeing")]
             fn drop(&mut self) {
-                MOST.fetch_max(RUNNING.fetch_add(1, SeqCst) + 1, SeqCst);
+                PEAK.fetch_max(RUNNING.fetch_add(1, SeqCst) + 1, SeqCst);
                 std::thread::sleep(Duration::from_millis(5));
                 RUNNING.fetch_sub(1, SeqCst);
                 FREED.fetch_add(1, SeqCst);
@@ -120,6 +120,6 @@ mod tests {
             }
         })
         .unwrap();
-        assert_eq!(MOST.load(SeqCst), 1);
+        assert_eq!(PEAK.load(SeqCst), 1);
     }
 }

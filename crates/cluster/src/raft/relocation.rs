@@ -16,13 +16,13 @@ use crate::state::relocation::HeapRelocation;
 impl Raft {
     /// Goes through the state once, and returns whether it has come to the end.
     pub(crate) async fn relocate_values(&self, gauge: &MemoryGauge) -> bool {
-        let (world, (mut least, memory)) = (&self.inner.world, gauge.reading());
+        let (world, (mut min, memory)) = (&self.inner.world, gauge.reading());
         let (mut relocation, bytes) =
             (HeapRelocation::default(), world.entropy.portion(limits::RELOCATION_STEP) as u64);
         while !relocation.is_done() {
             let used = gauge.reading().0;
-            least = least.min(used);
-            if gauge.pressure() >= MemoryPressure::Caches && used - least > 2 * (memory / limits::RELOCATED_DIVISOR) {
+            min = min.min(used);
+            if gauge.pressure() >= MemoryPressure::Caches && used - min > 2 * (memory / limits::RELOCATED_DIVISOR) {
                 return false;
             }
             let step = self.inner.raft.with_state_machine(move |machine| {

@@ -54,7 +54,7 @@ pub(super) async fn send(
             let planned = MemoryPlan::of(NodeMemory::of(world).bytes()).log / 4;
             let window_bytes = planned.min(limits::SNAPSHOT_WINDOW as u64) as usize;
             let [chunk_bytes, window_bytes] =
-                [limits::SNAPSHOT_CHUNK, window_bytes].map(|most| world.entropy.portion(most));
+                [limits::SNAPSHOT_CHUNK, window_bytes].map(|max| world.entropy.portion(max));
             let filling = SnapshotWindowBuilder { chunk_bytes, window_bytes, ..SnapshotWindowBuilder::default() };
             let window = world.blocking(move || window(&state, done, filling)).await;
             let window = window.map_err(|e| Error::Retry(e.to_string()))??;

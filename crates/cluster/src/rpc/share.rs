@@ -88,7 +88,7 @@ impl PeerLimits {
         strangers.saturating_sub(self.before_pressure.fetch_min(strangers, Ordering::Relaxed)) < self.late_connections
     }
 
-    fn most(&self, group: ConnectionGroup) -> usize {
+    fn limit(&self, group: ConnectionGroup) -> usize {
         match group {
             ConnectionGroup::Member(_) | ConnectionGroup::Stranger(_) => limits::RPC_CONNECTIONS_PER_PEER,
             ConnectionGroup::StrangersAt(_) => limits::RPC_CONNECTIONS_PER_ADDRESS.min(self.connections / 2),
@@ -133,7 +133,7 @@ impl PeerPermit {
         let member = shares.service.is_member(&peer);
         let groups = ConnectionGroup::of(&peer, member);
         let mut counts = hold(&shares.counts);
-        if groups.iter().any(|group| counts.get(group).is_some_and(|taken| *taken >= shares.most(*group)))
+        if groups.iter().any(|group| counts.get(group).is_some_and(|taken| *taken >= shares.limit(*group)))
             || (!member
                 && !shares.has_memory_for_stranger(counts.get(&ConnectionGroup::Strangers).copied().unwrap_or(0)))
         {
@@ -141,7 +141,7 @@ impl PeerPermit {
         }
         groups.iter().for_each(|group| *counts.entry(*group).or_default() += 1);
         debug_assert!(
-            groups.iter().all(|group| counts[group] <= shares.most(*group).max(1)),
+            groups.iter().all(|group| counts[group] <= shares.limit(*group).max(1)),
             "a peer has too many connections"
         );
         drop(counts);

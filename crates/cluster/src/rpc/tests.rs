@@ -593,12 +593,12 @@ fn calls_beyond_the_limit_are_put_off_and_nothing_was_done() {
     run(|world| async move {
         let (service, server) = start(&world, &me(1)).await;
         let mut stream = raw(&world, &server, ConnectionPurpose::Calls).await;
-        let most = u32::try_from(limits::RPC_IN_FLIGHT).unwrap();
-        let requests: Vec<u8> = (0..=most).flat_map(|id| bytes(&request(id, HOLD, b""))).collect();
+        let max = u32::try_from(limits::RPC_IN_FLIGHT).unwrap();
+        let requests: Vec<u8> = (0..=max).flat_map(|id| bytes(&request(id, HOLD, b""))).collect();
         stream.write_all(&requests).await.unwrap();
         let mut head = [0; HEAD];
         stream.read_exact(&mut head).await.unwrap();
-        assert_eq!((head[4], &head[6..10]), (FrameType::Error as u8, &most.to_le_bytes()[..]));
+        assert_eq!((head[4], &head[6..10]), (FrameType::Error as u8, &max.to_le_bytes()[..]));
         until(&world, || service.running.load(SeqCst) == limits::RPC_IN_FLIGHT).await;
         drop(stream);
         until(&world, || service.running.load(SeqCst) == 0).await;

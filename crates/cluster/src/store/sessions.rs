@@ -89,10 +89,10 @@ impl Store {
 
     fn checked_ttl(&self, new: &NewSession) -> Result<Duration> {
         let Some(ttl) = new.parsed_ttl().map_err(Error::Request)? else { return Ok(Duration::ZERO) };
-        let (least, most) = (self.inner.settings.session_ttl_min, limits::MAX_SESSION_TTL);
-        if ttl < least || ttl > most {
+        let (min, max) = (self.inner.settings.session_ttl_min, limits::MAX_SESSION_TTL);
+        if ttl < min || ttl > max {
             return Err(Error::Request(format!(
-                "{INVALID_SESSION_TTL} '{}', must be between [{least:?}={most:?}]",
+                "{INVALID_SESSION_TTL} '{}', must be between [{min:?}={max:?}]",
                 new.ttl
             )));
         }

@@ -91,19 +91,19 @@ impl LongChanges {
 
 /// Bounds the changes that a reader examines.
 pub struct ScanBudget {
-    most: usize,
+    max: usize,
     left: usize,
 }
 
 impl ScanBudget {
     /// A revision with more changes than this is [long](LongChanges).
-    pub fn new(most: usize) -> ScanBudget {
-        ScanBudget { most, left: most }
+    pub fn new(max: usize) -> ScanBudget {
+        ScanBudget { max, left: max }
     }
 
     /// Call it after other tasks have run.
     pub fn refill(&mut self) {
-        self.left = self.most;
+        self.left = self.max;
     }
 }
 
@@ -262,10 +262,10 @@ impl KeyChangeStream {
             self.position = revision;
             let mut count = 0;
             let all = iter::from_fn(|| rest.next_if(|change| change.revision == revision));
-            let all = all.take(budget.most.saturating_add(1)).inspect(|_| count += 1);
+            let all = all.take(budget.max.saturating_add(1)).inspect(|_| count += 1);
             let changes = history::net(all.filter(|change| change.key.as_bytes().starts_with(self.prefix.as_bytes())));
             budget.left = budget.left.saturating_sub(count);
-            if count > budget.most {
+            if count > budget.max {
                 let (history, prefix, authorizer) = (table.history().clone(), self.prefix.clone(), Authorizer::open());
                 return Some(HistoryScanResult::Long(LongChanges { revision, history, prefix, authorizer }.into()));
             }

@@ -97,7 +97,7 @@ impl WatchWaiter {
 
 /// The recent changes, oldest first.
 struct RecentChanges {
-    most: usize,
+    max: usize,
     changes: VecDeque<TouchedRow>,
     /// Every change after this revision is in `changes`.
     since: u64,
@@ -114,8 +114,8 @@ impl Default for RecentChanges {
 }
 
 impl RecentChanges {
-    fn after(since: u64, most: usize) -> RecentChanges {
-        RecentChanges { most, changes: VecDeque::new(), since, services: BTreeMap::new(), services_since: since }
+    fn after(since: u64, max: usize) -> RecentChanges {
+        RecentChanges { max, changes: VecDeque::new(), since, services: BTreeMap::new(), services_since: since }
     }
 
     /// Every change of the scope after this revision is in `changes`.
@@ -147,9 +147,9 @@ fn service_of(subject: WatchSubject, key: &Key) -> Option<&[u8]> {
 
 impl WatchIndex {
     /// An index that remembers this many recent changes.
-    pub fn remembering(most: usize) -> Self {
+    pub fn remembering(max: usize) -> Self {
         let inner = Mutex::new(WatchIndexInner {
-            recent: RecentChanges { most, ..RecentChanges::default() },
+            recent: RecentChanges { max, ..RecentChanges::default() },
             ..WatchIndexInner::default()
         });
         WatchIndex { inner, demand: OnceLock::new() }
@@ -179,8 +179,8 @@ impl WatchIndex {
     fn register(self: &Arc<Self>, scope: WatchScope, range: Option<Box<KeyInterval>>) -> Result<WatchRegistration> {
         let mut inner = self.lock();
         if inner.waiting >= limits::MAX_STORE_WAITS {
-            let most = limits::MAX_STORE_WAITS;
-            let reason = format!("this node already holds {most} blocking queries: ask another, or later");
+            let max = limits::MAX_STORE_WAITS;
+            let reason = format!("this node already holds {max} blocking queries: ask another, or later");
             return Err(busy::reported_as(ProblemKind::LimitNear, reason));
         }
         inner.waiting += 1;
@@ -437,13 +437,13 @@ impl WatchIndexInner {
     fn remember(&mut self, touched: &[TouchedRow]) {
         let recent = &mut self.recent;
         // One more than fits, so that `since` moves past those that are left out.
-        recent.changes.extend(touched[touched.len().saturating_sub(recent.most + 1)..].iter().cloned());
-        while recent.changes.len() > recent.most {
+        recent.changes.extend(touched[touched.len().saturating_sub(recent.max + 1)..].iter().cloned());
+        while recent.changes.len() > recent.max {
             if let Some(oldest) = recent.changes.pop_front() {
                 recent.evict(&oldest);
             }
         }
-        if touched.len() > recent.most || recent.services.len() > limits::WATCH_SERVICES {
+        if touched.len() > recent.max || recent.services.len() > limits::WATCH_SERVICES {
             recent.forget_services();
         }
         debug_assert!(recent.services.len() <= limits::WATCH_SERVICES, "too many services are remembered");
@@ -470,7 +470,7 @@ impl StateViewObserver for WatchIndex {
                 expensive_check(|| inner.assert_round(touched));
             }
             None => {
-                inner.recent = RecentChanges::after(view.state.revision(), inner.recent.most);
+                inner.recent = RecentChanges::after(view.state.revision(), inner.recent.max);
                 inner.wake_all();
             }
         }

@@ -45,10 +45,10 @@ impl ValidationBudget {
         if self.allocated.saturating_add(bytes) <= self.max_allocated {
             return Ok(());
         }
-        let most = self.max_allocated / MIB;
+        let max = self.max_allocated / MIB;
         Err(InvalidValue::new(
             1,
-            format!("checking it could take more than {most} MiB of memory: split it, or nest less"),
+            format!("checking it could take more than {max} MiB of memory: split it, or nest less"),
         ))
     }
 

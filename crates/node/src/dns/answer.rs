@@ -73,13 +73,21 @@ pub enum UpstreamNeed {
 
 pub fn answer(question: &Question, context: &AnswerContext<'_>) -> LocalReply {
     let luck = StdRng::seed_from_u64(context.seed);
-    let most = question.most(context.settings);
+    let max_records = question.max_records(context.settings);
     // A resolver can pass on the network of its client.
     let client = question.subnet.map(|subnet| subnet.addr()).or(context.client);
     let asking = near::Asking { agent: context.node, client };
     let followed = vec![question.name.clone()];
-    let mut search =
-        RecordSearch { context, asking, luck, most, followed, unknown: Vec::new(), local: false, failover: None };
+    let mut search = RecordSearch {
+        context,
+        asking,
+        luck,
+        max_records,
+        followed,
+        unknown: Vec::new(),
+        local: false,
+        failover: None,
+    };
     let (answer, better) = match search.name(&question.name, question.kind) {
         Some(answer) if let Some(query) = search.failover.take() => (answer, UpstreamNeed::Failover(query)),
         Some(answer) if search.unknown.is_empty() => (answer, UpstreamNeed::Nothing),
@@ -108,7 +116,7 @@ struct RecordSearch<'a> {
     asking: near::Asking<'a>,
     luck: StdRng,
     /// The largest number of records that is useful.
-    most: usize,
+    max_records: usize,
     /// The name in the question, and the aliases that were followed.
     followed: Vec<DomainName>,
     /// Aliases without known records.
@@ -261,7 +269,7 @@ impl<'a> RecordSearch<'a> {
         instances: impl Iterator<Item = WeightedInstance<'a>>,
     ) -> Vec<DnsRecord> {
         let limit = self.context.settings.dns.a_record_limit;
-        let most = if limit == 0 { self.most } else { self.most.min(limit) };
+        let max_records = if limit == 0 { self.max_records } else { self.max_records.min(limit) };
         let (mut seen, mut records, mut alias) = (BTreeSet::new(), Vec::new(), None);
         for instance in instances {
             match endpoint_of(&instance, name, kind, self.context.translate) {
@@ -273,7 +281,7 @@ impl<'a> RecordSearch<'a> {
                 Some(Endpoint::Alias(to)) => alias = alias.or(Some(to)),
                 None => {}
             }
-            if records.len() == most {
+            if records.len() == max_records {
                 break;
             }
         }
@@ -326,7 +334,7 @@ impl<'a> RecordSearch<'a> {
                 extra_bytes += notes.iter().map(length).sum::<usize>();
                 answer.extra.extend(notes);
             }
-            if answer.records.len() == self.most {
+            if answer.records.len() == self.max_records {
                 break;
             }
         }

@@ -127,13 +127,13 @@ pub async fn send(stream: &mut (impl AsyncWrite + Unpin), message: &[u8]) -> io:
 }
 
 /// Receives a message on a connection. `None` if the connection ends first.
-pub async fn receive(stream: &mut (impl AsyncRead + Unpin), most: usize) -> io::Result<Option<Vec<u8>>> {
+pub async fn receive(stream: &mut (impl AsyncRead + Unpin), max_bytes: usize) -> io::Result<Option<Vec<u8>>> {
     let len = match stream.read_u16().await {
         Ok(len) => usize::from(len),
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
         Err(error) => return Err(error),
     };
-    if len > most {
+    if len > max_bytes {
         return Err(io::ErrorKind::InvalidData.into());
     }
     let mut message = vec![0; len];

@@ -98,7 +98,7 @@ impl Question {
     }
 
     /// The largest number of records that is useful: one more than can be sent, to know that some are missing.
-    pub fn most(&self, settings: &DnsSettings) -> usize {
+    pub fn max_records(&self, settings: &DnsSettings) -> usize {
         // The shortest record has twelve bytes: a pointer, type, class, TTL and length.
         self.limit(settings).unwrap_or(self.max_size() / 12) + 1
     }

@@ -129,8 +129,8 @@ async fn stored_password(call: &EtcdCall, password: String, hashed: &str) -> Res
     } else if !hashed.is_empty() {
         let text = STANDARD.decode(hashed).ok().and_then(|bytes| String::from_utf8(bytes).ok());
         text.filter(|text| PasswordHasher::accepts(text)).map(Secret).ok_or_else(|| {
-            let most = limits::PASSWORD_COSTS.end();
-            let reason = format!("hashedPassword must be a hash of bcrypt in base64, with a cost of at most {most}");
+            let max = limits::PASSWORD_COSTS.end();
+            let reason = format!("hashedPassword must be a hash of bcrypt in base64, with a cost of at most {max}");
             GrpcStatus::new(GrpcCode::InvalidArgument, reason)
         })?
     } else {

@@ -85,7 +85,7 @@ impl RepeatedElement {
 }
 
 /// The most bytes of an element of this length, and of what precedes the next one.
-fn most_bytes(format: WireFormat, length: usize) -> usize {
+fn max_bytes(format: WireFormat, length: usize) -> usize {
     2 * limits::ETCD_ROW_BYTES + if format == WireFormat::Json { length / 3 * 4 } else { length }
 }
 
@@ -313,14 +313,14 @@ impl ChunkedMessageEncoder {
     /// The memory of the next chunk. `None` at the end.
     fn next_capacity(&self, size: usize) -> Option<usize> {
         let first = if let MessagePart::Element(element) = self.parts.front()? { element.length() } else { 0 };
-        Some(size + size / 4 + most_bytes(self.format, first))
+        Some(size + size / 4 + max_bytes(self.format, first))
     }
 
     /// A chunk ends with the element that fills `size`, before one that would exceed its capacity, or after a bounded
     /// number of rows.
     fn next_chunk(&mut self, size: usize, capacity: usize) -> Vec<u8> {
         let (format, mut chunk, mut steps) = (self.format, Vec::with_capacity(capacity), 0);
-        let fits = |chunk: &[u8], length| chunk.len() + most_bytes(format, length) <= capacity;
+        let fits = |chunk: &[u8], length| chunk.len() + max_bytes(format, length) <= capacity;
         while let Some(part) =
             self.parts.front_mut().filter(|_| chunk.len() < size && steps < limits::ETCD_MEASURED_ROWS)
         {

@@ -35,10 +35,10 @@ pub(super) async fn range(
         return Box::pin(sorted_range(call, format, request)).await;
     };
     let keys_only = request.keys_only;
-    let most = call.service.world.entropy.portion(limits::ETCD_WHOLE_LIST);
+    let max = call.service.world.entropy.portion(limits::ETCD_WHOLE_LIST);
     let size = scan
         .rows()
-        .try_fold(0, |size, (key, row)| Some(size + listed_size(key, row, keys_only)).filter(|size| *size <= most));
+        .try_fold(0, |size, (key, row)| Some(size + listed_size(key, row, keys_only)).filter(|size| *size <= max));
     let Some(permit) = size.and_then(|size| call.account.try_acquire(BudgetResource::Responses, size)) else {
         let rows = scanned(scan).map(move |(key, row)| Some(RepeatedElement::Row(listed(&key, &row, keys_only))));
         return Box::pin(chunked::respond(format, call, ChunkedResponse::new(head, Some(RepeatedField::new(rows)))))
@@ -243,9 +243,8 @@ fn operation(txn: &mut EtcdTxn, request: &RequestOp, max_operations: usize) -> R
 fn query(request: &RangeRequest) -> Result<RangeQuery, GrpcStatus> {
     let positive = |number: i64| u64::try_from(number).ok().filter(|number| *number > 0);
     // 0 is no bound.
-    let bounds = |least, most: i64| {
-        (positive(least).unwrap_or(0), if most == 0 { u64::MAX } else { positive(most).unwrap_or(0) })
-    };
+    let bounds =
+        |min, max: i64| (positive(min).unwrap_or(0), if max == 0 { u64::MAX } else { positive(max).unwrap_or(0) });
     let sort = named(
         request.sort_target,
         [SortTarget::Key, SortTarget::Version, SortTarget::Created, SortTarget::Modified, SortTarget::Value],

@@ -111,9 +111,9 @@ pub fn message(headers: &HeaderMap) -> Result<String, HttpError> {
     let Some(value) = headers.get(MESSAGE) else { return Ok(String::new()) };
     let text = percent_encoding::percent_decode(value.as_bytes()).decode_utf8().ok();
     text.filter(|text| text.len() <= limits::MAX_MESSAGE).map(Cow::into_owned).ok_or_else(|| {
-        let most = limits::MAX_MESSAGE;
+        let max = limits::MAX_MESSAGE;
         HttpError::bad_request(format!(
-            "Invalid X-Quorate-Message: expected percent-encoded UTF-8 of at most {most} bytes"
+            "Invalid X-Quorate-Message: expected percent-encoded UTF-8 of at most {max} bytes"
         ))
     })
 }
@@ -445,9 +445,9 @@ mod tests {
 
     #[test]
     fn too_many_parameters_are_refused_before_they_are_stored() {
-        let most = "a&".repeat(limits::MAX_PARAMETERS);
-        assert!(parse(&most).is_ok());
-        let failure = parse(&(most + "a")).err().unwrap();
+        let max = "a&".repeat(limits::MAX_PARAMETERS);
+        assert!(parse(&max).is_ok());
+        let failure = parse(&(max + "a")).err().unwrap();
         assert_eq!(failure.to_string(), "400 Too many query parameters: the limit is 256");
     }
 

@@ -211,9 +211,9 @@ impl<'a> ListResponder<'a> {
             StartedBody::Long(long) => long,
         };
         let permit = account.try_acquire(BudgetResource::Decoded, memory).ok_or(NotRendered::NoCapacity)?;
-        let (reservation, gzip, most) =
+        let (reservation, gzip, max_bytes) =
             (MemoryReservation::new(account, BudgetResource::Responses), self.gzip, context.max_whole_body);
-        let body = self.call.offload().run(move || join(chunks, gzip, most, reservation)).await?;
+        let body = self.call.offload().run(move || join(chunks, gzip, max_bytes, reservation)).await?;
         if !matches!(body, Ok(Some(_))) {
             *own = Some(StreamedBody {
                 chunks: selection.chunks(self.call.style(), self.chunk),
@@ -226,11 +226,11 @@ impl<'a> ListResponder<'a> {
     }
 }
 
-/// The whole body, or `None` if it has more than `most` bytes.
+/// The whole body, or `None` if it has more than `max` bytes.
 fn join(
     chunks: ChunkIterator,
     gzip: bool,
-    most: usize,
+    max_bytes: usize,
     mut reservation: MemoryReservation,
 ) -> Result<Option<EncodedBody>, NotRendered> {
     let (mut compressor, mut body, mut plain) = (gzip.then(GzipCompressor::new), Vec::new(), 0);
@@ -240,7 +240,7 @@ fn join(
             Some(compressor) => compressor.push(chunk.as_deref()),
             None => chunk.unwrap_or_default(),
         };
-        if body.len() + piece.len() > most || plain / limits::WHOLE_BODY_COMPRESSION > most {
+        if body.len() + piece.len() > max_bytes || plain / limits::WHOLE_BODY_COMPRESSION > max_bytes {
             return Ok(None);
         }
         if !reservation.append(&mut body, &piece) {

@@ -135,8 +135,8 @@ impl RunningServer {
     pub(super) async fn shutdown(mut self) {
         if let Some(rpc) = &mut self.rpc {
             // Agents can open new streams all the time, so the end of the last one can take for ever.
-            let most = limits::SHUTDOWN_GRACE + limits::RPC_LINGER;
-            self.store.world().timeout(most, self.service.streams.finish(rpc)).await;
+            let max = limits::SHUTDOWN_GRACE + limits::RPC_LINGER;
+            self.store.world().timeout(max, self.service.streams.finish(rpc)).await;
         }
         // It may have become the leader while it stopped.
         self.raft.step_down().await;
@@ -183,7 +183,7 @@ fn discovery(config: &Config, members: Option<watch::Receiver<GossipMembers>>) -
         addresses: if gossips { Vec::new() } else { configured },
         port: config.ports.server.unwrap_or(limits::SERVER_PORT),
         interval: if gossips { limits::HELLO_INTERVAL } else { join.retry_interval },
-        most: join.retry_max,
+        max_attempts: join.retry_max,
         members,
     }
 }

@@ -41,7 +41,7 @@ pub(super) fn shared(config: &Config) -> SharedSettings {
         ("history.bytes", config.history.bytes.to_string()),
         ("history.revisions", config.history.revisions.to_string()),
         ("limits.kv_max_value_size", limits.kv_max_value_size.to_string()),
-        ("limits.sessions_per_client", text(limits.sessions_per_client.map(|most| most.to_string()).as_deref())),
+        ("limits.sessions_per_client", text(limits.sessions_per_client.map(|max| max.to_string()).as_deref())),
         ("limits.txn_max_req_len", limits.txn_max_req_len.to_string()),
         ("max_query_time", duration(config.max_query_time)),
         ("performance.raft_multiplier", config.performance.raft_multiplier.to_string()),

@@ -39,7 +39,7 @@ pub(super) async fn start(
             join: wan.join.clone(),
             port: if port == 0 { limits::WAN_PORT } else { port },
             interval: wan.retry_interval,
-            most: wan.retry_max,
+            max_attempts: wan.retry_max,
             reconnect: wan.reconnect,
             known: known.clone(),
             rejoin: config.join.rejoin_after_leave,

@@ -145,9 +145,9 @@ fn find_authority(frame: &[u8]) -> Option<Range<usize>> {
 
 /// Takes a number that begins in the last `prefix` bits of a byte.
 fn integer(block: &mut &[u8], prefix: u32) -> Option<usize> {
-    let most = (1 << prefix) - 1;
-    let mut number = usize::from(*block.split_off_first()?) & most;
-    if number < most {
+    let max = (1 << prefix) - 1;
+    let mut number = usize::from(*block.split_off_first()?) & max;
+    if number < max {
         return Some(number);
     }
     for shift in [0, 7, 14, 21] {

@@ -64,9 +64,9 @@ impl PortPlanner {
         capacity.connections = capacity.connections.min(client_connections(budgets.memory()));
         let (world, files) = (&self.context.world, capacity.files.min(self.files));
         self.files -= files;
-        let most = affordable(world.disk.open_files(), capacity.connections, files);
+        let max = affordable(world.disk.open_files(), capacity.connections, files);
         let name = capacity.port;
-        let port = ProtocolPort::new(world, budgets, protocol, capacity, most, self.opened.clone());
+        let port = ProtocolPort::new(world, budgets, protocol, capacity, max, self.opened.clone());
         self.connections.push((name, port.limiter.clone()));
         self.rejections.locked().push(port.rejections.clone());
         port

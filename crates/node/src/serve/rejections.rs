@@ -38,16 +38,16 @@ impl ConnectionRejections {
 
     fn cause(&self, limit: ExceededLimit) -> String {
         let PortCapacity { connections, per_client, per_client_setting, .. } = self.capacity;
-        let most = self.affordable;
-        let grow = match most < connections {
+        let max = self.affordable;
+        let grow = match max < connections {
             true => "raise the limit of open files (ulimit -Hn, or LimitNOFILE in systemd)",
             false => "spread the clients over more nodes",
         };
         match limit {
-            ExceededLimit::Port => format!("the port has its {most} connections; {grow}"),
+            ExceededLimit::Port => format!("the port has its {max} connections; {grow}"),
             ExceededLimit::Memory => "this node is nearly out of memory (limits.memory); spread the clients over more nodes, or give it more memory".into(),
             ExceededLimit::Client => format!(
-                "one address may have {per_client} connections{}, and never the last of the port's {most}; have the client \
+                "one address may have {per_client} connections{}, and never the last of the port's {max}; have the client \
                  reuse its connections, or {grow}",
                 per_client_setting.map(|setting| format!(" ({setting})")).unwrap_or_default()
             ),

@@ -61,8 +61,8 @@ impl LongReply {
             let parts = (0..results.len()).flat_map(move |position| pieces(&results[position], is_multi));
             Box::new(parts.chain(is_multi.then(|| ReplyPiece::of(end))))
         };
-        let most = if is_multi { limits::ZOOKEEPER_REPLY } else { usize::MAX };
-        LongReply::new(to, zxid, measure(body(), most).await?.0, body())
+        let max = if is_multi { limits::ZOOKEEPER_REPLY } else { usize::MAX };
+        LongReply::new(to, zxid, measure(body(), max).await?.0, body())
     }
 
     /// The reply with those paths that begin with a text. `None` if it is too long.
@@ -114,8 +114,8 @@ impl LongReply {
     }
 }
 
-/// The bytes and the number of texts. `None` above `most` bytes.
-async fn measure(pieces: ReplyPieces, most: usize) -> Option<(usize, usize)> {
+/// The bytes and the number of texts. `None` above `max` bytes.
+async fn measure(pieces: ReplyPieces, max_bytes: usize) -> Option<(usize, usize)> {
     let (mut length, mut texts) = (0, 0);
     for (seen, piece) in (1_usize..).zip(pieces) {
         match piece {
@@ -123,7 +123,7 @@ async fn measure(pieces: ReplyPieces, most: usize) -> Option<(usize, usize)> {
             ReplyPiece::Text(text) => (length, texts) = (length + 4 + text.as_bytes().len(), texts + 1),
             ReplyPiece::Skipped => {}
         }
-        if length > most {
+        if length > max_bytes {
             return None;
         }
         if seen.is_multiple_of(limits::ZOOKEEPER_LONG_LIST) {

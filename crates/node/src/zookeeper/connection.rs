@@ -250,7 +250,7 @@ async fn receive(
     account: watch::Receiver<BudgetAccount>,
     inbox: mpsc::Sender<Vec<QueuedRequest>>,
 ) -> Result<(), ConnectionEndReason> {
-    let (world, most) = (&service.world, service.settings.max_request_bytes);
+    let (world, max_bytes) = (&service.world, service.settings.max_request_bytes);
     let acquire = async |resource, amount| {
         let account = account.borrow().clone();
         account.acquire_eventually(resource, amount).await
@@ -259,7 +259,7 @@ async fn receive(
     let (mut reserved, mut arrived) = (None::<(BudgetPermit, Instant)>, world.clock.now());
     loop {
         let (mut whole, mut bytes) = (Vec::new(), 0);
-        while let Some(frame) = frames.take(most)? {
+        while let Some(frame) = frames.take(max_bytes)? {
             bytes += frame.len();
             whole.push(frame);
         }
@@ -276,7 +276,7 @@ async fn receive(
             stats.receive(piece.len());
             inbox.send(piece).await.map_err(|_| ConnectionEndReason::ByClient)?;
         }
-        match (&reserved, frames.length(most)?) {
+        match (&reserved, frames.length(max_bytes)?) {
             (Some((_, deadline)), _) if arrived > *deadline => return Err(ConnectionEndReason::Silent),
             (None, Some(length)) if length > limits::ZOOKEEPER_READ => {
                 reserved = Some((acquire(BudgetResource::Requests, length).await, world.clock.now() + lease.timeout()));

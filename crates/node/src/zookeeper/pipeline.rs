@@ -350,12 +350,12 @@ impl<'a> RequestPipeline<'a> {
         let (mut requests, mut pending, mut bytes) = (Vec::new(), Vec::new(), 0);
         // Each grant to `auth` grows by these.
         let identities: usize = self.session.client.credentials.identities.iter().map(ZooKeeperIdentity::bytes).sum();
-        let most = self.service.world.entropy.portion(limits::ZOOKEEPER_BATCH);
+        let max = self.service.world.entropy.portion(limits::ZOOKEEPER_BATCH);
         while let Some(next) =
             self.queue.front().filter(|next| matches!(next.request.body, ZooKeeperRequestBody::Write(_)))
         {
             bytes += next.bytes + identities * auth_grants(&next.request.body);
-            if self.is_over || requests.len() == most || (bytes > limits::ZOOKEEPER_BATCH_BYTES && !requests.is_empty())
+            if self.is_over || requests.len() == max || (bytes > limits::ZOOKEEPER_BATCH_BYTES && !requests.is_empty())
             {
                 break;
             }

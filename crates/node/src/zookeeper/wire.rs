@@ -217,14 +217,14 @@ impl FrameBuffer {
     }
 
     /// The length of the next frame, once it has arrived.
-    pub fn length(&self, most: usize) -> Result<Option<usize>, MalformedFrame> {
+    pub fn length(&self, max_bytes: usize) -> Result<Option<usize>, MalformedFrame> {
         let length = self.head().map(|head| u32::from_be_bytes(head) as usize);
-        if length > Some(most) { Err(MalformedFrame) } else { Ok(length) }
+        if length > Some(max_bytes) { Err(MalformedFrame) } else { Ok(length) }
     }
 
     /// Takes the next frame, if it is complete.
-    pub fn take(&mut self, most: usize) -> Result<Option<Bytes>, MalformedFrame> {
-        let Some(length) = self.length(most)?.filter(|length| self.0.len() >= 4 + length) else { return Ok(None) };
+    pub fn take(&mut self, max_bytes: usize) -> Result<Option<Bytes>, MalformedFrame> {
+        let Some(length) = self.length(max_bytes)?.filter(|length| self.0.len() >= 4 + length) else { return Ok(None) };
         self.0.advance(4);
         let frame = self.0.split_to(length).freeze();
         if length > limits::ZOOKEEPER_READ {

@@ -217,8 +217,8 @@ impl Authorizer {
     }
 
     /// [`State::returned_bytes`] without the rows of the catalog that the client may not see.
-    pub fn returned_bytes(&self, state: &State, operations: &[TxnOperation], most: usize) -> usize {
-        state.visible_bytes(operations, most, &|result| self.shows_result(result))
+    pub fn returned_bytes(&self, state: &State, operations: &[TxnOperation], max_bytes: usize) -> usize {
+        state.visible_bytes(operations, max_bytes, &|result| self.shows_result(result))
     }
 
     /// Checks a permission.

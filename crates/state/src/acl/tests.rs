@@ -218,12 +218,12 @@ proptest! {
         prop_assert_eq!(all.about(AclResource::Key, name.as_bytes()), of(&name, false).or_else(|| longest(&name)));
         // `allows_all` must agree with the lowest access of all matching rules.
         let permissions = Permissions::new(TokenBearer::Anonymous, all, AccessLevel::Read);
-        let mut least = longest(&name).unwrap_or(AccessLevel::Read);
+        let mut min = longest(&name).unwrap_or(AccessLevel::Read);
         for (rule, _, _) in rules.iter().filter(|(rule, _, _)| rule.starts_with(&name)) {
-            least = [of(rule, false), of(rule, true)].into_iter().flatten().fold(least, AccessLevel::min);
+            min = [of(rule, false), of(rule, true)].into_iter().flatten().fold(min, AccessLevel::min);
         }
         for wanted in [AccessLevel::Read, AccessLevel::List, AccessLevel::Write] {
-            prop_assert_eq!(permissions.allows_all(AclResource::Key, &name, wanted), least >= wanted);
+            prop_assert_eq!(permissions.allows_all(AclResource::Key, &name, wanted), min >= wanted);
         }
     }
 }

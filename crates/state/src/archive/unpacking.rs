@@ -164,9 +164,9 @@ pub(super) fn broken(reason: impl std::fmt::Display) -> Error {
     Error::Request(format!("the backup is damaged: {reason}. Fetch it again, or use another one"))
 }
 
-/// Takes up to `most` bytes from the front of `input`.
-fn take<'a>(input: &mut &'a [u8], most: u64) -> &'a [u8] {
-    let (taken, rest) = input.split_at(most.min(input.len() as u64) as usize);
+/// Takes up to `max` bytes from the front of `input`.
+fn take<'a>(input: &mut &'a [u8], max_bytes: u64) -> &'a [u8] {
+    let (taken, rest) = input.split_at(max_bytes.min(input.len() as u64) as usize);
     *input = rest;
     taken
 }

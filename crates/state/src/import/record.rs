@@ -53,13 +53,13 @@ impl ConsulRecord {
     }
 
     /// Cuts a text that is only for people to this many bytes. Returns whether it was longer.
-    pub fn cut(&mut self, field: &str, most: usize) -> bool {
+    pub fn cut(&mut self, field: &str, max: usize) -> bool {
         let text = self.text(field);
         let Value::Map(fields) = &mut self.0 else { return false };
-        for (_, value) in fields.iter_mut().filter(|(name, _)| text.len() > most && name.as_str() == Some(field)) {
-            *value = text[..text.floor_char_boundary(most)].into();
+        for (_, value) in fields.iter_mut().filter(|(name, _)| text.len() > max && name.as_str() == Some(field)) {
+            *value = text[..text.floor_char_boundary(max)].into();
         }
-        text.len() > most
+        text.len() > max
     }
 
     /// The content, if this is a text.

@@ -50,7 +50,7 @@ impl State {
         TABLES
             .iter()
             .copied()
-            .filter(|table| ceiling(*table, quota).is_some_and(|most| table.footprint(self) >= most))
+            .filter(|table| ceiling(*table, quota).is_some_and(|max| table.footprint(self) >= max))
             .collect()
     }
 

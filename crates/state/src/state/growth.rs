@@ -83,12 +83,11 @@ impl State {
     }
 
     pub(super) fn check_copied_bytes(&self, bytes: u64) -> Result<()> {
-        let (least, most) = REGISTRATION_WORK.into_inner();
-        if bytes <= least {
+        let (min, max) = REGISTRATION_WORK.into_inner();
+        if bytes <= min {
             return Ok(());
         }
-        let limit =
-            self.server_memory().map_or(most, |memory| (memory / REGISTRATION_MEMORY_DIVISOR).clamp(least, most));
+        let limit = self.server_memory().map_or(max, |memory| (memory / REGISTRATION_MEMORY_DIVISOR).clamp(min, max));
         if bytes > limit { Err(Refusal::CopiesTooMuch { limit }) } else { Ok(()) }
     }
 

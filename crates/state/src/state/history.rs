@@ -266,18 +266,18 @@ impl<R: HistoryRow> KeyHistory<R> {
         }
     }
 
-    /// Drops revisions up to this one, but stops when about `most` changes are dropped.
-    pub(super) fn forget(&mut self, revision: u64, most: usize) {
-        let least = self.len().saturating_sub(most);
-        while self.len() > least && self.changes.front().is_some_and(|oldest| oldest.revision <= revision) {
+    /// Drops revisions up to this one, but stops when about `max` changes are dropped.
+    pub(super) fn forget(&mut self, revision: u64, max: usize) {
+        let min = self.len().saturating_sub(max);
+        while self.len() > min && self.changes.front().is_some_and(|oldest| oldest.revision <= revision) {
             self.drop_oldest();
         }
     }
 
-    /// Drops revisions until this many bytes are left, but stops when about `most` changes are dropped.
-    pub(super) fn shrink_towards(&mut self, bytes: u64, most: usize) {
-        let least = self.len().saturating_sub(most);
-        while self.len() > least && self.bytes > bytes {
+    /// Drops revisions until this many bytes are left, but stops when about `max` changes are dropped.
+    pub(super) fn shrink_towards(&mut self, bytes: u64, max: usize) {
+        let min = self.len().saturating_sub(max);
+        while self.len() > min && self.bytes > bytes {
             self.drop_oldest();
         }
     }

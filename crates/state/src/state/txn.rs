@@ -184,17 +184,17 @@ pub struct TxnFailure {
 struct TxnResultCollector {
     list: Vec<OperationResult>,
     size: usize,
-    most: usize,
+    max_bytes: usize,
 }
 
 impl TxnResultCollector {
-    fn up_to(most: usize) -> TxnResultCollector {
-        TxnResultCollector { list: Vec::new(), size: 0, most }
+    fn up_to(max_bytes: usize) -> TxnResultCollector {
+        TxnResultCollector { list: Vec::new(), size: 0, max_bytes }
     }
 
     fn push(&mut self, result: OperationResult) {
         self.size += size(&result);
-        if self.size <= self.most {
+        if self.size <= self.max_bytes {
             self.list.push(result);
         }
     }
@@ -239,22 +239,22 @@ impl State {
         .map_err(|failed| failed.iter().map(TxnFailure::from).collect())
     }
 
-    /// The size of the stored rows that the operations return. Stops counting above `most`.
-    pub fn returned_bytes(&self, operations: &[TxnOperation], most: usize) -> usize {
-        self.visible_bytes(operations, most, &|_| true)
+    /// The size of the stored rows that the operations return. Stops counting above `max_bytes`.
+    pub fn returned_bytes(&self, operations: &[TxnOperation], max_bytes: usize) -> usize {
+        self.visible_bytes(operations, max_bytes, &|_| true)
     }
 
     /// The same with a filter for the rows of the catalog.
     pub(crate) fn visible_bytes(
         &self,
         operations: &[TxnOperation],
-        most: usize,
+        max_bytes: usize,
         shows: &dyn Fn(&OperationResult) -> bool,
     ) -> usize {
         let mut bytes = 0;
         for size in operations.iter().flat_map(|operation| self.result_sizes(operation, shows)) {
             bytes += size;
-            if bytes > most {
+            if bytes > max_bytes {
                 break;
             }
         }
@@ -305,10 +305,10 @@ impl State {
     fn attempt(
         &mut self,
         operations: &[TxnOperation],
-        most_bytes: usize,
+        max_bytes: usize,
         step: &mut CommandExecution<'_>,
     ) -> Result<TxnResultCollector, Vec<FailedOperation>> {
-        let (mut results, mut failures) = (TxnResultCollector::up_to(most_bytes), Vec::new());
+        let (mut results, mut failures) = (TxnResultCollector::up_to(max_bytes), Vec::new());
         // Locks pass on at once, so that the next operation finds them held. But they wait for the last deletion, which
         // could take a lock from its next holder before that one has heard of it (G6).
         let last_deletion = operations.iter().rposition(TxnOperation::deletes);

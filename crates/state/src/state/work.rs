@@ -18,37 +18,37 @@ const UNBOUNDED: usize = usize::MAX;
 const COPIED_ROW_BYTES: u64 = 1024;
 
 impl State {
-    /// About how many rows the entry changes or visits, up to `most`. The estimate takes far less time than that.
-    pub fn work(&self, entry: &CommandEntry, most: usize) -> usize {
+    /// About how many rows the entry changes or visits, up to `max`. The estimate takes far less time than that.
+    pub fn work(&self, entry: &CommandEntry, max: usize) -> usize {
         let may_evict = self.may_evict_many_etcd_changes() || self.may_evict_large_revision();
         if may_evict || self.staging.until().is_some_and(|until| until <= entry.time) {
-            return most;
+            return max;
         }
-        WorkEstimator { state: self, most, is_own: false }.total(&entry.command)
+        WorkEstimator { state: self, max, is_own: false }.total(&entry.command)
     }
 
     /// [`State::work`](super::State::work) that is charged to the command's client. It leaves out the upkeep that any
     /// entry would do in its place, such as dropping old history.
-    pub fn own_work(&self, command: &Command, most: usize) -> usize {
-        WorkEstimator { state: self, most, is_own: true }.total(command)
+    pub fn own_work(&self, command: &Command, max: usize) -> usize {
+        WorkEstimator { state: self, max, is_own: true }.total(command)
     }
 }
 
 struct WorkEstimator<'a> {
     state: &'a State,
-    most: usize,
+    max: usize,
     /// Whether the estimate is charged to the command's client.
     is_own: bool,
 }
 
 impl WorkEstimator<'_> {
     fn total(&self, command: &Command) -> usize {
-        self.command(&command.without_annotation()).max(1).min(self.most)
+        self.command(&command.without_annotation()).max(1).min(self.max)
     }
 
     /// A command whose work is hard to count. It is rarely heavy, so a client may send several at once.
     fn uncounted(&self) -> usize {
-        if self.is_own { self.most / UNCOUNTED_AT_ONCE } else { UNBOUNDED }
+        if self.is_own { self.max / UNCOUNTED_AT_ONCE } else { UNBOUNDED }
     }
 
     fn command(&self, command: &Command) -> usize {
@@ -117,14 +117,14 @@ impl WorkEstimator<'_> {
         }
     }
 
-    /// Each part counts at least 1. It stops at `most`.
+    /// Each part counts at least 1. It stops at `max`.
     fn sum(&self, parts: impl IntoIterator<Item = usize>) -> usize {
-        let add = |sum: usize, part: usize| sum.checked_add(part.max(1)).filter(|sum| *sum < self.most);
+        let add = |sum: usize, part: usize| sum.checked_add(part.max(1)).filter(|sum| *sum < self.max);
         parts.into_iter().try_fold(0, add).unwrap_or(UNBOUNDED)
     }
 
     fn count(&self, rows: impl Iterator) -> usize {
-        let limit = if self.is_own { self.most.min(COUNTED_ROWS) } else { self.most };
+        let limit = if self.is_own { self.max.min(COUNTED_ROWS) } else { self.max };
         Some(rows.take(limit).count()).filter(|count| *count < limit).unwrap_or(UNBOUNDED)
     }
 

@@ -53,8 +53,8 @@ pub trait File: Send + Sync {
 /// An exclusive lock on a file. It ends when it is dropped, or when the process ends.
 pub trait Lock: Send + Sync {}
 
-pub(super) fn too_large(most: usize) -> io::Error {
-    io::Error::new(io::ErrorKind::FileTooLarge, format!("larger than {} MiB", most >> 20))
+pub(super) fn too_large(max_bytes: usize) -> io::Error {
+    io::Error::new(io::ErrorKind::FileTooLarge, format!("larger than {} MiB", max_bytes >> 20))
 }
 
 #[async_trait]
@@ -64,11 +64,11 @@ pub trait Disk: Send + Sync {
     async fn create_shared(&self, path: &Path) -> io::Result<Arc<dyn File>> {
         self.open(path, OpenMode::Create).await
     }
-    /// Reads a file of a user to its end, also a pipe. `FileTooLarge` if it has more than `most` bytes.
-    async fn read_all(&self, path: &Path, most: usize) -> io::Result<Vec<u8>> {
+    /// Reads a file of a user to its end, also a pipe. `FileTooLarge` if it has more than `max` bytes.
+    async fn read_all(&self, path: &Path, max_bytes: usize) -> io::Result<Vec<u8>> {
         let file = self.open(path, OpenMode::Read).await?;
-        let size = usize::try_from(file.size().await?).ok().filter(|size| *size <= most);
-        file.read_at(0, size.ok_or_else(|| too_large(most))?).await
+        let size = usize::try_from(file.size().await?).ok().filter(|size| *size <= max_bytes);
+        file.read_at(0, size.ok_or_else(|| too_large(max_bytes))?).await
     }
     /// The names in a directory, in ascending order.
     async fn list(&self, dir: &Path) -> io::Result<Vec<String>>;

@@ -33,10 +33,10 @@ pub trait Entropy: Send + Sync {
         if bound == 0 { 0 } else { self.u64() % bound }
     }
 
-    /// The size of a batch, a chunk, a window or a cache, where every size from 1 to `most` is correct. The real world
+    /// The size of a batch, a chunk, a window or a cache, where every size from 1 to `max` is correct. The real world
     /// takes the largest. A simulated one can draw a small size, so that its small states reach the bound.
-    fn portion(&self, most: usize) -> usize {
-        most
+    fn portion(&self, max: usize) -> usize {
+        max
     }
 
     /// How long to try before giving up, where giving up earlier is correct, too. The real world takes the whole time.

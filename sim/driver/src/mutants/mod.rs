@@ -103,12 +103,12 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
     mutants.iter().for_each(|mutant| print_row(mutant, &format!("{:<36}", fates[&mutant.name])));
     let found = fates.values().filter(|fate| fate.found.is_some()).count();
     let survived = fates.values().filter(|fate| fate.found.is_none() && fate.survived > 0).count();
-    let [least, most] = wilson_interval(found, names.len());
+    let [min, max] = wilson_interval(found, names.len());
     println!(
         "\n{found} mutants were found, {survived} survived, and {} were not reached.",
         names.len() - found - survived
     );
-    println!("With 95 % confidence, these seeds find {least:.0} to {most:.0} % of such mutants.");
+    println!("With 95 % confidence, these seeds find {min:.0} to {max:.0} % of such mutants.");
     Ok(is_sound)
 }
 

@@ -274,8 +274,8 @@ impl<'a> Checker<'a> {
     /// One model for each set of permissions that a token has in these moments. The newest comes first.
     fn with_other_permissions(&self, token: &str, window: RangeInclusive<usize>) -> impl Iterator<Item = &Model> {
         let is_manager = self.setup.management.as_ref().is_none_or(|secret| secret == token);
-        let most = if is_manager { 1 } else { usize::MAX };
-        let mut models = Vec::from_iter(self.models(window).map(|(model, _)| model).take(most));
+        let max = if is_manager { 1 } else { usize::MAX };
+        let mut models = Vec::from_iter(self.models(window).map(|(model, _)| model).take(max));
         models.dedup_by_key(|model| model.permission_sources(token));
         models.into_iter()
     }

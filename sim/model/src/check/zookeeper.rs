@@ -289,10 +289,10 @@ impl<'a> Follower<'a> {
             let violation = Violation::new("Z2", "a reply promises the events up to a zxid that it has not seen");
             return Err(violation.exchange(request, format!("at most {}", self.zxid), zxid));
         } else if !is_stateless {
-            let (least, most) = (self.zxid.max(moments[first].entry.zxid), moments[received.entries].entry.zxid);
-            if !(least..=most).contains(&zxid) {
+            let (min, max) = (self.zxid.max(moments[first].entry.zxid), moments[received.entries].entry.zxid);
+            if !(min..=max).contains(&zxid) {
                 let violation = Violation::new("Z1", "a reply has a zxid that it may not show");
-                return Err(violation.exchange(request, format!("{least} to {most}"), zxid));
+                return Err(violation.exchange(request, format!("{min} to {max}"), zxid));
             }
             let listeners = self.possible(self.reached, received);
             self.compare_events(zxid, &listeners).map_err(|violation| violation.with("request", request))?;

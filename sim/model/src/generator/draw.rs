@@ -37,8 +37,8 @@ impl Choose for RandomDraw<'_> {
 
 impl RandomDraw<'_> {
     /// Up to so many values.
-    pub fn some(&self, most: u64, one: impl Fn(&Self) -> Value) -> Value {
-        (0..self.below(most + 1)).map(|_| one(self)).collect()
+    pub fn some(&self, max: u64, one: impl Fn(&Self) -> Value) -> Value {
+        (0..self.below(max + 1)).map(|_| one(self)).collect()
     }
 
     /// Each of these names, or not.

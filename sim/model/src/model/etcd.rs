@@ -126,8 +126,8 @@ fn range(model: &Model, asked: &Value) -> Value {
     let count = found.len();
     found.retain(|row| {
         let fits = |field: &str| {
-            let [least, most] = ["min", "max"].map(|bound| number(&asked[format!("{bound}_{field}")]));
-            number(&row[field]) >= least && (most == 0 || number(&row[field]) <= most)
+            let [min, max] = ["min", "max"].map(|bound| number(&asked[format!("{bound}_{field}")]));
+            number(&row[field]) >= min && (max == 0 || number(&row[field]) <= max)
         };
         asked["count_only"] != true && fits("mod_revision") && fits("create_revision")
     });

@@ -177,13 +177,13 @@ impl<'a> Client<'a> {
     }
 
     /// Reads a response until its end or its silence, or until it has so many bytes.
-    pub async fn read(&self, open: &mut Open, most: usize, mut timeout: Duration) -> Reply {
+    pub async fn read(&self, open: &mut Open, max: usize, mut timeout: Duration) -> Reply {
         let (world, mut reply) = (&self.server.local, Reply::default());
         match open {
             Open::Done(reply) => return std::mem::take(reply),
             Open::Http(stream) => {
                 let mut buffer = vec![0; 64 << 10];
-                while reply.bytes < most
+                while reply.bytes < max
                     && let Some(Ok(length @ 1..)) = world.timeout(timeout, stream.read(&mut buffer)).await
                 {
                     reply.head += &String::from_utf8_lossy(&buffer[..length.min(HEAD.saturating_sub(reply.bytes))]);
@@ -193,7 +193,7 @@ impl<'a> Client<'a> {
                 reply.is_success = reply.head.starts_with("HTTP/1.1 2") && !reply.head.contains("\n{\"error\":");
             }
             Open::Grpc(stream) => {
-                while reply.bytes < most
+                while reply.bytes < max
                     && let Some(Some(Ok(data))) = world.timeout(timeout, stream.data()).await
                 {
                     let _ = stream.flow_control().release_capacity(data.len());
@@ -216,9 +216,9 @@ impl<'a> Client<'a> {
         reply
     }
 
-    pub async fn send(&self, message: &Message, most: usize) -> Reply {
+    pub async fn send(&self, message: &Message, max: usize) -> Reply {
         let mut open = self.open(message).await;
-        let reply = self.read(&mut open, most, TIMEOUT).await;
+        let reply = self.read(&mut open, max, TIMEOUT).await;
         if let (Open::ZooKeeper(stream), Message::ZooKeeper { is_new_session: false, bytes }) = (open, message) {
             let has_ended = reply.head.is_empty() || bytes[8..12] == opcode::CLOSE_SESSION.to_be_bytes();
             self.session.replace((!has_ended).then_some(stream));

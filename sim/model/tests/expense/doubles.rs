@@ -128,8 +128,8 @@ impl Entropy for Choices {
         self.random.fill(buffer);
     }
 
-    fn portion(&self, most: usize) -> usize {
-        most.div_ceil(self.batch_divisor)
+    fn portion(&self, max: usize) -> usize {
+        max.div_ceil(self.batch_divisor)
     }
 
     /// Without any time, no request could arrive while heavy entries wait.

@@ -24,10 +24,9 @@ impl Findings {
             if scale.is_some_and(|scale: usize| scale != script::scale()) {
                 continue;
             }
-            let (item, most) =
-                item.split_once(" up to ").map_or((item, 0), |(item, most)| (item, most.parse().unwrap()));
+            let (item, max) = item.split_once(" up to ").map_or((item, 0), |(item, max)| (item, max.parse().unwrap()));
             match self.0.get(item) {
-                Some((size, _)) if *size <= most => drop(self.0.remove(item)),
+                Some((size, _)) if *size <= max => drop(self.0.remove(item)),
                 None if script::only().is_none() => {
                     errors.push(format!("{item}: nothing is found, so remove this line from exceptions.txt"));
                 }

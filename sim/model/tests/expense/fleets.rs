@@ -182,9 +182,9 @@ pub async fn run(site: &Arc<Site>) -> Findings {
         let [idle, frozen] = [idle, idle + frozen - state].map(|bytes| bytes.max(0).cast_unsigned() / CLIENTS);
         println!("{name}: {} KiB while idle, {} KiB while frozen", idle >> 10, frozen >> 10);
         let planned = PLANNED[0] + waits * PLANNED[1];
-        for (phase, bytes, most) in [("idle", idle, planned), ("frozen", frozen, planned + FROZEN)] {
-            if bytes > most {
-                let description = format!("{} KiB for each client, and {} are planned", bytes >> 10, most >> 10);
+        for (phase, bytes, max) in [("idle", idle, planned), ("frozen", frozen, planned + FROZEN)] {
+            if bytes > max {
+                let description = format!("{} KiB for each client, and {} are planned", bytes >> 10, max >> 10);
                 findings.add(format!("{phase} {name}"), bytes as u64 >> 10, description);
             }
         }

@@ -121,8 +121,8 @@ impl StateViewObserver for Entries {
         let visits = visits::total() - ENTRY_START.get();
         ASIDE.set(ASIDE.get() + visits);
         let before = hold(&self.0).replace(state.clone());
-        let most = (visits / VISITS_PER_ROW) as usize + 1;
-        let estimate = aside(|| before.map_or(most, |before| before.work(entry, most)));
+        let max = (visits / VISITS_PER_ROW) as usize + 1;
+        let estimate = aside(|| before.map_or(max, |before| before.work(entry, max)));
         // The server has no such copy of the command.
         let inner = uncounted(|| name(&entry.command.without_annotation()));
         COST.with_borrow_mut(|cost| {

@@ -154,8 +154,8 @@ impl Search<'_> {
     async fn vary_parameters(&mut self, route: &HttpRoute, seed: &Probe) {
         let mut has_filter = false;
         for (name, request) in variants::parameters(route, &seed.request) {
-            let most = if matches!(name, "pretty" | "filter") { usize::MAX } else { IMPATIENT };
-            has_filter |= self.send(&Probe { request, ..seed.clone() }, most).await.1.is_success && name == "filter";
+            let max = if matches!(name, "pretty" | "filter") { usize::MAX } else { IMPATIENT };
+            has_filter |= self.send(&Probe { request, ..seed.clone() }, max).await.1.is_success && name == "filter";
         }
         if route.declares("filter") && !has_filter {
             self.findings.add(
@@ -222,7 +222,7 @@ impl Search<'_> {
     }
 
     /// Measures one request, whose client reads at most so many bytes. A refusal must be cheap, too.
-    async fn send(&mut self, probe: &Probe, most: usize) -> (Cost, Reply) {
+    async fn send(&mut self, probe: &Probe, max: usize) -> (Cost, Reply) {
         self.sent += 1;
         for step in &probe.before {
             if let Err(failure) = Box::pin(self.client.run(step, if step.count == 1 { self.sent } else { 0 })).await {
@@ -240,7 +240,7 @@ impl Search<'_> {
         let message = client.encode(&probe.request, self.sent);
         let (cost, (reply, events)) = measure(async {
             let events = watches.iter_mut().map(|watch| client.read(watch, usize::MAX, Duration::from_secs(2)));
-            let both = join(client.send(&message, most), join_all(events)).await;
+            let both = join(client.send(&message, max), join_all(events)).await;
             client.server.sleep(0.015).await;
             both
         })

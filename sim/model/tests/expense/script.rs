@@ -50,7 +50,7 @@ impl Step {
 
     /// The same with so many tenths of its count.
     pub fn scaled(&self, tenths: usize) -> Step {
-        let count = self.real_count.map_or(self.count, |most| (self.count * scale()).min(most) * tenths / 10);
+        let count = self.real_count.map_or(self.count, |max| (self.count * scale()).min(max) * tenths / 10);
         Step { count: count.max(1), ..self.clone() }
     }
 }

@@ -9,7 +9,7 @@ use crate::script::{self, Step};
 /// A little less than the largest body of Consul's API.
 pub const BODY_BYTES: usize = 480 << 10;
 /// A little less than the objects that a body may have.
-const MOST_ITEMS: usize = 16_000;
+const MAX_ITEMS: usize = 16_000;
 /// Deep enough for each type, but not for a type that contains itself.
 const DEPTH: usize = 7;
 
@@ -73,7 +73,7 @@ impl Site {
     pub fn largest(&self, bytes: usize) -> usize {
         match &self.shape {
             Shape::Text(_) => bytes / 4 * 3,
-            Shape::List(item) | Shape::Map(item) => (bytes / (item.len() + 16)).min(MOST_ITEMS),
+            Shape::List(item) | Shape::Map(item) => (bytes / (item.len() + 16)).min(MAX_ITEMS),
         }
     }
 

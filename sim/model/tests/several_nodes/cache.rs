@@ -26,8 +26,8 @@ async fn register(t: &Testbed, port: u64) -> Checked {
 async fn responds(client: &Client<'_>, target: &str, port: u64, ages: Option<[u64; 2]>) -> Checked<HttpResponse> {
     let response = client.send(&format!("GET {target}"), Value::Null).await;
     let has_port = response.body[0]["ServicePort"] == port || response.body["Nodes"][0]["Service"]["Port"] == port;
-    let has_age = ages
-        .map_or(response.age.is_none(), |[least, most]| response.age.is_some_and(|age| (least..=most).contains(&age)));
+    let has_age =
+        ages.map_or(response.age.is_none(), |[min, max]| response.age.is_some_and(|age| (min..=max).contains(&age)));
     let is_marked = response.cache.as_deref() == Some(if ages.is_some() { "HIT" } else { "MISS" });
     ensure!(has_port && has_age && is_marked, "{target} lacks the port {port} or the age {ages:?}: {response:?}")
         .map(|()| response)

@@ -25,8 +25,8 @@ impl Entropy for SmallPortions {
         self.0.fill(buffer);
     }
 
-    fn portion(&self, most: usize) -> usize {
-        most.div_ceil(64)
+    fn portion(&self, max: usize) -> usize {
+        max.div_ceil(64)
     }
 }
 

@@ -65,9 +65,9 @@ async fn cost_of(t: &Testbed, what: &str, request: (&'static str, &str)) -> Chec
     measure(t, what, SECONDS * RATE, pace(t, leader, request, SECONDS * RATE)).await
 }
 
-fn at_most(what: &str, cost: Cost, most: Cost) -> Checked {
-    let is_within = cost.iter().zip(most).all(|(cost, most)| *cost <= most);
-    ensure!(is_within, "{what} costs {cost:.1?} polls of the leader, polls of a follower, and packets: above {most:?}")
+fn at_most(what: &str, cost: Cost, max: Cost) -> Checked {
+    let is_within = cost.iter().zip(max).all(|(cost, max)| *cost <= max);
+    ensure!(is_within, "{what} costs {cost:.1?} polls of the leader, polls of a follower, and packets: above {max:?}")
 }
 
 /// The figures include the background work of their time.

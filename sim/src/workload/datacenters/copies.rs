@@ -170,16 +170,16 @@ impl Copies {
             self.compared.fetch_add(1, Ordering::Relaxed);
             let written = hold(&self.versions).get(source).cloned().unwrap_or_default();
             let due = written.iter().rfind(|(at, _)| Some(*at) < complete).map(|(_, version)| *version);
-            let least = seen.max(due.unwrap_or(0));
-            let since = hold(&self.first_sent).get(&(source.into(), least)).copied().unwrap_or_default();
+            let min = seen.max(due.unwrap_or(0));
+            let since = hold(&self.first_sent).get(&(source.into(), min)).copied().unwrap_or_default();
             // Only dc1 restores backups in the storm. Its own keys go on from there, and its copies jump to their source.
             let has_version = |backup: &State| {
                 let saved = backup.kv().get(format!("{source}/n").as_bytes()).map_or(0, |row| row.flags);
                 saved == version || (source == HOME && saved < version)
             };
-            if version < least && !client.shared.restore_explains(since, has_version) {
+            if version < min && !client.shared.restore_explains(since, has_version) {
                 let reason =
-                    format!("the copy of {source} has version {version}, had {seen}, and must have {least} by now");
+                    format!("the copy of {source} has version {version}, had {seen}, and must have {min} by now");
                 client.shared.contradict("D3", reason);
             }
             seen = version;

@@ -205,8 +205,8 @@ impl SimConnections {
     }
 
     /// The longest latency of a datagram.
-    pub fn set_latency(&self, most: Duration) {
-        hold(&self.post).latency = most;
+    pub fn set_latency(&self, max_latency: Duration) {
+        hold(&self.post).latency = max_latency;
     }
 
     /// Loses so many of a thousand datagrams; `None`: as many as ever.

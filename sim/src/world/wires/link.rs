@@ -103,8 +103,8 @@ impl Inbound {
     fn take(&mut self, stream: &mut (impl AsyncRead + Unpin), now: Duration, cx: &mut Context<'_>) {
         let mut space = [0; SEGMENT];
         while self.next.is_some_and(|next| next <= now) && self.bytes < WINDOW {
-            let most = hold(&self.link).bandwidth.map_or(SEGMENT, |bandwidth| (bandwidth / SEGMENTS) as usize);
-            let mut part = ReadBuf::new(&mut space[..most.clamp(1, SEGMENT)]);
+            let max_bytes = hold(&self.link).bandwidth.map_or(SEGMENT, |bandwidth| (bandwidth / SEGMENTS) as usize);
+            let mut part = ReadBuf::new(&mut space[..max_bytes.clamp(1, SEGMENT)]);
             let Poll::Ready(read) = Pin::new(&mut *stream).poll_read(cx, &mut part) else { return };
             let (len, mut link) = (part.filled().len(), hold(&self.link));
             let sent = link.send(len, now);

@@ -146,9 +146,9 @@ fn failure(host: &RolloutHost) -> String {
 }
 
 /// Such as `12 of 14 hosts have 812; web-3 failed: …; web-4 has dropped out`.
-fn summary(hosts: &[RolloutHost], target: &RolloutTarget, least: usize) -> String {
+fn summary(hosts: &[RolloutHost], target: &RolloutTarget, min: usize) -> String {
     let applied = with_state(hosts, HostState::Applied).count();
-    let all = hosts.len().max(least);
+    let all = hosts.len().max(min);
     let count = match &*target.change.draft {
         "" => format!("{applied} of {all} hosts have {}", target.revision),
         draft => format!("{applied} of {all} canaries have the draft {draft:?}"),

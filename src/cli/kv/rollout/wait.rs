@@ -167,7 +167,7 @@ impl RolloutWaitFlags {
         cx.out.flush()?;
         let timeout = self.timeout.map_or(limits::ROLLOUT_TIMEOUT, |timeout| timeout.to_std().unwrap_or_default());
         let deadline = cx.world.clock.now() + timeout;
-        let least = self.hosts.unwrap_or(1);
+        let min = self.hosts.unwrap_or(1);
         let draft = &target.change.draft;
         let mut options = ReadOptions::default();
         let mut printed = String::new();
@@ -193,10 +193,10 @@ impl RolloutWaitFlags {
                     options.index = rollout.index;
                     checked = rollout.data.folder_revision;
                     let hosts = target.affected(rollout.data.hosts);
-                    let summary = summary(&hosts, target, least);
+                    let summary = summary(&hosts, target, min);
                     missing = some(hosts.iter().filter(|host| self.awaits(host)).map(|host| host.host.clone()), ", ");
                     let has_failed = with_state(&hosts, HostState::Failed).next().is_some();
-                    if has_failed || (missing.is_empty() && with_state(&hosts, HostState::Applied).count() >= least) {
+                    if has_failed || (missing.is_empty() && with_state(&hosts, HostState::Applied).count() >= min) {
                         warn_of_canaries(cx, &hosts)?;
                         writeln!(cx.text_out(), "{summary}")?;
                         return Ok(RolloutWaitOutcome::Ended(RolloutWaitResult {

@@ -205,8 +205,8 @@ impl FolderSyncer {
                 continue;
             };
             // Hosts that have lost their cluster together must not return together.
-            let most = u64::try_from(backoff.advance().as_millis()).unwrap_or(u64::MAX);
-            let pause = Duration::from_millis(most - cx.world.entropy.below(most / 2));
+            let max = u64::try_from(backoff.advance().as_millis()).unwrap_or(u64::MAX);
+            let pause = Duration::from_millis(max - cx.world.entropy.below(max / 2));
             let _ = writeln!(
                 cx.err,
                 "Warning: {}; the files stay, next try in {pause:?}",

@@ -13,7 +13,7 @@ use crate::state::index::OrdMap;
 pub(super) struct RegistrationQuota {
     sizes: OrdMap<RegistrationId, usize>,
     used: usize,
-    most: Option<usize>,
+    max: Option<usize>,
 }
 
 impl RegistrationQuota {
@@ -43,7 +43,7 @@ pub(super) fn definition_size(definition: &impl Serialize) -> usize {
 
 impl LocalState {
     pub(in crate::agent) fn limit_memory(&mut self, bytes: u64) {
-        self.quota.most = usize::try_from(bytes).ok();
+        self.quota.max = usize::try_from(bytes).ok();
     }
 
     /// With the longest output, because a report is never refused. Neither is maintenance, so it counts as nothing.
@@ -65,12 +65,12 @@ impl LocalState {
         let old: usize = sizes.iter().map(|(item, _)| self.quota.size(item)).sum();
         let growth = sizes.iter().map(|(_, size)| size).sum::<usize>().saturating_sub(old);
         let is_limited = growth > 0 && matches!(origin, DefinitionOrigin::New(DefinitionSource::Program));
-        match self.quota.most.filter(|most| is_limited && self.quota.used + growth > *most) {
+        match self.quota.max.filter(|max| is_limited && self.quota.used + growth > *max) {
             None => Ok(()),
-            Some(most) => Err(RegistrationError::Denied(format!(
+            Some(max) => Err(RegistrationError::Denied(format!(
                 "the services and checks of this agent have used up their {} MiB of its memory (limits.memory): deregister \
                  some, register at another agent, or give this agent more memory",
-                most / limits::MIB
+                max / limits::MIB
             ))),
         }
     }

@@ -69,9 +69,9 @@ impl LocalState {
         if matches!(origin, DefinitionOrigin::New(DefinitionSource::Program))
             && checks.len() > limits::REGISTERED_CHECKS
         {
-            let most = limits::REGISTERED_CHECKS;
+            let max = limits::REGISTERED_CHECKS;
             return Err(RegistrationError::Invalid(format!(
-                "a request has at most {most} checks: register the others one by one"
+                "a request has at most {max} checks: register the others one by one"
             )));
         }
         let mut service = taken::service(&definition).map_err(RegistrationError::Invalid)?;

@@ -75,13 +75,13 @@ impl LocalState {
 
     /// Takes the failing checks of the node that are due, if a service is next. The catalog must have them first, or the
     /// service would pass for a moment.
-    pub(in crate::agent) fn unsent_failures(&mut self, now: Instant, most: usize) -> Vec<RegistrationId> {
-        let mut due = self.unsent.order.iter().take_while(|(when, _)| *when <= now).take(most);
+    pub(in crate::agent) fn unsent_failures(&mut self, now: Instant, max: usize) -> Vec<RegistrationId> {
+        let mut due = self.unsent.order.iter().take_while(|(when, _)| *when <= now).take(max);
         let Some((next, _)) = due.find(|(_, item)| matches!(item, RegistrationId::Service(_))) else {
             return Vec::new();
         };
         let earlier = self.node_failures().filter(|item| self.unsent.times.get(item).is_some_and(|when| when <= next));
-        let taken = Vec::from_iter(earlier.take(most));
+        let taken = Vec::from_iter(earlier.take(max));
         probe!(!taken.is_empty(), "failing checks of a node are synced before its services");
         taken.iter().for_each(|item| _ = self.unsent.remove(item));
         taken
@@ -109,12 +109,12 @@ impl LocalState {
         self.unsent.order.get_min().map(|(when, _)| *when)
     }
 
-    /// Takes the items that are due, about `most` of them. A service comes with its checks, so that nobody sees it
+    /// Takes the items that are due, about `max` of them. A service comes with its checks, so that nobody sees it
     /// without them. If sending fails, call [`schedule_sync`](Local::tell) again.
-    pub fn unsent(&mut self, now: Instant, most: usize) -> Vec<RegistrationId> {
+    pub fn unsent(&mut self, now: Instant, max: usize) -> Vec<RegistrationId> {
         // Each item is copied several times on its way, so many large ones would double the memory of an agent.
         let (mut taken, mut bytes) = (Vec::new(), 0);
-        while taken.len() < most
+        while taken.len() < max
             && bytes < crate::limits::SYNC_BYTES
             && self.next_unsent().is_some_and(|when| when <= now)
         {

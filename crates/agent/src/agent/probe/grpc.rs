@@ -19,7 +19,7 @@ use crate::tls;
 use crate::world::World;
 
 /// The most bytes of a response. Its only field takes two.
-const MOST: usize = 1024;
+const MAX_MESSAGE_BYTES: usize = 1024;
 /// The bytes before a message: a flag for compression, and the length.
 const HEAD: usize = 5;
 /// The status "serving". Others are unknown (0), not serving (2) and unknown service (3).
@@ -88,7 +88,7 @@ async fn ask(sender: client::SendRequest<Bytes>, request: Request<()>, request_b
     let mut message = Vec::new();
     while let Some(data) = body.data().await {
         message.extend_from_slice(&data.map_err(io::Error::other)?);
-        if message.len() > MOST {
+        if message.len() > MAX_MESSAGE_BYTES {
             return Err(io::Error::other("its answer is too long for one about health"));
         }
     }

@@ -84,7 +84,7 @@ pub async fn look(world: &World, probe_request: &ProbeRequest<'_>, timeout: Dura
     ProbeResult { status: judge(status), output: format!("{what}: {phrase} Output: {}", body.text()) }
 }
 
-/// Fetches a document of at most `most` bytes. A redirect may leave neither its host nor HTTPS.
+/// Fetches a document of at most `max` bytes. A redirect may leave neither its host nor HTTPS.
 ///
 /// # Errors
 /// With the URL. A status other than 2xx is no error.
@@ -92,20 +92,20 @@ pub(crate) async fn fetch_response(
     world: &World,
     probe_request: &ProbeRequest<'_>,
     timeout: Duration,
-    most: usize,
+    max_bytes: usize,
 ) -> Result<FetchedResponse, String> {
     let (mut status, mut body) = (None, Vec::new());
     let mut keep = |part: &[u8]| {
         body.extend(part);
-        body.len() <= most
+        body.len() <= max_bytes
     };
     let asked = ask(world, probe_request, RedirectPolicy::SameHost, timeout, &mut status, &mut keep);
     let asked = super::within(world, timeout, asked).await;
     let about = |what: &str| format!("{} {}: {what}", probe_request.method, without_password(probe_request.url));
     asked.map_err(|error| about(&reason(&error)))?;
     let HttpResponseHead { status, phrase, challenge } = status.ok_or_else(|| about("there is no response"))?;
-    if body.len() > most {
-        return Err(about(&format!("the answer has more than {most} bytes ({phrase})")));
+    if body.len() > max_bytes {
+        return Err(about(&format!("the answer has more than {max_bytes} bytes ({phrase})")));
     }
     Ok(FetchedResponse { summary: about(&phrase), status, challenge, body })
 }

@@ -11,21 +11,21 @@ const CHUNK: usize = 8 * 1024;
 pub struct OutputTail {
     /// Has up to twice as many bytes as needed, so that they are moved less often.
     retained: Vec<u8>,
-    most: usize,
+    max_bytes: usize,
     total: u64,
 }
 
 impl OutputTail {
     /// Keeps this many bytes.
-    pub fn new(most: usize) -> OutputTail {
-        OutputTail { retained: Vec::new(), most, total: 0 }
+    pub fn new(max_bytes: usize) -> OutputTail {
+        OutputTail { retained: Vec::new(), max_bytes, total: 0 }
     }
 
     pub fn push(&mut self, bytes: &[u8]) {
         self.total += bytes.len() as u64;
-        let bytes = &bytes[bytes.len().saturating_sub(self.most)..];
-        if self.retained.len() + bytes.len() > 2 * self.most {
-            let old = (self.retained.len() + bytes.len() - self.most).min(self.retained.len());
+        let bytes = &bytes[bytes.len().saturating_sub(self.max_bytes)..];
+        if self.retained.len() + bytes.len() > 2 * self.max_bytes {
+            let old = (self.retained.len() + bytes.len() - self.max_bytes).min(self.retained.len());
             self.retained.drain(..old);
         }
         self.retained.extend_from_slice(bytes);
@@ -34,16 +34,16 @@ impl OutputTail {
     /// Reads a stream until it ends.
     ///
     /// # Errors
-    /// The stream fails, or has more than `most` bytes.
-    pub async fn read(&mut self, stream: &mut (impl AsyncRead + Unpin), most: u64) -> io::Result<()> {
+    /// The stream fails, or has more than `max_bytes` bytes.
+    pub async fn read(&mut self, stream: &mut (impl AsyncRead + Unpin), max_bytes: u64) -> io::Result<()> {
         let mut chunk = vec![0; CHUNK];
         loop {
             match stream.read(&mut chunk).await? {
                 0 => return Ok(()),
                 read => self.push(&chunk[..read]),
             }
-            if self.total > most {
-                return Err(io::Error::other(format!("it printed more than {most} bytes, and was ended")));
+            if self.total > max_bytes {
+                return Err(io::Error::other(format!("it printed more than {max_bytes} bytes, and was ended")));
             }
         }
     }
@@ -55,8 +55,8 @@ impl OutputTail {
 
     /// The last bytes as text, without a character that was cut in half.
     pub fn text(&self) -> String {
-        let mut last = &self.retained[self.retained.len().saturating_sub(self.most)..];
-        if self.total > self.most as u64 {
+        let mut last = &self.retained[self.retained.len().saturating_sub(self.max_bytes)..];
+        if self.total > self.max_bytes as u64 {
             // A character has at most three bytes of continuation in UTF-8.
             let cut = last.iter().take(3).take_while(|byte| **byte & 0xc0 == 0x80).count();
             last = &last[cut..];
@@ -66,10 +66,10 @@ impl OutputTail {
 
     /// The same text. If bytes are missing, the first line says so.
     pub fn report(&self) -> String {
-        if self.total <= self.most as u64 {
+        if self.total <= self.max_bytes as u64 {
             return self.text();
         }
-        format!("Captured {} of {} bytes\n...\n{}", self.most, self.total, self.text())
+        format!("Captured {} of {} bytes\n...\n{}", self.max_bytes, self.total, self.text())
     }
 }
 
@@ -79,15 +79,15 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn it_keeps_the_end(chunks: Vec<Vec<u8>>, most in 0_usize..40) {
-            let mut tail = OutputTail::new(most);
+        fn it_keeps_the_end(chunks: Vec<Vec<u8>>, max_bytes in 0_usize..40) {
+            let mut tail = OutputTail::new(max_bytes);
             for chunk in &chunks {
                 tail.push(chunk);
-                proptest::prop_assert!(tail.retained.len() <= 2 * most);
+                proptest::prop_assert!(tail.retained.len() <= 2 * max_bytes);
             }
             let all = chunks.concat();
             proptest::prop_assert_eq!(tail.total(), all.len() as u64);
-            proptest::prop_assert!(tail.retained.ends_with(&all[all.len().saturating_sub(most)..]));
+            proptest::prop_assert!(tail.retained.ends_with(&all[all.len().saturating_sub(max_bytes)..]));
         }
     }
 

@@ -107,9 +107,9 @@ impl OidcVerifier {
     }
 
     fn key(&self, client_nonce: &str) -> Result<OidcFlowKey, String> {
-        let least = limits::OIDC_NONCE_MIN;
-        if self.config.client_secret.is_empty() && client_nonce.len() < least {
-            return Err(format!("the method has no client secret: send a random ClientNonce of {least} bytes or more"));
+        let min = limits::OIDC_NONCE_MIN;
+        if self.config.client_secret.is_empty() && client_nonce.len() < min {
+            return Err(format!("the method has no client secret: send a random ClientNonce of {min} bytes or more"));
         }
         Ok(OidcFlowKey::new(&self.method, &self.config.client_secret, client_nonce))
     }

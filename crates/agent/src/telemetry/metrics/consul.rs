@@ -133,12 +133,12 @@ pub fn extend_json(document: &mut serde_json::Value, all: &[ConsulMetric], setti
             }
             ConsulMetricValue::Timer(times) => {
                 let recent = || times.recent.iter().copied();
-                let [least, most] = [recent().min(), recent().max()].map(|time| millis(time.unwrap_or_default()));
+                let [min, max] = [recent().min(), recent().max()].map(|time| millis(time.unwrap_or_default()));
                 let (count, sum) = (times.total.times, millis(times.total.took));
                 let mean = millis(recent().sum()) / times.recent.len().max(1) as f64;
                 (
                     "Samples",
-                    json!({"Name": name, "Count": count, "Sum": sum, "Min": least, "Max": most, "Mean": mean, "Labels": {}}),
+                    json!({"Name": name, "Count": count, "Sum": sum, "Min": min, "Max": max, "Mean": mean, "Labels": {}}),
                 )
             }
         };

@@ -45,7 +45,7 @@ pub struct ServerDiscovery {
     /// The pause between two rounds without a response.
     pub interval: Duration,
     /// The server gives up after this many intervals without a response. 0 means never.
-    pub most: u32,
+    pub max_attempts: u32,
     /// Whether a server that has left its cluster joins it again by itself. Otherwise it uses only `addresses`.
     pub rejoin: bool,
     /// The members of the datacenter, if the node uses gossip. The server also sends hellos to the servers among them.
@@ -125,13 +125,13 @@ impl JoiningServer {
 
     /// Gives up if nobody has responded for as long as `retry_max` allows.
     fn gives_up(&self, silence: Duration) -> bool {
-        let ServerDiscovery { addresses, interval, most, .. } = &self.discovery;
+        let ServerDiscovery { addresses, interval, max_attempts, .. } = &self.discovery;
         // Measures the time and not the rounds, because rounds can be closer together than the interval.
-        if *most == 0 || addresses.is_empty() || silence < *interval * *most {
+        if *max_attempts == 0 || addresses.is_empty() || silence < *interval * *max_attempts {
             return false;
         }
         self.gave_up.send_replace(Some(Error::Operator(format!(
-            "no server to join has answered for {most} times {interval:?} (retry_max, retry_interval): {}. Check \
+            "no server to join has answered for {max_attempts} times {interval:?} (retry_max, retry_interval): {}. Check \
              whether they run, and whether this node can reach their server ports",
             addresses.join(", ")
         ))));

@@ -109,8 +109,8 @@ impl Raft {
     /// Whether a majority of the voters responds to this leader's heartbeats.
     pub(crate) fn hears_majority(&self) -> bool {
         let (own, silence) = (self.inner.joining.id, self.silence());
-        let most = 2 * self.heartbeat() + limits::MAJORITY_SILENCE;
-        let heard = |id: &Uuid| *id == own || silence.get(id).copied().flatten().is_some_and(|silence| silence <= most);
+        let max = 2 * self.heartbeat() + limits::MAJORITY_SILENCE;
+        let heard = |id: &Uuid| *id == own || silence.get(id).copied().flatten().is_some_and(|silence| silence <= max);
         let voters: Vec<Uuid> = self.inner.raft.voter_ids().collect();
         voters.iter().filter(|id| heard(id)).count() > voters.len() / 2
     }

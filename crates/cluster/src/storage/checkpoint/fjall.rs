@@ -308,9 +308,9 @@ impl CheckpointGenerations {
         let Some(mut current) = self.current.take() else { return Ok(()) };
         let mut old = Vec::from_iter(current.tables().into_iter().flatten());
         let mut copied = None;
-        let most = size_of_dir(&self.dir).saturating_add(space);
+        let max = size_of_dir(&self.dir).saturating_add(space);
         while !old.is_empty() {
-            if copied.is_some() && size_of_dir(&self.dir) > most {
+            if copied.is_some() && size_of_dir(&self.dir) > max {
                 return Err(io::Error::from(io::ErrorKind::StorageFull).into());
             }
             copied = current.copy_piece(copied, piece_bytes)?;

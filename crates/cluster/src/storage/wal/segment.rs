@@ -125,11 +125,11 @@ impl SegmentManager {
             match order {
                 Some(None) => return,
                 Some(Some(SegmentCommand::Retire(sequence))) => self.retire(sequence).await,
-                Some(Some(SegmentCommand::Prepare(sequence, least, reply))) => wanted = Some((sequence, least, reply)),
+                Some(Some(SegmentCommand::Prepare(sequence, min, reply))) => wanted = Some((sequence, min, reply)),
                 None => {}
             }
-            let Some((sequence, least, reply)) = wanted.take() else { continue };
-            match self.prepare(sequence, self.capacity.max(least)).await {
+            let Some((sequence, min, reply)) = wanted.take() else { continue };
+            match self.prepare(sequence, self.capacity.max(min)).await {
                 Ok(segment) => {
                     shared.set_full(None);
                     // If the writer has failed, the next start finds the unused segment.
@@ -137,7 +137,7 @@ impl SegmentManager {
                 }
                 Err(error) => {
                     shared.set_full(Some(error));
-                    wanted = Some((sequence, least, reply));
+                    wanted = Some((sequence, min, reply));
                 }
             }
         }

@@ -105,12 +105,12 @@ impl AuthorizedWriter<'_> {
 }
 
 /// Splits edits into parts of about this size. A larger edit is a part of its own.
-fn parts(edits: Vec<KeyEdit>, most: usize) -> Vec<Vec<KeyEdit>> {
+fn parts(edits: Vec<KeyEdit>, max: usize) -> Vec<Vec<KeyEdit>> {
     let (mut parts, mut size) = (Vec::<Vec<KeyEdit>>::new(), 0);
     for edit in edits {
         size += edit.size();
         match parts.last_mut() {
-            Some(part) if size <= most => part.push(edit),
+            Some(part) if size <= max => part.push(edit),
             _ => {
                 size = edit.size();
                 parts.push(vec![edit]);

@@ -100,7 +100,7 @@ impl AuthorizedStream {
     fn is_fresh(&self) -> bool {
         let raft = self.store.0.store.raft();
         match self.options.max_stale {
-            Some(most) => !raft.lags() || raft.last_contact().is_some_and(|age| age < most),
+            Some(max_age) => !raft.lags() || raft.last_contact().is_some_and(|age| age < max_age),
             None => !raft.lags() || self.options.consistency == ReadConsistency::Stale,
         }
     }

@@ -27,10 +27,10 @@ impl RevisionSnapshotCache {
         RevisionSnapshotCache { world: world.clone(), cached: Mutex::new(Lru::counting(limits::ETCD_SNAPSHOTS)) }
     }
 
-    /// The keys at a revision. `None` if that would visit more than `most` changes, or the history lacks them.
-    pub fn get(&self, keys: &EtcdKeySpace, revision: u64, most: usize) -> Option<KeySpaceSnapshot> {
+    /// The keys at a revision. `None` if that would visit more than `max` changes, or the history lacks them.
+    pub fn get(&self, keys: &EtcdKeySpace, revision: u64, max: usize) -> Option<KeySpaceSnapshot> {
         let cached = self.lock().get(&revision).map(|cached| cached.snapshot.clone());
-        let snapshot = cached.or_else(|| self.derive(keys, revision, most))?;
+        let snapshot = cached.or_else(|| self.derive(keys, revision, max))?;
         let evicted = self.lock().insert(
             revision,
             CachedSnapshot { snapshot: snapshot.clone(), used: self.world.clock.now() },
@@ -41,7 +41,7 @@ impl RevisionSnapshotCache {
         Some(snapshot)
     }
 
-    fn derive(&self, keys: &EtcdKeySpace, revision: u64, most: usize) -> Option<KeySpaceSnapshot> {
+    fn derive(&self, keys: &EtcdKeySpace, revision: u64, max: usize) -> Option<KeySpaceSnapshot> {
         let history = keys.history();
         let (base, snapshot) = {
             let all = self.lock();
@@ -50,7 +50,7 @@ impl RevisionSnapshotCache {
             (base, all.peek(&base).map_or_else(|| keys.snapshot(), |cached| cached.snapshot.clone()))
         };
         let mut between = history.after(base.min(revision)).take_while(|change| change.revision <= base.max(revision));
-        let is_near = most >= history.len() || between.nth(most).is_none();
+        let is_near = max >= history.len() || between.nth(max).is_none();
         is_near.then(|| keys.snapshot_from((base, snapshot), revision))?
     }
 

@@ -90,9 +90,9 @@ impl ZooKeeperStore {
             pages.flatten().peekable()
         }));
         from_fn(move || {
-            let least = tables.iter_mut().filter_map(Peekable::peek).min().cloned()?;
-            tables.iter_mut().for_each(|paths| drop(paths.next_if_eq(&least)));
-            Some(least)
+            let min = tables.iter_mut().filter_map(Peekable::peek).min().cloned()?;
+            tables.iter_mut().for_each(|paths| drop(paths.next_if_eq(&min)));
+            Some(min)
         })
     }
 }

@@ -317,12 +317,12 @@ impl<'a> SchemaCompiler<'a> {
             keywords.extend(number(exclusive).map(|limit| SchemaKeyword::Bound { limit, side, is_exclusive: true }));
         }
         keywords.extend(number("multipleOf").map(SchemaKeyword::MultipleOf));
-        for (kind, least, most) in [
+        for (kind, min, max) in [
             ("string", "minLength", "maxLength"),
             ("array", "minItems", "maxItems"),
             ("object", "minProperties", "maxProperties"),
         ] {
-            let range = self.count(schema, least).unwrap_or(0)..=self.count(schema, most).unwrap_or(usize::MAX);
+            let range = self.count(schema, min).unwrap_or(0)..=self.count(schema, max).unwrap_or(usize::MAX);
             keywords.extend((range != (0..=usize::MAX)).then_some(SchemaKeyword::Length(kind, range)));
         }
         if let Some(text) = self.text(schema, "pattern") {
@@ -368,8 +368,8 @@ impl<'a> SchemaCompiler<'a> {
             keywords.push(SchemaKeyword::Items { prefix, rest });
         }
         if let Some(target) = self.subschema(schema, "contains") {
-            let most = self.count(schema, "maxContains").unwrap_or(usize::MAX);
-            let count = self.count(schema, "minContains").unwrap_or(1)..=most;
+            let max = self.count(schema, "maxContains").unwrap_or(usize::MAX);
+            let count = self.count(schema, "minContains").unwrap_or(1)..=max;
             keywords.push(SchemaKeyword::Contains { target, count, evaluates: self.draft >= 2020 });
         }
     }

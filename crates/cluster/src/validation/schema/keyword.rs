@@ -134,9 +134,9 @@ impl SchemaKeyword {
 
 fn between(range: &RangeInclusive<usize>) -> String {
     match (*range.start(), *range.end()) {
-        (least, usize::MAX) => format!("at least {least}"),
-        (0, most) => format!("at most {most}"),
-        (least, most) => format!("{least} to {most}"),
+        (min, usize::MAX) => format!("at least {min}"),
+        (0, max) => format!("at most {max}"),
+        (min, max) => format!("{min} to {max}"),
     }
 }
 

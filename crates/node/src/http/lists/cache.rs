@@ -204,12 +204,12 @@ impl ListQuery {
             .ok_or_else(offload::busy)
     }
 
-    /// Stops as soon as the rows have more than `most` bytes, or the reservation cannot grow.
+    /// Stops as soon as the rows have more than `max` bytes, or the reservation cannot grow.
     fn encode_rows(
         &self,
         (state, permissions, style): (&State, Permissions, Style),
         keys: BTreeSet<Key>,
-        (reservation, most): (&mut MemoryReservation, usize),
+        (reservation, max_bytes): (&mut MemoryReservation, usize),
     ) -> Result<Vec<EncodedRow>, ListUnavailable> {
         let filtered = FilteredByAclFlag::default();
         let authorizer = Authorizer::new(permissions, filtered.clone());
@@ -220,7 +220,7 @@ impl ListQuery {
             let mut array = Vec::new();
             for chunk in document.chunks(style, limits::LIST_CHUNK) {
                 bytes += chunk.len();
-                if bytes > most {
+                if bytes > max_bytes {
                     return Err(ListUnavailable::TooLarge);
                 }
                 if !reservation.grow_to(bytes) {
@@ -315,12 +315,12 @@ impl CachedList {
         let is_long = call.is_long(keys.len() + if is_rebuilt { query.table.count(view.state.catalog()) } else { 0 });
         let query = query.clone();
         let permissions = permissions.clone();
-        let (style, most) = (call.style(), call.context.max_whole_body);
+        let (style, max_bytes) = (call.style(), call.context.max_whole_body);
         let mut reservation = MemoryReservation::new(&call.account, BudgetResource::Responses);
         let encode = move || {
             let mut keys = keys;
             keys.extend(if is_rebuilt { query.table.keys(view.state.catalog()) } else { Vec::new() });
-            let rows = query.encode_rows((&view.state, permissions, style), keys, (&mut reservation, most));
+            let rows = query.encode_rows((&view.state, permissions, style), keys, (&mut reservation, max_bytes));
             rows.map(|rows| (rows, reservation))
         };
         let (rows, _reservation) = call.offload().run_if(is_long, encode).await??;
@@ -339,12 +339,12 @@ impl CachedList {
     }
 
     /// Adds the delta that is applied next. Drops old ones that together cost more than a snapshot would.
-    fn record(&mut self, delta: Delta, most: usize) {
+    fn record(&mut self, delta: Delta, max: usize) {
         self.snapshot = None;
         self.delta_bytes += delta.size();
         self.deltas.push_back((self.rows.digest(), delta));
-        let most_bytes = limits::LIST_OVERHEAD + self.rows.bytes() / limits::LIST_COMPRESSION;
-        while self.deltas.len() > most || self.delta_bytes > most_bytes {
+        let max_bytes = limits::LIST_OVERHEAD + self.rows.bytes() / limits::LIST_COMPRESSION;
+        while self.deltas.len() > max || self.delta_bytes > max_bytes {
             self.delta_bytes -= self.deltas.pop_front().map_or(0, |(_, delta)| delta.size());
         }
     }

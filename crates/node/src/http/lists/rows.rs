@@ -167,18 +167,18 @@ impl Delta {
         Delta { is_deflated, bytes: if is_deflated { deflated } else { plain }.into_boxed_slice().into() }
     }
 
-    /// `None` if the edits have more than `most` bytes.
+    /// `None` if the edits have more than `max` bytes.
     ///
     /// # Errors
     /// The bytes are no edits.
-    pub fn decode(&self, most: usize) -> Result<Option<Vec<Edit>>, InvalidDelta> {
+    pub fn decode(&self, max_bytes: usize) -> Result<Option<Vec<Edit>>, InvalidDelta> {
         let mut inflated = Vec::new();
         if self.is_deflated {
-            let mut decoder = DeflateDecoder::new(&self.bytes[..]).take(most as u64 + 1);
+            let mut decoder = DeflateDecoder::new(&self.bytes[..]).take(max_bytes as u64 + 1);
             decoder.read_to_end(&mut inflated).map_err(|_| InvalidDelta)?;
         }
         let plain = if self.is_deflated { &inflated[..] } else { &self.bytes[..] };
-        (plain.len() <= most).then(|| postcard::from_bytes(plain).map_err(|_| InvalidDelta)).transpose()
+        (plain.len() <= max_bytes).then(|| postcard::from_bytes(plain).map_err(|_| InvalidDelta)).transpose()
     }
 
     pub fn size(&self) -> usize {

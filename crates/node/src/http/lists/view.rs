@@ -351,11 +351,11 @@ impl ViewPoller {
             }
             probe!(!update.is_snapshot && !deltas.is_empty(), "a client agent applies a delta to its view");
             let bytes = deltas.iter().map(Delta::size).sum::<usize>() * limits::LIST_COMPRESSION;
-            let most = self.views.max_list;
+            let max = self.views.max_list;
             let apply = move || {
                 for delta in deltas {
-                    rows.apply(delta.decode(most)?.ok_or(PollError::Overloaded)?)?;
-                    if rows.bytes() > most {
+                    rows.apply(delta.decode(max)?.ok_or(PollError::Overloaded)?)?;
+                    if rows.bytes() > max {
                         return Err(PollError::Overloaded);
                     }
                 }

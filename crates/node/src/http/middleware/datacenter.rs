@@ -128,7 +128,7 @@ async fn read_json(
     incoming: &RoutedRequest,
     body: Body,
 ) -> Result<(Bytes, Body, Option<BodyPermits>), HttpError> {
-    let most = match context.backend {
+    let max_bytes = match context.backend {
         _ if !can_name_datacenter(incoming) => return Ok((Bytes::new(), body, None)),
         DataBackend::Server(_) => context.config.max_body.max(context.config.max_value),
         DataBackend::Client(_) if body.size_hint().exact().is_some_and(|size| size <= limits::CARRIED_BODY as u64) => {
@@ -136,7 +136,7 @@ async fn read_json(
         }
         DataBackend::Client(_) => return Ok((Bytes::new(), body, None)),
     };
-    let limit = BodyLimit::new("Request body", most, "limits.txn_max_req_len");
+    let limit = BodyLimit::new("Request body", max_bytes, "limits.txn_max_req_len");
     let (bytes, permits) = context.read_in_transit(incoming, body, &limit).await?;
     Ok((bytes.clone(), Body::from(bytes), Some(permits)))
 }

@@ -203,7 +203,7 @@ mod tests {
 
     #[test]
     fn a_refused_body_is_drained_within_bounds_unless_the_client_waits_for_our_word() {
-        for (expect, least, most) in [(false, limits::DRAIN_BYTES, limits::DRAIN_BYTES + 4096), (true, 0, 4096)] {
+        for (expect, min, max) in [(false, limits::DRAIN_BYTES, limits::DRAIN_BYTES + 4096), (true, 0, 4096)] {
             let (world, _clock) = test_world();
             let pulled = Arc::new(AtomicUsize::new(0));
             let counter = pulled.clone();
@@ -215,7 +215,7 @@ mod tests {
             let result = read(&world, &headers, Body::from_stream(endless), &LIMIT).now_or_never().unwrap();
             assert!(result.is_err());
             let pulled = pulled.load(Ordering::Relaxed);
-            assert!((least..=most).contains(&pulled), "{pulled}");
+            assert!((min..=max).contains(&pulled), "{pulled}");
         }
     }
 }

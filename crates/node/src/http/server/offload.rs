@@ -145,12 +145,12 @@ impl BackgroundRunner {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Error> {
         let permit = self.pool.queue.take(self.client, timeout).await.ok_or_else(busy)?;
-        let most = self.steps.as_ref().map_or(REQUEST_STEPS, |left| left.load(Relaxed));
+        let max_steps = self.steps.as_ref().map_or(REQUEST_STEPS, |left| left.load(Relaxed));
         let cancel = CancelFlag(Arc::default());
         let cancelled = cancel.0.clone();
         let piece = move || {
             let _permit = permit;
-            if cancelled.load(Relaxed) { (None, 0) } else { steps::metered(most, Some(cancelled), work) }
+            if cancelled.load(Relaxed) { (None, 0) } else { steps::metered(max_steps, Some(cancelled), work) }
         };
         let (result, spent) = self.pool.world.blocking(piece).await.map_err(|lost| Error::Retry(lost.to_string()))?;
         if let Some(left) = &self.steps {

@@ -91,15 +91,15 @@ mod tests {
     #[test]
     fn what_is_long_ago_is_remembered_in_fewer_moments_and_never_forgotten() {
         let activity = ActivityHistory::default();
-        let most = ACTIVITY_MOMENTS as u64;
-        for time in 1..=10 * most {
+        let max = ACTIVITY_MOMENTS as u64;
+        for time in 1..=10 * max {
             activity.note(Moment { time, index: time, writes: 0, reads: 0 });
         }
         let times: Vec<u64> = activity.since(0).iter().map(|moment| moment.time).collect();
         assert!(times.len() <= ACTIVITY_MOMENTS && times.is_sorted());
         assert_eq!(times[0], 1);
-        let newest: Vec<u64> = (10 * most - most / 4..=10 * most).collect();
+        let newest: Vec<u64> = (10 * max - max / 4..=10 * max).collect();
         assert!(times.ends_with(&newest), "the newest are all there");
-        assert_eq!(activity.since(10 * most - 1).len(), 1);
+        assert_eq!(activity.since(10 * max - 1).len(), 1);
     }
 }

@@ -62,9 +62,9 @@ async fn keys(call: ServerCall) -> HandlerResult {
     if let Some(after) = call.query.bytes("after").filter(|_| one.is_none()) {
         range.from = range.from.max(Key::from(&[after, &[0]].concat()[..]));
     }
-    let most = limits::ETCD_LISTED_KEYS as u64;
+    let max = limits::ETCD_LISTED_KEYS as u64;
     let query = RangeQuery {
-        limit: Some(call.query.number("limit")?.map_or(most, |limit| limit.min(most))),
+        limit: Some(call.query.number("limit")?.map_or(max, |limit| limit.min(max))),
         ..RangeQuery::all(range)
     };
     let authorized = |state: &State, authorizer: &Authorizer| {

@@ -398,6 +398,6 @@ fn check_named(key: &Key) -> Result<(), HttpError> {
 pub fn page_limit(query: &QueryParams) -> Result<Option<usize>, HttpError> {
     let Some(text) = query.text("limit") else { return Ok(None) };
     let limit = text.parse().ok().filter(|limit| (1..=limits::MAX_PAGE).contains(limit));
-    let most = limits::MAX_PAGE;
-    limit.map(Some).ok_or_else(|| HttpError::bad_request(format!("Invalid limit {text:?}: expected 1 to {most}")))
+    let max = limits::MAX_PAGE;
+    limit.map(Some).ok_or_else(|| HttpError::bad_request(format!("Invalid limit {text:?}: expected 1 to {max}")))
 }

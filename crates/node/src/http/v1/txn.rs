@@ -176,8 +176,8 @@ async fn measure(call: &HttpCall, seen: Option<AuthorizedState>, plan: TxnPlan) 
     };
     let (size, operations) = call.offload().run(count).await?;
     if size > limits::MAX_TXN_ANSWER {
-        let most = limits::MAX_TXN_ANSWER / limits::MIB;
-        let text = format!("The keys that this transaction reads have more than {most} MiB: read them in parts");
+        let max_bytes = limits::MAX_TXN_ANSWER / limits::MIB;
+        let text = format!("The keys that this transaction reads have more than {max_bytes} MiB: read them in parts");
         return Err(HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
     }
     Ok(TxnPlan { operations, size })
@@ -321,11 +321,11 @@ fn translated(
     Ok(if failures.is_empty() { Ok(operations) } else { Err(failures) })
 }
 
-fn check_size(key: &str, size: usize, most: usize) -> Result<(), HttpError> {
-    if size <= most {
+fn check_size(key: &str, size: usize, max_bytes: usize) -> Result<(), HttpError> {
+    if size <= max_bytes {
         return Ok(());
     }
-    let text = format!("Value for key {key:?} is {} ({size} > {most} bytes)", phrase::TOO_LARGE);
+    let text = format!("Value for key {key:?} is {} ({size} > {max_bytes} bytes)", phrase::TOO_LARGE);
     Err(HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text))
 }
 

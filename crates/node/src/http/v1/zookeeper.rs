@@ -59,8 +59,8 @@ async fn nodes(call: ServerCall) -> HandlerResult {
     let text = |name| call.query.bytes(name).filter(|text| !text.is_empty()).map(String::from_utf8_lossy);
     let path = text("path").unwrap_or(path::ROOT.into()).into_owned();
     let after = text("after").unwrap_or_default().into_owned();
-    let most = limits::ZOOKEEPER_LISTED_NODES;
-    let limit = call.query.number("limit")?.map_or(most, |limit| limit.min(most as u64) as usize);
+    let max = limits::ZOOKEEPER_LISTED_NODES;
+    let limit = call.query.number("limit")?.map_or(max, |limit| limit.min(max as u64) as usize);
     let authorized = |state: &State, authorizer: &Authorizer| {
         readable(state, authorizer, &path)?;
         Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(WatchSubject::Znode) })

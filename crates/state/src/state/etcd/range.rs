@@ -87,7 +87,7 @@ impl RangeQuery {
     }
 
     fn selects(&self, row: &EtcdKeyRow) -> bool {
-        let within = |(least, most), revision| (least..=most).contains(&revision);
+        let within = |(min, max), revision| (min..=max).contains(&revision);
         within(self.modified, row.mod_revision) && within(self.created, row.create_revision)
     }
 }
@@ -186,7 +186,7 @@ impl Table<EtcdKeyRow> {
 
     /// The end of its range that a descending query with a limit needs, with one more key to show that others follow.
     fn last_keys(&self, query: &RangeQuery) -> Option<KeyRange> {
-        let has_filter = [query.modified, query.created].iter().any(|(least, most)| *least > 0 || *most < u64::MAX);
+        let has_filter = [query.modified, query.created].iter().any(|(min, max)| *min > 0 || *max < u64::MAX);
         if query.sort != SortTarget::Key || !query.descending || has_filter {
             return None;
         }

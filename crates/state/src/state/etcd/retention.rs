@@ -43,8 +43,8 @@ impl State {
     /// `None` if the history has a fixed size, or fits any quota.
     fn etcd_history_capacity(&self) -> Option<u64> {
         let history = &self.etcd.history;
-        let (least, most) = ETCD_HISTORY_RESERVE.into_inner();
-        if history.bytes() <= least
+        let (min, max) = ETCD_HISTORY_RESERVE.into_inner();
+        if history.bytes() <= min
             || history.bounds().bytes != EtcdKeySpace::HISTORY_WITHIN_QUOTA
             || !self.semantics().quota_bounds_etcd_history()
         {
@@ -52,7 +52,7 @@ impl State {
         }
         let quota = self.storage_quota().unwrap_or(DEFAULT_QUOTA);
         let quota = self.server_memory().map_or(quota, |memory| quota.min(memory / ETCD_HISTORY_MEMORY_DIVISOR));
-        let reserve = (quota / ETCD_HISTORY_RESERVE_DIVISOR).clamp(least, most);
+        let reserve = (quota / ETCD_HISTORY_RESERVE_DIVISOR).clamp(min, max);
         Some(quota.saturating_sub(self.stored_bytes()).max(reserve))
     }
 }

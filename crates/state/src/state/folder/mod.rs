@@ -165,9 +165,9 @@ impl KeyChangeTracking {
     pub fn changed(this: &mut Arc<KeyChangeTracking>, key: &Key, row: Option<&KvRow>, step: &mut CommandExecution<'_>) {
         KeyChangeTracking::clear_expiry(this, key);
         this.note_change(key, step);
-        let most = this.rules.versions_of(key.as_bytes());
-        if most > 0 {
-            Arc::make_mut(this).versions.record(key, row, most, step);
+        let max = this.rules.versions_of(key.as_bytes());
+        if max > 0 {
+            Arc::make_mut(this).versions.record(key, row, max, step);
         }
     }
 

@@ -61,18 +61,18 @@ impl State {
         self.deleted_within(prefix, revision, usize::MAX)
     }
 
-    /// The same, but also `None` if it would have to look at more than `most` changes.
-    pub fn deleted_within(&self, prefix: &[u8], revision: u64, most: usize) -> Option<BTreeSet<Key>> {
+    /// The same, but also `None` if it would have to look at more than `max` changes.
+    pub fn deleted_within(&self, prefix: &[u8], revision: u64, max: usize) -> Option<BTreeSet<Key>> {
         let is_gone = |key: &Key| key.as_bytes().starts_with(prefix) && !self.is_file(key);
         // A change without a key is not one of a file.
         let gone = |changed: &mut dyn Iterator<Item = Option<Key>>| {
-            let found = (&mut *changed).take(most).flatten().filter(is_gone).collect();
+            let found = (&mut *changed).take(max).flatten().filter(is_gone).collect();
             changed.next().is_none().then_some(found)
         };
         let history = self.kv.history();
         if revision < self.epoch || revision > self.revision.max(1) {
             None
-        } else if self.folder_revision(prefix) <= revision || self.has_lost_no_file(prefix, revision, most) {
+        } else if self.folder_revision(prefix) <= revision || self.has_lost_no_file(prefix, revision, max) {
             Some(BTreeSet::new())
         } else if self.rules().versioned_since(prefix).is_some_and(|since| since <= revision) {
             gone(&mut self.versions().rows.newer(&escaped(prefix), revision).map(|(key, _)| Some(split(key).0)))
@@ -84,11 +84,11 @@ impl State {
     }
 
     /// Whether that is certain without the past. A file that gets the flags of a lock leaves no tombstone.
-    fn has_lost_no_file(&self, prefix: &[u8], revision: u64, most: usize) -> bool {
+    fn has_lost_no_file(&self, prefix: &[u8], revision: u64, max: usize) -> bool {
         let mut written = self.kv.written_since(prefix, revision).enumerate();
         self.kv.tombstones.newest_around(prefix) <= revision
             && (!self.semantics().folders_spare_locks()
-                || written.all(|(position, (_, row))| position < most && !is_lock_flags(row.flags)))
+                || written.all(|(position, (_, row))| position < max && !is_lock_flags(row.flags)))
     }
 
     /// The keys with a prefix as they were at a revision, or without `recurse` only that one key. The table can have

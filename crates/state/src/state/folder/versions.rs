@@ -150,7 +150,7 @@ impl KeyVersionTable {
     }
 
     /// Adds a version, and drops those beyond the most that the key keeps.
-    pub(super) fn record(&mut self, key: &Key, row: Option<&KvRow>, most: u32, step: &mut CommandExecution<'_>) {
+    pub(super) fn record(&mut self, key: &Key, row: Option<&KvRow>, max: u32, step: &mut CommandExecution<'_>) {
         let revision = step.revision;
         let is_lock_key = step.spares_locks && row.is_some_and(KvRow::belongs_to_lock);
         let row = if is_lock_key { None } else { row };
@@ -169,7 +169,7 @@ impl KeyVersionTable {
             is_first,
         };
         self.insert(key, version, step.stamp.clone());
-        step.displaced.insert(key.clone(), self.trim(key, most, row.is_some()));
+        step.displaced.insert(key.clone(), self.trim(key, max, row.is_some()));
     }
 
     fn ends_with_value(&self, key: &Key) -> bool {
@@ -188,9 +188,9 @@ impl KeyVersionTable {
     }
 
     /// The deletion of a key that does not exist is not counted, so that it can always be undone.
-    pub(super) fn trim(&mut self, key: &Key, most: u32, exists: bool) -> Displaced {
-        let most = most as usize + usize::from(!exists && most > 0);
-        let excess = count(&self.rows, row_key(key.as_bytes(), b"").as_bytes()).saturating_sub(most);
+    pub(super) fn trim(&mut self, key: &Key, max: u32, exists: bool) -> Displaced {
+        let max = max as usize + usize::from(!exists && max > 0);
+        let excess = count(&self.rows, row_key(key.as_bytes(), b"").as_bytes()).saturating_sub(max);
         let stamped = |it: &KeyVersionRow| (it.clone(), self.stamps.get(&it.revision.to_be_bytes()).cloned());
         let displaced = Vec::from_iter(self.of(key.as_bytes()).take(excess).map(stamped));
         for &(KeyVersionRow { revision, .. }, _) in &displaced {
@@ -222,11 +222,11 @@ impl State {
     ) -> Result<()> {
         let (rows, bytes) = (&self.kv.rows, prefix.as_bytes());
         let KeyChangeTracking { rules, versions, trims, .. } = Arc::make_mut(&mut self.kv.tracking);
-        let most = rules.versions_of(bytes);
+        let max = rules.versions_of(bytes);
         // The keys under a longer prefix with a rule stay as they are.
         let inner = |key: &Key| Some(rules.of(key.as_bytes())?.0.as_bytes()).filter(|own| own.len() > bytes.len());
         let mut keys = Vec::new();
-        if before == 0 && most > 0 {
+        if before == 0 && max > 0 {
             super::trims::check_finished(trims, prefix)?;
             let mut all = rows.prefix(bytes, None);
             while let Some((key, _)) = all.next().filter(|_| keys.len() <= VERSIONS_AT_ONCE) {
@@ -239,8 +239,8 @@ impl State {
             if *work > VERSIONS_AT_ONCE {
                 return Err(Refusal::TooManyFirstVersions { prefix: prefix.clone() });
             }
-            keys.iter().for_each(|key| versions.record(key, rows.get(key.as_bytes()).map(|row| &**row), most, step));
-        } else if most < before {
+            keys.iter().for_each(|key| versions.record(key, rows.get(key.as_bytes()).map(|row| &**row), max, step));
+        } else if max < before {
             let mut all = versions.rows.prefix(&escaped(bytes), None);
             while let Some((key, _)) = all.next().filter(|_| *work <= VERSIONS_AT_ONCE) {
                 let key = split(key).0;
@@ -250,7 +250,7 @@ impl State {
                 }
                 let own = row_key(key.as_bytes(), b"");
                 all.skip_alike(own.as_bytes().len());
-                *work += count(&versions.rows, own.as_bytes()).saturating_sub(most as usize).max(1);
+                *work += count(&versions.rows, own.as_bytes()).saturating_sub(max as usize).max(1);
                 keys.push(key);
             }
             if *work > VERSIONS_AT_ONCE {
@@ -261,7 +261,7 @@ impl State {
                 self.wake_timekeeper(step);
                 return Ok(());
             }
-            keys.iter().for_each(|key| drop(versions.trim(key, most, is_versioned(rows, key, step))));
+            keys.iter().for_each(|key| drop(versions.trim(key, max, is_versioned(rows, key, step))));
         }
         Ok(())
     }

@@ -150,8 +150,8 @@ impl ZnodeAcl {
     }
 
     /// The list to store for one that a client has sent: without repeats, and with its identities in place of `auth`.
-    /// `None` if it is invalid, or larger than `most` bytes.
-    pub fn resolve(&self, credentials: &ZooKeeperCredentials, most: usize) -> Option<ZnodeAcl> {
+    /// `None` if it is invalid, or larger than `max` bytes.
+    pub fn resolve(&self, credentials: &ZooKeeperCredentials, max_bytes: usize) -> Option<ZnodeAcl> {
         let Some(sent) = &self.0 else { return Some(ZnodeAcl::default()) };
         let (mut seen, mut grants, mut bytes) = (std::collections::BTreeSet::new(), Vec::new(), 0);
         for ZnodeAclEntry { permissions, identity } in sent.grants.iter().filter(|grant| seen.insert(*grant)) {
@@ -164,7 +164,7 @@ impl ZnodeAcl {
                 bytes += identity.bytes();
                 grants.push(ZnodeAclEntry { permissions: *permissions, identity: identity.clone() });
             }
-            if bytes > most {
+            if bytes > max_bytes {
                 return None;
             }
         }

@@ -222,7 +222,7 @@ impl CaCertificate {
             None => return Err(CertificateDefect::NoRoot(self.issuer().name.to_string())),
         }
         match self.path_length {
-            Some(most) if usize::from(most) < cas_below => Err(CertificateDefect::PathTooLong(most)),
+            Some(max) if usize::from(max) < cas_below => Err(CertificateDefect::PathTooLong(max)),
             _ => Ok(()),
         }
     }

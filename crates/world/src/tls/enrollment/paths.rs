@@ -121,7 +121,7 @@ impl<'a> HandshakeCertificates<'a> {
             let (below, is_anchor) = (&path[..position], position + 1 == path.len());
             // Only Go also counts a self-issued CA.
             let counted = below.iter().filter(|it| library == Library::Go || !it.is_self_issued()).count();
-            let is_short_enough = authority.path_length.is_none_or(|most| counted <= usize::from(most));
+            let is_short_enough = authority.path_length.is_none_or(|max| counted <= usize::from(max));
             let lacks_policy = authority.requires_policy && !is_anchor && library != Library::OpenSsl;
             // Java takes only the name and the key of a trusted CA.
             let is_exempt = is_anchor && library == Library::Java;

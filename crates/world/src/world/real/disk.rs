@@ -86,12 +86,14 @@ impl Disk for RealDisk {
             .await
     }
 
-    async fn read_all(&self, path: &Path, most: usize) -> io::Result<Vec<u8>> {
+    async fn read_all(&self, path: &Path, max_bytes: usize) -> io::Result<Vec<u8>> {
         on_path(path, move |path| {
             let (file, mut bytes) = (fs::File::open(path)?, Vec::new());
             // A pipe has no size.
-            if file.metadata()?.len() > most as u64 || file.take(most as u64 + 1).read_to_end(&mut bytes)? > most {
-                return Err(too_large(most));
+            if file.metadata()?.len() > max_bytes as u64
+                || file.take(max_bytes as u64 + 1).read_to_end(&mut bytes)? > max_bytes
+            {
+                return Err(too_large(max_bytes));
             }
             Ok(bytes)
         })

@@ -59,10 +59,10 @@ struct TimedBarrier {
 }
 
 impl TimedBarrier {
-    fn wait(&self, most: Duration) {
+    fn wait(&self, max: Duration) {
         let mut missing = self.missing.locked();
         *missing = missing.saturating_sub(1);
-        let waited = self.is_over.wait_timeout_while(missing, most, |missing| *missing > 0);
+        let waited = self.is_over.wait_timeout_while(missing, max, |missing| *missing > 0);
         // The first timeout ends it for all, so that no thread waits twice for a busy one.
         *waited.unwrap_or_else(PoisonError::into_inner).0 = 0;
         self.is_over.notify_all();

@@ -157,14 +157,14 @@ fn remaining(state: &State, row: &RotationRow) -> Vec<String> {
             row.datacenter.name
         )
     }));
-    let most = limits::REMAINING_SECRETS;
-    let methods = state.acl().all_auth_methods().take(most).filter(|method| method.value.kind != "jwt");
+    let max = limits::REMAINING_SECRETS;
+    let methods = state.acl().all_auth_methods().take(max).filter(|method| method.value.kind != "jwt");
     secrets.extend(methods.map(|method| format!("the credentials in the auth method {:?}", method.value.name)));
     let users = state.users();
     let has_password = |name: &&str| users.user(name).is_some_and(|user| user.password.is_some());
-    let names = users.user_names().take(most).filter(has_password);
+    let names = users.user_names().take(max).filter(has_password);
     secrets.extend(names.map(|name| format!("the password of the etcd user {name:?}")));
-    if users.user_names().nth(most).is_some() || state.acl().all_auth_methods().nth(most).is_some() {
+    if users.user_names().nth(max).is_some() || state.acl().all_auth_methods().nth(max).is_some() {
         secrets.push("those of all further auth methods and etcd users".into());
     }
     secrets

@@ -205,8 +205,8 @@ pub async fn content(call: ServerCall) -> HandlerResult {
     }
     // A change wakes all hosts at once. The other threads have a low priority, and few permits.
     let (state, authorizer) = response.value.as_deref().ok_or_else(no_state)?;
-    let most = call.context.world.entropy.portion(limits::INLINE_ROWS);
-    let short = || selection.is_short(state, authorizer, most).then(|| selection.content(state, authorizer));
+    let max = call.context.world.entropy.portion(limits::INLINE_ROWS);
+    let short = || selection.is_short(state, authorizer, max).then(|| selection.content(state, authorizer));
     if let Some(content) = steps::within(limits::INLINE_STEPS, short).flatten() {
         return call.send(headers, content?).await;
     }
@@ -235,13 +235,13 @@ impl FolderKeysQuery {
     }
 
     /// Whether the response has only a few small changes, which are found at once.
-    fn is_short(&self, state: &State, authorizer: &Authorizer, most: usize) -> bool {
+    fn is_short(&self, state: &State, authorizer: &Authorizer, max: usize) -> bool {
         let (prefix, Some(since)) = (self.prefix.as_bytes(), self.since(state, authorizer)) else { return false };
         let sizes = state.kv().written_since(prefix, since).map(|(key, row)| key.as_bytes().len() + row.value.len());
-        let sizes = Vec::from_iter(sizes.take(most + 1));
-        sizes.len() <= most
+        let sizes = Vec::from_iter(sizes.take(max + 1));
+        sizes.len() <= max
             && sizes.iter().sum::<usize>() <= limits::INLINE_CHANGE
-            && state.deleted_within(prefix, since, most).is_some()
+            && state.deleted_within(prefix, since, max).is_some()
             && state.drafts_around(prefix).nth(limits::INLINE_DRAFTS).is_none()
             && matches!(self.draft(state), Ok(None))
     }
@@ -298,9 +298,8 @@ impl FolderKeysQuery {
         for (key, row @ (value, ..)) in wanted {
             size += key.as_bytes().len() + value.len() + size_of::<api::Entry>();
             if size > limits::MAX_FOLDER_ANSWER {
-                let most = limits::MAX_FOLDER_ANSWER / limits::MIB;
-                let text =
-                    format!("The keys under \"{}\" have more than {most} MiB: read a longer prefix", self.prefix);
+                let max = limits::MAX_FOLDER_ANSWER / limits::MIB;
+                let text = format!("The keys under \"{}\" have more than {max} MiB: read a longer prefix", self.prefix);
                 return Err(HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
             }
             rows.push((key, row));

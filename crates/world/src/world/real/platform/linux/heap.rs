@@ -23,7 +23,7 @@ const LARGEST_HEAP: u64 = 15 << 30;
 /// The allocator commits parts of this size, which is the largest page of a supported processor.
 const ALIGNMENT: usize = 64 << 10;
 /// Each gap in the heap splits its mapping, and Linux allows a process 65,530 mappings by default.
-const MOST_MAPPINGS: usize = 32_768;
+const MAX_MAPPINGS: usize = 32_768;
 /// The mappings are counted again after so many new gaps.
 const GAPS_PER_COUNT: usize = 4_096;
 
@@ -60,7 +60,7 @@ fn plan() -> Option<(usize, u64)> {
     let fixed = mapped.saturating_sub(proc::size(status()?, "VmData:")?);
     let mask = proc::field(status()?, "Cpus_allowed:")?.filter_map(|digit| char::from(digit).to_digit(16));
     let processors = mask.map(|bits| u64::from(bits.count_ones())).sum();
-    Some((heap_size(data, whole.map(|most| most.saturating_sub(mapped)), processors)?, fixed))
+    Some((heap_size(data, whole.map(|max| max.saturating_sub(mapped)), processors)?, fixed))
 }
 
 /// With a heap, the bytes that `ulimit -v` counts beside the data.
@@ -102,7 +102,7 @@ fn has_mappings_to_spare() -> bool {
     if GAPS.fetch_add(1, Relaxed).is_multiple_of(GAPS_PER_COUNT)
         && let Ok(maps) = fs::File::open("/proc/self/maps")
     {
-        HAS_SPARE.store(proc::stream(maps).filter(|byte| *byte == b'\n').count() < MOST_MAPPINGS, Relaxed);
+        HAS_SPARE.store(proc::stream(maps).filter(|byte| *byte == b'\n').count() < MAX_MAPPINGS, Relaxed);
     }
     HAS_SPARE.load(Relaxed)
 }

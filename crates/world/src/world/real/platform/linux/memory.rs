@@ -76,7 +76,7 @@ fn used(
         None => proc::number(status.iter().copied(), "Threads:").map(|count| [own + count * THREAD_STACK as u64; 2]),
     };
     let limits = address_space_limits.into_iter().zip(mapped.into_iter().flatten());
-    let reserved = limits.filter_map(|(most, mapped)| Some(mapped.saturating_sub(most?.saturating_sub(limit))));
+    let reserved = limits.filter_map(|(max, mapped)| Some(mapped.saturating_sub(max?.saturating_sub(limit))));
     let charged = share.map(|share| (own + share.sockets).saturating_sub(share.total().saturating_sub(limit)));
     reserved.chain(charged).chain([own]).max()
 }
@@ -287,7 +287,7 @@ mod tests {
     fn reserved_memory_counts_only_where_a_limit_of_the_address_space_leaves_less_free() {
         let status = "VmSize:\t 10 kB\nVmRSS:\t 9 kB\nRssAnon:\t 2 kB\nVmData:\t 6 kB\nVmSwap:\t 1 kB\n";
         let used = |limits: [Option<u64>; 2]| {
-            used(status.as_bytes(), 10 << 10, None, limits.map(|most| most.map(|most| most << 10)), Some(2 << 10))
+            used(status.as_bytes(), 10 << 10, None, limits.map(|max| max.map(|max| max << 10)), Some(2 << 10))
         };
         let uses = [[None, None], [Some(20), None], [Some(12), None], [Some(10), None], [Some(10), Some(10)]].map(used);
         assert_eq!(uses, [3, 3, 4, 6, 8].map(|used| Some(used << 10)));

@@ -16,7 +16,7 @@ pub use heap::reserve_heap;
 pub use machine::{default_interface, describe, prepare_datagrams, since_boot, usage};
 pub use memory::{memory_available, memory_limit, memory_used};
 pub use net::{has_unsent, limit_unsent};
-pub use process::{cpu_of, hide_arguments, lower_thread_priority, most_open_files, nameless_file, unused_signals};
+pub use process::{cpu_of, hide_arguments, lower_thread_priority, max_open_files, nameless_file, unused_signals};
 pub use supervise::{
     CAVEAT, SEND_QUIETLY, Waiter, adopt_orphans, descendants, die_with_parent, own_program, reap_orphans_of,
 };

@@ -37,7 +37,7 @@ pub fn lower_thread_priority() {
     let _ = rustix::process::nice(10);
 }
 
-pub fn most_open_files(limit: Rlimit) -> Option<u64> {
+pub fn max_open_files(limit: Rlimit) -> Option<u64> {
     limit.maximum
 }
 

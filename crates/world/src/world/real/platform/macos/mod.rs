@@ -49,7 +49,7 @@ pub fn prepare_datagrams(socket: &tokio::net::UdpSocket) -> io::Result<()> {
 }
 
 /// Never less than the present limit.
-pub fn most_open_files(limit: Rlimit) -> Option<u64> {
+pub fn max_open_files(limit: Rlimit) -> Option<u64> {
     limit.current.map(|current| current.max(limit.maximum.unwrap_or(OPEN_MAX).min(OPEN_MAX)))
 }
 
@@ -68,10 +68,10 @@ mod tests {
 
     #[test]
     fn the_limit_of_open_files_rises_to_what_the_kernel_takes_and_never_falls() {
-        let most = |current, maximum| most_open_files(Rlimit { current, maximum });
-        assert_eq!(most(Some(256), None), Some(10_240));
-        assert_eq!(most(Some(256), Some(4096)), Some(4096));
-        assert_eq!(most(Some(65_536), None), Some(65_536));
-        assert_eq!(most(None, None), None);
+        let max = |current, maximum| max_open_files(Rlimit { current, maximum });
+        assert_eq!(max(Some(256), None), Some(10_240));
+        assert_eq!(max(Some(256), Some(4096)), Some(4096));
+        assert_eq!(max(Some(65_536), None), Some(65_536));
+        assert_eq!(max(None, None), None);
     }
 }

@@ -27,8 +27,8 @@ pub fn own_cpu() -> Duration {
 
 /// How many files this process may have open.
 pub fn open_files() -> usize {
-    let most = getrlimit(Resource::Nofile).current;
-    most.and_then(|most| usize::try_from(most).ok()).unwrap_or(usize::MAX)
+    let max = getrlimit(Resource::Nofile).current;
+    max.and_then(|max| usize::try_from(max).ok()).unwrap_or(usize::MAX)
 }
 
 /// Lets this process open as many files as the system allows. The usual limit is 1024, but a server has one connection
@@ -38,5 +38,5 @@ pub fn open_files() -> usize {
 /// Those of the operating system. The limit does not change then.
 pub fn raise_open_files() -> io::Result<()> {
     let limit = getrlimit(Resource::Nofile);
-    Ok(setrlimit(Resource::Nofile, Rlimit { current: super::os::most_open_files(limit), ..limit })?)
+    Ok(setrlimit(Resource::Nofile, Rlimit { current: super::os::max_open_files(limit), ..limit })?)
 }
