@@ -18,18 +18,18 @@ pub fn affordable(open_files: usize, wanted: usize, eighths: usize) -> usize {
 pub struct ConnectionLimiter {
     max: usize,
     per_client: usize,
-    counts: Mutex<Counts>,
+    counts: Mutex<ConnectionCounts>,
 }
 
 #[derive(Default)]
-struct Counts {
+struct ConnectionCounts {
     total: usize,
     /// The number of connections of each client that has any.
     clients: BTreeMap<IpAddr, usize>,
 }
 
 /// What to do with a new connection.
-pub enum Admission {
+pub enum ConnectionAdmission {
     Granted(ConnectionPermit),
     /// Only tell the client that it has too many connections. This message also needs a permit.
     ClientFull(ConnectionPermit),
@@ -51,21 +51,21 @@ impl ConnectionLimiter {
     }
 
     /// Takes a permit for a connection, if one is free.
-    pub fn admit(self: &Arc<Self>, client: IpAddr) -> Admission {
+    pub fn admit(self: &Arc<Self>, client: IpAddr) -> ConnectionAdmission {
         // A client can use IPv4 on an IPv6 socket.
         let client = client.to_canonical();
         let mut counts = self.counts.locked();
         if counts.total >= self.max {
-            return Admission::Full;
+            return ConnectionAdmission::Full;
         }
         counts.total += 1;
         let own = counts.clients.get(&client).copied().unwrap_or_default();
         // With few open files, `per_client` can be more than the port has.
         if own >= self.per_client || own / limits::CONNECTION_SHARE > self.max - counts.total {
-            return Admission::ClientFull(ConnectionPermit { limiter: self.clone(), client: None });
+            return ConnectionAdmission::ClientFull(ConnectionPermit { limiter: self.clone(), client: None });
         }
         counts.clients.insert(client, own + 1);
-        Admission::Granted(ConnectionPermit { limiter: self.clone(), client: Some(client) })
+        ConnectionAdmission::Granted(ConnectionPermit { limiter: self.clone(), client: Some(client) })
     }
 }
 
@@ -99,7 +99,10 @@ mod tests {
         let limiter = ConnectionLimiter::new(10, 1);
         let (a, b): (IpAddr, IpAddr) = ([10, 0, 0, 1].into(), [10, 0, 0, 2].into());
         let taken = [limiter.admit(a), limiter.admit(b), limiter.admit(a)];
-        assert!(matches!(taken, [Admission::Granted(_), Admission::Granted(_), Admission::ClientFull(_)]));
+        assert!(matches!(
+            taken,
+            [ConnectionAdmission::Granted(_), ConnectionAdmission::Granted(_), ConnectionAdmission::ClientFull(_)]
+        ));
         assert_eq!(limiter.counts.lock().unwrap().total, 3);
         drop(taken);
         let counts = limiter.counts.lock().unwrap();
@@ -109,8 +112,9 @@ mod tests {
     #[test]
     fn one_address_never_gets_all_seats() {
         let limiter = ConnectionLimiter::new(80, 1000);
-        let admit =
-            |last| Some(limiter.admit([10, 0, 0, last].into())).filter(|it| matches!(it, Admission::Granted(_)));
+        let admit = |last| {
+            Some(limiter.admit([10, 0, 0, last].into())).filter(|it| matches!(it, ConnectionAdmission::Granted(_)))
+        };
         let taken = Vec::from_iter(std::iter::from_fn(|| admit(1)));
         assert_eq!((taken.len(), admit(2).is_some()), (70, true));
     }
@@ -118,9 +122,10 @@ mod tests {
     #[test]
     fn connections_over_all_clients_are_bounded() {
         let limiter = ConnectionLimiter::new(1000, 1);
-        let taken: Vec<Admission> = (0..1000_u32).map(|n| limiter.admit(IpAddr::from(n.to_be_bytes()))).collect();
-        assert!(taken.iter().all(|permit| matches!(permit, Admission::Granted(_))));
-        assert!(matches!(limiter.admit([255, 0, 0, 1].into()), Admission::Full));
-        assert!(matches!(limiter.admit([0, 0, 0, 1].into()), Admission::Full));
+        let taken: Vec<ConnectionAdmission> =
+            (0..1000_u32).map(|n| limiter.admit(IpAddr::from(n.to_be_bytes()))).collect();
+        assert!(taken.iter().all(|permit| matches!(permit, ConnectionAdmission::Granted(_))));
+        assert!(matches!(limiter.admit([255, 0, 0, 1].into()), ConnectionAdmission::Full));
+        assert!(matches!(limiter.admit([0, 0, 0, 1].into()), ConnectionAdmission::Full));
     }
 }

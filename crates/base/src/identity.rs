@@ -11,7 +11,7 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub const OLDEST_RUNNING_RELEASE: &str = "0.5.0";
 
 #[derive(Debug, Clone)]
-pub struct Identity {
+pub struct LocalNodeInfo {
     /// A random id that never changes.
     pub id: Uuid,
     pub name: String,

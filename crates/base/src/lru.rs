@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub struct Lru<K, V> {
+pub struct LruCache<K, V> {
     max_entries: usize,
     max_weight: usize,
     entries: BTreeMap<Arc<K>, LruEntry<V>>,
@@ -22,14 +22,14 @@ struct LruEntry<V> {
     used: u64,
 }
 
-impl<K: Ord, V> Lru<K, V> {
+impl<K: Ord, V> LruCache<K, V> {
     pub const fn new(max_entries: usize, max_weight: usize) -> Self {
-        Lru { max_entries, max_weight, entries: BTreeMap::new(), order: BTreeMap::new(), weight: 0, uses: 0 }
+        LruCache { max_entries, max_weight, entries: BTreeMap::new(), order: BTreeMap::new(), weight: 0, uses: 0 }
     }
 
     /// A map whose weights do not count.
     pub const fn counting(max_entries: usize) -> Self {
-        Lru::new(max_entries, usize::MAX)
+        LruCache::new(max_entries, usize::MAX)
     }
 
     /// The value of a key, which counts as a use.
@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn the_least_recently_used_values_make_room() {
-        let mut lru = Lru::new(3, 10);
+        let mut lru = LruCache::new(3, 10);
         for key in ['a', 'b', 'c'] {
             assert_eq!(lru.insert(key, key, 2), []);
         }

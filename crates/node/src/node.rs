@@ -46,7 +46,7 @@ use crate::forward::witness::RollbackWitness;
 use crate::forward::{DataLocation, Forwarder};
 use crate::gossip::{self, Gossip, GossipKeyring};
 use crate::http::ui::UiAssets;
-use crate::identity::{Identity, VERSION};
+use crate::identity::{LocalNodeInfo, VERSION};
 use crate::leader::DatacenterMembers;
 use crate::raft::{ClusterIdStore, RaftNodeInfo, StateViewObserver};
 use crate::serve::ProtocolServer;
@@ -201,7 +201,7 @@ async fn launch(
     }
     let dir = config.data_dir.clone().unwrap_or_default();
     let advertise = address::choose(&world, &config).await?;
-    let own = |config: &Config, id, server_port| Identity {
+    let own = |config: &Config, id, server_port| LocalNodeInfo {
         id,
         name: config.node_name.clone(),
         datacenter: config.datacenter.clone(),
@@ -317,7 +317,7 @@ async fn serve_on(world: &World, workers: World, config: Config, joined: Joined)
 async fn gossip(
     world: &World,
     config: &Config,
-    identity: &Identity,
+    identity: &LocalNodeInfo,
     (known_as, keyring): (&rpc::RpcIdentity, GossipKeyring),
 ) -> Result<Option<Gossip>> {
     let Some(port) = config.ports.serf_lan else { return Ok(None) };

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use super::AgentInner;
 use super::servers::{NodeView, SyncError};
 use crate::limits;
-use crate::lru::Lru;
+use crate::lru::LruCache;
 use crate::secret::Secret;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::Instant;
 
 /// By node. Aliases with different tokens share a copy, because a server sends a delta only for a token that reads all rows.
-pub(super) struct AliasedNodes(Mutex<Lru<String, CachedNode>>);
+pub(super) struct AliasedNodes(Mutex<LruCache<String, CachedNode>>);
 
 #[derive(Clone)]
 struct CachedNode {
@@ -22,7 +22,7 @@ struct CachedNode {
 
 impl Default for AliasedNodes {
     fn default() -> Self {
-        AliasedNodes(Mutex::new(Lru::new(usize::MAX, limits::ALIASED_ROWS)))
+        AliasedNodes(Mutex::new(LruCache::new(usize::MAX, limits::ALIASED_ROWS)))
     }
 }
 

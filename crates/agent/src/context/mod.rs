@@ -25,7 +25,7 @@ use crate::acl::{AccessControl, AgentTokenPurpose, DownPolicy};
 use crate::budget::ClientBudgets;
 use crate::error::{Error, Result};
 use crate::forward::{DataLocation, Forwarder, LaggingServerRelay};
-use crate::identity::Identity;
+use crate::identity::LocalNodeInfo;
 use crate::raft::LagReason;
 use crate::secret::Secret;
 use crate::store::{AuthorizedStore, Caller, Store};
@@ -40,7 +40,7 @@ pub struct ContextSetup {
     pub world: World,
     /// With the disk of the machine, even if the node's data is in memory.
     pub machine: World,
-    pub identity: Identity,
+    pub identity: LocalNodeInfo,
     pub data: DataLocation,
     /// `None` on a client agent.
     pub wan: Option<Wan>,
@@ -60,7 +60,7 @@ pub struct ProtocolContext {
     pub world: World,
     /// See [`ContextSetup::machine`].
     pub machine: World,
-    pub identity: Identity,
+    pub identity: LocalNodeInfo,
     pub backend: DataBackend,
     /// The way to the other servers while this one lags. `None` on a client agent.
     pub relay: Option<LaggingServerRelay>,

@@ -22,7 +22,7 @@ use super::read_key::{ReadKey, index_of, read_key, with};
 use super::{ForwardedBody, Forwarder};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::lru::Lru;
+use crate::lru::LruCache;
 use crate::opaque::{Opaque, WeakOpaque};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{FaultPoint, Instant, Task};
@@ -40,7 +40,7 @@ pub struct ResponseCache {
 
 struct ResponseCacheInner {
     /// Only the request of a client counts as a use. The task that refreshes an entry must not save it from eviction.
-    entries: Mutex<Lru<ReadKey, ResponseCacheEntry>>,
+    entries: Mutex<LruCache<ReadKey, ResponseCacheEntry>>,
     /// One permit for each KiB.
     capacity: Arc<Semaphore>,
 }
@@ -131,13 +131,14 @@ impl CacheAgeLimits {
 impl ResponseCache {
     /// An empty cache for so many KiB.
     pub fn with_capacity(kib: usize) -> ResponseCache {
-        let (entries, capacity) = (Mutex::new(Lru::counting(limits::CACHED_RESPONSES)), Arc::new(Semaphore::new(kib)));
+        let (entries, capacity) =
+            (Mutex::new(LruCache::counting(limits::CACHED_RESPONSES)), Arc::new(Semaphore::new(kib)));
         ResponseCache { inner: Arc::new(ResponseCacheInner { entries, capacity }) }
     }
 
     /// Drops all responses. Queries that wait for one go to a server.
     pub fn clear(&self) {
-        let evicted = std::mem::replace(&mut *self.inner.entries(), Lru::counting(limits::CACHED_RESPONSES));
+        let evicted = std::mem::replace(&mut *self.inner.entries(), LruCache::counting(limits::CACHED_RESPONSES));
         drop(evicted);
     }
 
@@ -223,7 +224,7 @@ impl ResponseCache {
 }
 
 impl ResponseCacheInner {
-    fn entries(&self) -> MutexGuard<'_, Lru<ReadKey, ResponseCacheEntry>> {
+    fn entries(&self) -> MutexGuard<'_, LruCache<ReadKey, ResponseCacheEntry>> {
         self.entries.locked()
     }
 

@@ -192,8 +192,8 @@ struct ForwarderInner {
     failures: std::sync::atomic::AtomicU64,
 }
 
-/// The connection to a server, if there is one, and the value of [`PeerAuthenticator::shown`](rpc::Guard::shown) when
-/// it was opened.
+/// The connection to a server, if there is one, and the value of
+/// [`PeerAuthenticator::shown`](rpc::PeerAuthenticator::shown) when it was opened.
 type ServerConnectionSlot = Arc<AsyncMutex<Option<(u64, SendRequest<Body>)>>>;
 
 /// Where a node finds the cluster's data.
@@ -285,7 +285,7 @@ impl Forwarder {
 
     /// Sends a request to a server and returns its response. Tries other servers if nothing was done, or if a second
     /// copy does no harm: of a read, of a renewal, or of a write with a request id of this agent. A
-    /// [`BudgetClient`](crate::budget::Client) in the extensions of the head is charged for the queue of another
+    /// [`BudgetClient`](crate::budget::BudgetClient) in the extensions of the head is charged for the queue of another
     /// datacenter.
     ///
     /// # Errors

@@ -12,7 +12,7 @@ use super::Wan;
 use crate::codec::stored;
 use crate::error::{Error, Result};
 use crate::forward::RetryPolicy;
-use crate::gossip::{Gossip, GossipMember, Held};
+use crate::gossip::{Gossip, GossipMember, MemberGossipKeys};
 use crate::limits;
 use crate::rpc::call::TypedCall;
 use crate::rpc::table::CallType;
@@ -39,7 +39,7 @@ stored!(ListKeysResponse, "keys of a datacenter", version 1);
 impl ListKeysResponse {
     /// # Errors
     /// [`Error::Operator`] with the first member that has not responded.
-    pub fn of(held: impl IntoIterator<Item = (GossipMember, Held)>) -> Result<ListKeysResponse> {
+    pub fn of(held: impl IntoIterator<Item = (GossipMember, MemberGossipKeys)>) -> Result<ListKeysResponse> {
         let keys = held.into_iter().map(|(member, held)| {
             held.map_err(|error| Error::Operator(format!("{} does not list its keys: {error}", member.name)))
         });

@@ -103,7 +103,10 @@ impl MemoryBackstop {
 
     fn drop_caches(&self) {
         probe!("the backstop drops the caches");
-        debug_assert!(self.budgets.gauge.pressure() >= MemoryPressure::Caches, "caches are dropped without pressure");
+        debug_assert!(
+            self.budgets.gauge.pressure() >= MemoryPressure::DropCaches,
+            "caches are dropped without pressure"
+        );
         if let Some(store) = self.store() {
             store.raft().request_checkpoint();
         }
@@ -120,7 +123,10 @@ impl MemoryBackstop {
     }
 
     async fn evict(&self, policy: BackstopPolicy, used: u64, state: u64) {
-        debug_assert!(self.budgets.gauge.pressure() >= MemoryPressure::Clients, "clients are evicted without pressure");
+        debug_assert!(
+            self.budgets.gauge.pressure() >= MemoryPressure::EvictClients,
+            "clients are evicted without pressure"
+        );
         let budgets = self.budgets.clone();
         for cause in self.world.blocking(move || policy.evict(&budgets, used, state)).await.unwrap_or_default() {
             probe!("the backstop evicts a client");

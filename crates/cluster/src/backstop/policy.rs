@@ -47,7 +47,7 @@ impl BackstopPolicy {
 
     /// Whether idle threads must return their free memory, because the state and the charges leave much unexplained.
     pub fn trims(&mut self, used: u64, explained: u64, now: Instant) -> bool {
-        let is_pressed = MemoryPressure::of(used, self.limit) >= MemoryPressure::Caches;
+        let is_pressed = MemoryPressure::of(used, self.limit) >= MemoryPressure::DropCaches;
         let pause = if is_pressed { limits::BACKSTOP_PAUSE } else { limits::TRIM_PAUSE };
         let is_due = self.trimmed.is_none_or(|last| now.since(last) >= pause);
         let trims = is_due && used.saturating_sub(explained) >= limits::WORTH_TRIMMING;
@@ -79,7 +79,7 @@ impl BackstopPolicy {
             return None;
         }
         // A higher level leaves room for fewer steps.
-        let divisor = if level > MemoryPressure::Growth { 2 } else { limits::FIRST_CLOSED_DIVISOR };
+        let divisor = if level > MemoryPressure::RefuseGrowth { 2 } else { limits::FIRST_CLOSED_DIVISOR };
         let last = *self.rise.get_or_insert(MemoryHighWaterMark { used, state, divisor });
         let percent = used.saturating_sub(last.used + state.saturating_sub(last.state)) / (self.limit / 100).max(1);
         let divisor = last.divisor.unbounded_shr(u32::try_from(percent.checked_sub(1)?).ok()?).max(1);
@@ -89,21 +89,21 @@ impl BackstopPolicy {
 
     /// The next reading comes before the fastest growth can reach the first level.
     pub fn pause(&self, used: u64) -> Duration {
-        let free = MemoryPressure::Caches.threshold(self.limit).saturating_sub(used);
+        let free = MemoryPressure::DropCaches.threshold(self.limit).saturating_sub(used);
         let (min, max) = limits::BACKSTOP_POLL.into_inner();
         Duration::from_millis(free / (limits::FASTEST_GROWTH / 1000)).clamp(min, max)
     }
 
     pub fn drops_caches(&mut self, used: u64, now: Instant) -> bool {
         let is_due = self.dropped_caches.is_none_or(|last| now.since(last) >= limits::BACKSTOP_PAUSE);
-        let drops = is_due && MemoryPressure::of(used, self.limit) >= MemoryPressure::Caches;
+        let drops = is_due && MemoryPressure::of(used, self.limit) >= MemoryPressure::DropCaches;
         self.dropped_caches = if drops { Some(now) } else { self.dropped_caches };
         drops
     }
 
     /// The allocator takes a while to return what was freed. Meanwhile the next client is spared, unless the use rises.
     pub fn may_evict(&self, used: u64, now: Instant) -> bool {
-        MemoryPressure::of(used, self.limit) >= MemoryPressure::Clients
+        MemoryPressure::of(used, self.limit) >= MemoryPressure::EvictClients
             && self
                 .evicted
                 .is_none_or(|(last, then)| used >= then + self.negligible || now.since(last) >= limits::BACKSTOP_PAUSE)
@@ -119,7 +119,7 @@ impl BackstopPolicy {
     /// While a restore or a snapshot takes its planned memory, the clients keep half of their own part. They lose that too
     /// before the leader refuses writes for long.
     pub fn evict(&self, budgets: &ClientBudgets, used: u64, state: u64) -> Vec<String> {
-        let is_critical = MemoryPressure::of(used, self.limit) >= MemoryPressure::Growth;
+        let is_critical = MemoryPressure::of(used, self.limit) >= MemoryPressure::RefuseGrowth;
         let mut evicted = Vec::new();
         let stalled = if is_critical { budgets.close_stalled(limits::CRITICAL_STALL_TIME) } else { 0 };
         evicted.extend((stalled > 0).then(|| format!("closed {stalled} connections that read nothing")));
@@ -133,7 +133,7 @@ impl BackstopPolicy {
             return evicted;
         }
         let mut needed =
-            used.saturating_sub(MemoryPressure::Caches.threshold(self.limit)).min(held.saturating_sub(spared));
+            used.saturating_sub(MemoryPressure::DropCaches.threshold(self.limit)).min(held.saturating_sub(spared));
         for holder in holders {
             let (client, bytes) = (holder.client, holder.bytes());
             if needed == 0 || bytes < self.negligible {
@@ -240,7 +240,7 @@ mod tests {
             (990, 0, None),
         ] {
             assert_eq!(
-                policy.closes_connections(MemoryPressure::Growth, used * MIB, state * MIB),
+                policy.closes_connections(MemoryPressure::RefuseGrowth, used * MIB, state * MIB),
                 divisor,
                 "at {used} MiB"
             );
@@ -251,7 +251,7 @@ mod tests {
     fn during_a_restore_all_connections_are_closed_before_the_memory_is_full() {
         let mut policy = policy();
         let divisors =
-            [950, 960, 970, 980].map(|used| policy.closes_connections(MemoryPressure::Procedures, used * MIB, 0));
+            [950, 960, 970, 980].map(|used| policy.closes_connections(MemoryPressure::AbortProcedures, used * MIB, 0));
         assert_eq!(divisors, [None, None, Some(2), Some(1)]);
     }
 
@@ -316,7 +316,7 @@ mod tests {
         block_on(async |world| {
             let budgets = ClientBudgets::new(&world.with_memory_limit(limits::REFERENCE_MEMORY));
             let take = |token, bytes| connect(&budgets, token).1.try_acquire(Responses, bytes);
-            budgets.gauge.set(MemoryPressure::Growth.threshold(LIMIT) - 30 * MIB, LIMIT);
+            budgets.gauge.set(MemoryPressure::RefuseGrowth.threshold(LIMIT) - 30 * MIB, LIMIT);
             let first = take(1, 20 * limits::MIB);
             assert!(first.is_some() && take(2, 20 * limits::MIB).is_none());
             drop(first);

@@ -55,7 +55,7 @@ impl ClientBudgets {
 
     /// The level from which a rise of the use closes connections.
     pub(crate) fn closing_level(&self) -> MemoryPressure {
-        if self.restores.load(Relaxed) == 0 { MemoryPressure::Growth } else { MemoryPressure::Procedures }
+        if self.restores.load(Relaxed) == 0 { MemoryPressure::RefuseGrowth } else { MemoryPressure::AbortProcedures }
     }
 
     /// Allows no more waits than there are now, until the node has capacity again.
@@ -65,7 +65,7 @@ impl ClientBudgets {
 }
 
 pub fn is_nearly_full(budgets: &ClientBudgets) -> bool {
-    budgets.gauge.pressure() >= MemoryPressure::Work
+    budgets.gauge.pressure() >= MemoryPressure::RefuseWork
 }
 
 /// Admits work that stays in memory, such as a registration. `what` names it for the client and the operator.
@@ -73,7 +73,7 @@ pub fn is_nearly_full(budgets: &ClientBudgets) -> bool {
 /// # Errors
 /// The node is nearly full.
 pub fn admit_work(budgets: &ClientBudgets, what: &str) -> Result<(), MemoryNearlyFull> {
-    admit_below(MemoryPressure::Work, budgets, what)
+    admit_below(MemoryPressure::RefuseWork, budgets, what)
 }
 
 fn admit_below(level: MemoryPressure, budgets: &ClientBudgets, what: &str) -> Result<(), MemoryNearlyFull> {
@@ -100,7 +100,7 @@ impl RunningRestore {
     /// # Errors
     /// The memory is too full even for a restore.
     pub fn admit_piece(&self) -> Result<(), MemoryNearlyFull> {
-        admit_below(MemoryPressure::Procedures, &self.0, "a restore")
+        admit_below(MemoryPressure::AbortProcedures, &self.0, "a restore")
     }
 }
 

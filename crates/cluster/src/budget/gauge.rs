@@ -9,25 +9,25 @@ use crate::limits;
 pub(crate) enum MemoryPressure {
     None,
     /// Caches are dropped.
-    Caches,
+    DropCaches,
     /// The client that holds most loses it.
-    Clients,
+    EvictClients,
     /// The node admits no new work.
-    Work,
+    RefuseWork,
     /// The leader refuses growth, and connections are closed.
-    Growth,
+    RefuseGrowth,
     /// A snapshot or a restore is given up.
-    Procedures,
+    AbortProcedures,
 }
 
 impl MemoryPressure {
     pub fn of(used: u64, limit: u64) -> MemoryPressure {
         let levels = [
-            MemoryPressure::Procedures,
-            MemoryPressure::Growth,
-            MemoryPressure::Work,
-            MemoryPressure::Clients,
-            MemoryPressure::Caches,
+            MemoryPressure::AbortProcedures,
+            MemoryPressure::RefuseGrowth,
+            MemoryPressure::RefuseWork,
+            MemoryPressure::EvictClients,
+            MemoryPressure::DropCaches,
         ];
         levels.into_iter().find(|level| used >= level.threshold(limit)).unwrap_or(MemoryPressure::None)
     }
@@ -37,11 +37,11 @@ impl MemoryPressure {
         limit / 100
             * match self {
                 MemoryPressure::None => 0,
-                MemoryPressure::Caches => limits::DROP_CACHES_PERCENT,
-                MemoryPressure::Clients => limits::EVICT_CLIENTS_PERCENT,
-                MemoryPressure::Work => limits::REFUSE_WORK_PERCENT,
-                MemoryPressure::Growth => limits::REFUSE_GROWTH_PERCENT,
-                MemoryPressure::Procedures => limits::END_PROCEDURES_PERCENT,
+                MemoryPressure::DropCaches => limits::DROP_CACHES_PERCENT,
+                MemoryPressure::EvictClients => limits::EVICT_CLIENTS_PERCENT,
+                MemoryPressure::RefuseWork => limits::REFUSE_WORK_PERCENT,
+                MemoryPressure::RefuseGrowth => limits::REFUSE_GROWTH_PERCENT,
+                MemoryPressure::AbortProcedures => limits::END_PROCEDURES_PERCENT,
             }
     }
 }
@@ -50,7 +50,7 @@ impl MemoryPressure {
 pub(crate) struct MemoryGauge {
     used: AtomicU64,
     limit: AtomicU64,
-    /// What was free below [`MemoryPressure::Growth`] at the reading, less what has been charged since.
+    /// What was free below [`MemoryPressure::RefuseGrowth`] at the reading, less what has been charged since.
     headroom: AtomicI64,
 }
 
@@ -64,7 +64,7 @@ impl MemoryGauge {
     pub fn set(&self, used: u64, limit: u64) {
         self.used.store(used, Relaxed);
         self.limit.store(limit, Relaxed);
-        self.headroom.store(signed(MemoryPressure::Growth.threshold(limit)) - signed(used), Relaxed);
+        self.headroom.store(signed(MemoryPressure::RefuseGrowth.threshold(limit)) - signed(used), Relaxed);
     }
 
     /// The used bytes, and the limit.

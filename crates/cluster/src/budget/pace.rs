@@ -40,7 +40,7 @@ impl Default for WorkPacer {
 impl WorkPacer {
     /// Lets the connections go on, after the backstop has acted on this reading.
     pub fn resume(&self, used: u64, limit: u64) {
-        let pause_at = MemoryPressure::Growth.threshold(limit).max(used + limit / limits::PACE_DIVISOR);
+        let pause_at = MemoryPressure::RefuseGrowth.threshold(limit).max(used + limit / limits::PACE_DIVISOR);
         self.pause_at.store(pause_at, Relaxed);
         self.steps.store((pause_at - used) / limits::STEP_MEMORY, Relaxed);
         if self.is_paused.swap(false, Relaxed) {

@@ -9,7 +9,7 @@ use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 
 use super::member_info::MemberInfo;
-use super::probe::{Outcome, ProbeRequest};
+use super::probe::{ProbeRequest, TcpProbeOutcome};
 use super::swim::{SwimMember, SwimOutput};
 use super::{GossipInner, SwimCore};
 use crate::error::{Error, Result};
@@ -152,8 +152,8 @@ impl GossipInner {
     /// The claim of the process that uses the id and the address of a member's info, if there is one.
     async fn claim_of(&self, info: &MemberInfo, request: &ProbeRequest) -> Option<Claim> {
         let claim = match self.probe(info, request, limits::ID_PROBE_TIMEOUT).await {
-            Outcome::Responded(Some(claim)) => claim,
-            Outcome::Responded(None) => {
+            TcpProbeOutcome::Responded(Some(claim)) => claim,
+            TcpProbeOutcome::Responded(None) => {
                 let known = self.peek(info.address, self.identity.cluster()).await;
                 // A host that has swapped its ports has its id there, but no gossip.
                 if matches!(&known, Err(RpcError::Remote(error)) if !matches!(error, Error::Retry(_))) {
@@ -161,7 +161,7 @@ impl GossipInner {
                 }
                 Claim { info: known.map_or_else(|_| info.clone(), |known| known.own), rank: ClaimRank::Unstated }
             }
-            Outcome::Foreign(_) | Outcome::Silent => return None,
+            TcpProbeOutcome::Foreign(_) | TcpProbeOutcome::Silent => return None,
         };
         // This process has met itself: a member has shown it its own info, or an old address still leads here.
         if claim.info.run_id == self.run_id() && claim.info.id == self.identity.node {

@@ -9,7 +9,7 @@ use chacha20poly1305::{Key, XChaCha20Poly1305, XNonce};
 use sha2::{Digest, Sha256};
 
 use crate::limits;
-use crate::lru::Lru;
+use crate::lru::LruCache;
 use crate::world::Entropy;
 
 /// The length of a nonce: the sender, and the number of the datagram.
@@ -46,7 +46,7 @@ pub struct Encryption {
     own: DatagramSenderId,
     sent: u64,
     /// Only a datagram that decrypts adds a sender, so forged ones cannot evict the replay window of a member.
-    heard: Lru<DatagramSenderId, ReplayWindow>,
+    heard: LruCache<DatagramSenderId, ReplayWindow>,
 }
 
 /// Which datagrams of a sender have arrived.
@@ -77,7 +77,7 @@ impl Encryption {
     pub fn new(entropy: &dyn Entropy) -> Encryption {
         let mut own = DatagramSenderId::default();
         entropy.fill(&mut own);
-        Encryption { own, sent: 0, heard: Lru::counting(limits::MAX_MEMBERS) }
+        Encryption { own, sent: 0, heard: LruCache::counting(limits::MAX_MEMBERS) }
     }
 
     /// Encrypts a datagram for the node with this `run_id`.
@@ -189,7 +189,7 @@ mod tests {
     #[test]
     fn only_a_sender_with_the_key_evicts_the_one_that_was_silent_longest() {
         let key = keys(&[b"a key"]);
-        let mut receiver = Encryption { heard: Lru::counting(2), ..Encryption::new(&RealEntropy) };
+        let mut receiver = Encryption { heard: LruCache::counting(2), ..Encryption::new(&RealEntropy) };
         let mut accepts = |datagram: &[u8]| receiver.decrypt(&key, 7, datagram).is_some();
         let from_new_sender = |keys: &GossipCiphers| Encryption::new(&RealEntropy).encrypt(keys, 7, b"");
         let mut active = Encryption::new(&RealEntropy);

@@ -57,7 +57,7 @@ use uuid::Uuid;
 
 use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
-use crate::identity::Identity;
+use crate::identity::LocalNodeInfo;
 use crate::opaque::{Opaque, WeakOpaque};
 use crate::sync::{Mutex, MutexExt, MutexGuard, Notify};
 use crate::world::{Instant, Socket, Task, World};
@@ -77,7 +77,7 @@ pub use diagnosis::local_diagnosis;
 pub use events::{GossipUserEvent, ReceivedUserEvents, RecentUserEvents};
 pub use join::{LOCATE, locate_response, locate_wan_response};
 pub use keyring::GossipKeyring;
-pub use operate::{Held, KeyringOperation};
+pub use operate::{KeyringOperation, MemberGossipKeys};
 pub use settings::{Encrypt, GossipLan, Secret};
 
 /// A node of the datacenter.
@@ -296,7 +296,7 @@ impl Gossip {
     /// [`Error::Operator`] if the port cannot be used.
     pub async fn start(
         world: &World,
-        own: &Identity,
+        own: &LocalNodeInfo,
         identity: &rpc::RpcIdentity,
         keyring: GossipKeyring,
         settings: GossipSettings,
@@ -307,7 +307,7 @@ impl Gossip {
     /// [`Gossip::start`] with the timing of `gossip_lan`.
     pub fn start_with<'a>(
         world: &'a World,
-        own: &'a Identity,
+        own: &'a LocalNodeInfo,
         identity: &'a rpc::RpcIdentity,
         keyring: GossipKeyring,
         settings: GossipSettings,
@@ -322,13 +322,13 @@ impl Gossip {
     /// `identity` protects its port, and `service` responds to what other servers send there besides gossip.
     pub fn start_wan<'a>(
         world: &'a World,
-        own: &Identity,
+        own: &LocalNodeInfo,
         identity: &rpc::RpcIdentity,
         keyring: GossipKeyring,
         (settings, timing): (GossipSettings, GossipLan),
         service: Arc<dyn rpc::RpcService>,
     ) -> BoxFuture<'a, Result<Gossip>> {
-        let own = Identity { name: format!("{}.{}", own.name, own.datacenter), ..own.clone() };
+        let own = LocalNodeInfo { name: format!("{}.{}", own.name, own.datacenter), ..own.clone() };
         let identity = identity.clone().with_admission(rpc::PeerAdmission::ALL);
         let (area, identities) =
             (GossipPool::Wan { service, directory: Default::default() }, (identity.clone(), identity));
@@ -338,7 +338,7 @@ impl Gossip {
     async fn launch(
         world: &World,
         area: GossipPool,
-        own: &Identity,
+        own: &LocalNodeInfo,
         (identity, rpc_identity): (rpc::RpcIdentity, rpc::RpcIdentity),
         keyring: GossipKeyring,
         settings: GossipSettings,

@@ -22,7 +22,7 @@ pub enum KeyringOperation {
 }
 
 /// The keys of a member, the one in use first.
-pub type Held = Result<Vec<Vec<u8>>>;
+pub type MemberGossipKeys = Result<Vec<Vec<u8>>>;
 
 impl Gossip {
     /// Changes the keys of the datacenter. When this returns, all live members know the change.
@@ -56,7 +56,7 @@ impl Gossip {
     }
 
     /// The keys of each live member. The call also sends them all changes.
-    pub async fn keys(&self) -> Vec<(GossipMember, Held)> {
+    pub async fn keys(&self) -> Vec<(GossipMember, MemberGossipKeys)> {
         let mut members = Vec::clone(&self.members());
         members.retain(|member| member.life == MemberStatus::Alive);
         let asked = members.into_iter().map(|member| ask(self.inner.clone(), member));
@@ -64,7 +64,7 @@ impl Gossip {
     }
 }
 
-async fn ask(inner: Opaque<GossipInner>, member: GossipMember) -> (GossipMember, Held) {
+async fn ask(inner: Opaque<GossipInner>, member: GossipMember) -> (GossipMember, MemberGossipKeys) {
     let ring = match member.id == inner.id() {
         true => Ok(MergeableKeyring::clone(&inner.keyring.ring())),
         false => inner.send_keys(&member).await,

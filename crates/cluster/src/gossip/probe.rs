@@ -32,7 +32,7 @@ pub(super) struct ProbeRequest {
     pub(super) challenger: Option<MemberInfo>,
 }
 
-pub(super) enum Outcome {
+pub(super) enum TcpProbeOutcome {
     /// A node with this id runs there. One that is busy sends no claim.
     Responded(Option<Claim>),
     /// The address belongs to another cluster.
@@ -74,9 +74,11 @@ impl GossipInner {
             (timeout.max(limits::TCP_PROBE_TIMEOUT), core.claim())
         };
         let foreign = match self.probe(info, &ProbeRequest { sender, challenger: None }, timeout).await {
-            Outcome::Responded(Some(Claim { rank: ClaimRank::Withdrawn, .. })) | Outcome::Silent => None,
-            Outcome::Foreign(cluster) => Some(cluster),
-            Outcome::Responded(claim) => {
+            TcpProbeOutcome::Responded(Some(Claim { rank: ClaimRank::Withdrawn, .. })) | TcpProbeOutcome::Silent => {
+                None
+            }
+            TcpProbeOutcome::Foreign(cluster) => Some(cluster),
+            TcpProbeOutcome::Responded(claim) => {
                 probe!("a suspected member answers over TCP");
                 let current = {
                     let mut core = self.core();
@@ -123,10 +125,12 @@ impl GossipInner {
         };
         let stays = match self.probe(&info, &ProbeRequest { sender, challenger: None }, limits::TCP_PROBE_TIMEOUT).await
         {
-            Outcome::Responded(Some(claim)) => claim.info.gone == LeaveStatus::No && claim.rank != ClaimRank::Withdrawn,
+            TcpProbeOutcome::Responded(Some(claim)) => {
+                claim.info.gone == LeaveStatus::No && claim.rank != ClaimRank::Withdrawn
+            }
             // If it leaves, it will be silent soon.
-            Outcome::Responded(None) => true,
-            Outcome::Foreign(_) | Outcome::Silent => false,
+            TcpProbeOutcome::Responded(None) => true,
+            TcpProbeOutcome::Foreign(_) | TcpProbeOutcome::Silent => false,
         };
         stays.then_some(info)
     }
@@ -142,19 +146,19 @@ impl GossipInner {
         self.hears(host) && !join_all(ports.into_iter().map(accepts)).await.contains(&true)
     }
 
-    pub(super) async fn probe(&self, info: &MemberInfo, request: &ProbeRequest, timeout: Duration) -> Outcome {
+    pub(super) async fn probe(&self, info: &MemberInfo, request: &ProbeRequest, timeout: Duration) -> TcpProbeOutcome {
         let client = RpcClient::new(&self.world, &self.identity, info.address, Some(info.id));
         match client.call(self.area.number(PROBE), write(request), timeout).await {
-            Ok(response) => Outcome::Responded(read(&response).ok()),
-            Err(RpcError::Remote(_)) if Box::pin(self.has_no_gossip(info)).await => Outcome::Silent,
+            Ok(response) => TcpProbeOutcome::Responded(read(&response).ok()),
+            Err(RpcError::Remote(_)) if Box::pin(self.has_no_gossip(info)).await => TcpProbeOutcome::Silent,
             // The handshake has checked the id. So even an error is a sign of life.
             Err(RpcError::Remote(_) | RpcError::Refused { reason: ConnectionRefusal::TooManyConnections, .. }) => {
-                Outcome::Responded(None)
+                TcpProbeOutcome::Responded(None)
             }
             Err(RpcError::Refused { reason: ConnectionRefusal::WrongCluster { server, .. }, .. }) => {
-                Outcome::Foreign(server)
+                TcpProbeOutcome::Foreign(server)
             }
-            Err(_) => Outcome::Silent,
+            Err(_) => TcpProbeOutcome::Silent,
         }
     }
 

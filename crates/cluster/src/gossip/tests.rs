@@ -51,7 +51,7 @@ async fn start_with(
     key: Option<&str>,
 ) -> Gossip {
     let id = Uuid::from_u128(number as u128 + 1);
-    let own = Identity {
+    let own = LocalNodeInfo {
         id,
         name: NAMES[number].into(),
         datacenter: datacenter.into(),
@@ -271,7 +271,7 @@ fn datagrams_that_are_no_gossip_change_nothing() {
 async fn start_server(world: &World, listen: SocketAddr, (id, cluster): (u128, u128)) -> Gossip {
     let (id, settings) = (Uuid::from_u128(id), GossipSettings { listen, ..settings(Vec::new(), None) });
     let (name, datacenter, advertise) = (NAMES[0].into(), "dc1".into(), settings.advertise);
-    let own = Identity { id, name, datacenter, server: true, advertise, server_port: 8300, version: "1.0.0" };
+    let own = LocalNodeInfo { id, name, datacenter, server: true, advertise, server_port: 8300, version: "1.0.0" };
     let identity = rpc::RpcIdentity::new(id).in_cluster(Some(Uuid::from_u128(cluster)));
     let keyring =
         GossipKeyring::open(world, vec![rpc::PeerAuthenticator::default()], &Encrypt::default(), None).await.unwrap();
@@ -357,7 +357,7 @@ fn members_need_an_exchange_only_if_they_know_different_things() {
 async fn start_release(world: &World, number: usize, version: &'static str, join: &[&Gossip]) -> Gossip {
     let (id, settings) = (Uuid::from_u128(number as u128 + 1), settings(addresses(join), None));
     let (name, datacenter, advertise) = (NAMES[number].into(), "dc1".into(), settings.advertise);
-    let own = Identity { id, name, datacenter, server: number < 2, advertise, server_port: 8300, version };
+    let own = LocalNodeInfo { id, name, datacenter, server: number < 2, advertise, server_port: 8300, version };
     let identity = rpc::RpcIdentity::new(id);
     if own.server {
         identity.cluster.set(Uuid::from_u128(77)).unwrap();

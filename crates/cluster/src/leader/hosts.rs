@@ -17,7 +17,7 @@ use uuid::Uuid;
 use super::changed_nodes::ChangedNodeNames;
 use super::registrar::{has_failed, health, is_server};
 use crate::gossip::{GossipMember, GossipMembers, MemberStatus};
-use crate::identity::Identity;
+use crate::identity::LocalNodeInfo;
 use crate::limits;
 use crate::state::catalog::{CheckStatus, Node, NodeRow};
 use crate::state::session::SERF_HEALTH;
@@ -178,7 +178,7 @@ impl HostReconciler {
     /// servers. The list can be wrong, so what it says of a host only counts once it is `confirmed`.
     pub(super) fn reconcile(
         &mut self,
-        own: &Identity,
+        own: &LocalNodeInfo,
         (batch, confirmed): (ReconcileBatch, impl Fn(&GossipMember) -> bool),
         catalog: &Catalog,
         now: Instant,
@@ -267,7 +267,7 @@ pub(super) fn has_new_failure(members: &[GossipMember], catalog: &Catalog) -> bo
         .any(|host| catalog.check(&host.name, SERF_HEALTH).is_some_and(|row| row.check.status == CheckStatus::Passing))
 }
 
-fn follow(own: &Identity, member: &GossipMember, catalog: &Catalog) -> Option<Command> {
+fn follow(own: &LocalNodeInfo, member: &GossipMember, catalog: &Catalog) -> Option<Command> {
     let known = catalog.node(&member.name).map(|row| &row.node).filter(|node| node.id == Some(member.id));
     let external = |row: &Arc<NodeRow>| catalog.check(&row.node.name, SERF_HEALTH).is_none();
     let mut replaced = [catalog.node(&member.name), catalog.node_by_id(member.id)].into_iter().flatten();
@@ -354,8 +354,8 @@ mod tests {
         }
     }
 
-    fn identity() -> Identity {
-        Identity {
+    fn identity() -> LocalNodeInfo {
+        LocalNodeInfo {
             id: Uuid::from_u128(1),
             name: "one".into(),
             datacenter: "dc1".into(),

@@ -82,13 +82,13 @@ impl LeaseDeadlines {
         }
     }
 
-    /// A leader in `term` that must still [load](Leases::load) its sessions.
+    /// A leader in `term` that must still [load](LeaseDeadlines::load) its sessions.
     pub(super) fn unloaded(term: u64) -> LeaseDeadlines {
         LeaseDeadlines { term: Some(term), loading: Some(LeaseLoadCursor { last: None }), ..LeaseDeadlines::default() }
     }
 
     /// Loads up to `max` further sessions. `after` lists those behind one, in the newest state. A session that is
-    /// created meanwhile may lie before that one, and must be [learned](Leases::learn).
+    /// created meanwhile may lie before that one, and must be [learned](LeaseDeadlines::learn).
     pub(super) fn load<I>(&mut self, max: usize, now: Instant, after: impl FnOnce(Option<Uuid>) -> I)
     where
         I: Iterator<Item = (Uuid, SessionStatus)>,

@@ -23,15 +23,15 @@ use crate::raft::{LeaderRequestHandler, Raft};
 pub enum LeaderRequest {
     /// Which servers have responded to the leader recently? [`LiveServersResponse`].
     Alive,
-    /// Renews a session. [`RenewResponse`](super::lessor::Renewed).
+    /// Renews a session. [`RenewResponse`](super::lessor::RenewResponse).
     Renew(Uuid),
     /// How long do these sessions live without another renewal? [`LeasesResponse`].
     Leases(Vec<Uuid>),
-    /// How healthy are the servers? [`ServerHealthResponse`](super::Report).
+    /// How healthy are the servers? [`ServerHealthResponse`](super::ServerHealthResponse).
     Health,
     /// The coordinate of a node, which the leader writes soon. [`Ack`].
     Coordinate(String, Coordinate),
-    /// Renews a lease of etcd's API, by its timer. [`RenewResponse`](super::lessor::Renewed).
+    /// Renews a lease of etcd's API, by its timer. [`RenewResponse`](super::lessor::RenewResponse).
     RenewEtcd(Uuid),
     /// How long does such a lease live without another renewal? [`LeasesResponse`].
     EtcdLease(Uuid),

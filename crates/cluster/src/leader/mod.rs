@@ -30,7 +30,7 @@ use uuid::Uuid;
 
 use crate::error::Result;
 use crate::gossip::{ForceLeaveHandle, GossipMembers};
-use crate::identity::Identity;
+use crate::identity::LocalNodeInfo;
 use crate::limits;
 use crate::raft::{LeaderRequestHandler, Raft, StateView, StateViewObserver};
 use crate::state::acl::AclChange;
@@ -45,7 +45,7 @@ use coordinates::PendingCoordinates;
 use lessor::SessionLessor;
 use registrar::ServerRegistrar;
 
-pub use autopilot::{Condition, ServerHealthResponse};
+pub use autopilot::{ServerHealthEntry, ServerHealthResponse};
 pub use lessor::RenewResponse;
 pub use messages::{Ack, LeaderRequest, LeasesResponse, LiveServersResponse, RenewZooKeeperResponse, ask};
 
@@ -124,7 +124,7 @@ pub struct LeaderDuties {
 
 struct LeaderDutiesInner {
     world: World,
-    identity: Identity,
+    identity: LocalNodeInfo,
     settings: LeaderSettings,
     /// For the first root. Without one it is random.
     trust_domain: Option<Uuid>,
@@ -145,7 +145,7 @@ impl LeaderDuties {
     /// Starts the tasks. `trust_domain` is for the service mesh of a new cluster.
     pub fn start(
         world: &World,
-        identity: Identity,
+        identity: LocalNodeInfo,
         settings: LeaderSettings,
         nodes: Option<DatacenterMembers>,
         raft: Raft,

@@ -17,7 +17,7 @@ use super::contact::QuorumContact;
 use super::hosts::{HostReconciler, ReconcileBatch, has_new_failure, leavers, recoveries};
 use super::versions::ServerVersions;
 use crate::gossip::{self, ForceLeaveHandle, GossipMembers, MemberStatus};
-use crate::identity::Identity;
+use crate::identity::LocalNodeInfo;
 use crate::limits;
 use crate::raft::{Raft, RaftServerInfo};
 use crate::state::catalog::{Check, CheckStatus, Node, Service};
@@ -75,7 +75,7 @@ impl ServerRegistrar {
     /// The commands that make the catalog equal to the list of servers and their health.
     fn reconcile(
         &mut self,
-        own: &Identity,
+        own: &LocalNodeInfo,
         servers: &[RaftServerInfo],
         (alive, members): (&BTreeSet<Uuid>, &[gossip::GossipMember]),
         (catalog, index): (&Catalog, u64),
@@ -172,7 +172,7 @@ fn spare_host(command: &mut Command, members: &GossipMembers) {
 }
 
 /// Whether a command registers a server that runs as a client agent now. `hosts.rs` says whether that one is alive.
-fn registers_host(command: &Command, own: &Identity, members: &GossipMembers) -> bool {
+fn registers_host(command: &Command, own: &LocalNodeInfo, members: &GossipMembers) -> bool {
     let Command::Register(registration) = command else { return false };
     members.iter().any(|one| Some(one.id) == registration.node.id && one.id != own.id && one.server_port.is_none())
 }
@@ -191,7 +191,7 @@ fn index(state: &State) -> u64 {
 
 /// The registration of a server, unless the catalog has it already.
 fn registration(
-    own: &Identity,
+    own: &LocalNodeInfo,
     server: &RaftServerInfo,
     lives: bool,
     catalog: &Catalog,
@@ -289,7 +289,7 @@ impl ServerRegistrar {
     /// Compares the servers and a batch of the other hosts with the catalog, and proposes what is missing.
     pub(super) async fn look(
         &mut self,
-        own: &Identity,
+        own: &LocalNodeInfo,
         (members, changed): (Option<GossipMembers>, &ChangedNodes),
         world: &World,
         raft: &Raft,
@@ -372,10 +372,10 @@ mod tests {
         RaftServerInfo { id: Uuid::from_u128(id), member, leader: id == 1, voter: true, last_index: 1 }
     }
 
-    fn identity() -> Identity {
+    fn identity() -> LocalNodeInfo {
         let advertise = IpAddr::V4(Ipv4Addr::LOCALHOST);
         let (name, datacenter) = ("one".into(), "dc1".into());
-        Identity { id: OWN, name, datacenter, server: true, advertise, server_port: 8300, version: "1.0.0" }
+        LocalNodeInfo { id: OWN, name, datacenter, server: true, advertise, server_port: 8300, version: "1.0.0" }
     }
 
     /// One look. Executes its commands and returns their number.

@@ -47,7 +47,7 @@ impl Raft {
                 Some(LeaderLocation::Local) => {
                     self.handle_leader_request(request.clone()).await.map_err(PeerCallFailure::remote)
                 }
-                Some(LeaderLocation::There(id, member)) => {
+                Some(LeaderLocation::Remote(id, member)) => {
                     let asked =
                         self.ask_leader::<call::LeaderRequest>((id, &member), &LeaderPayload(request.clone())).await;
                     asked.map(|LeaderPayload(response)| response)

@@ -130,7 +130,7 @@ impl RaftInner {
     }
 
     fn is_short_of_memory(&self) -> bool {
-        self.gauge.get().is_some_and(|gauge| gauge.pressure() >= MemoryPressure::Growth)
+        self.gauge.get().is_some_and(|gauge| gauge.pressure() >= MemoryPressure::RefuseGrowth)
     }
 
     /// What is wrong with the disk of this server.
@@ -161,7 +161,7 @@ impl Raft {
         let stalled = *self.inner.fitness.stalled();
         stalled.is_some_and(|(leader, at)| {
             self.inner.world.clock.now().since(at) < limits::FORWARD_STALL_MEMORY
-                && matches!(self.whereabouts(), Some(LeaderLocation::There(id, _)) if id == leader)
+                && matches!(self.whereabouts(), Some(LeaderLocation::Remote(id, _)) if id == leader)
         })
     }
 

@@ -31,7 +31,7 @@ use crate::{codec, limits};
 pub(super) enum LeaderLocation {
     /// This server leads, or is about to.
     Local,
-    There(Uuid, RaftNodeInfo),
+    Remote(Uuid, RaftNodeInfo),
 }
 
 /// The request ids for the writes of this process.
@@ -147,7 +147,7 @@ impl Raft {
         }
         let id = metrics.current_leader.filter(|id| *id != metrics.id)?;
         let member = metrics.membership_config.membership().get_node(&id)?.clone();
-        Some(LeaderLocation::There(id, member))
+        Some(LeaderLocation::Remote(id, member))
     }
 
     /// Returns this server if it leads.
@@ -174,7 +174,7 @@ impl Raft {
         request: &C::Request,
     ) -> Result<C::Response, PeerCallFailure> {
         let asking = self.inner.links.ask::<C>(leader, request, limits::FORWARD_WAIT);
-        let from = LeaderLocation::There(leader.0, leader.1.clone());
+        let from = LeaderLocation::Remote(leader.0, leader.1.clone());
         tokio::select! {
             biased;
             response = asking => response,
@@ -309,7 +309,7 @@ impl ForwardedWrite<'_> {
                 let origin = WriteOrigin { request: id, ..self.origin };
                 self.raft.propose_as_leader(self.client, origin, command).await.map_err(PeerCallFailure::remote)
             }
-            LeaderLocation::There(node, member) => {
+            LeaderLocation::Remote(node, member) => {
                 // Its client may read this server's state next.
                 self.raft.demand().note();
                 let WriteOrigin { permissions_index, caller, .. } = self.origin;

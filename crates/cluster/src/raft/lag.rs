@@ -82,7 +82,7 @@ impl Raft {
         signal.borrow().lag
     }
 
-    /// Whether the data of this server is [stale](Lag::is_stale).
+    /// Whether the data of this server is [stale](LagReason::is_stale).
     pub fn lags(&self) -> bool {
         self.lag().is_some_and(LagReason::is_stale)
     }

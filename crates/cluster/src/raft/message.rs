@@ -523,7 +523,7 @@ pub(super) struct ServersResponse(pub Vec<super::RaftServerInfo>);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct LeaderPayload(pub Bytes);
 
-/// Whether the caller wants the [`Profile`] too.
+/// Whether the caller wants the [`ServerProfile`] too.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct VersionRequest {
     pub profile: bool,
@@ -535,7 +535,7 @@ pub(super) struct VersionRequest {
 pub(super) struct VersionResponse {
     pub text: String,
     #[serde(default)]
-    pub profile: Option<Profile>,
+    pub profile: Option<ServerProfile>,
 }
 
 impl Stored for VersionResponse {
@@ -546,13 +546,13 @@ impl Stored for VersionResponse {
 
 /// What all servers should agree on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Profile {
+pub(super) struct ServerProfile {
     /// Its wall clock.
     pub time: u64,
     pub settings: super::SharedSettings,
 }
 
-impl Profile {
+impl ServerProfile {
     pub fn is_bounded(&self) -> bool {
         self.settings.iter().map(|(key, value)| key.len() + value.len() + 1).sum::<usize>() <= limits::PROFILE_BYTES
     }

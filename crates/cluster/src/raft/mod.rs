@@ -408,7 +408,7 @@ impl Raft {
         let contact = &self.inner.links.contact;
         let silence = match self.whereabouts() {
             Some(LeaderLocation::Local) => contact.as_leader(),
-            Some(LeaderLocation::There(..)) => contact.as_follower(),
+            Some(LeaderLocation::Remote(..)) => contact.as_follower(),
             None => None,
         };
         silence.is_some_and(|silence| silence <= membership::max_silence(self.inner.multiplier))

@@ -51,9 +51,9 @@ impl RaftInner {
         // A restore moves into the memory that is planned for it.
         let is_restore = matches!(command, Command::Restore { .. });
         let level = if is_restore || bytes <= limits::SPARED_ENTRY {
-            MemoryPressure::Procedures
+            MemoryPressure::AbortProcedures
         } else {
-            MemoryPressure::Growth
+            MemoryPressure::RefuseGrowth
         };
         let Some(gauge) = self.gauge.get().filter(|gauge| gauge.pressure() >= level) else { return Ok(()) };
         if !self.published.view().state.may_grow(command) {
@@ -81,7 +81,7 @@ impl RaftInner {
 
     /// Gives up a snapshot that does not fit beside the old state.
     pub(super) fn admit_snapshot_rows(&self, attempt: SnapshotAttempt) -> Result<()> {
-        let Some(gauge) = self.gauge.get().filter(|gauge| gauge.pressure() >= MemoryPressure::Procedures) else {
+        let Some(gauge) = self.gauge.get().filter(|gauge| gauge.pressure() >= MemoryPressure::AbortProcedures) else {
             return Ok(());
         };
         *self.unfit_snapshot.locked() = Some((self.world.clock.now(), attempt));

@@ -11,7 +11,7 @@ use arc_swap::ArcSwap;
 use futures_util::future::join_all;
 use uuid::Uuid;
 
-use super::message::{Profile, VersionRequest, VersionResponse, call};
+use super::message::{ServerProfile, VersionRequest, VersionResponse, call};
 use super::{Raft, RaftNodeInfo, RaftServerInfo};
 use crate::error::Result;
 use crate::limits;
@@ -40,7 +40,7 @@ pub(super) struct ServerProfiles {
 struct ProfileSample {
     name: String,
     received: Instant,
-    profile: Arc<Profile>,
+    profile: Arc<ServerProfile>,
 }
 
 impl ProfileSample {
@@ -77,18 +77,18 @@ impl Raft {
         acl_mode(self.inner.profiles.own.get()?)
     }
 
-    pub(super) fn profile(&self) -> Profile {
+    pub(super) fn profile(&self) -> ServerProfile {
         let mut settings = self.inner.profiles.own.get().cloned().unwrap_or_default();
         settings.extend(self.is_for_restore().then(|| (AWAIT_RESTORE.into(), true.to_string())));
-        Profile { time: self.inner.world.clock.wall().0, settings }
+        ServerProfile { time: self.inner.world.clock.wall().0, settings }
     }
 
-    /// See [`ClusterIdStore::displace`](super::Cluster::displace).
+    /// See [`ClusterIdStore::displace`](super::ClusterIdStore::displace).
     pub(crate) fn is_displacing(&self) -> bool {
         self.inner.links.cluster.is_displacing()
     }
 
-    /// See [`ClusterIdStore::is_for_restore`](super::Cluster::is_for_restore).
+    /// See [`ClusterIdStore::is_for_restore`](super::ClusterIdStore::is_for_restore).
     pub(crate) fn is_for_restore(&self) -> bool {
         self.inner.links.cluster.is_for_restore()
     }
@@ -141,7 +141,7 @@ impl Raft {
             let response = asked.await.ok();
             inner.diagnostics.record_call(*id, response.is_some().then(|| inner.world.clock.now().since(sent)));
             let VersionResponse { profile, .. } = response?;
-            let profile = profile.filter(Profile::is_bounded).map(Arc::new);
+            let profile = profile.filter(ServerProfile::is_bounded).map(Arc::new);
             let received = inner.world.clock.now();
             Some((*id, profile.map(|profile| ProfileSample { name: member.name.clone(), received, profile })))
         };

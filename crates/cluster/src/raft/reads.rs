@@ -165,7 +165,7 @@ pub(super) async fn run(raft: Raft, mut waiting: ReadIndexReceiver) {
 async fn round(raft: &Raft) -> Result<ReadIndexRound> {
     match raft.whereabouts() {
         Some(LeaderLocation::Local) => confirm_as_leader(raft).await.map(|index| ReadIndexRound { index, led: true }),
-        Some(LeaderLocation::There(id, member)) => {
+        Some(LeaderLocation::Remote(id, member)) => {
             let asked = raft.ask_leader::<call::Read>((id, &member), &TargetServer(None)).await;
             asked
                 .map(|ReadIndexResponse(index)| ReadIndexRound { index, led: false })

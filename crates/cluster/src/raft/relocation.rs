@@ -22,7 +22,7 @@ impl Raft {
         while !relocation.is_done() {
             let used = gauge.reading().0;
             min = min.min(used);
-            if gauge.pressure() >= MemoryPressure::Caches && used - min > 2 * (memory / limits::RELOCATED_DIVISOR) {
+            if gauge.pressure() >= MemoryPressure::DropCaches && used - min > 2 * (memory / limits::RELOCATED_DIVISOR) {
                 return false;
             }
             let step = self.inner.raft.with_state_machine(move |machine| {

@@ -186,7 +186,7 @@ pub(super) struct AcceptedConnection {
     pub(super) stream: BoxStream,
     /// Whether the peer may connect in this way. False if it does not encrypt although it must.
     pub(super) welcome: bool,
-    /// See [`RpcPeer::server`](super::Peer::server).
+    /// See [`RpcPeer::server`](super::RpcPeer::server).
     pub(super) server: bool,
     /// Whether it only asks for a certificate, and may have none.
     pub(super) enrolls: bool,

@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::{RpcClient, RpcIdentity, hold};
 use crate::limits;
-use crate::lru::Lru;
+use crate::lru::LruCache;
 use crate::world::World;
 
 /// The clients of a node. Each pair of an address and a node id has its own client.
@@ -17,7 +17,7 @@ pub struct RpcClientPool {
     clients: Mutex<RpcClientCache>,
 }
 
-type RpcClientCache = Lru<(SocketAddr, Option<Uuid>), Arc<RpcClient>>;
+type RpcClientCache = LruCache<(SocketAddr, Option<Uuid>), Arc<RpcClient>>;
 
 impl RpcClientPool {
     /// Creates an empty pool.
@@ -25,7 +25,7 @@ impl RpcClientPool {
         RpcClientPool {
             world: world.clone(),
             identity: identity.clone(),
-            clients: Mutex::new(Lru::counting(limits::RPC_POOL)),
+            clients: Mutex::new(LruCache::counting(limits::RPC_POOL)),
         }
     }
 
@@ -44,7 +44,7 @@ impl RpcClientPool {
 
     /// Drops all clients. Each connection closes after its running calls.
     pub fn clear(&self) {
-        *hold(&self.clients) = Lru::counting(limits::RPC_POOL);
+        *hold(&self.clients) = LruCache::counting(limits::RPC_POOL);
     }
 }
 

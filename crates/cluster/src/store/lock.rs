@@ -1,6 +1,6 @@
 //! Queued locks for the protocols, on any server (G6).
 //!
-//! The queues are in the [state](crate::state::Queues), and log entries pass locks on. Here a request waits for its
+//! The queues are in the [state](crate::state::LockQueues), and log entries pass locks on. Here a request waits for its
 //! turn. If its client closes the connection, the request leaves the queue. `leader::queues` proposes entries when time
 //! has passed.
 

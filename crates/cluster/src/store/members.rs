@@ -8,7 +8,7 @@ use uuid::Uuid;
 use super::{RaftServerInfo, Store};
 use crate::error::Result;
 use crate::gossip::{GossipMember, MemberStatus};
-use crate::leader::{Condition, LiveServersResponse, ServerHealthResponse, requests, versions};
+use crate::leader::{LiveServersResponse, ServerHealthEntry, ServerHealthResponse, requests, versions};
 use crate::limits;
 use crate::state::catalog::Node;
 
@@ -31,7 +31,7 @@ impl Store {
     ///
     /// # Errors
     /// As [`crate::leader::ask`].
-    pub async fn health(&self) -> Result<Vec<Condition>> {
+    pub async fn health(&self) -> Result<Vec<ServerHealthEntry>> {
         let ServerHealthResponse(mut servers) = requests::send(&self.inner.raft, requests::ServerHealth).await?;
         servers.sort_by(|a, b| (&a.server.member.name, a.server.id).cmp(&(&b.server.member.name, b.server.id)));
         Ok(servers)

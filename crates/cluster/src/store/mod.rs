@@ -32,7 +32,7 @@ use uuid::Uuid;
 
 use crate::coordinate::Coordinate;
 use crate::error::Result;
-use crate::identity::Identity;
+use crate::identity::LocalNodeInfo;
 use crate::leader::{Ack, LeaderDuties, requests};
 use crate::limits;
 use crate::opaque::Opaque;
@@ -42,7 +42,7 @@ use crate::state::catalog::CatalogCounts;
 use crate::state::{Command, CommandResponse, LogTime, State, WriteOrigin};
 use crate::world::World;
 
-pub use crate::leader::Condition;
+pub use crate::leader::ServerHealthEntry;
 pub use crate::raft::RaftServerInfo;
 pub use authorized::{
     AccessError, AuthorizedStore, AuthorizedStream, Caller, CallerGroup, ConfirmWithLeader, WriteOptions,
@@ -100,7 +100,7 @@ pub struct Store {
 
 struct StoreInner {
     world: World,
-    identity: Identity,
+    identity: LocalNodeInfo,
     settings: StoreSettings,
     raft: Raft,
     leader: LeaderDuties,
@@ -112,7 +112,7 @@ impl Store {
     /// `watch` must have been told of every state since raft started.
     pub fn new(
         world: &World,
-        identity: Identity,
+        identity: LocalNodeInfo,
         settings: StoreSettings,
         (raft, leader): (Raft, LeaderDuties),
         watch: Arc<WatchIndex>,
@@ -165,7 +165,7 @@ impl Store {
         self.inner.raft.hand_over(to).await
     }
 
-    pub fn identity(&self) -> &Identity {
+    pub fn identity(&self) -> &LocalNodeInfo {
         &self.inner.identity
     }
 
@@ -289,7 +289,7 @@ impl Store {
     }
 
     /// Writes a command to the log, and returns its result. It checks no permissions: the command of a client goes
-    /// through a [`AuthorizedWriter`](authorized::Writer).
+    /// through a [`AuthorizedWriter`](authorized::AuthorizedWriter).
     ///
     /// # Errors
     /// As `Raft::submit`: `Retry` if the command was certainly not applied, `Unknown` if it may have been (R3).

@@ -1,7 +1,7 @@
 //! The event stream: every change of the keys under a prefix, once and in order, from any revision in the history (R5).
 //!
-//! A reader is a position in the replicated [history](crate::state::History), and a wait. Nothing is queued for it, so
-//! a slow reader costs no more than a fast one. A reader that falls behind the history is told so. The stream never
+//! A reader is a position in the replicated [history](crate::state::KeyHistory), and a wait. Nothing is queued for it,
+//! so a slow reader costs no more than a fast one. A reader that falls behind the history is told so. The stream never
 //! skips a change without saying so.
 //!
 //! Start at [`KeyChangeStream::ready`].

@@ -75,7 +75,7 @@ type WaitersById = BTreeMap<u64, Arc<WatchWaiter>>;
 struct WatchWaiter {
     changed: Notify,
     /// All changes up to this revision had been published when the wait was registered, or last
-    /// [asked](Wait::quiet_after).
+    /// [asked](WatchRegistration::quiet_after).
     since: AtomicU64,
     /// The first change since then, or 0.
     first: AtomicU64,

@@ -14,7 +14,7 @@ use super::question::{DnsTransport, Question};
 use super::settings::DnsSettings;
 use crate::config::{Dns, DnsCache};
 use crate::limits;
-use crate::lru::Lru;
+use crate::lru::LruCache;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::Instant;
 
@@ -48,7 +48,7 @@ pub enum CachedDnsAnswer {
 }
 
 /// Each answer with the time at which it was stored.
-type DnsCacheEntries = Lru<DnsCacheKey, (Instant, Vec<u8>)>;
+type DnsCacheEntries = LruCache<DnsCacheKey, (Instant, Vec<u8>)>;
 
 impl DnsCacheKey {
     pub fn new(
@@ -77,7 +77,10 @@ impl DnsCacheKey {
 
 impl DnsAnswerCache {
     pub fn new(config: (DnsCache, Dns)) -> DnsAnswerCache {
-        DnsAnswerCache { config, entries: Mutex::new(Lru::new(limits::DNS_CACHE_ANSWERS, limits::DNS_CACHE_BYTES)) }
+        DnsAnswerCache {
+            config,
+            entries: Mutex::new(LruCache::new(limits::DNS_CACHE_ANSWERS, limits::DNS_CACHE_BYTES)),
+        }
     }
 
     fn entries(&self) -> MutexGuard<'_, DnsCacheEntries> {

@@ -24,7 +24,7 @@ use super::{distant, outside};
 use crate::config::{Config, Dns, DnsCache};
 use crate::context::{DataBackend, ProtocolContext};
 use crate::error::{Error, Result};
-use crate::identity::Identity;
+use crate::identity::LocalNodeInfo;
 use crate::limits;
 use crate::meter::LatencyMeter;
 use crate::secret::Secret;
@@ -113,7 +113,7 @@ async fn both(world: &World, addr: SocketAddr) -> io::Result<(SocketAddr, Arc<dy
     }
 }
 
-fn settings(identity: &Identity, own: &[SocketAddr], dns: Dns) -> Result<DnsSettings> {
+fn settings(identity: &LocalNodeInfo, own: &[SocketAddr], dns: Dns) -> Result<DnsSettings> {
     if let Some(addr) = dns.recursors.iter().find(|addr| own.contains(addr)) {
         return Err(Error::Operator(format!(
             "recursors: {addr} is this agent itself, which would ask itself for ever"

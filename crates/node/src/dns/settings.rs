@@ -10,7 +10,7 @@ use super::wire::DomainName;
 use crate::config::Dns;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::lru::Lru;
+use crate::lru::LruCache;
 use crate::sync::{Mutex, MutexExt};
 
 #[derive(Debug, Clone)]
@@ -30,11 +30,11 @@ pub struct DnsSettings {
 pub type DnsSettingsHash = [u8; 32];
 
 /// The long settings that client agents have sent to this server.
-pub struct DnsSettingsCache(Mutex<Lru<(DnsSettingsHash, bool), Arc<DnsSettings>>>);
+pub struct DnsSettingsCache(Mutex<LruCache<(DnsSettingsHash, bool), Arc<DnsSettings>>>);
 
 impl Default for DnsSettingsCache {
     fn default() -> Self {
-        DnsSettingsCache(Mutex::new(Lru::counting(limits::DNS_SETTINGS_CACHED)))
+        DnsSettingsCache(Mutex::new(LruCache::counting(limits::DNS_SETTINGS_CACHED)))
     }
 }
 

@@ -55,7 +55,7 @@ pub(super) struct EnrollResponse {
     pub grant: Grant,
     /// The primary datacenter, if it is another one.
     pub primary: Option<String>,
-    /// As [`GossipKeyring::export`](crate::gossip::Keyring::export) makes it.
+    /// As [`GossipKeyring::export`](crate::gossip::GossipKeyring::export) makes it.
     pub keyring: Vec<u8>,
     pub servers: Vec<SocketAddr>,
     pub cluster: Option<Uuid>,

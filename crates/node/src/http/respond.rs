@@ -27,7 +27,7 @@ pub(super) struct BodySharing<'a> {
     pub render_key: RenderKey,
     /// The newest revision that can have changed the body.
     pub index: u64,
-    /// See [`UnchangedPredicate`](super::server::rendered::Unchanged).
+    /// See [`UnchangedPredicate`](super::server::rendered::UnchangedPredicate).
     pub unchanged: Box<dyn Fn(u64, u64) -> bool + Send + Sync + 'a>,
     /// Whether the selection charges nobody and reads no clock, so that the simulator can repeat it.
     pub is_pure: bool,

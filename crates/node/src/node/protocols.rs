@@ -23,7 +23,7 @@ use crate::error::Result;
 use crate::forward::DataLocation;
 use crate::gossip::Gossip;
 use crate::http::ui::UiAssets;
-use crate::identity::Identity;
+use crate::identity::LocalNodeInfo;
 use crate::meter::LatencyMeter;
 use crate::replication::WanReplication;
 use crate::serve::{PortPlanner, ProtocolServer};
@@ -39,7 +39,7 @@ use crate::{backup, dns, etcd, fork, http, limits, zookeeper};
 pub(super) struct Joined {
     /// With the disk of the machine, even if the node's data is in memory.
     pub machine: World,
-    pub identity: Identity,
+    pub identity: LocalNodeInfo,
     pub data: DataLocation,
     pub server: Option<RunningServer>,
     pub gossip: Option<Gossip>,
@@ -206,7 +206,7 @@ async fn start_agent(
     servers: Arc<dyn CatalogClient>,
     gossip: Option<Gossip>,
 ) -> Result<Agent> {
-    let Identity { id, name, datacenter, advertise, version, server, .. } = &context.identity;
+    let LocalNodeInfo { id, name, datacenter, advertise, version, server, .. } = &context.identity;
     let mut node = catalog::Node::with_agent(*id, name, datacenter, *advertise, Some(version));
     node.meta.extend(config.node_meta.clone());
     node.tagged_addresses

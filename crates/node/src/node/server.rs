@@ -11,7 +11,7 @@ use super::{OpenCheckpoint, TaskStopper, data};
 use crate::config::Config;
 use crate::error::Result;
 use crate::gossip::GossipMembers;
-use crate::identity::Identity;
+use crate::identity::LocalNodeInfo;
 use crate::leader::{self, DatacenterMembers, LeaderDuties, StateUpdates};
 use crate::raft::{Checkpoints, ClusterIdStore, Raft, RaftNodeInfo, RaftOptions, ServerDiscovery, StateViewObserver};
 use crate::state::AutopilotConfig;
@@ -78,7 +78,7 @@ impl BoundServer {
         self,
         world: &World,
         config: &Config,
-        identity: &Identity,
+        identity: &LocalNodeInfo,
         nodes: Option<DatacenterMembers>,
         (dir, wal, copied): (&Path, Wal, Option<PathBuf>),
         (open_checkpoint, mut observers): (OpenCheckpoint, Vec<Arc<dyn StateViewObserver>>),

@@ -14,7 +14,7 @@ use crate::error::{Error, Result};
 use crate::fork::WAN_MEMBERS;
 use crate::forward::ORIGIN;
 use crate::gossip::{self, Gossip, GossipKeyring};
-use crate::identity::Identity;
+use crate::identity::LocalNodeInfo;
 use crate::limits;
 use crate::replication::ReplicationSource;
 use crate::rpc::table::{CallType, StreamType};
@@ -26,7 +26,7 @@ use crate::world::World;
 /// `known_as` has the authenticator for the WAN port.
 pub(super) async fn start(
     config: &Config,
-    own: &Identity,
+    own: &LocalNodeInfo,
     server: &RunningServer,
     (known_as, keyring, lan): (rpc::RpcIdentity, GossipKeyring, Option<Gossip>),
 ) -> Result<Wan> {

@@ -12,16 +12,16 @@ use tokio::sync::OwnedMutexGuard;
 use crate::busy;
 use crate::error::Result;
 use crate::limits;
-use crate::lru::Lru;
+use crate::lru::LruCache;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, ProblemKind, World};
 
 /// A fair lock for each key. The least recently used ones are forgotten.
-pub(super) struct KeyedLocks<K, V>(Mutex<Lru<K, Arc<tokio::sync::Mutex<V>>>>);
+pub(super) struct KeyedLocks<K, V>(Mutex<LruCache<K, Arc<tokio::sync::Mutex<V>>>>);
 
 impl<K: Ord, V: Default> KeyedLocks<K, V> {
     pub fn new() -> Self {
-        KeyedLocks(Mutex::new(Lru::counting(limits::LOGIN_CLIENTS)))
+        KeyedLocks(Mutex::new(LruCache::counting(limits::LOGIN_CLIENTS)))
     }
 
     pub async fn lock(&self, key: K) -> OwnedMutexGuard<V> {

@@ -14,7 +14,7 @@ use super::logins::KeyedLocks;
 use crate::busy;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::lru::Lru;
+use crate::lru::LruCache;
 use crate::secret::Secret;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::World;
@@ -24,7 +24,7 @@ pub(crate) struct PasswordHasher {
     addresses: KeyedLocks<Option<IpAddr>, ()>,
     threads: Arc<Semaphore>,
     /// By the stored hash: a fast one of the password that has matched it.
-    verified: Mutex<Lru<String, hmac::Tag>>,
+    verified: Mutex<LruCache<String, hmac::Tag>>,
 }
 
 impl PasswordHasher {
@@ -33,7 +33,7 @@ impl PasswordHasher {
             world: world.clone(),
             addresses: KeyedLocks::new(),
             threads: Arc::new(Semaphore::new(limits::PASSWORD_THREADS)),
-            verified: Mutex::new(Lru::counting(limits::LOGIN_CLIENTS)),
+            verified: Mutex::new(LruCache::counting(limits::LOGIN_CLIENTS)),
         }
     }
 

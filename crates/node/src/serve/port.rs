@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use super::rejections::{ConnectionRejections, ExceededLimit};
 use crate::budget::admission::{is_nearly_full, late_connections, mark_late};
 use crate::budget::{BudgetConnection, ClientBudgets, client_connections};
-use crate::connection_limiter::{Admission, ConnectionLimiter, ConnectionPermit, affordable};
+use crate::connection_limiter::{ConnectionAdmission, ConnectionLimiter, ConnectionPermit, affordable};
 use crate::context::ProtocolContext;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -197,24 +197,26 @@ impl ProtocolPort {
                     })
                 };
                 let (limit, permit) = match limiter.admit(client) {
-                    Admission::Granted(permit) => match is_nearly_full(&budgets).then(|| late.admit(client)) {
-                        None => {
-                            world.spawn(accept(stream, permit, false, None));
-                            continue;
+                    ConnectionAdmission::Granted(permit) => {
+                        match is_nearly_full(&budgets).then(|| late.admit(client)) {
+                            None => {
+                                world.spawn(accept(stream, permit, false, None));
+                                continue;
+                            }
+                            Some(ConnectionAdmission::Granted(late)) => {
+                                probe!("a node that is nearly full accepts a connection for a short time");
+                                world.spawn(accept(stream, permit, false, Some(late)));
+                                continue;
+                            }
+                            Some(_) => (ExceededLimit::Memory, Some(permit)),
                         }
-                        Some(Admission::Granted(late)) => {
-                            probe!("a node that is nearly full accepts a connection for a short time");
-                            world.spawn(accept(stream, permit, false, Some(late)));
-                            continue;
-                        }
-                        Some(_) => (ExceededLimit::Memory, Some(permit)),
-                    },
-                    Admission::ClientFull(permit) => (ExceededLimit::Client, Some(permit)),
+                    }
+                    ConnectionAdmission::ClientFull(permit) => (ExceededLimit::Client, Some(permit)),
                     // A full port may have no file descriptors left for a refusal.
-                    Admission::Full => (ExceededLimit::Port, None),
+                    ConnectionAdmission::Full => (ExceededLimit::Port, None),
                 };
                 rejections.record(limit, client, &world);
-                if let Admission::Granted(permit) = reserve.admit(client) {
+                if let ConnectionAdmission::Granted(permit) = reserve.admit(client) {
                     let probing = Box::pin(accept(stream, permit, true, None));
                     let timer = world.clone();
                     world.spawn(async move { _ = timer.timeout(limits::PROBE_CONNECTION_TIME, probing).await });

@@ -1,8 +1,8 @@
 //! Access control: reads policies, finds the permissions of a token, and decides what they allow.
 //!
 //! A read checks the permissions in the same state that serves it. A write carries the index of the permissions that
-//! allowed it ([`CommandEntry::permissions_index`](crate::state::Entry::permissions_index)). So a permission that was
-//! taken away earlier never counts.
+//! allowed it ([`CommandEntry::permissions_index`](crate::state::CommandEntry::permissions_index)). So a permission
+//! that was taken away earlier never counts.
 //!
 //! Start with [`AccessControl::permissions`], then read [`Authorizer`] for reads and [`CommandAuthorization`] for
 //! writes.

@@ -133,10 +133,10 @@ impl TokenBearer {
 
 /// The permissions of a token. Cloning copies a pointer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Permissions(Arc<Held>);
+pub struct Permissions(Arc<PermissionsInner>);
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Held {
+struct PermissionsInner {
     bearer: TokenBearer,
     rules: RuleLayers,
     otherwise: AccessLevel,
@@ -152,11 +152,16 @@ impl Permissions {
     }
 
     pub(super) fn sharing(bearer: TokenBearer, rules: RuleLayers, otherwise: AccessLevel) -> Permissions {
-        Permissions(Arc::new(Held { bearer, rules, otherwise, ranges: None }))
+        Permissions(Arc::new(PermissionsInner { bearer, rules, otherwise, ranges: None }))
     }
 
     pub(super) fn with_ranges(bearer: TokenBearer, rules: AclRules, ranges: PermittedKeyRanges) -> Permissions {
-        Permissions(Arc::new(Held { bearer, rules: rules.into(), otherwise: AccessLevel::Deny, ranges: Some(ranges) }))
+        Permissions(Arc::new(PermissionsInner {
+            bearer,
+            rules: rules.into(),
+            otherwise: AccessLevel::Deny,
+            ranges: Some(ranges),
+        }))
     }
 
     fn ranges(&self, resource: AclResource) -> Option<&PermittedKeyRanges> {

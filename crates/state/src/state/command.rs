@@ -36,7 +36,7 @@ pub struct CommandEntry {
     /// Makes the write safe to repeat (R3).
     pub request: Option<RequestId>,
     pub command: Command,
-    /// The state's index of [`WatchSubject::Revoked`](super::Subject::Revoked) when the client's permissions were
+    /// The state's index of [`WatchSubject::Revoked`](super::WatchSubject::Revoked) when the client's permissions were
     /// checked. If they have changed since then, the command is not executed. So nobody can use a permission after it
     /// was removed.
     #[serde(default)]

@@ -143,7 +143,7 @@ impl<R> KeyHistory<R> {
     }
 
     /// The changes after a revision, in order. They are complete only if the revision is not below the
-    /// [floor](History::floor).
+    /// [floor](KeyHistory::floor).
     pub fn after(&self, revision: u64) -> impl Iterator<Item = &Arc<KeyChange<R>>> {
         let start = self.position_after(revision);
         expensive_check(|| {

@@ -54,7 +54,7 @@ pub(super) struct ClusterMetadata {
     pub acl: AclMode,
     /// The cluster in which the data began, if they came from a backup.
     pub first_cluster: Option<Uuid>,
-    /// The time that the revision already accounts for ([`RevisionJump`](super::restore::Jump)).
+    /// The time that the revision already accounts for ([`RevisionJump`](super::restore::RevisionJump)).
     pub jumped_at: u64,
     /// That of the next restore.
     pub restore: Option<RestoreOrigin>,

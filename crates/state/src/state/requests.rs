@@ -58,7 +58,7 @@ pub(super) use self::evicted::Hashes;
 
 /// One life of a writer, from its start to its end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Incarnation {
+pub(super) struct IncarnationRow {
     /// The results below this number are forgotten.
     pub watermark: u64,
     /// The number of the last entry that used it.
@@ -67,9 +67,9 @@ pub(super) struct Incarnation {
     pub time: LogTime,
 }
 
-stored!(Incarnation, "incarnation", version 1);
+stored!(IncarnationRow, "incarnation", version 1);
 
-impl TableRow for Incarnation {
+impl TableRow for IncarnationRow {
     const TABLE: u8 = table::id::INCARNATIONS;
 
     fn fields(&self, hash: &mut RowHash) -> bool {
@@ -86,7 +86,7 @@ impl TableRow for EncodedResponse {
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum DeduplicationResult {
-    /// The first copy: execute the write and [remember](Requests::remember) the result.
+    /// The first copy: execute the write and [remember](RequestIdTable::remember) the result.
     First,
     /// A repeat of a write with this result.
     Repeat(CommandResponse),
@@ -104,7 +104,7 @@ pub(super) struct EntryPosition {
 
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct RequestIdTable {
-    pub(super) incarnations: Table<Incarnation>,
+    pub(super) incarnations: Table<IncarnationRow>,
     pub(super) responses: Responses,
     /// The incarnations by the last entry that used them. Derived from the rows, not stored.
     by_use: OrdMap<u64, Key>,
@@ -260,7 +260,7 @@ impl RequestIdTable {
 
     fn use_incarnation(&mut self, id: &RequestId, watermark: u64, position: EntryPosition) {
         let key = Key::from(&id.incarnation.as_bytes()[..]);
-        let row = Incarnation { watermark, used: position.entry, time: position.time };
+        let row = IncarnationRow { watermark, used: position.entry, time: position.time };
         self.by_use.insert(position.entry, key.clone());
         let Some(old) = self.incarnations.insert(key, row) else { return };
         self.by_use.remove(&old.used);
@@ -301,7 +301,7 @@ impl RequestIdTable {
         }
     }
 
-    pub fn load_incarnation(&mut self, key: Key, row: Incarnation) {
+    pub fn load_incarnation(&mut self, key: Key, row: IncarnationRow) {
         self.by_use.insert(row.used, key.clone());
         self.incarnations.insert(key, row);
     }
@@ -401,7 +401,7 @@ mod tests {
         fn assert_loads(&self) {
             let (own, mut loaded) = (&self.requests, RequestIdTable::default());
             for (key, row) in own.incarnations.prefix(b"", None) {
-                loaded.load_incarnation(key.clone(), Incarnation::clone(row));
+                loaded.load_incarnation(key.clone(), IncarnationRow::clone(row));
             }
             for (key, row) in own.responses.rows.prefix(b"", None) {
                 loaded.load_response(key.clone(), EncodedResponse::clone(row));

@@ -45,7 +45,7 @@ pub enum WatchSubject {
     Config,
     /// The keys of etcd's API, by key.
     Etcd,
-    /// Its leases, by their [timer](super::etcd::Lease::timer).
+    /// Its leases, by their [timer](super::etcd::EtcdLease::timer).
     EtcdLease,
     /// Rules and drafts, by prefix. A change also concerns the longer prefixes.
     Folder,
@@ -59,7 +59,7 @@ pub enum WatchSubject {
     /// prefix.
     KvTree,
     // The following subjects only select the reads to wake. Each has the index of its `parent`, and is never stored.
-    /// Checks that do not pass, or did not before the change, by [status](super::catalog::Status::watch_key).
+    /// Checks that do not pass, or did not before the change, by [status](super::catalog::CheckStatus::watch_key).
     FailingCheck,
     /// The set of the names and tags of all services, with the empty key.
     ServiceNames,

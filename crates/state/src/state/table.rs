@@ -148,7 +148,7 @@ pub(super) trait TableRow: Stored + Eq {
         false
     }
 
-    /// The [overhead](super::footprint::Collections::overhead) of its lists and maps.
+    /// The [overhead](super::footprint::CollectionFootprint::overhead) of its lists and maps.
     fn overhead(&self) -> u64 {
         0
     }

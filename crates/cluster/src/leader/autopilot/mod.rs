@@ -35,13 +35,13 @@ use plan::{AutopilotStep, ServerStatus};
 
 /// The health of all servers, as their leader sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ServerHealthResponse(pub Vec<Condition>);
+pub struct ServerHealthResponse(pub Vec<ServerHealthEntry>);
 
 stored!(ServerHealthResponse, "health of the servers", version 1);
 
 /// The health of one server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Condition {
+pub struct ServerHealthEntry {
     pub server: RaftServerInfo,
     /// Whether it is a read replica, which never votes.
     pub read_replica: bool,
@@ -147,7 +147,7 @@ impl AutopilotState {
         let (now, wall) = (inner.world.clock.now(), inner.world.clock.wall().0);
         let condition = |(look, status): (&Look<'_>, &ServerStatus)| {
             let lasts = self.health.since(status.id).map(|since| now.since(since)).unwrap_or_default();
-            Condition {
+            ServerHealthEntry {
                 server: look.contact.server.clone(),
                 read_replica: status.replica == Some(true),
                 healthy: status.healthy.is_some(),

@@ -151,7 +151,7 @@ impl Raft {
         // The new leader may be known before the old leader responds. Then the transfer has succeeded, too.
         let taken = match self.whereabouts() {
             Some(LeaderLocation::Local) => to.is_none_or(|to| to == self.inner.joining.id),
-            Some(LeaderLocation::There(id, _)) => to.is_none_or(|to| to == id),
+            Some(LeaderLocation::Remote(id, _)) => to.is_none_or(|to| to == id),
             None => false,
         };
         if taken && before != self.whereabouts() { Ok(()) } else { result }
@@ -179,7 +179,7 @@ impl Raft {
                 self.check_name_of(&join).await?;
                 self.join_as_leader(join).await
             }
-            Some(LeaderLocation::There(leader, at)) => {
+            Some(LeaderLocation::Remote(leader, at)) => {
                 let response = self.ask_leader::<call::Join>((leader, &at), &join).await;
                 // A request to join can be repeated safely.
                 response.map(drop).map_err(|failed| Error::Retry(failed.error.to_string()))
@@ -190,7 +190,7 @@ impl Raft {
 
     async fn send_to_leader<C: TypedCall>(&self, request: &C::Request) -> Result<()> {
         match self.whereabouts() {
-            Some(LeaderLocation::There(id, member)) => {
+            Some(LeaderLocation::Remote(id, member)) => {
                 let response = self.ask_leader::<C>((id, &member), request).await;
                 response.map(drop).map_err(|failed| failed.error)
             }
@@ -327,7 +327,7 @@ impl Raft {
         let moved = self.inner.world.timeout(limits::HAND_OVER_WAIT, moved).await;
         probe!(moved.is_none(), "no server takes over after a hand-over");
         let is_other =
-            matches!(self.whereabouts(), Some(LeaderLocation::There(id, _)) if asked.is_some_and(|to| to != id));
+            matches!(self.whereabouts(), Some(LeaderLocation::Remote(id, _)) if asked.is_some_and(|to| to != id));
         moved.filter(|()| !is_other).ok_or_else(|| Error::Retry(format!("server {to} did not take over the lead")))
     }
 

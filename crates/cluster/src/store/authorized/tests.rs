@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use super::*;
 use crate::acl::{self, AccessLevel, AclResource, Permission};
-use crate::identity::Identity;
+use crate::identity::LocalNodeInfo;
 use crate::leader::{self, LeaderDuties, StateUpdates};
 use crate::raft::{ClusterIdStore, Raft, RaftNodeInfo, RaftOptions};
 use crate::secret::Secret;
@@ -55,7 +55,7 @@ fn run(test: impl AsyncFnOnce(&Server)) {
 }
 
 async fn start(world: &World) -> (Raft, LeaderDuties, Server) {
-    let identity = Identity {
+    let identity = LocalNodeInfo {
         id: Uuid::from_u128(1),
         name: "s1".into(),
         datacenter: "dc1".into(),

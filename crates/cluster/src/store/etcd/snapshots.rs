@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use crate::limits;
-use crate::lru::Lru;
+use crate::lru::LruCache;
 use crate::state::etcd::{EtcdKeySpace, KeySpaceSnapshot};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{Instant, World};
@@ -14,7 +14,7 @@ use crate::world::{Instant, World};
 pub(super) struct RevisionSnapshotCache {
     world: World,
     /// By revision.
-    cached: Mutex<Lru<u64, CachedSnapshot>>,
+    cached: Mutex<LruCache<u64, CachedSnapshot>>,
 }
 
 struct CachedSnapshot {
@@ -24,7 +24,7 @@ struct CachedSnapshot {
 
 impl RevisionSnapshotCache {
     pub fn new(world: &World) -> RevisionSnapshotCache {
-        RevisionSnapshotCache { world: world.clone(), cached: Mutex::new(Lru::counting(limits::ETCD_SNAPSHOTS)) }
+        RevisionSnapshotCache { world: world.clone(), cached: Mutex::new(LruCache::counting(limits::ETCD_SNAPSHOTS)) }
     }
 
     /// The keys at a revision. `None` if that would visit more than `max` changes, or the history lacks them.
@@ -63,7 +63,7 @@ impl RevisionSnapshotCache {
         drop((all, idle));
     }
 
-    fn lock(&self) -> MutexGuard<'_, Lru<u64, CachedSnapshot>> {
+    fn lock(&self) -> MutexGuard<'_, LruCache<u64, CachedSnapshot>> {
         self.cached.locked()
     }
 }

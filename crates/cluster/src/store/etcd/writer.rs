@@ -64,7 +64,7 @@ impl EtcdWriter<'_> {
     /// Writes a change to the log.
     ///
     /// # Errors
-    /// As [`AuthorizedWriter::write`](crate::store::authorized::Writer::write).
+    /// As [`AuthorizedWriter::write`](crate::store::authorized::AuthorizedWriter::write).
     pub async fn write(&self, change: EtcdChange) -> Result<ExecutedEtcdChange, WriteError<EtcdError>> {
         let written = self.keys.authorized.writer(self.caller).write(Command::Etcd(change.into())).await;
         match written.map_err(WriteError::widen::<EtcdError>)? {

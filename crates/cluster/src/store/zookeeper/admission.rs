@@ -12,7 +12,7 @@ use super::ZooKeeperStore;
 use crate::acl::{AccessLevel, AclResource};
 use crate::budget::ClientHost;
 use crate::error::{Error, Result};
-use crate::lru::Lru;
+use crate::lru::LruCache;
 use crate::state::zookeeper::{
     ZnodeOp, ZnodeWriteBatch, ZnodeWriteRequest, ZooKeeperChange, ZooKeeperCredentials, ZooKeeperOutcome,
     ZooKeeperSessionRow,
@@ -24,7 +24,7 @@ use crate::world::{Instant, ProblemKind};
 use crate::{busy, limits};
 
 /// The handshakes of each address that no token has paid for.
-pub(super) struct UnauthenticatedHandshakes(Mutex<Lru<Option<IpAddr>, Vec<UnauthenticatedHandshake>>>);
+pub(super) struct UnauthenticatedHandshakes(Mutex<LruCache<Option<IpAddr>, Vec<UnauthenticatedHandshake>>>);
 
 struct UnauthenticatedHandshake {
     session: i64,
@@ -37,7 +37,7 @@ struct UnauthenticatedHandshake {
 
 impl Default for UnauthenticatedHandshakes {
     fn default() -> Self {
-        UnauthenticatedHandshakes(Mutex::new(Lru::counting(limits::ZOOKEEPER_ANONYMOUS_ADDRESSES)))
+        UnauthenticatedHandshakes(Mutex::new(LruCache::counting(limits::ZOOKEEPER_ANONYMOUS_ADDRESSES)))
     }
 }
 

@@ -22,7 +22,7 @@ use super::tree::DocumentNode;
 use super::{InvalidValue, formats};
 use crate::error::{Error, Result};
 use crate::limits::{MAX_CAUSE, MAX_SCHEMA_DEPTH, SCHEMA_CACHE_BYTES};
-use crate::lru::Lru;
+use crate::lru::LruCache;
 use crate::sync::{Mutex, MutexExt};
 
 use keyword::SchemaKeyword;
@@ -94,17 +94,17 @@ fn refusal(invalid: InvalidValue) -> Error {
 }
 
 /// Compiled schemas by their texts, so rules with the same schema share it, and a change needs no invalidation.
-pub struct SchemaCache(Mutex<Lru<String, Arc<JsonSchema>>>);
+pub struct SchemaCache(Mutex<LruCache<String, Arc<JsonSchema>>>);
 
 impl Default for SchemaCache {
     fn default() -> SchemaCache {
-        SchemaCache(Mutex::new(Lru::new(usize::MAX, SCHEMA_CACHE_BYTES)))
+        SchemaCache(Mutex::new(LruCache::new(usize::MAX, SCHEMA_CACHE_BYTES)))
     }
 }
 
 impl SchemaCache {
     pub(crate) fn clear(&self) {
-        let _dropped = std::mem::replace(&mut *self.0.locked(), Lru::new(usize::MAX, SCHEMA_CACHE_BYTES));
+        let _dropped = std::mem::replace(&mut *self.0.locked(), LruCache::new(usize::MAX, SCHEMA_CACHE_BYTES));
     }
 
     /// Compiles without the lock, so that a large schema delays no other client.

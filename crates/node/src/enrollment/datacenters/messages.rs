@@ -13,7 +13,7 @@ use crate::state::enrollment::datacenters::Report;
 pub(in crate::enrollment) enum DatacenterRequest {
     /// To the port for servers of the primary datacenter.
     Apply(Application),
-    /// To a WAN port. The keys are as [`GossipKeyring::export`](crate::gossip::Keyring::export) makes them.
+    /// To a WAN port. The keys are as [`GossipKeyring::export`](crate::gossip::GossipKeyring::export) makes them.
     Report(Base64Encoded<(Report, Vec<u8>)>),
     /// To a WAN port. It has no secret, so it can go to a server that is not trusted yet.
     Identify,

@@ -31,7 +31,7 @@ use crate::http::server::reply::{self, HttpError, Response};
 use crate::http::server::{offload, take_all};
 use crate::http::server_call::AuthorizedState;
 use crate::limits;
-use crate::lru::Lru;
+use crate::lru::LruCache;
 use crate::state::{Key, State};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{FaultPoint, Instant};
@@ -41,7 +41,7 @@ const CHECKED_ROWS: usize = 100;
 
 type ListKey = (String, CatalogVisibility);
 
-pub struct ListCache(Mutex<Lru<ListKey, Arc<AsyncMutex<CachedList>>>>);
+pub struct ListCache(Mutex<LruCache<ListKey, Arc<AsyncMutex<CachedList>>>>);
 
 #[derive(Default)]
 struct CachedList {
@@ -95,7 +95,7 @@ struct EncodedRow {
 
 impl ListCache {
     pub fn new(capacity: usize) -> ListCache {
-        ListCache(Mutex::new(Lru::new(usize::MAX, capacity)))
+        ListCache(Mutex::new(LruCache::new(usize::MAX, capacity)))
     }
 
     pub fn clear(&self) {

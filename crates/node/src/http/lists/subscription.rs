@@ -27,7 +27,7 @@ use crate::http::server::charging::MemoryReservation;
 use crate::http::server::reply::{self, HttpError};
 use crate::http::server::take_all;
 use crate::http::{HandlerResult, ServerCall};
-use crate::lru::Lru;
+use crate::lru::LruCache;
 use crate::state::State;
 use crate::store::{Caller, CallerGroup, ReadOptions, ReadResponse, ReadResult};
 use crate::sync::{Mutex, MutexExt};
@@ -40,7 +40,7 @@ type SharedSubscription = Arc<AsyncMutex<ListSubscription>>;
 type SubscriptionKey = (Uuid, String);
 
 /// Each with the time of its last poll.
-pub struct ListSubscriptions(Mutex<Lru<SubscriptionKey, (Instant, SharedSubscription)>>);
+pub struct ListSubscriptions(Mutex<LruCache<SubscriptionKey, (Instant, SharedSubscription)>>);
 
 struct ListSubscription {
     group: CallerGroup,
@@ -54,7 +54,7 @@ struct ListSubscription {
 
 impl ListSubscriptions {
     pub fn new(capacity: usize) -> ListSubscriptions {
-        ListSubscriptions(Mutex::new(Lru::new(usize::MAX, capacity)))
+        ListSubscriptions(Mutex::new(LruCache::new(usize::MAX, capacity)))
     }
 
     pub fn clear(&self) {

@@ -35,7 +35,7 @@ use crate::context::{self, ProtocolContext};
 use crate::error::{Error, Result};
 use crate::forward::{ResponseCache, SharedQueries};
 use crate::limits;
-use crate::lru::Lru;
+use crate::lru::LruCache;
 use crate::opaque::Opaque;
 use crate::serve::browser::HostCheck;
 use crate::serve::{
@@ -86,7 +86,7 @@ pub(crate) async fn start(ports: &mut PortPlanner, node: NodeParts, config: Http
 }
 
 /// Empties a cache, and returns its values. Freeing them takes long, so it should come after the lock.
-pub(super) fn take_all<K: Ord, V>(cache: &mut Lru<K, V>) -> Vec<V> {
+pub(super) fn take_all<K: Ord, V>(cache: &mut LruCache<K, V>) -> Vec<V> {
     std::iter::from_fn(|| cache.evict_if(|_| true)).collect()
 }
 

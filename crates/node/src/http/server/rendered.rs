@@ -19,7 +19,7 @@ use super::shared_body::SharedBody;
 use crate::acl::{Authorizer, CatalogVisibility};
 use crate::http::lists::{NOT_SELECTING, target};
 use crate::limits;
-use crate::lru::Lru;
+use crate::lru::LruCache;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 
 /// Everything beside its rows that decides the body of a response.
@@ -76,7 +76,7 @@ pub struct RenderedBody {
     pub hides: bool,
 }
 
-pub struct RenderedBodyCache(Mutex<Lru<RenderKey, Arc<BodyCacheEntry>>>);
+pub struct RenderedBodyCache(Mutex<LruCache<RenderKey, Arc<BodyCacheEntry>>>);
 
 struct BodyCacheEntry {
     /// The first and the last index that is known to have this body.
@@ -91,7 +91,7 @@ pub type UnchangedPredicate<'a> = &'a (dyn Fn(u64, u64) -> bool + Sync);
 
 impl RenderedBodyCache {
     pub fn new(capacity: usize) -> RenderedBodyCache {
-        RenderedBodyCache(Mutex::new(Lru::new(limits::RENDERED_BODIES, capacity)))
+        RenderedBodyCache(Mutex::new(LruCache::new(limits::RENDERED_BODIES, capacity)))
     }
 
     pub fn clear(&self) {
@@ -124,7 +124,7 @@ impl RenderedBodyCache {
         drop((entries, evicted));
     }
 
-    fn lock(&self) -> MutexGuard<'_, Lru<RenderKey, Arc<BodyCacheEntry>>> {
+    fn lock(&self) -> MutexGuard<'_, LruCache<RenderKey, Arc<BodyCacheEntry>>> {
         self.0.locked()
     }
 

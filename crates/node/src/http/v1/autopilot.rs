@@ -19,7 +19,7 @@ use crate::http::{HandlerResult, ServerCall};
 use crate::limits;
 use crate::state::catalog::Node;
 use crate::state::{AutopilotConfig, AutopilotRow, Command, State as Data};
-use crate::store::{Condition, ReadOptions};
+use crate::store::{ReadOptions, ServerHealthEntry};
 
 pub static ROUTES: &[HttpRoute] = &[
     HttpRoute {
@@ -124,8 +124,8 @@ fn meant(wanted: &Configuration) -> Result<AutopilotConfig, String> {
 /// `GET /v1/operator/autopilot/health`
 pub async fn health(call: ServerCall) -> HandlerResult {
     let conditions = call.store.unchecked().health().await?;
-    let server = |condition: &Condition| {
-        let Condition { server, healthy, last_term, .. } = condition;
+    let server = |condition: &ServerHealthEntry| {
+        let ServerHealthEntry { server, healthy, last_term, .. } = condition;
         ServerHealth {
             id: server.id,
             name: server.member.name.clone(),
@@ -159,8 +159,9 @@ pub async fn health(call: ServerCall) -> HandlerResult {
 /// `GET /v1/operator/autopilot/state`
 pub async fn state(call: ServerCall) -> HandlerResult {
     let conditions = call.store.unchecked().health().await?;
-    let ids =
-        |which: fn(&Condition) -> bool| conditions.iter().filter(|one| which(one)).map(|one| one.server.id).collect();
+    let ids = |which: fn(&ServerHealthEntry) -> bool| {
+        conditions.iter().filter(|one| which(one)).map(|one| one.server.id).collect()
+    };
     let tolerance = tolerance(&conditions);
     let body = State {
         healthy: all_healthy(&conditions),
@@ -174,9 +175,9 @@ pub async fn state(call: ServerCall) -> HandlerResult {
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, call.style())))
 }
 
-fn server_state(call: &ServerCall, condition: &Condition) -> ServerState {
+fn server_state(call: &ServerCall, condition: &ServerHealthEntry) -> ServerState {
     let store = call.store.unchecked();
-    let Condition { server, read_replica, .. } = condition;
+    let ServerHealthEntry { server, read_replica, .. } = condition;
     ServerState {
         id: server.id,
         name: server.member.name.clone(),
@@ -200,13 +201,13 @@ fn server_state(call: &ServerCall, condition: &Condition) -> ServerState {
     }
 }
 
-pub(super) fn all_healthy(conditions: &[Condition]) -> bool {
+pub(super) fn all_healthy(conditions: &[ServerHealthEntry]) -> bool {
     conditions.iter().all(|condition| condition.healthy)
 }
 
 /// How many more voters can fail before the majority is lost.
-pub(super) fn tolerance(conditions: &[Condition]) -> usize {
-    let voters: Vec<&Condition> = conditions.iter().filter(|condition| condition.server.voter).collect();
+pub(super) fn tolerance(conditions: &[ServerHealthEntry]) -> usize {
+    let voters: Vec<&ServerHealthEntry> = conditions.iter().filter(|condition| condition.server.voter).collect();
     let healthy = voters.iter().filter(|condition| condition.healthy).count();
     healthy.saturating_sub(voters.len() / 2 + 1)
 }

@@ -21,7 +21,7 @@ use crate::http::routes::{Handler, HttpRoute, Permission, RequestBodyKind, Serve
 use crate::http::server::reply::{self, HttpError};
 use crate::http::{HandlerResult, HttpCall, extract};
 use crate::limits;
-use crate::lru::Lru;
+use crate::lru::LruCache;
 use crate::secret::Secret;
 use crate::sync::{Mutex, MutexExt};
 use crate::tls::ca::Description;
@@ -41,7 +41,7 @@ pub static ROUTES: &[HttpRoute] = &[HttpRoute {
 }];
 
 /// The cache, by service.
-pub struct LeafCertCache(Mutex<Lru<String, LeafCertSlot>>);
+pub struct LeafCertCache(Mutex<LruCache<String, LeafCertSlot>>);
 
 /// Locked during a renewal, so that requests share it.
 type LeafCertSlot = Arc<AsyncMutex<Option<CachedLeafCert>>>;
@@ -61,7 +61,7 @@ struct CachedLeafCert {
 
 impl Default for LeafCertCache {
     fn default() -> Self {
-        LeafCertCache(Mutex::new(Lru::counting(limits::CACHED_LEAVES)))
+        LeafCertCache(Mutex::new(LruCache::counting(limits::CACHED_LEAVES)))
     }
 }
 

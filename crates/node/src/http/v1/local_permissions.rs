@@ -7,14 +7,14 @@ use crate::acl::{AclResource, PermissionDenied, Permissions};
 use crate::agent::local::{self, LocalState};
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::api::sidecar::SUFFIX;
-use crate::identity::Identity;
+use crate::identity::LocalNodeInfo;
 
 /// The id and the name of the service that the leader registers on each server.
 const SERVERS: &str = "consul";
 
 pub(crate) struct LocalAuthorizer<'a> {
     pub permissions: &'a Permissions,
-    pub node: &'a Identity,
+    pub node: &'a LocalNodeInfo,
     pub local: &'a LocalState,
 }
 

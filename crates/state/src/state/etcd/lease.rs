@@ -54,7 +54,7 @@ impl EtcdKeySpace {
         self.leases.get(&id.to_be_bytes()).map(|lease| **lease)
     }
 
-    /// The lease with this [timer](Lease::timer).
+    /// The lease with this [timer](EtcdLease::timer).
     pub fn lease_of(&self, timer: Uuid) -> Option<EtcdLease> {
         self.lease(timer.as_u64_pair().1.cast_signed()).filter(|lease| lease.timer() == timer)
     }

@@ -160,7 +160,7 @@ impl State {
 }
 
 /// Checks that this cluster decides when a lease ends. The response stays the same while the lease has its
-/// [timer](Lease::timer).
+/// [timer](EtcdLease::timer).
 ///
 /// # Errors
 /// [`Refusal::ReadOnlyImport`] if the lease belongs to the copy of an import.

@@ -11,7 +11,8 @@ use crate::limits::{
 use crate::state::State;
 
 impl EtcdKeySpace {
-    /// The size in [`EtcdChange::KeepHistory`](super::Change::KeepHistory) for a history that only the quota bounds.
+    /// The size in [`EtcdChange::KeepHistory`](super::EtcdChange::KeepHistory) for a history that only the quota
+    /// bounds.
     pub const HISTORY_WITHIN_QUOTA: u64 = u64::MAX;
 
     /// Returns the number of its changes.

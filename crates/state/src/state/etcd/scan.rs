@@ -13,7 +13,7 @@ pub struct RangeScan {
     /// It begins with the next row.
     range: KeyRange,
     remaining: u64,
-    /// As in [`RangePage`](super::Page).
+    /// As in [`RangePage`](super::RangePage).
     pub more: bool,
     pub count: u64,
 }
@@ -24,7 +24,7 @@ impl RangeScan {
         query.sort == SortTarget::Key && !query.descending && [query.modified, query.created] == [(0, u64::MAX); 2]
     }
 
-    /// Begins a [supported](Scan::supports) query on these keys, whatever revision it names.
+    /// Begins a [supported](RangeScan::supports) query on these keys, whatever revision it names.
     pub fn new(snapshot: KeySpaceSnapshot, query: RangeQuery) -> RangeScan {
         let count = snapshot.0.count_within(&query.range) as u64;
         let remaining = if query.count_only { 0 } else { query.limit.unwrap_or(count).min(count) };

@@ -113,7 +113,7 @@ pub enum FolderChange {
     /// Carries an erasure to the copies of these keys in other datacenters, and to the bases of drafts.
     EraseCopies {
         keys: Vec<Key>,
-        /// Keys, with the [`id`](Draft::id) of the draft.
+        /// Keys, with the [`id`](FolderDraft::id) of the draft.
         bases: Vec<(Key, u64)>,
     },
     /// [`FolderChange::Report`] of a host that may share its name with others.

@@ -73,7 +73,7 @@ impl KeyVersionRow {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct VersionErasure {
     pub versions: Vec<(Key, u64)>,
-    /// Keys of drafts, with the [`id`](super::Draft::id) of the draft.
+    /// Keys of drafts, with the [`id`](super::FolderDraft::id) of the draft.
     pub drafts: Vec<(Key, u64)>,
     /// The history forgets all changes up to this revision.
     pub history: u64,

@@ -1,7 +1,8 @@
 //! What a cancelled import from ZooKeeper undoes besides its copy.
 //!
-//! The copy overwrites the nodes that both sides [share](Scope::shares), so the import saves them when it begins. It also
-//! saves the missing ancestors of its root as it creates them, to tell later whether a client has changed them.
+//! The copy overwrites the nodes that both sides [share](MigrationScope::shares), so the import saves them when it
+//! begins. It also saves the missing ancestors of its root as it creates them, to tell later whether a client has
+//! changed them.
 
 use std::sync::Arc;
 

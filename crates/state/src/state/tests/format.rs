@@ -11,7 +11,7 @@ use crate::codec::{self, Stored};
 use crate::coordinate::Coordinate;
 use crate::state::catalog::CheckRow;
 use crate::state::history::HistoryLimits;
-use crate::state::requests::Incarnation;
+use crate::state::requests::IncarnationRow;
 use crate::state::restore::RestoreStage;
 use crate::state::stored::StateHeader;
 use crate::state::subject::SubjectIndexes;
@@ -139,7 +139,7 @@ fn rows_keep_their_format() {
         "010e56ea270108fb2c01",
     );
     check(Tombstone { revision: 300, time: LogTime(5) }, "01882dda4ffb2c0105");
-    check(Incarnation { watermark: 5, used: 6, time: LogTime(7) }, "01c2e2b813050607");
+    check(IncarnationRow { watermark: 5, used: 6, time: LogTime(7) }, "01c2e2b813050607");
     check(crate::state::requests::Hashes::default(), "01a5efc3e200");
     since_the_first(CommandResponse { revision: 1, reply: Ok(CommandReply::Done(true)) }.encode(), "0102f008c2010001");
     since_the_first(CommandResponse { revision: 1, reply: Ok(CommandReply::Forgotten) }.encode(), "01702aec240101");

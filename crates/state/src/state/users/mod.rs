@@ -1,7 +1,7 @@
 //! The users and roles of etcd's API, and whether its clients must log in.
 //!
 //! The state never sees a password. A server hashes it before it proposes a change, and verifies a login by itself. The
-//! login returns the user's [token](User::token), which `crate::acl` resolves like any other, so it needs no entry.
+//! login returns the user's [token](EtcdUser::token), which `crate::acl` resolves like any other, so it needs no entry.
 //!
 //! Start at [`EtcdAuthChange`].
 

@@ -160,7 +160,7 @@ impl ZooKeeperTree {
         self.nodes.owned_by(session).map(path::of)
     }
 
-    /// The session with this [timer](Session::timer).
+    /// The session with this [timer](ZooKeeperSessionRow::timer).
     pub fn session(&self, timer: Uuid) -> Option<&Arc<ZooKeeperSessionRow>> {
         self.sessions.of_timer(timer)
     }

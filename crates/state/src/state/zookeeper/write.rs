@@ -25,7 +25,7 @@ use crate::state::{CommandExecution, LogTime};
 /// Consecutive writes of one connection. Each has its own result and its own zxid.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ZnodeWriteBatch {
-    /// See [`ZooKeeperSessionRow::timer`](super::Session::timer).
+    /// See [`ZooKeeperSessionRow::timer`](super::ZooKeeperSessionRow::timer).
     pub timer: Uuid,
     /// In milliseconds since 1970.
     pub time: u64,

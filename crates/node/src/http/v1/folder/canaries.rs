@@ -8,7 +8,7 @@ use crate::api::folder::Host;
 use crate::api::rollout::{OPT_IN_FILTER, OPT_IN_META};
 use crate::filter::{self, Filter};
 use crate::http::server::take_all;
-use crate::lru::Lru;
+use crate::lru::LruCache;
 use crate::sync::{Mutex, MutexExt};
 
 /// What the cache takes for an entry beside its text and its filter.
@@ -18,11 +18,11 @@ const ENTRY_BYTES: usize = 256;
 type CompiledCanaryFilter = Option<Arc<Filter<Host>>>;
 
 /// By their texts, so a change of a draft needs no invalidation.
-pub(crate) struct CanaryFilterCache(Mutex<Lru<String, CompiledCanaryFilter>>);
+pub(crate) struct CanaryFilterCache(Mutex<LruCache<String, CompiledCanaryFilter>>);
 
 impl CanaryFilterCache {
     pub(crate) fn new(capacity: usize) -> CanaryFilterCache {
-        CanaryFilterCache(Mutex::new(Lru::new(usize::MAX, capacity)))
+        CanaryFilterCache(Mutex::new(LruCache::new(usize::MAX, capacity)))
     }
 
     pub(crate) fn clear(&self) {
