@@ -36,7 +36,7 @@ pub struct HuntRun {
 
 /// What has become of a bug.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub struct Fate {
+pub struct BugOutcome {
     /// The runs that have reached it, and have passed.
     pub survived: u64,
     /// The seed and the checker.
@@ -46,7 +46,7 @@ pub struct Fate {
     apart_until: u64,
 }
 
-impl fmt::Display for Fate {
+impl fmt::Display for BugOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(&match (&self.found, self.survived) {
             (Some((seed, checker)), _) => format!("seed {seed}: {checker}"),
@@ -59,21 +59,26 @@ impl fmt::Display for Fate {
 /// Runs a seed with some bugs.
 pub type HuntRunner<'a> = &'a (dyn Fn(u64, &[String]) -> io::Result<HuntRun> + Sync);
 
-/// Returns the fate of each bug, and whether no seed has failed without a bug.
+/// Returns the outcome for each bug, and whether no seed has failed without a bug.
 ///
 /// # Errors
 /// Those of `run`.
-pub fn hunt(bugs: &[String], seeds: Range<u64>, run: HuntRunner<'_>) -> io::Result<(BTreeMap<String, Fate>, bool)> {
-    let hunt = Hunt { run, fates: Mutex::new(bugs.iter().map(|bug| (bug.clone(), Fate::default())).collect()) };
+pub fn hunt(
+    bugs: &[String],
+    seeds: Range<u64>,
+    run: HuntRunner<'_>,
+) -> io::Result<(BTreeMap<String, BugOutcome>, bool)> {
+    let hunt =
+        Hunt { run, outcomes: Mutex::new(bugs.iter().map(|bug| (bug.clone(), BugOutcome::default())).collect()) };
     let is_sound = check_all(seeds.clone(), |seed| {
-        let found = hunt.fates().values().filter(|fate| fate.found.is_some()).count();
+        let found = hunt.outcomes().values().filter(|outcome| outcome.found.is_some()).count();
         if found == bugs.len() {
             return Ok(true);
         }
         eprintln!("seed {seed} of {}: {found} of {} are found", seeds.end - 1, bugs.len());
         hunt.seed(seed)
     })?;
-    Ok((hunt.fates.into_inner().unwrap_or_else(PoisonError::into_inner), is_sound))
+    Ok((hunt.outcomes.into_inner().unwrap_or_else(PoisonError::into_inner), is_sound))
 }
 
 /// Runs a seed of the default sweep on the default engine. An endless loop counts as a violation.
@@ -93,12 +98,12 @@ pub fn run(programs: &Path, profile: BuildProfile, seed: u64, bugs: &[String]) -
 
 struct Hunt<'a> {
     run: HuntRunner<'a>,
-    fates: Mutex<BTreeMap<String, Fate>>,
+    outcomes: Mutex<BTreeMap<String, BugOutcome>>,
 }
 
 impl Hunt<'_> {
-    fn fates(&self) -> MutexGuard<'_, BTreeMap<String, Fate>> {
-        self.fates.lock().unwrap_or_else(PoisonError::into_inner)
+    fn outcomes(&self) -> MutexGuard<'_, BTreeMap<String, BugOutcome>> {
+        self.outcomes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns false if the seed fails without a bug.
@@ -108,7 +113,8 @@ impl Hunt<'_> {
         if apart.iter().any(|bug| reached.contains(bug)) {
             self.search(seed, &apart, &mut culprits)?;
         }
-        reached.retain(|bug| self.fates().get_mut(bug).is_some_and(|it| !std::mem::replace(&mut it.has_begun, true)));
+        reached
+            .retain(|bug| self.outcomes().get_mut(bug).is_some_and(|it| !std::mem::replace(&mut it.has_begun, true)));
         for bug in &reached {
             self.search(seed, std::slice::from_ref(bug), &mut culprits)?;
         }
@@ -116,25 +122,27 @@ impl Hunt<'_> {
             && let Some(checker) = (self.run)(seed, &[])?.checker
         {
             println!("seed {seed} fails without a bug ({checker}). Fix the product or the checker first.");
-            reached.into_iter().for_each(|bug| self.fates().entry(bug).or_default().has_begun = false);
+            reached.into_iter().for_each(|bug| self.outcomes().entry(bug).or_default().has_begun = false);
             return Ok(false);
         }
         for (bug, checker) in culprits.into_iter().filter_map(|(bug, checker)| Some((bug?, checker))) {
             eprintln!("seed {seed} finds {bug}: {checker}");
-            self.fates().entry(bug).or_default().found.get_or_insert((seed, checker));
+            self.outcomes().entry(bug).or_default().found.get_or_insert((seed, checker));
         }
         // Without the survivors, the seed may have taken another course.
         for bug in reached {
-            self.fates().entry(bug).and_modify(|fate| fate.has_begun = fate.survived > 0 || fate.found.is_some());
+            self.outcomes()
+                .entry(bug)
+                .and_modify(|outcome| outcome.has_begun = outcome.survived > 0 || outcome.found.is_some());
         }
         Ok(true)
     }
 
     /// Those that run apart, and the others.
     fn survivors(&self, seed: u64) -> (Vec<String>, Vec<String>) {
-        let fates = self.fates();
-        let alive = fates.iter().filter(|(_, fate)| fate.survived > 0 && fate.found.is_none());
-        alive.map(|(bug, _)| bug.clone()).partition(|bug| seed <= fates[bug].apart_until)
+        let outcomes = self.outcomes();
+        let alive = outcomes.iter().filter(|(_, outcome)| outcome.survived > 0 && outcome.found.is_none());
+        alive.map(|(bug, _)| bug.clone()).partition(|bug| seed <= outcomes[bug].apart_until)
     }
 
     /// Runs bugs together, and adds those that fail the seed alone to `culprits`. A failure without a bug has no name.
@@ -142,7 +150,7 @@ impl Hunt<'_> {
         let run = (self.run)(seed, bugs)?;
         let mut suspects = Vec::from_iter(bugs.iter().filter(|bug| run.reached.contains(*bug)).cloned());
         match &run.checker {
-            None => suspects.into_iter().for_each(|bug| self.fates().entry(bug).or_default().survived += 1),
+            None => suspects.into_iter().for_each(|bug| self.outcomes().entry(bug).or_default().survived += 1),
             Some(checker) if suspects.len() < 2 => culprits.push((suspects.pop(), checker.clone())),
             Some(_) => {
                 let (known, others) = (culprits.len(), self.split(&mut suspects));
@@ -151,7 +159,7 @@ impl Hunt<'_> {
                 if culprits.len() == known && self.search(seed, &others, culprits)?.checker.is_none() && has_passed {
                     suspects
                         .into_iter()
-                        .for_each(|bug| self.fates().entry(bug).or_default().apart_until = seed + APART);
+                        .for_each(|bug| self.outcomes().entry(bug).or_default().apart_until = seed + APART);
                 }
             }
         }
@@ -160,9 +168,9 @@ impl Hunt<'_> {
 
     /// Splits off half of the suspicion. The fewer runs a bug has survived, the more suspect it is.
     fn split(&self, suspects: &mut Vec<String>) -> Vec<String> {
-        let fates = self.fates();
-        suspects.sort_by_key(|bug| fates[bug].survived);
-        let weights = Vec::from_iter(suspects.iter().map(|bug| 1.0 / (fates[bug].survived + 1) as f64));
+        let outcomes = self.outcomes();
+        suspects.sort_by_key(|bug| outcomes[bug].survived);
+        let weights = Vec::from_iter(suspects.iter().map(|bug| 1.0 / (outcomes[bug].survived + 1) as f64));
         let half = weights.iter().sum::<f64>() / 2.0;
         let last = suspects.len() - 1;
         suspects.split_off((1..last).find(|end| weights[..*end].iter().sum::<f64>() >= half).unwrap_or(last))
@@ -180,11 +188,12 @@ mod tests {
             let checker = fails(seed, &on.concat()).then(|| "locks".into());
             Ok(HuntRun { checker, reached: bugs[..5].iter().cloned().collect() })
         };
-        let hunt = Hunt { run: &run, fates: Mutex::new(bugs.clone().map(|bug| (bug, Fate::default())).into()) };
+        let hunt =
+            Hunt { run: &run, outcomes: Mutex::new(bugs.clone().map(|bug| (bug, BugOutcome::default())).into()) };
         let unsound = (1..=20).filter(|seed| !hunt.seed(*seed).unwrap()).count();
-        let fates = hunt.fates();
-        assert_eq!(fates["z"], Fate::default());
-        (fates.iter().filter(|(_, fate)| fate.found.is_some()).map(|(bug, _)| &**bug).collect(), unsound == 0)
+        let outcomes = hunt.outcomes();
+        assert_eq!(outcomes["z"], BugOutcome::default());
+        (outcomes.iter().filter(|(_, outcome)| outcome.found.is_some()).map(|(bug, _)| &**bug).collect(), unsound == 0)
     }
 
     #[test]

@@ -21,14 +21,15 @@ pub fn main(
     mut finds: Seeds,
 ) -> io::Result<bool> {
     let names = Vec::from_iter(bugs.iter().map(|bug| bug.name.clone()));
-    let (fates, is_sound) = hunt::hunt(&names, seeds.clone(), &|seed, bugs| hunt::run(programs, profile, seed, bugs))?;
-    for (bug, fate) in &fates {
-        println!("{bug:<40} {fate}");
-        if let Some((seed, checker)) = fate.found.clone() {
+    let (outcomes, is_sound) =
+        hunt::hunt(&names, seeds.clone(), &|seed, bugs| hunt::run(programs, profile, seed, bugs))?;
+    for (bug, outcome) in &outcomes {
+        println!("{bug:<40} {outcome}");
+        if let Some((seed, checker)) = outcome.found.clone() {
             finds.record(bug, BugFinding { run: Run::Sweep, seed, checker })?;
         }
     }
-    let found = fates.values().filter(|fate| fate.found.is_some()).count();
+    let found = outcomes.values().filter(|outcome| outcome.found.is_some()).count();
     println!("\n{found} of {} bugs were found in {} seeds", bugs.len(), seeds.count());
     Ok(is_sound)
 }

@@ -90,7 +90,7 @@ const FAILED: u8 = 4;
 
 /// How a node is while all others are well.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fate {
+enum MemberState {
     Lives,
     Died,
     /// By itself, or because somebody has said so after its death.
@@ -155,7 +155,7 @@ impl Workload for MembersWorkload {
         let mut judge = Judge { client: calm.client(), nodes: Vec::new(), odd: 0 };
         let node_index = |address: &SocketAddr| calm.shared.nodes.iter().position(|known| known == address);
         judge.nodes = calm.nodes.iter().filter_map(|address| Some((name(node_index(address)?), *address))).collect();
-        judge.wait(Fate::Lives, false, AGREE).await?;
+        judge.wait(MemberState::Lives, false, AGREE).await?;
 
         let listed: Vec<Listed> = judge.ask(0, "/v1/agent/members").await?;
         let is_server =
@@ -173,11 +173,11 @@ impl Workload for MembersWorkload {
         let odd = judge.nodes[judge.odd].0.clone();
         event!("fate", "{odd} {}", if leaves { "leaves" } else { "dies" });
         judge.put(judge.odd, "/v1/agent/service/register", format!(r#"{{"Name": "{SERVICE}", "Port": 80}}"#)).await?;
-        judge.wait(Fate::Lives, true, HEARD).await?;
+        judge.wait(MemberState::Lives, true, HEARD).await?;
         if leaves {
             hold(&self.counts).leaves += 1;
             judge.put(judge.odd, "/v1/agent/leave", String::new()).await?;
-            judge.wait(Fate::Left, true, HEARD).await?;
+            judge.wait(MemberState::Left, true, HEARD).await?;
         } else {
             hold(&self.counts).deaths += 1;
             judge.kill().await?;
@@ -185,11 +185,12 @@ impl Workload for MembersWorkload {
                 judge.transfer_leadership().await?;
             } else if judge.client.rng.chance(500) {
                 // Whoever knows that a host does not come back says so.
-                let (query, fate) = *judge.client.rng.pick(&[("", Fate::Left), ("?prune", Fate::Forgotten)]);
+                let (query, member_state) =
+                    *judge.client.rng.pick(&[("", MemberState::Left), ("?prune", MemberState::Forgotten)]);
                 judge.put(judge.other(), &format!("/v1/agent/force-leave/{odd}{query}"), String::new()).await?;
-                judge.wait(fate, true, HEARD).await?;
+                judge.wait(member_state, true, HEARD).await?;
             } else if let Some(timeouts) = setup.timeouts {
-                judge.wait(Fate::Forgotten, true, timeouts.reconnect + HEARD).await?;
+                judge.wait(MemberState::Forgotten, true, timeouts.reconnect + HEARD).await?;
             }
         }
         match agents.iter().find(|agent| **agent != judge.odd) {
@@ -200,7 +201,7 @@ impl Workload for MembersWorkload {
             }
             _ => judge.switch(judge.odd, MachineAction::On),
         }
-        judge.wait(Fate::Lives, true, AGREE).await?;
+        judge.wait(MemberState::Lives, true, AGREE).await?;
         judge.put(judge.odd, &format!("/v1/agent/service/deregister/{SERVICE}"), String::new()).await?;
         if let [isolated, bystanders @ ..] = &agents[..]
             && !bystanders.is_empty()
@@ -268,7 +269,7 @@ impl Judge {
         let session = self.put(self.odd, "/v1/session/create", json!({"TTL": "60s"}).to_string()).await?;
         let id = session["ID"].as_str().unwrap_or_default();
         self.switch(self.odd, MachineAction::Off);
-        self.wait(Fate::Died, true, MISSED).await?;
+        self.wait(MemberState::Died, true, MISSED).await?;
         for verb in ["renew", "destroy"] {
             let response = self.put(self.other(), &format!("/v1/session/{verb}/{id}"), String::new()).await;
             response.map_err(|reason| format!("G1: the host of a session with a TTL has died, and {reason}"))?;
@@ -325,7 +326,7 @@ impl Judge {
     async fn isolate(&mut self, bystanders: &[usize], server: usize) -> Result<(), String> {
         // Suspicions from the earlier faults run out.
         self.client.world.sleep(2 * limits::SUSPICION).await;
-        self.wait(Fate::Lives, false, AGREE).await?;
+        self.wait(MemberState::Lives, false, AGREE).await?;
         let mut sessions = Vec::new();
         for host in bystanders {
             let name = self.nodes[*host].0.clone();
@@ -338,7 +339,7 @@ impl Judge {
         self.switch(self.odd, MachineAction::Reconnect);
         during?;
         self.watch_bystanders(MISSED).await?;
-        self.wait(Fate::Lives, false, AGREE - MISSED).await?;
+        self.wait(MemberState::Lives, false, AGREE - MISSED).await?;
         for (name, id) in sessions {
             if self.ask::<Value>(server, &format!("/v1/session/info/{id}")).await?[0].is_null() {
                 return Err(format!(
@@ -371,10 +372,10 @@ impl Judge {
     }
 
     /// Waits until all other nodes say so of the odd one, and of its service if it has one.
-    async fn wait(&mut self, fate: Fate, serves: bool, time: Duration) -> Result<(), String> {
+    async fn wait(&mut self, member_state: MemberState, serves: bool, time: Duration) -> Result<(), String> {
         let began = self.client.world.clock.now();
         loop {
-            match self.look(fate, serves).await {
+            match self.look(member_state, serves).await {
                 Ok(()) => return Ok(()),
                 Err(reason) if self.client.world.clock.now().since(began) > time => {
                     return Err(format!("after {time:?} {reason}"));
@@ -384,36 +385,40 @@ impl Judge {
         }
     }
 
-    async fn look(&mut self, fate: Fate, serves: bool) -> Result<(), String> {
-        let runs = |node_index: &usize| fate == Fate::Lives || *node_index != self.odd;
+    async fn look(&mut self, member_state: MemberState, serves: bool) -> Result<(), String> {
+        let runs = |node_index: &usize| member_state == MemberState::Lives || *node_index != self.odd;
         for node in (0..self.nodes.len()).filter(runs).collect::<Vec<_>>() {
             let listed: Vec<Listed> = self.ask(node, "/v1/agent/members").await?;
             for node_index in 0..self.nodes.len() {
-                let (name, fate) = (&self.nodes[node_index].0, if node_index == self.odd { fate } else { Fate::Lives });
-                let wanted: &[u8] = match fate {
-                    Fate::Lives => &[ALIVE],
-                    Fate::Died => &[FAILED],
-                    Fate::Left => &[LEFT],
-                    Fate::Forgotten => &[],
+                let (name, member_state) =
+                    (&self.nodes[node_index].0, if node_index == self.odd { member_state } else { MemberState::Lives });
+                let wanted: &[u8] = match member_state {
+                    MemberState::Lives => &[ALIVE],
+                    MemberState::Died => &[FAILED],
+                    MemberState::Left => &[LEFT],
+                    MemberState::Forgotten => &[],
                 };
                 let found: Vec<u8> = listed.iter().filter(|one| one.name == *name).map(|one| one.status).collect();
                 if found != wanted {
                     return Err(format!("N1: {} lists {name} as {found:?}, and not as {wanted:?}", self.nodes[node].0));
                 }
             }
-            let (there, well) = match fate {
+            let (there, well) = match member_state {
                 _ if !serves => (0, 0),
-                Fate::Lives => (1, 1),
-                Fate::Died => (1, 0),
-                Fate::Left | Fate::Forgotten => (0, 0),
+                MemberState::Lives => (1, 1),
+                MemberState::Died => (1, 0),
+                MemberState::Left | MemberState::Forgotten => (0, 0),
             };
             for (query, wanted) in [("", there), ("?passing", well)] {
                 let path = format!("/v1/health/service/{SERVICE}{query}");
                 let found = self.ask::<Vec<ServiceEntry>>(node, &path).await?.len();
                 if found != wanted {
                     let (name, odd) = (&self.nodes[node].0, &self.nodes[self.odd].0);
-                    let promise = if matches!(fate, Fate::Left | Fate::Forgotten) { "N3" } else { "N2" };
-                    return Err(format!("{promise}: {name} answers {path} with {found} instances when {odd} {fate:?}"));
+                    let promise =
+                        if matches!(member_state, MemberState::Left | MemberState::Forgotten) { "N3" } else { "N2" };
+                    return Err(format!(
+                        "{promise}: {name} answers {path} with {found} instances when {odd} {member_state:?}"
+                    ));
                 }
             }
         }

@@ -63,7 +63,7 @@ const USED: [&str; 7] = [
     "filter_default",
 ];
 /// quorate always behaves as these ask.
-const MOOT: [&str; 3] = ["prometheus_retention_time", "retry_failed_connection", "disable_compat_1.9"];
+const IGNORED: [&str; 3] = ["prometheus_retention_time", "retry_failed_connection", "disable_compat_1.9"];
 /// Keys of old versions of Consul, and their names now.
 const OLD: [(&str, &str); 4] = [
     ("statsd_addr", "statsd_address"),
@@ -80,7 +80,7 @@ pub(super) fn metrics(read: &SettingReader, warnings: &mut Vec<String>) -> Telem
     section.retain(|key, value| {
         let one = Value::Object(Map::from_iter([(key.clone(), value.clone())]));
         let reason = match decode::from_value::<Telemetry>(one, Unknown::Refused) {
-            _ if MOOT.contains(&&**key) => return false,
+            _ if IGNORED.contains(&&**key) => return false,
             Ok(_) if value.as_str().is_some_and(|text| text.starts_with("unix://")) => {
                 "write the HOST:PORT of UDP".into()
             }

@@ -99,10 +99,10 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
     };
 
     let names = Vec::from_iter(mutants.iter().map(|mutant| mutant.name.clone()));
-    let (fates, is_sound) = hunt::hunt(&names, 1..seeds + 1, &|seed, on| hunt::run(&programs, profile, seed, on))?;
-    mutants.iter().for_each(|mutant| print_row(mutant, &format!("{:<36}", fates[&mutant.name])));
-    let found = fates.values().filter(|fate| fate.found.is_some()).count();
-    let survived = fates.values().filter(|fate| fate.found.is_none() && fate.survived > 0).count();
+    let (outcomes, is_sound) = hunt::hunt(&names, 1..seeds + 1, &|seed, on| hunt::run(&programs, profile, seed, on))?;
+    mutants.iter().for_each(|mutant| print_row(mutant, &format!("{:<36}", outcomes[&mutant.name])));
+    let found = outcomes.values().filter(|outcome| outcome.found.is_some()).count();
+    let survived = outcomes.values().filter(|outcome| outcome.found.is_none() && outcome.survived > 0).count();
     let [min, max] = wilson_interval(found, names.len());
     println!(
         "\n{found} mutants were found, {survived} survived, and {} were not reached.",
@@ -112,8 +112,8 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
     Ok(is_sound)
 }
 
-fn print_row(Mutant { name, path, mutation }: &Mutant, fate: &str) {
-    println!("{name}  {fate} {path}:{}  {}", mutation.lines.start(), mutation.what);
+fn print_row(Mutant { name, path, mutation }: &Mutant, outcome: &str) {
+    println!("{name}  {outcome} {path}:{}  {}", mutation.lines.start(), mutation.what);
 }
 
 /// The confidence interval of a share, in percent.

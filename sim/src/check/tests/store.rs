@@ -12,12 +12,12 @@ pub struct Request {
     key: u8,
     kind: u8,
     condition: u8,
-    fate: Fate,
+    delivery: Delivery,
 }
 
 /// What the network and the servers make of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fate {
+enum Delivery {
     Responded,
     Refused,
     /// Applied, but the response is lost.
@@ -37,16 +37,16 @@ pub struct Plan {
 
 /// Plans of `requests` requests by three clients on `keys` keys.
 pub fn plans(requests: std::ops::RangeInclusive<usize>, keys: u8) -> impl Strategy<Value = Plan> {
-    let fate = prop_oneof![
-        6 => Just(Fate::Responded),
-        1 => Just(Fate::Refused),
-        1 => Just(Fate::ResponseLost),
-        1 => Just(Fate::RequestLost),
-        1 => Just(Fate::Late),
+    let delivery = prop_oneof![
+        6 => Just(Delivery::Responded),
+        1 => Just(Delivery::Refused),
+        1 => Just(Delivery::ResponseLost),
+        1 => Just(Delivery::RequestLost),
+        1 => Just(Delivery::Late),
     ];
-    let request = (0..3u8, 0..keys, 0..10u8, 0..9u8, fate);
+    let request = (0..3u8, 0..keys, 0..10u8, 0..9u8, delivery);
     let request =
-        request.prop_map(|(client, key, kind, condition, fate)| Request { client, key, kind, condition, fate });
+        request.prop_map(|(client, key, kind, condition, delivery)| Request { client, key, kind, condition, delivery });
     let steps = *requests.end() * 4;
     (prop::collection::vec(request, requests), prop::collection::vec(any::<u8>(), steps))
         .prop_map(|(requests, schedule)| Plan { requests, schedule })
@@ -92,7 +92,7 @@ struct Open {
     id: OperationId,
     key: String,
     call: Call,
-    fate: Fate,
+    delivery: Delivery,
     response: Option<Outcome>,
 }
 
@@ -124,18 +124,18 @@ pub fn run(plan: &Plan) -> History {
                 let key = format!("k{}", request.key);
                 let call = request.call(value, &store, &key);
                 let id = history.invoke(now, RecordedClient::client(client as u32), &key, call);
-                open[client] = Some(Open { id, key, call, fate: request.fate, response: None });
+                open[client] = Some(Open { id, key, call, delivery: request.delivery, response: None });
             }
             Some(Open { id, response: Some(response), .. }) => history.complete(now, id, response),
-            Some(mut request) => match request.fate {
-                Fate::Refused => history.complete(now, request.id, Outcome::Failed),
+            Some(mut request) => match request.delivery {
+                Delivery::Refused => history.complete(now, request.id, Outcome::Failed),
                 // Half of the clients hang up without a word.
-                Fate::RequestLost if choice < 128 => {}
-                Fate::RequestLost => history.complete(now, request.id, Outcome::Unknown),
-                Fate::Late => late.push(request),
-                Fate::Responded | Fate::ResponseLost => {
+                Delivery::RequestLost if choice < 128 => {}
+                Delivery::RequestLost => history.complete(now, request.id, Outcome::Unknown),
+                Delivery::Late => late.push(request),
+                Delivery::Responded | Delivery::ResponseLost => {
                     let response = store.apply(&request.key, request.call);
-                    let known = request.fate == Fate::Responded;
+                    let known = request.delivery == Delivery::Responded;
                     request.response = Some(if known { response } else { Outcome::Unknown });
                     open[client] = Some(request);
                 }
