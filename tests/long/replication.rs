@@ -139,15 +139,15 @@ fn three_servers_at_full_speed() {
                 .stderr(Stdio::piped())
                 .spawn();
             let report = report(bench.unwrap());
-            let (what, figures) = if reads == 0 { ("writes", &report["write"]) } else { ("reads", &report["read"]) };
-            let figure = |name: &str| figures[name].as_f64().unwrap();
+            let (what, stats) = if reads == 0 { ("writes", &report["write"]) } else { ("reads", &report["read"]) };
+            let stat = |name: &str| stats[name].as_f64().unwrap();
             let cpu = &report["cpu_us_per_operation"];
             let servers: Vec<_> = (0..3).map(|at| format!("{:.0}", cpu["servers"][at].as_f64().unwrap())).collect();
             println!(
                 "| {what} on the {on} | {clients} | {:.0} | {:.2} ms | {:.2} ms | {}, {:.0} µs |{}",
-                figure("rate"),
-                figure("p50_us") / 1e3,
-                figure("p99_us") / 1e3,
+                stat("rate"),
+                stat("p50_us") / 1e3,
+                stat("p99_us") / 1e3,
                 servers.join(", "),
                 cpu["bench"].as_f64().unwrap(),
                 if report["errors"].as_object().unwrap().is_empty() { "" } else { " with errors" },

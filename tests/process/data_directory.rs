@@ -33,8 +33,8 @@ fn write(agent: &Agent, prefix: &str) {
 }
 
 fn checkpoint(agent: &Agent) {
-    let figure = |name: &str| agent.get("/v1/agent/self").json()["Stats"]["raft"][name].as_str().unwrap().to_string();
-    wait_until("a checkpoint of everything", || figure("last_snapshot_index") == figure("applied_index"));
+    let stat = |name: &str| agent.get("/v1/agent/self").json()["Stats"]["raft"][name].as_str().unwrap().to_string();
+    wait_until("a checkpoint of everything", || stat("last_snapshot_index") == stat("applied_index"));
 }
 
 /// Copies like an operator, with owners, modes and times.

@@ -12,7 +12,7 @@ use quorate_cluster::rpc;
 use serde_json::json;
 use uuid::Uuid;
 
-use crate::process::telemetry::figures;
+use crate::process::telemetry::metrics;
 use crate::support::{Agent, Connection, free_port, program_after, request, wait_until};
 
 /// Random bytes, which cannot be compressed.
@@ -160,7 +160,7 @@ fn large_answers_that_nobody_reads_are_counted_until_their_clients_are_gone() {
         let node = format!(r#"{{"Node": "n{number}", "Address": "10.0.0.1", "Check": {check}}}"#);
         assert_eq!(agent.put("/v1/catalog/register", node).status, 200);
     }
-    let held = || figures(&agent)["quorate_http_held_bytes"];
+    let held = || metrics(&agent)["quorate_http_held_bytes"];
     let transaction = r#"[{"KV": {"Verb": "get-tree", "Key": ""}}]"#;
     for (asked, body) in [("GET /v1/health/state/any", ""), ("PUT /v1/txn", transaction)] {
         let mut stream = TcpStream::connect(agent.http).unwrap();

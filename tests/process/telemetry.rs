@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::support::{Agent, program, quorate, stderr, wait_until};
 
 /// The metrics in the format of Prometheus, by name and labels.
-pub fn figures(agent: &Agent) -> BTreeMap<String, f64> {
+pub fn metrics(agent: &Agent) -> BTreeMap<String, f64> {
     let text = agent.get("/v1/agent/metrics?format=prometheus").text();
     let lines = text.lines().filter(|line| !line.starts_with('#'));
     lines
@@ -21,8 +21,8 @@ pub fn figures(agent: &Agent) -> BTreeMap<String, f64> {
 #[test]
 fn figures_follow_what_the_agent_does() {
     let agent = Agent::start(&["-dev", "-node=n1"]);
-    wait_until("the node to be in the catalog", || figures(&agent)["quorate_catalog_nodes"] == 1.0);
-    let before = figures(&agent);
+    wait_until("the node to be in the catalog", || metrics(&agent)["quorate_catalog_nodes"] == 1.0);
+    let before = metrics(&agent);
     for key in 0..7 {
         assert_eq!(agent.put(&format!("/v1/kv/k{key}"), "v").status, 200);
     }
@@ -32,7 +32,7 @@ fn figures_follow_what_the_agent_does() {
     assert_eq!(agent.put("/v1/agent/service/register", service).status, 200);
     assert_eq!(agent.get("/v1/kv/k0?index=1&wait=1ms").status, 200);
 
-    let after = figures(&agent);
+    let after = metrics(&agent);
     let grown = |name: &str| after[name] - before.get(name).copied().unwrap_or_default();
     assert_eq!(grown("quorate_keys"), 7.0);
     assert_eq!(grown("quorate_sessions"), 1.0);
@@ -98,7 +98,7 @@ fn metrics_have_consuls_names_in_prometheus_and_statsd() {
         "dogstatsd_tags": ["env:test"], "disable_hostname": true, "prefix_filter": ["-consul.runtime"]}});
     let agent = Agent::start(&["-dev", &format!("-hcl={telemetry}")]);
     (0..3).for_each(|_| assert_eq!(agent.put("/v1/kv/a", "1").status, 200));
-    let all = figures(&agent);
+    let all = metrics(&agent);
     assert_eq!([all["consul_kvs_apply_count"], all["consul_server_isLeader"]], [3.0, 1.0]);
     assert!(all["process_resident_memory_bytes"] > 1e6 && !all.contains_key("consul_runtime_sys_bytes"));
     let mut datagram = [0; 2048];

@@ -1,7 +1,7 @@
 //! The checkers: each judges what one run showed, from the outside, against one promise. Start at [`history`].
 //!
 //! A checker never reports what a correct store could have shown, so every violation is a bug: of the store, or of the
-//! simulator. None looks into the servers; the clients' responses and the servers' own figures are all there is.
+//! simulator. None looks into the servers; the clients' responses and the servers' own metrics are all there is.
 //!
 //! Which there are, and what each is about: [`CHECKERS`], and those that workloads name.
 //!

@@ -32,10 +32,10 @@ fn no_fall(views: &[NodeView]) -> Option<Verdict> {
     let mut newest: BTreeMap<(&str, u32), &NodeView> = BTreeMap::new();
     views.iter().find_map(|view| {
         let before = newest.insert((&view.node, view.incarnation), view)?;
-        let figures = |view: &NodeView| {
+        let counters = |view: &NodeView| {
             [("term", view.term), ("applied", view.applied), ("entries", view.entries), ("revision", view.revision)]
         };
-        let mut pairs = figures(before).into_iter().zip(figures(view));
+        let mut pairs = counters(before).into_iter().zip(counters(view));
         let ((name, from), (_, to)) = pairs.find(|((_, from), (_, to))| to < from)?;
         Some(broken("state machine safety", format!("{name} fell from {from} to {to}"), before, view))
     })

@@ -16,13 +16,13 @@ pub struct Observations {
     pub violation: Option<String>,
 }
 
-/// One response of a server to `GET /v1/agent/self`. All figures must stem from one moment, `term`, `leader` and
+/// One response of a server to `GET /v1/agent/self`. All metrics must stem from one moment, `term`, `leader` and
 /// `state` from one vote.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeView {
     /// The server's id.
     pub node: String,
-    /// How many times it was started before. What was not synced is lost between two, so figures may fall.
+    /// How many times it was started before. What was not synced is lost between two, so metrics may fall.
     pub incarnation: u32,
     /// Virtual time, in milliseconds. Views are given in its order.
     pub time: u64,

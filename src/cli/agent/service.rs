@@ -64,7 +64,7 @@ pub async fn follow_start(world: &World, problems: &Problems) -> Infallible {
 
 /// The role of a running node, and its worst problem.
 pub fn describe(node: &Node) -> String {
-    let role = match node.store().map(|store| (store.figures().raft, store.leader())) {
+    let role = match node.store().map(|store| (store.metrics().raft, store.leader())) {
         _ if node.is_joining() => "Looks for the other agents".into(),
         _ if node.is_enrolling() => "Waits for its first certificate".into(),
         None => "Client agent".into(),

@@ -32,7 +32,7 @@ pub fn measured(cx: &mut CliContext, plan: &BenchPlan, tally: &LoadResults, spen
             "seconds": seconds,
         });
         for (name, histogram) in used {
-            document[name] = figures(histogram, seconds);
+            document[name] = stats(histogram, seconds);
         }
         document["errors"] = json!(tally.errors);
         document["cpu_us_per_operation"] = json!({
@@ -64,14 +64,14 @@ pub fn measured(cx: &mut CliContext, plan: &BenchPlan, tally: &LoadResults, spen
     Ok(tally.errors.iter().try_for_each(|(kind, count)| writeln!(out, "{count:>12}  {kind}"))?)
 }
 
-fn figures(histogram: &Histogram<u64>, seconds: f64) -> Value {
-    let mut figures = Map::new();
-    figures.insert("count".into(), histogram.len().into());
-    figures.insert("rate".into(), (histogram.len() as f64 / seconds).into());
+fn stats(histogram: &Histogram<u64>, seconds: f64) -> Value {
+    let mut stats = Map::new();
+    stats.insert("count".into(), histogram.len().into());
+    stats.insert("rate".into(), (histogram.len() as f64 / seconds).into());
     for (quantile, _, name) in QUANTILES {
-        figures.insert(name.into(), (histogram.value_at_quantile(quantile) as f64 / 1e3).into());
+        stats.insert(name.into(), (histogram.value_at_quantile(quantile) as f64 / 1e3).into());
     }
-    figures.into()
+    stats.into()
 }
 
 pub fn verdict(cx: &mut CliContext, plan: &BenchPlan, verdict: &DurabilityVerdict) -> anyhow::Result<()> {

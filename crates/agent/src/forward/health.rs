@@ -276,7 +276,7 @@ pub fn probe_response(store: &Store, request: &Request<Body>) -> Option<Response
     if request.uri().path_and_query()? != PROBE || !request.headers().contains_key(ITSELF) {
         return None;
     }
-    let raft = store.figures().raft;
+    let raft = store.metrics().raft;
     let leader = store.leader().filter(|_| raft.knows_leader && store.raft().lag().is_none()).unwrap_or_default();
     let mut response = Response::new(Body::from(serde_json::Value::from(leader).to_string()));
     response.headers_mut().insert(EPOCH, store.read_local(|state| state.epoch()).into());

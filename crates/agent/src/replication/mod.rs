@@ -160,7 +160,7 @@ impl ReplicationContext {
                 || lineage::successor(state, dataset, local).map_or(ReplicaChange::Stop, ReplicaChange::Promote);
             (state.replicas().get(dataset).is_some() || is_foreign).then(change)
         });
-        let Some(change) = change.filter(|_| self.store.figures().raft.leads) else { return };
+        let Some(change) = change.filter(|_| self.store.metrics().raft.leads) else { return };
         if self.change(dataset, change).await.is_ok() {
             tracing::info!("{dataset} are no longer replicated, and can be written here");
         }
@@ -288,7 +288,7 @@ impl ReplicaSupervisor {
         loop {
             let (store, mut wanted) = (self.node.store.clone(), self.configured.clone());
             // Only a leader can promote the tokens. Without confirmations until then, the down policy would apply.
-            if wanted.get(&ReplicatedDataset::Acl) == Some(&None) && !store.figures().raft.leads {
+            if wanted.get(&ReplicatedDataset::Acl) == Some(&None) && !store.metrics().raft.leads {
                 wanted.remove(&ReplicatedDataset::Acl);
             }
             // A replica that this server's configuration does not name goes on. The others may have a newer one.
@@ -339,7 +339,7 @@ impl ReplicaSupervisor {
             let confirming = CancelOnDrop(world.spawn(async move { match own.confirm_forever().await {} }));
             RunningReplica { replica, _confirming: confirming, following: None }
         });
-        let (replica, leads) = (running.replica.clone(), node.store.figures().raft.leads);
+        let (replica, leads) = (running.replica.clone(), node.store.metrics().raft.leads);
         let generation =
             || node.row(&dataset).filter(|row| row.source == replica.source).map(|row| row.cursor.generation);
         if leads

@@ -188,13 +188,13 @@ impl DatasetReplica {
         let (world, deadline) = (store.world(), store.world().clock.now() + limits::REPLICA_BEHIND);
         while !store.read_local(has_it) {
             if world.clock.now() >= deadline {
-                let obstacle = self.monitor.health().obstacle.filter(|_| store.figures().raft.leads);
+                let obstacle = self.monitor.health().obstacle.filter(|_| store.metrics().raft.leads);
                 let behind =
                     || Error::Retry("the copy is behind its source: the log of the leader has the reason".into());
                 return Err(obstacle.map_or_else(behind, Error::Operator));
             }
             world.sleep(limits::REPLICA_POLL).await;
         }
-        if store.figures().raft.leads { self.store_lineage(&offer).await } else { Ok(()) }
+        if store.metrics().raft.leads { self.store_lineage(&offer).await } else { Ok(()) }
     }
 }

@@ -13,9 +13,9 @@ use quorate_base::probe;
 use tokio::sync::watch;
 
 use super::changes::ServerMetricsWatch;
-use super::figures::RaftActivityCounters;
 use super::links::PeerConnections;
 use super::log_clock::LogClock;
+use super::metrics::RaftActivityCounters;
 use super::types::OpenRaft;
 use super::upgrade;
 use super::view::ViewPublisher;

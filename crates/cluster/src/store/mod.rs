@@ -77,8 +77,8 @@ impl Default for StoreSettings {
 
 /// Metrics of the data and of this server.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Figures {
-    pub raft: raft::Figures,
+pub struct StoreMetrics {
+    pub raft: raft::ConsensusMetrics,
     /// The newest index that clients can see.
     pub index: u64,
     /// The number of reads that wait for a change.
@@ -205,10 +205,10 @@ impl Store {
         self.inner.raft.throttle_bulk_write().await;
     }
 
-    pub fn figures(&self) -> Figures {
+    pub fn metrics(&self) -> StoreMetrics {
         let state = &self.inner.raft.view().state;
-        Figures {
-            raft: self.inner.raft.figures(),
+        StoreMetrics {
+            raft: self.inner.raft.metrics(),
             index: state.revision(),
             waiting: self.inner.watch.waiting(),
             keys: state.kv().len(),

@@ -111,7 +111,7 @@ pub(super) fn page(service: Opaque<EtcdService>) -> String {
 
 fn with_names_of_etcd(service: &EtcdService) -> Vec<MetricFamily> {
     let (store, counters) = (service.store(), &service.counters);
-    let (raft, size) = (store.figures().raft, store.read_local(State::stored_bytes));
+    let (raft, size) = (store.metrics().raft, store.read_local(State::stored_bytes));
     let (revision, compacted) = store.read_local(|state| (state.etcd().revision(), state.etcd().compacted()));
     let diagnostics = store.raft().diagnostics();
     let plain = [

@@ -34,7 +34,7 @@ async fn bootstrap(store: Store, mesh: Mesh) {
             state.is_current()
                 && (mesh.bootstrap.is_empty() || state.replicas().get(&ReplicatedDataset::Config).is_none())
         };
-        let leads = store.figures().raft.leads && store.read_local(is_writable);
+        let leads = store.metrics().raft.leads && store.read_local(is_writable);
         let outcome = if leads && !is_done { write_missing(&store, &mesh).await } else { Ok(()) };
         is_done = leads && outcome.is_ok();
         retry.observe(outcome).await;

@@ -142,7 +142,7 @@ pub(super) fn follow(
 /// whether it has tried to find a successor.
 async fn hand_over(store: &Store, access: &AccessControl) -> bool {
     let needs_copy = |state: &State| state.replicas().acl().is_some() || access.is_secondary();
-    if !store.read_local(needs_copy) || !store.figures().raft.leads {
+    if !store.read_local(needs_copy) || !store.metrics().raft.leads {
         return false;
     }
     let (configured, alive) = (store.servers_stricter_than(AclMode::Off).await, store.raft().alive());
@@ -167,7 +167,7 @@ async fn raise_acl(store: &Store, configured: AclMode, initial_acl: Option<&AclC
     }
     let is_due = |initial_acl: &&AclChange| {
         store.read_local(|state| state.acl().token(ANONYMOUS).is_none() && initial_acl.is_missing(state))
-            && !store.figures().raft.leads
+            && !store.metrics().raft.leads
     };
     if mode < configured {
         store.submit(None, Command::Cluster(ClusterChange::RaiseAcl(configured))).await?;

@@ -6,10 +6,10 @@ use super::MetricValue::{Counter, Gauge, Seconds, Timer};
 use super::{MetricFamily, MetricValue};
 use crate::raft::{LagReason, Raft, RaftActivityCounters};
 use crate::storage::CheckpointStore;
-use crate::store::Figures;
+use crate::store::StoreMetrics;
 
-pub fn collect(figures: &Figures) -> Vec<MetricFamily> {
-    let (raft, catalog) = (&figures.raft, figures.catalog);
+pub fn collect(store: &StoreMetrics) -> Vec<MetricFamily> {
+    let (raft, catalog) = (&store.raft, store.catalog);
     let mut metrics: Vec<MetricFamily> = [
         (
             "quorate_raft_leads",
@@ -34,16 +34,16 @@ pub fn collect(figures: &Figures) -> Vec<MetricFamily> {
         ("quorate_log_appended_bytes_total", "Bytes appended to the Raft log.", Counter(raft.appended_bytes)),
         ("quorate_log_sync_seconds", "Latency of Raft log writes, including fsync.", Timer(raft.syncs)),
         ("quorate_checkpoint_index", "Index of the last log entry in the checkpoint.", Gauge(raft.checkpoint.index)),
-        ("quorate_index", "The newest index that clients can see.", Gauge(figures.index)),
-        ("quorate_blocking_queries", "Blocking queries and streams that wait.", Gauge(figures.waiting as u64)),
-        ("quorate_keys", "Keys in the key-value store.", Gauge(figures.keys as u64)),
-        ("quorate_sessions", "Open sessions.", Gauge(figures.sessions as u64)),
+        ("quorate_index", "The newest index that clients can see.", Gauge(store.index)),
+        ("quorate_blocking_queries", "Blocking queries and streams that wait.", Gauge(store.waiting as u64)),
+        ("quorate_keys", "Keys in the key-value store.", Gauge(store.keys as u64)),
+        ("quorate_sessions", "Open sessions.", Gauge(store.sessions as u64)),
         (
             "quorate_leases",
             "Session leases that this server tracks: 0 except on the leader.",
-            Gauge(figures.leases as u64),
+            Gauge(store.leases as u64),
         ),
-        ("quorate_lock_waiters", "Sessions that wait in the queues of locks.", Gauge(figures.lock_waiters as u64)),
+        ("quorate_lock_waiters", "Sessions that wait in the queues of locks.", Gauge(store.lock_waiters as u64)),
         ("quorate_catalog_nodes", "Nodes in the catalog.", Gauge(catalog.nodes as u64)),
         ("quorate_catalog_instances", "Instances of services in the catalog.", Gauge(catalog.instances as u64)),
         ("quorate_catalog_checks", "Checks in the catalog.", Gauge(catalog.checks as u64)),

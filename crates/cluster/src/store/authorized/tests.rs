@@ -162,7 +162,7 @@ fn a_wait_ends_when_its_right_is_taken_away() {
         let (caller, store) = (client(TOKEN), server.store.unchecked());
         let mut waiting = pin!(server.get(&caller, server.get(&caller, 0).await.unwrap().index));
         // The other wait is that for changes of permissions.
-        while store.figures().waiting < 2 {
+        while store.metrics().waiting < 2 {
             assert!(waiting.as_mut().now_or_never().is_none());
             store.world().sleep(Duration::from_millis(1)).await;
         }

@@ -124,7 +124,7 @@ pub(in crate::http) fn admit(
 fn is_fresh_enough(context: &HttpContext, query: &QueryParams) -> bool {
     // The handler refuses an invalid value.
     let (DataBackend::Server(store), Ok(options)) = (&context.backend, query.freshness()) else { return true };
-    let is_within = |max_age| store.unchecked().figures().raft.last_contact.is_some_and(|age| age <= max_age);
+    let is_within = |max_age| store.unchecked().metrics().raft.last_contact.is_some_and(|age| age <= max_age);
     options.max_stale.map_or_else(|| query.has("stale"), is_within)
 }
 

@@ -63,11 +63,11 @@ impl ActivityHistory {
 pub async fn note(context: Opaque<HttpContext>, store: Store) {
     let world = context.world.clone();
     loop {
-        let figures = store.figures();
+        let metrics = store.metrics();
         context.activity.note(Moment {
             time: world.clock.wall().0,
-            index: figures.index,
-            writes: figures.raft.committed.index,
+            index: metrics.index,
+            writes: metrics.raft.committed.index,
             reads: context.traffic.reads() + context.node.dns.read().times,
         });
         tokio::select! {

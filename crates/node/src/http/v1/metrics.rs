@@ -75,7 +75,7 @@ pub struct AutopilotMetrics {
 /// The metrics with Consul's names. Asks autopilot first, because a collector must not wait.
 async fn renamed(context: &HttpContext) -> Vec<ConsulMetric> {
     if let Some(store) = context.backend.store() {
-        let asked = async { if store.figures().raft.leads { store.health().await.ok() } else { None } };
+        let asked = async { if store.metrics().raft.leads { store.health().await.ok() } else { None } };
         let conditions = context.world.timeout(limits::METRICS_WAIT, asked).await.flatten();
         for follower in conditions.iter().flatten().filter(|condition| !condition.server.leader) {
             context.autopilot.contacts.add(follower.last_contact);
@@ -124,7 +124,7 @@ fn of_data(context: &HttpContext) -> Vec<MetricFamily> {
     match &context.backend {
         DataBackend::Server(store) => {
             let store = store.unchecked();
-            let mut metrics = server::collect(&store.figures());
+            let mut metrics = server::collect(&store.metrics());
             metrics.extend(server::activity(store.activity()).into_iter().chain(context.traffic.writes()));
             metrics.extend(store.read_local(server::storage));
             metrics.extend(server::catch_up(store.raft()));

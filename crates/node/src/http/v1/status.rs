@@ -46,7 +46,7 @@ pub async fn leader(call: ServerCall) -> HandlerResult {
     let style = call.style();
     let store = call.store.unchecked();
     // A server without a majority is no leader.
-    let leader = store.leader().filter(|_| store.figures().raft.knows_leader).unwrap_or_default();
+    let leader = store.leader().filter(|_| store.metrics().raft.knows_leader).unwrap_or_default();
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&leader, style)))
 }
 

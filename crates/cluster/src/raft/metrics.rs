@@ -14,7 +14,7 @@ use crate::storage::wal::LogPosition;
 
 /// For a missing entry, term and index are 0.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Figures {
+pub struct ConsensusMetrics {
     /// `Leader`, `Follower`, `Candidate` or `Learner`.
     pub state: String,
     /// Whether this server is the leader and ready to act.
@@ -63,7 +63,7 @@ impl Raft {
         &self.inner.activity
     }
 
-    pub fn figures(&self) -> Figures {
+    pub fn metrics(&self) -> ConsensusMetrics {
         let inner = &*self.inner;
         let (state, term) = {
             let metrics = inner.raft.metrics();
@@ -72,7 +72,7 @@ impl Raft {
         };
         let data = inner.raft.data_metrics().borrow_watched().clone();
         let position = |log_id: Option<LogId>| log_id.as_ref().map(to_position).unwrap_or_default();
-        Figures {
+        ConsensusMetrics {
             state,
             leads: self.is_leader(),
             knows_leader: self.knows_leader(),
@@ -103,16 +103,16 @@ impl Raft {
     }
 
     pub(crate) fn stats_with(&self, election: &ElectionState) -> BTreeMap<&'static str, String> {
-        let figures = self.figures();
+        let metrics = self.metrics();
         BTreeMap::from([
-            ("applied_index", figures.applied.index.to_string()),
-            ("commit_index", figures.committed.index.to_string()),
-            ("last_log_index", figures.last.index.to_string()),
-            ("last_log_term", figures.last.term.to_string()),
-            ("last_snapshot_index", figures.checkpoint.index.to_string()),
-            ("last_snapshot_term", figures.checkpoint.term.to_string()),
-            ("log_bytes", figures.log_bytes.to_string()),
-            ("num_peers", figures.voters.saturating_sub(1).to_string()),
+            ("applied_index", metrics.applied.index.to_string()),
+            ("commit_index", metrics.committed.index.to_string()),
+            ("last_log_index", metrics.last.index.to_string()),
+            ("last_log_term", metrics.last.term.to_string()),
+            ("last_snapshot_index", metrics.checkpoint.index.to_string()),
+            ("last_snapshot_term", metrics.checkpoint.term.to_string()),
+            ("log_bytes", metrics.log_bytes.to_string()),
+            ("num_peers", metrics.voters.saturating_sub(1).to_string()),
             ("state", format!("{:?}", election.role)),
             ("term", election.term.to_string()),
         ])
