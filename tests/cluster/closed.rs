@@ -39,7 +39,7 @@ fn say_everything(ports: &[SocketAddr], key: Option<&[u8]>) {
     let talk = |world: World| async move {
         let identity = RpcIdentity::new(Uuid::from_u128(7));
         if let Some(key) = key {
-            identity.guard.change(&world, |rules| rules.keys = vec![Credential::of_secret(key)]).unwrap();
+            identity.authenticator.change(&world, |rules| rules.keys = vec![Credential::of_secret(key)]).unwrap();
         }
         for &port in ports {
             for kind in 0..=u8::MAX {
@@ -203,7 +203,7 @@ fn with_certificates_of_ones_own_only_servers_act_as_servers() {
         let certificates = files.read(&world).await.unwrap();
         let own =
             Own { certificates, verify_incoming: true, verify_outgoing: true, server_name: None, keyed_clients: false };
-        identity.guard.change(&world, |rules| rules.own = Some(own)).unwrap();
+        identity.authenticator.change(&world, |rules| rules.own = Some(own)).unwrap();
         for kind in 0..64 {
             let client = RpcClient::new(&world, &identity, port, None);
             let refused = client.call(kind, Bytes::new(), Duration::from_secs(60)).await.unwrap_err();

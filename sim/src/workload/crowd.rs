@@ -243,7 +243,7 @@ pub(super) async fn start(client: &WorkloadClient, name: String, id: Uuid) -> Op
     };
     let key = STANDARD.decode(KEY).ok().filter(|_| shared.setup.encrypted).map(Secret);
     let (known_as, encrypt) = (rpc::Identity::new(id), Encrypt { key, ..Encrypt::default() });
-    let keyring = Keyring::open(world, vec![rpc::Guard::default()], &encrypt, None).await.ok()?;
+    let keyring = Keyring::open(world, vec![rpc::PeerAuthenticator::default()], &encrypt, None).await.ok()?;
     match Gossip::start(world, &own, &known_as, keyring, settings).await {
         Ok(gossip) => Some(gossip),
         Err(error) => {

@@ -193,7 +193,7 @@ struct ForwarderInner {
 }
 
 /// The connection to a server, if there is one, and the value of
-/// [`PeerAuthenticator::shown`](rpc::PeerAuthenticator::shown) when it was opened.
+/// [`PeerAuthenticator::credentials_version`](rpc::PeerAuthenticator::credentials_version) when it was opened.
 type ServerConnectionSlot = Arc<AsyncMutex<Option<(u64, SendRequest<Body>)>>>;
 
 /// Where a node finds the cluster's data.

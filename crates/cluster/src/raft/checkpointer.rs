@@ -255,7 +255,7 @@ pub(super) async fn run(server: Raft, checkpointer: Weak<Checkpointer>, due: Che
         let is_failing = checkpointer.is_failing.load(Relaxed);
         inner.check_log(is_failing || now.since(long_since.1) >= limits::CHECKPOINT_STALL);
 
-        let Ok(caller) = checkpointer.write_lock.try_lock() else { continue };
+        let Ok(guard) = checkpointer.write_lock.try_lock() else { continue };
         // A compaction holds up checkpoints, and can take long.
         let stalling = async {
             world.sleep(limits::CHECKPOINT_STALL).await;
@@ -269,7 +269,7 @@ pub(super) async fn run(server: Raft, checkpointer: Weak<Checkpointer>, due: Che
             () = compactor.run(inner, &checkpointer, is_failing) => {}
             () = stalling => {}
         }
-        drop(caller);
+        drop(guard);
 
         // The content from before a restore stays in memory until the next checkpoint.
         if server.view().state.epoch() != epoch {

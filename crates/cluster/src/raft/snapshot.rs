@@ -199,7 +199,7 @@ pub(super) async fn receive(
     let state = world.blocking(finish).await.map_err(|e| Error::Retry(e.to_string()))??;
     probe!("a snapshot has arrived, and is not installed yet");
     world.fault_point(FaultPoint::SnapshotInstall).await?;
-    let (caller, raft) = (installing.clone().lock_owned().await, raft.clone());
+    let (guard, raft) = (installing.clone().lock_owned().await, raft.clone());
     // The leader counts the response like that to any message, and a snapshot does not say whether it wants a lease.
     server.admit_message(&vote, true)?;
     // A snapshot has its own queue, and must not overtake a vote that was admitted before.
@@ -209,7 +209,7 @@ pub(super) async fn receive(
     let last_owner = DropInBackground::new(world, state.clone());
     // A task holds the lock also when the leader has given up.
     let installed = world.spawn(async move {
-        let _held = (caller, last_owner);
+        let _held = (guard, last_owner);
         raft.install_full_snapshot(vote, Snapshot { meta, snapshot: state }).await
     });
     let response = installed.await.map_err(|e| Error::Retry(e.to_string()))?;

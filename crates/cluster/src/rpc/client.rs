@@ -196,7 +196,7 @@ struct CallConnection {
     pending: Arc<PendingCalls>,
     /// The cluster id that this node sent in the handshake.
     cluster: Option<Uuid>,
-    /// See [`PeerAuthenticator::credentials_version`](super::PeerAuthenticator::shown).
+    /// See [`PeerAuthenticator::credentials_version`](super::PeerAuthenticator::credentials_version).
     credentials_version: u64,
     last: Mutex<u32>,
 }

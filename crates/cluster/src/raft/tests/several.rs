@@ -119,11 +119,11 @@ fn a_leader_whose_removal_was_left_halfway_is_gone_after_the_next_change() {
         let members = BTreeMap::from([(one.id, one.member.clone()), (two.id, two.member.clone())]);
         let half = Membership::new(vec![both, rest], members).unwrap();
         // Prevents that the change is finished.
-        let caller = one.raft.inner.membership.lock().await;
+        let guard = one.raft.inner.membership.lock().await;
         one.raft.inner.raft.append_membership(half, EntryPayload::Blank, []).await.unwrap();
         let member = RaftNodeInfo { name: "renamed".into(), ..two.member.clone() };
         let moving = one.raft.join_as_leader(JoinRequest { id: two.id, member, moves: true });
-        let (moved, ()) = futures_util::join!(moving, async { drop(caller) });
+        let (moved, ()) = futures_util::join!(moving, async { drop(guard) });
         moved.unwrap();
         until(&world, || known(two) == [(two.id, true)]).await;
         until(&world, || two.raft.is_leader()).await;
@@ -138,9 +138,9 @@ fn a_removal_does_not_share_an_entry_with_the_second_step_of_another_change() {
         let members = BTreeMap::from_iter(servers.iter().map(|server| (server.id, server.member.clone())));
         let voters = vec![BTreeSet::from([one.id, three.id]), members.keys().copied().collect()];
         let joint = Membership::new(voters, members).unwrap();
-        let caller = one.raft.inner.membership.lock().await;
+        let guard = one.raft.inner.membership.lock().await;
         let first = one.raft.inner.raft.append_membership(joint, EntryPayload::Blank, []).await.unwrap().log_id.index;
-        let (removed, ()) = futures_util::join!(one.raft.remove(three.id), async { drop(caller) });
+        let (removed, ()) = futures_util::join!(one.raft.remove(three.id), async { drop(guard) });
         removed.unwrap();
         assert_eq!(known(one), [(one.id, true), (two.id, true)]);
         let later = one.raft.inner.wal.entries(first + 1, u64::MAX);
@@ -169,9 +169,9 @@ fn a_leader_that_does_not_vote_becomes_a_voter_again() {
     run(3, |world, servers| async move {
         let [one, two, three] = &servers[..] else { unreachable!() };
         let retire = ChangeMembers::RemoveVoters(BTreeSet::from([one.id]));
-        let caller = one.raft.inner.membership.lock().await;
+        let guard = one.raft.inner.membership.lock().await;
         one.raft.inner.raft.change_membership(retire, true).await.unwrap();
-        drop(caller);
+        drop(guard);
         let term = one.raft.leads_in();
         promote(&world, &one.raft, 3).await;
         until(&world, || known(one) == [(one.id, true), (two.id, true), (three.id, true)]).await;
