@@ -14,7 +14,7 @@
 //! | [`world`] | simulated machines, and the network between them |
 //! | [`node`] | the real server or client agent on such a machine |
 //! | [`record`] | what clients and the observer write down |
-//! | [`check`] | the checkers, which judge these records |
+//! | [`check`] | the checkers, which check these records |
 //! | [`workload`] | the clients |
 //! | [`scene`] | what a seed draws: features, scenarios, clients |
 //! | [`run`] | one run, from the scene to the verdict |

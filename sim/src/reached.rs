@@ -1,4 +1,4 @@
-//! What a run has reached: probes, fault points, and the other obligations that it has judged.
+//! What a run has reached: probes, fault points, and the other obligations that it has checked.
 //!
 //! A check proves nothing about a situation that never happens, so sweeps count them. Each run has its own thread, so the
 //! counts belong to the thread.
@@ -22,7 +22,7 @@ pub const SLOW_CATCH_UP: &str = "a snapshot and the log after it pass a slow lin
 pub struct ProbeCounts {
     probes: BTreeMap<&'static str, u64>,
     fired: BTreeMap<FaultPoint, u64>,
-    judged: Counts,
+    checked: Counts,
 }
 
 thread_local! {
@@ -46,7 +46,7 @@ pub fn fired(point: FaultPoint) {
 
 /// The counts of this thread's run.
 pub fn take() -> ProbeCounts {
-    ProbeCounts { judged: obligations::take(), ..REACHED.take() }
+    ProbeCounts { checked: obligations::take(), ..REACHED.take() }
 }
 
 impl ProbeCounts {
@@ -54,7 +54,7 @@ impl ProbeCounts {
     pub fn add(&mut self, other: &ProbeCounts) {
         other.probes.iter().for_each(|(probe, count)| *self.probes.entry(probe).or_default() += count);
         other.fired.iter().for_each(|(point, count)| *self.fired.entry(*point).or_default() += count);
-        other.judged.iter().for_each(|(item, count)| *self.judged.entry(item.clone()).or_default() += count);
+        other.checked.iter().for_each(|(item, count)| *self.checked.entry(item.clone()).or_default() += count);
     }
 
     /// How often a probe was passed.
@@ -75,7 +75,7 @@ impl ProbeCounts {
     /// Adds the counts of the script that a seed plays after its run.
     pub fn add_script(&mut self, script: &ProbeCounts) {
         for ((item, _), count) in script.counts() {
-            *self.judged.entry((item, Origin::Fixed)).or_default() += count;
+            *self.checked.entry((item, Origin::Fixed)).or_default() += count;
         }
     }
 
@@ -85,7 +85,7 @@ impl ProbeCounts {
         let points =
             self.fault_points().map(|(name, count)| (Obligation::new(ObligationKind::FaultPoint, name), count));
         let passed = probes.chain(points).filter(|(_, count)| *count > 0);
-        self.judged.clone().into_iter().chain(passed.map(|(item, count)| ((item, Origin::Random), count))).collect()
+        self.checked.clone().into_iter().chain(passed.map(|(item, count)| ((item, Origin::Random), count))).collect()
     }
 }
 

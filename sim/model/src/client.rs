@@ -14,7 +14,7 @@ use crate::request::{MAX_QUERY_TIME, Request};
 
 /// How long it waits for a response, beside the `wait` of the request.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Longer than a server takes to give up on any request, so that the model also judges the responses to timeouts.
+/// Longer than a server takes to give up on any request, so that the model also checks the responses to timeouts.
 const LONG_TIMEOUT: Duration = MAX_QUERY_TIME.saturating_mul(2);
 /// Clients that are idle for this time outlast the memory of deletions, request ids, reports, connections and waits.
 pub const LONG_IDLE: Duration = TOMBSTONE_TTL.saturating_add(Duration::from_secs(60));

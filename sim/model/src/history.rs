@@ -183,7 +183,7 @@ impl ModelHistory {
         }
     }
 
-    /// While the serial models run, they cause and judge all refusals.
+    /// While the serial models run, they cause and check all refusals.
     pub fn set_serial(&self, is_serial: bool) {
         hold(&self.record).is_serial = is_serial;
     }
@@ -207,7 +207,7 @@ impl ModelHistory {
         self.verdict(setup).violations
     }
 
-    /// The violations, and the rare situations that the model has judged.
+    /// The violations, and the rare situations that the model has checked.
     pub fn verdict(&self, setup: &ModelSetup) -> ModelVerdict {
         check::check(setup, &hold(&self.record))
     }

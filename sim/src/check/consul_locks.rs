@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::verdict::Verdict;
 use crate::record::book::LockBelief;
 
-/// Judges the claims on one lock. Their fences order them, because the response that grants a lock can be late.
+/// Checks the claims on one lock. Their fences order them, because the response that grants a lock can be late.
 pub fn check(claims: &[LockBelief], bound: Duration) -> Verdict {
     for old in claims {
         if let Some(new) = claims.iter().find(|new| old.fence < new.fence && old.until > old.from.max(new.from) + bound)

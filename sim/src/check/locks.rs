@@ -11,7 +11,7 @@ use super::verdict::{Verdict, Violation};
 use crate::record::book::{LockBelief, LockGrant, LockHistory, QueueObservation};
 use crate::record::restores::RestoreHistory;
 
-/// Judges a book. What a restore brought back beside a lock was written before it.
+/// Checks a book. What a restore brought back beside a lock was written before it.
 pub fn check(book: &LockHistory, restores: &RestoreHistory) -> Verdict {
     if let Some((one, other)) = conflict(book) {
         let (invariant, what) =

@@ -1,4 +1,4 @@
-//! The checkers: each judges what one run showed, from the outside, against one promise. Start at [`history`].
+//! The checkers: each checks what one run showed, from the outside, against one promise. Start at [`history`].
 //!
 //! A checker never reports what a correct store could have shown, so every violation is a bug: of the store, or of the
 //! simulator. None looks into the servers; the clients' responses and the servers' own metrics are all there is.
@@ -70,8 +70,8 @@ pub struct CheckReport {
     pub checks: Vec<CheckResult>,
 }
 
-/// Judges what was done to registers. `budget` bounds the search on each of them, in steps: [`linear::BUDGET`] unless the
-/// caller has a reason.
+/// Checks what was done to registers. `budget` bounds the search on each of them, in steps: [`linear::BUDGET`] unless
+/// the caller has a reason.
 pub fn history(history: &History, budget: u64, report: &mut CheckReport) {
     for (key, operations) in history.by_key() {
         report.add("revision-order", Some(key), revision_order::check(&operations));

@@ -3,7 +3,7 @@
 use super::verdict::Verdict;
 use crate::record::book::LockBelief;
 
-/// Judges the claims on one semaphore. Their number can only rise when one begins.
+/// Checks the claims on one semaphore. Their number can only rise when one begins.
 pub fn check(claims: &[LockBelief], limit: usize) -> Verdict {
     for last in claims {
         let at_once = claims.iter().filter(|claim| claim.from <= last.from && last.from < claim.until);

@@ -14,7 +14,7 @@ use crate::record::history::{History, ObservedRow, Operation};
 use crate::record::register::RegisterKind;
 use crate::record::tape::{StreamRecording, StreamedChange, StreamedRow};
 
-/// Judges all tapes of a run.
+/// Checks all tapes of a run.
 pub fn check(tapes: &[StreamRecording], history: &History) -> Verdict {
     let wrong = tapes.iter().find_map(chain).or_else(|| agreement(tapes));
     if let Some(sentence) = wrong {

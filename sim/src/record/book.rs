@@ -1,4 +1,4 @@
-//! What clients did with locks and believed of them, in true time: what `check::locks` judges.
+//! What clients did with locks and believed of them, in true time: what `check::locks` checks.
 
 use std::fmt;
 use std::time::Duration;

@@ -20,7 +20,7 @@ pub struct Alarm {
     pub at: Option<Duration>,
 }
 
-/// What a run has shown, for those who judge it and those who draw it.
+/// What a run has shown, for those who check it and those who draw it.
 #[derive(Debug, Default)]
 pub struct RunEvidence {
     /// What was done to registers, with times.

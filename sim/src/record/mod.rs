@@ -1,4 +1,4 @@
-//! What clients and the observer write down during a run. Workloads write it, checkers judge it, and reports show it.
+//! What clients and the observer write down during a run. Workloads write it, checkers check it, and reports show it.
 //!
 //! Nothing here sends a request or gives a verdict, so a checker can be tested with a history that is written by hand.
 //! Start with [`history`].

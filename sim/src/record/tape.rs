@@ -1,4 +1,4 @@
-//! What a reader of the event stream was told: what `check::stream` judges.
+//! What a reader of the event stream was told: what `check::stream` checks.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! What the observer saw of the servers: what `check::raft` judges.
+//! What the observer saw of the servers: what `check::raft` checks.
 
 use std::fmt;
 use std::time::Duration;

@@ -176,7 +176,7 @@ impl SimCluster {
             }
         }
         self.wires.step(now);
-        super::warnings::judge(&self.shared, now);
+        super::warnings::evaluate(&self.shared, now);
         traps::take_sprung().iter().for_each(|sprung| self.spring(hosts, now, sprung));
         let leader = || leader(&self.shared, &self.nodes);
         for step in self.nemesis.due(now, self.size.nodes, leader) {

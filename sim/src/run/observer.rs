@@ -74,7 +74,7 @@ pub struct LastAudits {
     pub tamper: bool,
     pub isolation: bool,
     pub catch_up: bool,
-    /// Whether the metrics are judged, and if so, whether all problems must end too.
+    /// Whether the metrics are checked, and if so, whether all problems must end too.
     pub reports: Option<bool>,
 }
 

@@ -1,4 +1,4 @@
-//! Judges the warnings and errors in the logs of the nodes: no request meets a bug, no view gets a wrong delta, and
+//! Checks the warnings and errors in the logs of the nodes: no request meets a bug, no view gets a wrong delta, and
 //! autopilot removes no server without a cause (N6).
 //!
 //! Autopilot may remove a server only with `cleanup_dead_servers`, and at least `server_stabilization_time` after the
@@ -11,7 +11,7 @@ use crate::trace;
 use crate::workload::SharedRunState;
 
 /// Looks at the lines since the last call.
-pub fn judge(shared: &SharedRunState, now: Duration) {
+pub fn evaluate(shared: &SharedRunState, now: Duration) {
     for (host, line) in trace::take_warnings() {
         // A view that fails forwards its queries, so no client would notice.
         if line.contains("because of a bug") || line.contains("a view has failed") {

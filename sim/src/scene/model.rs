@@ -1,4 +1,4 @@
-//! The seeds in which only the model's clients play. They judge the most responses in a CPU second.
+//! The seeds in which only the model's clients play. They check the most responses in a CPU second.
 //!
 //! Their runs omit the features that they cannot use. `model-under-faults` has a few kinds of faults, a few scripted
 //! clients, and often services on its agents.

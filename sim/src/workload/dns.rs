@@ -1,5 +1,6 @@
 //! Asks a server for a service by DNS, as a resolver does: in a datagram, again if none comes back, and over a connection now and
-//! then. The few bytes that this takes are written and read here, so that the product's own codec is not its own judge.
+//! then. The few bytes that this takes are written and read here, so that the product's own codec is not its own
+//! checker.
 
 use std::collections::BTreeSet;
 use std::io;

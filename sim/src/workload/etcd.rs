@@ -1,7 +1,7 @@
 //! Clients of etcd's API, through its JSON gateway: writers, watchers, and a holder of leases (E2 to E4).
 //!
 //! Every revision but that of a restore has an event for a watch of all keys. What any client learns about a revision
-//! goes into one [`RevisionLedger`], which refuses a second opinion. The model judges reads and transactions (E1).
+//! goes into one [`RevisionLedger`], which refuses a second opinion. The model checks reads and transactions (E1).
 //!
 //! - A revision never refers to two different states, even after a restore (E1).
 //! - A watch gets every revision exactly once, complete, and before the progress notification that covers it. A watch

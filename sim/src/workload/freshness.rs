@@ -1,4 +1,4 @@
-//! The age of responses where the model does not judge it: from caches, by DNS, and of real processes (R7). And
+//! The age of responses where the model does not check it: from caches, by DNS, and of real processes (R7). And
 //! blocking queries that wait through faults (R8).
 //!
 //! The first client gives an instance rising ports, which every way of looking shows. A response must show every port
@@ -260,7 +260,7 @@ impl FreshnessWorkload {
             shared.contradict("R7", format!("an answer is older than its request allows: {by}"));
         }
         let port = serde_json::from_slice::<Value>(&body).ok()?[0]["Service"]["Port"].as_u64().unwrap_or(0);
-        self.judge(&shared, sent.saturating_sub(mode.age(&shared.setup, contact, age)), port as usize, &by);
+        self.evaluate(&shared, sent.saturating_sub(mode.age(&shared.setup, contact, age)), port as usize, &by);
         Some(index)
     }
 
@@ -272,12 +272,12 @@ impl FreshnessWorkload {
         let age = if shared.setup.names == Some(true) { Some(Duration::ZERO) } else { shared.setup.max_stale };
         if let Some(age) = age.filter(|_| !may_be_cached) {
             let port = ports.last().map_or(0, |port| usize::from(*port));
-            self.judge(shared, sent.saturating_sub(age.mul_f64(1.011)), port, &format!("DNS at {node}"));
+            self.evaluate(shared, sent.saturating_sub(age.mul_f64(1.011)), port, &format!("DNS at {node}"));
         }
     }
 
-    /// Judges the port in a response that must have all writes which were acknowledged before `as_of`. 0 is none.
-    fn judge(&self, shared: &SharedRunState, as_of: Duration, shown: usize, by: &str) {
+    /// Checks the port in a response that must have all writes which were acknowledged before `as_of`. 0 is none.
+    fn evaluate(&self, shared: &SharedRunState, as_of: Duration, shown: usize, by: &str) {
         event!("freshness", "{shown} by {by}");
         if shown == 0 && self.may_be_missing.load(Ordering::Relaxed) {
             return;

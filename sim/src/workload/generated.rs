@@ -180,14 +180,14 @@ impl Workload for GeneratedWorkload {
     }
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
-        let judged = |kind: &str| -> u64 {
+        let checked = |kind: &str| -> u64 {
             let all = self.situations.get().into_iter().flatten();
             all.filter(|(name, _)| name.starts_with(kind)).map(|(_, count)| count).sum()
         };
         vec![
             ("responses checked", self.run.get().map_or(0, |(.., history)| history.responses().1 as u64)),
-            ("expiries judged by the model", judged("expiry")),
-            ("races with a change of permissions", judged("race")),
+            ("expiries judged by the model", checked("expiry")),
+            ("races with a change of permissions", checked("race")),
         ]
     }
 }

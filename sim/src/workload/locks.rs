@@ -1,7 +1,7 @@
 //! Locks: clients compete with the lock of the Rust client, which users run, and rely on it as long as its guard allows.
 //!
 //! Each client's clock runs up to 1 % fast or slow. A holder makes fenced writes and reads who holds the lock. After its
-//! hold it writes once more, which nobody may see. `check::locks` judges the holds, in true time. The model has the
+//! hold it writes once more, which nobody may see. `check::locks` checks the holds, in true time. The model has the
 //! requests that this lock never sends, such as those with a lock-delay.
 //!
 //! In most runs [a person](super::meddler) destroys their sessions and deletes their keys. Half of the holders do not watch
@@ -67,7 +67,7 @@ pub struct LocksWorkload {
     book: Mutex<LockHistory>,
 }
 
-/// Who judges a [`LockHistory`].
+/// Who checks a [`LockHistory`].
 pub const CHECKER: Checker = ("locks", "L1, L2, L4, L11: no two holders, fences rise, no waiter is overtaken");
 
 const HELD: MarkStyle = MarkStyle { name: "lock held", color: "#6f42c1" };

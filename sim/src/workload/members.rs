@@ -152,15 +152,15 @@ impl Workload for MembersWorkload {
         if hold(&self.counts).looks == 0 {
             return Ok(());
         }
-        let mut judge = Judge { client: calm.client(), nodes: Vec::new(), odd: 0 };
+        let mut checker = MemberChecker { client: calm.client(), nodes: Vec::new(), odd: 0 };
         let node_index = |address: &SocketAddr| calm.shared.nodes.iter().position(|known| known == address);
-        judge.nodes = calm.nodes.iter().filter_map(|address| Some((name(node_index(address)?), *address))).collect();
-        judge.wait(MemberState::Lives, false, AGREE).await?;
+        checker.nodes = calm.nodes.iter().filter_map(|address| Some((name(node_index(address)?), *address))).collect();
+        checker.wait(MemberState::Lives, false, AGREE).await?;
 
-        let listed: Vec<Listed> = judge.ask(0, "/v1/agent/members").await?;
+        let listed: Vec<Listed> = checker.ask(0, "/v1/agent/members").await?;
         let is_server =
-            |node_index: &usize| listed.iter().any(|one| one.name == judge.nodes[*node_index].0 && one.is_server());
-        let (servers, agents): (Vec<usize>, Vec<usize>) = (0..judge.nodes.len()).partition(is_server);
+            |node_index: &usize| listed.iter().any(|one| one.name == checker.nodes[*node_index].0 && one.is_server());
+        let (servers, agents): (Vec<usize>, Vec<usize>) = (0..checker.nodes.len()).partition(is_server);
         // The others must be able to agree without it, and must not remove it at once.
         let setup = &calm.shared.setup;
         let spare = setup.initial_servers > 2 && setup.autopilot.is_none_or(|autopilot| !autopilot.cleanup);
@@ -168,47 +168,49 @@ impl Workload for MembersWorkload {
         if mortal.is_empty() {
             return Ok(());
         }
-        let leaves = !agents.is_empty() && judge.client.rng.chance(400);
-        judge.odd = *judge.client.rng.pick(if leaves { &agents[..] } else { &mortal[..] });
-        let odd = judge.nodes[judge.odd].0.clone();
+        let leaves = !agents.is_empty() && checker.client.rng.chance(400);
+        checker.odd = *checker.client.rng.pick(if leaves { &agents[..] } else { &mortal[..] });
+        let odd = checker.nodes[checker.odd].0.clone();
         event!("fate", "{odd} {}", if leaves { "leaves" } else { "dies" });
-        judge.put(judge.odd, "/v1/agent/service/register", format!(r#"{{"Name": "{SERVICE}", "Port": 80}}"#)).await?;
-        judge.wait(MemberState::Lives, true, HEARD).await?;
+        checker
+            .put(checker.odd, "/v1/agent/service/register", format!(r#"{{"Name": "{SERVICE}", "Port": 80}}"#))
+            .await?;
+        checker.wait(MemberState::Lives, true, HEARD).await?;
         if leaves {
             hold(&self.counts).leaves += 1;
-            judge.put(judge.odd, "/v1/agent/leave", String::new()).await?;
-            judge.wait(MemberState::Left, true, HEARD).await?;
+            checker.put(checker.odd, "/v1/agent/leave", String::new()).await?;
+            checker.wait(MemberState::Left, true, HEARD).await?;
         } else {
             hold(&self.counts).deaths += 1;
-            judge.kill().await?;
-            if servers.contains(&judge.odd) {
-                judge.transfer_leadership().await?;
-            } else if judge.client.rng.chance(500) {
+            checker.kill().await?;
+            if servers.contains(&checker.odd) {
+                checker.transfer_leadership().await?;
+            } else if checker.client.rng.chance(500) {
                 // Whoever knows that a host does not come back says so.
                 let (query, member_state) =
-                    *judge.client.rng.pick(&[("", MemberState::Left), ("?prune", MemberState::Forgotten)]);
-                judge.put(judge.other(), &format!("/v1/agent/force-leave/{odd}{query}"), String::new()).await?;
-                judge.wait(member_state, true, HEARD).await?;
+                    *checker.client.rng.pick(&[("", MemberState::Left), ("?prune", MemberState::Forgotten)]);
+                checker.put(checker.other(), &format!("/v1/agent/force-leave/{odd}{query}"), String::new()).await?;
+                checker.wait(member_state, true, HEARD).await?;
             } else if let Some(timeouts) = setup.timeouts {
-                judge.wait(MemberState::Forgotten, true, timeouts.reconnect + HEARD).await?;
+                checker.wait(MemberState::Forgotten, true, timeouts.reconnect + HEARD).await?;
             }
         }
-        match agents.iter().find(|agent| **agent != judge.odd) {
+        match agents.iter().find(|agent| **agent != checker.odd) {
             // A server would be removed if it stayed away for longer.
-            Some(&paused) if agents.contains(&judge.odd) => {
+            Some(&paused) if agents.contains(&checker.odd) => {
                 hold(&self.counts).pauses += 1;
-                judge.return_in_pause(paused, servers[0]).await?;
+                checker.return_in_pause(paused, servers[0]).await?;
             }
-            _ => judge.switch(judge.odd, MachineAction::On),
+            _ => checker.switch(checker.odd, MachineAction::On),
         }
-        judge.wait(MemberState::Lives, true, AGREE).await?;
-        judge.put(judge.odd, &format!("/v1/agent/service/deregister/{SERVICE}"), String::new()).await?;
+        checker.wait(MemberState::Lives, true, AGREE).await?;
+        checker.put(checker.odd, &format!("/v1/agent/service/deregister/{SERVICE}"), String::new()).await?;
         if let [isolated, bystanders @ ..] = &agents[..]
             && !bystanders.is_empty()
         {
             hold(&self.counts).isolations += 1;
-            judge.odd = *isolated;
-            judge.isolate(bystanders, servers[0]).await?;
+            checker.odd = *isolated;
+            checker.isolate(bystanders, servers[0]).await?;
         }
         Ok(())
     }
@@ -231,7 +233,7 @@ fn name(node_index: usize) -> String {
 }
 
 /// Who looks in calm.
-struct Judge {
+struct MemberChecker {
     client: WorkloadClient,
     /// All nodes, with their names.
     nodes: Vec<(String, SocketAddr)>,
@@ -239,7 +241,7 @@ struct Judge {
     odd: usize,
 }
 
-impl Judge {
+impl MemberChecker {
     async fn ask<T: DeserializeOwned>(&mut self, node: usize, path: &str) -> Result<T, String> {
         let (name, address) = &self.nodes[node];
         self.client.http.switch_to(*address);

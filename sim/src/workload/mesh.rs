@@ -1,7 +1,7 @@
 //! The service mesh: a root that rotates, and the caches of certificates and decisions (M1 to M3).
 //!
 //! A node gives no certificate to an unknown token, also from its cache. In calm, a rotation and the change of an
-//! intention reach the certificates and the cached decisions of every node. The model judges `intention check`.
+//! intention reach the certificates and the cached decisions of every node. The model checks `intention check`.
 //!
 //! A certificate of the new root must have the cross-signed root in its chain.
 

@@ -1,8 +1,8 @@
 //! Workloads: clients that ask the servers for something over real HTTP, misbehave, and write down what they saw.
 //!
 //! A workload is one file, with a type that is a [`Workload`]: what the seed draws for it, what its clients do, what must come
-//! to pass in calm, how the run is judged, and what it reports. Scenes, pages, tables and `minimize` know no workload by name;
-//! they ask the list, [`WORKLOADS`]. The steps for a new one are in `README.md` of this folder.
+//! to pass in calm, how the run is checked, and what it reports. Scenes, pages, tables and `minimize` know no workload
+//! by name; they ask the list, [`WORKLOADS`]. The steps for a new one are in `README.md` of this folder.
 //!
 //! The operator, who changes the cluster, is no workload: every run has one.
 
@@ -165,7 +165,7 @@ pub trait Workload: Any + Send + Sync {
         Ok(())
     }
 
-    /// Judges the run when it is over. What a single client can tell is said at once, with
+    /// Checks the run when it is over. What a single client can tell is said at once, with
     /// [`SharedRunState::contradict`].
     fn check(&self, _seen: &RunEvidence, _report: &mut CheckReport) {}
 

@@ -87,7 +87,7 @@ impl RegistersWorkload {
     }
 }
 
-/// Judges of histories. Whoever else writes registers is judged with them.
+/// Checkers of histories. Whoever else writes registers is checked with them.
 const CHECKERS: &[Checker] = &[
     ("revision-order", "R1, R2, R3: the servers' revisions as the order of writes (Gibbons and Korach 1997)"),
     ("linear", "R1: a search for an order (Wing and Gong 1993, Lowe 2017)"),

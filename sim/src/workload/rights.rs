@@ -1,4 +1,4 @@
-//! Permissions that end while they are used (A1, A2). The model judges every single response by the permissions of its
+//! Permissions that end while they are used (A1, A2). The model checks every single response by the permissions of its
 //! moment. This workload has what it does not see or seldom meets: event streams, the time until a refusal, and races.
 //!
 //! An event stream shows no key that its token may not read, and no key that was written after the permission was

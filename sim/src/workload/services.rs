@@ -60,7 +60,7 @@ pub struct ServicesWorkload {
     pub programs: u32,
     /// Services that they share.
     pub services: u64,
-    /// Whether name servers ask the leader before they respond; then names are judged in the storm, too.
+    /// Whether name servers ask the leader before they respond; then names are checked in the storm, too.
     pub fresh_names: bool,
     ledger: Mutex<InstanceLedger>,
     counts: Mutex<Counts>,
@@ -305,7 +305,7 @@ impl Program<'_> {
         hold(&self.of.counts).looks += 1;
         let cached = self.client.shared.setup.dns_cache && self.client.shared.is_agent(self.reads);
         if look != Look::Names || (self.of.fresh_names && !cached) {
-            self.of.judge(&self.client.shared, &glimpse, look, &found);
+            self.of.evaluate(&self.client.shared, &glimpse, look, &found);
         }
     }
 
@@ -401,8 +401,8 @@ fn instances_in(reply: &Reply) -> Option<ObservedInstances> {
 
 impl ServicesWorkload {
     /// Says what cannot be in a response that has just come.
-    fn judge(&self, shared: &SharedRunState, glimpse: &LedgerSnapshot, look: Look, found: &ObservedInstances) {
-        for wrong in hold(&self.ledger).judge(glimpse, look, found, trace::now()) {
+    fn evaluate(&self, shared: &SharedRunState, glimpse: &LedgerSnapshot, look: Look, found: &ObservedInstances) {
+        for wrong in hold(&self.ledger).evaluate(glimpse, look, found, trace::now()) {
             if !shared.machines.is_forgotten_since(wrong.agent, wrong.since) && !is_restored(shared, &wrong) {
                 shared
                     .contradict(wrong.promise, format!("{}, since {:.3} s", wrong.sentence, wrong.since.as_secs_f64()));

@@ -75,7 +75,7 @@ pub async fn run(plan: &BenchPlan, bar: &ProgressBar) -> anyhow::Result<Durabili
     let mut link = ReconnectingConnection::new(plan);
     for key in &expected {
         let actual = read_back(plan, &mut link, key).await?;
-        verdict.lost.extend(judge(key, actual.as_deref(), plan.value_size));
+        verdict.lost.extend(evaluate(key, actual.as_deref(), plan.value_size));
     }
     Ok(verdict)
 }
@@ -160,7 +160,7 @@ async fn read_back(
 }
 
 /// The message for a key with a wrong value.
-fn judge(key: &ExpectedValue, actual: Option<&[u8]>, size: usize) -> Option<String> {
+fn evaluate(key: &ExpectedValue, actual: Option<&[u8]>, size: usize) -> Option<String> {
     let mut allowed = vec![key.acknowledged];
     allowed.extend(key.unknown);
     let fine = allowed.iter().any(|&sequence| match (sequence, actual) {
@@ -196,7 +196,7 @@ mod tests {
     #[test]
     fn only_the_acknowledged_and_the_unknown_number_are_right() {
         let key = |acknowledged, unknown| ExpectedValue { path: "k".into(), acknowledged, unknown };
-        let fine = |key: &ExpectedValue, actual: Option<Vec<u8>>| judge(key, actual.as_deref(), 32).is_none();
+        let fine = |key: &ExpectedValue, actual: Option<Vec<u8>>| evaluate(key, actual.as_deref(), 32).is_none();
         assert!(fine(&key(5, None), Some(value(5))));
         assert!(!fine(&key(5, None), Some(value(4))));
         assert!(!fine(&key(5, None), Some(value(6))));
@@ -212,7 +212,7 @@ mod tests {
     #[test]
     fn a_loss_is_told_with_its_key() {
         let key = ExpectedValue { path: "/v1/kv/a".into(), acknowledged: 5, unknown: Some(6) };
-        let sentence = judge(&key, Some(&value(4)), 32).unwrap();
+        let sentence = evaluate(&key, Some(&value(4)), 32).unwrap();
         assert_eq!(sentence, "/v1/kv/a: acknowledged 5 or 6, whose outcome is unknown, but found 4");
     }
 }

@@ -1,7 +1,7 @@
 //! `quorate status`: says on one screen whether the cluster is well.
 //!
-//! `fetch.rs` reads, `parts.rs` judges, and this file gives the verdict. What could not be read is unknown, and never
-//! counts as well.
+//! `fetch.rs` reads, `parts.rs` evaluates, and this file gives the verdict. What could not be read is unknown, and
+//! never counts as well.
 
 mod fetch;
 mod parts;
@@ -45,7 +45,7 @@ pub struct StatusArgs {
 pub async fn run(cx: &mut CliContext, status: StatusArgs) -> anyhow::Result<ExitCode> {
     let client = Box::pin(status.http.agent_client(cx)).await?;
     let readings = Box::pin(fetch::read_all(&client)).await?;
-    let parts = parts::judge(&readings, cx.world.clock.wall());
+    let parts = parts::evaluate(&readings, cx.world.clock.wall());
     let datacenter = readings.members.as_ref().ok().and_then(|members| members.data.first()?.tags.get("dc"));
     let context = status.http.chosen(cx).await?.map(|chosen| chosen.name.as_str());
     let mut subject = datacenter.map_or("the cluster", String::as_str).to_owned();

@@ -1,4 +1,4 @@
-//! Judges each part of the cluster from what was read. A part that was not read completely is never `ok`.
+//! Evaluates each part of the cluster from what was read. A part that was not read completely is never `ok`.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -66,7 +66,7 @@ impl StatusSection {
 }
 
 /// All parts with their titles, in the order of the screen.
-pub fn judge(read: &StatusReadings, now: WallTime) -> Vec<(&'static str, StatusSection)> {
+pub fn evaluate(read: &StatusReadings, now: WallTime) -> Vec<(&'static str, StatusSection)> {
     let [last_backup, next_expiry, running_rotation, open_problems] = match &read.diagnosis {
         Ok(StatusReading { data, .. }) => [backup(data, now), certificates(data, now), rotation(data), problems(data)],
         Err(error) => [error; 4].map(StatusSection::unknown),

@@ -68,7 +68,7 @@ fn healthy() -> StatusReadings {
 
 /// At the beginning of the second day of 1970.
 fn rendered(readings: &StatusReadings, has_colours: bool) -> (HealthLevel, String) {
-    let parts = parts::judge(readings, WallTime(DAY));
+    let parts = parts::evaluate(readings, WallTime(DAY));
     let (level, verdict) = verdict(&parts, "dc1");
     (level, screen(&parts, (level, &verdict), has_colours))
 }
@@ -140,7 +140,7 @@ fn without_a_leader_gossip_shows_the_lost_quorum() {
 fn a_leader_that_does_not_respond_is_not_well() {
     let level = |error: &str| {
         let readings = StatusReadings { servers: Err(Error::Retry(error.into())), ..healthy() };
-        parts::judge(&readings, WallTime(DAY))[0].1.level
+        parts::evaluate(&readings, WallTime(DAY))[0].1.level
     };
     let errors = [
         "h1:8500 answered 500: No cluster leader",
@@ -163,7 +163,7 @@ fn two_voters_or_a_server_that_waits_for_its_vote_are_not_well() {
         let mut servers = Vec::from_iter((1..=count).map(|number| server(number, 0)));
         servers[voters..].iter_mut().for_each(|server| server["Voter"] = false.into());
         let servers = read(json!({"Healthy": true, "FailureTolerance": (voters - 1) / 2, "Servers": servers}));
-        let parts = parts::judge(&StatusReadings { servers, read_replicas, ..healthy() }, WallTime(DAY));
+        let parts = parts::evaluate(&StatusReadings { servers, read_replicas, ..healthy() }, WallTime(DAY));
         assert_eq!(parts[0].1.level, expected, "{}", parts[0].1.summary);
     }
 }
@@ -178,7 +178,7 @@ fn hosts_without_details_are_unknown() {
 #[test]
 fn an_old_backup_and_an_expired_certificate_are_not_well() {
     let level = |days: u64, wanted: &str| {
-        let parts = parts::judge(&healthy(), WallTime(days * DAY));
+        let parts = parts::evaluate(&healthy(), WallTime(days * DAY));
         parts.iter().find(|(title, _)| *title == wanted).unwrap().1.level
     };
     assert_eq!([level(2, "Backup"), level(2, "Certificates")], [HealthLevel::Warning, HealthLevel::Ok]);

@@ -21,8 +21,8 @@ use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_128;
 
 use super::check_method::{CheckMethod, output_limit};
-use super::judge::{self, Judge};
 use super::probe::{CheckProbe, ProbeResult};
+use super::status::{self, StatusTracker};
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::api::phrase;
 use crate::config::CheckRules;
@@ -106,7 +106,7 @@ pub struct OwnCheck {
     pub definition: CheckDefinition,
     pub source: DefinitionSource,
     work: CheckMethod,
-    judge: Judge,
+    tracker: StatusTracker,
     /// When the check is due next.
     next: Option<Instant>,
     /// Identifies this definition, so that results of an older one are ignored.
@@ -295,7 +295,7 @@ impl LocalState {
             0 => self.rules.output,
             max => self.rules.output.min(max as usize),
         };
-        let output = judge::beginning(output, max);
+        let output = status::beginning(output, max);
         self.plan(&key, Some(now + within));
         self.stand(&key, status, output, now);
         self.follow(now);
@@ -446,7 +446,7 @@ impl LocalState {
         if late > limits::LATE_MIN {
             return self.plan(id, Some(now + late.min(within)));
         }
-        let output = judge::expired(&self.checks[id].check.output);
+        let output = status::expired(&self.checks[id].check.output);
         self.plan(id, None);
         self.stand(id, CheckStatus::Critical, output, now);
     }
@@ -458,7 +458,7 @@ impl LocalState {
             CheckMethod::Probe(probe) => probe.interval,
             _ => limits::FOLLOW_INTERVAL,
         };
-        let status = own.judge.judge(result.status, own.check.status);
+        let status = own.tracker.record(result.status, own.check.status);
         // Even a check that takes almost its whole interval pauses before the next run.
         let next = point(&self.node, id, interval, now + interval / 4);
         self.plan(id, Some(next));
@@ -503,7 +503,7 @@ impl LocalState {
                     newer if reported && newer != status => (newer, String::new()),
                     _ => (status, output),
                 };
-                own.judge.restore();
+                own.tracker.restore();
                 self.stand(&id, status, output, now);
             }
         }
@@ -535,7 +535,7 @@ impl LocalState {
         }
         if let Some(old) = old
             && old.work == own.work
-            && old.judge.like(&own.judge)
+            && old.tracker.like(&own.tracker)
         {
             // The work has not changed, so it continues as planned.
             let OwnCheck { check, definition, source, .. } = own;

@@ -6,7 +6,7 @@ use quorate_base::connection_limiter::affordable;
 use tokio::sync::Semaphore;
 
 use super::local::{CheckAction, DueCheck, LocalState, RegistrationId};
-use super::{AgentInner, aliased_nodes, judge, probe};
+use super::{AgentInner, aliased_nodes, probe, status};
 use crate::budget::NodeMemory;
 use crate::limits;
 use crate::opaque::Opaque;
@@ -77,7 +77,7 @@ async fn follow(agent: &AgentInner, id: &str, node: &str, service: Option<&str>)
         return probe::ProbeResult { status: CheckStatus::Critical, output: output.into() };
     }
     let checks = catalog.checks_of(node, service.unwrap_or_default()).map(|row| &row.check);
-    judge::together(there, checks.filter(|check| judge::is_aliased(check, service)))
+    status::together(there, checks.filter(|check| status::is_aliased(check, service)))
 }
 
 /// Removes services that have been critical for longer than their checks allow.

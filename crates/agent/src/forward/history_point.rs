@@ -1,4 +1,5 @@
-//! The header in which a client agent and its server tell each other their points, and how a server judges a request by it.
+//! The header in which a client agent and its server tell each other their points, and how a server evaluates a request
+//! by it.
 //!
 //! `witness.rs` has the agent's side.
 
@@ -44,7 +45,7 @@ impl ClusterHistoryPoint {
 }
 
 /// On a server: lets `respond` respond, unless the request comes from a host that has seen what this cluster lacks.
-pub async fn judged<F: Future<Output = Response<Body>>>(
+pub async fn check_point_and_serve<F: Future<Output = Response<Body>>>(
     store: &Store,
     mut request: Request<Body>,
     handler: impl FnOnce(Request<Body>) -> F,
@@ -93,7 +94,7 @@ async fn ask_leader(store: &Store, prober: Option<String>, point: TimelinePoint)
     };
     let verdict = match &prober {
         Some(host) => store.hear_witness(host, point).boxed(),
-        None => store.judge_point(point).boxed(),
+        None => store.evaluate_point(point).boxed(),
     };
     match store.world().timeout(limits::LEADER_WAIT, verdict).await {
         Some(Ok(TimelineVerdict::Serve)) => None,

@@ -81,7 +81,7 @@ use witness::RollbackWitness;
 
 pub use cache::{CacheAgeLimits, ResponseCache};
 pub use health::probe_response;
-pub use history_point::judged;
+pub use history_point::check_point_and_serve;
 pub use read_key::with as with_parameters;
 pub use relay::{LaggingServerRelay, RELAYED};
 pub use retry::RetryPolicy;

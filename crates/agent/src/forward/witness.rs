@@ -108,7 +108,7 @@ impl RollbackWitness {
         headers.insert(POINT, self.memory.borrow().testimony.header());
     }
 
-    /// Takes the verdict out of a response. A server that has not judged sends none.
+    /// Takes the verdict out of a response. A server that has not evaluated the point sends none.
     pub(super) fn hear(&self, headers: &mut HeaderMap) {
         let Some(verdict) = headers.remove(POINT) else { return };
         self.memory.send_if_modified(|memory| {

@@ -8,7 +8,8 @@
 //! unencrypted connections, or to open them ([`PeerSecurityRules`]). An operator's own certificates are introduced in
 //! the same way ([`Own`]): first they are accepted besides the key, and when verification is on, they replace it.
 //!
-//! The authenticator of an enrolled host ends the handshake with a [`Proof`], which `PeerAuthenticator::admit` judges.
+//! The authenticator of an enrolled host ends the handshake with a [`Proof`], which `PeerAuthenticator::admit`
+//! verifies.
 
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -140,11 +141,11 @@ struct HostTlsConfig {
     of_servers: Arc<Verifier>,
 }
 
-/// A peer that [`PeerAuthenticator::admit`] has yet to judge. `None` if the handshake has decided.
-pub(super) type Unjudged = Option<(HostTrustStore, Proof)>;
+/// A peer that [`PeerAuthenticator::admit`] has yet to authorize. `None` if the handshake has decided.
+pub(super) type PendingProof = Option<(HostTrustStore, Proof)>;
 
 impl PeerAuthenticator {
-    /// Makes new connections show this certificate to enrolled hosts, and lets `hosts` judge their peers.
+    /// Makes new connections show this certificate to enrolled hosts, and lets `hosts` authorize their peers.
     ///
     /// # Errors
     /// As [`PeerAuthenticator::change`].
@@ -172,7 +173,7 @@ struct HandshakePolicy {
     verify_outgoing: bool,
     server_name: Option<String>,
     /// Whether a revocation can end the connection.
-    judges: bool,
+    authorizes_hosts: bool,
 }
 
 impl HandshakePolicy {
@@ -190,7 +191,7 @@ pub(super) struct AcceptedConnection {
     pub(super) server: bool,
     /// Whether it only asks for a certificate, and may have none.
     pub(super) enrolls: bool,
-    pub(super) unjudged: Unjudged,
+    pub(super) pending_proof: PendingProof,
 }
 
 impl PeerAuthenticator {
@@ -279,16 +280,16 @@ impl PeerAuthenticator {
         hold(&self.0.host).as_ref().map(|(hosts, _)| hosts.clone())
     }
 
-    /// Judges a peer by the node id of its hello, and by whether its certificate is a server's. Returns its stream,
+    /// Authorizes a peer by the node id of its hello, and by whether its certificate is a server's. Returns its stream,
     /// which ends when the peer is revoked, and whether it is a server.
     pub(super) fn admit(
         stream: BoxStream,
-        unjudged: Unjudged,
+        pending_proof: PendingProof,
         node: Uuid,
         has_server_certificate: bool,
     ) -> Result<(BoxStream, bool), Exclusion> {
-        let Some((hosts, proof)) = unjudged else { return Ok((stream, has_server_certificate)) };
-        let role = hosts.judge(node, &proof)?;
+        let Some((hosts, proof)) = pending_proof else { return Ok((stream, has_server_certificate)) };
+        let role = hosts.authorize_peer(node, &proof)?;
         let is_server = role == Role::Server || (role == Role::Certified && has_server_certificate);
         let ended = async move { hosts.demoted(node, &proof, is_server).await };
         Ok((Box::new(RevocableStream { first: None, ended: Some(ended.boxed()), stream }), is_server))
@@ -324,8 +325,8 @@ impl PeerAuthenticator {
                 self.make_revocable(world, made.as_deref(), stream, None),
                 !HandshakePolicy::of(made.as_deref()).refuses_plain,
             );
-            let unjudged = made.as_ref().and_then(|made| made.unjudged(None, |host| &host.of_clients));
-            AcceptedConnection { stream, welcome, server: true, enrolls: false, unjudged }
+            let pending_proof = made.as_ref().and_then(|made| made.pending_proof(None, |host| &host.of_clients));
+            AcceptedConnection { stream, welcome, server: true, enrolls: false, pending_proof }
         };
         let Some(made) = &made else { return Ok(plain(stream)) };
         let mut first = [0];
@@ -354,10 +355,10 @@ impl PeerAuthenticator {
             (Some(name), Some(presented)) => name.verify(presented).is_ok(),
             (Some(_), None) => false,
         };
-        let unjudged = made.unjudged(stream.get_ref().1.peer_certificates(), |host| &host.of_clients);
-        let server = server && !made.is_enrolled_client(&unjudged, presented.as_ref());
+        let pending_proof = made.pending_proof(stream.get_ref().1.peer_certificates(), |host| &host.of_clients);
+        let server = server && !made.is_enrolled_client(&pending_proof, presented.as_ref());
         let stream = self.make_revocable(world, Some(made), Box::new(stream), presented);
-        Ok(AcceptedConnection { stream, welcome, server, enrolls, unjudged })
+        Ok(AcceptedConnection { stream, welcome, server, enrolls, pending_proof })
     }
 
     /// Does the client's side of the TLS handshake, if there is one. The caller limits the time.
@@ -365,19 +366,19 @@ impl PeerAuthenticator {
         &self,
         world: &World,
         stream: BoxStream,
-    ) -> Result<(BoxStream, Unjudged), DisconnectReason> {
+    ) -> Result<(BoxStream, PendingProof), DisconnectReason> {
         let made = self.0.made.borrow().clone();
         let Some(made) = made.as_deref().filter(|made| made.policy.encrypts) else {
-            let unjudged = made.as_ref().and_then(|made| made.unjudged(None, |host| &host.of_servers));
-            return Ok((self.make_revocable(world, made.as_deref(), stream, None), unjudged));
+            let pending_proof = made.as_ref().and_then(|made| made.pending_proof(None, |host| &host.of_servers));
+            return Ok((self.make_revocable(world, made.as_deref(), stream, None), pending_proof));
         };
         // TLS needs a name, but it is neither sent nor checked.
         let name = ServerName::try_from("quorate").map_err(|error| DisconnectReason::Io(error.to_string()))?;
         let connected = TlsConnector::from(made.client.clone()).connect(name, stream).await;
         let stream = connected.map_err(handshake_error)?;
         let presented = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
-        let unjudged = made.unjudged(stream.get_ref().1.peer_certificates(), |host| &host.of_servers);
-        Ok((self.make_revocable(world, Some(made), Box::new(stream), presented), unjudged))
+        let pending_proof = made.pending_proof(stream.get_ref().1.peer_certificates(), |host| &host.of_servers);
+        Ok((self.make_revocable(world, Some(made), Box::new(stream), presented), pending_proof))
     }
 
     /// Wraps the stream so that it ends when the peer's key is removed, or when a new policy may refuse it.
@@ -396,7 +397,7 @@ impl PeerAuthenticator {
                 let is_removed = |key| !made.as_ref().is_some_and(|made| made.knows(key));
                 let now = HandshakePolicy::of(made.as_deref());
                 let is_doubtful = if has_certificate { now.server_name != policy.server_name } else { now != policy };
-                is_doubtful || now.judges != policy.judges || key.as_ref().is_some_and(is_removed)
+                is_doubtful || now.authorizes_hosts != policy.authorizes_hosts || key.as_ref().is_some_and(is_removed)
             };
             if made.wait_for(is_outdated).await.is_err() {
                 // This node has stopped. Only a connection with a key depends on it.
@@ -494,7 +495,7 @@ impl PeerTlsConfig {
                 verify_incoming: only_in,
                 verify_outgoing: only_out,
                 server_name: own.as_ref().and_then(|own| own.server_name.clone()),
-                judges: host.is_some(),
+                authorizes_hosts: host.is_some(),
             },
             server: server.into(),
             enrolling: enrolling.into(),
@@ -508,13 +509,17 @@ impl PeerTlsConfig {
         })
     }
 
-    fn unjudged(&self, chain: Option<&[CertificateDer<'_>]>, verifier: fn(&HostTlsConfig) -> &Verifier) -> Unjudged {
+    fn pending_proof(
+        &self,
+        chain: Option<&[CertificateDer<'_>]>,
+        verifier: fn(&HostTlsConfig) -> &Verifier,
+    ) -> PendingProof {
         self.host.as_ref().map(|host| (host.hosts.clone(), verifier(host).proof(chain)))
     }
 
     /// The old rules may take every peer for a server. The start of the roll would then end a client agent's connections.
-    fn is_enrolled_client(&self, unjudged: &Unjudged, presented: Option<&CertificateDer<'_>>) -> bool {
-        let is_host = unjudged.as_ref().is_some_and(|(_, proof)| proof.attachment.is_some());
+    fn is_enrolled_client(&self, pending_proof: &PendingProof, presented: Option<&CertificateDer<'_>>) -> bool {
+        let is_host = pending_proof.as_ref().is_some_and(|(_, proof)| proof.attachment.is_some());
         let Some((in_place, presented)) = self.in_place.as_ref().zip(presented).filter(|_| is_host) else {
             return false;
         };

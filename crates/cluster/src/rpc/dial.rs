@@ -70,8 +70,8 @@ impl PeerDialer {
             is_refused = stream.as_ref().is_err_and(|error| error.kind() == std::io::ErrorKind::ConnectionRefused);
             let stream = stream.map_err(|e| self.not_sent(e.to_string()))?;
             let known = self.identity.authenticator.connect(&self.world, stream).await;
-            let (stream, unjudged) = known.map_err(|lost| self.not_sent(lost.to_string()))?;
-            let admit = |stream, node| match PeerAuthenticator::admit(stream, unjudged, node, true) {
+            let (stream, pending_proof) = known.map_err(|lost| self.not_sent(lost.to_string()))?;
+            let admit = |stream, node| match PeerAuthenticator::admit(stream, pending_proof, node, true) {
                 Ok((_, false)) if self.identity.authenticator.expects_servers() => {
                     Err(DisconnectReason::Protocol("it is no server"))
                 }

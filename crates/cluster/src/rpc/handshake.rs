@@ -139,7 +139,7 @@ impl Hello {
 
     /// Whether this node accepts the client. The version is checked first, because other fields can mean something else
     /// in another version.
-    pub(super) fn judge(&self, identity: &RpcIdentity) -> Result<(), ConnectionRefusal> {
+    pub(super) fn check(&self, identity: &RpcIdentity) -> Result<(), ConnectionRefusal> {
         let (server, client) = (versions(), self.versions);
         if client.1 < server.0 || server.1 < client.0 {
             return Err(ConnectionRefusal::Version { server, client });
@@ -287,7 +287,7 @@ mod tests {
     ) -> (Result<(), ConnectionRefusal>, Result<Result<(), ConnectionRefusal>, DisconnectReason>) {
         let heard = Hello::decode(hello.encode().as_array().unwrap()).unwrap();
         assert_eq!(&heard, hello);
-        let verdict = heard.judge(server);
+        let verdict = heard.check(server);
         let reply = HelloResponse::new(&heard, server, &verdict).encode();
         (verdict, HelloResponse::decode(reply.as_array().unwrap()).unwrap().verdict(hello, server.admission()))
     }

@@ -12,7 +12,7 @@ use tokio::io::AsyncRead;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use uuid::Uuid;
 
-use super::authenticator::{AcceptedConnection, Unjudged};
+use super::authenticator::{AcceptedConnection, PendingProof};
 use super::connection::{FrameReader, split, write_queue};
 use super::enrollment::trust::Exclusion;
 use super::error::{ConnectionRefusal, DisconnectReason, encode};
@@ -213,10 +213,10 @@ impl RpcServerContext {
         is_enrollment: &mut bool,
     ) -> Result<Option<(ConnectionPurpose, Arc<PeerPermit>, BoxStream)>, DisconnectReason> {
         let entrance = self.identity.authenticator.accept(&self.world, stream).await?;
-        let AcceptedConnection { mut stream, welcome, server, enrolls, unjudged } = entrance;
+        let AcceptedConnection { mut stream, welcome, server, enrolls, pending_proof } = entrance;
         if enrolls {
             *is_enrollment = true;
-            Box::pin(super::enrollment::exchange::serve(&*self.service, address, unjudged, stream)).await?;
+            Box::pin(super::enrollment::exchange::serve(&*self.service, address, pending_proof, stream)).await?;
             return Ok(None);
         }
         let hello = hear(&mut stream).await?;
@@ -226,12 +226,12 @@ impl RpcServerContext {
                 .await?;
             return Err(DisconnectReason::Protocol("it does not encrypt"));
         }
-        self.notice_original(&unjudged, &hello, server, address);
-        if let Some(refusal) = self.refusal_of_lost_server(&unjudged, &hello) {
+        self.notice_original(&pending_proof, &hello, server, address);
+        if let Some(refusal) = self.refusal_of_lost_server(&pending_proof, &hello) {
             respond_to_hello(&mut stream, &hello, &self.identity, &Err(refusal)).await?;
         }
-        let name = unjudged.as_ref().and_then(|(hosts, _)| hosts.revoked_name(hello.node));
-        let (mut stream, server) = match PeerAuthenticator::admit(stream, unjudged, hello.node, server) {
+        let name = pending_proof.as_ref().and_then(|(hosts, _)| hosts.revoked_name(hello.node));
+        let (mut stream, server) = match PeerAuthenticator::admit(stream, pending_proof, hello.node, server) {
             Ok(admitted) => admitted,
             // This server may only be behind a host that has just joined.
             Err(exclusion @ Exclusion::Unknown) => {
@@ -248,7 +248,7 @@ impl RpcServerContext {
         if peer.cluster.zip(self.identity.cluster()).is_some_and(|(theirs, ours)| is_fork_of(theirs, ours)) {
             self.service.superseded(&peer);
         }
-        let permit = hello.judge(&self.identity).and_then(|()| PeerPermit::take(&self.shares, peer));
+        let permit = hello.check(&self.identity).and_then(|()| PeerPermit::take(&self.shares, peer));
         match &permit {
             // Members look for a replaced node at its old address for days.
             Err(refusal @ ConnectionRefusal::WrongNode { .. }) => {
@@ -269,7 +269,13 @@ impl RpcServerContext {
 
     /// Notes a server of a cluster from which this one may have been copied, or which expects one of its own servers here. It comes
     /// before the admission, because this server's roll lacks those servers.
-    fn notice_original(&self, unjudged: &Unjudged, hello: &Hello, has_server_certificate: bool, at: SocketAddr) {
+    fn notice_original(
+        &self,
+        pending_proof: &PendingProof,
+        hello: &Hello,
+        has_server_certificate: bool,
+        at: SocketAddr,
+    ) {
         let (Some(ours), Some(theirs)) = (self.identity.cluster(), hello.cluster) else { return };
         if !are_relatives(ours, theirs) {
             let expects_other = hello.target.is_some_and(|target| target != self.identity.node);
@@ -278,7 +284,7 @@ impl RpcServerContext {
             }
             return;
         }
-        let is_server = match unjudged {
+        let is_server = match pending_proof {
             Some((hosts, proof)) if hosts.roll().is_some() => hosts.is_server_of_original(hello.node, proof),
             Some((_, proof)) if proof.objection.is_some() => false,
             _ => has_server_certificate && hello.claims_server(),
@@ -290,10 +296,10 @@ impl RpcServerContext {
 
     /// A recovery revokes the lost servers. They must learn of it all the same, so that they stop, and recover no second
     /// cluster. A server that prepares a recovery names no cluster.
-    fn refusal_of_lost_server(&self, unjudged: &Unjudged, hello: &Hello) -> Option<ConnectionRefusal> {
-        let (hosts, proof) = unjudged.as_ref()?;
+    fn refusal_of_lost_server(&self, pending_proof: &PendingProof, hello: &Hello) -> Option<ConnectionRefusal> {
+        let (hosts, proof) = pending_proof.as_ref()?;
         let server = self.identity.cluster().filter(|_| hosts.roll().is_some_and(|roll| roll.recovered_at > 0))?;
-        let exclusion = hosts.judge(hello.node, proof).err()?;
+        let exclusion = hosts.authorize_peer(hello.node, proof).err()?;
         let is_lost = hello.cluster.map_or(exclusion == Exclusion::Revoked, |theirs| supersedes(server, theirs));
         is_lost.then(|| ConnectionRefusal::WrongCluster { server, client: hello.cluster.unwrap_or_default() })
     }

@@ -1,4 +1,4 @@
-//! A server's side of the hosts' testimony: it judges the points that they remember, and accepts a history (N8).
+//! A server's side of the hosts' testimony: it evaluates the points that they remember, and accepts a history (N8).
 //!
 //! A host that this history contradicts is refused and named, and nothing else changes. So one host cannot stop a cluster.
 //! `state/timeline.rs` has the rule, and `forward/witness.rs` of the crate `agent` the host's side.
@@ -22,7 +22,7 @@ pub(super) struct RecentlyRefusedHosts(Mutex<BTreeMap<String, (TimelinePoint, In
 impl Store {
     /// Whether this server's own state already shows that a host with this point may be served.
     pub fn confirms(&self, point: TimelinePoint) -> bool {
-        self.read_local(|state| state.judge_point(point)) == TimelineVerdict::Serve
+        self.read_local(|state| state.evaluate_point(point)) == TimelineVerdict::Serve
     }
 
     /// A state that the leader has confirmed, also in a cluster that serves no clients yet.
@@ -37,8 +37,8 @@ impl Store {
     ///
     /// # Errors
     /// There is no leader.
-    pub async fn judge_point(&self, point: TimelinePoint) -> Result<TimelineVerdict> {
-        Ok(self.inner.raft.linearizable().await?.state.judge_point(point))
+    pub async fn evaluate_point(&self, point: TimelinePoint) -> Result<TimelineVerdict> {
+        Ok(self.inner.raft.linearizable().await?.state.evaluate_point(point))
     }
 
     /// The same for the word of a host itself, which can make the fences rise. A refused host is noted.
@@ -47,14 +47,14 @@ impl Store {
     /// There is no leader.
     pub async fn hear_witness(&self, host: &str, point: TimelinePoint) -> Result<TimelineVerdict> {
         let (seen, time) = (point.revision, self.inner.raft.time().0);
-        let mut verdict = self.judge_point(point).await?;
+        let mut verdict = self.evaluate_point(point).await?;
         if verdict == TimelineVerdict::LiftFences
             && self.read_local(|state| state.lifted_revision(seen, time).is_some())
         {
             probe!("fences rise above those that a host has seen in another history");
             self.submit(None, Command::Cluster(ClusterChange::LiftFences { seen, time })).await?.reply?;
             tracing::warn!(host, "indexes and fencing tokens have jumped, because a host has seen higher ones");
-            verdict = self.judge_point(point).await?;
+            verdict = self.evaluate_point(point).await?;
         }
         if verdict == TimelineVerdict::Serve {
             return Ok(verdict);
@@ -72,7 +72,7 @@ impl Store {
         let (state, now) = (self.read_local(State::clone), self.world().clock.now());
         let mut dissent = self.inner.dissent.0.locked();
         dissent.retain(|_, (point, refused)| {
-            now.since(*refused) < limits::DISSENT_TTL && state.judge_point(*point) != TimelineVerdict::Serve
+            now.since(*refused) < limits::DISSENT_TTL && state.evaluate_point(*point) != TimelineVerdict::Serve
         });
         dissent.keys().cloned().collect()
     }

@@ -187,7 +187,7 @@ async fn handle_forwarded(handlers: Arc<OnceLock<Handlers>>, request: Request<Bo
         Some(response) => Either::Left(ready(response)),
         None => Either::Right(http.clone().handle(request)),
     };
-    forward::judged(store.unchecked(), request, handler).await
+    forward::check_point_and_serve(store.unchecked(), request, handler).await
 }
 
 #[cfg(test)]

@@ -280,7 +280,7 @@ impl State {
 
         let position = EntryPosition { entry: self.entries, time: self.log_time };
         let caller = entry.caller.unwrap_or_default();
-        let admission = entry.request.as_ref().map(|id| (id, self.requests.judge(id, caller, position)));
+        let admission = entry.request.as_ref().map(|id| (id, self.requests.deduplicate(id, caller, position)));
         let first = matches!(admission, None | Some((_, DeduplicationResult::First)));
         if first && self.is_outdated(entry) {
             probe!("a change of permissions overtakes a write");

@@ -122,7 +122,7 @@ impl State {
 
 impl RequestIdTable {
     /// Decides about a request, and changes nothing.
-    pub fn judge(&self, id: &RequestId, caller: EntryCaller, position: EntryPosition) -> DeduplicationResult {
+    pub fn deduplicate(&self, id: &RequestId, caller: EntryCaller, position: EntryPosition) -> DeduplicationResult {
         if id.sequence == 0 {
             return DeduplicationResult::Refused(Refusal::SequenceZero);
         }
@@ -161,7 +161,7 @@ impl RequestIdTable {
         }
     }
 
-    /// Notes a request after [`RequestIdTable::judge`]. Only [`DeduplicationResult::First`] and
+    /// Notes a request after [`RequestIdTable::deduplicate`]. Only [`DeduplicationResult::First`] and
     /// [`DeduplicationResult::Repeat`] change anything: the incarnation counts as used, and the results that its writer
     /// has acknowledged are dropped, at most [`OPEN_REQUESTS`].
     pub fn admit(&mut self, id: &RequestId, position: EntryPosition, admission: &DeduplicationResult) {
@@ -352,10 +352,10 @@ mod tests {
         RequestId { incarnation: Uuid::from_u128(incarnation.into()), born, sequence, acknowledged_below: 1 }
     }
 
-    /// Judges a request and takes note of it.
+    /// Deduplicates a request and takes note of it.
     fn admit(requests: &mut RequestIdTable, id: RequestId, entry: u64) -> DeduplicationResult {
         let position = EntryPosition { entry, time: LogTime(0) };
-        let admission = requests.judge(&id, EntryCaller::default(), position);
+        let admission = requests.deduplicate(&id, EntryCaller::default(), position);
         requests.admit(&id, position, &admission);
         admission
     }
@@ -390,7 +390,7 @@ mod tests {
             self.entries += 1;
             let position = EntryPosition { entry: self.entries, time: self.time };
             self.requests.forget_due(self.time);
-            let admission = self.requests.judge(&id, caller, position);
+            let admission = self.requests.deduplicate(&id, caller, position);
             self.requests.admit(&id, position, &admission);
             if admission == DeduplicationResult::First {
                 self.requests.remember(&id, caller, response, Semantics::of(self.version));

@@ -3,7 +3,7 @@
 //! Servers that were rolled back or cloned reach the same terms and indexes again, with other entries. So each leader
 //! begins a *timeline* with a random id, before it writes anything else. A [`TimelinePoint`] names an entry by its
 //! timeline and its number, and a host that remembers one can ask whether a cluster still has that entry. Start with
-//! [`State::judge_point`].
+//! [`State::evaluate_point`].
 
 use std::sync::Arc;
 
@@ -112,7 +112,7 @@ impl State {
         })
     }
 
-    pub fn judge_point(&self, point: TimelinePoint) -> TimelineVerdict {
+    pub fn evaluate_point(&self, point: TimelinePoint) -> TimelineVerdict {
         if !self.contains(point) && self.point().is_none_or(|own| own.accepted <= point.accepted) {
             TimelineVerdict::Refuse
         } else if self.revision < point.revision && self.point().is_some() {
@@ -203,7 +203,7 @@ mod tests {
         let common = write(&mut real);
         let mut rolled_back = real.clone();
         let lost = write(&mut real);
-        assert_eq!(rolled_back.judge_point(lost), TimelineVerdict::Refuse);
+        assert_eq!(rolled_back.evaluate_point(lost), TimelineVerdict::Refuse);
         begin(&mut real, 2, None);
         begin(&mut rolled_back, 3, None);
         (0..5).for_each(|_| _ = write(&mut rolled_back));
@@ -213,7 +213,7 @@ mod tests {
             (lost, [TimelineVerdict::Serve, TimelineVerdict::Refuse]),
             (rolled_back.point().unwrap(), [TimelineVerdict::Refuse, TimelineVerdict::Serve]),
         ] {
-            assert_eq!([&real, &rolled_back].map(|state| state.judge_point(point)), verdicts, "{point:?}");
+            assert_eq!([&real, &rolled_back].map(|state| state.evaluate_point(point)), verdicts, "{point:?}");
         }
     }
 
@@ -222,18 +222,18 @@ mod tests {
         let mut state = bootstrapped();
         let lost = write(&mut state.clone());
         begin(&mut state, 2, Some(NOW));
-        assert_eq!(state.judge_point(lost), TimelineVerdict::LiftFences);
+        assert_eq!(state.evaluate_point(lost), TimelineVerdict::LiftFences);
         write(&mut state);
         begin(&mut state, 3, None);
-        assert_eq!(state.judge_point(lost), TimelineVerdict::Serve);
+        assert_eq!(state.evaluate_point(lost), TimelineVerdict::Serve);
 
         let lost_again = write(&mut state.clone());
         begin(&mut state, 4, None);
         write(&mut state);
-        assert_eq!(state.judge_point(lost_again), TimelineVerdict::Refuse);
+        assert_eq!(state.evaluate_point(lost_again), TimelineVerdict::Refuse);
         // Even with a clock that has gone back.
         begin(&mut state, 5, Some(NOW - 1));
-        assert_eq!(state.judge_point(lost_again), TimelineVerdict::Serve);
+        assert_eq!(state.evaluate_point(lost_again), TimelineVerdict::Serve);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Judges the requests to the API of each agent (S3, A1). No log gives their order, so this searches for one.
+//! Checks the requests to the API of each agent (S3, A1). No log gives their order, so this searches for one.
 //!
 //! It keeps all states that explain the responses so far. At each response, any requests that are under way can have taken
 //! effect first. A fault can undo what an agent has not stored, so the search ends at the first fault of that agent.
@@ -34,7 +34,7 @@ struct Call<'a> {
 type State = (Agent, BTreeSet<usize>);
 
 impl Checker<'_> {
-    pub(super) fn judge_agents(&mut self) {
+    pub(super) fn check_agents(&mut self) {
         let mut calls: BTreeMap<IpAddr, Vec<Call<'_>>> = BTreeMap::new();
         for exchange in self.record.exchanges.iter().filter(|_| !self.setup.misconfigured) {
             let call = exchange.request.agent.map(|agent| (agent, self.call(exchange)));

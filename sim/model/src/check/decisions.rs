@@ -1,4 +1,4 @@
-//! Judges what servers put into the log without a request, apart from [the ends of leases](super::leases).
+//! Checks what servers put into the log without a request, apart from [the ends of leases](super::leases).
 //!
 //! - Log time follows true time. So no key, wait, lock-delay or token ends early (C5).
 //! - Without a fault, what is due ends soon, also in a log that gets no other entry (C5, G6).
@@ -15,7 +15,7 @@ use crate::model::ModelMoment;
 use crate::violation::Violation;
 
 impl Checker<'_> {
-    pub(super) fn judge_decisions(&mut self) {
+    pub(super) fn check_decisions(&mut self) {
         let positions = || 1..self.moments.len();
         let verdicts = [
             self.check_log_time(),

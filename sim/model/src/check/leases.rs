@@ -1,4 +1,4 @@
-//! Judges the leader's decision that a lease has run out, by one rule for all three protocols (G1, G4, E4, Z3).
+//! Checks the leader's decision that a lease has run out, by one rule for all three protocols (G1, G4, E4, Z3).
 //!
 //! - A lease expires no earlier than its whole time after its grant, each acknowledged renewal, and the last election.
 //! - Only the term that has decided an expiry applies it.
@@ -44,7 +44,7 @@ impl Lease {
 }
 
 impl Checker<'_> {
-    pub(super) fn judge_leases(&mut self) {
+    pub(super) fn check_leases(&mut self) {
         let mut renewals: BTreeMap<Lease, Vec<Renewal>> = BTreeMap::new();
         let over_http = self.record.exchanges.iter().filter_map(|exchange| self.renewal(exchange));
         for renewal in over_http.chain(self.record.renewals.iter().cloned()) {

@@ -1,4 +1,4 @@
-//! Replays the log on the model, and judges each response.
+//! Replays the log on the model, and checks each response.
 //!
 //! - A write in the log was requested, is executed once, and is allowed by the permissions at its position in the log.
 //! - The response to a write is that of its entry. Without an entry, the model refuses it too, or it does nothing.
@@ -8,7 +8,7 @@
 //! - The index of a read names a state with the same response. So a client that waits for a later index misses nothing.
 //! - Without a fault, a blocking query ends soon after its response has changed, and not without a reason.
 //!
-//! `leases.rs` and `decisions.rs` judge the entries that no client has asked for, `watches.rs` etcd's watches,
+//! `leases.rs` and `decisions.rs` check the entries that no client has asked for, `watches.rs` etcd's watches,
 //! `agents.rs` the API of each agent, and `zookeeper.rs` the connections of that protocol.
 //!
 //! From each entry the model takes only what it cannot predict: the time and the random ids. "Soon" means within 1.5 s,
@@ -48,7 +48,7 @@ const HANG: Duration = Duration::from_secs(20);
 pub struct ModelVerdict {
     /// The earliest first. Later violations can follow from earlier ones.
     pub violations: Vec<Violation>,
-    /// How often the model has judged each rare situation, such as `expiry in etcd`.
+    /// How often the model has checked each rare situation, such as `expiry in etcd`.
     pub situations: BTreeMap<String, u64>,
 }
 
@@ -96,11 +96,11 @@ pub fn check(setup: &ModelSetup, record: &Record) -> ModelVerdict {
     let mut checker = Checker { setup, record, attempts, moments, executed, request_ids, acknowledged, verdict };
     record.log.iter().for_each(|entry| checker.replay(entry));
     checker.index_acknowledgements();
-    checker.judge_leases();
-    checker.judge_decisions();
-    checker.judge_zookeeper();
-    checker.judge_agents();
-    record.exchanges.iter().for_each(|exchange| checker.judge(exchange));
+    checker.check_leases();
+    checker.check_decisions();
+    checker.check_zookeeper();
+    checker.check_agents();
+    record.exchanges.iter().for_each(|exchange| checker.evaluate(exchange));
     checker.verdict.violations.sort_by_key(|violation| violation.at);
     checker.verdict
 }
@@ -110,7 +110,7 @@ impl<'a> Checker<'a> {
         self.verdict.violations.push(violation.at(at));
     }
 
-    fn judge(&mut self, exchange: &RecordedExchange) {
+    fn evaluate(&mut self, exchange: &RecordedExchange) {
         let RecordedExchange { request, sent, .. } = exchange;
         let ended = exchange.ended.unwrap_or(self.record.end);
         let verdict = match (&exchange.received, &request.tag) {

@@ -1,4 +1,4 @@
-//! Judges the messages of an etcd watch against the keys at each revision (E2).
+//! Checks the messages of an etcd watch against the keys at each revision (E2).
 //!
 //! The events must be the first ones that the watch asks for, in whole revisions. Without a fault, none may be missing
 //! at the end, unless the server has cancelled the watch for a reason that the model knows too.

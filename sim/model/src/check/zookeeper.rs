@@ -1,4 +1,4 @@
-//! Judges the connections of ZooKeeper's protocol (Z1 to Z3).
+//! Checks the connections of ZooKeeper's protocol (Z1 to Z3).
 //!
 //! The log gives the order of the successful writes, so [`Replay`] knows the tree at each zxid. Each reply names a zxid.
 //! [`Follower`] goes through the frames of one connection, and requires that:
@@ -27,7 +27,7 @@ use crate::zookeeper::{self, REAP_INTERVAL, Request, SessionConnection};
 /// Without a fault, an event takes no longer from the commit to a client that listens.
 const EVENT_DELAY: Duration = Duration::from_millis(400);
 
-type Judged<T = ()> = Result<T, Violation>;
+type CheckResult<T = ()> = Result<T, Violation>;
 
 /// What the log has done to the tree.
 struct Replay {
@@ -62,12 +62,12 @@ impl Replay {
 }
 
 impl Checker<'_> {
-    pub(super) fn judge_zookeeper(&mut self) {
-        let judged = self.replay_znodes().map(|replay| {
+    pub(super) fn check_zookeeper(&mut self) {
+        let checked = self.replay_znodes().map(|replay| {
             let visits = 0..self.record.visits.len();
-            Vec::from_iter(visits.filter_map(|number| Follower::new(self, &replay, number).judge().err()))
+            Vec::from_iter(visits.filter_map(|number| Follower::new(self, &replay, number).evaluate().err()))
         });
-        self.verdict.violations.extend(judged.unwrap_or_else(|violation| vec![violation]));
+        self.verdict.violations.extend(checked.unwrap_or_else(|violation| vec![violation]));
     }
 
     fn who(&self, visit: &SessionConnection, model: &Model) -> RequestSender {
@@ -79,7 +79,7 @@ impl Checker<'_> {
         }
     }
 
-    fn replay_znodes(&self) -> Judged<Replay> {
+    fn replay_znodes(&self) -> CheckResult<Replay> {
         let (trees, cursors) = (vec![(0, ZnodeTree::new(), Duration::ZERO)], vec![0; self.record.visits.len()]);
         let mut replay = Replay { trees, executed: BTreeMap::new(), cursors };
         let mut due: BTreeMap<String, Duration> = BTreeMap::new();
@@ -118,7 +118,7 @@ impl Checker<'_> {
     }
 
     /// Finds the request of a write in the entry after this moment. A server refuses some requests before the log.
-    fn execute_znodes(&self, replay: &mut Replay, write: &ZnodeWrite, position: usize) -> Judged {
+    fn execute_znodes(&self, replay: &mut Replay, write: &ZnodeWrite, position: usize) -> CheckResult {
         let visits = &self.record.visits;
         let wrong = |sentence| Violation::new("Z1", sentence).with("write", write.targets.join(", "));
         let is_sender =
@@ -211,7 +211,7 @@ impl<'a> Follower<'a> {
         Follower { checker, replay, number, visit, watches, resumed: None, heard: Vec::new(), zxid, reached }
     }
 
-    fn judge(mut self) -> Judged {
+    fn evaluate(mut self) -> CheckResult {
         let visit = self.visit;
         let describe = |violation: Violation, at: &Instant| {
             let (SessionConnection { session, generation, login, .. }, at) = (visit, at.at);
@@ -221,14 +221,14 @@ impl<'a> Follower<'a> {
         self.handshake().map_err(|violation| describe(violation, &visit.connected))?;
         let mut requests = visit.requests.iter().enumerate();
         for (received, frame) in &visit.frames {
-            let judged = match frame.xid {
+            let checked = match frame.xid {
                 EVENT => self.event(*received, frame),
                 xid => match requests.next().filter(|(index, _)| *index as i32 == xid) {
                     Some((index, (sent, request))) => self.reply(index, request, [*sent, *received], frame),
                     None => Err(Violation::new("Z1", "replies do not come in the order of their requests")),
                 },
             };
-            judged.map_err(|violation| describe(violation, received))?;
+            checked.map_err(|violation| describe(violation, received))?;
         }
         if let Some((received, _)) = visit.frames.last() {
             let listeners = self.possible(self.reached, *received);
@@ -238,7 +238,7 @@ impl<'a> Follower<'a> {
     }
 
     /// A session that has lost a permission exists, but nobody can resume it.
-    fn handshake(&self) -> Judged {
+    fn handshake(&self) -> CheckResult {
         let SessionConnection { session, generation, login, is_expired, connected, .. } = self.visit;
         let exists = self.checker.moments[connected.entries].entry.zookeeper_sessions.contains(session);
         match (generation, is_expired) {
@@ -251,7 +251,7 @@ impl<'a> Follower<'a> {
     }
 
     /// Without a fault, only a restore or a restricted token ends a connection.
-    fn excuse_break(&self, broken: Instant) -> Judged {
+    fn excuse_break(&self, broken: Instant) -> CheckResult {
         let Checker { setup, moments, .. } = self.checker;
         let mut during = moments[self.visit.began.entries..=broken.entries].iter();
         let is_restored = during.any(|moment| matches!(moment.entry.event, Event::Restored(_)));
@@ -261,7 +261,7 @@ impl<'a> Follower<'a> {
         Err(Violation::new("Z1", "a connection breaks without a fault"))
     }
 
-    fn event(&mut self, received: Instant, frame: &ReplyFrame) -> Judged {
+    fn event(&mut self, received: Instant, frame: &ReplyFrame) -> CheckResult {
         let (zxid, mut fields) = (frame.zxid.cast_signed(), frame.fields());
         let (kind, _state) = (fields.int().unwrap_or_default(), fields.int());
         self.heard.push((zxid, kind, fields.text().unwrap_or_default()));
@@ -279,7 +279,7 @@ impl<'a> Follower<'a> {
         request: &'a Request,
         [sent, received]: [Instant; 2],
         reply: &ReplyFrame,
-    ) -> Judged {
+    ) -> CheckResult {
         let (moments, zxid) = (&self.checker.moments, reply.zxid.cast_signed());
         // These replies repeat the zxid of the one before.
         let is_stateless = matches!(request, Request::Ping | Request::Auth(_) | Request::SetWatches { .. });
@@ -376,7 +376,7 @@ impl<'a> Follower<'a> {
     }
 
     /// What holds for events whatever the watches are. A missed event has no zxid.
-    fn check_plausible(&self, heard: &[Heard], listeners: &[RequestSender]) -> Judged {
+    fn check_plausible(&self, heard: &[Heard], listeners: &[RequestSender]) -> CheckResult {
         let live = Vec::from_iter(heard.iter().filter(|(zxid, ..)| *zxid > 0));
         if let Some(pair) = live.windows(2).find(|pair| pair[0].0 > pair[1].0) {
             return Err(wrong_event("events do not come in the order of their changes", pair[1]));
@@ -396,7 +396,7 @@ impl<'a> Follower<'a> {
     }
 
     /// Fires the watches up to a zxid. An event is optional if only some of the `listeners` may hear of it.
-    fn compare_events(&mut self, zxid: i64, listeners: &[RequestSender]) -> Judged {
+    fn compare_events(&mut self, zxid: i64, listeners: &[RequestSender]) -> CheckResult {
         let (mut heard, changes) = (std::mem::take(&mut self.heard), self.replay.between(self.zxid, zxid));
         self.check_plausible(&heard, listeners)?;
         let (resumed, mut due) = (self.resumed.take(), Vec::new());

@@ -330,7 +330,7 @@ impl Model {
             || request.has("retire")
     }
 
-    /// Executes an entry that no client has sent. The checker judges whether it had a cause.
+    /// Executes an entry that no client has sent. The checker checks whether it had a cause.
     pub fn happen(&mut self, event: &Event, entry: &ModelLogEntry, past: ModelPast<'_>) {
         match event {
             Event::Expired { lease: Lease::Consul(id), .. } => self.expire_session(id),

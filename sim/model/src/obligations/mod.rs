@@ -1,10 +1,10 @@
 //! What a sweep must reach, taken from the product's own tables and types. So a new route or command is missing until a
-//! judged random request reaches it.
+//! checked random request reaches it.
 //!
 //! Only code that compares a response with an expected one counts an item. Each run has its own thread, so the counts
 //! belong to the thread.
 //!
-//! - A route, a call of etcd or an opcode of ZooKeeper counts when a successful response was judged.
+//! - A route, a call of etcd or an opcode of ZooKeeper counts when a successful response was checked.
 //! - A parameter counts when such a request had it. Shared parameters, such as `?stale`, count once.
 //! - A command counts when the model has replayed it, or the nodes of a script have applied it, without a refusal.
 //! - A refusal counts when the state has given it to the model, a serial model or a script.
@@ -143,7 +143,8 @@ fn count(origin: Origin, item: Obligation) {
     COUNTS.with_borrow_mut(|counts| *counts.entry((item, origin)).or_default() += 1);
 }
 
-/// The response to a request of Consul's or etcd's API was judged. An error shows little of a handler, and does not count.
+/// The response to a request of Consul's or etcd's API was checked. An error shows little of a handler, and does not
+/// count.
 pub fn count_request(origin: Origin, method: &str, target: &str, status: u16) {
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
     if !(200..400).contains(&status) {
@@ -157,12 +158,12 @@ pub fn count_request(origin: Origin, method: &str, target: &str, status: u16) {
     }
 }
 
-/// A successful reply to a request of ZooKeeper's protocol was judged.
+/// A successful reply to a request of ZooKeeper's protocol was checked.
 pub(crate) fn count_opcode(origin: Origin, opcode: i32) {
     count(origin, Obligation::new(ObligationKind::Opcode, opcode));
 }
 
-/// The outcome of a command is judged. If it was refused, only the refusal counts.
+/// The outcome of a command is checked. If it was refused, only the refusal counts.
 pub(crate) fn count_entry(origin: Origin, command: &Command, refusal: Option<&Refusal>) {
     match refusal {
         None => commands::of(command)

@@ -55,7 +55,7 @@ struct Port {
     nodes: Rc<Nodes>,
     number: u16,
     /// Whether the script shows the response.
-    is_judged: bool,
+    is_checked: bool,
 }
 
 impl ScriptTarget for Port {
@@ -64,7 +64,7 @@ impl ScriptTarget for Port {
     }
 
     fn check(&mut self, request: &Request, response: &Response) -> Result<()> {
-        if self.is_judged {
+        if self.is_checked {
             obligations::count_request(
                 obligations::Origin::Fixed,
                 &request.method,
@@ -91,7 +91,7 @@ impl ScriptPlayer {
     pub fn new(seed: u64, is_plain: bool) -> Result<ScriptPlayer> {
         let nodes = Rc::new(Nodes::new(seed));
         let mut http =
-            HttpRunner::new(Port { host: nodes.host(DEV), nodes: nodes.clone(), number: HTTP, is_judged: true });
+            HttpRunner::new(Port { host: nodes.host(DEV), nodes: nodes.clone(), number: HTTP, is_checked: true });
         if is_plain {
             nodes.start(DEV);
             nodes.sleep(Duration::from_secs(1));
@@ -252,7 +252,7 @@ impl Runner for ScriptPlayer {
     type Command = Command;
 
     fn run(&mut self, command: &Command, context: &Context) -> Result {
-        self.http.target.is_judged = !context.silent;
+        self.http.target.is_checked = !context.silent;
         let mut output = String::new();
         for repetition in 0..command.consume_args().parse_key("times")?.unwrap_or(1) {
             output =

@@ -233,7 +233,7 @@ pub async fn run(s: &mut Serial) -> Checked {
             let token = if s.chance(60) { &limited } else { &manager };
             let (line, body, outcome) = step(s, &mut entries, token);
             let request = Request { token: token.secret.clone(), ..s.request(&line, body) };
-            let response = s.judge(&request, &outcome.unwrap_or_else(|refusal| refusal)).await?;
+            let response = s.evaluate(&request, &outcome.unwrap_or_else(|refusal| refusal)).await?;
             let sources = entries.0.values_mut().filter_map(|entry| entry.get_mut("Sources")?.as_array_mut()).flatten();
             sources.filter(|own| own["LegacyID"] == "").for_each(|own| own["LegacyID"] = response["ID"].clone());
         }

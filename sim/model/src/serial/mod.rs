@@ -106,7 +106,7 @@ impl Serial {
     }
 
     /// Returns the body. A response that has changed must also have a higher index (R4).
-    async fn judge(&mut self, request: &Request, expected: &ExpectedResponse) -> Checked<Value> {
+    async fn evaluate(&mut self, request: &Request, expected: &ExpectedResponse) -> Checked<Value> {
         let (response, name) = (self.send(request).await, request.to_string());
         if !expected.explains(&response) {
             return Err(
@@ -128,7 +128,7 @@ impl Serial {
     }
 
     async fn expect(&mut self, line: &str, body: Value, expected: ExpectedResponse) -> Checked<Value> {
-        self.judge(&self.request(line, body), &expected).await
+        self.evaluate(&self.request(line, body), &expected).await
     }
 
     /// A request that must succeed.

@@ -74,15 +74,15 @@ async fn expire(s: &mut Serial, tokens: &[Value], ends: Instant) -> Checked {
     // No write comes between these, so log time stands still.
     s.world.sleep(ends.since(s.world.clock.now()).saturating_sub(LIFE / 20)).await;
     for token in tokens {
-        s.judge(&read(s, token), &ok(json!({"ExpirationTime": token["ExpirationTime"]}))).await?;
+        s.evaluate(&read(s, token), &ok(json!({"ExpirationTime": token["ExpirationTime"]}))).await?;
     }
     let waiter = &tokens[s.below(tokens.len() as u64) as usize];
     let nodes = Request { name: "/v1/catalog/nodes".into(), ..read(s, waiter) };
     let index = s.send(&nodes).await.index.unwrap_or_default();
-    s.judge(&Request { name: format!("{}?index={index}", nodes.name), ..nodes }, &status(403)).await?;
+    s.evaluate(&Request { name: format!("{}?index={index}", nodes.name), ..nodes }, &status(403)).await?;
     s.world.sleep(LIFE / 20).await;
     for token in tokens {
-        s.judge(&read(s, token), &status(403)).await?;
+        s.evaluate(&read(s, token), &status(403)).await?;
     }
     Ok(())
 }
@@ -128,7 +128,7 @@ pub async fn run(s: &mut Serial) -> Checked {
             let request = Request { token: secret.clone(), ..s.request(line, body.into()) };
             let has =
                 allowed[..1 + usize::from(is_linked)].iter().any(|all| all.split(' ').any(|own| own == permission));
-            s.judge(&request, &if has { status(200).or(status(404)) } else { status(403) }).await?;
+            s.evaluate(&request, &if has { status(200).or(status(404)) } else { status(403) }).await?;
         }
     }
     let clone = s.call(&format!("PUT {own}/clone"), json!({})).await?;

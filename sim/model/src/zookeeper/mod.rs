@@ -1,7 +1,7 @@
 //! ZooKeeper's protocol: what generated clients send, what they record, and the model of the tree.
 //!
 //! The generator draws a [`Request`], and the [`ZooKeeperClient`] records each of its connections as a
-//! [`SessionConnection`]. `check/zookeeper.rs` judges the visits against `tree.rs` and `watches.rs`.
+//! [`SessionConnection`]. `check/zookeeper.rs` checks the visits against `tree.rs` and `watches.rs`.
 
 mod client;
 mod display;

@@ -84,7 +84,7 @@ pub async fn run(machines: &Arc<Machines>) -> Findings {
     let mut rows = 0;
     server.store().read_local(|state| state.rows(&mut |_| rows += 1));
     let mut search = Search { client, openapi, findings, samples, covered, inflated, sent: 0, rows };
-    search.judge("the first start", "", &Cost { peak: 0, uncharged: 0, ..start }, 0, 0);
+    search.evaluate("the first start", "", &Cost { peak: 0, uncharged: 0, ..start }, 0, 0);
 
     let is_wanted = |operation: String| script::only().is_none_or(|text| operation.contains(&text));
     let seeds = script::seeds();
@@ -258,7 +258,7 @@ impl Search<'_> {
         if script::only().is_some() {
             println!("{}\n  {} bytes, {:.150}\n  {cost:?}", probe.request, reply.bytes, reply.to_string());
         }
-        self.judge(&operation, &probe.request.to_string(), &cost, message.size(), events.len());
+        self.evaluate(&operation, &probe.request.to_string(), &cost, message.size(), events.len());
         if probe.request.method == "GET" && cost.visits > PASSES * self.rows + reply.bytes as u64 {
             let what = format!("{} visits of {} rows, for {}", cost.visits, self.rows, probe.request);
             self.findings.add(format!("passes of {operation}"), cost.visits, what);
@@ -274,7 +274,7 @@ impl Search<'_> {
         (cost, reply)
     }
 
-    fn judge(&mut self, operation: &str, request: &str, cost: &Cost, input: usize, watches: usize) {
+    fn evaluate(&mut self, operation: &str, request: &str, cost: &Cost, input: usize, watches: usize) {
         self.covered.extend(cost.commands.iter().map(|name| format!("command {name}")));
         let allowed = cost.retained.min(KEPT + KEPT_PER_BYTE * input) + SLACK + watches * SLACK_PER_WATCH;
         let limits = [

@@ -41,7 +41,7 @@ const ZOOKEEPER_CLIENTS: usize = 3;
 /// Of virtual time.
 const DURATION: Duration = Duration::from_secs(30);
 
-/// The model must have judged each of these.
+/// The model must have checked each of these.
 const SITUATIONS: [&str; 12] = [
     "expiry of a revoked hold",
     "expiry in Consul",

@@ -68,7 +68,7 @@ impl<'a> Client<'a> {
         (self.send(line, body).await, self.testbed.now().since(sent).as_secs_f64())
     }
 
-    fn judge(&self, line: &str, response: HttpResponse, expected: &ExpectedResponse) -> Checked<Value> {
+    fn evaluate(&self, line: &str, response: HttpResponse, expected: &ExpectedResponse) -> Checked<Value> {
         let (node, ExpectedResponse { status, body, .. }, now) =
             (self.node, expected, self.testbed.now().0 / 1_000_000);
         let (wanted, found) = (body.as_ref().map(Value::to_string).unwrap_or_default(), response.body.to_string());
@@ -80,14 +80,14 @@ impl<'a> Client<'a> {
     }
 
     pub async fn expect(&self, line: &str, body: Value, expected: ExpectedResponse) -> Checked<Value> {
-        self.judge(line, self.send(line, body).await, &expected)
+        self.evaluate(line, self.send(line, body).await, &expected)
     }
 
     /// The response must also come within so many seconds.
     pub async fn within(&self, seconds: f64, line: &str, body: Value, expected: ExpectedResponse) -> Checked<Value> {
         let (response, took) = self.timed(line, body).await;
         ensure!(took <= seconds, "{} takes {took} s for {line}", self.node)?;
-        self.judge(line, response, &expected)
+        self.evaluate(line, response, &expected)
     }
 
     /// The request is refused with a text that contains these words.
@@ -171,7 +171,7 @@ impl<'a> Client<'a> {
 
     pub async fn backup(&self) -> Checked<Bytes> {
         let (response, archive) = self.exchange("GET /v1/snapshot", Value::Null, Bytes::new()).await;
-        self.judge("GET /v1/snapshot", response, &status(200)).map(|_| archive)
+        self.evaluate("GET /v1/snapshot", response, &status(200)).map(|_| archive)
     }
 
     pub async fn try_restore(&self, archive: &Bytes) -> HttpResponse {
@@ -179,13 +179,13 @@ impl<'a> Client<'a> {
     }
 
     pub async fn restore(&self, archive: &Bytes) -> Checked {
-        self.judge("PUT /v1/snapshot", self.try_restore(archive).await, &status(200)).map(drop)
+        self.evaluate("PUT /v1/snapshot", self.try_restore(archive).await, &status(200)).map(drop)
     }
 
     /// Returns the report, if the query asks for it.
     pub async fn restore_with(&self, query: &str, archive: &Bytes) -> Checked<Value> {
         let line = &format!("PUT /v1/snapshot?{query}");
-        self.judge(line, self.exchange(line, Value::Null, archive.clone()).await.0, &status(200))
+        self.evaluate(line, self.exchange(line, Value::Null, archive.clone()).await.0, &status(200))
     }
 
     /// The sum of all series of a metric. A name with labels selects one.

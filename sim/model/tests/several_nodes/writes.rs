@@ -1,4 +1,4 @@
-//! A write has its effect by itself, and rules also judge one that changes no value.
+//! A write has its effect by itself, and rules also check one that changes no value.
 
 use futures_util::future::join;
 use quorate_model::{ok, status};

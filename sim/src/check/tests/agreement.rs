@@ -1,4 +1,4 @@
-//! The checkers against a correct store, and against the judge that tries every order.
+//! The checkers against a correct store, and against the checker that tries every order.
 
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
@@ -29,11 +29,11 @@ proptest! {
         plan in plans(1..=6, 1),
         mutations in prop::collection::vec(any::<Mutation>(), 0..3),
     ) {
-        judge(&plan, &mutations)?;
+        evaluate(&plan, &mutations)?;
     }
 }
 
-fn judge(plan: &Plan, mutations: &[Mutation]) -> Result<(), TestCaseError> {
+fn evaluate(plan: &Plan, mutations: &[Mutation]) -> Result<(), TestCaseError> {
     let mut operations = run(plan).operations().to_vec();
     prop_assume!(!operations.is_empty());
     mutations.iter().for_each(|&mutation| mutate(&mut operations, mutation));

@@ -1,11 +1,11 @@
-//! A judge for histories of a few operations on one key: tries every order of every set of operations. It shares nothing
-//! with the checkers.
+//! A checker for histories of a few operations on one key: tries every order of every set of operations. It shares
+//! nothing with the checkers.
 
 use std::collections::BTreeSet;
 
 use crate::record::history::{Call, Operation, Outcome};
 
-/// Which part of the responses is judged.
+/// Which part of the responses is checked.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Rule {
     /// Revisions are only names of versions.
@@ -37,21 +37,21 @@ pub fn is_possible(operations: &[&Operation], rule: Rule) -> bool {
         operation.outcome != Outcome::Failed && (operation.call != Call::Get || operation.outcome != Outcome::Unknown)
     };
     let operations: Vec<&Operation> = operations.iter().filter(asked).copied().collect();
-    let judge = Judge { operations: &operations, rule };
+    let search = BruteForce { operations: &operations, rule };
     // A name is the name of one row.
     let clash = |a: (u64, u64), b: (u64, u64)| (a.0 == b.0) != (a.1 == b.1);
-    if judge.rows_read().any(|a| judge.rows_read().any(|b| clash(a, b))) {
+    if search.rows_read().any(|a| search.rows_read().any(|b| clash(a, b))) {
         return false;
     }
-    judge.can_go_on(&mut vec![false; operations.len()], Store { row: None, revision: 0 })
+    search.can_go_on(&mut vec![false; operations.len()], Store { row: None, revision: 0 })
 }
 
-struct Judge<'a> {
+struct BruteForce<'a> {
     operations: &'a [&'a Operation],
     rule: Rule,
 }
 
-impl Judge<'_> {
+impl BruteForce<'_> {
     fn can_go_on(&self, done: &mut Vec<bool>, store: Store) -> bool {
         let left = || (0..done.len()).filter(|&i| !done[i]);
         let must = |i: &usize| self.operations[*i].outcome != Outcome::Unknown;

@@ -1,5 +1,5 @@
-//! The checkers, checked: on histories from the literature, on histories of a correct register, and against a judge that
-//! tries every order.
+//! The checkers, checked: on histories from the literature, on histories of a correct register, and against a checker
+//! that tries every order.
 
 mod agreement;
 mod brute;

@@ -21,7 +21,7 @@ pub async fn audit(calm: &CalmCluster, retain: usize) -> Result<(), String> {
         let mut attempt = async || {
             let diagnosis: Value = client.get("/v1/agent/problems?details").await?;
             let newest = diagnosis["Details"][0]["Backups"]["Files"][0]["Name"].as_str().unwrap_or_default();
-            judge(server, newest, index, retain).map_err(|reason| format!("R4: {} {reason}", server.machine.name))
+            evaluate(server, newest, index, retain).map_err(|reason| format!("R4: {} {reason}", server.machine.name))
         };
         while retry.again(attempt().await).await? {}
     }
@@ -29,7 +29,7 @@ pub async fn audit(calm: &CalmCluster, retain: usize) -> Result<(), String> {
 }
 
 /// `newest` is the file that the server reports.
-fn judge(server: &SimNode, newest: &str, index: u64, retain: usize) -> Result<(), String> {
+fn evaluate(server: &SimNode, newest: &str, index: u64, retain: usize) -> Result<(), String> {
     let (disk, directory) = (&server.machine.disk, Path::new(BACKUPS));
     let names = disk.names_in(directory);
     if names.iter().all(|name| name != newest) {

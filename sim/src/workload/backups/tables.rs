@@ -1,4 +1,4 @@
-//! The tables of a backup, and how to read them. Most have their rows from the generated requests, and the model judges
+//! The tables of a backup, and how to read them. Most have their rows from the generated requests, and the model checks
 //! what a restore under faults makes of those. The others get a row here, which is changed before the restore.
 
 use serde_json::Value;

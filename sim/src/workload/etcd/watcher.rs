@@ -84,7 +84,7 @@ impl Watcher<'_> {
         None
     }
 
-    /// Judges a message with events or with progress.
+    /// Checks a message with events or with progress.
     fn take(&mut self, client: &WorkloadClient, message: &Value) {
         let events = Vec::from_iter(list(&message["events"]));
         self.workload.events.fetch_add(events.len() as u64, Ordering::Relaxed);

@@ -1,7 +1,8 @@
 //! The operator of a cluster of `init`: adds hosts with join tokens, revokes them, and rotates secrets.
 //!
 //! It repeats each request until it is acknowledged, and then writes down what must never come back. It does not wait for the
-//! end of a rotation, so revocations and restores happen in the middle of one. The workload `revocations` judges the outcome.
+//! end of a rotation, so revocations and restores happen in the middle of one. The workload `revocations` checks the
+//! outcome.
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -1,5 +1,5 @@
 //! Backups and restores, by the operator (R4, G1.8, L17): a backup is a read of every register, and a restore a write of all of
-//! them, so the checkers of registers judge both.
+//! them, so the checkers of registers check both.
 //!
 //! No session from before a restore, or from the backup, may be alive afterwards. Indexes and fencing tokens never
 //! decrease. No lock is granted while an old holder may rely on it, and readers of event streams are told of the

@@ -6,8 +6,8 @@
 //! | `p…` | two keys that always have the same value | transactions, or a DELETE of both | a list, or a transaction |
 //! | `m…` | a machine in the catalog with a service | register, deregister | `catalog/node` |
 //!
-//! All of them are linearizable registers, so the same checkers judge them. A pair or a machine of which only a part was
-//! written is a contradiction in itself.
+//! All of them are linearizable registers, so the same checkers check them. A pair or a machine of which only a part
+//! was written is a contradiction in itself.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

@@ -138,7 +138,7 @@ impl InstanceLedger {
     }
 
     /// Looks for what cannot be in a response that has come now, to a request sent after the glimpse.
-    pub fn judge(
+    pub fn evaluate(
         &self,
         glimpse: &LedgerSnapshot,
         look: Look,
@@ -219,7 +219,7 @@ mod tests {
         ledger.settle(80, known(certain), true);
         let glimpse = ledger.glimpse("web");
         let found = found.map(|found| (80, found)).into_iter().collect();
-        ledger.judge(&glimpse, look, &found, at(2)).first().map(|wrong| wrong.promise)
+        ledger.evaluate(&glimpse, look, &found, at(2)).first().map(|wrong| wrong.promise)
     }
 
     #[test]
@@ -258,13 +258,14 @@ mod tests {
         assert!(ledger.glimpse("web").0.is_empty(), "the cluster has not heard of it");
         ledger.settle(80, known(shape(Passing, 1)), true);
         let glimpse = ledger.glimpse("web");
-        let judge =
-            |ledger: &InstanceLedger, now| ledger.judge(&glimpse, Look::All, &ObservedInstances::new(), at(now)).len();
-        assert_eq!((judge(&ledger, 8), judge(&ledger, 9)), (1, 0));
+        let violations = |ledger: &InstanceLedger, now| {
+            ledger.evaluate(&glimpse, Look::All, &ObservedInstances::new(), at(now)).len()
+        };
+        assert_eq!((violations(&ledger, 8), violations(&ledger, 9)), (1, 0));
         let before = ledger.begin(80, "web", AGENT);
-        assert_eq!(judge(&ledger, 8), 0, "it is being changed");
+        assert_eq!(violations(&ledger, 8), 0, "it is being changed");
         ledger.undo(80, before);
-        assert_eq!(judge(&ledger, 8), 0, "nor is it known of when it was not");
+        assert_eq!(violations(&ledger, 8), 0, "nor is it known of when it was not");
         assert_eq!(ledger.glimpse("web").0.len(), 1);
         assert!(ledger.glimpse("db").0.is_empty());
     }

@@ -2,7 +2,7 @@
 
 use super::{LocalState, OwnCheck};
 use crate::agent::check_method::CheckMethod;
-use crate::agent::judge;
+use crate::agent::status;
 use crate::limits;
 use crate::state::catalog::{Check, CheckStatus};
 use crate::world::Instant;
@@ -16,7 +16,7 @@ pub(super) enum AffectedAliases {
 
 /// The aliases of services take the status of the node's checks, but not their output.
 pub(super) fn reach(check: &Check, changes_status: bool) -> AffectedAliases {
-    match changes_status && judge::counts_for_services(check) {
+    match changes_status && status::counts_for_services(check) {
         true => AffectedAliases::All,
         false => AffectedAliases::Target(check.service_id.to_ascii_lowercase()),
     }
@@ -58,11 +58,11 @@ impl LocalState {
         let CheckMethod::Follow { service, .. } = &alias.work else { return };
         let there = service.as_ref().is_none_or(|service| self.service(service).is_some());
         let others = self.checks_of(service.as_deref().unwrap_or_default()).filter(|other| other.id != alias.check.id);
-        let others = others.filter(|other| judge::is_aliased(other, service.as_deref()));
+        let others = others.filter(|other| status::is_aliased(other, service.as_deref()));
         // The alias of a service needs no permission for the node, so it must not quote the node's checks.
         let (of_node, own): (Vec<_>, Vec<_>) =
             others.partition(|other| service.is_some() && other.service_id.is_empty());
-        let mut result = judge::together(there, own.into_iter());
+        let mut result = status::together(there, own.into_iter());
         if result.status != CheckStatus::Passing && service.as_ref().is_some_and(|of| !self.may_quote(alias, of)) {
             result.output = "A check of the aliased service is failing.".into();
         }

@@ -45,7 +45,7 @@ impl LocalState {
 
     /// Whether a probe is critical only because it has never run.
     pub(in crate::agent) fn awaits_first_results(&self) -> bool {
-        let is_pending = |own: &OwnCheck| matches!(own.work, CheckMethod::Probe(_)) && !own.judge.is_known();
+        let is_pending = |own: &OwnCheck| matches!(own.work, CheckMethod::Probe(_)) && !own.tracker.is_known();
         self.checks().any(|own| is_pending(own) && own.definition.status.is_empty())
     }
 

@@ -8,7 +8,7 @@ use super::{
 };
 use super::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 use crate::agent::check_method::CheckMethod;
-use crate::agent::judge::Judge;
+use crate::agent::status::StatusTracker;
 use crate::agent::taken;
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::limits;
@@ -172,7 +172,7 @@ impl LocalState {
             self.permit(&work, source)?;
         }
         let check = taken::check(&definition, &work, service).map_err(RegistrationError::Invalid)?;
-        let judge = Judge::of(&definition);
+        let tracker = StatusTracker::of(&definition);
         let id = check.id.to_ascii_lowercase();
         let status_changes = VecDeque::new();
         Ok((
@@ -182,7 +182,7 @@ impl LocalState {
                 definition,
                 source: origin.source(),
                 work,
-                judge,
+                tracker,
                 next: None,
                 run: 0,
                 critical: None,

@@ -1,4 +1,4 @@
-//! Runs a command, and judges its exit code.
+//! Runs a command, and evaluates its exit code.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::world::{Given, World};
 pub async fn look(world: &World, words: &[String], timeout: Duration, output: usize) -> ProbeResult {
     let mut said = OutputTail::new(output);
     match run_into(world, words, &Given::default(), timeout, &mut said).await {
-        Ok(code) => ProbeResult { status: judge(code.map(i64::from)), output: said.report() },
+        Ok(code) => ProbeResult { status: to_status(code.map(i64::from)), output: said.report() },
         Err(CommandAbort::Late) => {
             let text = format!("Timed out ({}) running check\n\n{}", GoDuration::from(timeout), said.report());
             critical(if said.total() == 0 { text.trim_end().into() } else { text })
@@ -77,7 +77,7 @@ async fn run_into(
 }
 
 /// The status for an exit code.
-pub fn judge(code: Option<i64>) -> CheckStatus {
+pub fn to_status(code: Option<i64>) -> CheckStatus {
     match code {
         Some(0) => CheckStatus::Passing,
         Some(1) => CheckStatus::Warning,

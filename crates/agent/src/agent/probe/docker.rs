@@ -1,4 +1,4 @@
-//! Runs a command inside a container through the Docker daemon, and judges its exit code.
+//! Runs a command inside a container through the Docker daemon, and evaluates its exit code.
 //!
 //! The daemon has no call that ends a command. If a command takes too long, its check becomes critical, and the command
 //! continues in the container.
@@ -31,7 +31,7 @@ const SOCKET: &str = "/var/run/docker.sock";
 pub async fn look(world: &World, container: &str, words: &[String], timeout: Duration, output: usize) -> ProbeResult {
     let mut said = OutputTail::new(output);
     match world.timeout(timeout, run(world, container, words, timeout, &mut said)).await {
-        Some(Ok(code)) => ProbeResult { status: command::judge(code), output: said.report() },
+        Some(Ok(code)) => ProbeResult { status: command::to_status(code), output: said.report() },
         Some(Err(error)) => critical(format!("Docker container {container}: {}", reason(&error))),
         None => critical(format!("Timed out ({}) running check", GoDuration::from(timeout))),
     }

@@ -50,7 +50,7 @@ pub async fn look(
         .body(())
         .map_err(io::Error::other)?;
     tokio::select! {
-        response = ask(sender, request, request_body(service)) => judge(response?),
+        response = ask(sender, request, request_body(service)) => evaluate(response?),
         ended = connection => Err(ended.err().map_or_else(closed, io::Error::other)),
     }
 }
@@ -108,7 +108,7 @@ fn went_well(headers: &HeaderMap) -> io::Result<()> {
     Err(io::Error::other(known))
 }
 
-fn judge(response: Vec<u8>) -> io::Result<()> {
+fn evaluate(response: Vec<u8>) -> io::Result<()> {
     let known = match response.get(HEAD..).and_then(status) {
         Some(SERVING) => return Ok(()),
         Some(0) => "its health is unknown",

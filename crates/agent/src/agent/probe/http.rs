@@ -1,4 +1,4 @@
-//! Sends an HTTP or HTTPS request, and judges the status. Each request has its own connection.
+//! Sends an HTTP or HTTPS request, and evaluates the status. Each request has its own connection.
 
 use std::convert::Infallible;
 use std::io::{self, Write};
@@ -66,7 +66,7 @@ pub(crate) struct FetchedResponse {
 /// Takes a part of a body, and says whether it wants more.
 type BodySink<'a> = &'a mut (dyn FnMut(&[u8]) -> bool + Send);
 
-/// Sends the request and judges the status. A body that is cut off or does not end has no influence.
+/// Sends the request and evaluates the status. A body that is cut off or does not end has no influence.
 pub async fn look(world: &World, probe_request: &ProbeRequest<'_>, timeout: Duration, output: usize) -> ProbeResult {
     let what = format!("HTTP {} {}", probe_request.method, without_password(probe_request.url));
     let (mut status, mut body) = (None, OutputTail::new(output));
@@ -81,7 +81,7 @@ pub async fn look(world: &World, probe_request: &ProbeRequest<'_>, timeout: Dura
         let error = asked.unwrap_or_else(|| Err(late(timeout))).err().unwrap_or_else(|| late(timeout));
         return critical(format!("{what}: {}", reason(&error)));
     };
-    ProbeResult { status: judge(status), output: format!("{what}: {phrase} Output: {}", body.text()) }
+    ProbeResult { status: to_status(status), output: format!("{what}: {phrase} Output: {}", body.text()) }
 }
 
 /// Fetches a document of at most `max` bytes. A redirect may leave neither its host nor HTTPS.
@@ -121,7 +121,7 @@ fn without_password(url: &str) -> String {
     }
 }
 
-fn judge(status: StatusCode) -> CheckStatus {
+fn to_status(status: StatusCode) -> CheckStatus {
     match status {
         StatusCode::TOO_MANY_REQUESTS => CheckStatus::Warning,
         status if status.is_success() => CheckStatus::Passing,

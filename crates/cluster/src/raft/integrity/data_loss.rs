@@ -411,7 +411,7 @@ pub(crate) async fn run(raft: Raft) {
         });
         let states: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
         let voters = servers.iter().filter(|server| server.voter).count();
-        if let Some(reason) = data_loss_check.digests.judge(&own, &states, voters) {
+        if let Some(reason) = data_loss_check.digests.find_divergence(&own, &states, voters) {
             data_loss_check.refuse(&reason);
         }
         let differs = |server: Uuid| (server.to_string(), "one of the two gives wrong answers".into());

@@ -1,8 +1,8 @@
 //! Digests of the state, so that servers can compare their data (R6).
 //!
 //! Two servers are rarely at the same entry at the same time. So each server remembers its recent digests, and asks the
-//! others for theirs after an entry that all have applied. A server only judges itself: it stops if a majority of the
-//! voters agrees on another digest.
+//! others for theirs after an entry that all have applied. A server only decides about itself: it stops if a majority
+//! of the voters agrees on another digest.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard};
@@ -100,7 +100,7 @@ impl RecentDigests {
     }
 
     /// The reason to stop, if a majority of the voters agrees on another digest.
-    pub(crate) fn judge(
+    pub(crate) fn find_divergence(
         &self,
         own: &StateFingerprint,
         others: &[(Uuid, StateFingerprint)],
@@ -141,7 +141,7 @@ mod tests {
         let (digests, own) = (RecentDigests::default(), at(5, 1));
         let stops = |others: &[StateFingerprint], voters| {
             let others: Vec<_> = others.iter().map(|other| (Uuid::nil(), *other)).collect();
-            digests.judge(&own, &others, voters).is_some()
+            digests.find_divergence(&own, &others, voters).is_some()
         };
         assert!(stops(&[at(5, 2), at(5, 2)], 3));
         assert!(!stops(&[at(5, 2)], 3), "one is missing, and may agree with either");

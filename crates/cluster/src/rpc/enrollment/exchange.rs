@@ -13,7 +13,7 @@ use tokio_rustls::TlsConnector;
 use super::endorsements::{is_rebuilt_from, server_in};
 use super::hosts::HostTrustStore;
 use crate::limits;
-use crate::rpc::authenticator::{ENROLLMENT, Unjudged};
+use crate::rpc::authenticator::{ENROLLMENT, PendingProof};
 use crate::rpc::{PeerAuthenticator, RpcService};
 use crate::tls::cluster_ca::Fingerprint;
 use crate::tls::enrollment::host;
@@ -102,18 +102,18 @@ async fn exchange(
 pub(in crate::rpc) async fn serve(
     service: &dyn RpcService,
     source: SocketAddr,
-    unjudged: Unjudged,
+    pending_proof: PendingProof,
     mut stream: BoxStream,
 ) -> io::Result<()> {
     let request = receive(&mut stream).await?;
-    if let Some((hosts, proof)) = &unjudged
+    if let Some((hosts, proof)) = &pending_proof
         && hosts.is_of_client()
     {
         take_invitation(hosts, proof, &request);
         send(&mut stream, &[]).await?;
         return stream.shutdown().await;
     }
-    let of_host = unjudged.filter(|(_, proof)| proof.attachment.is_some());
+    let of_host = pending_proof.filter(|(_, proof)| proof.attachment.is_some());
     let federation =
         of_host.as_ref().and_then(|(hosts, proof)| Some((hosts.shared().federation.get()?.upgrade()?, proof)));
     let result = match federation {

@@ -26,7 +26,7 @@ pub trait EnrollmentHandler: Send + Sync {
 /// Serves the servers of other datacenters, on the connections for enrollments.
 #[async_trait]
 pub trait FederationHandler: Send + Sync {
-    /// `None` for another kind of request. Nobody has judged the proof yet.
+    /// `None` for another kind of request. Nobody has verified the proof yet.
     async fn handle(&self, proof: &Proof, request: &[u8]) -> Option<Vec<u8>>;
 }
 
@@ -181,13 +181,13 @@ impl HostTrustStore {
         &self.0
     }
 
-    pub(in crate::rpc) fn judge(&self, id: Uuid, proof: &Proof) -> Result<Role, Exclusion> {
-        self.0.known.borrow().judge_at(self.1, id, proof)
+    pub(in crate::rpc) fn authorize_peer(&self, id: Uuid, proof: &Proof) -> Result<Role, Exclusion> {
+        self.0.known.borrow().authorize_peer_at(self.1, id, proof)
     }
 
     /// Waits until a peer is refused, or has lost the role of a server.
     pub(in crate::rpc) async fn demoted(&self, id: Uuid, proof: &Proof, is_server: bool) {
-        let is_demoted = |known: &KnownHosts| match known.judge_at(self.1, id, proof) {
+        let is_demoted = |known: &KnownHosts| match known.authorize_peer_at(self.1, id, proof) {
             Ok(role) => is_server && role == Role::Client,
             Err(_) => true,
         };

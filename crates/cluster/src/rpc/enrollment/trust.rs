@@ -2,7 +2,7 @@
 //!
 //! Every server has the CA's key, and keeps it after its revocation. So a peer must prove a key that the cluster still lists.
 //! A revoked server first loses its vote, because the leader removes it from Raft. It then leaves the roll, so its connections
-//! end, and no new one is admitted. Start with [`KnownHosts::judge_at`].
+//! end, and no new one is admitted. Start with [`KnownHosts::authorize_peer_at`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -68,8 +68,8 @@ impl KnownHosts {
     }
 
     /// The role of a peer that claims this node id, and has shown this proof in its TLS handshake.
-    pub fn judge_at(&self, port: PeerPool, id: Uuid, proof: &Proof) -> Result<Role, Exclusion> {
-        let at_home = self.judge_in_datacenter(id, proof);
+    pub fn authorize_peer_at(&self, port: PeerPool, id: Uuid, proof: &Proof) -> Result<Role, Exclusion> {
+        let at_home = self.authorize_in_datacenter(id, proof);
         if port == PeerPool::Lan {
             return at_home;
         }
@@ -83,7 +83,7 @@ impl KnownHosts {
         Err(at_home.err().unwrap_or(Exclusion::Unknown))
     }
 
-    fn judge_in_datacenter(&self, id: Uuid, proof: &Proof) -> Result<Role, Exclusion> {
+    fn authorize_in_datacenter(&self, id: Uuid, proof: &Proof) -> Result<Role, Exclusion> {
         // Until this node has a roll, only the CA can decide.
         let Some(roll) = self.roll() else { return if_certified(proof, Role::Certified) };
         // A revoked server is not listed, and its endorsement is older than the roll.
@@ -160,13 +160,13 @@ mod tests {
         let second = first.enroll(2, 2);
         let third = second.enroll(3, 3);
         let behind = knowing(1, &[&first], &[]);
-        assert_eq!(behind.judge(third.0, &third.proof()), Ok(Role::Server));
-        assert_eq!(behind.judge(second.0, &third.proof()), Err(Exclusion::Unknown), "it claims another id");
+        assert_eq!(behind.authorize_peer(third.0, &third.proof()), Ok(Role::Server));
+        assert_eq!(behind.authorize_peer(second.0, &third.proof()), Err(Exclusion::Unknown), "it claims another id");
         let thief = Proof { key: Server::first(4).1.public(), ..third.proof() };
-        assert_eq!(behind.judge(third.0, &thief), Err(Exclusion::Unknown), "it has copied the endorsements");
+        assert_eq!(behind.authorize_peer(third.0, &thief), Err(Exclusion::Unknown), "it has copied the endorsements");
         let mut forged = Server::first(4).enroll(5, 9);
         forged.2.root = first.1.public();
-        assert_eq!(behind.judge(forged.0, &forged.proof()), Err(Exclusion::Unknown));
+        assert_eq!(behind.authorize_peer(forged.0, &forged.proof()), Err(Exclusion::Unknown));
     }
 
     #[test]
@@ -176,9 +176,9 @@ mod tests {
         let invented = revoked.enroll(3, u64::MAX);
         for listed in [&[&revoked][..], &[]] {
             let current = knowing(3, &[&first], listed);
-            assert!(current.judge(revoked.0, &revoked.proof()).is_err());
-            assert!(current.judge(invented.0, &invented.proof()).is_err());
-            assert!(current.judge(first.0, &revoked.proof()).is_err());
+            assert!(current.authorize_peer(revoked.0, &revoked.proof()).is_err());
+            assert!(current.authorize_peer(invented.0, &invented.proof()).is_err());
+            assert!(current.authorize_peer(first.0, &revoked.proof()).is_err());
         }
     }
 
@@ -189,7 +189,7 @@ mod tests {
             servers.push(servers[usize::from(number) - 1].enroll(number, number.into()));
         }
         let last = servers.last().unwrap();
-        let verdicts = [0, 1].map(|at| knowing(at as u64, &[&servers[at]], &[]).judge(last.0, &last.proof()));
+        let verdicts = [0, 1].map(|at| knowing(at as u64, &[&servers[at]], &[]).authorize_peer(last.0, &last.proof()));
         assert_eq!(verdicts, [Err(Exclusion::Unknown), Ok(Role::Server)]);
     }
 }

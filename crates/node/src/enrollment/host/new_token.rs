@@ -50,7 +50,7 @@ impl HostEnrollment {
         credentials.ca.is_some() && !is_known && !is_unused && self.has_new_join_token()
     }
 
-    /// Sends no secret. A server judges an enrollment only if that names its own cluster.
+    /// Sends no secret. A server evaluates an enrollment only if that names its own cluster.
     async fn is_server_of(&self, cluster: Uuid, server: SocketAddr) -> Result<bool> {
         let own = self.authenticators.presented();
         let mut request = self.enroll_request(Secret::default(), &own.key, None).await?;

@@ -146,7 +146,7 @@ pub async fn services(call: ServerCall) -> HandlerResult {
         let offered = offers(catalog, authorizer, selector(&filter, catalog));
         let wanted =
             offered.into_iter().filter(|(name, offer)| part.has(name) || offer.tags.iter().any(|tag| part.has(tag)));
-        part.judged(
+        part.with_status(
             only_failing,
             wanted.map(|(name, offer)| (offer.condition().status(), (name, offer))),
             |(name, offer)| api::Service {
@@ -171,8 +171,8 @@ pub async fn nodes(call: ServerCall) -> HandlerResult {
                 && (part.has(&row.node.name) || part.has(&row.node.address))
                 && filter.wants(row)
         });
-        let judged = wanted.map(|row| (condition_of(catalog, &row.node.name, "").status(), row));
-        part.judged(only_failing, judged, |row| {
+        let statuses = wanted.map(|row| (condition_of(catalog, &row.node.name, "").status(), row));
+        part.with_status(only_failing, statuses, |row| {
             let name = &row.node.name;
             let services = catalog.services_on(name).filter(|row| authorizer.service(&row.service.name));
             let own = condition_of(catalog, name, "");
@@ -494,7 +494,7 @@ impl SummaryPageQuery {
     }
 
     /// The same for rows with a status: also counts those that are not passing.
-    fn judged<R, T: Serialize>(
+    fn with_status<R, T: Serialize>(
         &self,
         only_failing: bool,
         rows: impl Iterator<Item = (CheckStatus, R)>,

@@ -1,8 +1,8 @@
 //! TLS between hosts that know each other by their keys, and not by an authority.
 //!
-//! A side that judges peers by their keys says so among the authorities that it names. Its peer then shows its
+//! A side that authorizes peers by their keys says so among the authorities that it names. Its peer then shows its
 //! certificate with an attachment, and the handshake proves only that the peer has the certificate's key. The caller must
-//! judge that [`Proof`] before it uses the connection. Any other peer is verified in the handshake, as in `mutual`.
+//! verify that [`Proof`] before it uses the connection. Any other peer is verified in the handshake, as in `mutual`.
 
 use std::sync::Arc;
 
@@ -86,7 +86,7 @@ pub fn is_signed_by(public: &[u8], message: &[u8], signature: &[u8]) -> bool {
     parsed.is_some_and(|(key, signature)| key.verify(message, &signature).is_ok())
 }
 
-/// What a host shows to the peers that judge it by its key, and which of its peers it judges so.
+/// What a host shows to the peers that authorize it by its key, and which of its peers it authorizes so.
 #[derive(Debug, Clone)]
 pub struct HostCertificate {
     certified: Arc<CertifiedKey>,

@@ -1,4 +1,5 @@
-//! A client that renews a ZooKeeper session at irregular times, and then lets it expire. The checker judges its end (Z3).
+//! A client that renews a ZooKeeper session at irregular times, and then lets it expire. The checker checks its end
+//! (Z3).
 
 use std::net::SocketAddr;
 use std::time::Duration;

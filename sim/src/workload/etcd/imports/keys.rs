@@ -213,7 +213,7 @@ impl Run {
     fn rely(&self, client: &WorkloadClient, lease: u64, sent: Duration) {
         let stage = *hold(&self.stage);
         // A restore can remove the import, and the audit cancels it.
-        let is_judged = match stage {
+        let is_checked = match stage {
             Stage::Following | Stage::Stopped => !client.shared.restored_since(self.began),
             Stage::CutOver => true,
             Stage::Abandoned => false,
@@ -224,7 +224,7 @@ impl Run {
         }
         let previous = hold(&self.belief).replace((lease, until));
         let rival = previous.filter(|(rival, end)| *rival != lease && trace::now() < *end);
-        if let Some((rival, end)) = rival.filter(|_| is_judged && client.shared.storms()) {
+        if let Some((rival, end)) = rival.filter(|_| is_checked && client.shared.storms()) {
             let when = if stage == Stage::CutOver { "after" } else { "before" };
             let lock = &self.lock;
             let sentence = format!("{when} the cutover, lease {lease} holds {lock}, and so does {rival} until {end:?}");

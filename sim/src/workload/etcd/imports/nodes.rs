@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(4);
 /// `None` if the root cannot be created, or the storm ends first.
 pub async fn import(client: &mut WorkloadClient, number: u64, ending: Ending) -> Option<()> {
     let began = trace::now();
-    let is_judged = move |client: &WorkloadClient| client.shared.storms() && !client.shared.restored_since(began);
+    let is_checked = move |client: &WorkloadClient| client.shared.storms() && !client.shared.restored_since(began);
     let root = format!("/import-{number}");
     let local = Vec::from_iter(client.rng.chance(500).then(|| format!("{root}/own")));
     create(client, &root, false).await?;
@@ -37,7 +37,7 @@ pub async fn import(client: &mut WorkloadClient, number: u64, ending: Ending) ->
     for zxid in first..first + client.rng.between(1, 5) {
         changes.push(change(&root, first, zxid));
         while again(importer.catch_up(client, &changes).await, client).await? {}
-        if create(client, &lock, true).await.is_some() && is_judged(client) {
+        if create(client, &lock, true).await.is_some() && is_checked(client) {
             client.shared.contradict("Z4", format!("the copy grants {lock}, which a session of the source holds"));
         }
         client.pause(300, 1_200).await;
@@ -55,7 +55,7 @@ pub async fn import(client: &mut WorkloadClient, number: u64, ending: Ending) ->
         }
     };
     if let Ok(found) = importer.records(client).await
-        && is_judged(client)
+        && is_checked(client)
     {
         // A late request can get the lock once the import has ended.
         let [found, expected] = [found, expected].map(|records| contents(records, &lock));

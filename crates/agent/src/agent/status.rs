@@ -7,7 +7,7 @@ use crate::state::catalog::{Check, CheckStatus};
 /// Decides when a check changes its status. The first result counts at once. Later ones count only after enough of them
 /// in a row.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Judge {
+pub struct StatusTracker {
     /// The number of good results in a row that make the check passing.
     passing: u32,
     /// The number of bad results in a row for a warning.
@@ -19,16 +19,16 @@ pub struct Judge {
     is_known: bool,
 }
 
-impl Judge {
+impl StatusTracker {
     /// Takes the thresholds from a definition.
-    pub fn of(check: &CheckDefinition) -> Judge {
+    pub fn of(check: &CheckDefinition) -> StatusTracker {
         let (passing, critical) = (check.success_before_passing, check.failures_before_critical);
         let warning = if check.failures_before_warning == 0 { critical } else { check.failures_before_warning };
-        Judge { passing, warning, critical, good: passing, bad: critical, is_known: false }
+        StatusTracker { passing, warning, critical, good: passing, bad: critical, is_known: false }
     }
 
     /// Takes the next result, and returns the new status.
-    pub fn judge(&mut self, result: CheckStatus, current: CheckStatus) -> CheckStatus {
+    pub fn record(&mut self, result: CheckStatus, current: CheckStatus) -> CheckStatus {
         self.is_known = true;
         if result == CheckStatus::Critical {
             (self.good, self.bad) = (0, self.bad.saturating_add(1));
@@ -55,7 +55,7 @@ impl Judge {
     }
 
     /// Whether both have the same thresholds.
-    pub fn like(&self, other: &Judge) -> bool {
+    pub fn like(&self, other: &StatusTracker) -> bool {
         (self.passing, self.warning, self.critical) == (other.passing, other.warning, other.critical)
     }
 }
@@ -107,7 +107,7 @@ mod tests {
     use CheckStatus::{Critical, Passing, Warning};
 
     fn statuses_after(passing: u32, warning: u32, critical: u32, results: &[CheckStatus]) -> Vec<CheckStatus> {
-        let mut judge = Judge::of(&CheckDefinition {
+        let mut tracker = StatusTracker::of(&CheckDefinition {
             success_before_passing: passing,
             failures_before_warning: warning,
             failures_before_critical: critical,
@@ -115,7 +115,7 @@ mod tests {
         });
         let mut now = Critical;
         let stand = |results: &CheckStatus| {
-            now = judge.judge(*results, now);
+            now = tracker.record(*results, now);
             now
         };
         results.iter().map(stand).collect()
