@@ -60,7 +60,7 @@ use crate::world::{Lock, MemoryDisk, Pool, ProblemKind, Task, World};
 use crate::{backup, limits, rpc};
 
 use protection::NodeSecurity;
-use protocols::Joined;
+use protocols::JoinedNode;
 use server::RunningServer;
 
 pub use crate::http::Ask;
@@ -227,7 +227,7 @@ async fn launch(
         let carrier = Forwarder::new(&workers, &known_as, &identity.name, &gossip, witness);
         let (data, gossip) = (DataLocation::Elsewhere(carrier), Some(gossip));
         let joined =
-            Joined { machine, identity, data, server: None, gossip, wan: None, ui, audit, protection, host, lock };
+            JoinedNode { machine, identity, data, server: None, gossip, wan: None, ui, audit, protection, host, lock };
         return serve_on(&process, workers, config, joined).await;
     }
     let mut data = data::open(&world, &dir, &config).await?;
@@ -273,7 +273,7 @@ async fn launch(
     let data = DataLocation::Local(server.store.clone());
     let wan = wan::start(&config, &identity, &server, (in_wan, keyring, gossip.clone())).await?;
     let (server, wan) = (Some(server), Some(wan));
-    let joined = Joined { machine, identity, data, server, gossip, wan, ui, audit, protection, host, lock };
+    let joined = JoinedNode { machine, identity, data, server, gossip, wan, ui, audit, protection, host, lock };
     serve_on(&process, workers, config, joined).await
 }
 
@@ -299,7 +299,7 @@ fn pool(world: &World, config: &Config, pool: Pool) -> Result<World> {
 
 /// Starts the rest on the workers, so that its sockets belong to them. Clients are served once the caller has the node, so
 /// a client that gets a response can also stop it in order.
-async fn serve_on(world: &World, workers: World, config: Config, joined: Joined) -> Result<Node> {
+async fn serve_on(world: &World, workers: World, config: Config, joined: JoinedNode) -> Result<Node> {
     let (open, opened) = watch::channel(());
     let started = workers.run(Box::pin(protocols::start(workers.clone(), config, joined, opened))).await;
     world.spawn(async move { drop(open) });

@@ -26,8 +26,8 @@ pub const ROUND_TRIP: Duration = Duration::from_millis(300);
 
 /// A kind of fault, as `--faults` names it. `cargo sim list` prints the comment of each.
 ///
-/// A new kind also needs its `spec`, a line in `affected.rs` and in `describe.rs`, and its effect in `Cluster::begin`
-/// or `Cluster::set` (`run/cluster.rs`).
+/// A new kind also needs its `spec`, a line in `affected.rs` and in `describe.rs`, and its effect in
+/// `SimCluster::begin` or `SimCluster::set` (`run/cluster.rs`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum FaultKind {
     /// A machine loses power; of what was not synced a random half of the sectors and names is kept

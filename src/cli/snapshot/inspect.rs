@@ -37,7 +37,7 @@ pub struct SnapshotInspectArgs {
 /// The output, with Consul's names where they exist.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Inspection {
+struct SnapshotInspection {
     meta: SnapshotMetaJson,
     stats: Vec<SizeByKind>,
     total_size: u64,
@@ -86,11 +86,11 @@ pub async fn run(cx: &mut CliContext, inspect: SnapshotInspectArgs) -> anyhow::R
     Ok(ExitCode::SUCCESS)
 }
 
-fn to_inspection(DecodedBackup { archive, summary, report, .. }: DecodedBackup) -> Inspection {
+fn to_inspection(DecodedBackup { archive, summary, report, .. }: DecodedBackup) -> SnapshotInspection {
     let (meta, own) = (&archive.meta, &archive.meta.own);
     let (kinds, keys) = summary.into_shares();
     let size = |shares: &[DataKindSize]| shares.iter().map(|share| share.size).sum();
-    Inspection {
+    SnapshotInspection {
         meta: SnapshotMetaJson {
             id: meta.id.clone(),
             size: meta.size,
@@ -115,7 +115,7 @@ impl From<DataKindSize> for SizeByKind {
     }
 }
 
-fn pretty(inspection: &Inspection) -> String {
+fn pretty(inspection: &SnapshotInspection) -> String {
     let SnapshotMetaJson { id, size, index, term, version, cluster, revision, epoch } = &inspection.meta;
     let line = |name: &str, value: &dyn ToString| vec![name.to_string(), value.to_string()];
     let mut text = columns(&[

@@ -86,7 +86,7 @@ pub(super) fn commands(
 
 /// What a comparison with the catalog covers.
 #[derive(Clone, Copy)]
-enum Extent<'a> {
+enum SyncScope<'a> {
     /// The rows that differ from those of the last comparison, and what the agent has sent since.
     ChangedSince(&'a Catalog),
     /// All services and checks of the agent.
@@ -95,11 +95,11 @@ enum Extent<'a> {
     OwnAndForeign,
 }
 
-impl Extent<'_> {
+impl SyncScope<'_> {
     /// The ids of the services and of the checks to compare.
     fn ids(self, local: &mut LocalState, catalog: &Catalog, node: &str) -> [BTreeSet<String>; 2] {
         let unverified = local.take_unverified();
-        let Extent::ChangedSince(older) = self else {
+        let SyncScope::ChangedSince(older) = self else {
             let services = local.services().map(|own| own.service.id.clone()).collect();
             return [services, local.checks().map(|own| own.check.id.clone()).collect()];
         };
@@ -116,7 +116,7 @@ impl Extent<'_> {
 }
 
 /// Finds differences between the catalog and the agent, and marks them to be sent.
-fn compare(local: &mut LocalState, node: &Node, server: bool, catalog: &Catalog, extent: Extent<'_>, now: Instant) {
+fn compare(local: &mut LocalState, node: &Node, server: bool, catalog: &Catalog, extent: SyncScope<'_>, now: Instant) {
     let [services, mut checks] = extent.ids(local, catalog, &node.name);
     let mut differ = Vec::new();
     if catalog.node(&node.name).is_none_or(|row| row.node != *node) {
@@ -158,7 +158,7 @@ fn compare(local: &mut LocalState, node: &Node, server: bool, catalog: &Catalog,
             row.is_some_and(|row| Check { output: own.check.output.clone(), ..row.clone() } == own.check);
         differ.push((RegistrationId::Check(id), if output_alone { now + local.rules().output_interval } else { now }));
     }
-    if matches!(extent, Extent::OwnAndForeign) {
+    if matches!(extent, SyncScope::OwnAndForeign) {
         // The leader registers these. It is the first to know whether a node is alive, and which nodes are servers.
         let services = catalog.services_on(node).map(|row| &row.service.id).filter(|id| !server || *id != CONSUL);
         let services = services
@@ -186,7 +186,7 @@ fn left_out(local: &LocalState, items: &[RegistrationId]) -> BTreeSet<Registrati
 }
 
 /// A command, with what is needed to send it.
-struct Batch {
+struct SyncBatch {
     items: Vec<RegistrationId>,
     /// The item whose credential counts.
     lead: RegistrationId,
@@ -194,10 +194,10 @@ struct Batch {
     command: Command,
 }
 
-impl Batch {
-    fn new(local: &LocalState, (items, command): (Vec<RegistrationId>, Command)) -> Batch {
+impl SyncBatch {
+    fn new(local: &LocalState, (items, command): (Vec<RegistrationId>, Command)) -> SyncBatch {
         let lead = items.iter().min().cloned().unwrap_or(RegistrationId::Node);
-        Batch { credential: local.credential(&lead), items, lead, command }
+        SyncBatch { credential: local.credential(&lead), items, lead, command }
     }
 
     async fn send(&self, agent: &AgentInner) -> Result<(), SyncError> {
@@ -295,7 +295,7 @@ pub(super) async fn schedule_sync(agent: Opaque<AgentInner>) {
             items.iter().for_each(|item| local.verify_later(item));
             // All changes up to now are being sent, unless some have to wait for the next round.
             let upto = local.next_unsent().is_none_or(|next| next > now).then(|| local.changes());
-            let batches = commands(&local, &agent.node, items).into_iter().map(|batch| Batch::new(&local, batch));
+            let batches = commands(&local, &agent.node, items).into_iter().map(|batch| SyncBatch::new(&local, batch));
             (batches.collect::<Vec<_>>(), failures, upto)
         };
         debug_assert!(batches.iter().all(|batch| !batch.items.is_empty()), "a command syncs nothing");
@@ -333,8 +333,8 @@ pub(super) async fn schedule_sync(agent: Opaque<AgentInner>) {
 }
 
 /// Notes the outcome of a batch, and plans its retry.
-fn settle(agent: &AgentInner, batch: Batch, outcome: Result<(), SyncError>, owed: &mut BTreeSet<RegistrationId>) {
-    let Batch { mut items, lead, credential, command } = batch;
+fn settle(agent: &AgentInner, batch: SyncBatch, outcome: Result<(), SyncError>, owed: &mut BTreeSet<RegistrationId>) {
+    let SyncBatch { mut items, lead, credential, command } = batch;
     let now = agent.world.clock.now();
     let pause = match outcome {
         Ok(()) => {
@@ -394,12 +394,12 @@ fn log(command: &Command) {
 /// Decides when to remove what others have registered on this node: from time to time, and at once after a restored
 /// backup, which can bring back old registrations.
 #[derive(Default)]
-struct Cleaning {
+struct CleanupSchedule {
     /// The time and the epoch of the last removal.
     last: Option<(Instant, u64)>,
 }
 
-impl Cleaning {
+impl CleanupSchedule {
     fn is_due(&mut self, node: &Node, catalog: &Catalog, epoch: u64, now: Instant) -> bool {
         // If another node has this name in the catalog now, the registrations belong to that node.
         let ours = catalog.node(&node.name).is_some_and(|row| row.node.id == node.id);
@@ -427,7 +427,7 @@ async fn next_restore(agent: &AgentInner, token: &Secret, mut index: u64, epoch:
 /// Keeps a copy of this node's rows in the catalog. Compares each change of them with the agent, and all once a minute.
 pub(super) async fn look(agent: Opaque<AgentInner>) {
     let mut copy: Option<CatalogSnapshot> = None;
-    let mut cleaning = Cleaning::default();
+    let mut cleaning = CleanupSchedule::default();
     let mut backoff = Backoff::new(limits::LOOK_PAUSE, limits::LOOK_INTERVAL);
     let mut tokens = agent.tokens.subscribe();
     loop {
@@ -451,10 +451,10 @@ pub(super) async fn look(agent: Opaque<AgentInner>) {
                     );
                     let extent = match &copy {
                         _ if cleaning.is_due(&agent.node, catalog, epoch, agent.world.clock.now()) => {
-                            Extent::OwnAndForeign
+                            SyncScope::OwnAndForeign
                         }
-                        Some(older) if older.epoch == epoch => Extent::ChangedSince(&older.catalog),
-                        _ => Extent::Own,
+                        Some(older) if older.epoch == epoch => SyncScope::ChangedSince(&older.catalog),
+                        _ => SyncScope::Own,
                     };
                     agent.change(|local, now| compare(local, &agent.node, agent.server, catalog, extent, now));
                     // What the token may not read seems to be missing, and is synced again after each comparison.
@@ -511,7 +511,7 @@ mod tests {
         let command =
             Command::Register(Box::new(CatalogRegistration { node: node(1), ..CatalogRegistration::default() }));
         state.apply(1, &CommandEntry::new(LogTime(0), command), &mut Vec::new());
-        let (mut own, mut other) = (Cleaning::default(), Cleaning::default());
+        let (mut own, mut other) = (CleanupSchedule::default(), CleanupSchedule::default());
         let at = |seconds: u64| Instant(seconds * 1_000_000_000);
         let due = [(0, 0), (1, 0), (2, 7), (3, 7), (61, 7), (62, 7)]
             .map(|(seconds, epoch)| own.is_due(&node(1), state.catalog(), epoch, at(seconds)));
@@ -535,7 +535,7 @@ mod tests {
         }
         let sent = define(&mut local, "new");
         for wanted in ["new", "old"] {
-            compare(&mut local, &node, false, state.catalog(), Extent::Own, now);
+            compare(&mut local, &node, false, state.catalog(), SyncScope::Own, now);
             assert_eq!(local.service("db").unwrap().service.tags, [wanted]);
             sent.iter().for_each(|item| local.synced(item));
         }
@@ -562,7 +562,7 @@ mod tests {
         let registration =
             CatalogRegistration { node: node.clone(), service: Some(service), ..CatalogRegistration::default() };
         let catalog = apply(Command::Register(registration.into()));
-        compare(&mut local, &node, false, &catalog, Extent::ChangedSince(&older), now);
+        compare(&mut local, &node, false, &catalog, SyncScope::ChangedSince(&older), now);
         assert_eq!(local.unsent(now, 9), [RegistrationId::Check("service:db".into())]);
     }
 
@@ -575,7 +575,7 @@ mod tests {
         local.register(service, crate::agent::local::DefinitionSource::Program, true, now).unwrap();
         local.unsent(now, 9).iter().for_each(|item| local.synced(item));
         let empty = Catalog::default();
-        compare(&mut local, &node, false, &empty, Extent::ChangedSince(&empty), now);
+        compare(&mut local, &node, false, &empty, SyncScope::ChangedSince(&empty), now);
         assert_eq!(local.unsent(now, 9), [RegistrationId::Node, RegistrationId::Service("db".into())]);
     }
 
@@ -591,7 +591,7 @@ mod tests {
         state.apply(1, &CommandEntry::new(LogTime(0), command), &mut Vec::new());
         for server in [true, false] {
             let mut local = LocalState::new("n".into(), Default::default());
-            compare(&mut local, &node, server, state.catalog(), Extent::OwnAndForeign, Instant(0));
+            compare(&mut local, &node, server, state.catalog(), SyncScope::OwnAndForeign, Instant(0));
             assert_eq!(local.unsent(Instant(0), 9), [RegistrationId::Check("foreign".into())]);
         }
     }

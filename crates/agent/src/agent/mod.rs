@@ -131,11 +131,11 @@ async fn sync_after_first_results(agent: Opaque<AgentInner>, timeout: Duration) 
 pub struct Agent {
     inner: Opaque<AgentInner>,
     tasks: Arc<Vec<Task<()>>>,
-    precondition: Option<Arc<Precondition>>,
+    precondition: Option<Arc<ChangePrecondition>>,
 }
 
 /// Says whether a change is allowed.
-type Precondition = dyn Fn(&LocalState) -> Result<(), RegistrationError> + Send + Sync;
+type ChangePrecondition = dyn Fn(&LocalState) -> Result<(), RegistrationError> + Send + Sync;
 
 struct AgentInner {
     world: World,

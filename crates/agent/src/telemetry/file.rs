@@ -9,7 +9,7 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 
 use super::log::timestamp;
-use crate::config::AuditLog as Settings;
+use crate::config::AuditLog;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::{File, Instant, OpenMode, ProblemKind, World};
@@ -34,7 +34,7 @@ pub struct LogFile(mpsc::Sender<LogFileJob>);
 
 struct LogFileWriter {
     world: World,
-    settings: Settings,
+    settings: AuditLog,
     kind: LogFileKind,
 }
 
@@ -51,7 +51,7 @@ struct OpenLogFile {
 impl LogFile {
     /// # Errors
     /// [`Error::Operator`] if the file cannot be written.
-    pub async fn start(world: &World, settings: Settings, kind: LogFileKind) -> Result<LogFile> {
+    pub async fn start(world: &World, settings: AuditLog, kind: LogFileKind) -> Result<LogFile> {
         let writer = LogFileWriter { world: world.clone(), settings, kind };
         let failed =
             |e| Error::io(format!("cannot write the {} {}", writer.name(), writer.settings.path.display()), &e);

@@ -34,7 +34,7 @@ pub fn find_instances(
 /// A [`ServiceEntry`](crate::api::catalog::ServiceEntry) that converts one check at a time.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Entry<'a> {
+struct LazyServiceEntry<'a> {
     node: Node,
     service: Service,
     #[serde(serialize_with = "checks")]
@@ -45,12 +45,12 @@ fn checks<S: Serializer>((catalog, row): &(&Catalog, &ServiceRow), serializer: S
     serializer.collect_seq(catalog.checks_of(&row.node_name, &row.service.id).map(|row| to_api::check(row)))
 }
 
-struct Bounded {
+struct BoundedBuffer {
     bytes: Vec<u8>,
     max_bytes: usize,
 }
 
-impl io::Write for Bounded {
+impl io::Write for BoundedBuffer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.bytes.len() + bytes.len() > self.max_bytes {
             return Err(io::ErrorKind::FileTooLarge.into());
@@ -70,9 +70,9 @@ impl io::Write for Bounded {
 pub(super) fn encode(catalog: &Catalog, rows: &[Arc<ServiceRow>], max_bytes: usize) -> Result<Vec<u8>> {
     let entries = rows.iter().filter_map(|row| {
         let node = to_api::node(catalog.node(&row.node_name)?);
-        Some(Entry { node, service: to_api::service(row), checks: (catalog, row) })
+        Some(LazyServiceEntry { node, service: to_api::service(row), checks: (catalog, row) })
     });
-    let mut json = Bounded { bytes: Vec::new(), max_bytes };
+    let mut json = BoundedBuffer { bytes: Vec::new(), max_bytes };
     serde_json::Serializer::new(&mut json).collect_seq(entries).map_err(|_| {
         Error::TooLarge(format!(
             "The instances of this query have more than {max_bytes} bytes: execute it with a limit"

@@ -128,7 +128,7 @@ struct RecordSearch<'a> {
 }
 
 /// The address of a node or a service.
-enum Endpoint {
+enum HostAddress {
     At(IpAddr),
     /// An alias for another name.
     Alias(DomainName),
@@ -273,12 +273,12 @@ impl<'a> RecordSearch<'a> {
         let (mut seen, mut records, mut alias) = (BTreeSet::new(), Vec::new(), None);
         for instance in instances {
             match endpoint_of(&instance, name, kind, self.context.translate) {
-                Some(Endpoint::At(address)) => {
+                Some(HostAddress::At(address)) => {
                     if let Some(record) = address_record(name, kind, address, ttl).filter(|_| seen.insert(address)) {
                         records.push(record);
                     }
                 }
-                Some(Endpoint::Alias(to)) => alias = alias.or(Some(to)),
+                Some(HostAddress::Alias(to)) => alias = alias.or(Some(to)),
                 None => {}
             }
             if records.len() == max_records {
@@ -286,7 +286,7 @@ impl<'a> RecordSearch<'a> {
             }
         }
         match alias {
-            Some(to) if records.is_empty() => self.reach(name, kind, Some(Endpoint::Alias(to)), ttl),
+            Some(to) if records.is_empty() => self.reach(name, kind, Some(HostAddress::Alias(to)), ttl),
             _ => records,
         }
     }
@@ -312,16 +312,18 @@ impl<'a> RecordSearch<'a> {
                 endpoint_of(&WeightedInstance { row, node, weight }, name, Rtype::SRV, self.context.translate);
             let target = match &endpoint {
                 // If the node's name is invalid in DNS, its address becomes the name.
-                Some(Endpoint::At(address)) => host
+                Some(HostAddress::At(address)) => host
                     .clone()
                     .filter(|_| !has_address)
                     .or_else(|| names::within(zone.as_slice(), &[&names::hexadecimal(*address), "addr", datacenter])),
-                Some(Endpoint::Alias(to)) => Some(to.clone()),
+                Some(HostAddress::Alias(to)) => Some(to.clone()),
                 None => None,
             };
             let Some(target) = target.filter(|target| seen.insert((target.clone(), port))) else { continue };
             let addresses = match endpoint {
-                Some(Endpoint::At(address)) => address_record(&target, Rtype::ANY, address, ttl).into_iter().collect(),
+                Some(HostAddress::At(address)) => {
+                    address_record(&target, Rtype::ANY, address, ttl).into_iter().collect()
+                }
                 _ => self.follow(&target),
             };
             let weight = u16::try_from(weight).unwrap_or(u16::MAX);
@@ -388,7 +390,7 @@ impl<'a> RecordSearch<'a> {
         for row in servers.into_iter().take(limits::DNS_NAME_SERVERS) {
             let server = names::within(zone.as_slice(), &[&row.node_name, "node", &settings.datacenter]);
             let (Some(server), Some(node)) = (server, catalog.node(&row.node_name)) else { continue };
-            if let Some(Endpoint::At(address)) = endpoint_of_node(&node.node, Rtype::ANY, self.context.translate) {
+            if let Some(HostAddress::At(address)) = endpoint_of_node(&node.node, Rtype::ANY, self.context.translate) {
                 addresses.extend(address_record(&server, Rtype::ANY, address, ttl));
             }
             names.push(record(zone, ttl, Ns::new(server).into()));
@@ -411,10 +413,10 @@ impl<'a> RecordSearch<'a> {
     }
 
     /// The records that lead from a name to an address.
-    fn reach(&mut self, name: &DomainName, kind: Rtype, endpoint: Option<Endpoint>, ttl: u32) -> Vec<DnsRecord> {
+    fn reach(&mut self, name: &DomainName, kind: Rtype, endpoint: Option<HostAddress>, ttl: u32) -> Vec<DnsRecord> {
         match endpoint {
-            Some(Endpoint::At(address)) => address_record(name, kind, address, ttl).into_iter().collect(),
-            Some(Endpoint::Alias(to)) => {
+            Some(HostAddress::At(address)) => address_record(name, kind, address, ttl).into_iter().collect(),
+            Some(HostAddress::Alias(to)) => {
                 let mut records = vec![record(name, ttl, Cname::new(to.clone()).into())];
                 records.extend(if kind == Rtype::CNAME { Vec::new() } else { self.follow(&to) });
                 records
@@ -484,7 +486,7 @@ fn instance<'a>(catalog: &'a Catalog, row: &'a ServiceRow, worst: CheckStatus) -
 }
 
 /// The address of an instance, or else of its node.
-fn endpoint_of(instance: &WeightedInstance<'_>, name: &DomainName, kind: Rtype, wan: bool) -> Option<Endpoint> {
+fn endpoint_of(instance: &WeightedInstance<'_>, name: &DomainName, kind: Rtype, wan: bool) -> Option<HostAddress> {
     own_address(instance.row, name, kind, wan)
         .map_or_else(|| endpoint_of_node(instance.node, kind, wan), parse_endpoint)
 }
@@ -494,11 +496,11 @@ fn own_address<'a>(row: &'a ServiceRow, name: &DomainName, kind: Rtype, wan: boo
     let service = &row.service;
     let address =
         tagged(kind, wan, |tag| Some(&service.tagged_addresses.get(tag)?.address)).unwrap_or(&service.address);
-    let is_loop = matches!(parse_endpoint(address), Some(Endpoint::Alias(to)) if to == *name);
+    let is_loop = matches!(parse_endpoint(address), Some(HostAddress::Alias(to)) if to == *name);
     (!address.is_empty() && !is_loop).then_some(address)
 }
 
-fn endpoint_of_node(node: &Node, kind: Rtype, wan: bool) -> Option<Endpoint> {
+fn endpoint_of_node(node: &Node, kind: Rtype, wan: bool) -> Option<HostAddress> {
     parse_endpoint(tagged(kind, wan, |tag| node.tagged_addresses.get(tag)).unwrap_or(&node.address))
 }
 
@@ -517,8 +519,8 @@ fn tagged<'a>(kind: Rtype, wan: bool, get: impl Fn(&str) -> Option<&'a String>) 
     get("wan").filter(fits).or_else(|| of_wan.and_then(get)).or_else(|| get("wan")).or_else(|| of_lan.and_then(get))
 }
 
-fn parse_endpoint(text: &str) -> Option<Endpoint> {
-    text.parse().ok().map(Endpoint::At).or_else(|| names::absolute(text).map(Endpoint::Alias))
+fn parse_endpoint(text: &str) -> Option<HostAddress> {
+    text.parse().ok().map(HostAddress::At).or_else(|| names::absolute(text).map(HostAddress::Alias))
 }
 
 /// The metadata of a node as `TXT` records: `key=value` (RFC 1464). If the key begins with `rfc1035-`, only the value.

@@ -27,10 +27,10 @@ pub(super) struct PresentedIdentity {
 pub(super) struct PortAuthenticators {
     world: World,
     pub hosts: HostTrustStore,
-    inner: Mutex<Inner>,
+    inner: Mutex<AuthenticatorsInner>,
 }
 
-struct Inner {
+struct AuthenticatorsInner {
     presented: Arc<PresentedIdentity>,
     /// Those of the port for servers and of gossip. `None` until the node has made them.
     ports: Option<[PeerAuthenticator; 2]>,
@@ -42,7 +42,7 @@ impl PortAuthenticators {
         PortAuthenticators {
             world: world.clone(),
             hosts,
-            inner: Mutex::new(Inner { presented: presented.into(), ports: None, wan: None }),
+            inner: Mutex::new(AuthenticatorsInner { presented: presented.into(), ports: None, wan: None }),
         }
     }
 
@@ -63,7 +63,7 @@ impl PortAuthenticators {
     }
 
     /// Gossip trusts no CA, so without a roll it could verify no host's certificate.
-    fn change(&self, change: impl FnOnce(&mut Inner)) -> Result<()> {
+    fn change(&self, change: impl FnOnce(&mut AuthenticatorsInner)) -> Result<()> {
         let mut inner = self.inner.locked();
         change(&mut inner);
         if let Some(in_place) = &inner.presented.in_place {
@@ -79,7 +79,7 @@ impl PortAuthenticators {
     }
 
     /// All ports use the host's key from its enrollment on, so that the start of the roll ends no connection of a host.
-    fn apply_in_place(&self, inner: &Inner, in_place: &InPlace) -> Result<()> {
+    fn apply_in_place(&self, inner: &AuthenticatorsInner, in_place: &InPlace) -> Result<()> {
         let has_roll = self.hosts.roll().is_some();
         if !has_roll && in_place.ca.is_none() {
             return Ok(());
@@ -117,9 +117,9 @@ impl StateViewObserver for PortAuthenticators {
 }
 
 /// Lets the server of a fork invite the client agents of its original.
-pub(crate) struct Inviter(pub(super) Arc<PortAuthenticators>);
+pub(crate) struct ForkInviter(pub(super) Arc<PortAuthenticators>);
 
-impl Inviter {
+impl ForkInviter {
     /// `host` is a gossip address.
     pub async fn invite(&self, host: SocketAddr, servers: &[SocketAddr]) {
         if let Err(error) = invite_host(&self.0.world, &self.0.presented().certificate, host, servers).await {

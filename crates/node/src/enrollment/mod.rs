@@ -22,7 +22,7 @@ mod messages;
 mod names;
 mod rivals;
 
-pub(crate) use authenticators::Inviter;
+pub(crate) use authenticators::ForkInviter;
 pub(crate) use host::{ADMIN_ENV, FORMER_CREDENTIALS, HostEnrollment};
 pub(crate) use leader::{LeaderDuty, while_leading};
 pub(crate) use names::server_name;

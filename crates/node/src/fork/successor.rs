@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use quorate_base::probe;
 
-use crate::enrollment::{Inviter, LeaderDuty, while_leading};
+use crate::enrollment::{ForkInviter, LeaderDuty, while_leading};
 use crate::error::Result;
 use crate::gossip::successor::set_declared;
 use crate::gossip::{Gossip, GossipMember, MemberStatus};
@@ -26,13 +26,13 @@ pub(crate) struct SuccessorAnnouncer {
     gossip: Gossip,
     wan: Wan,
     /// `None` without join tokens.
-    inviter: Option<Inviter>,
+    inviter: Option<ForkInviter>,
     /// The last address that was called. Each step continues behind it.
     cursor: Option<SocketAddr>,
 }
 
 /// Runs on every server until it is dropped.
-pub(crate) async fn run(store: Store, gossip: Gossip, wan: Wan, inviter: Option<Inviter>) {
+pub(crate) async fn run(store: Store, gossip: Gossip, wan: Wan, inviter: Option<ForkInviter>) {
     while !store.read_local(|state| ForkView::of(state).is_declared()) {
         store.world().sleep(limits::SUCCESSOR_POLL).await;
     }

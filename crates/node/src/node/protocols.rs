@@ -11,7 +11,7 @@ use super::certificate_files::CertificateFiles;
 use super::monitor::ProblemMonitor;
 use super::protection::NodeSecurity;
 use super::server::{self, RunningServer};
-use super::service::Handlers;
+use super::service::AgentRequestHandlers;
 use super::unsafe_settings::ExposedPort;
 use super::{Node, TaskStopper, access_control, defined, details, mesh, pool, settings, worker_threads};
 use crate::agent::watches::{self, AgentWatches};
@@ -36,7 +36,7 @@ use crate::world::{Lock, Pool, World};
 use crate::{backup, dns, etcd, fork, http, limits, zookeeper};
 
 /// A node that takes part in its cluster, and serves no client yet.
-pub(super) struct Joined {
+pub(super) struct JoinedNode {
     /// With the disk of the machine, even if the node's data is in memory.
     pub machine: World,
     pub identity: LocalNodeInfo,
@@ -52,8 +52,13 @@ pub(super) struct Joined {
 }
 
 /// No connection is accepted until the sender of `opened` is dropped.
-pub(super) async fn start(world: World, config: Config, joined: Joined, opened: watch::Receiver<()>) -> Result<Node> {
-    let Joined { machine, identity, data, server, gossip, wan, ui, audit, protection, mut host, lock } = joined;
+pub(super) async fn start(
+    world: World,
+    config: Config,
+    joined: JoinedNode,
+    opened: watch::Receiver<()>,
+) -> Result<Node> {
+    let JoinedNode { machine, identity, data, server, gossip, wan, ui, audit, protection, mut host, lock } = joined;
     let hosts = host.as_ref().map(|host| host.hosts());
     let (world, config, store) = (&world, &config, server.as_ref().map(|server| &server.store));
     let spawn = |task: BoxFuture<'static, ()>| TaskStopper(world.spawn(task));
@@ -139,7 +144,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     )
     .await?;
     if let Some((server, (store, sync))) = server.as_ref().zip(sync) {
-        server.service.open(Handlers { context: context.clone(), store, http: http.forwarded(), sync });
+        server.service.open(AgentRequestHandlers { context: context.clone(), store, http: http.forwarded(), sync });
         server.admit_by_memory(&context.budgets);
     }
     if let Some(host) = &mut host {

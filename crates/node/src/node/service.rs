@@ -28,7 +28,7 @@ pub(super) struct ServerRpcService {
     dns_settings: Arc<dns::DnsSettingsCache>,
     supported_version: u8,
     pub(super) raft: raft::RaftRpcService,
-    handlers: Arc<OnceLock<Handlers>>,
+    handlers: Arc<OnceLock<AgentRequestHandlers>>,
     pub(super) streams: AgentStreams,
     pub(super) gossip_port: Arc<OnceLock<u16>>,
     pub(super) wan: Arc<OnceLock<WeakWan>>,
@@ -37,7 +37,7 @@ pub(super) struct ServerRpcService {
 }
 
 /// What serves client agents.
-pub(super) struct Handlers {
+pub(super) struct AgentRequestHandlers {
     pub context: Arc<ProtocolContext>,
     pub store: AuthorizedStore,
     pub http: ForwardedRequestHandler,
@@ -62,11 +62,11 @@ impl ServerRpcService {
     }
 
     /// Begins to serve client agents.
-    pub(super) fn open(&self, handlers: Handlers) {
+    pub(super) fn open(&self, handlers: AgentRequestHandlers) {
         let _ = self.handlers.set(handlers);
     }
 
-    pub(super) fn handlers(&self) -> Result<&Handlers> {
+    pub(super) fn handlers(&self) -> Result<&AgentRequestHandlers> {
         self.handlers.get().ok_or_else(starting)
     }
 
@@ -179,8 +179,8 @@ impl ServerRpcService {
     }
 }
 
-async fn handle_forwarded(handlers: Arc<OnceLock<Handlers>>, request: Request<Body>) -> Response<Body> {
-    let Some(Handlers { store, http, .. }) = handlers.get() else {
+async fn handle_forwarded(handlers: Arc<OnceLock<AgentRequestHandlers>>, request: Request<Body>) -> Response<Body> {
+    let Some(AgentRequestHandlers { store, http, .. }) = handlers.get() else {
         return Box::pin(ForwardedRequestHandler::default().handle(request)).await;
     };
     let handler = |request| match forward::probe_response(store.unchecked(), &request) {

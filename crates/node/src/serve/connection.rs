@@ -21,7 +21,7 @@ use tokio::sync::watch;
 
 use super::body::holding;
 use super::browser::HostCheck;
-use super::idle_deadline::{IdleDeadline, Watched};
+use super::idle_deadline::{IdleDeadline, IdleTrackedStream};
 use super::rejections::ExceededLimit;
 use super::{BacklogTrackedStream, IncomingConnection, ProtocolPort, Response, http2};
 use crate::budget::BudgetConnection;
@@ -178,7 +178,7 @@ pub(crate) async fn serve_connection<R: RequestHandler>(
             Ok::<_, Infallible>(holding(response, guard))
         })
     });
-    let stream = TokioIo::new(Watched::new(stream, idle_deadline.clone()));
+    let stream = TokioIo::new(IdleTrackedStream::new(stream, idle_deadline.clone()));
     let connection = http1::Builder::new()
         // The router writes it, with the clock of the world.
         .auto_date_header(false)

@@ -131,7 +131,7 @@ impl Drop for ResponseGuard {
 
 /// A stream that tells its [`IdleDeadline`] when bytes move. It supports vectored writes, so that the head and the body
 /// of a response leave in one system call.
-pub struct Watched {
+pub struct IdleTrackedStream {
     stream: BoxStream,
     idle_deadline: Arc<IdleDeadline>,
     line: RequestLine,
@@ -140,14 +140,14 @@ pub struct Watched {
     is_closed: bool,
 }
 
-impl Watched {
+impl IdleTrackedStream {
     /// Wraps a stream.
     pub fn new(stream: BoxStream, idle_deadline: Arc<IdleDeadline>) -> Self {
-        Watched { stream, idle_deadline, line: RequestLine::default(), has_read: false, is_closed: false }
+        IdleTrackedStream { stream, idle_deadline, line: RequestLine::default(), has_read: false, is_closed: false }
     }
 }
 
-impl AsyncRead for Watched {
+impl AsyncRead for IdleTrackedStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let (this, before) = (&mut *self, buffer.filled().len());
         if this.line.drain(buffer) {
@@ -172,7 +172,7 @@ impl AsyncRead for Watched {
     }
 }
 
-impl AsyncWrite for Watched {
+impl AsyncWrite for IdleTrackedStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
         self.idle_deadline.note_write(written)

@@ -110,7 +110,7 @@ impl LocalState {
     }
 
     /// Takes the items that are due, about `max` of them. A service comes with its checks, so that nobody sees it
-    /// without them. If sending fails, call [`schedule_sync`](Local::tell) again.
+    /// without them. If sending fails, call [`schedule_sync`](LocalState::schedule_sync) again.
     pub fn unsent(&mut self, now: Instant, max: usize) -> Vec<RegistrationId> {
         // Each item is copied several times on its way, so many large ones would double the memory of an agent.
         let (mut taken, mut bytes) = (Vec::new(), 0);

@@ -29,7 +29,7 @@ use quorate_base::probe;
 use uuid::Uuid;
 
 use self::credentials::HostCredentials;
-use super::authenticators::{Inviter, PortAuthenticators};
+use super::authenticators::{ForkInviter, PortAuthenticators};
 use super::datacenters::OtherDatacenters;
 use super::issuer::CredentialIssuer;
 use super::rivals::OriginalClusterClient;
@@ -158,8 +158,8 @@ impl HostEnrollment {
         self.update(|credentials| credentials.servers.clear()).await
     }
 
-    pub fn inviter(&self) -> Inviter {
-        Inviter(self.authenticators.clone())
+    pub fn inviter(&self) -> ForkInviter {
+        ForkInviter(self.authenticators.clone())
     }
 
     pub fn original_check(&self, store: &Store) -> Box<dyn OriginalCheck> {

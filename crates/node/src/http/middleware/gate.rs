@@ -3,7 +3,7 @@
 //! 1. It reads the parameters. A read ignores those that its route does not declare, and a write refuses them.
 //! 2. It refuses a request for a target that the route cannot act on, such as a peer ([`target`]), or with a fence that
 //!    it cannot honour ([`fence`]).
-//! 3. It finds out who may respond ([`By`]). A client agent has no data, so it sends the whole request to a server,
+//! 3. It finds out who may respond (`ServedBy`). A client agent has no data, so it sends the whole request to a server,
 //!    also if the response waits or never ends. Clients that wait for the same change share one request or a view, and
 //!    `?cached` is served from a cache (`carry`).
 //! 4. It builds the [`Caller`], with the token from the request, or else the agent's default token, and with the fence.

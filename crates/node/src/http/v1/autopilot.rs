@@ -18,7 +18,7 @@ use crate::http::server::reply::{self, HttpError};
 use crate::http::{HandlerResult, ServerCall};
 use crate::limits;
 use crate::state::catalog::Node;
-use crate::state::{AutopilotConfig, AutopilotRow, Command, State as Data};
+use crate::state::{AutopilotConfig, AutopilotRow, Command, State as ClusterState};
 use crate::store::{ReadOptions, ServerHealthEntry};
 
 pub static ROUTES: &[HttpRoute] = &[
@@ -66,7 +66,7 @@ pub static ROUTES: &[HttpRoute] = &[
 
 /// `GET /v1/operator/autopilot/configuration`
 pub async fn configuration(call: ServerCall) -> HandlerResult {
-    let look = |state: &Data, _: &Authorizer| Ok(state.autopilot().config().map(to_api).unwrap_or_default());
+    let look = |state: &ClusterState, _: &Authorizer| Ok(state.autopilot().config().map(to_api).unwrap_or_default());
     let response = call.read_once(&call.query.freshness()?, look).await?;
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&response.value, call.style())))
 }
@@ -94,7 +94,7 @@ pub async fn configure(call: ServerCall, body: Body) -> HandlerResult {
     let mut config = meant(&body::json(&call, &body, Unknown::Refused)?).map_err(HttpError::bad_request)?;
     // Any other setting that is left out gets its default. This one protects the quorum, so it stays.
     if !body::has_field(&body, "MinQuorum") {
-        let present = |state: &Data| state.autopilot().config().map_or(0, |row| row.config.min_quorum);
+        let present = |state: &ClusterState| state.autopilot().config().map_or(0, |row| row.config.min_quorum);
         config.min_quorum =
             call.store.unchecked().read_once(&ReadOptions::default(), present).await?.value.unwrap_or(0);
     }

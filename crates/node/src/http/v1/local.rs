@@ -9,7 +9,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use serde::de::DeserializeOwned;
 use twox_hash::XxHash3_128;
 
-use super::local_permissions::{LocalAuthorizer, Owner};
+use super::local_permissions::{LocalAuthorizer, RegistrationOwner};
 use crate::acl::{AccessLevel, AclResource, Authorizer, PermissionDenied};
 use crate::agent::Agent;
 use crate::agent::local::{LocalState, NODE_MAINTENANCE, OwnCheck, OwnService, RegistrationError, SERVICE_MAINTENANCE};
@@ -277,7 +277,7 @@ pub async fn register(call: HttpCall, body: Body) -> HandlerResult {
 /// `PUT /v1/agent/service/deregister/:id`
 pub async fn deregister(call: HttpCall) -> HandlerResult {
     let id = named(&call, "/v1/agent/service/deregister/", "service ID")?;
-    let authorized = demand(&call, Owner::Service(id.clone())).await?;
+    let authorized = demand(&call, RegistrationOwner::Service(id.clone())).await?;
     authorized.respond(authorized.agent.deregister(&id).await)
 }
 
@@ -297,7 +297,8 @@ async fn maintain(call: &HttpCall, service: Option<&str>) -> HandlerResult {
     if query.bytes("enable").is_none() {
         return Err(HttpError::bad_request("Missing value for enable: use true or false"));
     }
-    let authorized = demand(call, service.map_or(Owner::Node, |id| Owner::Service(id.into()))).await?;
+    let authorized =
+        demand(call, service.map_or(RegistrationOwner::Node, |id| RegistrationOwner::Service(id.into()))).await?;
     let reason = query.text("reason").unwrap_or_default();
     let reason = query.switch("enable")?.then_some(&*reason);
     authorized.respond(authorized.agent.maintain_with(service, reason, call.caller.token().into()).await)
@@ -316,7 +317,7 @@ pub async fn register_check(call: HttpCall, body: Body) -> HandlerResult {
 /// `PUT /v1/agent/check/deregister/:id`
 pub async fn deregister_check(call: HttpCall) -> HandlerResult {
     let id = named(&call, "/v1/agent/check/deregister/", "check ID")?;
-    let authorized = demand(&call, Owner::Check(id.clone())).await?;
+    let authorized = demand(&call, RegistrationOwner::Check(id.clone())).await?;
     authorized.respond(authorized.agent.deregister_check(&id).await)
 }
 
@@ -337,7 +338,7 @@ pub async fn fail(call: HttpCall) -> HandlerResult {
 
 async fn report(call: &HttpCall, route: &str, status: CheckStatus) -> HandlerResult {
     let (query, id) = (&call.query, named(call, route, "check ID")?);
-    let authorized = demand(call, Owner::Check(id.clone())).await?;
+    let authorized = demand(call, RegistrationOwner::Check(id.clone())).await?;
     let note = query.text("note").unwrap_or_default();
     authorized.respond(authorized.agent.report(&id, status, &note).await)
 }
@@ -346,7 +347,7 @@ async fn report(call: &HttpCall, route: &str, status: CheckStatus) -> HandlerRes
 pub async fn update(call: HttpCall, body: Body) -> HandlerResult {
     let id = named(&call, "/v1/agent/check/update/", "check ID")?;
     let CheckUpdate { status, output } = read(&call, body).await?;
-    let authorized = demand(&call, Owner::Check(id.clone())).await?;
+    let authorized = demand(&call, RegistrationOwner::Check(id.clone())).await?;
     let known = to_api::status_named(&status);
     let status = known.ok_or_else(|| {
         HttpError::bad_request(format!("Invalid check status {status:?}: use passing, warning or critical"))
@@ -461,7 +462,7 @@ fn service_of(context: &HttpContext, own: &OwnService) -> AgentService {
 }
 
 /// Checks the client's permission to something of this node. If that does not exist, the handler says so.
-async fn demand(call: &HttpCall, owner: Owner) -> Result<AuthorizedAgent, HttpError> {
+async fn demand(call: &HttpCall, owner: RegistrationOwner) -> Result<AuthorizedAgent, HttpError> {
     authorize(call, move |authorizer| authorizer.item(&owner, AccessLevel::Write)).await
 }
 

@@ -19,7 +19,7 @@ pub(crate) struct LocalAuthorizer<'a> {
 }
 
 /// Whose permission a client needs to change something of this node.
-pub(crate) enum Owner {
+pub(crate) enum RegistrationOwner {
     /// That of the node.
     Node,
     /// That of the service with this id.
@@ -30,11 +30,11 @@ pub(crate) enum Owner {
 
 impl LocalAuthorizer<'_> {
     /// What does not exist needs no permission.
-    pub fn item(&self, owner: &Owner, wanted: AccessLevel) -> Result<(), PermissionDenied> {
+    pub fn item(&self, owner: &RegistrationOwner, wanted: AccessLevel) -> Result<(), PermissionDenied> {
         let service = match owner {
-            Owner::Node => Some(""),
-            Owner::Service(id) => self.local.service(id).map(|own| &*own.service.name),
-            Owner::Check(id) => self.local.check(id).map(|own| &*own.check.service_name),
+            RegistrationOwner::Node => Some(""),
+            RegistrationOwner::Service(id) => self.local.service(id).map(|own| &*own.service.name),
+            RegistrationOwner::Check(id) => self.local.check(id).map(|own| &*own.check.service_name),
         };
         service.map_or(Ok(()), |name| self.owner(Some(name).filter(|name| !name.is_empty()), wanted))
     }
