@@ -280,7 +280,7 @@ impl SyncBatch {
 }
 
 /// Sends all changes to the cluster at once, and repeats what fails.
-pub(super) async fn schedule_sync(agent: Opaque<AgentInner>) {
+pub(super) async fn sync_changes(agent: Opaque<AgentInner>) {
     let (mut changes, mut tokens) = (agent.changes.subscribe(), agent.tokens.subscribe());
     // Items that the cluster did not get. Until it has them, callers that wait for their changes keep waiting.
     let mut owed = BTreeSet::new();

@@ -12,8 +12,8 @@ use crate::opaque::Opaque;
 use crate::world::{Instant, ProblemKind};
 
 /// Runs until the agent stops.
-pub(super) async fn schedule_sync(agent: Opaque<AgentInner>, gossip: Gossip) {
-    let mut synced: Option<(Coordinate, Instant)> = None;
+pub(super) async fn send_updates(agent: Opaque<AgentInner>, gossip: Gossip) {
+    let mut last_sent: Option<(Coordinate, Instant)> = None;
     loop {
         // The more agents there are, the less often each sends, so that the load of the leader does not grow.
         let interval = Duration::from_secs(gossip.members().len() as u64 / limits::COORDINATES_PER_SECOND);
@@ -23,11 +23,11 @@ pub(super) async fn schedule_sync(agent: Opaque<AgentInner>, gossip: Gossip) {
         let (Some(at), now) = (gossip.coordinate(), agent.world.clock.now()) else { continue };
         let old =
             |(said, when): (Coordinate, Instant)| at.has_moved(&said) || now.since(when) >= limits::COORDINATE_REFRESH;
-        if synced.is_none_or(old) {
+        if last_sent.is_none_or(old) {
             let token = Credential::AGENT.resolve(&agent.tokens);
             match agent.servers.update_coordinate(&agent.node.name, at, &token).await {
                 Ok(()) => {
-                    synced = Some((at, now));
+                    last_sent = Some((at, now));
                     agent.world.problems().resolve(ProblemKind::SyncRefused, "coordinate");
                 }
                 Err(SyncError::Denied(reason)) => {

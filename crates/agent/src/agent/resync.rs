@@ -3,7 +3,7 @@
 
 use tokio::sync::watch;
 
-use super::{AgentInner, schedule_sync};
+use super::{AgentInner, anti_entropy};
 use crate::opaque::Opaque;
 
 pub(super) async fn run(agent: Opaque<AgentInner>, cluster_changes: Option<watch::Receiver<()>>) {

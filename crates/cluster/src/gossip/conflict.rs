@@ -1,7 +1,7 @@
 //! Two hosts with one node id, as after a disk was cloned. The host that joined first keeps the id.
 //!
 //! A known id at a new address is either a host that has moved or a second host. Only a probe of the old address can
-//! tell. The other members keep the old info while it answers. The two hosts compare their [`Claim`]s, and the second
+//! tell. The other members keep the old info while it responds. The two hosts compare their [`Claim`]s, and the second
 //! one withdraws: it forgets all members. Without a known server it cannot change the catalog.
 
 use foca::Identity as _;

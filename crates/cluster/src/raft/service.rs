@@ -293,10 +293,12 @@ fn requests(
         // The leader notices a lost stream and opens a new one.
         let body = incoming.receive().await.ok().flatten()?;
         let request = message::decode::<AppendRequest>(&body).and_then(|append| {
-            let told = append.leader_progress();
+            let leader_progress = append.leader_progress();
             let request = append.check(peer)?;
-            pending.locked().push_back(PendingAppend { progress: told, has_entries: !request.entries.is_empty() });
-            raft.inner.links.terms.believe(&request.vote).map(|()| (request, told.1))
+            pending
+                .locked()
+                .push_back(PendingAppend { progress: leader_progress, has_entries: !request.entries.is_empty() });
+            raft.inner.links.terms.believe(&request.vote).map(|()| (request, leader_progress.1))
         });
         match request {
             Ok((request, progress)) => {

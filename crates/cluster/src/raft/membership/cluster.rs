@@ -1,7 +1,7 @@
 //! The two ids in a server's data directory: its own, and that of its cluster.
 //!
-//! The server that bootstraps a cluster creates the cluster's id. Every other server gets it from the answer to its
-//! request to join, or from the first member that sends it a message. It stores the id before it answers. From then on
+//! The server that bootstraps a cluster creates the cluster's id. Every other server gets it from the response to its
+//! request to join, or from the first member that sends it a message. It stores the id before it responds. From then on
 //! it talks to no other cluster. So two clusters can never mix.
 //!
 //! A server that has left the cluster keeps the id, because its log can still name it as a member.

@@ -1,6 +1,6 @@
 //! Several datacenters by join token. Each is a cluster of its own, with its own roll and CA.
 //!
-//! A server with the token of a new datacenter applies at the primary one (`host/bootstrap.rs`, answered by
+//! A server with the token of a new datacenter applies at the primary one (`host/bootstrap.rs`, handled by
 //! `admission.rs`). The first such server creates the datacenter, and the others are referred to it. From then on, each
 //! leader reports its roll and the gossip keys to all other datacenters (`reports.rs`). Both exchanges are enrollments:
 //! they need only host keys, so they also work after any time apart. `following.rs` decides when the fork of a
