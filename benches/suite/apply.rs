@@ -84,7 +84,7 @@ fn changes(c: &mut Criterion) {
 
 /// The index and the next key of a prefix, which lists and blocking queries read first. The cost must depend on the
 /// depth of the tree.
-fn look(c: &mut Criterion) {
+fn newest_under_prefix(c: &mut Criterion) {
     let mut group = c.benchmark_group("read/prefix");
     for keys in [1_000u64, 1_000_000] {
         let state = LazyCell::new(|| filled(keys, &Bytes::from(vec![0; 256])));
@@ -100,4 +100,4 @@ fn look(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(benches, overwrite, changes, look);
+criterion_group!(benches, overwrite, changes, newest_under_prefix);

@@ -128,7 +128,7 @@ impl Witness {
         for server in &servers {
             let mut turn = Turn::default();
             for key in &keys {
-                wait_until("every key to be read back", || shared.look(&mut turn, *server, key));
+                wait_until("every key to be read back", || shared.read_and_check(&mut turn, *server, key));
             }
         }
         let wrong = shared.wrong.lock().unwrap();
@@ -169,7 +169,7 @@ impl Shared {
     }
 
     /// Reads a key and checks the response. Returns `false` without a response.
-    fn look(&self, turn: &mut Turn, server: SocketAddr, key: &Register) -> bool {
+    fn read_and_check(&self, turn: &mut Turn, server: SocketAddr, key: &Register) -> bool {
         let (min, index) = (key.known.load(SeqCst), key.index.load(SeqCst));
         let Some(response) = turn.request(server, "GET", &format!("{}?raw", key.path), b"") else { return false };
         let number = match response.status {
@@ -224,7 +224,7 @@ fn write(shared: &Shared, number: usize) {
             drop(acknowledged);
             // Reads after every second write. Another write would hide that this one was lost.
             if next.is_multiple_of(2) {
-                shared.look(&mut turn, shared.after(server), &key);
+                shared.read_and_check(&mut turn, shared.after(server), &key);
             }
         } else {
             generation += 1;
@@ -249,7 +249,7 @@ fn read(shared: &Shared, number: usize) {
             _ => None,
         };
         let key = key.unwrap_or_else(|| shared.current[round % shared.current.len()].lock().unwrap().clone());
-        shared.look(&mut turn, to, &key);
+        shared.read_and_check(&mut turn, to, &key);
         if round % 16 == 0 {
             shared.list(&mut turn, to);
         }

@@ -60,7 +60,7 @@ pub const RECURSOR_TIMEOUT: Duration = Duration::from_secs(2);
 /// User-facing: TCP connections of all DNS clients together. Only long responses need TCP.
 pub const DNS_CONNECTIONS: usize = 1_024;
 /// Timeout of a DNS lookup that a client agent forwards to a server. Resolvers retry after five seconds.
-pub const DNS_LOOK: Duration = Duration::from_secs(2);
+pub const DNS_FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
 
 // --- Logging ---------------------------------------------------------------------------------------------------------
 
@@ -242,9 +242,9 @@ pub const SYNC_RETRY: Duration = Duration::from_secs(1);
 /// Pause before an agent retries a write to the catalog that was refused.
 pub const REFUSED_AGAIN: Duration = Duration::from_secs(15);
 /// How often an agent compares the catalog with its own services and checks, even if nothing seems to have changed.
-pub const LOOK_INTERVAL: Duration = Duration::from_secs(60);
+pub const FULL_SYNC_INTERVAL: Duration = Duration::from_secs(60);
 /// Shortest pause between two comparisons of the catalog with an agent's services and checks.
-pub const LOOK_PAUSE: Duration = Duration::from_secs(1);
+pub const COMPARISON_PAUSE: Duration = Duration::from_secs(1);
 /// How long a registration request waits for the catalog to be updated. After that, the agent responds and continues in
 /// the background.
 pub const SYNC_WAIT: Duration = Duration::from_secs(2);
@@ -316,7 +316,7 @@ pub(crate) const RELAY_POLL: Duration = Duration::from_millis(500);
 pub(crate) const SERVER_SLOW: Duration = Duration::from_secs(1);
 /// If a probe of a server takes longer, the server is treated as down. A DNS lookup would time out too, so lookups that
 /// have another source do not wait for this server.
-pub(crate) const SERVER_DOWN: Duration = DNS_LOOK;
+pub(crate) const SERVER_DOWN: Duration = DNS_FORWARD_TIMEOUT;
 /// If a server crashes while it handles a request with a larger body, the request is not retried on another server.
 /// Parsing can take 1 KiB of memory per byte, so the request may be the cause.
 pub(crate) const COSTLY_BODY: usize = 64 * KIB;
@@ -402,8 +402,8 @@ pub(crate) const WAN_JOIN: Duration = Duration::from_secs(5);
 pub(crate) const WAN_UPKEEP: Duration = Duration::from_millis(500);
 /// Pause between two attempts to bring the same server into the WAN pool.
 pub(crate) const WAN_FLOOD_PAUSE: Duration = Duration::from_secs(5);
-/// How long a prepared query waits for one datacenter before it fails over to the next. Below [`DNS_LOOK`], to leave
-/// time for that.
+/// How long a prepared query waits for one datacenter before it fails over to the next. Below [`DNS_FORWARD_TIMEOUT`],
+/// to leave time for that.
 pub const WAN_FAILOVER: Duration = Duration::from_millis(1_500);
 /// Timeout for another datacenter to collect the gossip encryption keys of all its agents.
 pub(crate) const WAN_KEYRING: Duration = Duration::from_secs(30);

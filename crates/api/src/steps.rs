@@ -12,7 +12,7 @@ use quorate_base::visits;
 
 /// So many steps take about as long as the visit of a row.
 const VISIT_STEPS: u64 = 64;
-/// The steps between two looks at the flag that cancels the work.
+/// The steps between two checks of the flag that cancels the work.
 pub(crate) const CANCEL_STEPS: u64 = 1 << 16;
 
 thread_local! {

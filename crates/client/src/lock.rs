@@ -95,7 +95,7 @@ impl Lock {
     /// because the other waiters of this host can have all that the agent allows.
     async fn take(&self, session: Uuid, contest: &Contest<'_>) -> Result<Option<(HeldLock, Http)>> {
         let mut http = self.http.another();
-        self.look(&http, contest).await?;
+        self.read_key(&http, contest).await?;
         loop {
             let turn;
             (turn, http) = wait_in_queue(http, &self.key, session, contest).await?;
@@ -114,7 +114,7 @@ impl Lock {
     /// Writes the value and Consul's flags into a granted key. Returns `None` if the session has lost the key since.
     async fn mark(&self, http: &Http, session: Uuid, fence: u64, contest: &Contest<'_>) -> Result<Option<HeldLock>> {
         loop {
-            let pair = self.look(http, contest).await?;
+            let pair = self.read_key(http, contest).await?;
             let Some(pair) = pair.filter(|pair| pair.session == Some(session.to_string())) else { return Ok(None) };
             let value = self.value.clone().unwrap_or_else(|| pair.value.clone());
             if pair.flags == LOCK_FLAGS && value == pair.value {
@@ -132,7 +132,7 @@ impl Lock {
     }
 
     /// The key, if it can be a lock.
-    async fn look(&self, http: &Http, contest: &Contest<'_>) -> Result<Option<Pair>> {
+    async fn read_key(&self, http: &Http, contest: &Contest<'_>) -> Result<Option<Pair>> {
         let options = ReadOptions { consistency: Consistency::Consistent, ..ReadOptions::default() };
         let get = || http.kv_get(&self.key, &options);
         self.check(persist(self.http.world(), contest.last_try(), get).await?.data)

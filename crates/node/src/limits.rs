@@ -184,7 +184,8 @@ pub const DNS_ALIASES: usize = 8;
 pub const DNS_ALIAS_RECORDS: usize = 32;
 /// User-facing: UDP queries that can wait for a recursor or for the leader. Further queries are dropped.
 pub const DNS_PENDING: usize = 1_024;
-/// How long a lagging server waits for another server's DNS response before it uses its own data. Half of [`DNS_LOOK`].
+/// How long a lagging server waits for another server's DNS response before it uses its own data. Half of
+/// [`DNS_FORWARD_TIMEOUT`].
 pub(crate) const DNS_RELAY_TIMEOUT: Duration = Duration::from_secs(1);
 /// Queries that can wait for a recursor. Further queries fail at once, which leaves capacity for quorate's own zones.
 pub(crate) const DNS_RECURSIONS: usize = DNS_PENDING * 3 / 4;

@@ -25,7 +25,7 @@ const THIN: f64 = 13.0;
 const LEFT: f64 = 90.0;
 /// Room after the end of time, for the labels of the last faults.
 const RIGHT: f64 = 280.0;
-/// How long a server's last word counts: longer than between two looks of the observer.
+/// How long a server's last word counts: longer than between two polls of the observer.
 const FRESH: Duration = Duration::from_millis(900);
 
 const STYLE: &str = "

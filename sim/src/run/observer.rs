@@ -28,7 +28,7 @@ use crate::workload::{
 };
 use crate::world::hold;
 
-/// Between two looks.
+/// Between two polls.
 const INTERVAL: Duration = Duration::from_millis(300);
 /// How long a server may take to respond to a look.
 const TIMEOUT: Duration = Duration::from_millis(2_000);
@@ -123,7 +123,7 @@ async fn come_together(world: &World, shared: &SharedRunState, servers: &[Arc<Si
             if !server.is_member() {
                 continue;
             }
-            let view = look(line, server).await;
+            let view = poll(line, server).await;
             if let Some(view) = &view {
                 all_vote(view, shared, servers);
             }
@@ -307,7 +307,7 @@ struct AgentSelfBody {
 }
 
 /// What a server says about itself. A response that was under way while the server was started again is of nobody.
-async fn look(line: &mut Http, server: &SimNode) -> Option<NodeView> {
+async fn poll(line: &mut Http, server: &SimNode) -> Option<NodeView> {
     let incarnation = server.machine.boots();
     let reply = line.send(Method::GET, "/v1/agent/self", None, String::new(), TIMEOUT).await;
     let Reply::Response { status: 200, body, .. } = reply else { return None };

@@ -56,7 +56,7 @@ impl Workload for BystandersWorkload {
 
     async fn play(&self, mut client: WorkloadClient) {
         while client.goes_on() {
-            if self.look(&mut client).await.is_err() {
+            if self.poll(&mut client).await.is_err() {
                 client.switch_server();
             }
             client.pause(300, 1_000).await;
@@ -65,7 +65,7 @@ impl Workload for BystandersWorkload {
 
     async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         let (mut client, retry) = (calm.client(), calm.retry(Duration::from_secs(30)));
-        while retry.again(self.look(&mut client).await).await? {}
+        while retry.again(self.poll(&mut client).await).await? {}
         let hosts =
             calm.shared.hosts.iter().filter(|node| node.enlisted() && calm.shared.machines.is_bystander(node.ip));
         let spared: Vec<_> = hosts.filter(|node| hold(&self.sessions).contains_key(&node.machine.name)).collect();
@@ -78,7 +78,7 @@ impl Workload for BystandersWorkload {
             if let Some(twin) = twin {
                 twin.shutdown().await;
             }
-            self.look(&mut client).await?;
+            self.poll(&mut client).await?;
         }
         Ok(())
     }
@@ -89,7 +89,7 @@ impl Workload for BystandersWorkload {
 }
 
 impl BystandersWorkload {
-    async fn look(&self, client: &mut WorkloadClient) -> Result<(), String> {
+    async fn poll(&self, client: &mut WorkloadClient) -> Result<(), String> {
         let alive: Vec<Value> = client.get("/v1/session/list").await?;
         let critical: Vec<Value> = client.get("/v1/health/state/critical?consistent").await?;
         let failed: Vec<&Value> =

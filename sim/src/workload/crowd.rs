@@ -33,9 +33,9 @@ use crate::world::hold;
 const AGREE: Duration = Duration::from_secs(30);
 /// How soon all know that a node has died. It takes 7 s, and longer if the others happen to ask everybody else first.
 const HEARD: Duration = Duration::from_secs(15);
-/// How long a look at the catalog may take.
+/// How long a read of the catalog may take.
 const TIMEOUT: Duration = Duration::from_secs(8);
-/// Between two looks.
+/// Between two polls.
 const AGAIN: Duration = Duration::from_millis(250);
 /// The port of the first node; each has its own, because some share a host.
 const PORTS: u16 = 1_000;
@@ -118,7 +118,7 @@ impl Workload for CrowdWorkload {
             let dies = client.world.clock.now() + lives;
             while !rests() && (!self.mortal || !client.shared.storms() || client.world.clock.now() < dies) {
                 if player.nth == 1 {
-                    self.look(client.nodes.len());
+                    self.poll(client.nodes.len());
                 }
                 client.world.sleep(AGAIN).await;
             }
@@ -177,7 +177,7 @@ impl Workload for CrowdWorkload {
 
 impl CrowdWorkload {
     /// Notes when all know each other for the first time.
-    fn look(&self, others: usize) {
+    fn poll(&self, others: usize) {
         let all = self.nodes as usize;
         if hold(&self.seen).agreed.is_none() && self.agree(all + others, all).is_ok() {
             hold(&self.seen).agreed = Some(trace::now());

@@ -49,7 +49,7 @@ const FORK: &str = "fork";
 const LOCK_DELAY: Duration = Duration::from_secs(59);
 /// How soon in calm a cluster serves all its hosts.
 const SOON: Duration = Duration::from_secs(60);
-/// Between two looks.
+/// Between two polls.
 const AGAIN: Duration = Duration::from_secs(1);
 
 /// What the seed drew, and what came of it.
@@ -72,7 +72,7 @@ pub struct DrillsWorkload {
     has_all_hosts: AtomicBool,
     /// Whether the client has done its part.
     is_prepared: AtomicBool,
-    looks: AtomicU64,
+    polls: AtomicU64,
 }
 
 #[async_trait]
@@ -164,7 +164,7 @@ impl Workload for DrillsWorkload {
     }
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
-        vec![("looks at hosts beside a copy", self.looks.load(Ordering::Relaxed))]
+        vec![("looks at hosts beside a copy", self.polls.load(Ordering::Relaxed))]
     }
 }
 
@@ -196,7 +196,7 @@ impl DrillsWorkload {
                 if side.is_ok_and(|side| side == FORK) {
                     return Err(format!("N7: while its servers are down, {} follows a drill", host.machine.name));
                 }
-                self.looks.fetch_add(1, Ordering::Relaxed);
+                self.polls.fetch_add(1, Ordering::Relaxed);
                 if client.rng.chance(20) {
                     calm.power_cycle(host).await;
                 }
@@ -275,7 +275,7 @@ impl DrillsWorkload {
             let is_wanted = |side: String| if side == wanted { Ok(()) } else { Err(format!("it is with the {side}")) };
             let wrong = |reason| format!("N7: {} is not with the {wanted}: {reason}", host.machine.name);
             while retry.again(side(calm, host).await.and_then(is_wanted).map_err(wrong)).await? {}
-            self.looks.fetch_add(1, Ordering::Relaxed);
+            self.polls.fetch_add(1, Ordering::Relaxed);
         }
         Ok(())
     }

@@ -50,7 +50,7 @@ const LONG: Duration = Duration::from_secs(15);
 const MARGIN: Duration = Duration::from_millis(150);
 /// How long calm may take to end every session and grant every lock: the longest TTL and delay, and an election.
 const FREE: Duration = Duration::from_secs(20);
-/// Between two looks whether it has.
+/// Between two checks whether it has.
 const RETRY: Duration = Duration::from_millis(250);
 
 /// What the seed drew, and what came of it.

@@ -63,7 +63,7 @@ pub async fn play(mut client: WorkloadClient, folder: &str) {
             let asked = trace::now();
             seen = revokes_holds(&mut client).await.then_some(asked);
         }
-        let keys = if seen.is_some() { look(&mut client, folder).await } else { Vec::new() };
+        let keys = if seen.is_some() { read_locks(&mut client, folder).await } else { Vec::new() };
         if keys.is_empty() {
             client.switch_server();
             continue;
@@ -89,7 +89,7 @@ async fn revokes_holds(client: &mut WorkloadClient) -> bool {
 }
 
 /// The locks of a folder. There are none if the server does not respond.
-async fn look(client: &mut WorkloadClient, folder: &str) -> Vec<Value> {
+async fn read_locks(client: &mut WorkloadClient, folder: &str) -> Vec<Value> {
     let mut keys: Vec<Value> = client.get(&format!("/v1/kv/{folder}?recurse")).await.unwrap_or_default();
     // A lock that was just granted has no flags yet. Written again like that, it would be data that no client locks.
     keys.retain(|row| row["Flags"] != 0 || !value(row).is_null());

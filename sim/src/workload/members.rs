@@ -29,7 +29,7 @@ use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;
 
-/// How long one look may take.
+/// How long one poll may take.
 const TIMEOUT: Duration = Duration::from_secs(4);
 /// How soon in calm everybody agrees. Nodes that took each other for dead call each other now and then.
 const AGREE: Duration = Duration::from_secs(30);
@@ -37,7 +37,7 @@ const AGREE: Duration = Duration::from_secs(30);
 const HEARD: Duration = Duration::from_secs(10);
 /// How soon everybody knows that a node has died. It takes 7 s, and longer if the others happen to ask everybody else first.
 const MISSED: Duration = Duration::from_secs(15);
-/// Between two looks in calm.
+/// Between two polls in calm.
 const AGAIN: Duration = Duration::from_millis(200);
 /// How long a client agent stands still: longer than it takes to suspect the agent, and shorter than the suspicion.
 const PAUSE: Duration = Duration::from_secs(3);
@@ -55,14 +55,14 @@ const SERVICE: &str = "mortal";
 /// What the seed drew, and what came of it.
 #[derive(Debug, Default)]
 pub struct MembersWorkload {
-    /// Clients that look.
+    /// Clients that poll.
     pub clients: u32,
     counts: Mutex<Counts>,
 }
 
 #[derive(Debug, Default)]
 struct Counts {
-    looks: u64,
+    polls: u64,
     deaths: u64,
     leaves: u64,
     pauses: u64,
@@ -127,7 +127,7 @@ impl Workload for MembersWorkload {
             let node = client.rng.below(client.nodes.len() as u64) as usize;
             client.http.switch_to(client.nodes[node]);
             if let Ok(listed) = client.get::<Vec<Listed>>("/v1/agent/members").await {
-                hold(&self.counts).looks += 1;
+                hold(&self.counts).polls += 1;
                 let own = name(node);
                 // It may be leaving.
                 let responses = |one: &Listed| one.name == own && [ALIVE, LEFT].contains(&one.status);
@@ -149,7 +149,7 @@ impl Workload for MembersWorkload {
     }
 
     async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
-        if hold(&self.counts).looks == 0 {
+        if hold(&self.counts).polls == 0 {
             return Ok(());
         }
         let mut checker = MemberChecker { client: calm.client(), nodes: Vec::new(), odd: 0 };
@@ -216,9 +216,9 @@ impl Workload for MembersWorkload {
     }
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
-        let Counts { looks, deaths, leaves, pauses, isolations } = &*hold(&self.counts);
+        let Counts { polls, deaths, leaves, pauses, isolations } = &*hold(&self.counts);
         vec![
-            ("member lists read", *looks),
+            ("member lists read", *polls),
             ("nodes killed in a final check", *deaths),
             ("nodes that left in a final check", *leaves),
             ("nodes paused in a final check", *pauses),
@@ -377,7 +377,7 @@ impl MemberChecker {
     async fn wait(&mut self, member_state: MemberState, serves: bool, time: Duration) -> Result<(), String> {
         let began = self.client.world.clock.now();
         loop {
-            match self.look(member_state, serves).await {
+            match self.poll(member_state, serves).await {
                 Ok(()) => return Ok(()),
                 Err(reason) if self.client.world.clock.now().since(began) > time => {
                     return Err(format!("after {time:?} {reason}"));
@@ -387,7 +387,7 @@ impl MemberChecker {
         }
     }
 
-    async fn look(&mut self, member_state: MemberState, serves: bool) -> Result<(), String> {
+    async fn poll(&mut self, member_state: MemberState, serves: bool) -> Result<(), String> {
         let runs = |node_index: &usize| member_state == MemberState::Lives || *node_index != self.odd;
         for node in (0..self.nodes.len()).filter(runs).collect::<Vec<_>>() {
             let listed: Vec<Listed> = self.ask(node, "/v1/agent/members").await?;

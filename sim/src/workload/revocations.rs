@@ -46,7 +46,7 @@ const LISTS: [(&str, &str); 4] = [
 /// What its client has counted.
 #[derive(Debug, Default)]
 pub struct RevocationsWorkload {
-    looks: AtomicU64,
+    polls: AtomicU64,
 }
 
 #[async_trait]
@@ -82,7 +82,7 @@ impl Workload for RevocationsWorkload {
             admin.0.pause(500, 1_500).await;
             admin.switch_server();
             // A request that fails under faults shows nothing.
-            self.look(&mut admin.0).await.ok();
+            self.poll(&mut admin.0).await.ok();
         }
     }
 
@@ -92,7 +92,7 @@ impl Workload for RevocationsWorkload {
         let retry = calm.retry(SOON);
         for member in &calm.nodes {
             admin.0.http.switch_to(*member);
-            while retry.again(self.look(&mut admin.0).await).await? {}
+            while retry.again(self.poll(&mut admin.0).await).await? {}
         }
         while retry.again(admin.rotation_has_ended().await).await? {}
         while retry.again(none_has_returned(&mut admin).await).await? {}
@@ -134,13 +134,13 @@ impl Workload for RevocationsWorkload {
     }
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
-        vec![("looks at revoked hosts", self.looks.load(Ordering::Relaxed))]
+        vec![("looks at revoked hosts", self.polls.load(Ordering::Relaxed))]
     }
 }
 
 impl RevocationsWorkload {
     /// Checks A8 for each host whose deadline has passed, with the help of one member.
-    async fn look(&self, client: &mut WorkloadClient) -> Result<(), String> {
+    async fn poll(&self, client: &mut WorkloadClient) -> Result<(), String> {
         let shared = client.shared.clone();
         let revoked = hold(&shared.secrets).revoked.clone();
         for (node_index, at) in revoked.into_iter().filter(|(_, at)| *at + DEADLINE <= trace::now()) {
@@ -149,7 +149,7 @@ impl RevocationsWorkload {
                 let (name, at) = (&node.machine.name, at.as_secs_f64());
                 shared.contradict("A8", format!("{name} was revoked at {at:.3} s, but {what}"));
             }
-            self.looks.fetch_add(1, Ordering::Relaxed);
+            self.polls.fetch_add(1, Ordering::Relaxed);
         }
         Ok(())
     }

@@ -23,7 +23,8 @@ use quorate::state::catalog::Status;
 use serde_json::{Value, json};
 
 use self::ledger::{
-    AcknowledgedInstance, InstanceLedger, InstanceState, LedgerSnapshot, Look, ObservedInstances, WrongObservation,
+    AcknowledgedInstance, InstanceLedger, InstanceState, LedgerSnapshot, LookupKind, ObservedInstances,
+    WrongObservation,
 };
 use super::http::{Http, Reply};
 use super::{CalmCluster, SharedRunState, Workload, WorkloadClient, WorkloadInfo, display, dns};
@@ -69,7 +70,7 @@ pub struct ServicesWorkload {
 #[derive(Debug, Default)]
 struct Counts {
     changes: u64,
-    looks: u64,
+    polls: u64,
     names: u64,
 }
 
@@ -134,8 +135,8 @@ impl Workload for ServicesWorkload {
     }
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
-        let Counts { changes, looks, names } = &*hold(&self.counts);
-        vec![("changes of instances", *changes), ("lookups", *looks), ("of these, by DNS", *names)]
+        let Counts { changes, polls, names } = &*hold(&self.counts);
+        vec![("changes of instances", *changes), ("lookups", *polls), ("of these, by DNS", *names)]
     }
 }
 
@@ -220,13 +221,13 @@ impl Program<'_> {
                 _ => Change::Register,
             };
             self.change(&mut instance, change).await?;
-            self.look(&instance.service).await;
+            self.discover(&instance.service).await;
             self.client.pause(10, max).await;
-            self.look(&instance.service).await;
+            self.discover(&instance.service).await;
         }
         if self.client.rng.chance(800) {
             self.change(&mut instance, Change::Deregister).await?;
-            self.look(&instance.service).await;
+            self.discover(&instance.service).await;
         }
         // Others stay, and a lively one falls silent.
         Some(())
@@ -284,28 +285,28 @@ impl Program<'_> {
     }
 
     /// Looks for a service, one way or another.
-    async fn look(&mut self, service: &str) {
+    async fn discover(&mut self, service: &str) {
         if self.client.rng.chance(150) {
             self.switch_server();
         }
-        let look = *self.client.rng.pick(&[Look::All, Look::Passing, Look::Names]);
+        let lookup_kind = *self.client.rng.pick(&[LookupKind::All, LookupKind::Passing, LookupKind::Names]);
         let glimpse = hold(&self.of.ledger).glimpse(service);
-        let found = match look {
-            Look::Names => {
+        let found = match lookup_kind {
+            LookupKind::Names => {
                 let ports = dns::ports(&self.client.world, self.reads, service, &mut self.client.rng).await;
                 hold(&self.of.counts).names += u64::from(ports.is_some());
                 ports.map(|ports| ports.into_iter().map(|port| (port, None)).collect())
             }
             _ => {
-                let reply = self.reader.send(Method::GET, &path(service, look), None, "", READ).await;
+                let reply = self.reader.send(Method::GET, &path(service, lookup_kind), None, "", READ).await;
                 instances_in(&reply)
             }
         };
         let Some(found) = found else { return self.switch_server() };
-        hold(&self.of.counts).looks += 1;
+        hold(&self.of.counts).polls += 1;
         let cached = self.client.shared.setup.dns_cache && self.client.shared.is_agent(self.reads);
-        if look != Look::Names || (self.of.fresh_names && !cached) {
-            self.of.evaluate(&self.client.shared, &glimpse, look, &found);
+        if lookup_kind != LookupKind::Names || (self.of.fresh_names && !cached) {
+            self.of.evaluate(&self.client.shared, &glimpse, lookup_kind, &found);
         }
     }
 
@@ -378,9 +379,9 @@ fn word(status: Status) -> &'static str {
     }
 }
 
-fn path(service: &str, look: Look) -> String {
+fn path(service: &str, lookup_kind: LookupKind) -> String {
     // `discovery_max_stale` may be set.
-    format!("/v1/health/service/{service}?leader{}", if look == Look::Passing { "&passing" } else { "" })
+    format!("/v1/health/service/{service}?leader{}", if lookup_kind == LookupKind::Passing { "&passing" } else { "" })
 }
 
 /// The instances in a response.
@@ -401,8 +402,14 @@ fn instances_in(reply: &Reply) -> Option<ObservedInstances> {
 
 impl ServicesWorkload {
     /// Says what cannot be in a response that has just come.
-    fn evaluate(&self, shared: &SharedRunState, glimpse: &LedgerSnapshot, look: Look, found: &ObservedInstances) {
-        for wrong in hold(&self.ledger).evaluate(glimpse, look, found, trace::now()) {
+    fn evaluate(
+        &self,
+        shared: &SharedRunState,
+        glimpse: &LedgerSnapshot,
+        lookup_kind: LookupKind,
+        found: &ObservedInstances,
+    ) {
+        for wrong in hold(&self.ledger).evaluate(glimpse, lookup_kind, found, trace::now()) {
             if !shared.machines.is_forgotten_since(wrong.agent, wrong.since) && !is_restored(shared, &wrong) {
                 shared
                     .contradict(wrong.promise, format!("{}, since {:.3} s", wrong.sentence, wrong.since.as_secs_f64()));

@@ -585,7 +585,7 @@ pub struct OpenFile {
     id: usize,
 }
 
-/// Between two looks whether a sync still does not return.
+/// Between two checks whether a sync still does not return.
 const STUCK: Duration = Duration::from_millis(50);
 
 /// How long a sync takes, and whether a write takes a turn: drawn for each call.

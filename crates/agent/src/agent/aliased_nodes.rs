@@ -38,8 +38,10 @@ pub(super) async fn read(agent: &AgentInner, node: &str, token: &Secret) -> Resu
     });
     let counts = view.seen.catalog.counts();
     if !view.filtered && counts.nodes > 0 {
-        let entry =
-            CachedNode { expires: copy.map_or(now + limits::LOOK_INTERVAL, |copy| copy.expires), view: view.clone() };
+        let entry = CachedNode {
+            expires: copy.map_or(now + limits::FULL_SYNC_INTERVAL, |copy| copy.expires),
+            view: view.clone(),
+        };
         let _evicted = copies.locked().insert(key, entry, counts.nodes + counts.instances + counts.checks);
     }
     Ok(view)

@@ -1,6 +1,6 @@
 //! Keeps the catalog equal to the services and checks of the agent. [`sync_changes`] writes the changes of this node.
-//! [`look`] finds changes that others have made in the catalog. [`commands`] and [`compare`] are the pure functions
-//! that they use.
+//! [`watch_catalog`] finds changes that others have made in the catalog. [`commands`] and [`compare`] are the pure
+//! functions that they use.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -319,7 +319,7 @@ pub(super) async fn sync_changes(agent: Opaque<AgentInner>) {
         }
         if upto.is_some() {
             let next = agent.local().next_unsent();
-            let next = next.map_or(limits::LOOK_INTERVAL, |next| next.since(agent.world.clock.now()));
+            let next = next.map_or(limits::FULL_SYNC_INTERVAL, |next| next.since(agent.world.clock.now()));
             tokio::select! {
                 biased;
                 Ok(()) = tokens.changed() => {
@@ -403,7 +403,7 @@ impl CleanupSchedule {
     fn is_due(&mut self, node: &Node, catalog: &Catalog, epoch: u64, now: Instant) -> bool {
         // If another node has this name in the catalog now, the registrations belong to that node.
         let ours = catalog.node(&node.name).is_some_and(|row| row.node.id == node.id);
-        let again = |(at, then): (Instant, u64)| epoch != then || now.since(at) >= limits::LOOK_INTERVAL;
+        let again = |(at, then): (Instant, u64)| epoch != then || now.since(at) >= limits::FULL_SYNC_INTERVAL;
         let due = ours && self.last.is_none_or(again);
         if due {
             self.last = Some((now, epoch));
@@ -415,7 +415,7 @@ impl CleanupSchedule {
 /// Waits until the cluster has left `epoch`, or refuses the read. `index` is the newest that the agent has seen.
 async fn next_restore(agent: &AgentInner, token: &Secret, mut index: u64, epoch: u64) {
     loop {
-        agent.world.sleep(limits::LOOK_PAUSE).await;
+        agent.world.sleep(limits::COMPARISON_PAUSE).await;
         match agent.servers.watch_node(&agent.node.name, index, token).await {
             Ok(view) if view.seen.epoch == epoch => index = view.seen.index,
             Err(SyncError::Failed(_)) => {}
@@ -425,10 +425,10 @@ async fn next_restore(agent: &AgentInner, token: &Secret, mut index: u64, epoch:
 }
 
 /// Keeps a copy of this node's rows in the catalog. Compares each change of them with the agent, and all once a minute.
-pub(super) async fn look(agent: Opaque<AgentInner>) {
+pub(super) async fn watch_catalog(agent: Opaque<AgentInner>) {
     let mut copy: Option<CatalogSnapshot> = None;
     let mut cleaning = CleanupSchedule::default();
-    let mut backoff = Backoff::new(limits::LOOK_PAUSE, limits::LOOK_INTERVAL);
+    let mut backoff = Backoff::new(limits::COMPARISON_PAUSE, limits::FULL_SYNC_INTERVAL);
     let mut tokens = agent.tokens.subscribe();
     loop {
         let token = Credential::AGENT.resolve(&agent.tokens);
@@ -461,9 +461,9 @@ pub(super) async fn look(agent: Opaque<AgentInner>) {
                     copy = (!filtered).then_some(seen);
                     if filtered {
                         let restore = next_restore(&agent, &token, newest, epoch);
-                        let _ = agent.world.timeout(limits::LOOK_INTERVAL, restore).await;
+                        let _ = agent.world.timeout(limits::FULL_SYNC_INTERVAL, restore).await;
                     }
-                    limits::LOOK_PAUSE
+                    limits::COMPARISON_PAUSE
                 }
                 Err(SyncError::Denied(_)) => {
                     // The sync of the node has the same token, and logs the refusal.
@@ -473,7 +473,7 @@ pub(super) async fn look(agent: Opaque<AgentInner>) {
                 }
                 Err(SyncError::Failed(Error::Bug(bug))) => {
                     tracing::error!(%bug, "the agent cannot read the catalog");
-                    limits::LOOK_PAUSE
+                    limits::COMPARISON_PAUSE
                 }
                 Err(SyncError::Refused(reason)) => {
                     tracing::warn!(why = %reason, "the agent cannot compare its registrations with the catalog");
@@ -481,7 +481,7 @@ pub(super) async fn look(agent: Opaque<AgentInner>) {
                 }
                 Err(SyncError::Failed(error)) => {
                     tracing::debug!(%error, "cannot read this node in the catalog: the agent tries again");
-                    limits::LOOK_PAUSE
+                    limits::COMPARISON_PAUSE
                 }
             };
             agent.world.sleep(pause).await;

@@ -36,7 +36,7 @@ impl Distant {
         let mut request = ReadNodeRequest { sender, node: node.into(), stale, index: index.unwrap_or(0), after: None };
         let mut pages: Option<ReadNodeResponse> = None;
         for _ in 0..limits::MAX_NODE_RESPONSE / limits::NODE_PAGE {
-            let wait = if request.index == 0 { Default::default() } else { limits::LOOK_INTERVAL };
+            let wait = if request.index == 0 { Default::default() } else { limits::FULL_SYNC_INTERVAL };
             let timeout = wait + limits::SYNC_TIMEOUT;
             let response = self.background.invoke::<ReadNode>(&request, timeout, RetryPolicy::UntilLeaderWait).await;
             let page = Response::result(response)?;
@@ -79,7 +79,7 @@ impl CatalogClient for Distant {
         token: &Secret,
     ) -> Result<NodeView, SyncError> {
         let request = ReadNodeDeltaRequest::new(self.sender(token), node, copy, stale);
-        let timeout = if stale { limits::SYNC_TIMEOUT } else { limits::LOOK_INTERVAL + limits::SYNC_TIMEOUT };
+        let timeout = if stale { limits::SYNC_TIMEOUT } else { limits::FULL_SYNC_INTERVAL + limits::SYNC_TIMEOUT };
         let response = self.background.invoke::<ReadNodeDelta>(&request, timeout, RetryPolicy::UntilLeaderWait).await;
         match Response::result(response)?.apply(node, copy) {
             Some(view) => Ok(view),

@@ -258,8 +258,8 @@ impl Agent {
     }
 
     /// Reads the services and checks.
-    pub fn look<T>(&self, look: impl FnOnce(&LocalState) -> T) -> T {
-        look(&self.inner.local())
+    pub fn read_local<T>(&self, read: impl FnOnce(&LocalState) -> T) -> T {
+        read(&self.inner.local())
     }
 
     /// Registers a service with its checks. When this returns, the catalog has the service. If the cluster has no
@@ -393,7 +393,7 @@ impl Agent {
             let mut watches = self.inner.service_watches.locked();
             watches.entry(id.to_ascii_lowercase()).or_insert_with(|| watch::Sender::new(())).subscribe()
         };
-        let watch = self.look(|local| (local.changes() == seen && local.service(id).is_some()).then(subscribe));
+        let watch = self.read_local(|local| (local.changes() == seen && local.service(id).is_some()).then(subscribe));
         if let Some(mut watch) = watch {
             let _ = self.inner.world.timeout(wait, watch.changed()).await;
         }

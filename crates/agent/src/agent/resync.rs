@@ -7,12 +7,12 @@ use super::{AgentInner, anti_entropy};
 use crate::opaque::Opaque;
 
 pub(super) async fn run(agent: Opaque<AgentInner>, cluster_changes: Option<watch::Receiver<()>>) {
-    let Some(mut changes) = cluster_changes else { return anti_entropy::look(agent).await };
+    let Some(mut changes) = cluster_changes else { return anti_entropy::watch_catalog(agent).await };
     loop {
         tokio::select! {
             biased;
             Ok(()) = changes.changed() => {}
-            () = anti_entropy::look(agent.clone()) => return,
+            () = anti_entropy::watch_catalog(agent.clone()) => return,
         }
     }
 }

@@ -43,7 +43,7 @@ pub(super) async fn run(agent: Opaque<AgentInner>) {
                 let result = match what {
                     CheckAction::Probe(probe) => {
                         let _permit = if probe.target.runs_program() { commands.acquire().await.ok() } else { None };
-                        probe::look(&runner.world, &probe, &runner.certificates.load_full()).await
+                        probe::run_probe(&runner.world, &probe, &runner.certificates.load_full()).await
                     }
                     CheckAction::Follow { node, service } => follow(&runner, &id, &node, service.as_deref()).await,
                 };

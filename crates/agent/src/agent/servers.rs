@@ -44,7 +44,8 @@ pub trait CatalogClient: Send + Sync + 'static {
     async fn sync(&self, command: Command, token: &Secret) -> Result<(), SyncError>;
 
     /// Waits until something on this node has changed after an index, or until
-    /// [`LOOK_INTERVAL`](crate::limits::LOOK_INTERVAL) has passed. Returns the catalog, which may lack other nodes.
+    /// [`FULL_SYNC_INTERVAL`](crate::limits::LOOK_INTERVAL) has passed. Returns the catalog, which may lack other
+    /// nodes.
     async fn watch_node(&self, node: &str, index: u64, token: &Secret) -> Result<NodeView, SyncError>;
 
     /// Returns the catalog at once, as a server has it.

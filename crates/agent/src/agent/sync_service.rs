@@ -235,7 +235,7 @@ impl SyncService {
         let reading = async {
             self.store.wait_for_token(&caller).await?;
             self.store.warn_if_read_is_exempt(&caller, node);
-            let options = ReadOptions { consistency, index, wait: Some(limits::LOOK_INTERVAL), max_stale: None };
+            let options = ReadOptions { consistency, index, wait: Some(limits::FULL_SYNC_INTERVAL), max_stale: None };
             let evaluate = |state: &State, authorizer: &Authorizer| {
                 let value = Some((state.catalog().clone(), authorizer.clone()));
                 Ok::<_, AccessError>(ReadResult { value, index: state.revision() })

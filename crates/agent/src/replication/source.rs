@@ -202,9 +202,9 @@ impl ReplicationSource {
         let (mut sent, mut index): (Option<T>, u64) = (None, 0);
         loop {
             let options = ReadOptions { index, wait: Some(limits::REPLICA_CHECK), ..ReadOptions::default() };
-            let look =
+            let evaluate =
                 |state: &State| ReadResult { value: Some(Box::new(state.clone())), index: state.index_of(subject) };
-            let response = self.store.read(&options, WatchScope::Prefix(subject, "".into()), look).await?;
+            let response = self.store.read(&options, WatchScope::Prefix(subject, "".into()), evaluate).await?;
             let Some(state) = response.value else { continue };
             self.authorize(subscription, &state)?;
             let position = self.at(response.index)?;

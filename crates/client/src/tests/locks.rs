@@ -275,11 +275,11 @@ fn a_lock_is_lost_when_another_one_holds_the_key_and_at_its_deadline_if_nobody_a
     play(async {
         for silent in [false, true] {
             let fake = Fake::default();
-            let looks = AtomicUsize::new(0);
+            let reads = AtomicUsize::new(0);
             fake.script(move |line, _| match line {
                 _ if silent && (line.contains("/renew/") || line.starts_with("GET")) => {
                     // Only the requests before the lock is held get a response.
-                    if looks.fetch_add(1, Ordering::Relaxed) < 2 { None } else { Some(Said::Nothing) }
+                    if reads.fetch_add(1, Ordering::Relaxed) < 2 { None } else { Some(Said::Nothing) }
                 }
                 _ => quorate(line),
             });

@@ -343,7 +343,7 @@ mod tests {
         }
 
         /// Executes the commands of one batch, and returns their number.
-        fn look(&mut self, members: &[GossipMember], confirmed: bool, secs: u64) -> usize {
+        fn poll(&mut self, members: &[GossipMember], confirmed: bool, secs: u64) -> usize {
             let commands = self.plan(members, confirmed, secs);
             commands.iter().for_each(|command| self.apply(command.clone()));
             commands.len()
@@ -369,22 +369,22 @@ mod tests {
     #[test]
     fn a_failure_counts_once_it_is_confirmed_and_a_reaped_host_goes() {
         let mut leader = Leader::default();
-        let mut look = |members: &GossipMembers, confirmed: bool| {
-            leader.look(members, confirmed, 0);
+        let mut poll = |members: &GossipMembers, confirmed: bool| {
+            leader.poll(members, confirmed, 0);
             leader.status()
         };
         let [alive, failed] =
             [MemberStatus::Alive, MemberStatus::Failed].map(|life| Arc::new(vec![member(2, "c", life)]));
-        assert_eq!(look(&alive, true), Some(CheckStatus::Passing));
-        assert_eq!(look(&failed, false), Some(CheckStatus::Passing));
+        assert_eq!(poll(&alive, true), Some(CheckStatus::Passing));
+        assert_eq!(poll(&failed, false), Some(CheckStatus::Passing));
         assert_eq!(
-            look(&GossipMembers::default(), false),
+            poll(&GossipMembers::default(), false),
             Some(CheckStatus::Passing),
             "reaped while this server was cut off"
         );
-        assert_eq!(look(&failed, false), Some(CheckStatus::Passing));
-        assert_eq!(look(&failed, true), Some(CheckStatus::Critical));
-        assert_eq!(look(&GossipMembers::default(), true), None);
+        assert_eq!(poll(&failed, false), Some(CheckStatus::Passing));
+        assert_eq!(poll(&failed, true), Some(CheckStatus::Critical));
+        assert_eq!(poll(&GossipMembers::default(), true), None);
     }
 
     #[test]
@@ -392,7 +392,7 @@ mod tests {
         let mut leader = Leader::default();
         let members = [member(2, "c", MemberStatus::Alive)];
         assert_eq!(leader.plan(&members, true, 0).len(), 1);
-        assert_eq!([leader.look(&members, true, 0), leader.look(&members, true, 0)], [1, 0]);
+        assert_eq!([leader.poll(&members, true, 0), leader.poll(&members, true, 0)], [1, 0]);
     }
 
     #[test]
@@ -404,10 +404,10 @@ mod tests {
                 CatalogRegistration { node: node.clone(), ..CatalogRegistration::default() }.into(),
             ));
             for life in [MemberStatus::Failed, MemberStatus::Left, MemberStatus::Alive] {
-                assert_eq!(leader.look(&[member(2, "c", life)], true, 0), 0);
+                assert_eq!(leader.poll(&[member(2, "c", life)], true, 0), 0);
             }
             leader.apply(gone(&node));
-            assert_eq!(leader.look(&[member(2, "c", MemberStatus::Alive)], true, 0), 1, "its name and its id are free");
+            assert_eq!(leader.poll(&[member(2, "c", MemberStatus::Alive)], true, 0), 1, "its name and its id are free");
         }
     }
 
@@ -420,11 +420,11 @@ mod tests {
             leader.apply(register(node, true, leader.state.catalog()).unwrap());
         }
         for (secs, expected) in [(0, 0), (limits::UNKNOWN_NODE_GRACE.as_secs(), nodes)] {
-            let commands = [(); 8].map(|()| leader.look(&[], true, secs));
+            let commands = [(); 8].map(|()| leader.poll(&[], true, secs));
             assert!(commands.iter().all(|count| *count <= limits::HOSTS_AT_ONCE));
             assert_eq!(commands.iter().sum::<usize>(), expected);
             leader.compared = 0;
-            leader.look(&[], true, secs + 1);
+            leader.poll(&[], true, secs + 1);
             assert_eq!((leader.compared, leader.hosts.has_more()), (0, false));
         }
     }
@@ -436,10 +436,10 @@ mod tests {
             let node = Node { name: format!("N{number}"), address: "10.0.0.9".into(), ..Node::default() };
             leader.apply(register(node, true, leader.state.catalog()).unwrap());
         }
-        (0..3).for_each(|_| _ = leader.look(&[], true, 0));
+        (0..3).for_each(|_| _ = leader.poll(&[], true, 0));
         leader.state = State::default();
         leader.changed.published(None);
-        let left = [(); 3].map(|()| (leader.look(&[], true, 0), leader.hosts.count()).1);
+        let left = [(); 3].map(|()| (leader.poll(&[], true, 0), leader.hosts.count()).1);
         assert_eq!((left, leader.hosts.has_more()), ([limits::HOSTS_AT_ONCE + 1, 1, 0], false));
     }
 
@@ -448,30 +448,30 @@ mod tests {
         let mut leader = Leader::default();
         let [alive, failed, left] =
             [MemberStatus::Alive, MemberStatus::Failed, MemberStatus::Left].map(|life| [member(2, "c", life)]);
-        assert_eq!(leader.look(&alive, true, 0), 1);
+        assert_eq!(leader.poll(&alive, true, 0), 1);
         assert_eq!(leader.status(), Some(CheckStatus::Passing));
-        assert_eq!(leader.look(&alive, true, 1), 0, "nothing has changed");
+        assert_eq!(leader.poll(&alive, true, 1), 0, "nothing has changed");
         let node = leader.state.catalog().node("c").unwrap().node.clone();
         leader.apply(register(node.clone(), false, leader.state.catalog()).unwrap());
-        assert_eq!(leader.look(&alive, true, 1), 1, "only the catalog has changed");
+        assert_eq!(leader.poll(&alive, true, 1), 1, "only the catalog has changed");
         let web = Service { id: "web".into(), name: "web".into(), ..Service::default() };
         let registration = CatalogRegistration { node, skip_node: false, service: Some(web), checks: Vec::new() };
         leader.apply(Command::Register(registration.into()));
 
-        leader.look(&failed, true, 2);
+        leader.poll(&failed, true, 2);
         assert_eq!(leader.status(), Some(CheckStatus::Critical));
         assert!(leader.state.catalog().service("c", "web").is_some(), "its services stay");
-        leader.look(&alive, true, 3);
+        leader.poll(&alive, true, 3);
         assert_eq!(leader.status(), Some(CheckStatus::Passing));
 
         // A leader that does not know the members yet must not mark nodes as failed.
         let strangers = limits::UNKNOWN_NODE_GRACE.as_secs();
-        assert_eq!([10, 9 + strangers, 10 + strangers].map(|secs| leader.look(&[], true, secs)), [0, 0, 1]);
+        assert_eq!([10, 9 + strangers, 10 + strangers].map(|secs| leader.poll(&[], true, secs)), [0, 0, 1]);
         assert_eq!(leader.status(), Some(CheckStatus::Critical));
 
-        leader.look(&[member(3, "c", MemberStatus::Left)], true, 100);
+        leader.poll(&[member(3, "c", MemberStatus::Left)], true, 100);
         assert!(leader.state.catalog().node("c").is_some(), "another node of that name has left");
-        leader.look(&left, true, 101);
+        leader.poll(&left, true, 101);
         assert!(leader.state.catalog().node("c").is_none() && leader.state.catalog().service("c", "web").is_none());
     }
 }

@@ -232,7 +232,7 @@ async fn reconcile(inner: &LeaderDutiesInner, term: u64, contact: &QuorumContact
         // This comes first, because clients may send the first token as soon as there is a leader.
         access.note(initialize_acl(inner, term).await);
         let there = members.as_mut().map(|members| members.borrow_and_update().clone());
-        registrar.look(identity, (there, &inner.changed_nodes), world, raft, (term, contact)).await;
+        registrar.poll(identity, (there, &inner.changed_nodes), world, raft, (term, contact)).await;
         settings.note(replicate_settings(inner, term).await);
         root.note(authority::maintain_root(raft, term, inner.trust_domain).await);
         tokio::select! {

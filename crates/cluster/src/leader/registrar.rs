@@ -277,7 +277,7 @@ impl ServerRegistrar {
         }
     }
 
-    /// Whether hosts are left for the next look.
+    /// Whether hosts are left for the next poll.
     pub(super) fn has_more(&self) -> bool {
         self.hosts.has_more()
     }
@@ -287,7 +287,7 @@ impl ServerRegistrar {
     }
 
     /// Compares the servers and a batch of the other hosts with the catalog, and proposes what is missing.
-    pub(super) async fn look(
+    pub(super) async fn poll(
         &mut self,
         own: &LocalNodeInfo,
         (members, changed): (Option<GossipMembers>, &ChangedNodes),
@@ -311,7 +311,7 @@ impl ServerRegistrar {
         probe!(!connected, "a leader that is cut off doubts the failure of a host");
         let servers = raft.servers(true).await.unwrap_or_default();
         let (now, alive) = (world.clock.now(), raft.alive());
-        self.versions.look(raft, &servers, &alive, now).await;
+        self.versions.poll(raft, &servers, &alive, now).await;
         let left = self.confirm_leaves(&batch.hosts, raft).await;
         let (view, gaps) = (raft.view(), contact.gaps());
         let now = gaps.clock(now);
@@ -378,7 +378,7 @@ mod tests {
         LocalNodeInfo { id: OWN, name, datacenter, server: true, advertise, server_port: 8300, version: "1.0.0" }
     }
 
-    /// One look. Executes its commands and returns their number.
+    /// One poll. Executes its commands and returns their number.
     fn round(
         registrar: &mut ServerRegistrar,
         state: &mut State,

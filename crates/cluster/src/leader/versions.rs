@@ -19,7 +19,7 @@ pub(super) struct ServerVersions(ServerResponses<Option<String>>);
 
 impl ServerVersions {
     /// Asks the servers that are due.
-    pub(super) async fn look(&mut self, raft: &Raft, servers: &[RaftServerInfo], alive: &BTreeSet<Uuid>, now: Instant) {
+    pub(super) async fn poll(&mut self, raft: &Raft, servers: &[RaftServerInfo], alive: &BTreeSet<Uuid>, now: Instant) {
         let due = self.0.due(servers.iter().filter(|server| !server.leader), alive, now);
         let responses = if due.is_empty() { Vec::new() } else { raft.versions(&due).await };
         self.0.learn(responses, |id| servers.iter().any(|server| server.id == *id));

@@ -137,7 +137,7 @@ impl LogBackpressure {
         report(world, "new data", old.fault, fault);
     }
 
-    /// The pause between two looks at the log and its checkpoints.
+    /// The pause between two checks of the log and its checkpoints.
     pub(super) async fn pause(&self, world: &World) {
         let pause = if self.is_waiting() { limits::LOG_CAPACITY_POLL } else { limits::CHECKPOINT_POLL };
         let _ = world.timeout(pause, self.wake.notified()).await;

@@ -255,15 +255,15 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::read`].
-    pub async fn read_once<T>(&self, options: &ReadOptions, look: impl Fn(&State) -> T) -> Result<ReadResponse<T>> {
-        let seen = self.look(options).await?;
+    pub async fn read_once<T>(&self, options: &ReadOptions, read: impl Fn(&State) -> T) -> Result<ReadResponse<T>> {
+        let seen = self.fresh_view(options).await?;
         let state = &seen.view.state;
-        Ok(self.read_response(ReadResult { value: Some(look(state)), index: state.revision() }, &seen))
+        Ok(self.read_response(ReadResult { value: Some(read(state)), index: state.revision() }, &seen))
     }
 
     /// Reads the state of this server, however old it is.
-    pub fn read_local<T>(&self, look: impl FnOnce(&State) -> T) -> T {
-        look(&self.inner.raft.view().state)
+    pub fn read_local<T>(&self, read: impl FnOnce(&State) -> T) -> T {
+        read(&self.inner.raft.view().state)
     }
 
     pub fn world(&self) -> &World {

@@ -58,7 +58,7 @@ pub struct ReadResult<T> {
 }
 
 /// A state, and how fresh it is.
-pub(super) struct Look {
+pub(super) struct FreshView {
     pub view: Arc<StateView>,
     consistency: ReadConsistency,
     /// How old the state could be when it was read. [`Duration::MAX`] if this server has never heard from a leader.
@@ -105,9 +105,9 @@ impl Store {
         scope: WatchScope,
         evaluate: impl Fn(&State) -> ReadResult<T>,
     ) -> Result<ReadResponse<T>> {
-        let look = self.look(options).await?;
+        let fresh = self.fresh_view(options).await?;
         if options.index == 0 {
-            return Ok(self.read_response(evaluate(&look.view.state), &look));
+            return Ok(self.read_response(evaluate(&fresh.view.state), &fresh));
         }
         let world = &self.inner.world;
         world.stall_point(FaultPoint::QueryRegistration).await;
@@ -116,11 +116,11 @@ impl Store {
         let mut threshold = options.index;
         let mut missed = false;
         // Get the state only after the wait is registered. Otherwise a change between the two would be lost.
-        let newest = self.newest(look.consistency);
-        let mut look = newer(look, newest);
+        let newest = self.newest(fresh.consistency);
+        let mut fresh = newer(fresh, newest);
         loop {
-            if !self.unchanged(&look.view, &scope, threshold) {
-                let result = evaluate(&look.view.state);
+            if !self.unchanged(&fresh.view, &scope, threshold) {
+                let result = evaluate(&fresh.view.state);
                 // As in Consul, a query that finds nothing twice in a row continues to wait. Otherwise every write to
                 // another key would end the wait for a key that does not exist.
                 if missed && result.value.is_none() {
@@ -128,31 +128,32 @@ impl Store {
                 }
                 missed = result.value.is_none();
                 if result.index > threshold {
-                    return Ok(self.read_response(result, &look));
+                    return Ok(self.read_response(result, &fresh));
                 }
             }
             // A waiting read must not keep its state, or the rows that change meanwhile could not be freed.
-            let consistency = look.consistency;
-            drop(look);
+            let consistency = fresh.consistency;
+            drop(fresh);
             world.stall_point(FaultPoint::QueryWait).await;
             let left = deadline.since(world.clock.now());
             let over = left.is_zero()
                 || self.unless_lagging(options, pin!(world.timeout(left, wait.changed()))).await?.is_none();
             // The server may have fallen behind by more than `max_stale` during the wait.
-            look = if options.max_stale.is_some() { self.look(options).await? } else { self.newest(consistency) };
+            fresh =
+                if options.max_stale.is_some() { self.fresh_view(options).await? } else { self.newest(consistency) };
             if over {
-                return Ok(self.read_response(evaluate(&look.view.state), &look));
+                return Ok(self.read_response(evaluate(&fresh.view.state), &fresh));
             }
         }
     }
 
     /// The newest state that is fresh enough.
-    pub(super) async fn look(&self, options: &ReadOptions) -> Result<Look> {
+    pub(super) async fn fresh_view(&self, options: &ReadOptions) -> Result<FreshView> {
         let stale = options.accepts_stale();
         if stale {
-            let look = self.newest(ReadConsistency::Stale);
-            if options.max_stale.is_none_or(|max| look.age <= max) {
-                return Ok(look);
+            let fresh = self.newest(ReadConsistency::Stale);
+            if options.max_stale.is_none_or(|max| fresh.age <= max) {
+                return Ok(fresh);
             }
             probe!("a stale read becomes linearizable because its server lags");
         }
@@ -160,10 +161,10 @@ impl Store {
         if consistency == ReadConsistency::Default
             && let Some(view) = self.inner.raft.leased().await
         {
-            return Ok(Look { view, consistency, age: Duration::ZERO });
+            return Ok(FreshView { view, consistency, age: Duration::ZERO });
         }
         let view = self.unless_lagging(options, pin!(self.inner.raft.linearizable())).await??;
-        Ok(Look { view, consistency, age: Duration::ZERO })
+        Ok(FreshView { view, consistency, age: Duration::ZERO })
     }
 
     /// Awaits a step of a read, but fails if the read [ends with a lag](ReadOptions::ends_with_lag) first.
@@ -178,10 +179,10 @@ impl Store {
     }
 
     /// The newest state of this server.
-    fn newest(&self, consistency: ReadConsistency) -> Look {
+    fn newest(&self, consistency: ReadConsistency) -> FreshView {
         // First the age: meanwhile, the state can only become newer.
         let age = self.inner.raft.last_contact().unwrap_or(Duration::MAX);
-        Look { view: self.inner.raft.view(), consistency, age }
+        FreshView { view: self.inner.raft.view(), consistency, age }
     }
 
     /// Whether nothing in the scope is newer than `index`. Can be `false` without need, because it does not read the
@@ -218,19 +219,19 @@ impl Store {
         wait + Duration::from_millis(self.inner.world.entropy.below(spread.saturating_add(1)))
     }
 
-    pub(super) fn read_response<T>(&self, result: ReadResult<T>, look: &Look) -> ReadResponse<T> {
+    pub(super) fn read_response<T>(&self, result: ReadResult<T>, fresh: &FreshView) -> ReadResponse<T> {
         ReadResponse {
             value: result.value,
             index: result.index.max(1),
             known_leader: self.inner.raft.knows_leader(),
-            last_contact: look.age,
-            consistency: look.consistency,
-            epoch: look.view.state.epoch(),
+            last_contact: fresh.age,
+            consistency: fresh.consistency,
+            epoch: fresh.view.state.epoch(),
         }
     }
 }
 
 /// The newer state of two that were taken at the same time. It is no older than the other one claims to be.
-fn newer(a: Look, b: Look) -> Look {
-    if a.view.applied_index() >= b.view.applied_index() { a } else { Look { age: a.age.min(b.age), ..b } }
+fn newer(a: FreshView, b: FreshView) -> FreshView {
+    if a.view.applied_index() >= b.view.applied_index() { a } else { FreshView { age: a.age.min(b.age), ..b } }
 }

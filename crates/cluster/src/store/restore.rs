@@ -80,8 +80,8 @@ impl Store {
     pub async fn backup(&self, options: &ReadOptions) -> Result<ReadResponse<BackupSource>> {
         // An empty backup would look like the newest one.
         self.require_data().await?;
-        let look = self.look(options).await?;
-        let view = &look.view;
+        let fresh = self.fresh_view(options).await?;
+        let view = &fresh.view;
         let raft = &self.inner.raft;
         let cluster = raft.cluster().ok_or_else(|| Error::Retry("this server belongs to no cluster yet".into()))?;
         let origin = BackupOrigin {
@@ -92,7 +92,7 @@ impl Store {
         };
         let backup = BackupSource { state: view.state.backup(), origin };
         let index = view.state.revision();
-        Ok(self.read_response(ReadResult { value: Some(backup), index }, &look))
+        Ok(self.read_response(ReadResult { value: Some(backup), index }, &fresh))
     }
 
     /// The largest backup that every server can restore now.

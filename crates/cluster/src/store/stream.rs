@@ -138,7 +138,7 @@ impl Store {
         prefix: Key,
         since: Option<u64>,
     ) -> Result<Result<KeyChangeStream, HistoryCompacted>> {
-        let view = self.look(options).await?.view;
+        let view = self.fresh_view(options).await?.view;
         let (position, view) = match since {
             None => (view.state.revision(), view),
             Some(since) => (since, self.reached(view, since).await?),
@@ -181,13 +181,13 @@ impl Store {
         options: &ReadOptions,
         at: u64,
     ) -> Result<Result<ReadResponse<KvTable>, HistoryCompacted>> {
-        let mut look = self.look(options).await?;
-        look.view = self.reached(look.view, at).await?;
-        let table = look.view.state.kv();
+        let mut fresh = self.fresh_view(options).await?;
+        fresh.view = self.reached(fresh.view, at).await?;
+        let table = fresh.view.state.kv();
         if at < table.history().floor() {
             return Ok(Err(HistoryCompacted { oldest: table.history().floor() }));
         }
-        Ok(Ok(self.read_response(ReadResult { value: Some(table.clone()), index: at }, &look)))
+        Ok(Ok(self.read_response(ReadResult { value: Some(table.clone()), index: at }, &fresh)))
     }
 
     /// A view that has reached a revision. If this server is behind, it reads linearizably.

@@ -127,11 +127,12 @@ pub async fn ask(forwarder: &Forwarder, request: ResolverInput<'_>) -> Result<Lo
         translate: settings.translate,
         query: query.and_then(|query| serde_json::to_string(query).ok()),
     };
-    let mut response = forwarder.invoke::<DnsCall>(&ask, limits::DNS_LOOK, RetryPolicy::EachServerOnce).await;
+    let mut response =
+        forwarder.invoke::<DnsCall>(&ask, limits::DNS_FORWARD_TIMEOUT, RetryPolicy::EachServerOnce).await;
     // This server has not seen the settings yet.
     if matches!(response, Err(Error::Request(_))) && ask.fingerprint.take().is_some() {
         ask.dns = settings.dns.clone();
-        response = forwarder.invoke::<DnsCall>(&ask, limits::DNS_LOOK, RetryPolicy::EachServerOnce).await;
+        response = forwarder.invoke::<DnsCall>(&ask, limits::DNS_FORWARD_TIMEOUT, RetryPolicy::EachServerOnce).await;
     }
     let DnsResponse { alone, foreign, aliases } = response?;
     let better = match foreign {

@@ -73,7 +73,7 @@ impl<'a> DnsResolver<'a> {
             None => Some(prepared_query::resolve(state, &names::query(question, settings)?).ok()??.token),
         };
         resolve_token((self.store, access), &token).await?;
-        let look = |state: &State, authorizer: &Authorizer| {
+        let read = |state: &State, authorizer: &Authorizer| {
             let context = AnswerContext {
                 settings,
                 state,
@@ -89,7 +89,7 @@ impl<'a> DnsResolver<'a> {
             };
             answer(question, &context)
         };
-        match self.store.read_once_as(access, caller, &freshness(settings), look).await? {
+        match self.store.read_once_as(access, caller, &freshness(settings), read).await? {
             LocalReply { alone, better: UpstreamNeed::Failover(query) } => {
                 let remote = Box::pin(self.fail_over(*query, request)).await;
                 Ok(remote.unwrap_or(LocalReply { alone, better: UpstreamNeed::Nothing }))

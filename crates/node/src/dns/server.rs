@@ -279,9 +279,9 @@ impl DnsContext {
     async fn resolve(&self, lookup: DnsLookup<'_>, has_fallback: bool) -> Option<LocalReply> {
         let (DnsLookup { question, settings, .. }, mut aliases) = (lookup, ExternalAliases::new());
         let reply = match &self.backend {
-            _ if !has_fallback => self.look(lookup, &aliases).await?,
+            _ if !has_fallback => self.resolve_lookup(lookup, &aliases).await?,
             DataBackend::Client(carrier) if carrier.is_cut_off() => return None,
-            _ => self.world.timeout(limits::DNS_LOOK, self.look(lookup, &aliases)).await??,
+            _ => self.world.timeout(limits::DNS_FORWARD_TIMEOUT, self.resolve_lookup(lookup, &aliases)).await??,
         };
         match reply.better {
             UpstreamNeed::Aliases(names)
@@ -292,14 +292,14 @@ impl DnsContext {
                     join_all(names.iter().map(|name| outside::resolve(&self.world, settings, name, question.kind)));
                 let known = known.await;
                 aliases.extend(names.into_iter().zip(known));
-                self.look(lookup, &aliases).await
+                self.resolve_lookup(lookup, &aliases).await
             }
             _ => Some(reply),
         }
     }
 
     /// Finds the answer on this node or on a server, with a state that is fresh enough.
-    async fn look(&self, lookup: DnsLookup<'_>, aliases: &ExternalAliases) -> Option<LocalReply> {
+    async fn resolve_lookup(&self, lookup: DnsLookup<'_>, aliases: &ExternalAliases) -> Option<LocalReply> {
         let DnsLookup { message, question, client, token, settings, seed } = lookup;
         let now = self.world.clock.wall().0 / 1000;
         let (client, agent) = (Some(client), (&*self.identity.name, &*self.identity.datacenter));

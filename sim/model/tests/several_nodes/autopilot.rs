@@ -97,11 +97,11 @@ pub async fn health_of_servers(t: &Testbed) -> Checked {
                 t.sleep(0.1).await;
             }
         };
-        let look = async {
+        let poll = async {
             t.sleep(3.8).await;
             client.soon(0.0, HEALTH, report(is_healthy, "alive")).await
         };
-        join(writes, look).await.1?;
+        join(writes, poll).await.1?;
     }
     t.heal();
     configure(t, "MaxTrailingLogs", 250.into()).await?;

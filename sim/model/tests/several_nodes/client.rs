@@ -12,7 +12,7 @@ use crate::testbed::{MANAGEMENT, Testbed, ip};
 use crate::{Checked, ensure};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// Between two looks, in seconds.
+/// Between two polls, in seconds.
 const POLL: f64 = 0.25;
 
 /// A *line* is a method and a target, such as `GET /v1/kv/a`. A client has the token [`MANAGEMENT`] at first.

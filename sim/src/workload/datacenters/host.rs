@@ -19,7 +19,7 @@ use crate::rng::Rng;
 use crate::workload::WorkloadClient;
 use crate::world::hold;
 
-/// Between two looks whether it is to stop.
+/// Between two checks whether it is to stop.
 const AGAIN: Duration = Duration::from_millis(250);
 
 /// What the seed draws for it.

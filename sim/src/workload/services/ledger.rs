@@ -72,7 +72,7 @@ pub struct LedgerSnapshot(BTreeMap<u16, (u64, AcknowledgedInstance)>);
 
 /// How somebody looks for instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Look {
+pub enum LookupKind {
     /// All instances, with their checks.
     All,
     /// Those whose checks pass, and those of their nodes.
@@ -141,7 +141,7 @@ impl InstanceLedger {
     pub fn evaluate(
         &self,
         glimpse: &LedgerSnapshot,
-        look: Look,
+        lookup_kind: LookupKind,
         found: &ObservedInstances,
         now: Duration,
     ) -> Vec<WrongObservation> {
@@ -151,12 +151,12 @@ impl InstanceLedger {
                 continue;
             };
             let (certain, found) = (known.shape, found.get(port).copied());
-            if let Some((promise, what)) = fault(certain, look, found) {
+            if let Some((promise, what)) = fault(certain, lookup_kind, found) {
                 let (service, since, agent) = (&entry.service, known.since, entry.agent);
-                let lookup = match look {
-                    Look::All => "/v1/health/service",
-                    Look::Passing => "/v1/health/service?passing",
-                    Look::Names => "DNS",
+                let lookup = match lookup_kind {
+                    LookupKind::All => "/v1/health/service",
+                    LookupKind::Passing => "/v1/health/service?passing",
+                    LookupKind::Names => "DNS",
                 };
                 let sentence = format!("{service} at port {port}, registered at {agent}, {what} by {lookup}");
                 wrong.push(WrongObservation { promise, sentence, since, agent, port: *port, certain, found });
@@ -169,17 +169,17 @@ impl InstanceLedger {
 /// What is wrong if this is certain and that was found.
 fn fault(
     certain: Option<InstanceState>,
-    look: Look,
+    lookup_kind: LookupKind,
     found: Option<Option<InstanceState>>,
 ) -> Option<(&'static str, String)> {
     match (certain, found) {
         (None, Some(_)) => Some(("S1", "was taken back, and is found".into())),
         // By its node's checks it may be left out elsewhere.
-        (Some(shape), None) if look == Look::All => Some(("S1", format!("is {shape}, and is not found"))),
-        (Some(shape), Some(_)) if look == Look::Names && shape.status == Status::Critical => {
+        (Some(shape), None) if lookup_kind == LookupKind::All => Some(("S1", format!("is {shape}, and is not found"))),
+        (Some(shape), Some(_)) if lookup_kind == LookupKind::Names && shape.status == Status::Critical => {
             Some(("S2", "is critical, and is handed out".into()))
         }
-        (Some(shape), Some(_)) if look == Look::Passing && shape.status != Status::Passing => {
+        (Some(shape), Some(_)) if lookup_kind == LookupKind::Passing && shape.status != Status::Passing => {
             Some(("S2", format!("is {shape}, and is handed out")))
         }
         (Some(shape), Some(Some(other))) if shape != other => {
@@ -211,7 +211,7 @@ mod tests {
     /// What is wrong if an instance is so and a reader finds that.
     fn verdict(
         certain: Option<InstanceState>,
-        look: Look,
+        lookup_kind: LookupKind,
         found: Option<Option<InstanceState>>,
     ) -> Option<&'static str> {
         let mut ledger = InstanceLedger::default();
@@ -219,34 +219,34 @@ mod tests {
         ledger.settle(80, known(certain), true);
         let glimpse = ledger.glimpse("web");
         let found = found.map(|found| (80, found)).into_iter().collect();
-        ledger.evaluate(&glimpse, look, &found, at(2)).first().map(|wrong| wrong.promise)
+        ledger.evaluate(&glimpse, lookup_kind, &found, at(2)).first().map(|wrong| wrong.promise)
     }
 
     #[test]
     fn what_is_certain_must_be_found_as_it_is() {
         let well = shape(Passing, 2);
-        assert_eq!(verdict(well, Look::All, Some(well)), None);
-        assert_eq!(verdict(well, Look::All, None), Some("S1"));
-        assert_eq!(verdict(well, Look::All, Some(shape(Passing, 1))), Some("S1"), "an older registration");
-        assert_eq!(verdict(well, Look::All, Some(shape(Critical, 2))), Some("S1"));
+        assert_eq!(verdict(well, LookupKind::All, Some(well)), None);
+        assert_eq!(verdict(well, LookupKind::All, None), Some("S1"));
+        assert_eq!(verdict(well, LookupKind::All, Some(shape(Passing, 1))), Some("S1"), "an older registration");
+        assert_eq!(verdict(well, LookupKind::All, Some(shape(Critical, 2))), Some("S1"));
         assert_eq!(
-            [Look::Passing, Look::Names].map(|look| verdict(well, look, None)),
+            [LookupKind::Passing, LookupKind::Names].map(|lookup_kind| verdict(well, lookup_kind, None)),
             [None; 2],
             "its node may be ill"
         );
-        assert_eq!(verdict(None, Look::All, None), None);
-        let looks = [(Look::All, well), (Look::Passing, well), (Look::Names, None)];
-        assert_eq!(looks.map(|(look, found)| verdict(None, look, Some(found))), [Some("S1"); 3]);
+        assert_eq!(verdict(None, LookupKind::All, None), None);
+        let lookup_kinds = [(LookupKind::All, well), (LookupKind::Passing, well), (LookupKind::Names, None)];
+        assert_eq!(lookup_kinds.map(|(lookup_kind, found)| verdict(None, lookup_kind, Some(found))), [Some("S1"); 3]);
     }
 
     #[test]
     fn who_is_not_well_is_not_handed_out() {
         let (ill, weak) = (shape(Critical, 1), shape(Warning, 1));
-        assert_eq!(verdict(ill, Look::Passing, Some(ill)), Some("S2"));
-        assert_eq!(verdict(ill, Look::Names, Some(None)), Some("S2"));
-        assert_eq!(verdict(weak, Look::Passing, Some(weak)), Some("S2"));
-        assert_eq!(verdict(weak, Look::Names, Some(None)), None);
-        assert_eq!(verdict(ill, Look::All, Some(ill)), None);
+        assert_eq!(verdict(ill, LookupKind::Passing, Some(ill)), Some("S2"));
+        assert_eq!(verdict(ill, LookupKind::Names, Some(None)), Some("S2"));
+        assert_eq!(verdict(weak, LookupKind::Passing, Some(weak)), Some("S2"));
+        assert_eq!(verdict(weak, LookupKind::Names, Some(None)), None);
+        assert_eq!(verdict(ill, LookupKind::All, Some(ill)), None);
     }
 
     #[test]
@@ -259,7 +259,7 @@ mod tests {
         ledger.settle(80, known(shape(Passing, 1)), true);
         let glimpse = ledger.glimpse("web");
         let violations = |ledger: &InstanceLedger, now| {
-            ledger.evaluate(&glimpse, Look::All, &ObservedInstances::new(), at(now)).len()
+            ledger.evaluate(&glimpse, LookupKind::All, &ObservedInstances::new(), at(now)).len()
         };
         assert_eq!((violations(&ledger, 8), violations(&ledger, 9)), (1, 0));
         let before = ledger.begin(80, "web", AGENT);

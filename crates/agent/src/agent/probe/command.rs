@@ -10,7 +10,7 @@ use crate::state::catalog::CheckStatus;
 use crate::world::{Given, World};
 
 /// Runs the command of a check.
-pub async fn look(world: &World, words: &[String], timeout: Duration, output: usize) -> ProbeResult {
+pub async fn run_probe(world: &World, words: &[String], timeout: Duration, output: usize) -> ProbeResult {
     let mut said = OutputTail::new(output);
     match run_into(world, words, &Given::default(), timeout, &mut said).await {
         Ok(code) => ProbeResult { status: to_status(code.map(i64::from)), output: said.report() },

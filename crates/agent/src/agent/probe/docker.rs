@@ -28,7 +28,13 @@ use crate::world::{BoxStream, World};
 const SOCKET: &str = "/var/run/docker.sock";
 
 /// Runs a command in a container.
-pub async fn look(world: &World, container: &str, words: &[String], timeout: Duration, output: usize) -> ProbeResult {
+pub async fn run_probe(
+    world: &World,
+    container: &str,
+    words: &[String],
+    timeout: Duration,
+    output: usize,
+) -> ProbeResult {
     let mut said = OutputTail::new(output);
     match world.timeout(timeout, run(world, container, words, timeout, &mut said)).await {
         Some(Ok(code)) => ProbeResult { status: command::to_status(code), output: said.report() },

@@ -31,7 +31,7 @@ const UNKNOWN: &str = "it does not know this service";
 ///
 /// # Errors
 /// The service is not serving, or the server gives no valid response.
-pub async fn look(
+pub async fn run_probe(
     world: &World,
     address: &str,
     service: &str,

@@ -67,7 +67,12 @@ pub(crate) struct FetchedResponse {
 type BodySink<'a> = &'a mut (dyn FnMut(&[u8]) -> bool + Send);
 
 /// Sends the request and evaluates the status. A body that is cut off or does not end has no influence.
-pub async fn look(world: &World, probe_request: &ProbeRequest<'_>, timeout: Duration, output: usize) -> ProbeResult {
+pub async fn run_probe(
+    world: &World,
+    probe_request: &ProbeRequest<'_>,
+    timeout: Duration,
+    output: usize,
+) -> ProbeResult {
     let what = format!("HTTP {} {}", probe_request.method, without_password(probe_request.url));
     let (mut status, mut body) = (None, OutputTail::new(output));
     let mut keep = |part: &[u8]| {

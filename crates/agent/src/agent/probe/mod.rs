@@ -1,6 +1,6 @@
 //! The probes of health checks, one file for each kind.
 //!
-//! [`look`] never fails: every error is a result of the check. This module does not know to which check a probe
+//! [`run_probe`] never fails: every error is a result of the check. This module does not know to which check a probe
 //! belongs, and does not decide when to run it.
 
 mod command;
@@ -162,14 +162,14 @@ impl ProbeTarget {
 }
 
 /// Runs a probe once. If the future is dropped, the connection is closed and the command is killed.
-pub async fn look(world: &World, probe: &CheckProbe, own: &Certificates) -> ProbeResult {
+pub async fn run_probe(world: &World, probe: &CheckProbe, own: &Certificates) -> ProbeResult {
     let client = |tls: &Option<ProbeTlsOptions>| tls.as_ref().map(|tls| tls.client(own));
     let (timeout, output) = (probe.timeout, probe.output);
     match &probe.target {
         ProbeTarget::Http { url, method, headers, body, redirects, tls } => {
             let probe_request =
                 http::ProbeRequest { url, method, headers, body, redirects: *redirects, tls: &tls.client(own) };
-            http::look(world, &probe_request, timeout, output).await
+            http::run_probe(world, &probe_request, timeout, output).await
         }
         ProbeTarget::Tcp { address, tls } => {
             let connected =
@@ -177,21 +177,21 @@ pub async fn look(world: &World, probe: &CheckProbe, own: &Certificates) -> Prob
             to_result(&format!("TCP connect {address}"), connected.map(drop))
         }
         ProbeTarget::Udp { address } => {
-            to_result(&format!("UDP connect {address}"), udp::look(world, address, timeout).await)
+            to_result(&format!("UDP connect {address}"), udp::run_probe(world, address, timeout).await)
         }
         ProbeTarget::Grpc { address, service, tls } => {
             let serving =
-                within(world, timeout, grpc::look(world, address, service, client(tls).as_ref(), timeout)).await;
+                within(world, timeout, grpc::run_probe(world, address, service, client(tls).as_ref(), timeout)).await;
             let of = if service.is_empty() { "" } else { "/" };
             to_result(&format!("gRPC health {address}{of}{service}"), serving)
         }
         ProbeTarget::H2Ping { address, tls } => {
-            let result = within(world, timeout, ping::look(world, address, client(tls).as_ref(), timeout)).await;
+            let result = within(world, timeout, ping::run_probe(world, address, client(tls).as_ref(), timeout)).await;
             to_result(&format!("HTTP/2 ping {address}"), result)
         }
-        ProbeTarget::Command { words } => command::look(world, words, timeout, output).await,
-        ProbeTarget::Docker { container, words } => docker::look(world, container, words, timeout, output).await,
-        ProbeTarget::OsService { name } => service::look(world, name, timeout).await,
+        ProbeTarget::Command { words } => command::run_probe(world, words, timeout, output).await,
+        ProbeTarget::Docker { container, words } => docker::run_probe(world, container, words, timeout, output).await,
+        ProbeTarget::OsService { name } => service::run_probe(world, name, timeout).await,
     }
 }
 

@@ -13,7 +13,7 @@ use crate::world::World;
 ///
 /// # Errors
 /// There is no connection, or the server does not speak HTTP/2.
-pub async fn look(world: &World, address: &str, tls: Option<&tls::Client>, timeout: Duration) -> io::Result<()> {
+pub async fn run_probe(world: &World, address: &str, tls: Option<&tls::Client>, timeout: Duration) -> io::Result<()> {
     let stream = dial::connect(world, address, tls, Some("h2"), timeout).await?;
     // The connection would close without a sender.
     let (_sender, mut connection) = client::handshake(stream).await.map_err(io::Error::other)?;

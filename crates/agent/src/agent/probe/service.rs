@@ -13,7 +13,7 @@ const RESPONSE_BYTES: usize = 1024;
 
 /// Asks systemd. A service that is starting is critical too, because a service that fails again and again is in this
 /// state most of the time.
-pub async fn look(world: &World, name: &str, timeout: Duration) -> ProbeResult {
+pub async fn run_probe(world: &World, name: &str, timeout: Duration) -> ProbeResult {
     let what = format!("OS service {name}");
     let words = ["systemctl", "is-active", "--", name].map(str::to_owned);
     let mut said = OutputTail::new(RESPONSE_BYTES);

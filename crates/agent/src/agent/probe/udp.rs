@@ -13,7 +13,7 @@ use crate::world::World;
 ///
 /// # Errors
 /// The datagram is refused or cannot be sent.
-pub async fn look(world: &World, address: &str, timeout: Duration) -> io::Result<()> {
+pub async fn run_probe(world: &World, address: &str, timeout: Duration) -> io::Result<()> {
     let opened = async {
         let peer = dial::first(world, address).await?;
         let any = if peer.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };

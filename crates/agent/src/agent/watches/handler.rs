@@ -85,7 +85,7 @@ impl WatchHandler {
                 let body = String::from_utf8_lossy(&json).into_owned();
                 let (target, timeout) = (request(to, &index, body), self.timeout);
                 let probe = CheckProbe { target, interval: Duration::ZERO, timeout, output: limits::HANDLER_OUTPUT };
-                let result = probe::look(world, &probe, &Default::default()).await;
+                let result = probe::run_probe(world, &probe, &Default::default()).await;
                 if result.status == CheckStatus::Passing { Ok(()) } else { Err(without_path(&result.output, &to.path)) }
             }
         }

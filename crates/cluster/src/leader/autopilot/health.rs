@@ -20,7 +20,7 @@ use crate::world::Instant;
 #[derive(Debug, Default)]
 pub struct ServerHealthTracker {
     servers: BTreeMap<Uuid, ServerHealthRecord>,
-    looked: Option<Instant>,
+    polled_at: Option<Instant>,
     /// The leader's last entry at the previous look. Newer entries may still be on their way to the others.
     sent: u64,
 }
@@ -40,7 +40,7 @@ struct ServerHealthRecord {
 }
 
 /// The facts about a server.
-pub struct Look<'a> {
+pub struct ServerObservation<'a> {
     /// What the leader knows from its heartbeats.
     pub contact: &'a FollowerContact,
     /// What gossip says. `None` if the nodes do not gossip.
@@ -51,14 +51,23 @@ pub struct Look<'a> {
 
 impl ServerHealthTracker {
     /// Takes the facts about all servers. `heartbeat` is the interval of the leader's heartbeats.
-    pub fn look(&mut self, config: &AutopilotConfig, heartbeat: Duration, looks: &[Look<'_>], now: Instant) {
-        if self.looked.replace(now).is_some_and(|looked| now.since(looked) > limits::HEALTH_GAP) {
+    pub fn poll(
+        &mut self,
+        config: &AutopilotConfig,
+        heartbeat: Duration,
+        observations: &[ServerObservation<'_>],
+        now: Instant,
+    ) {
+        if self.polled_at.replace(now).is_some_and(|polled_at| now.since(polled_at) > limits::HEALTH_GAP) {
             self.servers.clear();
         }
-        let leader = looks.iter().find(|look| look.contact.server.leader).map(|look| look.contact.server.last_index);
+        let leader = observations
+            .iter()
+            .find(|observation| observation.contact.server.leader)
+            .map(|observation| observation.contact.server.last_index);
         let sent = std::mem::replace(&mut self.sent, leader.unwrap_or_default());
-        self.servers.retain(|id, _| looks.iter().any(|look| look.contact.server.id == *id));
-        for Look { contact, life, .. } in looks {
+        self.servers.retain(|id, _| observations.iter().any(|observation| observation.contact.server.id == *id));
+        for ServerObservation { contact, life, .. } in observations {
             let silent = |longest| contact.silence.is_none_or(|silence| silence > longest);
             let (gone, stranger) =
                 (matches!(life, Some(MemberStatus::Failed | MemberStatus::Left)), *life == Some(MemberStatus::Unknown));
@@ -81,7 +90,7 @@ impl ServerHealthTracker {
     }
 
     /// The condition of a server, for the decision.
-    pub fn of(&self, Look { contact, replica, .. }: &Look<'_>, now: Instant) -> ServerStatus {
+    pub fn of(&self, ServerObservation { contact, replica, .. }: &ServerObservation<'_>, now: Instant) -> ServerStatus {
         let server = &contact.server;
         let record = self.servers.get(&server.id);
         let dead = |record: &ServerHealthRecord| {
@@ -124,7 +133,7 @@ mod tests {
     struct Watched(ServerHealthTracker);
 
     impl Watched {
-        /// One look. Returns for how many seconds the server has been healthy and dead, rounded down.
+        /// One poll. Returns for how many seconds the server has been healthy and dead, rounded down.
         fn at(
             &mut self,
             millis: u64,
@@ -145,16 +154,16 @@ mod tests {
                 silence: silence.map(Duration::from_millis),
             };
             let (leader, other) = (contact(1, last, Some(0)), contact(2, last - behind, silence));
-            let look = |contact, life| Look { contact, life, replica: Some(false) };
+            let observe = |contact, life| ServerObservation { contact, life, replica: Some(false) };
             let now = Instant(0) + Duration::from_millis(millis);
-            let looks = [look(&leader, life.map(|_| MemberStatus::Alive)), look(&other, life)];
-            self.0.look(&CONFIG, HEARTBEAT, &looks, now);
-            assert!(self.0.of(&looks[0], now).healthy.is_some(), "a leader is healthy");
-            let ServerStatus { healthy, dead, .. } = self.0.of(&looks[1], now);
+            let observations = [observe(&leader, life.map(|_| MemberStatus::Alive)), observe(&other, life)];
+            self.0.poll(&CONFIG, HEARTBEAT, &observations, now);
+            assert!(self.0.of(&observations[0], now).healthy.is_some(), "a leader is healthy");
+            let ServerStatus { healthy, dead, .. } = self.0.of(&observations[1], now);
             (healthy.map(|time| time.as_secs()), dead.map(|time| time.as_secs()))
         }
 
-        /// A look every half second with the same facts, where only the time changes.
+        /// A poll every half second with the same facts, where only the time changes.
         fn during(
             &mut self,
             seconds: std::ops::Range<u64>,

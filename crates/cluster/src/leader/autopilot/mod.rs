@@ -30,7 +30,7 @@ use crate::limits;
 use crate::raft::{RaftServerInfo, ServerRoster};
 use crate::sync::{Mutex, MutexExt};
 
-use health::{Look, ServerHealthTracker};
+use health::{ServerHealthTracker, ServerObservation};
 use plan::{AutopilotStep, ServerStatus};
 
 /// The health of all servers, as their leader sees it.
@@ -94,7 +94,7 @@ pub(super) async fn run(inner: Arc<LeaderDutiesInner>) {
         };
         let mut pilot = AutopilotState::default();
         while raft.leads_in() == Some(term) {
-            match pilot.look(&inner).await {
+            match pilot.poll(&inner).await {
                 // The servers have changed, so the report is outdated.
                 Ok(true) => continue,
                 Ok(false) => {}
@@ -113,7 +113,7 @@ pub(super) async fn run(inner: Arc<LeaderDutiesInner>) {
 
 impl AutopilotState {
     /// Checks the servers and executes the next step. Returns whether there was one.
-    async fn look(&mut self, inner: &LeaderDutiesInner) -> Result<bool> {
+    async fn poll(&mut self, inner: &LeaderDutiesInner) -> Result<bool> {
         let LeaderDutiesInner { world, raft, settings, .. } = inner;
         let config = raft.view().state.autopilot().config().map_or(settings.autopilot, |row| row.config);
         let Some(roster) = raft.roster() else { return Ok(false) };
@@ -127,34 +127,40 @@ impl AutopilotState {
             Some(gossip) => gossip.with_pruned(members, |id| servers().any(|server| server.id == id)),
             None => members,
         });
-        let looks = roster.servers.iter().map(|contact| Look {
+        let observations = roster.servers.iter().map(|contact| ServerObservation {
             contact,
             life: members.as_ref().map(|members| life(members, &contact.server)),
             replica: self.replicas.of(contact.server.id).copied(),
         });
-        let looks: Vec<Look<'_>> = looks.collect();
+        let observations: Vec<ServerObservation<'_>> = observations.collect();
         let now = world.clock.now();
-        self.health.look(&config, raft.heartbeat(), &looks, now);
-        let statuses: Vec<ServerStatus> = looks.iter().map(|look| self.health.of(look, now)).collect();
-        inner.reported.set(Some(self.report(inner, &looks, &statuses)));
+        self.health.poll(&config, raft.heartbeat(), &observations, now);
+        let statuses: Vec<ServerStatus> =
+            observations.iter().map(|observation| self.health.of(observation, now)).collect();
+        inner.reported.set(Some(self.report(inner, &observations, &statuses)));
         match plan::next(&config, &statuses) {
             Some(step) => execute(inner, &roster, step).await.map(|()| true),
             None => Ok(false),
         }
     }
 
-    fn report(&self, inner: &LeaderDutiesInner, looks: &[Look<'_>], statuses: &[ServerStatus]) -> ServerHealthResponse {
+    fn report(
+        &self,
+        inner: &LeaderDutiesInner,
+        observations: &[ServerObservation<'_>],
+        statuses: &[ServerStatus],
+    ) -> ServerHealthResponse {
         let (now, wall) = (inner.world.clock.now(), inner.world.clock.wall().0);
-        let condition = |(look, status): (&Look<'_>, &ServerStatus)| {
+        let condition = |(observation, status): (&ServerObservation<'_>, &ServerStatus)| {
             let lasts = self.health.since(status.id).map(|since| now.since(since)).unwrap_or_default();
             ServerHealthEntry {
-                server: look.contact.server.clone(),
+                server: observation.contact.server.clone(),
                 read_replica: status.replica == Some(true),
                 healthy: status.healthy.is_some(),
                 since: wall.saturating_sub(lasts.as_millis() as u64),
-                last_contact: look.contact.silence.unwrap_or(lasts),
-                last_term: look.contact.last_term,
-                status: match look.life {
+                last_contact: observation.contact.silence.unwrap_or(lasts),
+                last_term: observation.contact.last_term,
+                status: match observation.life {
                     Some(MemberStatus::Failed) => "failed",
                     Some(MemberStatus::Left) => "left",
                     Some(MemberStatus::Unknown) => "none",
@@ -164,7 +170,7 @@ impl AutopilotState {
                 .into(),
             }
         };
-        ServerHealthResponse(looks.iter().zip(statuses).map(condition).collect())
+        ServerHealthResponse(observations.iter().zip(statuses).map(condition).collect())
     }
 }
 

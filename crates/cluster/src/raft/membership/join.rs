@@ -445,8 +445,8 @@ pub(crate) async fn run(raft: Raft) {
     let mut last_response = started;
     loop {
         let lost = raft.is_lost(started);
-        let looks = has_left() || !raft.is_member(joining.id, &joining.member);
-        if !looks && !lost {
+        let searches = has_left() || !raft.is_member(joining.id, &joining.member);
+        if !searches && !lost {
             joining.set_responsive(&[]);
             last_response = world.clock.now();
             world.sleep(limits::HELLO_INTERVAL).await;
@@ -459,7 +459,7 @@ pub(crate) async fn run(raft: Raft) {
             world.sleep(limits::HELLO_INTERVAL).await;
             continue;
         }
-        probe!(lost && !looks, "a member without a leader asks to join again");
+        probe!(lost && !searches, "a member without a leader asks to join again");
         let hellos = raft.send_hellos().await;
         joining.set_responsive(&hellos);
         let members: Vec<_> = hellos.iter().filter(|(_, hello)| hello.initialized).map(|(at, _)| *at).collect();
@@ -476,7 +476,7 @@ pub(crate) async fn run(raft: Raft) {
         }
         world.problems().observe(ProblemKind::NotAdmitted, "raft", &tried);
         // A member never gives up.
-        if !hellos.is_empty() || !looks {
+        if !hellos.is_empty() || !searches {
             last_response = world.clock.now();
         }
         if joining.gives_up(world.clock.now().since(last_response)) {
@@ -486,7 +486,7 @@ pub(crate) async fn run(raft: Raft) {
         // Servers that bootstrap a cluster must see each other at the same time. So a server that waits for others
         // pauses only briefly.
         let alone = hellos.is_empty() && joining.discovery.expect < 2;
-        let pause = match looks {
+        let pause = match searches {
             true if alone => joining.discovery.interval.max(limits::HELLO_INTERVAL),
             true => limits::HELLO_INTERVAL,
             false => limits::LOST,

@@ -56,7 +56,7 @@ impl AuthorizedWriter<'_> {
             && registration.skip_node
         {
             // `SkipNodeUpdate` does not change an existing node, but creates a missing one.
-            let newest = self.store.unchecked().look(&ReadOptions::default()).await?;
+            let newest = self.store.unchecked().fresh_view(&ReadOptions::default()).await?;
             registration.skip_node = newest.view.state.catalog().node(&registration.node.name).is_some();
         }
         if let Command::Register(registration) = &command {

@@ -79,7 +79,7 @@ impl AuthorizedWriter<'_> {
     pub async fn dry_run(&self, commit: FolderCommit) -> Result<CommandReply, WriteError> {
         let (prefix, command) = (commit.prefix.clone(), Command::from(FolderChange::Commit(commit)));
         self.store.permit(self.caller, &command, true).await?;
-        let mut state = self.store.unchecked().look(&ReadOptions::default()).await?.view.state.clone();
+        let mut state = self.store.unchecked().fresh_view(&ReadOptions::default()).await?.view.state.clone();
         self.store.validate_only(self.caller, &command).await?;
         if let Some(LockFence { lock, token }) = self.fence {
             self.store.unchecked().raft().require_version(LockFence::FIRST_VERSION).await?;

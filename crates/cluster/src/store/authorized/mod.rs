@@ -202,7 +202,7 @@ impl AuthorizedStore {
             Box::pin(self.catch_up()).await;
             return store.read_local(at);
         }
-        let newest = self.look(caller, &ReadOptions::default()).await.map_err(AccessError::from)?;
+        let newest = self.fresh_view(caller, &ReadOptions::default()).await.map_err(AccessError::from)?;
         at(&newest.view.state)
     }
 
@@ -216,7 +216,7 @@ impl AuthorizedStore {
     /// Brings this server's state up to date if a leader responds at once, and says whether it did.
     pub async fn catch_up(&self) -> bool {
         let store = &self.0.store;
-        let newest = async { store.look(&ReadOptions::default()).await.is_ok() };
+        let newest = async { store.fresh_view(&ReadOptions::default()).await.is_ok() };
         self.leader_contact().await == Some(true)
             && store.world().timeout(limits::TOKEN_CONFIRM_TIMEOUT, newest).await == Some(true)
     }

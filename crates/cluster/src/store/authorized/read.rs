@@ -111,10 +111,10 @@ impl AuthorizedStore {
         options: &ReadOptions,
         evaluate: impl FnOnce(&State, &Authorizer) -> Result<T, E>,
     ) -> Result<ReadResponse<T>, E> {
-        let look = self.look(caller, options).await.map_err(AccessError::from)?;
-        let state = &look.view.state;
+        let fresh = self.fresh_view(caller, options).await.map_err(AccessError::from)?;
+        let state = &fresh.view.state;
         let value = evaluate(state, &self.authorizer(caller, state)?)?;
-        Ok(self.0.store.read_response(ReadResult { value: Some(value), index: state.revision() }, &look))
+        Ok(self.0.store.read_response(ReadResult { value: Some(value), index: state.revision() }, &fresh))
     }
 
     /// The keys under a prefix as they were at a revision, and what the caller may see of them now.
@@ -129,7 +129,7 @@ impl AuthorizedStore {
         at: u64,
     ) -> Result<Result<(ReadResponse<KvTable>, Authorizer), HistoryCompacted>, AccessError> {
         let then = self.0.store.past(options, prefix, at).await?;
-        let authorizer = self.authorizer(caller, &self.look(caller, options).await?.view.state)?;
+        let authorizer = self.authorizer(caller, &self.fresh_view(caller, options).await?.view.state)?;
         Ok(then.map(|then| (then, authorizer)))
     }
 
@@ -166,7 +166,7 @@ impl Store {
         if let Some(resolver) = self.read_local(|state| access.resolver_for(state, caller.token()).cloned()) {
             resolver.resolve(caller.token()).await?;
         }
-        let state = &self.look(options).await?.view.state;
+        let state = &self.fresh_view(options).await?.view.state;
         Ok(evaluate(state, &access.authorizer_or_deny(state, caller.token(), caller.filtered())))
     }
 }

@@ -8,7 +8,7 @@ use crate::limits;
 use crate::state::State;
 use crate::state::acl::ANONYMOUS;
 use crate::store::ReadOptions;
-use crate::store::query::Look;
+use crate::store::query::FreshView;
 
 impl AuthorizedStore {
     /// What the caller's token allows. In a state that cannot tell yet, that is [`Error::Retry`] and no refusal.
@@ -30,15 +30,19 @@ impl AuthorizedStore {
 
     /// A state that is as fresh as `options` say. If access control was turned on after the request was admitted, it
     /// also waits for the first tokens.
-    pub(in crate::store) async fn look(&self, caller: &Caller, options: &ReadOptions) -> Result<Look, Error> {
+    pub(in crate::store) async fn fresh_view(
+        &self,
+        caller: &Caller,
+        options: &ReadOptions,
+    ) -> Result<FreshView, Error> {
         let mut waits = 0..limits::TOKEN_WAITS;
         loop {
-            let look = self.0.store.look(options).await?;
-            let state = &look.view.state;
+            let fresh = self.0.store.fresh_view(options).await?;
+            let state = &fresh.view.state;
             let may_be_early = !self.has_tokens_in(state) || self.0.access.awaits_confirmation();
             let is_early = may_be_early && matches!(self.authorizer(caller, state), Err(AccessError::Failed(_)));
             if !is_early || waits.next().is_none() {
-                return Ok(look);
+                return Ok(fresh);
             }
             Box::pin(self.wait_for_token(caller)).await?;
         }
@@ -53,7 +57,7 @@ impl AuthorizedStore {
         if self.local_authorizer(caller).is_ok() {
             return Ok(true);
         }
-        let newest = self.look(caller, &ReadOptions::default()).await?;
+        let newest = self.fresh_view(caller, &ReadOptions::default()).await?;
         match self.authorizer(caller, &newest.view.state) {
             Err(AccessError::Failed(error)) => Err(error),
             result => Ok(!matches!(result, Err(AccessError::UnknownToken(_)))),

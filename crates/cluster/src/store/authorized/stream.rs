@@ -34,7 +34,7 @@ impl AuthorizedStore {
     ) -> Result<Result<AuthorizedStream, HistoryCompacted>, AccessError> {
         let begun = self.0.store.stream(options, prefix.clone(), since).await?;
         // An unknown token gets an error, and not an empty stream.
-        let view = self.look(caller, options).await?.view;
+        let view = self.fresh_view(caller, options).await?.view;
         if self.0.access.permissions(&view.state, caller.token()).is_ok_and(|permissions| permissions.is_unconfirmed())
         {
             let cause =

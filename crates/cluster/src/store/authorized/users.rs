@@ -55,7 +55,7 @@ impl AuthorizedStore {
         caller: &Caller,
         is_own: &(dyn Fn(&EtcdAuthTables, &EtcdUser) -> bool + Sync),
     ) -> Result<EtcdAuthTables, AccessError> {
-        let state = &self.look(caller, &ReadOptions::default()).await?.view.state;
+        let state = &self.fresh_view(caller, &ReadOptions::default()).await?.view.state;
         if !self.user(caller, state).is_some_and(|user| is_own(state.users(), user)) {
             acl::permit_users(state, self.authorizer(caller, state)?.permissions(), AccessLevel::Read)?;
         }

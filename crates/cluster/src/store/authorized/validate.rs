@@ -86,7 +86,7 @@ impl AuthorizedStore {
     ) -> Result<Command, WriteError> {
         let object =
             EditableObject::of(command).ok_or_else(|| Error::Request("only a replacement takes an etag".into()))?;
-        let state = &self.0.store.look(&ReadOptions::default()).await?.view.state;
+        let state = &self.0.store.fresh_view(&ReadOptions::default()).await?.view.state;
         let conditional = state.if_unchanged(&object, command.clone(), self.stamp(caller, state, message))?;
         self.0.store.raft().require_version(conditional.first_version()).await?;
         if state.etag(&object).is_some_and(|current| current == etag) {
@@ -109,7 +109,7 @@ impl AuthorizedStore {
         store.raft().require_version(command.first_version()).await?;
         let state = loop {
             let state = match newest {
-                true => store.look(&ReadOptions::default()).await?.view.state.clone(),
+                true => store.fresh_view(&ReadOptions::default()).await?.view.state.clone(),
                 false => store.read_local(State::clone),
             };
             match self.check_values(caller, &state, command).await {

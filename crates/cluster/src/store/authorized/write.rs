@@ -264,7 +264,7 @@ impl AuthorizedStore {
             return Ok(found);
         }
         // The response depends on this state, or on a permission that another server may have just added.
-        let view = Box::pin(self.look(caller, &ReadOptions::default())).await?.view;
+        let view = Box::pin(self.fresh_view(caller, &ReadOptions::default())).await?.view;
         permitted(&view.state, &self.authorizer(caller, &view.state)?)
     }
 

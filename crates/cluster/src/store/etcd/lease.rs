@@ -87,7 +87,7 @@ impl EtcdStore {
         id: i64,
         with_keys: bool,
     ) -> Result<Option<(LeaseLeft, impl TableCursor<Key> + use<>)>, EtcdError> {
-        let view = self.authorized.look(caller, &ReadOptions::default()).await?.view;
+        let view = self.authorized.fresh_view(caller, &ReadOptions::default()).await?.view;
         let space = view.state.etcd();
         // Only the keys of a lease are secret.
         let listed_lease = if with_keys { id } else { NO_LEASE };
@@ -109,7 +109,7 @@ impl EtcdStore {
     /// # Errors
     /// The caller may not read the keys of all leases, or there is no leader.
     pub async fn lease_ids(&self, caller: &Caller) -> Result<impl TableCursor<i64> + use<>, EtcdError> {
-        let view = self.authorized.look(caller, &ReadOptions::default()).await?.view;
+        let view = self.authorized.fresh_view(caller, &ReadOptions::default()).await?.view;
         let (keys, authorizer) = (view.state.etcd(), self.authorized.authorizer(caller, &view.state)?);
         let ids = etcd_leases(keys).map(|lease| lease.id);
         if !authorizer.permissions().allows_all(AclResource::EtcdKey, "", AccessLevel::Read) {

@@ -169,7 +169,8 @@ impl EtcdStore {
     ) -> Result<(RangeScan, u64), EtcdError> {
         let txn = EtcdTxn::of(EtcdOp::Range(query.clone()));
         txn.check_within(self.max_operations).map_err(EtcdError::Invalid)?;
-        let view = self.authorized.look(caller, &ReadOptions { consistency, ..ReadOptions::default() }).await?.view;
+        let view =
+            self.authorized.fresh_view(caller, &ReadOptions { consistency, ..ReadOptions::default() }).await?.view;
         let keys = view.state.etcd();
         self.permit(caller, &view.state, |permissions| acl::etcd::permit_txn(keys, permissions, &txn))?;
         let newest = keys.revision();
@@ -206,7 +207,8 @@ impl EtcdStore {
         txn: &EtcdTxn,
         consistency: ReadConsistency,
     ) -> Result<ChargedResult<EtcdTxnResult>, EtcdError> {
-        let view = self.authorized.look(caller, &ReadOptions { consistency, ..ReadOptions::default() }).await?.view;
+        let view =
+            self.authorized.fresh_view(caller, &ReadOptions { consistency, ..ReadOptions::default() }).await?.view;
         let keys = view.state.etcd();
         self.permit(caller, &view.state, |permissions| acl::etcd::permit_txn(keys, permissions, txn))?;
         let near = |revision| self.snapshots.get(keys, revision, limits::ETCD_NEAR_PAST);
@@ -238,7 +240,7 @@ impl EtcdStore {
         txn: EtcdTxn,
         executed: ExecutedEtcdChange,
     ) -> Option<ChargedResult<Vec<EtcdOpResult>>> {
-        let view = self.store().look(&ReadOptions::default()).await.ok()?.view;
+        let view = self.store().fresh_view(&ReadOptions::default()).await.ok()?.view;
         let evaluate = move |keys: &EtcdKeySpace, past: &PastSnapshot<'_>| {
             let working =
                 account.map(|own| own.charge(BudgetResource::Decoded, cost::evaluation_bytes(keys, &txn, &executed)));

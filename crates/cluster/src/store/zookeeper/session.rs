@@ -74,7 +74,7 @@ impl ZooKeeperSession {
     /// Waits until this server has all writes that were acknowledged before the call. A write does the same.
     pub async fn refresh(&self) -> Result<()> {
         self.wait_for_token(&self.client.caller).await?;
-        self.store.authorized.look(&self.client.caller, &ReadOptions::default()).await.map(drop)
+        self.store.authorized.fresh_view(&self.client.caller, &ReadOptions::default()).await.map(drop)
     }
 
     /// Executes requests in one entry, and returns a result for each.

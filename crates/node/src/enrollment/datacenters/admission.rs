@@ -85,7 +85,7 @@ impl OtherDatacenters {
         if self.primary.is_some() || !is_other {
             return Err(EnrollError::Rejected("these servers are not the primary datacenter of this one".into()));
         }
-        // A write can lose against that of another first server, and the last look finds all done.
+        // A write can lose against that of another first server, and the last pass finds all done.
         for _ in 0..3 {
             let (state, now) = (self.newest_state().await?, self.now());
             let view = EnrollmentView::of(&state);

@@ -160,7 +160,8 @@ impl CredentialIssuer {
         }
         let world = self.store.raft().world_with_cluster_time();
         let host = messages::new_host(&world, &request.identity, request.id, &request.host_secret);
-        // A host can need a join, then its key, then a token. It can bring revocations, and the last look finds all done.
+        // A host can need a join, then its key, then a token. It can bring revocations, and the last pass finds all
+        // done.
         for _ in 0..5 {
             let state = self.store.read_once(&ReadOptions::default(), State::clone).await?.value;
             let state = state.ok_or_else(|| EnrollError::Unavailable("it has no state".into()))?;

@@ -330,7 +330,7 @@ fn owned<'a, R: 'a>(rows: impl Iterator<Item = (Uuid, &'a Arc<R>)>) -> Vec<(Uuid
 pub async fn own_token(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let wants_subject = call.query.switch("subject")?;
-    let look = |state: &State, _: &Authorizer| {
+    let read = |state: &State, _: &Authorizer| {
         let acl = state.acl();
         let (id, row) = acl.by_secret(call.caller.token()).ok_or_else(no_token)?;
         let mut token = token_of(acl, id, row, false);
@@ -338,7 +338,7 @@ pub async fn own_token(call: ServerCall) -> HandlerResult {
         let body = if wants_subject { bodies::with_subject(acl, id, &token) } else { json_of(&token) };
         Ok(ReadResult { value: Some(body), index: state.index_of(WatchSubject::Acl) })
     };
-    let response = call.read(&call.query.read_options()?, everything(), look).await?;
+    let response = call.read(&call.query.read_options()?, everything(), read).await?;
     Ok(reply::json(&call.head.headers, reply::indexed(&response), json::to_vec(&response.value, call.style())))
 }
 
@@ -347,7 +347,7 @@ pub async fn token(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let id = accessor(&named(&call, TOKEN, "token AccessorID")?)?;
     let expanded = call.query.switch("expanded")?;
-    let look = |state: &State, authorizer: &Authorizer| {
+    let read = |state: &State, authorizer: &Authorizer| {
         let acl = state.acl();
         let row =
             acl.token(id).filter(|row| !row.has_expired(state, || call.context.access.time())).ok_or_else(no_token)?;
@@ -358,7 +358,7 @@ pub async fn token(call: ServerCall) -> HandlerResult {
             index: state.index_of(WatchSubject::Acl),
         })
     };
-    let response = call.read(&call.query.read_options()?, everything(), look).await?;
+    let response = call.read(&call.query.read_options()?, everything(), read).await?;
     let (headers, (body, etag)) = (reply::indexed(&response), response.value.ok_or_else(no_token)?);
     call.send(reply::with_etag(headers, etag.as_deref()), body).await
 }
@@ -668,11 +668,11 @@ async fn one<T: Serialize + Send + 'static>(
     call: &ServerCall,
     find: impl Fn(&AclTables) -> Option<(T, Option<EditableObject>)> + Sync,
 ) -> HandlerResult {
-    let look = |state: &State, _: &Authorizer| {
+    let read = |state: &State, _: &Authorizer| {
         let value = find(state.acl()).map(|(body, object)| (body, object.and_then(|object| state.etag(&object))));
         Ok(ReadResult { value, index: state.index_of(WatchSubject::Acl) })
     };
-    let response = call.read(&call.query.read_options()?, everything(), look).await?;
+    let response = call.read(&call.query.read_options()?, everything(), read).await?;
     let Some((found, etag)) = &response.value else {
         return Err(HttpError::new(StatusCode::NOT_FOUND, "ACL not found: there is none with this id or name"));
     };

@@ -119,7 +119,7 @@ fn stats(context: &HttpContext) -> AgentStats {
             ("consul", BTreeMap::from([("known_servers", carrier.servers().to_string()), ("server", "false".into())])),
         ]),
     };
-    let agent = context.node.agent.look(|local| {
+    let agent = context.node.agent.read_local(|local| {
         let of_kind = |kind: &str| local.checks().filter(|own| own.check.kind == kind).count();
         [
             ("check_monitors", of_kind("script")),

@@ -66,8 +66,8 @@ pub static ROUTES: &[HttpRoute] = &[
 
 /// `GET /v1/operator/autopilot/configuration`
 pub async fn configuration(call: ServerCall) -> HandlerResult {
-    let look = |state: &ClusterState, _: &Authorizer| Ok(state.autopilot().config().map(to_api).unwrap_or_default());
-    let response = call.read_once(&call.query.freshness()?, look).await?;
+    let read = |state: &ClusterState, _: &Authorizer| Ok(state.autopilot().config().map(to_api).unwrap_or_default());
+    let response = call.read_once(&call.query.freshness()?, read).await?;
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&response.value, call.style())))
 }
 

@@ -74,7 +74,7 @@ const SERVERS: &str = "consul";
 pub async fn datacenters(call: ServerCall) -> HandlerResult {
     check_on(&call)?;
     let pool = call.context.node.wan.as_ref().and_then(Wan::pool).filter(Gossip::has_datacenters);
-    let look = |state: &State, authorizer: &Authorizer| {
+    let read = |state: &State, authorizer: &Authorizer| {
         if let Some(pool) = &pool {
             return Ok(of_wan(pool, authorizer));
         }
@@ -92,7 +92,7 @@ pub async fn datacenters(call: ServerCall) -> HandlerResult {
             coordinates,
         }])
     };
-    let all = call.read_once(&call.query.freshness()?, look).await?.value;
+    let all = call.read_once(&call.query.freshness()?, read).await?.value;
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&all, call.style())))
 }
 
@@ -128,7 +128,7 @@ pub async fn node(call: ServerCall) -> HandlerResult {
     check_on(&call)?;
     let name = extract::rest(&call.head.uri, NODE)?;
     let in_segment = is_of_this_segment(&call);
-    let look = |state: &State, authorizer: &Authorizer| {
+    let read = |state: &State, authorizer: &Authorizer| {
         authorizer.demand(AclResource::Node, &name, AccessLevel::Read)?;
         let catalog = state.catalog();
         let at = catalog
@@ -141,7 +141,7 @@ pub async fn node(call: ServerCall) -> HandlerResult {
         })
     };
     let scope = WatchScope::Key(WatchSubject::Coordinate, Key::from(&*name.to_ascii_lowercase()));
-    let response = call.read(&call.query.read_options()?, scope, look).await?;
+    let response = call.read(&call.query.read_options()?, scope, read).await?;
     let unknown = || HttpError::new(StatusCode::NOT_FOUND, format!("The node {name:?} has no coordinate"));
     let found = response.value.as_ref().ok_or_else(unknown)?;
     Ok(reply::json(&call.head.headers, reply::indexed(&response), json::to_vec(found, call.style())))

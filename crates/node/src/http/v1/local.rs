@@ -196,9 +196,10 @@ pub async fn services(call: HttpCall) -> HandlerResult {
     let filter = call.filter::<AgentService>().await?;
     let authorizer = call.demand(&|_| Ok(())).await?;
     let (context, account) = (call.context.clone(), call.account.clone());
-    let is_long = call.is_long(context.node.agent.look(|local| local.services().take(limits::INLINE_ROWS + 1).count()));
+    let is_long =
+        call.is_long(context.node.agent.read_local(|local| local.services().take(limits::INLINE_ROWS + 1).count()));
     let select = move || {
-        let services = context.node.agent.look(|local| {
+        let services = context.node.agent.read_local(|local| {
             let seen = local.services().filter(|own| authorizer.service(&own.service.name));
             seen.map(|own| service_of(&context, own)).collect()
         });
@@ -213,7 +214,8 @@ pub async fn checks(call: HttpCall) -> HandlerResult {
     let (filter, counted) = (call.filter::<api::Check>().await?, call.query.has("changes"));
     let authorizer = call.demand(&|_| Ok(())).await?;
     let (context, account, now) = (call.context.clone(), call.account.clone(), call.context.world.clock.now());
-    let is_long = call.is_long(context.node.agent.look(|local| local.checks().take(limits::INLINE_ROWS + 1).count()));
+    let is_long =
+        call.is_long(context.node.agent.read_local(|local| local.checks().take(limits::INLINE_ROWS + 1).count()));
     let select = move || {
         let seen = |own: &&OwnCheck| match &own.check.service_name {
             node if node.is_empty() => authorizer.node(&context.identity.name),
@@ -224,7 +226,8 @@ pub async fn checks(call: HttpCall) -> HandlerResult {
             AgentCheck { check, changes: counted.then(|| LocalState::status_changes(own, now)) }
         };
         // A pattern can take long, and all checks of the agent would wait for its lock.
-        let all: Vec<AgentCheck> = context.node.agent.look(|local| local.checks().filter(seen).map(to_body).collect());
+        let all: Vec<AgentCheck> =
+            context.node.agent.read_local(|local| local.checks().filter(seen).map(to_body).collect());
         let wanted = all.into_iter().filter(|own| filter.wants(&own.check));
         LazyJson::built_map(&account, BTreeMap::from_iter(wanted.map(|own| (own.check.check_id.clone(), own))))
     };
@@ -238,7 +241,7 @@ pub async fn service(call: HttpCall) -> HandlerResult {
     let wait = query.read_options()?.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME);
     let until = call.context.world.clock.now() + wait;
     loop {
-        let (value, seen) = look(&call, &id, |_, own| service_of(&call.context, own)).await?;
+        let (value, seen) = read_service(&call, &id, |_, own| service_of(&call.context, own)).await?;
         let mut service =
             value.ok_or_else(|| HttpError::new(StatusCode::NOT_FOUND, format!("unknown service ID: {id}")))?;
         let text = json::to_vec(&service, json::Style::Compact);
@@ -358,7 +361,7 @@ pub async fn update(call: HttpCall, body: Body) -> HandlerResult {
 /// `GET /v1/agent/health/service/id/:id`
 pub async fn health_by_id(call: HttpCall) -> HandlerResult {
     let id = named_or(&call, "/v1/agent/health/service/id/", || HttpError::internal("Missing service ID"))?;
-    match look(&call, &id, |local, own| health(&call, local, own)).await?.0 {
+    match read_service(&call, &id, |local, own| health(&call, local, own)).await?.0 {
         Some(health) => healthy(&call, health.aggregated_status, &health),
         None => {
             let none = ServiceHealth { aggregated_status: "critical", checks: None, service: None };
@@ -372,7 +375,7 @@ pub async fn health_by_name(call: HttpCall) -> HandlerResult {
     let name = named_or(&call, "/v1/agent/health/service/name/", || HttpError::internal("Missing service name"))?;
     let authorizer =
         call.demand(&|authorizer| authorizer.demand(AclResource::Service, &name, AccessLevel::Read)).await?;
-    let all: Vec<ServiceHealth> = call.context.node.agent.look(|local| {
+    let all: Vec<ServiceHealth> = call.context.node.agent.read_local(|local| {
         let of_it = local.services_named(&name);
         of_it.filter(|own| authorizer.service(&own.service.name)).map(|own| health(&call, local, own)).collect()
     });
@@ -476,7 +479,8 @@ async fn authorize(
     let check = move |authorizer: &Authorizer, local: &LocalState| {
         check(&LocalAuthorizer { permissions: authorizer.permissions(), node: &context.identity, local })
     };
-    let authorizer = call.demand(&|authorizer| call.context.node.agent.look(|local| check(authorizer, local))).await?;
+    let authorizer =
+        call.demand(&|authorizer| call.context.node.agent.read_local(|local| check(authorizer, local))).await?;
     let denied = Arc::new(OnceLock::new());
     let noted = denied.clone();
     let precondition = move |local: &LocalState| {
@@ -499,12 +503,12 @@ impl AuthorizedAgent {
 }
 
 /// Reads a service of this node with the client's permission to it. Also returns the number of the agent's changes.
-async fn look<T>(
+async fn read_service<T>(
     call: &HttpCall,
     id: &str,
     show: impl Fn(&LocalState, &OwnService) -> T,
 ) -> Result<(Option<T>, u64), HttpError> {
-    let (name, service, changes) = call.context.node.agent.look(|local| {
+    let (name, service, changes) = call.context.node.agent.read_local(|local| {
         let own = local.service(id);
         (own.map(|own| own.service.name.clone()), own.map(|own| show(local, own)), local.changes())
     });

@@ -64,11 +64,11 @@ pub async fn get(call: ServerCall) -> HandlerResult {
     let key = named(&call)?;
     let options = query.read_options()?;
     let scope = WatchScope::Key(WatchSubject::Lock, key.clone());
-    let look = |state: &State, authorizer: &Authorizer| {
+    let read = |state: &State, authorizer: &Authorizer| {
         authorizer.demand(AclResource::Key, key.as_bytes(), AccessLevel::Read)?;
         Ok(ReadResult { value: to_api(state, &key), index: state.index_of(WatchSubject::Lock) })
     };
-    let response = call.read(&options, scope, look).await?;
+    let response = call.read(&options, scope, read).await?;
     let headers = reply::indexed(&response);
     match response.value {
         Some(lock) => Ok(reply::json(&call.head.headers, headers, json::to_vec(&lock, call.style()))),
@@ -89,10 +89,10 @@ pub async fn put(call: ServerCall) -> HandlerResult {
         let granted = json::to_vec(&Granted { fence, index: fence }, style);
         return Ok(reply::fenced(reply::json(&call.head.headers, headers, granted), fence));
     }
-    let look = call.store.unchecked().read_once(&Default::default(), |state| to_api(state, &key)).await?;
+    let current = call.store.unchecked().read_once(&Default::default(), |state| to_api(state, &key)).await?;
     // The client can have lost its permission while it waited.
     let may_read = call.store.local_authorizer(&call.caller).is_ok_and(|authorizer| authorizer.key(key.as_bytes()));
-    let lock = match look.value.flatten() {
+    let lock = match current.value.flatten() {
         Some(Lock { key, session, queue, revoked_session, .. }) if may_read => {
             NotGranted { key, session, queue, revoked_session }
         }

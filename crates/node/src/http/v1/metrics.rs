@@ -201,7 +201,7 @@ fn of_dns(context: &HttpContext) -> Vec<MetricFamily> {
 
 fn of_agent(context: &HttpContext) -> Vec<MetricFamily> {
     let now = context.world.clock.now();
-    let (services, checks, flapping) = context.node.agent.look(|local| {
+    let (services, checks, flapping) = context.node.agent.read_local(|local| {
         let mut checks =
             BTreeMap::from([(CheckStatus::Passing, 0), (CheckStatus::Warning, 0), (CheckStatus::Critical, 0)]);
         local.checks().for_each(|own| *checks.entry(own.check.status).or_default() += 1);

@@ -141,11 +141,11 @@ pub async fn transfer_leader(call: ServerCall) -> HandlerResult {
 /// `GET /v1/operator/usage`
 pub async fn usage(call: ServerCall) -> HandlerResult {
     let subjects = [WatchSubject::Service, WatchSubject::Node];
-    let look = |state: &State, _: &Authorizer| {
+    let read = |state: &State, _: &Authorizer| {
         let index = subjects.iter().map(|subject| state.index_of(*subject)).fold(0, u64::max);
         Ok(ReadResult { value: Some(state.catalog().clone()), index })
     };
-    let response = call.read_any(&call.query.read_options()?, &subjects.map(whole), look).await?;
+    let response = call.read_any(&call.query.read_options()?, &subjects.map(whole), read).await?;
     let (origin, headers) = (super::query::origin(&response), reply::discovered(&response));
     let catalog = response.value.ok_or_else(no_state)?;
     let counts = call.offload().run_if(call.is_long(catalog.counts().instances), move || counts(&catalog)).await?;

@@ -223,13 +223,13 @@ pub async fn explain(call: ServerCall) -> HandlerResult {
 async fn resolved<T>(
     call: &ServerCall,
     end: &str,
-    look: impl Fn(&State, &Authorizer, Query) -> Result<T, HttpError>,
+    evaluate: impl Fn(&State, &Authorizer, Query) -> Result<T, HttpError>,
 ) -> Result<(Origin, HeaderMap, Option<T>), HttpError> {
     let name = extract::rest(&call.head.uri, QUERY)?;
     let name = name.strip_suffix(end).unwrap_or(&name);
     let resolve = |state: &State, authorizer: &Authorizer| {
         let query = prepared_query::resolve(state, name).map_err(HttpError::internal)?;
-        query.map(|query| look(state, authorizer, query)).transpose()
+        query.map(|query| evaluate(state, authorizer, query)).transpose()
     };
     let response = call.read_once(&call.query.freshness()?, resolve).await?;
     // This is no blocking query, so the index is always 1.

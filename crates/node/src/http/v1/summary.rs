@@ -134,7 +134,7 @@ pub async fn overview(call: ServerCall) -> HandlerResult {
     let scopes =
         [WatchSubject::NodeServices, WatchSubject::Check, WatchSubject::Kv, WatchSubject::Session, WatchSubject::Lock]
             .map(whole);
-    look(&call, &scopes, BodyReuse::Watchers, overview).await
+    read_offloaded(&call, &scopes, BodyReuse::Watchers, overview).await
 }
 
 /// `GET /v1/summary/services`
@@ -157,7 +157,7 @@ pub async fn services(call: ServerCall) -> HandlerResult {
             },
         )
     };
-    look(&call, &[whole(WatchSubject::Service)], BodyReuse::Watchers, services).await
+    read_offloaded(&call, &[whole(WatchSubject::Service)], BodyReuse::Watchers, services).await
 }
 
 /// `GET /v1/summary/nodes`
@@ -186,7 +186,8 @@ pub async fn nodes(call: ServerCall) -> HandlerResult {
             }
         })
     };
-    look(&call, &[WatchSubject::NodeServices, WatchSubject::Check].map(whole), BodyReuse::Watchers, nodes).await
+    read_offloaded(&call, &[WatchSubject::NodeServices, WatchSubject::Check].map(whole), BodyReuse::Watchers, nodes)
+        .await
 }
 
 /// `GET /v1/summary/keys`
@@ -219,7 +220,7 @@ pub async fn keys(call: ServerCall) -> HandlerResult {
             }
         })
     };
-    Box::pin(look(&call, &[WatchScope::Prefix(WatchSubject::Kv, prefix)], BodyReuse::Watchers, keys)).await
+    Box::pin(read_offloaded(&call, &[WatchScope::Prefix(WatchSubject::Kv, prefix)], BodyReuse::Watchers, keys)).await
 }
 
 /// `GET /v1/summary/locks`
@@ -356,7 +357,7 @@ pub async fn versions(call: ServerCall) -> HandlerResult {
         let all = kept.chain(earlier.into_iter().rev().map(|version| (version, false)));
         part.list(all, |(version, erased)| dated(version.clone(), *erased))
     };
-    look(&call, &[scope, whole(WatchSubject::Folder)], BodyReuse::Never, versions).await
+    read_offloaded(&call, &[scope, whole(WatchSubject::Folder)], BodyReuse::Never, versions).await
 }
 
 /// The versions of a key that the history of recent changes has, oldest first.
@@ -381,13 +382,13 @@ fn remembered(state: &State, key: &Key) -> Vec<api::Version> {
 }
 
 /// Reads a state, after a wait if the client asks for one, and evaluates it on another thread.
-async fn look(
+async fn read_offloaded(
     call: &ServerCall,
     scopes: &[WatchScope],
     reuse: BodyReuse,
-    look: impl Fn(&State, &Authorizer) -> Result<LazyJson, HttpError> + Send + Sync + 'static,
+    render: impl Fn(&State, &Authorizer) -> Result<LazyJson, HttpError> + Send + Sync + 'static,
 ) -> HandlerResult {
-    call.show(wait(call, scopes).await?, true, reuse, look).await
+    call.show(wait(call, scopes).await?, true, reuse, render).await
 }
 
 async fn wait(

@@ -69,7 +69,7 @@ pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
         return Ok(respond(&call, Err(refused)));
     }
     if only_reads {
-        let look = |state: &State, authorizer: &Authorizer| {
+        let evaluate = |state: &State, authorizer: &Authorizer| {
             // The response tells of the lock, and the caller has exercised no permission to write.
             if let Some(fence) = call.caller.fence() {
                 authorizer.demand(acl::AclResource::Key, fence.lock.as_bytes(), AccessLevel::Read)?;
@@ -77,7 +77,7 @@ pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
             fence::check(&call.caller, state)?;
             Ok((seen(state, authorizer), plan(&call, state, authorizer, &operations)))
         };
-        let read = call.read_once(&options, look).await?;
+        let read = call.read_once(&options, evaluate).await?;
         let mut headers = reply::indexed(&read);
         // Consul does not send this header here.
         headers.remove(reply::INDEX);
@@ -105,11 +105,11 @@ pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
         return Ok(response);
     }
     let stale = ReadOptions { consistency: ReadConsistency::Stale, ..ReadOptions::default() };
-    let look = |state: &State, authorizer: &Authorizer| {
+    let evaluate = |state: &State, authorizer: &Authorizer| {
         let plan = plan(&call, state, authorizer, &operations);
         Ok((plan.is_long().then(|| seen(state, authorizer)), plan))
     };
-    let (seen, plan) = call.read_once(&stale, look).await?.value.ok_or_else(no_state)?;
+    let (seen, plan) = call.read_once(&stale, evaluate).await?.value.ok_or_else(no_state)?;
     let size = measure(&call, seen, plan).await?.size;
     // The response is owed once the transaction is done, so its room comes first.
     let memory = size.min(limits::MAX_TXN_RESULTS) * limits::TXN_RESULT_COPIES;

@@ -65,10 +65,10 @@ fn it_gets_no_socket_of_ours() {
 fn long_output_is_cut_and_endless_output_ends_the_command() {
     block_on(async |world| {
         let short = |script| CheckProbe { output: 8, ..probe(shell(script)) };
-        let result = look(&world, &short("head -c 3000000 /dev/zero | tr '\\0' x; echo end")).await;
+        let result = run_probe(&world, &short("head -c 3000000 /dev/zero | tr '\\0' x; echo end")).await;
         let cut = "Captured 8 of 3000004 bytes\n...\nxxxxend\n".to_owned();
         assert_eq!(result, ProbeResult { status: CheckStatus::Passing, output: cut });
-        let result = look(&world, &short("exec yes 1234567")).await;
+        let result = run_probe(&world, &short("exec yes 1234567")).await;
         assert!(
             result.status == CheckStatus::Critical && result.output.starts_with("it printed more than"),
             "{result:?}"
@@ -94,7 +94,7 @@ fn a_command_that_hangs_ends_with_all_its_children() {
         // The future of a running probe is dropped.
         {
             let target = probe(shell(&script));
-            let mut given_up = pin!(look(&world, &target));
+            let mut given_up = pin!(run_probe(&world, &target));
             let begun = until(&world, "all have begun", || with_word(&mark).len() >= 5);
             tokio::select! {
                 result = &mut given_up => panic!("{result:?}"),

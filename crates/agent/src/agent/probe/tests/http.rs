@@ -88,7 +88,8 @@ fn the_status_decides_and_the_body_is_shown() {
             let url = format!("http://{address}{path}");
             assert_eq!(see(&world, get(&url)).await, (status, format!("HTTP GET {url}: {output}")));
         }
-        let result = look(&world, &CheckProbe { output: 4, ..probe(get(&format!("http://{address}/made"))) }).await;
+        let result =
+            run_probe(&world, &CheckProbe { output: 4, ..probe(get(&format!("http://{address}/made"))) }).await;
         assert!(result.output.ends_with(" Output: heck"), "{}", result.output);
     })
     .unwrap();

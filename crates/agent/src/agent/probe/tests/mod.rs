@@ -29,17 +29,17 @@ fn probe(target: ProbeTarget) -> CheckProbe {
 }
 
 /// Runs a probe of an agent without certificates.
-async fn look(world: &World, probe: &CheckProbe) -> ProbeResult {
-    super::look(world, probe, &Certificates::default()).await
+async fn run_probe(world: &World, probe: &CheckProbe) -> ProbeResult {
+    super::run_probe(world, probe, &Certificates::default()).await
 }
 
 async fn see(world: &World, target: ProbeTarget) -> (CheckStatus, String) {
-    let result = look(world, &probe(target)).await;
+    let result = run_probe(world, &probe(target)).await;
     (result.status, result.output)
 }
 
 async fn see_shortly(world: &World, target: ProbeTarget) -> (CheckStatus, String) {
-    let result = look(world, &CheckProbe { timeout: SHORT, ..probe(target) }).await;
+    let result = run_probe(world, &CheckProbe { timeout: SHORT, ..probe(target) }).await;
     (result.status, result.output)
 }
 

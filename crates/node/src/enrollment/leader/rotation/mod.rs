@@ -34,7 +34,7 @@ struct StepWait {
     /// The leader's term, and the rotation's id and step.
     position: (u64, (Uuid, RotationStep)),
     began: Instant,
-    /// The members whose gossip keys are not yet those of the step. `None` before the first look.
+    /// The members whose gossip keys are not yet those of the step. `None` before the first poll.
     without_keys: Option<BTreeSet<Uuid>>,
     /// The other datacenters that may have such members.
     datacenters: Option<Vec<String>>,

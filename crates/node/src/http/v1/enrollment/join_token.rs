@@ -294,14 +294,14 @@ async fn revoke_datacenter(call: ServerCall) -> Outcome {
 /// Responds when the host is out. The leader finishes a revocation also if this request does not wait for it.
 async fn revoke_host(call: ServerCall) -> Outcome {
     let name = extract::rest(&call.head.uri, "/v1/operator/host/")?;
-    let look = |state: &State, _: &Authorizer| {
+    let read = |state: &State, _: &Authorizer| {
         Ok((
             EnrollmentView::of(state).host_row(&name).map(|row| row.id),
             EnrollmentView::of(state).roll().cloned(),
             EnrollmentView::of(state).is_moving(),
         ))
     };
-    let (id, roll, is_moving) = call.read_once(&ReadOptions::default(), look).await?.value.unwrap_or_default();
+    let (id, roll, is_moving) = call.read_once(&ReadOptions::default(), read).await?.value.unwrap_or_default();
     if is_moving {
         let cure = "A revocation locks nobody out before the move is finished: first run quorate join-token enforce";
         return Err(Failure::new(StatusCode::CONFLICT, cure));

@@ -73,10 +73,10 @@ pub async fn check_canaries(call: &ServerCall, prefix: &Key, name: &str) -> Resu
         return Ok(());
     }
     let has_canary = |state: &State| state.draft(prefix, name).is_some_and(|draft| !draft.canary.is_empty());
-    let look =
+    let read =
         |state: &State, authorizer: &Authorizer| Ok::<_, HttpError>(has_canary(state).then(|| authorizer.clone()));
-    let looked = Box::pin(call.store.read_once(&call.caller, &ReadOptions::default(), look)).await?;
-    let Some(authorizer) = looked.value.flatten() else { return Ok(()) };
+    let response = Box::pin(call.store.read_once(&call.caller, &ReadOptions::default(), read)).await?;
+    let Some(authorizer) = response.value.flatten() else { return Ok(()) };
     let (store, prefix, name) = (call.store.clone(), prefix.clone(), name.to_owned());
     // It visits the report of every host, also those that have arrived while it waited for its turn.
     let check = move || {
