@@ -20,9 +20,9 @@ pub struct InfoArgs {
 pub async fn run(cx: &mut CliContext, command: InfoArgs) -> anyhow::Result<ExitCode> {
     let stats = command.http.agent_client(cx).await?.stats().await?;
     cx.print_json(&stats)?;
-    for (section, figures) in stats {
+    for (section, values) in stats {
         writeln!(cx.text_out(), "{section}:")?;
-        for (name, value) in figures {
+        for (name, value) in values {
             writeln!(cx.text_out(), "\t{name} = {value}")?;
         }
     }

@@ -226,7 +226,7 @@ impl AccessControl {
             return Ok(self.everything.clone());
         }
         let otherwise = if state.acl_mode() == AclMode::Deny { AccessLevel::Deny } else { self.otherwise };
-        if let Some(TokenResolution { permissions, .. }) =
+        if let Some(TokenResolution { permissions_index: permissions, .. }) =
             self.resolver_for(state, secret).and_then(|it| it.cached(secret))
         {
             return permissions.map(|permissions| permissions.with_default(otherwise)).ok_or(UnknownToken);
@@ -421,7 +421,8 @@ mod tests {
         apply(&mut state, 0, initial_acl(None, 0));
         let seen = state.index_of(WatchSubject::Revoked);
         let write = |state: &mut State| {
-            let entry = CommandEntry { permissions: Some(seen), ..CommandEntry::new(LogTime(0), Command::LockPass) };
+            let entry =
+                CommandEntry { permissions_index: Some(seen), ..CommandEntry::new(LogTime(0), Command::LockPass) };
             state.apply(1, &entry, &mut Vec::new()).reply.unwrap()
         };
         let new = token("s", AclGrants::default());

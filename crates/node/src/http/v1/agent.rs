@@ -137,13 +137,13 @@ fn stats(context: &HttpContext) -> AgentStats {
     if let Some(gossip) = &context.node.gossip {
         let members = gossip.members();
         let count = |life: MemberStatus| members.iter().filter(|member| member.life == life).count().to_string();
-        let figures = [
+        let serf_stats = [
             ("members", members.len().to_string()),
             ("failed", count(MemberStatus::Failed)),
             ("left", count(MemberStatus::Left)),
             ("event_time", gossip.events().next_time().to_string()),
         ];
-        stats.insert("serf_lan", figures.into());
+        stats.insert("serf_lan", serf_stats.into());
     }
     stats
 }
