@@ -225,7 +225,7 @@ async fn launch(
         let gossip = gossip.ok_or_else(|| Error::Bug("the port for gossip is on".into()))?;
         let witness = RollbackWitness::open(&world, config.data_dir.clone()).await?;
         let carrier = Forwarder::new(&workers, &known_as, &identity.name, &gossip, witness);
-        let (data, gossip) = (DataLocation::Elsewhere(carrier), Some(gossip));
+        let (data, gossip) = (DataLocation::Remote(carrier), Some(gossip));
         let joined =
             JoinedNode { machine, identity, data, server: None, gossip, wan: None, ui, audit, protection, host, lock };
         return serve_on(&process, workers, config, joined).await;

@@ -41,9 +41,10 @@ pub fn meta<E: Engine>(
         for seed in batch.clone() {
             let once = trace_of::<E>(seed, options);
             same &= compare(seed, "a second run", &once, &trace_of::<E>(seed, options));
-            same &= compare(seed, "another process", &once, &elsewhere(&std::env::current_exe()?, &replay(seed))?);
+            same &=
+                compare(seed, "another process", &once, &run_in_new_process(&std::env::current_exe()?, &replay(seed))?);
             if let Some(program) = other_build.filter(|_| seed < from + IN_OTHER_BUILD) {
-                same &= compare(seed, "the other build", &once, &elsewhere(program, &replay(seed))?);
+                same &= compare(seed, "the other build", &once, &run_in_new_process(program, &replay(seed))?);
             }
             println!("seed {seed}: {} lines", once.hashes.len());
             first.push(once);
@@ -69,7 +70,7 @@ fn trace_of<E: Engine>(seed: u64, options: &SceneOptions) -> Lines {
     std::mem::take(&mut *hold(&lines))
 }
 
-fn elsewhere(program: &Path, arguments: &[String]) -> io::Result<Lines> {
+fn run_in_new_process(program: &Path, arguments: &[String]) -> io::Result<Lines> {
     let mut child = Command::new(program).args(arguments).stdout(Stdio::piped()).spawn()?;
     let mut lines = Lines::default();
     if let Some(mut output) = child.stdout.take() {

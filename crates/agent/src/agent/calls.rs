@@ -1,4 +1,4 @@
-//! The calls with which a client agent syncs with a server. `distant.rs` sends them, and `sync_service.rs` handles
+//! The calls with which a client agent syncs with a server. `remote.rs` sends them, and `sync_service.rs` handles
 //! them.
 
 use serde::{Deserialize, Serialize};

@@ -11,13 +11,13 @@ mod anti_entropy;
 mod calls;
 mod check_method;
 mod coordinate;
-mod distant;
 mod events;
 pub mod exec;
 mod files;
 pub mod local;
 pub mod probe;
 mod refusals;
+mod remote;
 mod resync;
 mod run;
 mod servers;
@@ -58,9 +58,9 @@ use files::RegistrationFiles;
 use local::{DefinitionSource, LocalState, PersistedDefinition, RegistrationError, RegistrationId};
 use refusals::SyncRefusals;
 
-pub use distant::Distant;
 pub use events::{UserEvents, pattern};
 pub use files::{CheckStates, import};
+pub use remote::RemoteCatalog;
 pub use servers::{CatalogClient, CatalogSnapshot, NodeView, SyncError};
 pub use sync_service::SyncService;
 

@@ -21,7 +21,7 @@ use super::calls::{
     Cursor, ReadNode, ReadNodeDelta, ReadNodeDeltaRequest, ReadNodeDeltaResponse, ReadNodeRequest, ReadNodeResponse,
     Response, Sender, SyncCatalog, SyncCatalogRequest, UpdateCoordinate, UpdateCoordinateRequest,
 };
-use super::distant::Distant;
+use super::remote::RemoteCatalog;
 use super::servers::{CatalogClient, CatalogSnapshot, NodeView, SyncError};
 use crate::acl::{AccessLevel, AclResource, Authorizer};
 use crate::codec::{self, Stored};
@@ -280,8 +280,8 @@ impl SyncService {
     }
 
     /// The other servers, while the data of this one is stale.
-    fn remote(&self) -> Option<Distant> {
-        Some(Distant::new(self.context.diversion()?.clone()))
+    fn remote(&self) -> Option<RemoteCatalog> {
+        Some(RemoteCatalog::new(self.context.diversion()?.clone()))
     }
 
     async fn read_whole(&self, node: &str, token: &Secret) -> Result<NodeView, SyncError> {
@@ -308,7 +308,7 @@ impl SyncService {
     async fn local_or_remote<T, H: Future<Output = T>, R: Future<Output = T>>(
         &self,
         local: impl Fn() -> H,
-        remote: impl Fn(Distant) -> R,
+        remote: impl Fn(RemoteCatalog) -> R,
     ) -> T {
         let raft = self.store.unchecked().raft();
         loop {
@@ -350,7 +350,7 @@ impl CatalogClient for SyncService {
     }
 
     async fn watch_node(&self, node: &str, index: u64, token: &Secret) -> Result<NodeView, SyncError> {
-        let remote = |servers: Distant| async move { servers.watch_node(node, index, token).await };
+        let remote = |servers: RemoteCatalog| async move { servers.watch_node(node, index, token).await };
         self.local_or_remote(|| self.watch_locally(node, index, token), remote).await
     }
 
@@ -372,7 +372,7 @@ impl CatalogClient for SyncService {
                 None => self.read_whole(node, token).await,
             }
         };
-        let remote = |servers: Distant| async move { servers.refresh_node(node, copy, stale, token).await };
+        let remote = |servers: RemoteCatalog| async move { servers.refresh_node(node, copy, stale, token).await };
         self.local_or_remote(local, remote).await
     }
 

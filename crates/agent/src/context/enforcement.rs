@@ -30,7 +30,7 @@ impl AclEnforcement {
     pub async fn load(setup: &ContextSetup) -> AclEnforcement {
         let marker = setup.data_dir.as_ref().map(|dir| dir.join(MARKER));
         let enforcement = AclEnforcement { enforced: OnceLock::new(), marker };
-        let is_client = matches!(setup.data, DataLocation::Elsewhere(_));
+        let is_client = matches!(setup.data, DataLocation::Remote(_));
         if is_client && (setup.access.is_on() || !matches!(enforcement.is_marked(&setup.world).await, Ok(false))) {
             enforcement.set(true);
         }

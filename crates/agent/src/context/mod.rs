@@ -105,7 +105,7 @@ impl ProtocolContext {
                 let is_recovery = Box::new(move |secret: &str| secret == tokens.get(AgentTokenPurpose::Recovery));
                 DataBackend::Server(AuthorizedStore::start(store, access.clone(), is_recovery, stopping.clone()))
             }
-            DataLocation::Elsewhere(forwarder) => DataBackend::Client(forwarder),
+            DataLocation::Remote(forwarder) => DataBackend::Client(forwarder),
         };
         let context = Arc::new(ProtocolContext {
             budgets: ClientBudgets::new(&world),

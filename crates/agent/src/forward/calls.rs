@@ -97,12 +97,12 @@ fn outcome(response: Result<Bytes, RpcError>, harmless: bool, is_done: SuccessPr
     match response {
         Ok(body) if is_done(&body) => AttemptOutcome::Done(body),
         Ok(refusal) => AttemptOutcome::Refused(Ok(refusal)),
-        Err(RpcError::Remote(error @ Error::Retry(_))) => AttemptOutcome::Elsewhere(Err(error)),
+        Err(RpcError::Remote(error @ Error::Retry(_))) => AttemptOutcome::TryAnother(Err(error)),
         Err(RpcError::Remote(error @ (Error::Unknown(_) | Error::Bug(_)))) if !harmless => {
             AttemptOutcome::Unknown(Err(error))
         }
         Err(error @ (RpcError::Remote(_) | RpcError::TooLarge(_))) => AttemptOutcome::Refused(Err(error.into())),
-        Err(error) if error.nothing_was_done() => AttemptOutcome::Elsewhere(Err(error.into())),
+        Err(error) if error.nothing_was_done() => AttemptOutcome::TryAnother(Err(error.into())),
         Err(error) if harmless => AttemptOutcome::Interrupted(error.into()),
         Err(error) => AttemptOutcome::Lost(error.into()),
     }

@@ -86,10 +86,10 @@ fn awaits_verdict(store: &Store, request: &Request<Body>) -> bool {
 
 /// The refusal, unless the host may be served.
 async fn ask_leader(store: &Store, prober: Option<String>, point: TimelinePoint) -> Option<Response<Body>> {
-    let refuse = |error: Error, elsewhere| {
+    let refuse = |error: Error, try_another| {
         let mut response = Response::new(Body::from(error.to_string()));
         *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
-        response.headers_mut().insert(ELSEWHERE, elsewhere);
+        response.headers_mut().insert(ELSEWHERE, try_another);
         response
     };
     let verdict = match &prober {

@@ -202,7 +202,7 @@ pub enum DataLocation {
     /// On this node, which is a server.
     Local(Store),
     /// On the servers. This node is a client agent.
-    Elsewhere(Forwarder),
+    Remote(Forwarder),
 }
 
 pub enum ForwardedBody {
@@ -311,14 +311,14 @@ impl Forwarder {
                 }
                 Ok(refusal) if refusal.headers().contains_key(&ELSEWHERE) => {
                     outage.note_refusal(inner.world.clock.now());
-                    AttemptOutcome::Elsewhere(Ok(refusal))
+                    AttemptOutcome::TryAnother(Ok(refusal))
                 }
                 Ok(response) if harmless || response.status().is_success() => AttemptOutcome::Done(response),
                 Ok(response) if response.status() == StatusCode::GATEWAY_TIMEOUT => {
                     AttemptOutcome::Unknown(Ok(response))
                 }
                 Ok(refusal) => AttemptOutcome::Refused(Ok(refusal)),
-                Err(ForwardFailure { reason, undone: true }) => AttemptOutcome::Elsewhere(Err(Error::Retry(reason))),
+                Err(ForwardFailure { reason, undone: true }) => AttemptOutcome::TryAnother(Err(Error::Retry(reason))),
                 Err(ForwardFailure { reason, .. }) if harmless => AttemptOutcome::Interrupted(Error::Retry(reason)),
                 Err(ForwardFailure { reason, .. }) => {
                     AttemptOutcome::Lost(Error::Unknown(format!("{reason}; it may have been done")))

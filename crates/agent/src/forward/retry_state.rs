@@ -13,7 +13,7 @@ use crate::error::{Error, Result};
 pub(super) enum AttemptOutcome<T> {
     Done(T),
     /// Nothing was done that matters, and another server may be able to do it.
-    Elsewhere(Result<T>),
+    TryAnother(Result<T>),
     /// The server cannot reach the datacenter of the request. Each other server is asked once.
     Unreachable(Result<T>),
     /// The server has refused it.
@@ -97,7 +97,7 @@ impl<'a, T> RetryState<'a, T> {
                 probe!(self.unknown.is_some(), "a second copy of a forwarded write succeeds");
                 return RetryAction::Return(Ok(response));
             }
-            AttemptOutcome::Elsewhere(refusal) => self.note(refusal, RetryAllowance::MorePasses),
+            AttemptOutcome::TryAnother(refusal) => self.note(refusal, RetryAllowance::MorePasses),
             AttemptOutcome::Interrupted(error) => {
                 probe!(has_waited, "a forwarded blocking query loses its server");
                 self.note(Err(error), RetryAllowance::MorePasses)
@@ -197,7 +197,7 @@ mod tests {
         let outcome = match name {
             "end" | "late" => None,
             "done" => Some(AttemptOutcome::Done(name.into())),
-            "elsewhere" => Some(AttemptOutcome::Elsewhere(Err(error()))),
+            "elsewhere" => Some(AttemptOutcome::TryAnother(Err(error()))),
             "unreachable" => Some(AttemptOutcome::Unreachable(Err(error()))),
             "refused" => Some(AttemptOutcome::Refused(Err(error()))),
             "unknown" => Some(AttemptOutcome::Unknown(Err(error()))),

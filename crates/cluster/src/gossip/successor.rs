@@ -121,13 +121,13 @@ impl GossipInner {
     }
 
     /// The same, if it is not this one.
-    fn enrolled_elsewhere(&self, cluster: Uuid) -> Option<Uuid> {
+    fn enrolled_in_other_cluster(&self, cluster: Uuid) -> Option<Uuid> {
         self.enrolled_cluster().filter(|own| *own != cluster)
     }
 
     /// Refuses a cluster with these members, unless this agent has enrolled there or has no roll.
     pub(super) fn require_enrollment(&self, cluster: Uuid, members: &[SwimMember]) -> Result<()> {
-        let Some(own) = self.enrolled_elsewhere(cluster) else { return Ok(()) };
+        let Some(own) = self.enrolled_in_other_cluster(cluster) else { return Ok(()) };
         if is_related(cluster, own) {
             self.note_successors(members, false);
         }
@@ -153,7 +153,7 @@ impl GossipInner {
     pub(super) fn is_unconfirmed_successor(&self, peer: &rpc::RpcPeer) -> bool {
         peer.cluster.is_some_and(|theirs| match &self.area {
             GossipPool::Wan { directory, .. } => self.has_roll() && directory.follows_ancestor_of(theirs),
-            GossipPool::Lan => self.enrolled_elsewhere(theirs).is_some_and(|own| rpc::is_fork_of(theirs, own)),
+            GossipPool::Lan => self.enrolled_in_other_cluster(theirs).is_some_and(|own| rpc::is_fork_of(theirs, own)),
         })
     }
 
@@ -172,7 +172,7 @@ impl GossipInner {
         if old == cluster {
             return true;
         }
-        if self.enrolled_elsewhere(cluster).is_some() {
+        if self.enrolled_in_other_cluster(cluster).is_some() {
             if is_related(cluster, old)
                 && let Ok(known) = self.peek(at, Some(cluster)).await
             {

@@ -61,7 +61,7 @@ pub enum LeaseRenewalResult {
     /// The end of the session has been proposed. The caller must ask again when the log has decided (G1.4).
     Undecided,
     /// This server does not lead, or is not ready.
-    Elsewhere,
+    NotLeader,
 }
 
 /// An expired session. Its end is proposed once, and only in this term (G1.3).
@@ -134,7 +134,7 @@ impl LeaseDeadlines {
     /// from a state after that (G1.1).
     pub fn renew(&mut self, session: Uuid, status: SessionStatus, now: Instant) -> LeaseRenewalResult {
         if self.term.is_none() {
-            return LeaseRenewalResult::Elsewhere;
+            return LeaseRenewalResult::NotLeader;
         }
         probe!(self.is_ending(session), "a renewal arrives while the end of its session is proposed");
         probe!(matches!(status, SessionStatus::Condemned(_)), "a condemned session is not renewed");
@@ -280,10 +280,10 @@ mod tests {
     fn a_server_that_does_not_lead_or_is_not_ready_renews_and_expires_nothing() {
         let mut leases = LeaseDeadlines::default();
         leases.learn(session(1), ALIVE, at(0));
-        assert_eq!(leases.renew(session(1), ALIVE, at(1)), LeaseRenewalResult::Elsewhere);
+        assert_eq!(leases.renew(session(1), ALIVE, at(1)), LeaseRenewalResult::NotLeader);
         let mut leases = leader();
         leases.follow();
-        assert_eq!(leases.renew(session(1), ALIVE, at(1)), LeaseRenewalResult::Elsewhere);
+        assert_eq!(leases.renew(session(1), ALIVE, at(1)), LeaseRenewalResult::NotLeader);
         assert_eq!((leases.next(), leases.expire(at(99_999), 9), leases.term()), (None, Vec::new(), None));
     }
 

@@ -189,7 +189,7 @@ impl<R: LeasedRow> SessionLessor<R> {
                 decided.as_mut().enable();
                 match self.step(raft, session) {
                     (LeaseRenewalResult::Undecided, _) => decided.await,
-                    (LeaseRenewalResult::Elsewhere, _) => return Err(Error::Retry(NO_LEADER.into())),
+                    (LeaseRenewalResult::NotLeader, _) => return Err(Error::Retry(NO_LEADER.into())),
                     (LeaseRenewalResult::Refused, _) => return Ok(RenewResponse::Refused),
                     (LeaseRenewalResult::Granted(_) | LeaseRenewalResult::Endless, Some(row)) => {
                         return Ok(RenewResponse::Alive(row));

@@ -176,8 +176,8 @@ impl PeerConnections {
 
     /// A server announces its address. This is remembered only for members.
     pub(super) fn meet(&self, id: Uuid, member: &RaftNodeInfo) {
-        let elsewhere = self.members.load().get(&id).is_some_and(|known| known.address != member.address);
-        if elsewhere && self.moved.load().get(&id) != Some(member) {
+        let has_moved = self.members.load().get(&id).is_some_and(|known| known.address != member.address);
+        if has_moved && self.moved.load().get(&id) != Some(member) {
             self.moved.rcu(|moved| {
                 let mut moved = BTreeMap::clone(moved);
                 moved.insert(id, member.clone());

@@ -10,7 +10,7 @@ use domain::base::iana::Rcode;
 use super::answer::{AnswerContext, ExternalAliases, LocalReply, UpstreamNeed, answer};
 use super::question::Question;
 use super::settings::DnsSettings;
-use super::{distant, names};
+use super::{names, remote};
 use crate::acl::{AccessControl, Authorizer};
 use crate::api::query::Query;
 use crate::error::Result;
@@ -123,7 +123,7 @@ impl<'a> DnsResolver<'a> {
             token if wan.is_local_token(self.access, token) => "",
             token => token,
         };
-        distant::ask(link, ResolverInput { token, ..request }).await
+        remote::ask(link, ResolverInput { token, ..request }).await
     }
 
     /// The answer of the first datacenter that has an instance.

@@ -20,7 +20,7 @@ use super::question::{DnsTransport, Question};
 use super::resolver::{DnsResolver, ResolverInput};
 use super::settings::DnsSettings;
 use super::wire::{Answer, encode};
-use super::{distant, outside};
+use super::{outside, remote};
 use crate::config::{Config, Dns, DnsCache};
 use crate::context::{DataBackend, ProtocolContext};
 use crate::error::{Error, Result};
@@ -308,7 +308,7 @@ impl DnsContext {
         // If the other server fails, stale data may still be good enough.
         if let Some(forwarder) = self.diversion()
             && let Some(Ok(reply)) =
-                self.world.timeout(limits::DNS_RELAY_TIMEOUT, Box::pin(distant::ask(forwarder, request))).await
+                self.world.timeout(limits::DNS_RELAY_TIMEOUT, Box::pin(remote::ask(forwarder, request))).await
         {
             return Some(reply);
         }
@@ -318,7 +318,7 @@ impl DnsContext {
                 DnsResolver::new(store, self.wan.as_ref()).resolve(request, &caller).await
             }
             DataBackend::Client(carrier) => {
-                let reply = distant::ask(carrier, request).await;
+                let reply = remote::ask(carrier, request).await;
                 self.world.fault_point(FaultPoint::DnsResponse).await.and(reply)
             }
         };

@@ -333,11 +333,11 @@ fn wait_or_relay(
             handle = serve_local => return handle,
             head = relay.take_over(&head, until) => head,
         };
-        let elsewhere = match RoutedRequest::parse(route, head, source) {
+        let remote = match RoutedRequest::parse(route, head, source) {
             Ok(incoming) => serve_locally(&context, route_index, incoming, Body::empty()),
             Err(refused) => refuse(&context, route_index, refused),
         };
-        elsewhere.await
+        remote.await
     }
     .boxed()
 }
@@ -353,7 +353,7 @@ fn start(
             let count = counter(context, route_index, call.waits);
             run_handler(call, handler, body).inspect(count).boxed()
         }
-        Ok(Admitted::Elsewhere(carrier, incoming)) => {
+        Ok(Admitted::Remote(carrier, incoming)) => {
             let (count, context, carrier) = (counter(context, route_index, true), context.clone(), carrier.clone());
             async move { gate::carry(&context, &carrier, incoming, body).await }.inspect(count).boxed()
         }

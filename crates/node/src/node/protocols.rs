@@ -15,7 +15,7 @@ use super::service::AgentRequestHandlers;
 use super::unsafe_settings::ExposedPort;
 use super::{Node, TaskStopper, access_control, defined, details, mesh, pool, settings, worker_threads};
 use crate::agent::watches::{self, AgentWatches};
-use crate::agent::{self, Agent, CatalogClient, Distant, SyncService, exec};
+use crate::agent::{self, Agent, CatalogClient, RemoteCatalog, SyncService, exec};
 use crate::config::Config;
 use crate::context::{self, DataBackend, ProtocolContext};
 use crate::enrollment::HostEnrollment;
@@ -97,7 +97,7 @@ pub(super) async fn start(
     })
     .await;
     let (servers, sync): (Arc<dyn CatalogClient>, _) = match &context.backend {
-        DataBackend::Client(forwarder) => (Arc::new(Distant::new(forwarder.clone())), None),
+        DataBackend::Client(forwarder) => (Arc::new(RemoteCatalog::new(forwarder.clone())), None),
         DataBackend::Server(store) => {
             // The agent of a server is authorized and audited like all others.
             let sync = Arc::new(SyncService::new(context.clone(), store.clone(), config));

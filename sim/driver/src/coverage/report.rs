@@ -13,7 +13,7 @@ const AREAS: &[(&str, &[&str])] = &[
         "anti-entropy",
         &[
             "crates/agent/src/agent/calls.rs",
-            "crates/agent/src/agent/distant.rs",
+            "crates/agent/src/agent/remote.rs",
             "crates/agent/src/agent/local/unsent.rs",
             "crates/agent/src/agent/coordinate.rs",
             "crates/agent/src/agent/refusals.rs",

@@ -47,7 +47,7 @@ pub(in crate::http) enum Admitted<'a> {
     /// The handler of this node serves it. The call is boxed, because each future on its way would hold it twice.
     Local(Box<HttpCall>, BoundHandler),
     /// A server serves it.
-    Elsewhere(&'a Forwarder, RoutedRequest),
+    Remote(&'a Forwarder, RoutedRequest),
 }
 
 /// A handler, with what it needs of this node.
@@ -91,14 +91,14 @@ pub(in crate::http) fn admit(
 ) -> Result<Admitted<'_>, HttpError> {
     if let Some(forwarder) = relay(context, &incoming) {
         incoming.head.headers.insert(forward::RELAYED, HeaderValue::from_static("true"));
-        return Ok(Admitted::Elsewhere(forwarder, incoming));
+        return Ok(Admitted::Remote(forwarder, incoming));
     }
     let handler = match (incoming.route.handler, &context.backend) {
         (Handler::Node(handler), _) => BoundHandler::Node(handler),
         (Handler::Server(handler) | Handler::Primary(_, handler), DataBackend::Server(store)) => {
             BoundHandler::Server(handler, store.clone())
         }
-        (_, DataBackend::Client(carrier)) => return Ok(Admitted::Elsewhere(carrier, incoming)),
+        (_, DataBackend::Client(carrier)) => return Ok(Admitted::Remote(carrier, incoming)),
     };
     let fence = fence::of(incoming.route, &incoming.query)?;
     if fence.is_some() {

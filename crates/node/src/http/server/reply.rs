@@ -80,7 +80,7 @@ pub struct HttpError {
     /// The value of [`OLDEST`].
     oldest: Option<u64>,
     /// Whether another server may be able to respond. Nothing was done here.
-    elsewhere: bool,
+    try_another: bool,
     /// Why access control has refused the request, if it has.
     pub(in crate::http) denial: Option<Box<AccessError>>,
 }
@@ -95,7 +95,7 @@ impl HttpError {
 
     /// A failure with the status that Consul's clients expect.
     pub fn new(status: StatusCode, text: impl Into<Cow<'static, str>>) -> Self {
-        HttpError { status, text: text.into(), oldest: None, elsewhere: false, denial: None }
+        HttpError { status, text: text.into(), oldest: None, try_another: false, denial: None }
     }
 
     /// 503, whatever status the error usually has.
@@ -144,7 +144,7 @@ impl HttpError {
     pub fn into_response(self) -> Response {
         let mut response = text(self.status, self.text);
         response.headers_mut().extend(self.oldest.map(|oldest| (OLDEST, oldest.into())));
-        response.headers_mut().extend(self.elsewhere.then_some((ELSEWHERE, HeaderValue::from_static("true"))));
+        response.headers_mut().extend(self.try_another.then_some((ELSEWHERE, HeaderValue::from_static("true"))));
         response
     }
 }
@@ -184,7 +184,7 @@ impl From<AccessError> for HttpError {
 /// An agent tries another server.
 impl From<MemoryNearlyFull> for HttpError {
     fn from(full: MemoryNearlyFull) -> Self {
-        HttpError { elsewhere: true, ..Error::from(full).into() }
+        HttpError { try_another: true, ..Error::from(full).into() }
     }
 }
 
@@ -212,7 +212,7 @@ impl From<Error> for HttpError {
             text += ": this server reaches no leader with a majority, so nothing was done. Check that most servers \
                      run and reach each other";
         }
-        HttpError { elsewhere: matches!(error, Error::Retry(_)), ..HttpError::new(status, text) }
+        HttpError { try_another: matches!(error, Error::Retry(_)), ..HttpError::new(status, text) }
     }
 }
 

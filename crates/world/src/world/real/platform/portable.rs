@@ -111,10 +111,10 @@ pub fn cpu_of(pid: u32) -> io::Result<Duration> {
 /// The network interface of the default route for IPv4.
 pub fn default_interface() -> Option<String> {
     /// Reserved for documentation (RFC 5737), so only the default route leads there.
-    const ELSEWHERE: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 1);
+    const REMOTE_ADDRESS: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 1);
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
     // This chooses a route, and sends nothing.
-    socket.connect((ELSEWHERE, 9)).ok()?;
+    socket.connect((REMOTE_ADDRESS, 9)).ok()?;
     let own = socket.local_addr().ok()?.ip();
     if_addrs::get_if_addrs().ok()?.into_iter().find(|interface| interface.ip() == own).map(|interface| interface.name)
 }

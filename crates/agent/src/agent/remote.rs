@@ -15,15 +15,15 @@ use crate::secret::Secret;
 use crate::state::Command;
 
 /// The catalog of the servers.
-pub struct Distant {
+pub struct RemoteCatalog {
     /// For changes of services and checks.
     forwarder: Forwarder,
     background: Forwarder,
 }
 
-impl Distant {
-    pub fn new(forwarder: Forwarder) -> Distant {
-        Distant { background: forwarder.in_background(), forwarder }
+impl RemoteCatalog {
+    pub fn new(forwarder: Forwarder) -> RemoteCatalog {
+        RemoteCatalog { background: forwarder.in_background(), forwarder }
     }
 
     fn sender(&self, token: &Secret) -> Sender {
@@ -56,7 +56,7 @@ impl Distant {
 }
 
 #[async_trait]
-impl CatalogClient for Distant {
+impl CatalogClient for RemoteCatalog {
     async fn sync(&self, command: Command, token: &Secret) -> Result<(), SyncError> {
         let request = |id| SyncCatalogRequest { sender: self.sender(token), id, command };
         let is_done = |response: &Response<()>| *response == Response::Done(());
