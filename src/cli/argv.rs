@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn flags_are_read_as_go_reads_them() {
-        for (typed, meant) in [
+        for (typed, expected) in [
             ("run -data-dir=D", "run --data-dir=D"),
             ("run -data-dir D -dev", "run --data-dir=D --dev"),
             ("run --data-dir D", "run --data-dir=D"),
@@ -207,7 +207,7 @@ mod tests {
             let args = std::iter::once("q").chain(typed.split(' ')).map(OsString::from).collect();
             let done: Vec<String> =
                 normalize(&command(), args).translated.into_iter().map(|a| a.into_string().unwrap()).collect();
-            assert_eq!(done[1..].join(" "), meant, "{typed}");
+            assert_eq!(done[1..].join(" "), expected, "{typed}");
         }
     }
 }

@@ -324,7 +324,7 @@ mod tests {
 
     #[test]
     fn configurations_are_read_as_consul_reads_them() {
-        for (text, meant) in [
+        for (text, expected) in [
             ("a = 1\nb = true", json!({ "a": 1, "b": true })),
             ("\"a\" = \"x\"\n\"p\" { \"q-r\" = -2 }", json!({ "a": "x", "p": { "q-r": -2 } })),
             ("a { b = 1 c = 2 }", json!({ "a": { "b": 1, "c": 2 } })),
@@ -343,7 +343,7 @@ mod tests {
             ("/*/ a = 1 /* */ # one\r\nb = 2", json!({ "b": 2 })),
             ("", json!({})),
         ] {
-            assert_eq!(parse(text), Ok(meant), "{text}");
+            assert_eq!(parse(text), Ok(expected), "{text}");
         }
     }
 

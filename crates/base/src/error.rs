@@ -107,7 +107,7 @@ mod tests {
     #[test]
     fn a_slip_of_the_fingers_finds_its_word_and_another_word_finds_none() {
         let known = ["datacenter", "data_dir", "server"];
-        for (typed, meant) in [
+        for (typed, expected) in [
             ("datacentre", Some("datacenter")),
             ("datdir", Some("data_dir")),
             ("serevr", Some("server")),
@@ -115,7 +115,7 @@ mod tests {
             ("nonsense", None),
             ("", None),
         ] {
-            assert_eq!(nearest_of(typed, known), meant, "{typed}");
+            assert_eq!(nearest_of(typed, known), expected, "{typed}");
         }
         assert_eq!(nearest_of(&"a".repeat(1 << 20), known), None);
     }

@@ -26,9 +26,9 @@ impl AllKeysFlag {
 }
 
 /// Fails if permissions have hidden keys from the command so far, unless a part is meant.
-pub fn check_whole(cx: &CliContext, is_part_meant: bool) -> anyhow::Result<()> {
+pub fn check_whole(cx: &CliContext, allows_part: bool) -> anyhow::Result<()> {
     match cx.hidden.as_ref().and_then(|hidden| hidden.take()) {
-        Some(reason) if !is_part_meant => bail!("nothing was done, because {reason}"),
+        Some(reason) if !allows_part => bail!("nothing was done, because {reason}"),
         _ => Ok(()),
     }
 }

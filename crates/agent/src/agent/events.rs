@@ -35,11 +35,11 @@ pub(super) async fn hear(agent: Opaque<AgentInner>, mut recent: watch::Receiver<
             count = recent.count;
             recent.events.iter().skip(recent.events.len() - new).cloned().collect()
         };
-        let meant = select(&agent, new).await;
-        if !meant.is_empty() {
+        let selected = select(&agent, new).await;
+        if !selected.is_empty() {
             agent.events.send_modify(|events| {
                 let events = Arc::make_mut(events);
-                events.extend(meant);
+                events.extend(selected);
                 events.drain(..events.len().saturating_sub(limits::EVENTS));
             });
         }
@@ -65,7 +65,7 @@ async fn select(agent: &AgentInner, mut events: Vec<Arc<GossipUserEvent>>) -> Ve
     };
     let select = move || {
         events.retain(|event| {
-            steps::within(REQUEST_STEPS, || is_meant(&node, &services, event)).unwrap_or_else(|| {
+            steps::within(REQUEST_STEPS, || matches_node(&node, &services, event)).unwrap_or_else(|| {
                 tracing::warn!(event = %event.name, "ignored an event whose patterns take too many steps; simplify them");
                 false
             })
@@ -75,7 +75,7 @@ async fn select(agent: &AgentInner, mut events: Vec<Arc<GossipUserEvent>>) -> Ve
     agent.world.blocking(select).await.unwrap_or_default()
 }
 
-fn is_meant(node: &str, services: &[TaggedService], event: &GossipUserEvent) -> bool {
+fn matches_node(node: &str, services: &[TaggedService], event: &GossipUserEvent) -> bool {
     // An empty pattern matches everything, and an invalid one nothing.
     let [Ok(nodes), Ok(names), Ok(tags)] = [&event.node, &event.service, &event.tag].map(|text| metered_pattern(text))
     else {

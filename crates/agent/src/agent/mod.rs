@@ -10,6 +10,7 @@ mod aliased_nodes;
 mod anti_entropy;
 mod calls;
 mod check_method;
+mod convert;
 mod coordinate;
 mod events;
 pub mod exec;
@@ -23,7 +24,6 @@ mod run;
 mod servers;
 mod status;
 mod sync_service;
-mod taken;
 pub mod watches;
 
 #[cfg(test)]

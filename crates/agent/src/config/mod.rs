@@ -24,7 +24,6 @@ mod gossip;
 pub mod keys;
 mod listeners;
 pub mod load;
-mod meant;
 mod memory;
 mod merge;
 mod mesh;
@@ -32,6 +31,7 @@ mod protocol;
 pub mod raw;
 pub mod recipients;
 mod repeated;
+mod resolved;
 pub mod rules;
 pub mod secrets;
 mod server_only;
@@ -65,11 +65,11 @@ pub use dns::{Dns, DnsCache, RecursorStrategy, Soa};
 pub use enrollment::{HostIdentity, JoinToken, Managed};
 pub use etcd::Etcd;
 pub use listeners::Sockets;
-pub use meant::{
+pub use mesh::Mesh;
+pub use resolved::{
     Addresses, Autopilot, CheckRules, Checkpoints, Config, HttpRules, Join, Limits, LogLevel, Performance, Ports,
     Rates, Ui,
 };
-pub use mesh::Mesh;
 pub use rules::log_level;
 pub use telemetry::{LogTargets, Telemetry};
 pub use wan::Replication;

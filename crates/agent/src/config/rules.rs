@@ -14,11 +14,11 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use super::keys::Kind;
-use super::meant::{
+use super::merge::{MergedLayers, MergedSetting};
+use super::resolved::{
     Autopilot, CheckRules, Checkpoints, Config, History, HttpRules, Join, Limits, LogLevel, Performance, Ports, Rates,
     Ui,
 };
-use super::merge::{MergedLayers, MergedSetting};
 use super::{acl, address, audit, certificates, dns, listeners, telemetry, wan};
 use crate::api::decode::{self, Unknown};
 use crate::api::definition::{ServiceDefinition, check_meta_keys};

@@ -129,12 +129,12 @@ impl fmt::Display for DecodeError {
             DecodeErrorKind::Value(text) => write!(f, "{path} {text}"),
             DecodeErrorKind::Said(text) if path.is_empty() => f.write_str(text),
             DecodeErrorKind::Said(text) => write!(f, "{path}: {text}"),
-            DecodeErrorKind::Field(name, meant) => {
+            DecodeErrorKind::Field(name, suggestion) => {
                 write!(f, "unknown field {name:?}")?;
                 if !path.is_empty() {
                     write!(f, " in {path}")?;
                 }
-                meant.map_or(Ok(()), |meant| write!(f, ", did you mean {meant:?}?"))
+                suggestion.map_or(Ok(()), |suggestion| write!(f, ", did you mean {suggestion:?}?"))
             }
         }
     }
@@ -260,8 +260,8 @@ impl ValueDeserializer {
                     }
                 }
                 None => {
-                    let meant = nearest_of(&name, known.iter().copied());
-                    return Err(DecodeErrorKind::Field(name, meant).into());
+                    let suggestion = nearest_of(&name, known.iter().copied());
+                    return Err(DecodeErrorKind::Field(name, suggestion).into());
                 }
             }
         }

@@ -189,9 +189,9 @@ impl FallbackHandler {
             return moved(head, &format!("{path}/"));
         }
         // For clients whose base address ends with a slash. Only for GET, because clients follow a redirect with a GET.
-        let meant = without_doubled_slashes(path);
-        if meant != path && head.method == Method::GET && self.is_endpoint(&meant).await {
-            return moved(head, &meant);
+        let normalized = without_doubled_slashes(path);
+        if normalized != path && head.method == Method::GET && self.is_endpoint(&normalized).await {
+            return moved(head, &normalized);
         }
         match super::unsupported::refusal(path) {
             Some(text) => reply::text(StatusCode::NOT_IMPLEMENTED, text),

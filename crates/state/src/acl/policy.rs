@@ -120,7 +120,7 @@ fn unknown(word: &str) -> String {
     let named = AclResource::ALL.into_iter().filter(|resource| resource.has_names());
     let prefixes: Vec<String> = named.map(|resource| format!("{}_prefix", resource.name())).collect();
     match nearest_of(word, prefixes.iter().map(String::as_str).chain(names)) {
-        Some(meant) => format!("there is no such rule (meant {meant:?}?)"),
+        Some(suggestion) => format!("there is no such rule (meant {suggestion:?}?)"),
         None => format!("there is no such rule: rules are about {}", names.join(", ")),
     }
 }
@@ -134,6 +134,7 @@ pub(super) fn level(resource: Option<AclResource>, value: &Value) -> Result<Acce
         return Ok(access);
     }
     let names: Vec<&str> = known.map(AccessLevel::name).collect();
-    let meant = nearest_of(text, names.iter().copied()).map(|name| format!(" (meant {name:?}?)")).unwrap_or_default();
-    Err(format!("{text:?} is none of {}{meant}", names.join(", ")))
+    let suggestion =
+        nearest_of(text, names.iter().copied()).map(|name| format!(" (meant {name:?}?)")).unwrap_or_default();
+    Err(format!("{text:?} is none of {}{suggestion}", names.join(", ")))
 }

@@ -106,9 +106,9 @@ impl AclImporter<'_> {
         let built_in = self.builder.state().acl().policy(id).filter(|_| [MANAGEMENT, READ_ONLY].contains(&id));
         let (new, mut rules) =
             built_in.map_or((true, AclRules::storable(rules)), |row| (false, row.policy.rules.clone()));
-        let (is_storable, meant) = (AclRules::check_storable(&rules).is_ok(), AclRules::of_consul(&rules).ok());
-        let is_same = is_storable && meant.as_ref().is_some_and(|meant| *meant == AclRules::of_stored(&rules));
-        let rewritten = || meant.map(|meant| meant.to_text()).filter(|text| text.len() <= MAX_POLICY);
+        let (is_storable, parsed) = (AclRules::check_storable(&rules).is_ok(), AclRules::of_consul(&rules).ok());
+        let is_same = is_storable && parsed.as_ref().is_some_and(|parsed| *parsed == AclRules::of_stored(&rules));
+        let rewritten = || parsed.map(|parsed| parsed.to_text()).filter(|text| text.len() <= MAX_POLICY);
         let warning = (!is_same).then(rewritten).map(|rewritten| match rewritten {
             Some(text) => {
                 rules = text;

@@ -116,7 +116,7 @@ impl<T: ScriptTarget> HttpRunner<T> {
 
     fn begin(&self, method: &str, path: &str, options: &Options) -> Result<(Request, Box<dyn Read>)> {
         let body = match std::str::from_utf8(&options.body) {
-            Ok(text) => self.meant(text)?.into_bytes(),
+            Ok(text) => self.substitute(text)?.into_bytes(),
             Err(_) => options.body.clone(),
         };
         let stream = self.target.send(&self.request(method, path, &body, options)?)?;
@@ -137,10 +137,10 @@ impl<T: ScriptTarget> HttpRunner<T> {
 
     /// Builds the request of a command.
     fn request(&self, method: &str, path: &str, body: &[u8], options: &Options) -> Result<Vec<u8>> {
-        let path = self.meant(path)?;
+        let path = self.substitute(path)?;
         let mut head = format!("{} {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n", method.to_uppercase());
         for header in &options.headers {
-            write!(head, "{}\r\n", self.meant(header)?)?;
+            write!(head, "{}\r\n", self.substitute(header)?)?;
         }
         if let Some(length) = &options.length {
             write!(head, "Content-Length: {length}\r\n\r\n")?;
@@ -272,30 +272,31 @@ impl<T: ScriptTarget> HttpRunner<T> {
     }
 
     /// Replaces `{1}`, `{#1}` and `{.ID}`. Other braces stay.
-    pub(super) fn meant(&self, text: &str) -> Result {
-        let (mut rest, mut meant) = (text, String::new());
+    pub(super) fn substitute(&self, text: &str) -> Result {
+        let (mut rest, mut substituted) = (text, String::new());
         while let Some((before, after)) = rest.split_once('{') {
-            meant += before;
+            substituted += before;
             rest = match after.split_once('}') {
                 Some((number, after)) if number.starts_with('#') => {
-                    meant += self.ids.get(number[1..].parse::<usize>()? - 1).ok_or("no such id yet")?;
+                    substituted += self.ids.get(number[1..].parse::<usize>()? - 1).ok_or("no such id yet")?;
                     after
                 }
                 Some((name, after)) if name.starts_with('.') => {
-                    meant += self.fields.get(&name[1..]).and_then(|value| value.as_str()).ok_or("no such field yet")?;
+                    substituted +=
+                        self.fields.get(&name[1..]).and_then(|value| value.as_str()).ok_or("no such field yet")?;
                     after
                 }
                 Some((number, after)) if number.parse::<u64>().is_ok() => {
-                    meant += &(self.base + number.parse::<u64>()?).to_string();
+                    substituted += &(self.base + number.parse::<u64>()?).to_string();
                     after
                 }
                 _ => {
-                    meant.push('{');
+                    substituted.push('{');
                     after
                 }
             };
         }
-        Ok(meant + rest)
+        Ok(substituted + rest)
     }
 }
 

@@ -106,7 +106,8 @@ impl ScriptPlayer {
     fn repetition(&mut self, command: &Command, repetition: usize) -> Result {
         let (mut words, mut named) = (Vec::new(), NamedArguments(Vec::new()));
         for (key, value) in command.args.iter().map(split) {
-            let value = MacroScope { variables: &self.variables, repetition, item: 0 }.expand(&self.http.meant(value)?);
+            let value =
+                MacroScope { variables: &self.variables, repetition, item: 0 }.expand(&self.http.substitute(value)?);
             match key {
                 None => words.push(value),
                 Some("times") => {}

@@ -97,7 +97,7 @@ def keys(source: str) -> list[Key]:
 
 def reloadable(root: Path) -> re.Pattern[str]:
     """Matches the paths that `Config::is_live` accepts."""
-    source = (root / "crates/agent/src/config/meant.rs").read_text("utf-8")
+    source = (root / "crates/agent/src/config/resolved.rs").read_text("utf-8")
     body = source.split("pub fn is_live(")[1].partition("\n    }\n")[0]
     paths = re.findall(r'(starts_with\()?"([\w.]+)"', body)
     return re.compile("|".join(re.escape(path) + (".*" if is_prefix else "") for is_prefix, path in paths))

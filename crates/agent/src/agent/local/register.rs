@@ -8,8 +8,8 @@ use super::{
 };
 use super::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 use crate::agent::check_method::CheckMethod;
+use crate::agent::convert;
 use crate::agent::status::StatusTracker;
-use crate::agent::taken;
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::limits;
 use crate::state::catalog::Service;
@@ -74,7 +74,7 @@ impl LocalState {
                 "a request has at most {max} checks: register the others one by one"
             )));
         }
-        let mut service = taken::service(&definition).map_err(RegistrationError::Invalid)?;
+        let mut service = convert::service(&definition).map_err(RegistrationError::Invalid)?;
         let id = service.id.to_ascii_lowercase();
         // A reload keeps the tags that others have set, unless the file has new ones.
         if source == DefinitionSource::Configuration
@@ -171,7 +171,7 @@ impl LocalState {
         if let DefinitionOrigin::New(source) = origin {
             self.permit(&work, source)?;
         }
-        let check = taken::check(&definition, &work, service).map_err(RegistrationError::Invalid)?;
+        let check = convert::check(&definition, &work, service).map_err(RegistrationError::Invalid)?;
         let tracker = StatusTracker::of(&definition);
         let id = check.id.to_ascii_lowercase();
         let status_changes = VecDeque::new();

@@ -306,8 +306,8 @@ pub fn normalize(value: Value, known: &[Fields], path: &str) -> Result<Map<Strin
     let mut given: Vec<(&str, Value)> = Vec::new();
     for (name, value) in entries(value, path.trim_end_matches('.'))? {
         let Some((field, _)) = known().find(|(field, _)| same_name(field, &name)) else {
-            let meant = nearest_of(&name, known().map(|(field, _)| *field));
-            let hint = meant.map(|meant| format!(", did you mean {meant:?}?")).unwrap_or_default();
+            let suggestion = nearest_of(&name, known().map(|(field, _)| *field));
+            let hint = suggestion.map(|suggestion| format!(", did you mean {suggestion:?}?")).unwrap_or_default();
             return Err(Invalid::Malformed(format!("invalid config key \"{path}{name}\"{hint}")));
         };
         if given.iter().any(|(earlier, _)| earlier == field) {

@@ -563,14 +563,14 @@ mod tests {
     #[test]
     fn addresses_are_read_with_and_without_a_port() {
         crate::world::real::block_on(|world: World| async move {
-            for (text, meant) in [
+            for (text, expected) in [
                 ("10.0.0.1", "10.0.0.1:8300"),
                 ("10.0.0.1:9", "10.0.0.1:9"),
                 ("::1", "[::1]:8300"),
                 ("[::1]", "[::1]:8300"),
                 ("[::1]:9", "[::1]:9"),
             ] {
-                assert_eq!(world.addresses(text, 8300).await.unwrap(), [meant.parse().unwrap()], "{text}");
+                assert_eq!(world.addresses(text, 8300).await.unwrap(), [expected.parse().unwrap()], "{text}");
             }
             assert!(world.addresses("host:port", 8300).await.is_err());
         })

@@ -91,7 +91,7 @@ pub async fn configure(call: ServerCall, body: Body) -> HandlerResult {
     let cas = call.query.text("cas").map(|text| text.parse::<u64>().map_err(|_| wrong(&text))).transpose()?;
     let limit = BodyLimit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
-    let mut config = meant(&body::json(&call, &body, Unknown::Refused)?).map_err(HttpError::bad_request)?;
+    let mut config = to_config(&body::json(&call, &body, Unknown::Refused)?).map_err(HttpError::bad_request)?;
     // Any other setting that is left out gets its default. This one protects the quorum, so it stays.
     if !body::has_field(&body, "MinQuorum") {
         let present = |state: &ClusterState| state.autopilot().config().map_or(0, |row| row.config.min_quorum);
@@ -101,7 +101,7 @@ pub async fn configure(call: ServerCall, body: Body) -> HandlerResult {
     kv::done(call.write(Command::AutopilotSet { config, cas }).await?)
 }
 
-fn meant(wanted: &Configuration) -> Result<AutopilotConfig, String> {
+fn to_config(wanted: &Configuration) -> Result<AutopilotConfig, String> {
     if !wanted.redundancy_zone_tag.is_empty() || !wanted.upgrade_version_tag.is_empty() {
         return Err("RedundancyZoneTag and UpgradeVersionTag belong to Consul Enterprise: leave them empty".into());
     }

@@ -313,7 +313,7 @@ fn translated(
         if let api::Operation::Kv(KvOperation { key, value, .. }) = &operation {
             check_size(key, value.len(), call.context.config.max_value)?;
         }
-        match meant(operation, &call.context.identity.datacenter) {
+        match to_operation(operation, &call.context.identity.datacenter) {
             Ok(operation) => operations.push(operation),
             Err(reason) => failures.push(txn::TxnFailure { operation: number, reason }),
         }
@@ -329,7 +329,7 @@ fn check_size(key: &str, size: usize, max_bytes: usize) -> Result<(), HttpError>
     Err(HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text))
 }
 
-fn meant(operation: api::Operation, datacenter: &str) -> Result<TxnOperation, String> {
+fn to_operation(operation: api::Operation, datacenter: &str) -> Result<TxnOperation, String> {
     Ok(match operation {
         api::Operation::Kv(operation) => {
             TxnOperation::Kv { key: Key::from(&*operation.key), verb: kv_verb(operation)? }
