@@ -57,7 +57,7 @@ pub trait Stored: Serialize + DeserializeOwned {
     }
 }
 
-/// Implements [`Stored`] for a type without grown structs, as in `stored!(Ballot, "vote message", version 1)`.
+/// Implements [`Stored`] for a type without grown structs, as in `stored!(VoteRequest, "vote message", version 1)`.
 #[macro_export]
 macro_rules! stored {
     ($type:ty, $name:literal, version $version:expr) => {

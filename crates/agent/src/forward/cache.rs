@@ -230,7 +230,7 @@ impl ResponseCacheInner {
 
     /// What the cache knows about a read. If the read is new, a task begins to keep its response up to date.
     fn follow(self: &Arc<Self>, forwarder: &Forwarder, head: &Parts) -> watch::Receiver<CacheEntryState> {
-        let key = key(head, &ASIDE);
+        let key = read_key(head, &ASIDE);
         let mut entries = self.entries();
         let (own, generation) = (Opaque::downgrade(&forwarder.inner), forwarder.generation());
         if let Some(entry) = entries.get(&key).filter(|entry| entry.is_from(forwarder, generation)) {

@@ -76,7 +76,7 @@ impl SharedQueries {
         let (arrived, (responder, receiver)) = (forwarder.now(), oneshot::channel());
         let registration = {
             let mut lines = self.lines.locked();
-            let line = lines.entry(key(&head, &[])).or_insert_with_key(|key| {
+            let line = lines.entry(read_key(&head, &[])).or_insert_with_key(|key| {
                 let line = PollGroup::new(WholeResponse { head: head.clone(), has_polled: false });
                 forwarder.world().spawn(serve(self.lines.clone(), forwarder.clone(), key.clone(), line.clone()));
                 line

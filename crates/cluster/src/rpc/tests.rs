@@ -575,7 +575,7 @@ fn an_answer_with_a_changed_bit_is_unknown() {
         let peer = async {
             let (mut stream, _) = listener.accept().await.unwrap();
             let hello = hear(&mut stream).await.unwrap();
-            response(&mut stream, &hello, &me(1), &Ok(())).await.unwrap();
+            respond_to_hello(&mut stream, &hello, &me(1), &Ok(())).await.unwrap();
             stream.read_exact(&mut [0; HEAD]).await.unwrap();
             let mut bad = bytes(&RpcFrame::new(FrameType::Response, 1, Bytes::from_static(b"yes")));
             bad[HEAD + 1] ^= 4;
@@ -696,7 +696,7 @@ fn a_call_to_a_server_that_falls_silent_is_unknown() {
         let peer = async {
             let (mut stream, _) = listener.accept().await.unwrap();
             let hello = hear(&mut stream).await.unwrap();
-            response(&mut stream, &hello, &me(1), &Ok(())).await.unwrap();
+            respond_to_hello(&mut stream, &hello, &me(1), &Ok(())).await.unwrap();
             stream
         };
         let (response, _stream) = futures_util::join!(echo(&client), peer);
