@@ -154,18 +154,18 @@ fn the_node_describes_itself_by_consuls_names() {
         serde_json::from_slice(&response.body).unwrap()
     };
     let names = |value: &serde_json::Value| value.as_object().unwrap().keys().cloned().collect::<Vec<_>>().join(" ");
-    let own = get("/v1/agent/self");
-    assert_eq!(names(&own), "Config DebugConfig Coord Member Stats Meta");
+    let agent_self = get("/v1/agent/self");
+    assert_eq!(names(&agent_self), "Config DebugConfig Coord Member Stats Meta");
     let config = "Datacenter PrimaryDatacenter NodeName NodeID Revision Server Version BuildDate";
-    assert_eq!(names(&own["Config"]), config);
+    assert_eq!(names(&agent_self["Config"]), config);
     let protocol = "ProtocolMin ProtocolMax ProtocolCur DelegateMin DelegateMax DelegateCur";
-    assert_eq!(names(&own["Member"]), format!("Name Addr Port Tags Status {protocol}"));
-    assert_eq!(own["Member"]["Name"], own["Config"]["NodeName"]);
-    assert_eq!(own["Member"]["Tags"]["id"], own["Config"]["NodeID"]);
-    assert_eq!(own["Config"]["Version"], concat!("1.17.0+quorate.", env!("CARGO_PKG_VERSION")));
-    assert_eq!(own["DebugConfig"]["DevMode"], true);
-    let gossip = format!("tcp://127.0.0.1:{}", own["Member"]["Port"]);
-    assert_eq!(own["DebugConfig"]["SerfAdvertiseAddrLAN"], gossip.as_str());
+    assert_eq!(names(&agent_self["Member"]), format!("Name Addr Port Tags Status {protocol}"));
+    assert_eq!(agent_self["Member"]["Name"], agent_self["Config"]["NodeName"]);
+    assert_eq!(agent_self["Member"]["Tags"]["id"], agent_self["Config"]["NodeID"]);
+    assert_eq!(agent_self["Config"]["Version"], concat!("1.17.0+quorate.", env!("CARGO_PKG_VERSION")));
+    assert_eq!(agent_self["DebugConfig"]["DevMode"], true);
+    let gossip = format!("tcp://127.0.0.1:{}", agent_self["Member"]["Port"]);
+    assert_eq!(agent_self["DebugConfig"]["SerfAdvertiseAddrLAN"], gossip.as_str());
     let host = get("/v1/agent/host");
     assert_eq!(names(&host), "Memory CPU Host Disk CollectionTime Errors");
     let sizes = [&host["Memory"]["total"], &host["Disk"]["total"], &host["Host"]["bootTime"], &host["CPU"][0]["cores"]];

@@ -30,7 +30,7 @@ impl Cluster {
         let addresses = free_addresses(3 * size);
         let (addresses, _) = addresses.as_chunks::<3>();
         let [_, _, first] = addresses[0];
-        let mut servers = Vec::from_iter(addresses.iter().map(|own| Server::start(*own, size, first)));
+        let mut servers = Vec::from_iter(addresses.iter().map(|address| Server::start(*address, size, first)));
         let leader = runtime.block_on(await_leader(&world, &mut servers));
         Cluster { runtime, world, leader, _servers: servers }
     }

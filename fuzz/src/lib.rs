@@ -64,7 +64,7 @@ impl Node {
     /// Starts the node and registers a service.
     pub fn start() -> Node {
         let (runtime, world) = world();
-        let own = world.clone();
+        let task_world = world.clone();
         let node = runtime.block_on(world.enter(async move {
             // Gossip is off, because no target sends to its port.
             let ports = [
@@ -77,9 +77,10 @@ impl Node {
             ];
             let mut scalars = ports.map(|(key, port)| FlagValue { flag: "-fuzz", key, value: json!(port) }).to_vec();
             scalars.push(FlagValue { flag: "-fuzz", key: "node_name", value: json!("fuzz") });
-            let config =
-                Config::load(&own, &Flags { dev: true, scalars, ..Flags::default() }).await.expect("a configuration");
-            let node = node::start(own, config).await.expect("a node");
+            let config = Config::load(&task_world, &Flags { dev: true, scalars, ..Flags::default() })
+                .await
+                .expect("a configuration");
+            let node = node::start(task_world, config).await.expect("a node");
             node.store()
                 .expect("a server")
                 .read_once(&ReadOptions::default(), State::revision)

@@ -373,30 +373,30 @@ pub fn process(node: Arc<SimNode>, engine: Primitives) -> Pin<Box<dyn Future<Out
 }
 
 /// What the command line does with a node that runs.
-async fn life(own: Arc<SimNode>, world: World, time: Arc<dyn Time>) -> Result<ProcessExit> {
-    let mut config = Config::load(&world, &own.flags()).await?;
-    if own.is_old() {
+async fn life(machine: Arc<SimNode>, world: World, time: Arc<dyn Time>) -> Result<ProcessExit> {
+    let mut config = Config::load(&world, &machine.flags()).await?;
+    if machine.is_old() {
         config.supported_version = OLDEST_RUNNING_FORMAT;
     }
-    let preparation = hold(&own.preparation).clone();
+    let preparation = hold(&machine.preparation).clone();
     if let Some(preparation) = preparation {
         preparation.carry_out(&world).await?;
-        *hold(&own.preparation) = None;
+        *hold(&machine.preparation) = None;
     }
     let open: quorate::node::OpenCheckpoint = Box::new({
-        let own = own.clone();
-        move |world, _| Box::pin(open_checkpoint(own, world, time))
+        let machine = machine.clone();
+        move |world, _| Box::pin(open_checkpoint(machine, world, time))
     });
-    let mut node = quorate::node::start_observed(world.clone(), config, open, vec![own.history.clone()]).await?;
-    event!("ready", "{} {}", own.machine.name, node.node_id());
-    *hold(&own.id) = Some(node.node_id());
-    own.serves();
+    let mut node = quorate::node::start_observed(world.clone(), config, open, vec![machine.history.clone()]).await?;
+    event!("ready", "{} {}", machine.machine.name, node.node_id());
+    *hold(&machine.id) = Some(node.node_id());
+    machine.serves();
     loop {
         tokio::select! {
             biased;
-            () = own.stop.notified() => {
+            () = machine.stop.notified() => {
                 // A node that does not stop is ended.
-                let leaves = own.leaves.load(Ordering::Relaxed);
+                let leaves = machine.leaves.load(Ordering::Relaxed);
                 world.timeout(limits::LEAVE_WAIT, end(node, leaves)).await;
                 return Ok(ProcessExit::Stopped);
             }
@@ -418,15 +418,15 @@ async fn life(own: Arc<SimNode>, world: World, time: Arc<dyn Time>) -> Result<Pr
 }
 
 /// The simulated checkpoint is no directory, so it does not move by itself when a recovery sets the old data aside.
-async fn open_checkpoint(own: Arc<SimNode>, world: World, time: Arc<dyn Time>) -> Result<Arc<dyn CheckpointStore>> {
-    if own.recovers.load(Ordering::Relaxed) {
+async fn open_checkpoint(node: Arc<SimNode>, world: World, time: Arc<dyn Time>) -> Result<Arc<dyn CheckpointStore>> {
+    if node.recovers.load(Ordering::Relaxed) {
         let names = world.disk.list(&Path::new(DATA).join("raft")).await.unwrap_or_default();
         if names.iter().any(|name| name.starts_with("replaced-")) {
-            own.recovers.store(false, Ordering::Relaxed);
-            own.machine.checkpoint.wipe();
+            node.recovers.store(false, Ordering::Relaxed);
+            node.machine.checkpoint.wipe();
         }
     }
-    Ok(Arc::new(own.machine.checkpoint.open(time)))
+    Ok(Arc::new(node.machine.checkpoint.open(time)))
 }
 
 async fn end(node: Running, leaves: bool) {

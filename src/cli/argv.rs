@@ -73,9 +73,9 @@ pub fn normalize(root: &Command, args: Vec<OsString>) -> CommandLine {
 /// A command as it is built, if it has arguments. Only then does clap know their numbers of values. To build all
 /// commands would take megabytes of memory.
 fn built(command: &Command) -> Command {
-    let mut own = if command.get_arguments().next().is_some() { command.clone() } else { Command::default() };
-    own.build();
-    own
+    let mut copy = if command.get_arguments().next().is_some() { command.clone() } else { Command::default() };
+    copy.build();
+    copy
 }
 
 /// The name of a flag without its dashes. `None` for `-`, `--` and negative numbers.

@@ -20,7 +20,7 @@ const OTHERS: &str = "Other commands";
 
 /// Replaces the alphabetical list in the help of the program.
 pub(super) fn grouped(root: Command) -> Command {
-    let is_grouped = |name: &str| GROUPS.iter().any(|(_, names)| names.split(' ').any(|own| own == name));
+    let is_grouped = |name: &str| GROUPS.iter().any(|(_, names)| names.split(' ').any(|listed| listed == name));
     let others = Vec::from_iter(root.get_subcommands().map(Command::get_name).filter(|name| !is_grouped(name)));
     let others = others.join(" ");
     let width = root.get_subcommands().map(|command| command.get_name().len()).max().unwrap_or(0);

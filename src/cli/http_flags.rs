@@ -403,9 +403,9 @@ impl HttpFlags {
     pub async fn agent_client(&self, cx: &CliContext) -> anyhow::Result<Http> {
         let http = self.client(cx).await?;
         let Some(named) = self.datacenter.as_ref().filter(|named| !named.is_empty()) else { return Ok(http) };
-        let own = agent_datacenter(&http).await.context("-datacenter: cannot find out the agent's datacenter")?;
-        if !own.eq_ignore_ascii_case(named) {
-            bail!("-datacenter: this agent is in {own}; set -http-addr to an agent of {named}");
+        let local = agent_datacenter(&http).await.context("-datacenter: cannot find out the agent's datacenter")?;
+        if !local.eq_ignore_ascii_case(named) {
+            bail!("-datacenter: this agent is in {local}; set -http-addr to an agent of {named}");
         }
         Ok(http)
     }

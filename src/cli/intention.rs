@@ -145,12 +145,17 @@ pub async fn run(cx: &mut CliContext, intentions: IntentionCommand) -> anyhow::R
             };
         }
         IntentionCommand::Get(one) => {
-            let own = one.find(&one.http.client(cx).await?).await?;
-            cx.print_json(&own)?;
-            let known = [("Source", own.source_name), ("Destination", own.destination_name), ("Action", own.action)];
-            let more = [("ID", own.id), ("Description", own.description), ("Created At", own.created_at)];
+            let intention = one.find(&one.http.client(cx).await?).await?;
+            cx.print_json(&intention)?;
+            let known = [
+                ("Source", intention.source_name),
+                ("Destination", intention.destination_name),
+                ("Action", intention.action),
+            ];
+            let more =
+                [("ID", intention.id), ("Description", intention.description), ("Created At", intention.created_at)];
             let fields = known.into_iter().chain(more).filter(|(_, value)| !value.is_empty());
-            let meta = own.meta.into_iter().map(|(key, value)| vec![format!("Meta[{key}]:"), value]);
+            let meta = intention.meta.into_iter().map(|(key, value)| vec![format!("Meta[{key}]:"), value]);
             let rows = fields.map(|(name, value)| vec![format!("{name}:"), value]).chain(meta);
             write!(cx.text_out(), "{}", columns(&Vec::from_iter(rows)))?;
         }
@@ -158,7 +163,7 @@ pub async fn run(cx: &mut CliContext, intentions: IntentionCommand) -> anyhow::R
             let client = one.http.client(cx).await?;
             let (source, destination) = match &one.destination {
                 Some(destination) => (one.source.clone(), destination.clone()),
-                None => one.find(&client).await.map(|own| (own.source_name, own.destination_name))?,
+                None => one.find(&client).await.map(|intention| (intention.source_name, intention.destination_name))?,
             };
             client.delete_intention(&source, &destination).await?;
             let deleted = json!({ "SourceName": source, "DestinationName": destination });
@@ -167,11 +172,17 @@ pub async fn run(cx: &mut CliContext, intentions: IntentionCommand) -> anyhow::R
         IntentionCommand::Match(matching) => {
             let by = if matching.source { "source" } else { "destination" };
             let intentions = matching.http.client(cx).await?.matching_intentions(by, &matching.service).await?;
-            cx.print(&intentions, |out| intentions.iter().try_for_each(|own| writeln!(out, "{own}")))?;
+            cx.print(&intentions, |out| intentions.iter().try_for_each(|intention| writeln!(out, "{intention}")))?;
         }
         IntentionCommand::List(list) => {
-            let row = |own: Intention| {
-                vec![own.id, own.source_name, own.action, own.destination_name, own.precedence.to_string()]
+            let row = |intention: Intention| {
+                vec![
+                    intention.id,
+                    intention.source_name,
+                    intention.action,
+                    intention.destination_name,
+                    intention.precedence.to_string(),
+                ]
             };
             let head = ["ID", "Source", "Action", "Destination", "Precedence"].map(String::from).to_vec();
             let intentions = list.http.client(cx).await?.intentions().await?;

@@ -40,8 +40,8 @@ pub async fn run(cx: &mut CliContext, rtt: RttArgs) -> anyhow::Result<ExitCode> 
             if !rtt.wan {
                 rtt.http.agent_client(cx).await?;
             }
-            let own = http.facts().await?;
-            (one.clone(), if rtt.wan { format!("{}.{}", own.node, own.datacenter) } else { own.node })
+            let local = http.facts().await?;
+            (one.clone(), if rtt.wan { format!("{}.{}", local.node, local.datacenter) } else { local.node })
         }
         [one, other] => (one.clone(), other.clone()),
         _ => bail!("name one node or two"),

@@ -188,9 +188,14 @@ fn health_of(checks: &[&Check]) -> &'static str {
 /// The health of a service of this agent, and the changes of its least stable check.
 fn condition(service: &Service, checks: &[AgentCheck]) -> (&'static str, Option<usize>) {
     // The checks of the node count for each of its services.
-    let own: Vec<&AgentCheck> =
-        checks.iter().filter(|own| ["", &service.id].contains(&own.check.service_id.as_str())).collect();
-    (health_of(&Vec::from_iter(own.iter().map(|own| &own.check))), own.iter().filter_map(|own| own.changes).max())
+    let service_checks: Vec<&AgentCheck> = checks
+        .iter()
+        .filter(|service_checks| ["", &service.id].contains(&service_checks.check.service_id.as_str()))
+        .collect();
+    (
+        health_of(&Vec::from_iter(service_checks.iter().map(|service_checks| &service_checks.check))),
+        service_checks.iter().filter_map(|service_checks| service_checks.changes).max(),
+    )
 }
 
 fn described(service: &Service, checks: &[AgentCheck]) -> Value {

@@ -85,8 +85,8 @@ pub fn check(line: &CommandLine) -> Result<Vec<String>> {
         }
     }
     let program = line.command.get_positionals().position(|arg| PROGRAMS.contains(&arg.get_id().as_str()));
-    let own = line.arguments.iter().take(program.map_or(usize::MAX, |position| position + 1));
-    for word in own.take_while(|word| *word != "--") {
+    let ours = line.arguments.iter().take(program.map_or(usize::MAX, |position| position + 1));
+    for word in ours.take_while(|word| *word != "--") {
         if let Some(name) = as_flag(&line.command, word) {
             bail!(
                 "-{name} follows an argument, so it would be a value and not a flag: put flags first. If you mean this \

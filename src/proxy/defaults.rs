@@ -22,17 +22,17 @@ pub(super) struct DefaultsEntries {
 
 impl DefaultsEntries {
     /// The `Config` of the proxy: its own over that of its service, over that of all proxies.
-    pub fn of_proxy(&self, own: &JsonObject) -> JsonObject {
+    pub fn of_proxy(&self, specific: &JsonObject) -> JsonObject {
         let mut config = self.proxy["Config"].as_object().cloned().unwrap_or_default();
         fill(&mut config, "max_inbound_connections", &self.service["MaxInboundConnections"]);
         fill(&mut config, "local_connect_timeout_ms", &self.service["LocalConnectTimeoutMs"]);
-        config.extend(own.clone());
+        config.extend(specific.clone());
         config
     }
 
     /// The `Config` of an upstream: its own over the override for its service, over that of all upstreams. A prepared
     /// query has no `service`.
-    pub fn of_upstream(&self, service: Option<&str>, own: &JsonObject) -> JsonObject {
+    pub fn of_upstream(&self, service: Option<&str>, specific: &JsonObject) -> JsonObject {
         let (all, mut config) = (&self.service["UpstreamConfig"], JsonObject::new());
         let overrides =
             all["Overrides"].as_array().into_iter().flatten().filter(|layer| layer["Name"].as_str() == service);
@@ -40,9 +40,9 @@ impl DefaultsEntries {
             fill(&mut config, "connect_timeout_ms", &layer["ConnectTimeoutMs"]);
             fill(&mut config, "max_connections", &layer["Limits"]["MaxConnections"]);
         }
-        config.extend(own.clone());
+        config.extend(specific.clone());
         // HCL makes a list of a block.
-        let limits = field(own, "limits").and_then(|limits| limits.get(0).unwrap_or(limits).as_object());
+        let limits = field(specific, "limits").and_then(|limits| limits.get(0).unwrap_or(limits).as_object());
         let max = limits.and_then(|limits| field(limits, "max_connections"));
         fill(&mut config, "max_connections", max.unwrap_or_default());
         config
@@ -51,7 +51,7 @@ impl DefaultsEntries {
 
 /// A field in any spelling that Consul takes.
 fn field<'a>(fields: &'a JsonObject, name: &str) -> Option<&'a Value> {
-    fields.iter().find(|(own, _)| same_name(own, name)).map(|(_, value)| value)
+    fields.iter().find(|(key, _)| same_name(key, name)).map(|(_, value)| value)
 }
 
 /// Sets a field, unless the value is missing.
@@ -115,14 +115,14 @@ mod tests {
             proxy: json!({"Config": {"max_inbound_connections": 1, "local_connect_timeout_ms": 7}}),
             service: json!({"MaxInboundConnections": 2, "UpstreamConfig": upstreams}),
         };
-        let fields = |own: Value| own.as_object().cloned().unwrap();
-        let inbound = |own| Value::from(defaults.of_proxy(&fields(own)));
+        let fields = |value: Value| value.as_object().cloned().unwrap();
+        let inbound = |value| Value::from(defaults.of_proxy(&fields(value)));
         assert_eq!(inbound(json!({})), json!({"max_inbound_connections": 2, "local_connect_timeout_ms": 7}));
         assert_eq!(inbound(json!({"max_inbound_connections": 3}))["max_inbound_connections"], 3);
-        let max = |name, own| defaults.of_upstream(Some(name), &fields(own))["max_connections"].clone();
-        let own = json!({"max_connections": 3});
+        let max = |name, value| defaults.of_upstream(Some(name), &fields(value))["max_connections"].clone();
+        let value = json!({"max_connections": 3});
         assert_eq!([max("api", json!({})), max("db", json!({}))], [1, 2]);
-        assert_eq!([max("db", json!({"limits": own})), max("db", json!({"Limits": [own]}))], [3, 3]);
+        assert_eq!([max("db", json!({"limits": value})), max("db", json!({"Limits": [value]}))], [3, 3]);
         assert_eq!(max("db", json!({"limits": {"max_connections": 0}})), 0);
         assert_eq!(
             Value::from(defaults.of_upstream(None, &JsonObject::new())),

@@ -72,7 +72,7 @@ impl UpstreamDiscovery {
         let wanted = name.clone();
         let read = move |client: &Http, reply: &Reply| {
             // The catalog ignores the case of names, and certificates do not.
-            Ok(endpoints(watch::json::<Vec<_>>(client, reply)?).filter(|own| own.service == wanted).collect())
+            Ok(endpoints(watch::json::<Vec<_>>(client, reply)?).filter(|instance| instance.service == wanted).collect())
         };
         let endpoints = watch::follow(client, Path::named("/v1/health/connect/", name).with("passing", None), read);
         // Proxies begin at different instances.

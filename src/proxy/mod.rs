@@ -86,14 +86,14 @@ pub(crate) async fn run(client: Http, source: ProxySettingsSource, ready: onesho
         let wanted = Vec::from_iter(
             public.map(ProxyPort::Public).into_iter().chain(upstreams.into_iter().map(ProxyPort::Upstream)),
         );
-        open.retain(|own| wanted.iter().any(|port| port.address() == own.port.address()));
-        let mut changed = Vec::from_iter(open.extract_if(.., |own| !wanted.contains(&own.port)));
+        open.retain(|running| wanted.iter().any(|port| port.address() == running.port.address()));
+        let mut changed = Vec::from_iter(open.extract_if(.., |running| !wanted.contains(&running.port)));
         for port in &wanted {
-            if open.iter().any(|own| own.port == *port) {
+            if open.iter().any(|running| running.port == *port) {
                 continue;
             }
-            let before = changed.extract_if(.., |own| own.port.address() == port.address()).next();
-            match port.clone().open(&proxy, &policy, before.map(|own| own.listener)).await {
+            let before = changed.extract_if(.., |running| running.port.address() == port.address()).next();
+            match port.clone().open(&proxy, &policy, before.map(|running| running.listener)).await {
                 Ok(port) => open.push(port),
                 Err(error) if ready.is_none() => {
                     tracing::error!(%error, "a port of the proxy stays closed; trying again")
@@ -108,7 +108,7 @@ pub(crate) async fn run(client: Http, source: ProxySettingsSource, ready: onesho
         }
         let (has_any, has_all) = (!open.is_empty(), open.len() == wanted.len());
         tokio::select! {
-            _ = join_all(open.iter_mut().map(|own| &mut own.serving)), if has_any => {}
+            _ = join_all(open.iter_mut().map(|running| &mut running.serving)), if has_any => {}
             () = proxy.world.sleep(limits::PROXY_HANDSHAKE), if !has_all => {}
             () = watch::changed(&mut settings) => tracing::info!("the settings of the proxy have changed"),
         }

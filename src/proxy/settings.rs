@@ -121,7 +121,7 @@ impl ProxySettings {
             upstreams.map(|(_, upstream)| UpstreamListener::of(upstream, defaults)).collect::<Result<_>>()?;
         Ok(ProxySettings {
             service: proxy.destination_service_name.clone(),
-            public: Some(public).filter(|own| own.port > 0),
+            public: Some(public).filter(|listener| listener.port > 0),
             upstreams,
         })
     }
@@ -168,8 +168,10 @@ impl ProxySettingsSource {
 /// There is none, or there are several.
 pub(crate) async fn find_sidecar(client: &Http, service_id: &str) -> Result<String> {
     let all: BTreeMap<String, Service> = watch::get(client, Path::new("/v1/agent/services".into())).await?;
-    let is_its = |own: &Service| own.kind == PROXY && own.proxy.destination_service_id.eq_ignore_ascii_case(service_id);
-    match &Vec::from_iter(all.into_values().filter(is_its).map(|own| own.id))[..] {
+    let is_its = |candidate: &Service| {
+        candidate.kind == PROXY && candidate.proxy.destination_service_id.eq_ignore_ascii_case(service_id)
+    };
+    match &Vec::from_iter(all.into_values().filter(is_its).map(|candidate| candidate.id))[..] {
         [id] => Ok(id.clone()),
         [] => Err(Error::Operator(format!(
             "the agent shows no sidecar for the service with the id {service_id:?}: register it with \

@@ -114,6 +114,6 @@ fn a_recovered_cluster_saves_a_backup_at_once_and_keeps_those_of_the_old_one() {
 fn the_first_bytes_of_a_backup_of_the_last_release_name_its_cluster() {
     let bytes = include_bytes!("../upgrade/58f2a5b.snap");
     let meta = quorate_state::archive::read(&mut &bytes[..]).unwrap().meta;
-    assert!(!meta.own.cluster.is_nil());
+    assert!(!meta.quorate.cluster.is_nil());
     assert_eq!(quorate_state::archive::read_meta(&bytes[..1000]), Some(meta));
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use base64::Engine;
 use bytes::Bytes;
 use quorate::world::{World, real};
-use quorate_cluster::rpc::{Own, RpcClient, RpcIdentity};
+use quorate_cluster::rpc::{OperatorTls, RpcClient, RpcIdentity};
 use quorate_world::tls::{Credential, Files};
 use uuid::Uuid;
 
@@ -201,9 +201,14 @@ fn with_certificates_of_ones_own_only_servers_act_as_servers() {
     let talk = |world: World| async move {
         let identity = RpcIdentity::new(Uuid::from_u128(7));
         let certificates = files.read(&world).await.unwrap();
-        let own =
-            Own { certificates, verify_incoming: true, verify_outgoing: true, server_name: None, keyed_clients: false };
-        identity.authenticator.change(&world, |rules| rules.own = Some(own)).unwrap();
+        let operator_tls = OperatorTls {
+            certificates,
+            verify_incoming: true,
+            verify_outgoing: true,
+            server_name: None,
+            keyed_clients: false,
+        };
+        identity.authenticator.change(&world, |rules| rules.operator_tls = Some(operator_tls)).unwrap();
         for kind in 0..64 {
             let client = RpcClient::new(&world, &identity, port, None);
             let refused = client.call(kind, Bytes::new(), Duration::from_secs(60)).await.unwrap_err();

@@ -31,7 +31,8 @@ fn with_tokens(backup: &[u8]) -> (Vec<u8>, u64) {
         state.apply(meta.term, &CommandEntry::new(state.log_time(), command), &mut Vec::new());
         assert!(state.acl().by_secret(secret).is_some());
     }
-    let origin = BackupOrigin { cluster: meta.own.cluster, index: meta.index, term: meta.term, servers: Vec::new() };
+    let origin =
+        BackupOrigin { cluster: meta.quorate.cluster, index: meta.index, term: meta.term, servers: Vec::new() };
     let mut file = Vec::new();
     archive::write(&state, &origin, &mut file).unwrap();
     (file, created + short)

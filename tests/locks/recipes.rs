@@ -10,8 +10,8 @@ fn session(agent: &Agent, behavior: &str) -> String {
 }
 
 fn blocked(agent: &Agent) -> u64 {
-    let own = agent.get("/v1/agent/self").json();
-    own["Stats"]["state"]["blocked_queries"].as_str().unwrap().parse().unwrap()
+    let agent_self = agent.get("/v1/agent/self").json();
+    agent_self["Stats"]["state"]["blocked_queries"].as_str().unwrap().parse().unwrap()
 }
 
 #[test]

@@ -263,8 +263,8 @@ fn a_token_that_is_deleted_during_its_wait_gets_no_event() {
     write!(waiting, "GET /v1/event/list?index=1 HTTP/1.1\r\nHost: localhost\r\nX-Consul-Token: {reader}\r\n\r\n")
         .unwrap();
     assert_eq!(ask(&agent, &reader, "GET", "/v1/event/list?index=1&wait=200ms", "").status, 200);
-    let own = ask(&agent, &reader, "GET", "/v1/acl/token/self", "").json();
-    let path = format!("/v1/acl/token/{}", own["AccessorID"].as_str().unwrap());
+    let token_self = ask(&agent, &reader, "GET", "/v1/acl/token/self", "").json();
+    let path = format!("/v1/acl/token/{}", token_self["AccessorID"].as_str().unwrap());
     assert_eq!(ask(&agent, ROOT, "DELETE", &path, "").status, 200);
     assert_eq!(ask(&agent, ROOT, "PUT", "/v1/event/fire/deploy", "payload").status, 200);
     waiting.set_read_timeout(Some(HANG)).unwrap();
@@ -283,8 +283,8 @@ fn the_log_ends_for_a_deleted_token() {
     write!(stream, "GET /v1/agent/monitor HTTP/1.1\r\n{head}\r\n\r\n").unwrap();
     let mut lines = BufReader::new(stream).lines().map(Result::unwrap);
     assert!(lines.next().unwrap().contains("200"));
-    let own = ask(&agent, &reader, "GET", "/v1/acl/token/self", "").json();
-    ask(&agent, ROOT, "DELETE", &format!("/v1/acl/token/{}", own["AccessorID"].as_str().unwrap()), "");
+    let token_self = ask(&agent, &reader, "GET", "/v1/acl/token/self", "").json();
+    ask(&agent, ROOT, "DELETE", &format!("/v1/acl/token/{}", token_self["AccessorID"].as_str().unwrap()), "");
     assert!(lines.any(|line| line == "0"), "the last chunk");
 }
 

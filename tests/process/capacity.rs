@@ -6,7 +6,7 @@ use crate::support::{Agent, stderr, stdout, wait_until};
 
 fn threads(agent: &Agent, name: &str) -> usize {
     let all = std::fs::read_dir(format!("/proc/{}/task", agent.pid())).unwrap().flatten();
-    all.filter(|task| std::fs::read_to_string(task.path().join("comm")).is_ok_and(|own| own.trim() == name)).count()
+    all.filter(|task| std::fs::read_to_string(task.path().join("comm")).is_ok_and(|comm| comm.trim() == name)).count()
 }
 
 #[test]

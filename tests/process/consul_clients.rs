@@ -12,9 +12,13 @@ fn the_tests_of_the_dotnet_client_can_start() {
     let authority = format!(r#"-hcl=connect {{ ca_config {{ cluster_id = "{DOMAIN}" }} }}"#);
     let agent = Agent::start(&["-dev", "-bootstrap", "-node=büro", &authority]);
     assert_eq!(agent.get("/v1/status/peers").json(), json!([agent.get("/v1/status/leader").json()]));
-    let own = agent.get("/v1/agent/self").json();
-    assert_eq!([&own["Member"]["Tags"]["bootstrap"], &own["DebugConfig"]["AdvertiseAddrLAN"]], ["1", "127.0.0.1"]);
-    let shown = ["ClientAddrs", "BindAddr", "Bootstrap", "BootstrapExpect"].map(|name| &own["DebugConfig"][name]);
+    let agent_self = agent.get("/v1/agent/self").json();
+    assert_eq!(
+        [&agent_self["Member"]["Tags"]["bootstrap"], &agent_self["DebugConfig"]["AdvertiseAddrLAN"]],
+        ["1", "127.0.0.1"]
+    );
+    let shown =
+        ["ClientAddrs", "BindAddr", "Bootstrap", "BootstrapExpect"].map(|name| &agent_self["DebugConfig"][name]);
     assert_eq!(json!(shown), json!([["127.0.0.1"], "127.0.0.1", true, 0]));
     wait_until("a coordinate", || agent.get("/v1/coordinate/nodes").json()[0]["Node"] == "büro");
     assert_eq!(agent.put("/v1/session/create", "{}").status, 200);
@@ -136,8 +140,9 @@ fn an_accessor_keeps_the_capitals_of_macos_uuidgen() {
     let path = format!("/v1/acl/token/{}?token={ROOT}", ACCESSOR.to_lowercase());
     assert_eq!(agent.put(&path, r#"{"Description": "new"}"#).json()["AccessorID"], ACCESSOR);
     assert!(agent.get(&format!("/v1/acl/tokens?token={ROOT}")).text().contains(ACCESSOR));
-    let own = agent.get(&format!("/v1/acl/token/self?subject&token={}", created["SecretID"].as_str().unwrap())).json();
-    assert_eq!(json!([own["AccessorID"], own["Subject"]]), json!([ACCESSOR, null]));
+    let token_self =
+        agent.get(&format!("/v1/acl/token/self?subject&token={}", created["SecretID"].as_str().unwrap())).json();
+    assert_eq!(json!([token_self["AccessorID"], token_self["Subject"]]), json!([ACCESSOR, null]));
     let read = agent.run(&["acl", "token", "read", &format!("-token={ROOT}"), "-accessor-id=abcdef12"]);
     assert!(stdout(&read).contains(ACCESSOR), "{read:?}");
 }

@@ -57,8 +57,11 @@ fn nothing_acknowledged_is_lost_when_the_server_is_killed_under_load() {
 }
 
 fn revision(agent: &Agent) -> u64 {
-    let own = crate::support::request(agent.http, "GET", "/v1/agent/self", &[], b"");
-    own.ok().and_then(|own| own.json()["Stats"]["state"]["revision"].as_str()?.parse().ok()).unwrap_or(0)
+    let agent_self = crate::support::request(agent.http, "GET", "/v1/agent/self", &[], b"");
+    agent_self
+        .ok()
+        .and_then(|agent_self| agent_self.json()["Stats"]["state"]["revision"].as_str()?.parse().ok())
+        .unwrap_or(0)
 }
 
 fn alive(agent: &Agent) -> bool {

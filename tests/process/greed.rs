@@ -54,8 +54,8 @@ fn whoever_takes_all_connections_leaves_the_log_its_files() {
     // The server closes the connections for which it has no room.
     waiting.iter().for_each(|mut stream| drop(stream.write_all(query)));
     wait_until("the queries to wait", || {
-        let own = writer.request("GET", "/v1/agent/self", b"").unwrap().json();
-        own["Stats"]["state"]["blocked_queries"].as_str().unwrap().parse::<usize>().unwrap() > 250
+        let agent_self = writer.request("GET", "/v1/agent/self", b"").unwrap().json();
+        agent_self["Stats"]["state"]["blocked_queries"].as_str().unwrap().parse::<usize>().unwrap() > 250
     });
     let writes = move || {
         let value = noise(500 * 1024);

@@ -216,9 +216,9 @@ fn a_stream_gets_bookmarks_beside_hidden_changes_but_not_after_its_token_is_dele
     let mut idle = Records::open(agent.http, &format!("prefix=idle&token={deleted}"));
     let mut busy = Records::open(agent.http, &format!("token={kept}"));
     assert!(idle.next(HANG).is_some() && busy.next(HANG).is_some());
-    let own = get(&agent, &deleted, "acl/token/self").json();
+    let token_self = get(&agent, &deleted, "acl/token/self").json();
     assert_eq!(
-        send(&agent, ROOT, "DELETE", &format!("acl/token/{}", text(&own["AccessorID"])), &Value::Null).status,
+        send(&agent, ROOT, "DELETE", &format!("acl/token/{}", text(&token_self["AccessorID"])), &Value::Null).status,
         200
     );
     let mut values = 0..;
@@ -232,9 +232,9 @@ fn a_stream_gets_bookmarks_beside_hidden_changes_but_not_after_its_token_is_dele
 #[test]
 fn a_token_is_cloned_without_its_deleted_policy() {
     let agent = start(&[]);
-    let own = get(&agent, &token(&agent, "gone", r#"acl = "read""#), "acl/token/self").json();
-    let policy = format!("acl/policy/{}", text(&own["Policies"][0]["ID"]));
+    let token_self = get(&agent, &token(&agent, "gone", r#"acl = "read""#), "acl/token/self").json();
+    let policy = format!("acl/policy/{}", text(&token_self["Policies"][0]["ID"]));
     assert_eq!(send(&agent, ROOT, "DELETE", &policy, &Value::Null).status, 200);
-    let clone = put(&agent, &format!("acl/token/{}/clone", text(&own["AccessorID"])), &json!({}));
-    assert_ne!(clone["SecretID"], own["SecretID"]);
+    let clone = put(&agent, &format!("acl/token/{}/clone", text(&token_self["AccessorID"])), &json!({}));
+    assert_ne!(clone["SecretID"], token_self["SecretID"]);
 }

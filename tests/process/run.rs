@@ -55,9 +55,9 @@ fn a5_consuls_configuration_file_starts_it_and_old_keys_are_warned_about() {
     std::fs::write(&file, config).unwrap();
     let agent = Agent::spawn_on(Command::new(program()), &["-config-file", file.to_str().unwrap()], port);
     agent.wait_for_leader();
-    let own = agent.get("/v1/agent/self").json();
-    assert_eq!(own["Config"]["Datacenter"], "east");
-    assert_eq!(own["Config"]["NodeName"], "one");
+    let agent_self = agent.get("/v1/agent/self").json();
+    assert_eq!(agent_self["Config"]["Datacenter"], "east");
+    assert_eq!(agent_self["Config"]["NodeName"], "one");
     let log = agent.log();
     for key in ["ui_dir", "ports.rpc"] {
         assert_eq!(log.matches(key).count(), 1, "one warning about {key} in\n{log}");

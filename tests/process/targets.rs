@@ -224,8 +224,8 @@ fn every_command_reaches_only_what_was_named() {
 
     for (command, arguments) in command_lines(&agent, &home).into_iter().filter(|(command, _)| command != "context add")
     {
-        let is_about_host = ABOUT_A_HOST.split(", ").any(|own| own == command);
-        let is_destructive = command.split(' ').any(|word| DESTRUCTIVE.split(' ').any(|own| own == word));
+        let is_about_host = ABOUT_A_HOST.split(", ").any(|listed| listed == command);
+        let is_destructive = command.split(' ').any(|word| DESTRUCTIVE.split(' ').any(|listed| listed == word));
         let unnamed = if is_about_host { ("local", &local) } else { ("current", &current) };
         for (variables, flags, (name, address)) in [
             (&[][..], &[][..], unnamed),

@@ -410,8 +410,11 @@ pub fn local(port: u16) -> SocketAddr {
 
 /// A value of `/v1/agent/self`. Empty without a response.
 pub fn stat(http: SocketAddr, section: &str, name: &str) -> String {
-    let own = request(http, "GET", "/v1/agent/self", &[], b"");
-    own.ok().and_then(|own| own.json()["Stats"][section][name].as_str().map(String::from)).unwrap_or_default()
+    let agent_self = request(http, "GET", "/v1/agent/self", &[], b"");
+    agent_self
+        .ok()
+        .and_then(|agent_self| agent_self.json()["Stats"][section][name].as_str().map(String::from))
+        .unwrap_or_default()
 }
 
 /// Writes a key. Returns whether the write was acknowledged.

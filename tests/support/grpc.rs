@@ -62,8 +62,8 @@ impl Grpc {
 
     /// Lets the server send all that it has on a stream.
     pub fn allow(&mut self, stream: u32) {
-        for own in [0, stream] {
-            self.frame(WINDOW, 0, own, &(64_u32 << 20).to_be_bytes());
+        for window_id in [0, stream] {
+            self.frame(WINDOW, 0, window_id, &(64_u32 << 20).to_be_bytes());
         }
     }
 
@@ -91,7 +91,7 @@ impl Grpc {
                 continue;
             };
             self.frame(DATA, 0, stream, piece);
-            [0, stream].iter().for_each(|own| *self.windows.get_mut(own).unwrap() -= piece.len());
+            [0, stream].iter().for_each(|window_id| *self.windows.get_mut(window_id).unwrap() -= piece.len());
             bytes = &bytes[piece.len()..];
         }
     }

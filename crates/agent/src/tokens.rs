@@ -161,14 +161,14 @@ impl AgentTokenStore {
 
 impl TokensBySource {
     fn together(&self) -> TokensByPurpose {
-        let mut own = self.configured.clone();
-        own.extend(self.stored.clone());
+        let mut merged = self.configured.clone();
+        merged.extend(self.stored.clone());
         let mut together = self.issued.clone();
         if self.prefers_own {
-            let has_default = own.get(&AgentTokenPurpose::Default).is_some_and(|secret| !secret.0.is_empty());
+            let has_default = merged.get(&AgentTokenPurpose::Default).is_some_and(|secret| !secret.0.is_empty());
             together.retain(|purpose, _| *purpose == AgentTokenPurpose::Agent && !has_default);
         }
-        together.extend(own);
+        together.extend(merged);
         together.retain(|_, secret| !secret.0.is_empty());
         together
     }

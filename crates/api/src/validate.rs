@@ -48,8 +48,8 @@ impl ConfigEntry {
 
     fn validate_resolver(&self) -> ValidationResult {
         let fields = Value::Object(self.fields.clone());
-        for (name, own) in named(&fields["Subsets"]) {
-            subset(name, own).map_err(|reason| format!("Subsets[{name:?}]: {reason}"))?;
+        for (name, definition) in named(&fields["Subsets"]) {
+            subset(name, definition).map_err(|reason| format!("Subsets[{name:?}]: {reason}"))?;
         }
         let redirect = &fields["Redirect"];
         forbid(count(&fields, &["Redirect", "Failover"]) > 1, "Redirect and Failover cannot both be set")?;
@@ -58,8 +58,8 @@ impl ConfigEntry {
             "Redirect.ServiceSubset needs Redirect.Service",
         )?;
         self.validate_target(redirect).map_err(|reason| format!("Redirect: {reason}"))?;
-        for (name, own) in named(&fields["Failover"]) {
-            self.validate_failover(name, own).map_err(|reason| format!("Failover[{name:?}]: {reason}"))?;
+        for (name, definition) in named(&fields["Failover"]) {
+            self.validate_failover(name, definition).map_err(|reason| format!("Failover[{name:?}]: {reason}"))?;
         }
         forbid(has(&fields, "PrioritizeByLocality"), "PrioritizeByLocality belongs to Consul Enterprise: remove it")?;
         load_balancer(&fields["LoadBalancer"]).map_err(|reason| format!("LoadBalancer: {reason}"))

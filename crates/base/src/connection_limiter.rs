@@ -59,12 +59,12 @@ impl ConnectionLimiter {
             return ConnectionAdmission::Full;
         }
         counts.total += 1;
-        let own = counts.clients.get(&client).copied().unwrap_or_default();
+        let of_client = counts.clients.get(&client).copied().unwrap_or_default();
         // With few open files, `per_client` can be more than the port has.
-        if own >= self.per_client || own / limits::CONNECTION_SHARE > self.max - counts.total {
+        if of_client >= self.per_client || of_client / limits::CONNECTION_SHARE > self.max - counts.total {
             return ConnectionAdmission::ClientFull(ConnectionPermit { limiter: self.clone(), client: None });
         }
-        counts.clients.insert(client, own + 1);
+        counts.clients.insert(client, of_client + 1);
         ConnectionAdmission::Granted(ConnectionPermit { limiter: self.clone(), client: Some(client) })
     }
 }
@@ -81,9 +81,9 @@ impl Drop for ConnectionPermit {
         let mut counts = self.limiter.counts.locked();
         counts.total -= 1;
         let Some(client) = self.client else { return };
-        if let Some(own) = counts.clients.get_mut(&client) {
-            *own -= 1;
-            if *own == 0 {
+        if let Some(of_client) = counts.clients.get_mut(&client) {
+            *of_client -= 1;
+            if *of_client == 0 {
                 counts.clients.remove(&client);
             }
         }

@@ -77,7 +77,7 @@ impl Coordinate {
 
     /// The distance between the points.
     pub fn across(&self, other: &Coordinate) -> f64 {
-        let steps = self.point.iter().zip(other.point).map(|(own, other)| own - other);
+        let steps = self.point.iter().zip(other.point).map(|(ours, other)| ours - other);
         steps.map(|step| step * step).sum::<f64>().sqrt()
     }
 

@@ -45,7 +45,7 @@ impl Address {
         let host = match listener.ip() {
             IpAddr::V4(any) if any.is_unspecified() => Ipv4Addr::LOCALHOST.into(),
             IpAddr::V6(any) if any.is_unspecified() => Ipv6Addr::LOCALHOST.into(),
-            own => own,
+            other => other,
         };
         Address::open(host.to_string(), listener.port())
     }

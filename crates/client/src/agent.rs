@@ -14,7 +14,7 @@ pub type Stats = BTreeMap<String, BTreeMap<String, String>>;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Own {
+struct AgentSelf {
     config: AgentSelfConfig,
     stats: Stats,
 }
@@ -59,8 +59,8 @@ impl Http {
     /// # Errors
     /// As [`Http::leader`].
     pub async fn stats(&self) -> Result<Stats> {
-        let own: Own = self.get_json("/v1/agent/self").await?;
-        Ok(own.stats)
+        let agent: AgentSelf = self.get_json("/v1/agent/self").await?;
+        Ok(agent.stats)
     }
 
     /// The version and the datacenter of the agent.
@@ -68,10 +68,10 @@ impl Http {
     /// # Errors
     /// As [`Http::leader`].
     pub async fn facts(&self) -> Result<Facts> {
-        let own: Own = self.get_json("/v1/agent/self").await?;
+        let agent: AgentSelf = self.get_json("/v1/agent/self").await?;
         // `AgentSelfConfig` contains the version of Consul that quorate is compatible with.
-        let version = own.stats.get("build").and_then(|build| build.get("version")).cloned();
-        let AgentSelfConfig { datacenter, node_name: node } = own.config;
+        let version = agent.stats.get("build").and_then(|build| build.get("version")).cloned();
+        let AgentSelfConfig { datacenter, node_name: node } = agent.config;
         Ok(Facts { version: version.unwrap_or_default(), node, datacenter })
     }
 }

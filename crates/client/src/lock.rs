@@ -169,8 +169,8 @@ impl Lock {
             };
             index = next_index(index, &response);
             let pair = self.check(response.data)?;
-            let own = |holder: &str| holder == session.to_string();
-            if pair.as_ref().and_then(|pair| pair.session.as_deref()).is_none_or(own) {
+            let is_ours = |holder: &str| holder == session.to_string();
+            if pair.as_ref().and_then(|pair| pair.session.as_deref()).is_none_or(is_ours) {
                 let value = self.value.clone().or_else(|| pair.map(|pair| pair.value)).unwrap_or_default();
                 let when = When::Acquire(session.to_string());
                 let options = PutOptions { flags: LOCK_FLAGS, when, ..PutOptions::default() };

@@ -111,9 +111,13 @@ impl Semaphore {
     /// Gives a place to a session. It is safe to repeat this.
     async fn take(&self, session: Uuid, contest: &Contest<'_>) -> Result<Option<Taken>> {
         let slots = &self.slots;
-        let own = session.to_string();
-        let taken =
-            || Error::Request(format!("another session holds {}, which bears the name of this one", slots.key(&own)));
+        let session_id = session.to_string();
+        let taken = || {
+            Error::Request(format!(
+                "another session holds {}, which bears the name of this one",
+                slots.key(&session_id)
+            ))
+        };
         let mut fence = self.contend(session, contest).await?.ok_or_else(taken)?.fence;
         let (mut index, mut refused) = (0, None);
         loop {
@@ -129,7 +133,7 @@ impl Semaphore {
                 }
             };
             // Somebody has deleted the key. A place without it counts for nobody.
-            if !state.contenders.contains(&own) {
+            if !state.contenders.contains(&session_id) {
                 match self.contend(session, contest).await? {
                     _ if contest.left().is_zero() => return Ok(None),
                     Some(taken) => fence = taken.fence,
@@ -139,13 +143,13 @@ impl Semaphore {
                 index = 0;
                 continue;
             }
-            if state.holders.holders.contains_key(&own) {
+            if state.holders.holders.contains_key(&session_id) {
                 return Ok(Some(Taken { fence }));
             }
             if state.holders.holders.len() < slots.limit {
                 index = 0;
                 let mut holders = state.holders;
-                holders.holders.insert(own.clone(), true);
+                holders.holders.insert(session_id.clone(), true);
                 match slots.write(&holders, state.modified).await {
                     Ok(true) => return Ok(Some(Taken { fence })),
                     // Another client has changed the list.
@@ -310,19 +314,19 @@ impl Place {
 
     async fn monitor(&self) -> Loss {
         let world = self.slots.http.world();
-        let own = self.keeper.session().to_string();
+        let session_id = self.keeper.session().to_string();
         let (mut index, mut refused) = (0, None);
         loop {
             let left = self.until().map_or(Duration::ZERO, |until| until.since(world.clock.now()));
             // The keeper deals with an agent that does not respond.
             match world.timeout(left, self.slots.find(index, left / 2)).await {
-                Some(Ok((state, _))) if !state.contenders.contains(&own) => {
+                Some(Ok((state, _))) if !state.contenders.contains(&session_id) => {
                     return Loss::Taken(format!(
                         "{} was released or may no longer be read, or the session was ended",
                         self.key()
                     ));
                 }
-                Some(Ok((state, _))) if !state.holders.holders.contains_key(&own) => {
+                Some(Ok((state, _))) if !state.holders.holders.contains_key(&session_id) => {
                     return Loss::Taken(format!(
                         "{} does not count it among the holders any more",
                         self.slots.key(LOCK)

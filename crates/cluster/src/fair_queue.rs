@@ -20,7 +20,7 @@ pub struct FairQueue {
 #[derive(Default)]
 struct Clients {
     /// The clients that have a permit or wait for one, and some that did. Those without a valid token count as one.
-    own: BTreeMap<Option<BudgetClient>, Weak<Semaphore>>,
+    semaphores: BTreeMap<Option<BudgetClient>, Weak<Semaphore>>,
     /// How many were left when the idle ones were last removed.
     active: usize,
 }
@@ -38,26 +38,26 @@ impl FairQueue {
 
     /// Waits for a permit. `timeout` ends only the wait behind the client's own work.
     pub async fn take(&self, client: BudgetClient, timeout: impl Future<Output = ()>) -> Option<FairPermit> {
-        let own = tokio::select! {
+        let of_client = tokio::select! {
             biased;
-            own = self.of(client).acquire_owned() => own.ok()?,
+            of_client = self.of(client).acquire_owned() => of_client.ok()?,
             () = timeout => return None,
         };
-        Some(FairPermit { _permits: [own, self.all.clone().acquire_owned().await.ok()?] })
+        Some(FairPermit { _permits: [of_client, self.all.clone().acquire_owned().await.ok()?] })
     }
 
     fn of(&self, client: BudgetClient) -> Arc<Semaphore> {
         let client = Some(client).filter(|client| !matches!(client, BudgetClient::Anonymous(_)));
         let mut clients = self.clients.locked();
-        clients.own.get(&client).and_then(Weak::upgrade).unwrap_or_else(|| {
-            if clients.own.len() > 2 * clients.active {
-                clients.own.retain(|_, other| other.strong_count() > 0);
-                clients.active = clients.own.len();
+        clients.semaphores.get(&client).and_then(Weak::upgrade).unwrap_or_else(|| {
+            if clients.semaphores.len() > 2 * clients.active {
+                clients.semaphores.retain(|_, other| other.strong_count() > 0);
+                clients.active = clients.semaphores.len();
             }
-            let own = Arc::new(Semaphore::new(self.per_client));
-            clients.own.insert(client, Arc::downgrade(&own));
-            debug_assert!(clients.own.len() <= 2 * clients.active + 1, "idle clients pile up");
-            own
+            let semaphore = Arc::new(Semaphore::new(self.per_client));
+            clients.semaphores.insert(client, Arc::downgrade(&semaphore));
+            debug_assert!(clients.semaphores.len() <= 2 * clients.active + 1, "idle clients pile up");
+            semaphore
         })
     }
 }

@@ -201,7 +201,7 @@ async fn launch(
     }
     let dir = config.data_dir.clone().unwrap_or_default();
     let advertise = address::choose(&world, &config).await?;
-    let own = |config: &Config, id, server_port| LocalNodeInfo {
+    let identity_of = |config: &Config, id, server_port| LocalNodeInfo {
         id,
         name: config.node_name.clone(),
         datacenter: config.datacenter.clone(),
@@ -217,7 +217,7 @@ async fn launch(
         let host = HostEnrollment::open(&world, &mut config, &mut id, advertise).await?;
         config.join.retry_join.extend(host.iter().flat_map(|host| host.known_servers()));
         address::store(&world, &config, advertise).await;
-        let (identity, known_as) = (own(&config, id, 0), rpc::RpcIdentity::new(id));
+        let (identity, known_as) = (identity_of(&config, id, 0), rpc::RpcIdentity::new(id));
         let (protection, keyring) =
             NodeSecurity::begin((&world, &machine), &config, &dir, &known_as.authenticator).await?;
         host.iter().try_for_each(|host| host.protect_ports(&known_as.authenticator, &keyring))?;
@@ -257,7 +257,7 @@ async fn launch(
     host.iter().try_for_each(|host| host.protect_wan_port(&protection.wan))?;
     observers.extend(host.as_deref().map(HostEnrollment::observer));
     let bound = server::bind(&world, &workers, &config, cluster).await?;
-    let identity = own(&config, id, bound.port());
+    let identity = identity_of(&config, id, bound.port());
     let gossip = gossip(&world, &config, &identity, (bound.cluster.identity(), keyring.clone())).await?;
     let in_wan = rpc::RpcIdentity { authenticator: protection.wan.clone(), ..bound.cluster.identity().clone() };
     gossip.iter().for_each(|gossip| bound.set_gossip_port(gossip.address().port()));

@@ -41,7 +41,7 @@ const SUMS: &str = "SHA256SUMS";
 
 /// The beginning of `state.bin`. A number and the end of the line follow.
 const MAGIC: &str = "quorate state ";
-/// This number: the version of the sequence of chunks. [`Own::format`] is the version of the rows.
+/// This number: the version of the sequence of chunks. [`QuorateMeta::format`] is the version of the rows.
 const LAYOUT: u32 = 1;
 
 /// The block size of tar.
@@ -58,7 +58,7 @@ pub struct BackupOrigin {
     pub servers: Vec<(Uuid, String)>,
 }
 
-/// `meta.json`. The names are those of Consul's raft library, except in [`Own`].
+/// `meta.json`. The names are those of Consul's raft library, except in [`QuorateMeta`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct BackupMeta {
@@ -80,7 +80,7 @@ pub struct BackupMeta {
     pub size: u64,
     /// The fields that only quorate's backups have.
     #[serde(default, rename = "Quorate")]
-    pub own: Own,
+    pub quorate: QuorateMeta,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -103,7 +103,7 @@ pub struct BackupRaftServer {
 /// The fields that only quorate's backups have. All zeros if they are missing: then the backup is from Consul.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Own {
+pub struct QuorateMeta {
     /// The state format of the rows.
     pub format: u8,
     pub cluster: Uuid,
@@ -261,7 +261,7 @@ fn describe(state: &State, origin: &BackupOrigin, size: u64) -> BackupMeta {
         configuration: BackupRaftConfiguration { servers: Some(origin.servers.iter().map(server).collect()) },
         configuration_index: 0,
         size,
-        own: Own {
+        quorate: QuorateMeta {
             format: state.cluster_version(),
             cluster: origin.cluster,
             revision: state.revision(),

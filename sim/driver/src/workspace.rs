@@ -129,8 +129,8 @@ impl Workspace {
             }
         }
         for (name, separator) in FLAG_VARIABLES {
-            if let Ok(own) = std::env::var(name) {
-                let flags = Some(own.as_str()).filter(|own| !own.is_empty()).into_iter().chain(FLAGS);
+            if let Ok(inherited) = std::env::var(name) {
+                let flags = Some(inherited.as_str()).filter(|inherited| !inherited.is_empty()).into_iter().chain(FLAGS);
                 command.env(name, Vec::from_iter(flags).join(separator));
             }
         }

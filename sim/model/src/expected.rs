@@ -138,7 +138,7 @@ impl ExpectedResponse {
     fn matches(&self, pattern: &Value, actual: &Value) -> bool {
         match (pattern, actual) {
             (Value::Object(fields), Value::Object(others)) => {
-                let is_same = || others.len() + 1 == fields.len() && others.keys().all(|own| fields.contains_key(own));
+                let is_same = || others.len() + 1 == fields.len() && others.keys().all(|key| fields.contains_key(key));
                 let is_closed = || others.iter().all(|(name, other)| is_blank(other) || fields.contains_key(name));
                 (!fields.contains_key(NO_OTHERS) || is_same())
                     && (!fields.contains_key(OTHERS_BLANK) || is_closed())

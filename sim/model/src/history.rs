@@ -198,7 +198,8 @@ impl ModelHistory {
 
     /// The requests that were served, each with its status.
     pub fn requests(&self) -> Vec<(Request, u16)> {
-        let with_status = |own: &RecordedExchange| Some((own.request.clone(), own.received.as_ref()?.1.status));
+        let with_status =
+            |exchange: &RecordedExchange| Some((exchange.request.clone(), exchange.received.as_ref()?.1.status));
         hold(&self.record).exchanges.iter().filter_map(with_status).collect()
     }
 

@@ -245,7 +245,7 @@ impl ModelLogReader {
 
     fn restored(&mut self, id: &str, state: &State) -> Event {
         let mut loader = State::loader();
-        let parts = std::mem::take(&mut self.parts).into_iter().filter(|(own, _)| own == id);
+        let parts = std::mem::take(&mut self.parts).into_iter().filter(|(part_id, _)| part_id == id);
         let backup = parts.into_iter().try_for_each(|(_, part)| unpack(&part, &mut loader));
         let backup = backup.and_then(|()| loader.finish()).expect("a restored backup can be read");
         let has_tokens = backup.acl().all_tokens().next().is_some();
@@ -363,8 +363,9 @@ fn links(
     templates: &[TemplatedPolicy],
     is_local: bool,
 ) -> Value {
-    let services = services.iter().map(|own| json!({"ServiceName": own.name, "Datacenters": own.datacenters}));
-    let nodes = nodes.iter().map(|own| json!({"NodeName": own.name, "Datacenter": own.datacenter}));
+    let services =
+        services.iter().map(|identity| json!({"ServiceName": identity.name, "Datacenters": identity.datacenters}));
+    let nodes = nodes.iter().map(|identity| json!({"NodeName": identity.name, "Datacenter": identity.datacenter}));
     let templates = templates.iter().map(|TemplatedPolicy { template, name, datacenters }| {
         json!({"TemplateName": template, "TemplateVariables": {"name": name}, "Datacenters": datacenters})
     });

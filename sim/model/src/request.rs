@@ -97,12 +97,12 @@ impl Request {
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
-        self.query.iter().find(|(own, _)| *own == name).map(|(_, value)| &**value)
+        self.query.iter().find(|(key, _)| *key == name).map(|(_, value)| &**value)
     }
 
     /// The values of a parameter that can be repeated.
     pub(crate) fn all(&self, name: &'static str) -> impl Iterator<Item = &str> {
-        self.query.iter().filter(move |(own, _)| *own == name).map(|(_, value)| &**value)
+        self.query.iter().filter(move |(key, _)| *key == name).map(|(_, value)| &**value)
     }
 
     pub(crate) fn has(&self, name: &str) -> bool {

@@ -103,7 +103,7 @@ impl RestoreHistory {
     /// Whether rows of this revision came out of a backup, for all that is known.
     pub fn may_be(&self, revision: u64) -> bool {
         self.attempts.iter().any(|attempt| match attempt.revision {
-            Some(own) => own == revision,
+            Some(known) => known == revision,
             None => attempt.ended.is_none(),
         })
     }

@@ -73,11 +73,11 @@ pub async fn audit_within(calm: &CalmCluster, services: &BTreeSet<String>, time:
     }
     while calm.shared.setup.gossip && retry.again(members(&mut client).await).await? {}
     let copies = nodes.iter().map(|node| async {
-        let (mut own, mut server) = (calm.client_of(node.http_addr()), calm.client_of(calm.nodes[0]));
+        let (mut local, mut server) = (calm.client_of(node.http_addr()), calm.client_of(calm.nodes[0]));
         let retry = calm.retry(time);
-        while retry.again(rows::read(&mut own, &format!("{SERVICES}?consistent")).await).await? {}
-        while retry.again(registrations(&mut own, &mut server, &node.machine.name).await).await? {}
-        while retry.again(responses(&mut own, &mut server, services).await).await? {}
+        while retry.again(rows::read(&mut local, &format!("{SERVICES}?consistent")).await).await? {}
+        while retry.again(registrations(&mut local, &mut server, &node.machine.name).await).await? {}
+        while retry.again(responses(&mut local, &mut server, services).await).await? {}
         Ok(())
     });
     join_all(copies).await.into_iter().collect()
@@ -97,21 +97,22 @@ async fn servers(client: &mut WorkloadClient, nodes: &[&Arc<SimNode>]) -> Result
     let asked = client.http.server();
     for node in real {
         client.http.switch_to(node.http_addr());
-        let own: RaftConfiguration = client.get(&format!("{CONFIGURATION}?stale")).await?;
-        compare(&format!("R6: {}'s own list of raft's servers", node.machine.name), &own.servers)?;
+        let local: RaftConfiguration = client.get(&format!("{CONFIGURATION}?stale")).await?;
+        compare(&format!("R6: {}'s own list of raft's servers", node.machine.name), &local.servers)?;
     }
     client.http.switch_to(asked);
 
     let cluster: Value = client.get("/v1/operator/cluster").await?;
     let names =
-        Vec::from_iter(cluster["Servers"].as_array().into_iter().flatten().filter_map(|own| own["Node"].as_str()));
+        Vec::from_iter(cluster["Servers"].as_array().into_iter().flatten().filter_map(|local| local["Node"].as_str()));
     if names.len() != servers.len() || !names.is_sorted() {
         return Err(format!("N1: the status of the cluster has the servers {names:?}"));
     }
     let health: Value = client.get("/v1/operator/autopilot/health").await?;
     let shown = health["Servers"].as_array().into_iter().flatten();
-    let shown =
-        shown.map(|own| json!([own["Name"], own["Voter"], own["Leader"], own["Healthy"], health["FailureTolerance"]]));
+    let shown = shown.map(|local| {
+        json!([local["Name"], local["Voter"], local["Leader"], local["Healthy"], health["FailureTolerance"]])
+    });
     let tolerance = (servers.iter().filter(|server| server.voter).count() - 1) / 2;
     let raft = servers.iter().map(|server| json!([server.node, server.voter, server.leader, true, tolerance]));
     rows::compare("N6: autopilot's list of servers", &Vec::from_iter(shown), &Vec::from_iter(raft), &[])?;
@@ -147,18 +148,18 @@ async fn members(client: &mut WorkloadClient) -> Result<(), String> {
 }
 
 async fn registrations(agent: &mut WorkloadClient, server: &mut WorkloadClient, node: &str) -> Result<(), String> {
-    let own: BTreeMap<String, Value> = agent.get("/v1/agent/services").await?;
+    let local: BTreeMap<String, Value> = agent.get("/v1/agent/services").await?;
     let listed: Value = server.get(&format!("/v1/catalog/node-services/{node}?consistent")).await?;
     let listed = listed["Services"].as_array().into_iter().flatten().filter(|service| service["ID"] != "consul");
     let what = format!("S4: among the services of {node}, the catalog");
-    rows::compare(&what, &shaped::<Service>(listed)?, &shaped::<Service>(own.values())?, INDEXES)?;
+    rows::compare(&what, &shaped::<Service>(listed)?, &shaped::<Service>(local.values())?, INDEXES)?;
 
-    let own: BTreeMap<String, Value> = agent.get("/v1/agent/checks").await?;
+    let local: BTreeMap<String, Value> = agent.get("/v1/agent/checks").await?;
     let listed = rows::read(server, &format!("/v1/health/node/{node}?consistent")).await?;
     let listed = listed.iter().filter(|check| check["CheckID"] != "serfHealth");
     // What a check prints is told later.
     let (what, ignored) = (format!("S4: among the checks of {node}, the catalog"), [INDEXES, &["Output"]].concat());
-    rows::compare(&what, &shaped::<Check>(listed)?, &shaped::<Check>(own.values())?, &ignored)
+    rows::compare(&what, &shaped::<Check>(listed)?, &shaped::<Check>(local.values())?, &ignored)
 }
 
 /// Agents and the catalog leave out different empty fields. These rows have all fields of the catalog's type.

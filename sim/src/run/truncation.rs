@@ -57,13 +57,13 @@ async fn abandon_write(mut client: WorkloadClient, number: usize) {
 }
 
 async fn await_same_keys(calm: &CalmCluster, server: SocketAddr, majority: &mut WorkloadClient) -> Result<(), String> {
-    let mut own = calm.client_of(server);
+    let mut local = calm.client_of(server);
     let retry = calm.retry(DEADLINE);
-    while retry.again(compare(&mut own, majority).await).await? {}
+    while retry.again(compare(&mut local, majority).await).await? {}
     Ok(())
 }
 
-async fn compare(own: &mut WorkloadClient, majority: &mut WorkloadClient) -> Result<(), String> {
-    let what = format!("R6: after a truncation of its log, {}", own.http.server());
-    rows::compare(&what, &rows::read(own, KEYS).await?, &rows::read(majority, KEYS).await?, &[])
+async fn compare(local: &mut WorkloadClient, majority: &mut WorkloadClient) -> Result<(), String> {
+    let what = format!("R6: after a truncation of its log, {}", local.http.server());
+    rows::compare(&what, &rows::read(local, KEYS).await?, &rows::read(majority, KEYS).await?, &[])
 }

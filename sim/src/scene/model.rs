@@ -118,7 +118,7 @@ mod tests {
     fn many_seeds_belong_to_the_model_and_have_all_protocols() {
         let scenes = Vec::from_iter((1..=400).map(|seed| Scene::draw(seed, &SceneOptions::of_everything())));
         for name in [ALONE, UNDER_FAULTS] {
-            let drawn = scenes.iter().filter(|scene| scene.scenario.is_some_and(|own| own.name == name));
+            let drawn = scenes.iter().filter(|scene| scene.scenario.is_some_and(|scenario| scenario.name == name));
             assert!(drawn.clone().count() > 45, "{name}");
             assert_eq!(drawn.clone().all(|scene| scene.draw.plan.is_empty()), name == ALONE);
         }

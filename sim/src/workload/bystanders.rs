@@ -71,8 +71,9 @@ impl Workload for BystandersWorkload {
         let spared: Vec<_> = hosts.filter(|node| hold(&self.sessions).contains_key(&node.machine.name)).collect();
         self.spared.store(spared.len() as u64, Ordering::Relaxed);
         if calm.shared.setup.gossip && !spared.is_empty() && client.rng.chance(600) {
-            let own: Value = calm.client_of(client.rng.pick(&spared).http_addr()).get("/v1/agent/self").await?;
-            let id = own["Config"]["NodeID"].as_str().and_then(|id| id.parse().ok()).ok_or("a node has no id")?;
+            let agent_self: Value = calm.client_of(client.rng.pick(&spared).http_addr()).get("/v1/agent/self").await?;
+            let id =
+                agent_self["Config"]["NodeID"].as_str().and_then(|id| id.parse().ok()).ok_or("a node has no id")?;
             let twin = crowd::start(&client, "twin".into(), id).await;
             calm.world.sleep(TWIN).await;
             if let Some(twin) = twin {

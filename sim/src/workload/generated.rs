@@ -312,7 +312,7 @@ pub fn serial(client: &WorkloadClient, alone: bool) -> Serial {
 /// Splits a finding of a serial model into the guarantee that it breaks, and the rest.
 fn guarantee(finding: &str) -> (&'static str, &str) {
     let mut all = "A1 A2 C1 C2 E1 E2 E4 E5 G1 G2 G5 G6 M1 M3 R1 R3 R4 Z1 Z2 Z3 quota".split(' ');
-    let named = all.find_map(|own| Some((own, finding.strip_prefix(own)?.strip_prefix(": ")?)));
+    let named = all.find_map(|promise| Some((promise, finding.strip_prefix(promise)?.strip_prefix(": ")?)));
     named.unwrap_or(("R1", finding))
 }
 

@@ -128,15 +128,17 @@ impl Workload for MembersWorkload {
             client.http.switch_to(client.nodes[node]);
             if let Ok(listed) = client.get::<Vec<Listed>>("/v1/agent/members").await {
                 hold(&self.counts).polls += 1;
-                let own = name(node);
+                let node_name = name(node);
                 // It may be leaving.
-                let responses = |one: &Listed| one.name == own && [ALIVE, LEFT].contains(&one.status);
+                let responses = |one: &Listed| one.name == node_name && [ALIVE, LEFT].contains(&one.status);
                 // Without servers, this down policy hides everything.
                 let hidden = listed.is_empty() && client.shared.setup.has_down_policy("deny");
                 if !hidden && !listed.iter().any(responses) {
                     let listed =
                         display::listed(listed.iter().map(|one| format!("{} with status {}", one.name, one.status)));
-                    client.shared.contradict("N1", format!("{own} does not count itself among the living: {listed}"));
+                    client
+                        .shared
+                        .contradict("N1", format!("{node_name} does not count itself among the living: {listed}"));
                 }
             }
             if client.rng.chance(50) {

@@ -43,7 +43,7 @@ pub fn compare(what: &str, copy: &[Value], source: &[Value], ignored: &[&str]) -
     let [mut extra, source] = [copy, source].map(|rows| Vec::from_iter(rows.iter().map(|row| without(row, ignored))));
     let mut missing = Vec::new();
     for row in source {
-        match extra.iter().position(|own| *own == row) {
+        match extra.iter().position(|other| *other == row) {
             Some(position) => drop(extra.remove(position)),
             None => missing.push(row),
         }

@@ -389,13 +389,13 @@ fn instances_in(reply: &Reply) -> Option<ObservedInstances> {
     let Reply::Response { status: 200, body, .. } = reply else { return None };
     let entries: Vec<ServiceEntry> = serde_json::from_slice(body).ok()?;
     let shape = |entry: &ServiceEntry| {
-        let own = entry.checks.iter().filter(|check| !check.service_id.is_empty());
+        let service_checks = entry.checks.iter().filter(|check| !check.service_id.is_empty());
         let status = |check: &Check| {
             let all = [Status::Passing, Status::Warning, Status::Critical];
             all.into_iter().find(|status| word(*status) == check.status)
         };
         let version = entry.service.tags.first()?.parse().ok()?;
-        Some(InstanceState { status: own.filter_map(status).max()?, version })
+        Some(InstanceState { status: service_checks.filter_map(status).max()?, version })
     };
     Some(entries.iter().map(|entry| (entry.service.port, shape(entry))).collect())
 }

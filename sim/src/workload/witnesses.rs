@@ -59,8 +59,8 @@ impl Workload for WitnessesWorkload {
 
     async fn play(&self, client: WorkloadClient) {
         let servers = &client.nodes[..client.shared.setup.initial_servers];
-        let [readers, renewers] =
-            ["reader", "renewer"].map(|role| Vec::from_iter(servers.iter().map(|own| client.beside(role, &[*own]))));
+        let [readers, renewers] = ["reader", "renewer"]
+            .map(|role| Vec::from_iter(servers.iter().map(|server| client.beside(role, &[*server]))));
         let mut witness = Witness { pusher: client.beside("pusher", servers), readers, renewers, client };
         while witness.client.goes_on() {
             if witness.end_session().await.is_none() {
@@ -107,7 +107,7 @@ impl Witness {
         };
         let renewing = async {
             select_ok(readers.iter_mut().map(|reader| Box::pin(await_end(reader, &id, created)))).await.ok()?;
-            Some(join_all(renewers.iter_mut().map(|own| own.send(Method::PUT, &renewal, "", TIMEOUT))).await)
+            Some(join_all(renewers.iter_mut().map(|renewer| renewer.send(Method::PUT, &renewal, "", TIMEOUT))).await)
         };
         // A server that stalls responds to the two writes late, and the next session need not wait for that.
         let replies = match select(pin!(renewing), pin!(join(pushing, ending))).await {

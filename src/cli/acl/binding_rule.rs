@@ -150,7 +150,7 @@ fn page(rule: &BindingRule, listed: bool, meta: bool) -> String {
     page.line("Description", &rule.description);
     page.line("BindType", &rule.bind_type);
     page.line("BindName", &rule.bind_name);
-    page.optional("BindVars", &rule.bind_vars.as_ref().map(|own| format!("Name={}", own.name)).unwrap_or_default());
+    page.optional("BindVars", &rule.bind_vars.as_ref().map(|vars| format!("Name={}", vars.name)).unwrap_or_default());
     page.line("Selector", &rule.selector);
     if meta {
         page.indexes(rule.create_index, rule.modify_index);

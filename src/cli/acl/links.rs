@@ -130,10 +130,15 @@ impl UniqueAclLink for TemplatedPolicy {
 }
 
 pub fn show_templates(page: &mut AclTextLayout, extension: &Extension) {
-    let line = |own: &TemplatedPolicy| {
-        let name = own.template_variables.as_ref().map(|own| format!("Name: {}, ", own.name)).unwrap_or_default();
-        let datacenters = if own.datacenters.is_empty() { "all".into() } else { own.datacenters.join(", ") };
-        format!("{} ({name}Datacenters: {datacenters})", own.template_name)
+    let line = |templated: &TemplatedPolicy| {
+        let name = templated
+            .template_variables
+            .as_ref()
+            .map(|templated| format!("Name: {}, ", templated.name))
+            .unwrap_or_default();
+        let datacenters =
+            if templated.datacenters.is_empty() { "all".into() } else { templated.datacenters.join(", ") };
+        format!("{} ({name}Datacenters: {datacenters})", templated.template_name)
     };
     page.list("Templated Policies", extension.templated_policies.iter().map(line));
 }
@@ -156,12 +161,12 @@ pub fn show(
     nodes: &[NodeIdentity],
 ) {
     let link = |link: &Link| format!("{} - {}", link.id, link.name);
-    let service = |own: &ServiceIdentity| {
-        let everywhere = own.datacenters.is_empty();
-        let datacenters = if everywhere { "all".into() } else { own.datacenters.join(", ") };
-        format!("{} (Datacenters: {datacenters})", own.service_name)
+    let service = |identity: &ServiceIdentity| {
+        let everywhere = identity.datacenters.is_empty();
+        let datacenters = if everywhere { "all".into() } else { identity.datacenters.join(", ") };
+        format!("{} (Datacenters: {datacenters})", identity.service_name)
     };
-    let node = |own: &NodeIdentity| format!("{} (Datacenter: {})", own.node_name, own.datacenter);
+    let node = |identity: &NodeIdentity| format!("{} (Datacenter: {})", identity.node_name, identity.datacenter);
     page.list("Policies", policies.iter().map(link));
     page.list("Roles", roles.iter().map(link));
     page.list("Service Identities", services.iter().map(service));

@@ -174,7 +174,7 @@ fn label(text: &str) -> Result<(String, Value), String> {
 
 impl clap::Args for AgentFlags {
     fn augment_args(command: Command) -> Command {
-        let own = [
+        let extra = [
             Arg::new("dev")
                 .long("dev")
                 .action(ArgAction::SetTrue)
@@ -198,7 +198,7 @@ impl clap::Args for AgentFlags {
                 .action(ArgAction::Append)
                 .help("Configuration in HCL that overrides everything else; can be repeated"),
         ];
-        let mut all: Vec<Arg> = own.into_iter().chain(TABLE.iter().map(AgentFlagSpec::arg)).collect();
+        let mut all: Vec<Arg> = extra.into_iter().chain(TABLE.iter().map(AgentFlagSpec::arg)).collect();
         all.sort_by(|a, b| a.get_id().cmp(b.get_id()));
         command.args(all)
     }

@@ -137,17 +137,17 @@ impl ConnectProxyArgs {
     fn service_from_flags(&self, service: &str) -> anyhow::Result<Service> {
         let suffix = self.register_id.as_ref().map(|id| format!("-{id}")).unwrap_or_default();
         let (id, name) = (format!("{service}-proxy{suffix}"), format!("{service}-proxy"));
-        let mut own = Service { kind: PROXY.into(), id, service: name, ..Service::default() };
-        own.proxy.destination_service_name = service.into();
-        own.proxy.upstreams = self.upstream.iter().map(|text| upstream(text)).collect::<Result<_, _>>()?;
+        let mut registration = Service { kind: PROXY.into(), id, service: name, ..Service::default() };
+        registration.proxy.destination_service_name = service.into();
+        registration.proxy.upstreams = self.upstream.iter().map(|text| upstream(text)).collect::<Result<_, _>>()?;
         if let Some((listen, application)) = self.listen.as_ref().zip(self.service_addr.as_ref()) {
-            (own.address, own.port) = address(listen).context("-listen")?;
-            (own.proxy.local_service_address, own.proxy.local_service_port) =
+            (registration.address, registration.port) = address(listen).context("-listen")?;
+            (registration.proxy.local_service_address, registration.proxy.local_service_port) =
                 address(application).context("-service-addr")?;
         } else if self.upstream.is_empty() {
             bail!("the proxy has nothing to do: give -upstream or -listen");
         }
-        Ok(own)
+        Ok(registration)
     }
 }
 

@@ -82,7 +82,7 @@ impl SkippedLockKeys {
     }
 
     pub fn contains(&self, key: &str) -> bool {
-        self.0.binary_search_by(|own| own.as_str().cmp(key)).is_ok()
+        self.0.binary_search_by(|locked| locked.as_str().cmp(key)).is_ok()
     }
 
     /// The JSON of a command, with the field `Skipped` if there are such keys.

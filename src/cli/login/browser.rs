@@ -101,7 +101,8 @@ async fn serve(stream: BoxStream, state: &str) -> Option<RedirectParameters> {
     let redirect = OnceLock::new();
     let respond = |request: Request<Incoming>| {
         let parameters = parameters(&request.uri().to_string());
-        let is_own = request.uri().path() == CALLBACK_PATH && parameters.get("state").is_some_and(|own| own == state);
+        let is_own =
+            request.uri().path() == CALLBACK_PATH && parameters.get("state").is_some_and(|returned| returned == state);
         let (status, text) = match is_own && redirect.set(parameters).is_ok() {
             true => (StatusCode::OK, "You can close this tab. The terminal has the result of the login.\n"),
             false => (StatusCode::NOT_FOUND, "`quorate login` waits for another login.\n"),

@@ -137,9 +137,9 @@ fn footprint(records: &RecordsByName) -> u64 {
 }
 
 /// Takes the cluster's own data out of a scope, and returns the names for which that is impossible.
-fn separate_local(scope: &mut MigrationScope, source: &RecordsByName, own: &RecordsByName) -> Vec<Key> {
+fn separate_local(scope: &mut MigrationScope, source: &RecordsByName, target: &RecordsByName) -> Vec<Key> {
     let mut conflicts = Vec::new();
-    for (name, record) in own {
+    for (name, record) in target {
         let is_parent = scope.shares(name.as_bytes()) && source.get(name).is_some_and(|new| can_replace(record, new));
         if scope.covers(name.as_bytes()) && !is_parent {
             match local_root(scope, source, name) {

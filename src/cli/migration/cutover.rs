@@ -109,9 +109,9 @@ impl<S: ImportSource> ImportJob<'_, S> {
         );
         self.target.change(migration.importer, MigrationAction::Cutover { writes: migration.progress.writes }).await?;
         let source = migration.progress.position.unwrap_or_default();
-        let own = self.target.status().await.context("the cutover is done, but then")?.position;
-        let text = format!("{0} {1}. The {0} is now {2}", S::POSITION, S::show(source), S::show(own));
-        Ok((json!({ "SourcePosition": source, "Position": own }), text))
+        let target_position = self.target.status().await.context("the cutover is done, but then")?.position;
+        let text = format!("{0} {1}. The {0} is now {2}", S::POSITION, S::show(source), S::show(target_position));
+        Ok((json!({ "SourcePosition": source, "Position": target_position }), text))
     }
 
     /// Returns the number of records of the copy, and its content in words.

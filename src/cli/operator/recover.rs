@@ -68,7 +68,8 @@ pub async fn run(cx: &mut CliContext, RaftRecoverArgs { data_dir, keep }: RaftRe
 fn resolve(offline: &OfflineDataDirectory, text: &str) -> anyhow::Result<(Uuid, String)> {
     let (name, address) = text.split_once('=').map_or((text, None), |(name, address)| (name, Some(address)));
     let id = Uuid::try_parse(name).ok();
-    let matching = offline.survivor.members().filter(|(own, member)| member.name == name || Some(*own) == id);
+    let matching =
+        offline.survivor.members().filter(|(member_id, member)| member.name == name || Some(*member_id) == id);
     match (&matching.collect::<Vec<_>>()[..], id.zip(address)) {
         ([(id, member)], _) => Ok((*id, address.unwrap_or(&member.address).into())),
         ([], Some((id, address))) => Ok((id, address.into())),

@@ -87,7 +87,7 @@ pub async fn run(cx: &mut CliContext, inspect: SnapshotInspectArgs) -> anyhow::R
 }
 
 fn to_inspection(DecodedBackup { archive, summary, report, .. }: DecodedBackup) -> SnapshotInspection {
-    let (meta, own) = (&archive.meta, &archive.meta.own);
+    let (meta, quorate_meta) = (&archive.meta, &archive.meta.quorate);
     let (kinds, keys) = summary.into_shares();
     let size = |shares: &[DataKindSize]| shares.iter().map(|share| share.size).sum();
     SnapshotInspection {
@@ -97,9 +97,9 @@ fn to_inspection(DecodedBackup { archive, summary, report, .. }: DecodedBackup) 
             index: meta.index,
             term: meta.term,
             version: meta.version,
-            cluster: own.cluster,
-            revision: own.revision,
-            epoch: own.epoch,
+            cluster: quorate_meta.cluster,
+            revision: quorate_meta.revision,
+            epoch: quorate_meta.epoch,
         },
         import: report,
         total_size: size(&kinds),

@@ -106,7 +106,7 @@ fn server_address(member: &Member) -> Option<String> {
 
 /// quorate's own version follows the version of Consul that it is compatible with.
 fn version(reported: &str) -> String {
-    reported.split_once("+quorate.").map_or(reported, |(_, own)| own).trim_end_matches(':').into()
+    reported.split_once("+quorate.").map_or(reported, |(_, release)| release).trim_end_matches(':').into()
 }
 
 fn leader(read: &StatusReadings) -> StatusSection {

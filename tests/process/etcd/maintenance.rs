@@ -28,7 +28,7 @@ fn an_empty_cluster_has_a_size_and_a_version_that_todays_clients_accept() {
     let transfer = |id: &Value| etcd.call("maintenance/transfer-leadership", json!({"targetID": id}));
     assert_eq!(transfer(&status["leader"]), json!({}));
     assert_eq!(transfer(&json!(1))["error"], "etcdserver: bad leader transferee");
-    let has = |line: &str| String::from_utf8_lossy(&etcd.get("/metrics").body).lines().any(|own| own == line);
+    let has = |line: &str| String::from_utf8_lossy(&etcd.get("/metrics").body).lines().any(|other| other == line);
     wait_until("the first leader", || has("etcd_server_leader_changes_seen_total 1"));
     assert!(has("etcd_server_has_leader 1"));
 }

@@ -46,7 +46,7 @@ pub(super) fn commands(
         let (key, service, check) = match &item {
             RegistrationId::Node => ((String::new(), ""), None, None),
             RegistrationId::Service(id) => match local.service(id) {
-                Some(own) => ((id.clone(), ""), Some(own.service.clone()), None),
+                Some(entry) => ((id.clone(), ""), Some(entry.service.clone()), None),
                 None => {
                     let command = deregister(Some(id), None);
                     gone.push((vec![item], command));
@@ -54,16 +54,16 @@ pub(super) fn commands(
                 }
             },
             RegistrationId::Check(id) => match local.check(id) {
-                Some(own) => {
+                Some(entry) => {
                     // Other checks share a command only if they are allowed or denied together.
-                    let service = own.check.service_id.to_ascii_lowercase();
+                    let service = entry.check.service_id.to_ascii_lowercase();
                     let group = match service.as_str() {
-                        "" => own.check.id.as_str(),
+                        "" => entry.check.id.as_str(),
                         id if services.contains(&RegistrationId::Service(id.into())) => "",
-                        _ => own.definition.token.as_str(),
+                        _ => entry.definition.token.as_str(),
                     };
                     // The catalog copies the tags of the service itself, and many copies would not fit into a command.
-                    ((service, group), None, Some(Check { service_tags: Vec::new(), ..own.check.clone() }))
+                    ((service, group), None, Some(Check { service_tags: Vec::new(), ..entry.check.clone() }))
                 }
                 None => {
                     let command = deregister(None, Some(id));
@@ -90,9 +90,9 @@ enum SyncScope<'a> {
     /// The rows that differ from those of the last comparison, and what the agent has sent since.
     ChangedSince(&'a Catalog),
     /// All services and checks of the agent.
-    Own,
+    Local,
     /// Also what others have registered on this node, which is removed.
-    OwnAndForeign,
+    LocalAndForeign,
 }
 
 impl SyncScope<'_> {
@@ -100,8 +100,8 @@ impl SyncScope<'_> {
     fn ids(self, local: &mut LocalState, catalog: &Catalog, node: &str) -> [BTreeSet<String>; 2] {
         let unverified = local.take_unverified();
         let SyncScope::ChangedSince(older) = self else {
-            let services = local.services().map(|own| own.service.id.clone()).collect();
-            return [services, local.checks().map(|own| own.check.id.clone()).collect()];
+            let services = local.services().map(|entry| entry.service.id.clone()).collect();
+            return [services, local.checks().map(|entry| entry.check.id.clone()).collect()];
         };
         let [mut services, mut checks] = catalog.changed_ids(older, node);
         for item in unverified {
@@ -124,20 +124,20 @@ fn compare(local: &mut LocalState, node: &Node, server: bool, catalog: &Catalog,
     }
     let node = node.name.as_str();
     let mut retagged = Vec::new();
-    for own in services.iter().filter_map(|id| local.service(id)) {
-        let id = own.service.id.to_ascii_lowercase();
+    for entry in services.iter().filter_map(|id| local.service(id)) {
+        let id = entry.service.id.to_ascii_lowercase();
         let Some(row) = catalog.service(node, &id) else {
             differ.push((RegistrationId::Service(id), now));
             continue;
         };
-        if own.service.enable_tag_override && own.service.tags != row.service.tags {
+        if entry.service.enable_tag_override && entry.service.tags != row.service.tags {
             retagged.push((id.clone(), row.service.tags.clone()));
         }
         let mut service = row.service.clone();
-        if own.service.enable_tag_override {
-            service.tags.clone_from(&own.service.tags);
+        if entry.service.enable_tag_override {
+            service.tags.clone_from(&entry.service.tags);
         }
-        if service != own.service {
+        if service != entry.service {
             differ.push((RegistrationId::Service(id), now));
         }
     }
@@ -148,17 +148,17 @@ fn compare(local: &mut LocalState, node: &Node, server: bool, catalog: &Catalog,
             local.items_of(&id).filter_map(|item| if let RegistrationId::Check(id) = item { Some(id) } else { None }),
         );
     }
-    for own in checks.iter().filter_map(|id| local.check(id)) {
-        let id = own.check.id.to_ascii_lowercase();
+    for entry in checks.iter().filter_map(|id| local.check(id)) {
+        let id = entry.check.id.to_ascii_lowercase();
         let row = catalog.check(node, &id).map(|row| &row.check);
-        if row == Some(&own.check) {
+        if row == Some(&entry.check) {
             continue;
         }
         let output_alone =
-            row.is_some_and(|row| Check { output: own.check.output.clone(), ..row.clone() } == own.check);
+            row.is_some_and(|row| Check { output: entry.check.output.clone(), ..row.clone() } == entry.check);
         differ.push((RegistrationId::Check(id), if output_alone { now + local.rules().output_interval } else { now }));
     }
-    if matches!(extent, SyncScope::OwnAndForeign) {
+    if matches!(extent, SyncScope::LocalAndForeign) {
         // The leader registers these. It is the first to know whether a node is alive, and which nodes are servers.
         let services = catalog.services_on(node).map(|row| &row.service.id).filter(|id| !server || *id != CONSUL);
         let services = services
@@ -177,8 +177,8 @@ fn compare(local: &mut LocalState, node: &Node, server: bool, catalog: &Catalog,
 fn left_out(local: &LocalState, items: &[RegistrationId]) -> BTreeSet<RegistrationId> {
     let checks =
         items.iter().filter_map(|item| if let RegistrationId::Check(id) = item { local.check(id) } else { None });
-    let services = checks.filter_map(|own| local.service(&own.check.service_id));
-    let ids = BTreeSet::from_iter(services.map(|own| own.service.id.to_ascii_lowercase()));
+    let services = checks.filter_map(|entry| local.service(&entry.check.service_id));
+    let ids = BTreeSet::from_iter(services.map(|entry| entry.service.id.to_ascii_lowercase()));
     ids.into_iter()
         .filter(|id| !items.contains(&RegistrationId::Service(id.clone())))
         .flat_map(|id| local.items_of(&id))
@@ -208,18 +208,19 @@ impl SyncBatch {
         if !matches!(outcome, Err(SyncError::Denied(_))) {
             return outcome;
         }
-        let own = Credential::AGENT.resolve(&agent.tokens);
+        let agent_token = Credential::AGENT.resolve(&agent.tokens);
         let retry = match (&self.command, &self.lead) {
             // The maintenance of the node must outlive the token of the operator who has begun it.
             (Command::Register(_), RegistrationId::Check(id)) if id == NODE_MAINTENANCE => {
-                (own != token).then_some(own)
+                (agent_token != token).then_some(agent_token)
             }
             // The token of a service cannot create the node, and the leader may not have done so yet.
             (Command::Register(_), _) => {
                 let node = CatalogRegistration { node: agent.node.clone(), ..CatalogRegistration::default() };
                 let first = agent.refused().reason(&self.lead).is_none();
                 let command = Command::Register(Box::new(node));
-                (first && own != token && agent.servers.sync(command, &own).await.is_ok()).then_some(token)
+                (first && agent_token != token && agent.servers.sync(command, &agent_token).await.is_ok())
+                    .then_some(token)
             }
             _ => {
                 let former = agent.local().former_credential(&self.lead);
@@ -243,11 +244,11 @@ impl SyncBatch {
     /// Sends a denied service with the agent's own token. The servers accept that if the service has left with this node,
     /// and has not changed since.
     async fn bring_back(&self, agent: &AgentInner) -> Result<bool, SyncError> {
-        let own = Credential::AGENT.resolve(&agent.tokens);
+        let agent_token = Credential::AGENT.resolve(&agent.tokens);
         if !matches!((&self.command, &self.lead), (Command::Register(_), RegistrationId::Service(_))) {
             return Ok(false);
         }
-        match agent.servers.sync(self.command.clone(), &own).await {
+        match agent.servers.sync(self.command.clone(), &agent_token).await {
             Err(failure @ SyncError::Failed(_)) => Err(failure),
             outcome => Ok(outcome.is_ok()),
         }
@@ -258,7 +259,7 @@ impl SyncBatch {
     /// catalog lacks can be denied.
     async fn report_health(&self, agent: &AgentInner) -> Result<(), SyncError> {
         let Command::Register(denied) = &self.command else { return Ok(()) };
-        let own = Credential::AGENT.resolve(&agent.tokens);
+        let agent_token = Credential::AGENT.resolve(&agent.tokens);
         // If the catalog has refused a service, it may have an older address for it, about which a success says nothing.
         let is_outdated = |check: &Check| {
             let service = RegistrationId::Service(check.service_id.to_ascii_lowercase());
@@ -272,7 +273,7 @@ impl SyncBatch {
                 checks: vec![check.clone()],
                 ..CatalogRegistration::default()
             };
-            agent.servers.sync(Command::Register(Box::new(report)), &own)
+            agent.servers.sync(Command::Register(Box::new(report)), &agent_token)
         });
         let outcomes = future::join_all(reports).await;
         outcomes.into_iter().find(|outcome| matches!(outcome, Err(SyncError::Failed(_)))).unwrap_or(Ok(()))
@@ -451,10 +452,10 @@ pub(super) async fn watch_catalog(agent: Opaque<AgentInner>) {
                     );
                     let extent = match &copy {
                         _ if cleaning.is_due(&agent.node, catalog, epoch, agent.world.clock.now()) => {
-                            SyncScope::OwnAndForeign
+                            SyncScope::LocalAndForeign
                         }
                         Some(older) if older.epoch == epoch => SyncScope::ChangedSince(&older.catalog),
-                        _ => SyncScope::Own,
+                        _ => SyncScope::Local,
                     };
                     agent.change(|local, now| compare(local, &agent.node, agent.server, catalog, extent, now));
                     // What the token may not read seems to be missing, and is synced again after each comparison.
@@ -535,7 +536,7 @@ mod tests {
         }
         let sent = define(&mut local, "new");
         for wanted in ["new", "old"] {
-            compare(&mut local, &node, false, state.catalog(), SyncScope::Own, now);
+            compare(&mut local, &node, false, state.catalog(), SyncScope::Local, now);
             assert_eq!(local.service("db").unwrap().service.tags, [wanted]);
             sent.iter().for_each(|item| local.synced(item));
         }
@@ -591,7 +592,7 @@ mod tests {
         state.apply(1, &CommandEntry::new(LogTime(0), command), &mut Vec::new());
         for server in [true, false] {
             let mut local = LocalState::new("n".into(), Default::default());
-            compare(&mut local, &node, server, state.catalog(), SyncScope::OwnAndForeign, Instant(0));
+            compare(&mut local, &node, server, state.catalog(), SyncScope::LocalAndForeign, Instant(0));
             assert_eq!(local.unsent(Instant(0), 9), [RegistrationId::Check("foreign".into())]);
         }
     }

@@ -100,8 +100,8 @@ impl CheckMethod {
     }
 
     /// Whether this is an alias of checks on the agent's own node, whose name is `own`.
-    pub fn follows_on(&self, own: &str) -> bool {
-        matches!(self, CheckMethod::Follow { node, .. } if node.as_ref().is_none_or(|node| node.eq_ignore_ascii_case(own)))
+    pub fn follows_on(&self, local_node: &str) -> bool {
+        matches!(self, CheckMethod::Follow { node, .. } if node.as_ref().is_none_or(|node| node.eq_ignore_ascii_case(local_node)))
     }
 
     /// Whether it runs commands that the user has written.

@@ -57,8 +57,8 @@ fn complete(tagged: &mut BTreeMap<String, ServiceAddress>, address: &str, port: 
         Err(_) => return,
     };
     for net in ["lan", "wan"] {
-        let own = || ServiceAddress { address: address.into(), port };
-        tagged.entry(format!("{net}_{family}")).or_insert_with(own);
+        let default_address = || ServiceAddress { address: address.into(), port };
+        tagged.entry(format!("{net}_{family}")).or_insert_with(default_address);
     }
 }
 

@@ -60,7 +60,9 @@ async fn select(agent: &AgentInner, mut events: Vec<Arc<GossipUserEvent>>) -> Ve
     }
     let node = agent.node.name.clone();
     let services: Vec<TaggedService> = match needs_services {
-        true => agent.local().services().map(|own| (own.service.name.clone(), own.service.tags.to_vec())).collect(),
+        true => {
+            agent.local().services().map(|local| (local.service.name.clone(), local.service.tags.to_vec())).collect()
+        }
         false => Vec::new(),
     };
     let select = move || {

@@ -54,12 +54,12 @@ pub fn serve(
     tokens: Arc<AgentTokenStore>,
     events: watch::Receiver<UserEvents>,
 ) -> RemoteExecTask {
-    let own = Own { world: world.clone(), node: node.to_owned(), agent, tokens };
-    RemoteExecTask(world.spawn(async move { follow_events(&own, events).await }))
+    let context = ExecContext { world: world.clone(), node: node.to_owned(), agent, tokens };
+    RemoteExecTask(world.spawn(async move { follow_events(&context, events).await }))
 }
 
 /// The agent that runs commands.
-struct Own {
+struct ExecContext {
     world: World,
     node: String,
     /// Its own HTTP API.
@@ -67,7 +67,7 @@ struct Own {
     tokens: Arc<AgentTokenStore>,
 }
 
-async fn follow_events(own: &Own, mut events: watch::Receiver<UserEvents>) {
+async fn follow_events(context: &ExecContext, mut events: watch::Receiver<UserEvents>) {
     let (mut heard, mut running) = (BTreeSet::<Uuid>::new(), FuturesUnordered::new());
     loop {
         let now = events.borrow_and_update().clone();
@@ -78,7 +78,7 @@ async fn follow_events(own: &Own, mut events: watch::Receiver<UserEvents>) {
             }
             let event = event.clone();
             running.push(async move {
-                if let Err(error) = run_event(own, &event.payload).await {
+                if let Err(error) = run_event(context, &event.payload).await {
                     tracing::warn!(%error, "cannot run a remote command");
                 }
             });
@@ -94,16 +94,16 @@ async fn follow_events(own: &Own, mut events: watch::Receiver<UserEvents>) {
 }
 
 /// Runs the command of an event, if `quorate exec` still waits.
-async fn run_event(own: &Own, payload: &[u8]) -> Result<()> {
+async fn run_event(context: &ExecContext, payload: &[u8]) -> Result<()> {
     let unreadable = |error| Error::Request(format!("cannot read what is asked for: {error}"));
     let call: Call = decode::read(payload, Unknown::Ignored).map_err(unreadable)?;
     // Without a token the agent counts as a client without a token.
-    let token = Some(own.tokens.get(AgentTokenPurpose::Agent)).filter(|token| !token.is_empty());
-    let http = Http::new(own.world.clone(), own.agent.clone(), token.as_deref())?;
+    let token = Some(context.tokens.get(AgentTokenPurpose::Agent)).filter(|token| !token.is_empty());
+    let http = Http::new(context.world.clone(), context.agent.clone(), token.as_deref())?;
     let Some(job) = http.kv_get(&call.job(), &ReadOptions::default()).await?.data else { return Ok(()) };
     let job: Job = decode::read(&job.value, Unknown::Ignored).map_err(unreadable)?;
-    let (words, input) = words(&job, |line| users_shell_command(&own.world, line)).map_err(Error::Request)?;
-    let mut responses = ResponseSender { http, node: &own.node, call, printed: 0 };
+    let (words, input) = words(&job, |line| users_shell_command(&context.world, line)).map_err(Error::Request)?;
+    let mut responses = ResponseSender { http, node: &context.node, call, printed: 0 };
     // After a restart the agent gets the event again.
     let begun = responses.http.kv_get(&responses.key(Word::Begins, 0), &ReadOptions::default()).await?.data.is_some();
     if begun || !responses.say(Word::Begins, 0, Bytes::new()).await {
@@ -112,7 +112,7 @@ async fn run_event(own: &Own, payload: &[u8]) -> Result<()> {
     tracing::info!(?words, session = responses.call.session, "runs a remote command");
     let heartbeat = Duration::from_nanos(job.wait.max(0).unsigned_abs());
     let heartbeat = heartbeat.clamp(limits::EXEC_HEARTBEAT_MIN, limits::EXEC_HEARTBEAT_MAX);
-    if let Some(code) = run(&own.world, &mut responses, &words, input, heartbeat).await {
+    if let Some(code) = run(&context.world, &mut responses, &words, input, heartbeat).await {
         responses.say(Word::Ended, 0, code.to_string().into()).await;
     }
     Ok(())

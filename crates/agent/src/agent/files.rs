@@ -209,9 +209,10 @@ pub async fn import(
     mut states: CheckStates,
 ) -> Result<()> {
     let mut files = RegistrationFiles::open(world, dir).await?;
-    let (own, own_states) = files.load().await?;
+    let (saved, own_states) = files.load().await?;
     states.extend(own_states);
-    let all: BTreeMap<_, _> = imported.into_iter().chain(own).map(|persisted| (persisted.item(), persisted)).collect();
+    let all: BTreeMap<_, _> =
+        imported.into_iter().chain(saved).map(|persisted| (persisted.item(), persisted)).collect();
     let written = async { files.rewrite(all.into_iter()).await.and(files.persist_states(&states).await) }.await;
     written.map_err(|error| Error::io(format!("cannot write in {}", files.dir.display()), &error))
 }

@@ -90,7 +90,7 @@ impl PersistedDefinition {
 
 /// A service of this node.
 #[derive(Debug, Clone, PartialEq)]
-pub struct OwnService {
+pub struct LocalService {
     /// The service, as it should be in the catalog.
     pub service: Service,
     /// Its definition, without its checks.
@@ -100,7 +100,7 @@ pub struct OwnService {
 
 /// A check of this node.
 #[derive(Debug, Clone, PartialEq)]
-pub struct OwnCheck {
+pub struct LocalCheck {
     /// The check, as it should be in the catalog.
     pub check: Check,
     pub definition: CheckDefinition,
@@ -149,8 +149,8 @@ pub struct LocalState {
     node: String,
     rules: CheckRules,
     sidecar_ports: std::ops::RangeInclusive<u16>,
-    services: OrdMap<String, OwnService>,
-    checks: OrdMap<String, OwnCheck>,
+    services: OrdMap<String, LocalService>,
+    checks: OrdMap<String, LocalCheck>,
     /// The checks by the time when they are due.
     schedule: OrdSet<(Instant, String)>,
     /// The checks by their service. The checks of the node have an empty text there.
@@ -224,25 +224,25 @@ impl LocalState {
     }
 
     /// All services, by id.
-    pub fn services(&self) -> impl Iterator<Item = &OwnService> {
+    pub fn services(&self) -> impl Iterator<Item = &LocalService> {
         self.services.values()
     }
 
-    pub fn service(&self, id: &str) -> Option<&OwnService> {
+    pub fn service(&self, id: &str) -> Option<&LocalService> {
         self.services.get(&id.to_ascii_lowercase())
     }
 
     /// The instances of a service, by id.
-    pub fn services_named(&self, name: &str) -> impl Iterator<Item = &OwnService> {
+    pub fn services_named(&self, name: &str) -> impl Iterator<Item = &LocalService> {
         self.by_name.group(name.to_ascii_lowercase()).filter_map(|id| self.services.get(id))
     }
 
     /// All checks, by id.
-    pub fn checks(&self) -> impl Iterator<Item = &OwnCheck> {
+    pub fn checks(&self) -> impl Iterator<Item = &LocalCheck> {
         self.checks.values()
     }
 
-    pub fn check(&self, id: &str) -> Option<&OwnCheck> {
+    pub fn check(&self, id: &str) -> Option<&LocalCheck> {
         self.checks.get(&id.to_ascii_lowercase())
     }
 
@@ -259,8 +259,9 @@ impl LocalState {
     /// Removes a service with its checks and its sidecar.
     pub fn deregister(&mut self, id: &str, now: Instant) -> Result<()> {
         let key = id.to_ascii_lowercase();
-        let own = self.unlist_service(&key).ok_or_else(|| unknown("service", id))?;
-        self.removed.insert(RegistrationId::Service(key.clone()), Credential::new(&own.definition.token, own.source));
+        let service = self.unlist_service(&key).ok_or_else(|| unknown("service", id))?;
+        self.removed
+            .insert(RegistrationId::Service(key.clone()), Credential::new(&service.definition.token, service.source));
         self.mark_unpersisted(RegistrationId::Service(key.clone()));
         self.unverified.remove(&RegistrationId::Service(key.clone()));
         // The cluster removes the checks together with their service.
@@ -287,11 +288,11 @@ impl LocalState {
     /// Takes the report of a program about its check.
     pub fn report(&mut self, id: &str, status: CheckStatus, output: &str, now: Instant) -> Result<()> {
         let key = id.to_ascii_lowercase();
-        let own = self.checks.get(&key).ok_or_else(|| unknown("check", id))?;
-        let CheckMethod::Report { within } = own.work else {
+        let entry = self.checks.get(&key).ok_or_else(|| unknown("check", id))?;
+        let CheckMethod::Report { within } = entry.work else {
             return Err(RegistrationError::Denied(phrase::no_ttl(id)));
         };
-        let max = match own.definition.output_max_size {
+        let max = match entry.definition.output_max_size {
             0 => self.rules.output,
             max => self.rules.output.min(max as usize),
         };
@@ -326,8 +327,8 @@ impl LocalState {
             Some(id) => (format!("{SERVICE_MAINTENANCE}{id}"), "Service Maintenance Mode", "service"),
         };
         match (self.check(&id), reason) {
-            (Some(own), Some(_)) if !token.is_empty() => {
-                self.register_check(CheckDefinition { token, ..own.definition.clone() }, own.source, now)
+            (Some(entry), Some(_)) if !token.is_empty() => {
+                self.register_check(CheckDefinition { token, ..entry.definition.clone() }, entry.source, now)
             }
             (Some(_), Some(_)) | (None, None) => Ok(()),
             (Some(_), None) => self.deregister_check(&id, now),
@@ -359,14 +360,16 @@ impl LocalState {
         let gone = new
             .services
             .iter()
-            .filter(|(id, own)| own.source == DefinitionSource::Configuration && !defined.contains(*id));
+            .filter(|(id, entry)| entry.source == DefinitionSource::Configuration && !defined.contains(*id));
         let gone: Vec<String> = gone.map(|(id, _)| id.clone()).collect();
         // A sidecar comes before its service.
         gone.iter().rev().try_for_each(|id| new.deregister(id, now))?;
         services.sort_by_key(sidecars::needs_port);
         let named = load::distinct("check", services.iter().flat_map(check_ids).chain(checks.iter().map(own_id)));
-        let gone =
-            new.checks.iter().filter(|(id, own)| own.source == DefinitionSource::Configuration && !named.contains(*id));
+        let gone = new
+            .checks
+            .iter()
+            .filter(|(id, entry)| entry.source == DefinitionSource::Configuration && !named.contains(*id));
         let gone: Vec<String> = gone.map(|(id, _)| id.clone()).collect();
         gone.iter().for_each(|id| new.drop_check(id, now));
         for service in services {
@@ -396,17 +399,17 @@ impl LocalState {
             && let Some((at, id)) = self.schedule.get_min().cloned()
             && at <= now
         {
-            let own = &self.checks[&id];
-            let what = match &own.work {
+            let entry = &self.checks[&id];
+            let what = match &entry.work {
                 // The configuration has changed. Without the check, its service would count as healthy.
-                CheckMethod::Probe(probe) if let Err(refused) = self.permit(&own.work, own.source) => {
+                CheckMethod::Probe(probe) if let Err(refused) = self.permit(&entry.work, entry.source) => {
                     self.plan(&id, Some(now + probe.interval));
                     self.stand(&id, CheckStatus::Critical, refused.text().into(), now);
                     continue;
                 }
                 // A reload can change the limit.
                 CheckMethod::Probe(probe) => CheckAction::Probe(CheckProbe {
-                    output: output_limit(&own.definition, &self.rules),
+                    output: output_limit(&entry.definition, &self.rules),
                     ..probe.clone()
                 }),
                 CheckMethod::Follow { node, service } => {
@@ -421,7 +424,7 @@ impl LocalState {
                     continue;
                 }
             };
-            let run = own.run;
+            let run = entry.run;
             self.plan(&id, None);
             due.push(DueCheck { id, run, what });
         }
@@ -453,12 +456,12 @@ impl LocalState {
 
     /// Takes the result of a check that was due.
     pub fn record_result(&mut self, id: &str, run: u64, result: ProbeResult, now: Instant) {
-        let Some(own) = self.checks.get_mut(id).filter(|own| own.run == run) else { return };
-        let interval = match &own.work {
+        let Some(entry) = self.checks.get_mut(id).filter(|entry| entry.run == run) else { return };
+        let interval = match &entry.work {
             CheckMethod::Probe(probe) => probe.interval,
             _ => limits::FOLLOW_INTERVAL,
         };
-        let status = own.tracker.record(result.status, own.check.status);
+        let status = entry.tracker.record(result.status, entry.check.status);
         // Even a check that takes almost its whole interval pauses before the next run.
         let next = point(&self.node, id, interval, now + interval / 4);
         self.plan(id, Some(next));
@@ -468,48 +471,49 @@ impl LocalState {
 
     /// Removes the services that have been critical for longer than their checks allow, and returns their ids.
     pub fn reap(&mut self, now: Instant) -> Vec<String> {
-        let over = |own: &&OwnCheck| {
-            let after = own.definition.deregister_critical_service_after.to_std().unwrap_or_default();
+        let over = |entry: &&LocalCheck| {
+            let after = entry.definition.deregister_critical_service_after.to_std().unwrap_or_default();
             let after = after.max(limits::DEREGISTER_MIN);
-            own.definition.deregister_critical_service_after.0 > 0
-                && self.permit(&own.work, own.source).is_ok()
-                && own.critical.is_some_and(|since| now.since(since) >= after)
+            entry.definition.deregister_critical_service_after.0 > 0
+                && self.permit(&entry.work, entry.source).is_ok()
+                && entry.critical.is_some_and(|since| now.since(since) >= after)
         };
-        let over = self.critical.iter().map(|id| &self.checks[id]).filter(over).map(|own| own.check.service_id.clone());
+        let over =
+            self.critical.iter().map(|id| &self.checks[id]).filter(over).map(|entry| entry.check.service_id.clone());
         let over: BTreeSet<String> = over.filter(|id| !id.is_empty()).collect();
         over.into_iter().filter(|id| self.deregister(id, now).is_ok()).collect()
     }
 
     /// How often a check's status has changed within [`limits::FLAPPING`].
-    pub fn status_changes(own: &OwnCheck, now: Instant) -> usize {
-        own.status_changes.iter().filter(|at| now.since(**at) <= limits::FLAPPING).count()
+    pub fn status_changes(entry: &LocalCheck, now: Instant) -> usize {
+        entry.status_changes.iter().filter(|at| now.since(**at) <= limits::FLAPPING).count()
     }
 
     /// Whether a check flaps: its status has changed at least [`limits::FLAPS`] times within [`limits::FLAPPING`].
-    pub fn flaps(own: &OwnCheck, now: Instant) -> bool {
-        LocalState::status_changes(own, now) >= limits::FLAPS
+    pub fn flaps(entry: &LocalCheck, now: Instant) -> bool {
+        LocalState::status_changes(entry, now) >= limits::FLAPS
     }
 
     /// Restores the status of the checks after a restart. Programs have their whole TTL for the next report. Probes run
     /// soon, because their services may not have survived a reboot.
     pub fn remember(&mut self, states: BTreeMap<String, (CheckStatus, String)>, now: Instant) {
         for (id, (status, output)) in states {
-            if let Some(own) = self.checks.get_mut(&id) {
+            if let Some(entry) = self.checks.get_mut(&id) {
                 // A report is stored with the registration before the program gets its response, and in the states only
                 // a moment later. So a difference means that the registration is newer.
                 let reported =
-                    own.source == DefinitionSource::Program && matches!(own.work, CheckMethod::Report { .. });
-                let (status, output) = match own.check.status {
+                    entry.source == DefinitionSource::Program && matches!(entry.work, CheckMethod::Report { .. });
+                let (status, output) = match entry.check.status {
                     newer if reported && newer != status => (newer, String::new()),
                     _ => (status, output),
                 };
-                own.tracker.restore();
+                entry.tracker.restore();
                 self.stand(&id, status, output, now);
             }
         }
-        for (id, own) in self.checks.clone().iter() {
+        for (id, entry) in self.checks.clone().iter() {
             self.checks[id].status_changes.clear();
-            match &own.work {
+            match &entry.work {
                 CheckMethod::Report { within } => self.plan(id, Some(now + *within)),
                 CheckMethod::Probe(probe) => self.plan(id, Some(soon(&self.node, id, probe.interval, now))),
                 CheckMethod::Follow { .. } | CheckMethod::Nothing => {}
@@ -520,42 +524,42 @@ impl LocalState {
     }
 
     /// Adds a check, or replaces the one with its id. The status and output of the old check stay.
-    fn put_check(&mut self, id: String, mut own: OwnCheck, now: Instant) {
+    fn put_check(&mut self, id: String, mut entry: LocalCheck, now: Instant) {
         let old = self.checks.remove(&id);
         if let Some(old) = &old {
             self.unlist(&id, old);
-            (own.check.status, own.check.output) = (old.check.status, old.check.output.clone());
-            (own.critical, own.status_changes) = (old.critical, old.status_changes.clone());
+            (entry.check.status, entry.check.output) = (old.check.status, old.check.output.clone());
+            (entry.critical, entry.status_changes) = (old.critical, old.status_changes.clone());
         }
-        if old.as_ref().is_none_or(|old| old.check != own.check || old.definition.token != own.definition.token) {
+        if old.as_ref().is_none_or(|old| old.check != entry.check || old.definition.token != entry.definition.token) {
             self.schedule_sync(RegistrationId::Check(id.clone()), now);
         }
-        if old.as_ref().is_none_or(|old| (&old.definition, old.source) != (&own.definition, own.source)) {
+        if old.as_ref().is_none_or(|old| (&old.definition, old.source) != (&entry.definition, entry.source)) {
             self.mark_unpersisted(RegistrationId::Check(id.clone()));
         }
         if let Some(old) = old
-            && old.work == own.work
-            && old.tracker.like(&own.tracker)
+            && old.work == entry.work
+            && old.tracker.like(&entry.tracker)
         {
             // The work has not changed, so it continues as planned.
-            let OwnCheck { check, definition, source, .. } = own;
-            self.list(id, OwnCheck { check, definition, source, ..old });
+            let LocalCheck { check, definition, source, .. } = entry;
+            self.list(id, LocalCheck { check, definition, source, ..old });
             return;
         }
-        own.next = match &own.work {
+        entry.next = match &entry.work {
             CheckMethod::Report { within } => Some(now + *within),
             // If the definition has no status, the first run comes soon.
-            CheckMethod::Probe(probe) if own.definition.status.is_empty() => {
+            CheckMethod::Probe(probe) if entry.definition.status.is_empty() => {
                 Some(soon(&self.node, &id, probe.interval, now))
             }
             CheckMethod::Probe(probe) => Some(point(&self.node, &id, probe.interval, now)),
-            CheckMethod::Follow { .. } if !own.work.follows_on(&self.node) => Some(now),
+            CheckMethod::Follow { .. } if !entry.work.follows_on(&self.node) => Some(now),
             CheckMethod::Follow { .. } | CheckMethod::Nothing => None,
         };
         self.changes += 1;
-        own.run = self.changes;
-        own.critical = own.critical.or((own.check.status == CheckStatus::Critical).then_some(now));
-        self.list(id, own);
+        entry.run = self.changes;
+        entry.critical = entry.critical.or((entry.check.status == CheckStatus::Critical).then_some(now));
+        self.list(id, entry);
     }
 
     /// Removes a check here and from the catalog.
@@ -568,8 +572,8 @@ impl LocalState {
     }
 
     fn forget_check(&mut self, id: &str) {
-        if let Some(own) = self.checks.remove(id) {
-            self.unlist(id, &own);
+        if let Some(entry) = self.checks.remove(id) {
+            self.unlist(id, &entry);
             self.quota.free(&RegistrationId::Check(id.into()));
             self.unverified.remove(&RegistrationId::Check(id.into()));
             self.mark_unpersisted(RegistrationId::Check(id.into()));
@@ -577,51 +581,51 @@ impl LocalState {
     }
 
     /// Adds or replaces a service, also in the indexes.
-    fn list_service(&mut self, id: &str, own: OwnService) {
+    fn list_service(&mut self, id: &str, entry: LocalService) {
         self.unlist_service(id);
-        self.by_name.insert((own.service.name.to_ascii_lowercase(), id.into()));
-        self.by_port.insert((own.service.port, id.into()));
-        self.services.insert(id.into(), own);
+        self.by_name.insert((entry.service.name.to_ascii_lowercase(), id.into()));
+        self.by_port.insert((entry.service.port, id.into()));
+        self.services.insert(id.into(), entry);
         // What its own aliases may quote depends on its name.
         self.stale_aliases.extend(self.ids_under(id));
         self.invalidate_aliases(AffectedAliases::Target(id.into()));
     }
 
-    fn unlist_service(&mut self, id: &str) -> Option<OwnService> {
-        let own = self.services.remove(id)?;
+    fn unlist_service(&mut self, id: &str) -> Option<LocalService> {
+        let entry = self.services.remove(id)?;
         self.quota.free(&RegistrationId::Service(id.into()));
         self.changed_services.insert(id.into());
-        self.by_name.remove(&(own.service.name.to_ascii_lowercase(), id.to_owned()));
-        self.by_port.remove(&(own.service.port, id.to_owned()));
+        self.by_name.remove(&(entry.service.name.to_ascii_lowercase(), id.to_owned()));
+        self.by_port.remove(&(entry.service.port, id.to_owned()));
         self.invalidate_aliases(AffectedAliases::Target(id.into()));
-        Some(own)
+        Some(entry)
     }
 
     /// Adds a check, also to the lists in which it belongs.
-    fn list(&mut self, id: String, mut own: OwnCheck) {
-        own.last_change = self.changes;
-        self.of_service.insert((own.check.service_id.to_ascii_lowercase(), id.clone()));
-        self.schedule.extend(own.next.map(|next| (next, id.clone())));
-        self.critical.extend(own.critical.map(|_| id.clone()));
-        if let Some(target) = self.alias_target(&own) {
+    fn list(&mut self, id: String, mut entry: LocalCheck) {
+        entry.last_change = self.changes;
+        self.of_service.insert((entry.check.service_id.to_ascii_lowercase(), id.clone()));
+        self.schedule.extend(entry.next.map(|next| (next, id.clone())));
+        self.critical.extend(entry.critical.map(|_| id.clone()));
+        if let Some(target) = self.alias_target(&entry) {
             self.followers.insert((target, id.clone()));
             self.stale_aliases.insert(id.clone());
         }
-        self.invalidate_aliases(aliases::reach(&own.check, own.check.status != CheckStatus::Passing));
-        self.checks.insert(id, own);
+        self.invalidate_aliases(aliases::reach(&entry.check, entry.check.status != CheckStatus::Passing));
+        self.checks.insert(id, entry);
     }
 
     /// Removes a check from the lists.
-    fn unlist(&mut self, id: &str, own: &OwnCheck) {
-        self.of_service.remove(&(own.check.service_id.to_ascii_lowercase(), id.to_owned()));
-        if let Some(next) = own.next {
+    fn unlist(&mut self, id: &str, entry: &LocalCheck) {
+        self.of_service.remove(&(entry.check.service_id.to_ascii_lowercase(), id.to_owned()));
+        if let Some(next) = entry.next {
             self.schedule.remove(&(next, id.to_owned()));
         }
         self.critical.remove(id);
-        if let Some(target) = self.alias_target(own) {
+        if let Some(target) = self.alias_target(entry) {
             self.followers.remove(&(target, id.to_owned()));
         }
-        self.invalidate_aliases(aliases::reach(&own.check, own.check.status != CheckStatus::Passing));
+        self.invalidate_aliases(aliases::reach(&entry.check, entry.check.status != CheckStatus::Passing));
     }
 
     /// The ids of a service's checks in lower case. An empty text means the checks of the node.
@@ -631,8 +635,8 @@ impl LocalState {
 
     /// Sets when a check is due next.
     fn plan(&mut self, id: &str, next: Option<Instant>) {
-        let Some(own) = self.checks.get_mut(id) else { return };
-        if let Some(old) = std::mem::replace(&mut own.next, next) {
+        let Some(entry) = self.checks.get_mut(id) else { return };
+        if let Some(old) = std::mem::replace(&mut entry.next, next) {
             self.schedule.remove(&(old, id.to_owned()));
         }
         if let Some(next) = next {
@@ -644,24 +648,24 @@ impl LocalState {
     fn stand(&mut self, id: &str, status: CheckStatus, output: String, now: Instant) {
         let mut output = if self.rules.discard_output { String::new() } else { output };
         output.truncate(output.floor_char_boundary(limits::MAX_CHECK_OUTPUT));
-        let Some(own) = self.checks.get_mut(id) else { return };
-        let check = &mut own.check;
+        let Some(entry) = self.checks.get_mut(id) else { return };
+        let check = &mut entry.check;
         if (check.status, &check.output) == (status, &output) {
             return;
         }
-        let (turned, is_first) = (check.status != status, check.output.is_empty() && own.status_changes.is_empty());
+        let (turned, is_first) = (check.status != status, check.output.is_empty() && entry.status_changes.is_empty());
         (check.status, check.output) = (status, output);
         let reach = aliases::reach(check, turned);
         if turned {
-            own.critical = (status == CheckStatus::Critical).then_some(now);
+            entry.critical = (status == CheckStatus::Critical).then_some(now);
             self.critical.remove(id);
-            self.critical.extend(own.critical.map(|_| id.to_owned()));
-            own.status_changes.push_back(now);
-            if own.status_changes.len() > limits::STATUS_CHANGES {
-                own.status_changes.pop_front();
+            self.critical.extend(entry.critical.map(|_| id.to_owned()));
+            entry.status_changes.push_back(now);
+            if entry.status_changes.len() > limits::STATUS_CHANGES {
+                entry.status_changes.pop_front();
             }
             // Only the program knows the status of this check, and it reports it only once.
-            if matches!(own.work, CheckMethod::Report { .. }) {
+            if matches!(entry.work, CheckMethod::Report { .. }) {
                 self.mark_unpersisted(RegistrationId::Check(id.into()));
             }
         }
@@ -670,21 +674,21 @@ impl LocalState {
         // first one says why a new service is down.
         let when = if turned || is_first { now } else { now + self.rules.output_interval };
         self.schedule_sync(RegistrationId::Check(id.into()), when);
-        if let Some(own) = self.checks.get_mut(id).filter(|_| when == now) {
-            own.last_change = self.changes;
+        if let Some(entry) = self.checks.get_mut(id).filter(|_| when == now) {
+            entry.last_change = self.changes;
         }
     }
 
     /// Takes over the tags that others have changed in the catalog, if the service allows it.
     pub fn retag(&mut self, id: &str, tags: &[String]) {
         let fits = register::tags_fit(tags, self.ids_under(id).len());
-        if let Some(own) = self.services.get_mut(id).filter(|_| fits && !self.new_tags.contains(id)) {
-            own.service.tags = tags.to_vec();
+        if let Some(entry) = self.services.get_mut(id).filter(|_| fits && !self.new_tags.contains(id)) {
+            entry.service.tags = tags.to_vec();
             self.changed_services.insert(id.into());
             self.changes += 1;
             for check in self.ids_under(id) {
-                if let Some(own) = self.checks.get_mut(&check) {
-                    own.check.service_tags = tags.to_vec();
+                if let Some(entry) = self.checks.get_mut(&check) {
+                    entry.check.service_tags = tags.to_vec();
                 }
             }
         }
@@ -759,8 +763,8 @@ fn soon(node: &str, id: &str, interval: Duration, now: Instant) -> Instant {
 /// spread over it, also after a pause of all checks.
 fn point(node: &str, id: &str, interval: Duration, after: Instant) -> Instant {
     let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
-    let (interval, own) = (nanos(interval).max(1), nanos(share(node, id, interval)));
-    let over = (after.0 % interval + interval - own % interval) % interval;
+    let (interval, offset) = (nanos(interval).max(1), nanos(share(node, id, interval)));
+    let over = (after.0 % interval + interval - offset % interval) % interval;
     after + Duration::from_nanos(interval - over)
 }
 

@@ -338,7 +338,7 @@ impl Agent {
             let before = local.changes();
             local.report(id, status, output, now)?;
             // A report that only renews the TTL does not wait for other items, which can be stuck without a leader.
-            Ok(local.check(id).map(|own| own.last_change).filter(|last| *last <= before).unwrap_or(local.changes()))
+            Ok(local.check(id).map(|check| check.last_change).filter(|last| *last <= before).unwrap_or(local.changes()))
         })?;
         self.commit((), upto).await
     }
@@ -498,13 +498,13 @@ impl AgentInner {
     /// Stores the status of the checks. Returns what it has stored, or `None` after an error, which is in the log.
     async fn persist_states(&self) -> Option<files::CheckStates> {
         // The check's own files first, because they count if both differ.
-        let own = self.persist().await;
+        let persisted = self.persist().await;
         let Some(files) = &self.files else { return Some(self.local().states_to_persist()) };
         let files = files.lock().await;
         let states = self.local().states_to_persist();
         let stored = files.persist_states(&states).await;
         self.world.problems().observe(ProblemKind::WriteFailed, "status of checks", &stored);
-        own.and(stored).ok().map(|()| states)
+        persisted.and(stored).ok().map(|()| states)
     }
 }
 

@@ -275,7 +275,7 @@ impl SyncService {
         result.map_err(|failure| failure.1)
     }
 
-    fn own(&self, token: &Secret) -> Sender {
+    fn agent_sender(&self, token: &Secret) -> Sender {
         Sender { agent: self.store.unchecked().identity().name.clone(), token: token.clone() }
     }
 
@@ -286,13 +286,13 @@ impl SyncService {
 
     async fn read_whole(&self, node: &str, token: &Secret) -> Result<NodeView, SyncError> {
         let request =
-            ReadNodeRequest { sender: self.own(token), node: node.into(), stale: true, index: 0, after: None };
+            ReadNodeRequest { sender: self.agent_sender(token), node: node.into(), stale: true, index: 0, after: None };
         Ok(self.read(request, None).await?.into_view())
     }
 
     /// Shares the rows with the state if the token may read all, because one node can have most of a server's data.
     async fn watch_locally(&self, node: &str, index: u64, token: &Secret) -> Result<NodeView, SyncError> {
-        let (seen, authorizer, caller) = self.read_catalog(self.own(token), node, false, index).await?;
+        let (seen, authorizer, caller) = self.read_catalog(self.agent_sender(token), node, false, index).await?;
         if reads_all(&seen.catalog, &authorizer, node) {
             return Ok(NodeView {
                 seen: CatalogSnapshot { catalog: seen.catalog.rows_on(node), ..seen },
@@ -345,7 +345,7 @@ impl CatalogClient for SyncService {
         probe!(self.context.diversion().is_some(), "a lagging server syncs through another one");
         match self.remote() {
             Some(remote) => remote.sync(command, token).await,
-            None => self.write(SyncCatalogRequest { sender: self.own(token), id: None, command }).await,
+            None => self.write(SyncCatalogRequest { sender: self.agent_sender(token), id: None, command }).await,
         }
     }
 
@@ -366,7 +366,8 @@ impl CatalogClient for SyncService {
             return self.watch_node(node, copy.index, token).await;
         }
         let local = || async move {
-            let response = self.read_delta(ReadNodeDeltaRequest::new(self.own(token), node, copy, stale)).await?;
+            let response =
+                self.read_delta(ReadNodeDeltaRequest::new(self.agent_sender(token), node, copy, stale)).await?;
             match response.apply(node, copy) {
                 Some(view) => Ok(view),
                 None => self.read_whole(node, token).await,
@@ -388,7 +389,7 @@ impl CatalogClient for SyncService {
             Some(remote) => remote.update_coordinate(node, coordinate, token).await,
             None => {
                 self.record_coordinate(UpdateCoordinateRequest {
-                    sender: self.own(token),
+                    sender: self.agent_sender(token),
                     node: node.into(),
                     coordinate,
                 })
@@ -440,10 +441,11 @@ fn page(
     after: Option<&Cursor>,
     size: Option<usize>,
 ) -> ReadNodeResponse {
-    let Some(own) = catalog.node(node).filter(|row| sees.node(&row.node.name)) else {
+    let Some(node_row) = catalog.node(node).filter(|row| sees.node(&row.node.name)) else {
         return ReadNodeResponse::default();
     };
-    let mut page = ReadNodeResponse { node: after.is_none().then(|| (**own).clone()), ..ReadNodeResponse::default() };
+    let mut page =
+        ReadNodeResponse { node: after.is_none().then(|| (**node_row).clone()), ..ReadNodeResponse::default() };
     let (mut filled, mut last) = (0, None);
     // Returns the end of the page if this row does not belong to it any more.
     let mut end_before = |cursor: Cursor, row_size: &dyn Fn() -> usize| {

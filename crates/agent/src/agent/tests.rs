@@ -154,17 +154,17 @@ impl goldenscript::Runner for Runner {
                 done
             }
             "services" => {
-                for own in local.services() {
-                    let service = &own.service;
+                for entry in local.services() {
+                    let service = &entry.service;
                     writeln!(lines, "{} {}:{} {:?}", service.id, service.name, service.port, service.tags)?;
                 }
                 return Ok(lines);
             }
             "checks" => {
-                for own in local.checks() {
-                    let check = &own.check;
+                for entry in local.checks() {
+                    let check = &entry.check;
                     let of = if check.service_id.is_empty() { "the node" } else { &check.service_id };
-                    let status_changes = LocalState::status_changes(own, now);
+                    let status_changes = LocalState::status_changes(entry, now);
                     writeln!(
                         lines,
                         "{} {:?} of {of}, {}: {:?} {:?}, {status_changes} changes",

@@ -119,7 +119,7 @@ impl BackupDirectory {
             let path = self.path(entry);
             let is_own = if entry.is_encrypted { Ok(true) } else { self.is_of_this_cluster(&path).await };
             match is_own {
-                Ok(own) => entries.extend(own.then_some(entry)),
+                Ok(is_ours) => entries.extend(is_ours.then_some(entry)),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => unreadable = Some(self.failed("read", &path, &error)),
             }
@@ -167,7 +167,7 @@ impl BackupDirectory {
     /// A recovery keeps the part of the id that is in the name, so the content decides. A damaged file goes by its name.
     async fn is_of_this_cluster(&self, path: &Path) -> io::Result<bool> {
         let head = self.world.disk.open(path, OpenMode::Read).await?.read_at(0, limits::BACKUP_HEAD).await?;
-        Ok(archive::read_meta(&head).is_none_or(|meta| meta.own.cluster == self.cluster))
+        Ok(archive::read_meta(&head).is_none_or(|meta| meta.quorate.cluster == self.cluster))
     }
 
     /// Writes a backup under another name, reads it back, checks it, and then renames it. Returns it with its size.

@@ -163,7 +163,7 @@ fn the_file_of_an_interrupted_backup_is_noticed_and_replaced() {
         let listing = directory.list().await.unwrap();
         assert_eq!((listing.entries, listing.interrupted), (vec![entry], false));
         let bytes = disk.read_all(&directory.path(entry), size as usize).await.unwrap();
-        assert_eq!(archive::read(&mut &bytes[..]).unwrap().meta.own.revision, backup(3).state.revision());
+        assert_eq!(archive::read(&mut &bytes[..]).unwrap().meta.quorate.revision, backup(3).state.revision());
     });
     run.unwrap();
 }
@@ -348,7 +348,7 @@ fn the_most_post_quantum_recipients_fit_into_the_header() {
         let (entry, size) = directory.write(backup(1), WallTime(MORNING), &|| {}).await.unwrap();
         let file = disk.read_all(&directory.path(entry), size as usize).await.unwrap();
         let plain = decrypted(&world, &file, key.to_string().expose_secret()).await.unwrap();
-        assert_eq!(archive::read(&mut &plain[..]).unwrap().meta.own.revision, entry.revision);
+        assert_eq!(archive::read(&mut &plain[..]).unwrap().meta.quorate.revision, entry.revision);
 
         texts.push(age::x25519::Identity::generate().to_public().to_string());
         assert_eq!(Recipients::parse(&texts), Err(RecipientError::TooMany));

@@ -82,9 +82,10 @@ pub(super) fn extra_names(read: &SettingReader) -> Result<AutoEncrypt> {
 pub(super) fn kind(read: &SettingReader, kind: &str) -> Result<Certificates> {
     // The key that has the value: that of this kind, or the default.
     let key_path = |name: &str| {
-        let own = format!("tls.{kind}.{name}");
-        let said = keys::find(&own).is_some() && read.value(&own).is_some_and(|value| value.as_str() != Some(""));
-        if said { own } else { format!("tls.defaults.{name}") }
+        let specific = format!("tls.{kind}.{name}");
+        let said =
+            keys::find(&specific).is_some() && read.value(&specific).is_some_and(|value| value.as_str() != Some(""));
+        if said { specific } else { format!("tls.defaults.{name}") }
     };
     let file = |name: &str| read.text(&key_path(name)).filter(|path| !path.is_empty()).map(PathBuf::from);
     let flag = |name: &str| read.flag(&key_path(name), false);

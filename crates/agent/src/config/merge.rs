@@ -80,7 +80,7 @@ impl MergedLayers {
 
     /// Whether a key has a value, or a section has a key.
     pub(super) fn has(&self, path: &str) -> bool {
-        self.tree.keys().filter_map(|own| own.strip_prefix(path)).any(|rest| rest.is_empty() || rest.starts_with('.'))
+        self.tree.keys().filter_map(|key| key.strip_prefix(path)).any(|rest| rest.is_empty() || rest.starts_with('.'))
     }
 
     /// All keys with their values, to compare two configurations.

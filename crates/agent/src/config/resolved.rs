@@ -385,8 +385,8 @@ impl Config {
         self.client_addrs(&zookeeper.addresses, &[], port)
     }
 
-    fn client_addrs(&self, own: &[IpAddr], sockets: &[PathBuf], port: Option<u16>) -> Vec<SocketAddr> {
-        let addrs = if own.is_empty() && sockets.is_empty() { &self.client_addr } else { own };
+    fn client_addrs(&self, specific: &[IpAddr], sockets: &[PathBuf], port: Option<u16>) -> Vec<SocketAddr> {
+        let addrs = if specific.is_empty() && sockets.is_empty() { &self.client_addr } else { specific };
         port.map(|port| addrs.iter().map(|addr| SocketAddr::new(*addr, port)).collect()).unwrap_or_default()
     }
 

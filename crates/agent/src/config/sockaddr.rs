@@ -182,8 +182,9 @@ fn is_forwardable(addr: IpAddr) -> bool {
 }
 
 fn is_in_rfc(number: &str, addr: IpAddr) -> Result<bool, String> {
-    let known = || format!("RFC {number} is none of {}", Vec::from_iter(RFCS.iter().map(|(own, _)| *own)).join(", "));
-    let (_, networks) = RFCS.iter().find(|(own, _)| *own == number).ok_or_else(known)?;
+    let known =
+        || format!("RFC {number} is none of {}", Vec::from_iter(RFCS.iter().map(|(listed, _)| *listed)).join(", "));
+    let (_, networks) = RFCS.iter().find(|(listed, _)| *listed == number).ok_or_else(known)?;
     Ok(networks.split_whitespace().filter_map(|text| text.parse::<IpNet>().ok()).any(|network| network.contains(&addr)))
 }
 

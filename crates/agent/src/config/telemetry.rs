@@ -145,6 +145,6 @@ fn facility(name: &str) -> Result<u8, String> {
     let named = ["KERN", "USER", "MAIL", "DAEMON", "AUTH", "SYSLOG", "LPR", "NEWS", "UUCP", "CRON", "AUTHPRIV", "FTP"];
     let upper = name.to_ascii_uppercase();
     let local = (0..8).find(|number| upper == format!("LOCAL{number}")).map(|number| LOCAL0 + number);
-    let code = local.or_else(|| (0..).zip(named).find(|(_, own)| *own == upper).map(|(number, _)| number));
+    let code = local.or_else(|| (0..).zip(named).find(|(_, known)| *known == upper).map(|(number, _)| number));
     code.ok_or_else(|| format!("{name:?} is no facility: use one like LOCAL0 or DAEMON"))
 }

@@ -359,7 +359,8 @@ fn values_mean_what_they_mean_in_consul() {
     assert_eq!(config.limits.http_max_conns_per_client, crate::limits::HTTP_CONNECTIONS);
     assert_eq!((config.acl.token_ttl, config.session_ttl_min), (Duration::ZERO, crate::limits::SESSION_TTL_MIN));
     assert_eq!(config.mesh.authority.unwrap().settings().unwrap().key_bits, Some(384));
-    let weights = Vec::from_iter(config.services.iter().map(|own| (own.weights.passing, own.weights.warning)));
+    let weights =
+        Vec::from_iter(config.services.iter().map(|service| (service.weights.passing, service.weights.warning)));
     assert_eq!(weights, [(5, 1), (1, 2), (5, 0)]);
     assert!(config.warnings.iter().any(|warning| warning.contains("the Meta key \"a b\"")), "{:?}", config.warnings);
 }

@@ -232,7 +232,7 @@ impl ResponseCacheInner {
     fn follow(self: &Arc<Self>, forwarder: &Forwarder, head: &Parts) -> watch::Receiver<CacheEntryState> {
         let key = read_key(head, &ASIDE);
         let mut entries = self.entries();
-        let (own, generation) = (Opaque::downgrade(&forwarder.inner), forwarder.generation());
+        let (weak, generation) = (Opaque::downgrade(&forwarder.inner), forwarder.generation());
         if let Some(entry) = entries.get(&key).filter(|entry| entry.is_from(forwarder, generation)) {
             entry.asked = forwarder.now();
             return entry.known.clone();
@@ -246,7 +246,7 @@ impl ResponseCacheInner {
             send,
         ));
         let entry =
-            ResponseCacheEntry { known: known.clone(), asked: forwarder.now(), forwarder: own, generation, refresher };
+            ResponseCacheEntry { known: known.clone(), asked: forwarder.now(), forwarder: weak, generation, refresher };
         entries.insert(key, entry, 0);
         known
     }

@@ -46,7 +46,7 @@ impl<F: Future + Send + 'static> Executor<F> for EvictableExecutor {
 pub(super) fn tracked(mut response: Response<Body>) -> Response<BacklogTrackedBody> {
     let connection = response.extensions_mut().remove::<BudgetConnection>();
     if let Some(connection) = &connection {
-        CONNECTION.with(|own| drop(own.set(connection.clone())));
+        CONNECTION.with(|slot| drop(slot.set(connection.clone())));
     }
     response.map(|body| BacklogTrackedBody { body, connection, has_ended: false })
 }

@@ -77,7 +77,7 @@ mod tests {
     #[test]
     fn only_a_higher_epoch_or_another_cluster_is_a_change() {
         let (generation, [old, new]) = (CacheGeneration::default(), [1, 2].map(|id| Some(Uuid::from_u128(id))));
-        for (own, probed, epoch, number, reason) in [
+        for (local, probed, epoch, number, reason) in [
             (old, old, 50, 0, "the first cluster and its first epoch"),
             (old, old, 70, 1, "a restore"),
             (old, old, 50, 1, "a server lags"),
@@ -86,7 +86,7 @@ mod tests {
             (new, new, 0, 2, "the first epoch of the new cluster"),
             (new, new, 5, 3, "a restore there"),
         ] {
-            generation.observe_cluster(own);
+            generation.observe_cluster(local);
             generation.observe_epoch(probed, epoch);
             assert_eq!(generation.number(), number, "{reason}");
         }

@@ -80,7 +80,7 @@ impl ServerProber {
 
     /// Whether any server has this status.
     pub fn has(&self, status: ServerProbeStatus) -> bool {
-        self.statuses.borrow().values().any(|own| *own == status)
+        self.statuses.borrow().values().any(|known| *known == status)
     }
 
     /// Whether probes have shown that `other` responds, and is better than `server`.

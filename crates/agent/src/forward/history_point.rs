@@ -53,7 +53,8 @@ pub async fn check_point_and_serve<F: Future<Output = Response<Body>>>(
     // The point of another cluster says nothing here: the rules for forks have let that host change its cluster.
     let testimony =
         request.headers_mut().remove(POINT).as_ref().and_then(ClusterHistoryPoint::of).zip(store.cluster_id());
-    let point = testimony.map(|(it, own)| if it.cluster == own { it.point } else { TimelinePoint::default() });
+    let point = testimony
+        .map(|(it, local_cluster)| if it.cluster == local_cluster { it.point } else { TimelinePoint::default() });
     let mut is_confirmed = point.is_some_and(|point| store.confirms(point));
 
     // This server may only lag, so the leader's state decides.

@@ -497,7 +497,7 @@ impl ForwarderInner {
 
 fn has_parameter(uri: &Uri, name: &str) -> bool {
     let mut names = uri.query().unwrap_or_default().split('&').filter_map(|part| part.split('=').next());
-    names.any(|own| percent_decode_str(own).eq(name.bytes()))
+    names.any(|sent| percent_decode_str(sent).eq(name.bytes()))
 }
 
 /// Whether a server that stops has not read the request, and has said so (RFC 9113, section 6.8).

@@ -56,13 +56,13 @@ impl RemoteDatacenterQueue {
             ForwardedBody::Once(_) => limits::CARRIED_WINDOW as usize,
         };
         let (bytes, mut queued) = (body + limits::WAN_REQUEST_BYTES as usize, self.queued());
-        let own = queued.by_client.get(&client).copied().unwrap_or(0);
-        if own + bytes > (limits::WAN_QUEUE_BYTES - (queued.all - own)) / 4 * 3 {
+        let of_client = queued.by_client.get(&client).copied().unwrap_or(0);
+        if of_client + bytes > (limits::WAN_QUEUE_BYTES - (queued.all - of_client)) / 4 * 3 {
             let name = &self.datacenter;
             return Err(busy::client_excess(format!("Too many requests wait for datacenter {name}; repeat it later")));
         }
         queued.all += bytes;
-        queued.by_client.insert(client, own + bytes);
+        queued.by_client.insert(client, of_client + bytes);
         self.open.fetch_add(1, Ordering::Relaxed);
         debug_assert!(queued.all <= limits::WAN_QUEUE_BYTES, "the queue of a datacenter is too long");
         expensive_check(|| {
@@ -81,8 +81,8 @@ impl Drop for QueueReservation<'_> {
             "a client frees more than it has reserved"
         );
         queued.all -= self.bytes;
-        if let Some(own) = queued.by_client.remove(&self.client).filter(|own| *own > self.bytes) {
-            queued.by_client.insert(self.client, own - self.bytes);
+        if let Some(of_client) = queued.by_client.remove(&self.client).filter(|of_client| *of_client > self.bytes) {
+            queued.by_client.insert(self.client, of_client - self.bytes);
         }
     }
 }

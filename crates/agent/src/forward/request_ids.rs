@@ -96,32 +96,34 @@ impl RequestIds {
         // Replaced before the state can forget it, even if none of its writes has reached the log.
         writer.incarnation.take_if(|incarnation| now.since(incarnation.begun) >= limits::REQUEST_MEMORY / 2);
         let new = || WriterIncarnation { id: world.entropy.uuid(), born, begun: now, last: 0, open: BTreeSet::new() };
-        let own = writer.incarnation.get_or_insert_with(new);
+        let current = writer.incarnation.get_or_insert_with(new);
         // A full state forgets early, and then refuses an old `born`. A newer one is safe while no write is open: it
         // comes with a watermark above all earlier writes.
-        if own.open.is_empty() {
-            own.born = born;
+        if current.open.is_empty() {
+            current.born = born;
         }
-        let sequence = own.last + 1;
-        let watermark = own.open.first().copied().unwrap_or(sequence);
+        let sequence = current.last + 1;
+        let watermark = current.open.first().copied().unwrap_or(sequence);
         if sequence - watermark >= limits::OPEN_REQUESTS as u64 {
             return None;
         }
-        let id = RequestId { incarnation: own.id, born: own.born, sequence, acknowledged_below: watermark };
-        debug_assert!(own.open.last().is_none_or(|last| *last < sequence), "R3: two writes have one request id");
-        debug_assert!(own.open.len() < limits::OPEN_REQUESTS, "more writes are open than the state remembers");
-        own.last = sequence;
-        own.open.insert(sequence);
+        let id = RequestId { incarnation: current.id, born: current.born, sequence, acknowledged_below: watermark };
+        debug_assert!(current.open.last().is_none_or(|last| *last < sequence), "R3: two writes have one request id");
+        debug_assert!(current.open.len() < limits::OPEN_REQUESTS, "more writes are open than the state remembers");
+        current.last = sequence;
+        current.open.insert(sequence);
         Some(OpenWrite { ids: self, id })
     }
 }
 
 impl Drop for OpenWrite<'_> {
     fn drop(&mut self) {
-        if let Some(own) = self.ids.writer().incarnation.as_mut().filter(|own| own.id == self.id.incarnation) {
-            debug_assert!(own.open.contains(&self.id.sequence), "R3: the watermark could pass an open write");
-            debug_assert_eq!(own.born, self.id.born, "R3: an incarnation was born again during a write");
-            own.open.remove(&self.id.sequence);
+        if let Some(incarnation) =
+            self.ids.writer().incarnation.as_mut().filter(|incarnation| incarnation.id == self.id.incarnation)
+        {
+            debug_assert!(incarnation.open.contains(&self.id.sequence), "R3: the watermark could pass an open write");
+            debug_assert_eq!(incarnation.born, self.id.born, "R3: an incarnation was born again during a write");
+            incarnation.open.remove(&self.id.sequence);
         }
     }
 }

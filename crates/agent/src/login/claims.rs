@@ -116,7 +116,7 @@ mod tests {
             let mut config = JwtConfig::default();
             config.list_claim_mappings.insert(name.into(), "own".into());
             let claims = mapped(&config, &[&token, &info]).ok();
-            let found = claims.map(|claims| claims.list.get("own").map(|own| own.concat()).unwrap_or_default());
+            let found = claims.map(|claims| claims.list.get("own").map(|values| values.concat()).unwrap_or_default());
             assert_eq!(found.as_deref(), expected, "{token} {info}");
             assert!(expected != Some("b") || !is_complete(&config, &token), "nobody asks UserInfo after {token}");
         }

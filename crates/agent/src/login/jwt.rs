@@ -214,7 +214,7 @@ impl JwtVerifier {
             true if !audiences.is_empty() && discovery_url.is_empty() => {
                 Err(mismatch("the JWT has an audience (aud), and the method has no BoundAudiences", claims, "aud"))
             }
-            false if !audiences.iter().any(|own| bound_audiences.iter().any(|bound| own == bound)) => {
+            false if !audiences.iter().any(|audience| bound_audiences.iter().any(|bound| audience == bound)) => {
                 Err(mismatch("aud claim does not match any bound audience", claims, "aud"))
             }
             _ => Ok(()),

@@ -64,7 +64,7 @@ impl JwtKeySet {
         let named = self.keys.iter().filter(|key| key.id.is_none() || id.is_none() || key.id.as_ref() == id);
         let (fitting, others): (Vec<&JwtPublicKey>, Vec<&JwtPublicKey>) = named
             .filter(|key| key.public.family() == algorithm.family())
-            .partition(|key| key.algorithm.is_none_or(|own| own == algorithm));
+            .partition(|key| key.algorithm.is_none_or(|declared| declared == algorithm));
         let mut validation = Validation::new(algorithm);
         (validation.validate_exp, validation.validate_nbf, validation.validate_aud) = (false, false, false);
         validation.required_spec_claims.clear();
@@ -72,7 +72,9 @@ impl JwtKeySet {
         let Some(token) = tried.find_map(|key| jsonwebtoken::decode::<Value>(jwt, &key.public, &validation).ok())
         else {
             return Err(match (fitting.len(), others.first().and_then(|key| key.algorithm)) {
-                (0, Some(own)) => format!("{NO_KEY}: it is {algorithm:?}, and the issuer's key is only for {own:?}"),
+                (0, Some(declared)) => {
+                    format!("{NO_KEY}: it is {algorithm:?}, and the issuer's key is only for {declared:?}")
+                }
                 (..=limits::JWKS_KEYS, _) => NO_KEY.into(),
                 (count, _) => {
                     format!("{NO_KEY}: {count} keys are too many to try, so the JWT must name one as its kid")

@@ -150,7 +150,7 @@ impl DatasetReplica {
             }
             probe!(complete && cursor.position.is_some(), "a complete copy replaces an earlier one");
             probe!(
-                cursor.position.is_some_and(|own| own.cluster != position.cluster),
+                cursor.position.is_some_and(|stored| stored.cluster != position.cluster),
                 "a replica follows another cluster of its source"
             );
             debug_assert!(proposed.len() < limits::REPLICA_PIPELINE, "too many batches are proposed at once");

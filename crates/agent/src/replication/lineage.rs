@@ -28,8 +28,9 @@ pub(super) fn of(
     dataset: &ReplicatedDataset,
     (datacenter, cluster): LocalCluster<'_>,
 ) -> DatasetLineage {
-    let own = || DatasetAncestor { datacenter: datacenter.into(), id: state.first_cluster().unwrap_or(cluster) };
-    state.replicas().inherited_lineage(dataset).cloned().unwrap_or_else(|| DatasetLineage(vec![own()]))
+    let local_ancestor =
+        || DatasetAncestor { datacenter: datacenter.into(), id: state.first_cluster().unwrap_or(cluster) };
+    state.replicas().inherited_lineage(dataset).cloned().unwrap_or_else(|| DatasetLineage(vec![local_ancestor()]))
 }
 
 /// This datacenter as the next owner of a copy. It is the same again after a rebuild from a backup that has the copy.
@@ -38,8 +39,8 @@ pub(super) fn successor(
     dataset: &ReplicatedDataset,
     (datacenter, cluster): LocalCluster<'_>,
 ) -> Option<DatasetAncestor> {
-    let (owner, own) = (state.replicas().lineage(dataset)?.0.last()?, state.first_cluster().unwrap_or(cluster));
-    let id = XxHash3_128::oneshot(&[owner.id.into_bytes(), own.into_bytes()].concat());
+    let (owner, local_id) = (state.replicas().lineage(dataset)?.0.last()?, state.first_cluster().unwrap_or(cluster));
+    let id = XxHash3_128::oneshot(&[owner.id.into_bytes(), local_id.into_bytes()].concat());
     Some(DatasetAncestor { datacenter: datacenter.into(), id: Uuid::from_u128(id) })
 }
 
@@ -54,9 +55,11 @@ impl SourceOffer {
     }
 
     /// Whether the source has continued these data: it has them from a backup, a recovery or a copy.
-    fn descends_from(&self, source: &ReplicaSource, DatasetLineage(own): &DatasetLineage) -> bool {
+    fn descends_from(&self, source: &ReplicaSource, DatasetLineage(ancestors): &DatasetLineage) -> bool {
         let mut theirs = self.description.lineage.0.iter().cloned().chain([self.cluster(source)]);
-        own.last().is_some_and(|own| theirs.any(|it| it.datacenter == own.datacenter && is_same_data(it.id, own.id)))
+        ancestors.last().is_some_and(|ancestors| {
+            theirs.any(|it| it.datacenter == ancestors.datacenter && is_same_data(it.id, ancestors.id))
+        })
     }
 
     /// Checks that a copy loses nothing, without `replication.overwrite`.
@@ -84,7 +87,7 @@ impl SourceOffer {
             && self.origin.is_some()
             && self.origin == state.acl_origin()
             && owner(state, dataset) != Some(local.0);
-        if position.is_some_and(|own| continues(self.position.cluster, own.cluster))
+        if position.is_some_and(|stored| continues(self.position.cluster, stored.cluster))
             || self.descends_from(source, &of(state, dataset, local))
             || has_same_tokens
             || !state.has_own(dataset)
@@ -100,8 +103,8 @@ impl SourceOffer {
                 )));
             }
             (None, _) => return state.check_replica(dataset, false),
-            (_, Some(own)) => {
-                format!("{name} is now the cluster {}, and the copy is from {}", self.position.cluster, own.cluster)
+            (_, Some(stored)) => {
+                format!("{name} is now the cluster {}, and the copy is from {}", self.position.cluster, stored.cluster)
             }
             (_, None) if self.description.is_empty => {
                 format!("{name} has none, and this datacenter has some")

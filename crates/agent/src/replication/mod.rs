@@ -228,7 +228,7 @@ impl DatasetReplica {
     async fn store_lineage(&self, offer: &SourceOffer) -> Result<()> {
         let lineage = offer.description.lineage.clone();
         let is_due = self.node.store.read_local(|state| {
-            let known = state.replicas().lineage(&self.dataset).and_then(|own| own.0.last());
+            let known = state.replicas().lineage(&self.dataset).and_then(|stored| stored.0.last());
             known != lineage.0.last()
         });
         if is_due {
@@ -302,8 +302,9 @@ impl ReplicaSupervisor {
                     wanted.entry(row.dataset.clone()).or_insert_with(|| Some(row.source.clone()));
                 }
             });
-            self.running
-                .retain(|dataset, own| wanted.get(dataset).and_then(Option::as_ref) == Some(&own.replica.source));
+            self.running.retain(|dataset, running| {
+                wanted.get(dataset).and_then(Option::as_ref) == Some(&running.replica.source)
+            });
             for (dataset, source) in wanted {
                 match source {
                     Some(source) => self.tend(dataset, source).await,
@@ -314,7 +315,7 @@ impl ReplicaSupervisor {
                 self.tokens.cancel_waits();
             }
             *hold(&self.replicas) =
-                self.running.iter().map(|(dataset, own)| (dataset.clone(), own.replica.clone())).collect();
+                self.running.iter().map(|(dataset, running)| (dataset.clone(), running.replica.clone())).collect();
             store.world().sleep(limits::REPLICA_UPKEEP).await;
         }
     }
@@ -335,8 +336,8 @@ impl ReplicaSupervisor {
             let part_size = world.entropy.portion(limits::REPLICA_PART);
             let replica =
                 Arc::new(DatasetReplica { node: node.clone(), dataset: dataset.clone(), source, monitor, part_size });
-            let own = replica.clone();
-            let confirming = CancelOnDrop(world.spawn(async move { match own.confirm_forever().await {} }));
+            let for_task = replica.clone();
+            let confirming = CancelOnDrop(world.spawn(async move { match for_task.confirm_forever().await {} }));
             RunningReplica { replica, _confirming: confirming, following: None }
         });
         let (replica, leads) = (running.replica.clone(), node.store.metrics().raft.leads);

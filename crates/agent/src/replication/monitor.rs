@@ -183,7 +183,7 @@ impl DatasetReplica {
         let offer = offer??;
         let has_it = |state: &State| {
             let row = state.replicas().get(&self.dataset);
-            row.and_then(|row| row.cursor.position).is_some_and(|own| own.includes(offer.position))
+            row.and_then(|row| row.cursor.position).is_some_and(|stored| stored.includes(offer.position))
         };
         let (world, deadline) = (store.world(), store.world().clock.now() + limits::REPLICA_BEHIND);
         while !store.read_local(has_it) {

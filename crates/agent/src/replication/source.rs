@@ -220,8 +220,9 @@ impl ReplicationSource {
 
     /// Follows the event stream, and begins with a copy whenever the history does not reach back far enough.
     async fn send_keys(&self, subscription: &SubscribeRequest, prefix: &Key, stream: &StreamSender) -> Result<()> {
-        let own = self.at(0)?.cluster;
-        let mut sent = subscription.position.filter(|position| position.cluster == own).map(|position| position.index);
+        let local_cluster = self.at(0)?.cluster;
+        let mut sent =
+            subscription.position.filter(|position| position.cluster == local_cluster).map(|position| position.index);
         let mut protected = None::<SentProtections>;
         loop {
             let state = self.newest(subscription).await?;

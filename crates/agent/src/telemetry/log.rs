@@ -92,7 +92,7 @@ pub(super) fn targets(level: Level) -> Targets {
     let targets = Targets::new().with_default(libraries).with_target("h2", Level::WARN.min(level));
     // openraft prints its own types, and takes a stop for an error. Our lines say what an operator must know.
     let raft = if level == Level::TRACE { LevelFilter::TRACE } else { LevelFilter::OFF };
-    targets.with_target("openraft", raft).with_target(OWN, level)
+    targets.with_target("openraft", raft).with_target(CRATE_PREFIX, level)
 }
 
 /// Formats log lines.
@@ -172,7 +172,7 @@ impl LogFormatter {
 
     /// The number of omitted messages of this kind before this one. `None` if this one must be omitted, too.
     fn left_out(&self, meta: &'static Metadata<'static>, sender: Option<&str>) -> Option<u64> {
-        let (sender, burst) = match (meta.target().starts_with(OWN), sender) {
+        let (sender, burst) = match (meta.target().starts_with(CRATE_PREFIX), sender) {
             // Whoever turns on debug lines wants all of them.
             _ if *meta.level() >= Level::DEBUG => return Some(0),
             (true, None) => return Some(0),
@@ -216,12 +216,12 @@ where
 }
 
 /// The names of all our crates begin with this.
-const OWN: &str = "quorate";
+const CRATE_PREFIX: &str = "quorate";
 
 /// Converts `quorate_cluster::raft::log` to `agent.raft.log`, which is the form of Consul's module names.
 fn module(target: &str) -> String {
-    let own = target.strip_prefix(OWN).and_then(|rest| Some(rest.split_once("::")?.1));
-    let path = own.unwrap_or(target).replace("::", ".");
+    let inner = target.strip_prefix(CRATE_PREFIX).and_then(|rest| Some(rest.split_once("::")?.1));
+    let path = inner.unwrap_or(target).replace("::", ".");
     let path = path.strip_prefix("cli.").unwrap_or(&path);
     if path.starts_with("agent") { path.to_owned() } else { format!("agent.{path}") }
 }

@@ -21,9 +21,9 @@ pub fn metric(problems: &Problems) -> MetricFamily {
 
 /// Compares this node's clock with the time of the cluster, which was read at most `age` ago.
 pub fn check_clock(world: &World, cluster: WallTime, age: Duration) {
-    let own = world.clock.wall();
-    let offset = Duration::from_secs(own.0.abs_diff(cluster.0).saturating_add(500) / 1000);
-    let direction = if own > cluster { "ahead of" } else { "behind" };
+    let local_time = world.clock.wall();
+    let offset = Duration::from_secs(local_time.0.abs_diff(cluster.0).saturating_add(500) / 1000);
+    let direction = if local_time > cluster { "ahead of" } else { "behind" };
     let is_wrong = offset >= limits::CLOCK_WARNING + age;
     let skew =
         is_wrong.then(|| ("clock".into(), format!("it is {} {direction} the servers", GoDuration::from(offset))));

@@ -118,10 +118,10 @@ impl Wan {
         if let Some(pool) = self.pool() {
             return Ok(pool);
         }
-        let (world, own) = (self.0.store.world(), self.0.store.identity());
+        let (world, local) = (self.0.store.world(), self.0.store.identity());
         let start = |port: u16| {
             let settings = gossip::GossipSettings { listen: (settings.listen.ip(), port).into(), ..settings.clone() };
-            Gossip::start_wan(world, own, identity, keyring.clone(), (settings, *timing), service.clone())
+            Gossip::start_wan(world, local, identity, keyring.clone(), (settings, *timing), service.clone())
         };
         let pool = match start(settings.listen.port()).await {
             Ok(pool) => pool,

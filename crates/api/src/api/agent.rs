@@ -240,6 +240,6 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 }
 
 /// A version of quorate in the form of [`CONSUL_VERSION`].
-pub fn compatible_version(own: &str) -> String {
-    format!("{}{own}", CONSUL_VERSION.trim_end_matches(env!("CARGO_PKG_VERSION")))
+pub fn compatible_version(version: &str) -> String {
+    format!("{}{version}", CONSUL_VERSION.trim_end_matches(env!("CARGO_PKG_VERSION")))
 }

@@ -70,14 +70,14 @@ pub fn check_meta_keys(meta: &BTreeMap<String, String>) -> Result<(), String> {
 /// The form that the catalog needs.
 impl From<&ServiceDefinition> for NewService {
     fn from(definition: &ServiceDefinition) -> NewService {
-        let own = definition.clone();
+        let copy = definition.clone();
         let mut new = NewService::default();
-        (new.id, new.service, new.kind) = (own.id, own.name, own.kind);
-        (new.tags, new.meta, new.weights) = (own.tags, own.meta, own.weights);
-        (new.address, new.port, new.socket_path) = (own.address, own.port, own.socket_path);
-        new.tagged_addresses = own.tagged_addresses;
-        new.enable_tag_override = own.enable_tag_override;
-        (new.proxy, new.connect, new.locality) = (own.proxy, own.connect, own.locality);
+        (new.id, new.service, new.kind) = (copy.id, copy.name, copy.kind);
+        (new.tags, new.meta, new.weights) = (copy.tags, copy.meta, copy.weights);
+        (new.address, new.port, new.socket_path) = (copy.address, copy.port, copy.socket_path);
+        new.tagged_addresses = copy.tagged_addresses;
+        new.enable_tag_override = copy.enable_tag_override;
+        (new.proxy, new.connect, new.locality) = (copy.proxy, copy.connect, copy.locality);
         new
     }
 }

@@ -120,10 +120,16 @@ pub struct Decision {
 
 /// Decides about a connection. `intentions` are those that match its destination, in any order.
 pub fn decide(intentions: &[Intention], source: &str, allows_by_default: bool) -> Decision {
-    let matching = intentions.iter().filter(|own| own.source_name == source || own.source_name == ANY);
-    let (authorized, reason) = match matching.max_by_key(|own| (own.precedence, own.action != ALLOW)) {
-        Some(own) if own.permissions.is_empty() => (own.action == ALLOW, format!("Matched L4 intention: {own}")),
-        Some(own) => (false, format!("Matched L7 intention, whose HTTP permissions nothing here can check: {own}")),
+    let matching =
+        intentions.iter().filter(|intention| intention.source_name == source || intention.source_name == ANY);
+    let (authorized, reason) = match matching.max_by_key(|intention| (intention.precedence, intention.action != ALLOW))
+    {
+        Some(intention) if intention.permissions.is_empty() => {
+            (intention.action == ALLOW, format!("Matched L4 intention: {intention}"))
+        }
+        Some(intention) => {
+            (false, format!("Matched L7 intention, whose HTTP permissions nothing here can check: {intention}"))
+        }
         None => (allows_by_default, "No intention matches, so the default policy decides".into()),
     };
     Decision { authorized, reason }
@@ -238,19 +244,19 @@ pub fn service_in(text: &str) -> Result<&str, String> {
 impl Source {
     /// The intention from this source to a destination, whose entry has these indexes.
     pub fn towards(&self, destination: &str, (create_index, modify_index): (u64, u64)) -> Intention {
-        let own = self.clone();
+        let copy = self.clone();
         Intention {
-            id: own.legacy_id,
-            description: own.description,
-            action: own.action,
-            permissions: own.permissions,
-            meta: own.legacy_meta,
-            precedence: own.precedence,
-            created_at: own.legacy_create_time,
-            updated_at: own.legacy_update_time,
+            id: copy.legacy_id,
+            description: copy.description,
+            action: copy.action,
+            permissions: copy.permissions,
+            meta: copy.legacy_meta,
+            precedence: copy.precedence,
+            created_at: copy.legacy_create_time,
+            updated_at: copy.legacy_update_time,
             create_index,
             modify_index,
-            ..Intention::new(&own.name, destination, "")
+            ..Intention::new(&copy.name, destination, "")
         }
     }
 }

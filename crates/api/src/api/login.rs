@@ -183,14 +183,14 @@ impl<T: DeserializeOwned> Extended<T> {
     /// # Errors
     /// The same.
     pub fn decode(mut document: Value, unknown: Unknown) -> Result<Self, DecodeError> {
-        let mut own = Map::new();
+        let mut extra = Map::new();
         if let Value::Object(fields) = &mut document {
             let is_own = |name: &str| same_name(name, "AuthMethod") || same_name(name, "TemplatedPolicies");
-            (own, *fields) = std::mem::take(fields).into_iter().partition(|(name, _)| is_own(name));
+            (extra, *fields) = std::mem::take(fields).into_iter().partition(|(name, _)| is_own(name));
         }
         Ok(Extended {
             base: decode::from_value(document, unknown)?,
-            extension: decode::from_value(own.into(), unknown)?,
+            extension: decode::from_value(extra.into(), unknown)?,
         })
     }
 }

@@ -84,9 +84,9 @@ impl Registration {
         if let Some(sidecar) = field(&mut value, "Connect").and_then(|connect| field(connect, "SidecarService")) {
             add_warning_weight(sidecar);
         }
-        let mut own = Vec::new();
-        let read = Registration::read_with(value, Some(&mut own))?;
-        warnings.extend(own.iter().map(|reason| format!("service {:?}: {reason}", read.service.own_id())));
+        let mut sidecar_warnings = Vec::new();
+        let read = Registration::read_with(value, Some(&mut sidecar_warnings))?;
+        warnings.extend(sidecar_warnings.iter().map(|reason| format!("service {:?}: {reason}", read.service.own_id())));
         Ok(read)
     }
 
@@ -98,7 +98,7 @@ impl Registration {
 
 fn field<'a>(object: &'a mut Value, name: &str) -> Option<&'a mut Value> {
     // HCL that was converted to JSON has each block in a list.
-    let (_, value) = object.as_object_mut()?.iter_mut().find(|(own, _)| same_name(own, name))?;
+    let (_, value) = object.as_object_mut()?.iter_mut().find(|(key, _)| same_name(key, name))?;
     if let Some([block @ Value::Object(_)]) =
         value.as_array_mut().map(Vec::as_mut_slice).filter(|_| name != "Upstreams")
     {
@@ -114,8 +114,9 @@ fn definition(mut value: Value, mut warnings: Option<&mut Vec<String>>) -> Resul
     }
     let passing = field(&mut value, "Weights").and_then(|weights| field(weights, "Passing"));
     let names_passing = passing.is_some_and(|weight| !weight.is_null());
-    let mut own: ServiceDefinition = decode::from_value(value, Unknown::Refused).map_err(|error| error.to_string())?;
-    let mut meta = own.meta.clone();
+    let mut parsed: ServiceDefinition =
+        decode::from_value(value, Unknown::Refused).map_err(|error| error.to_string())?;
+    let mut meta = parsed.meta.clone();
     if let Some(warnings) = &mut warnings
         && meta.remove("").is_some()
     {
@@ -123,15 +124,15 @@ fn definition(mut value: Value, mut warnings: Option<&mut Vec<String>>) -> Resul
     }
     check_meta_keys(&meta)?;
     // Programs in Go send two zeros if there are no weights.
-    if own.weights.passing == 0 && own.weights.warning > 0 {
+    if parsed.weights.passing == 0 && parsed.weights.warning > 0 {
         if names_passing {
             const CURE: &str = "to take the service out of use, start its maintenance";
             let warnings = warnings.ok_or_else(|| format!("Weights.Passing must be above 0: {CURE}"))?;
             warnings.push(format!("the passing weight 0 counts as 1: {CURE}"));
         }
-        own.weights.passing = 1;
+        parsed.weights.passing = 1;
     }
-    Ok(own)
+    Ok(parsed)
 }
 
 fn sidecar_of(
@@ -139,30 +140,30 @@ fn sidecar_of(
     written: Value,
     warnings: Option<&mut Vec<String>>,
 ) -> Result<ServiceDefinition, String> {
-    let mut own = definition(written, warnings)?;
+    let mut sidecar = definition(written, warnings)?;
     if !service.kind.is_empty() || service.connect.native {
         return Err("a proxy or a native service has no sidecar".into());
     }
     let id = format!("{}{SUFFIX}", service.own_id());
-    if !own.id.is_empty() && own.id != id {
+    if !sidecar.id.is_empty() && sidecar.id != id {
         return Err(format!("its ID is always {id:?}: leave it out"));
     }
-    if !["", PROXY].contains(&&*own.kind) {
+    if !["", PROXY].contains(&&*sidecar.kind) {
         return Err(format!("its Kind is always {PROXY:?}: leave it out"));
     }
-    (own.id, own.kind) = (id, PROXY.into());
-    fn inherit<T: Default + PartialEq + Clone>(own: &mut T, default: &T) {
-        if *own == T::default() {
-            own.clone_from(default);
+    (sidecar.id, sidecar.kind) = (id, PROXY.into());
+    fn inherit<T: Default + PartialEq + Clone>(sidecar: &mut T, default: &T) {
+        if *sidecar == T::default() {
+            sidecar.clone_from(default);
         }
     }
-    inherit(&mut own.name, &format!("{}{SUFFIX}", service.name));
-    inherit(&mut own.address, &service.address);
-    inherit(&mut own.tags, &service.tags);
-    inherit(&mut own.meta, &service.meta);
-    inherit(&mut own.token, &service.token);
-    inherit(&mut own.locality, &service.locality);
-    let proxy = &mut own.proxy;
+    inherit(&mut sidecar.name, &format!("{}{SUFFIX}", service.name));
+    inherit(&mut sidecar.address, &service.address);
+    inherit(&mut sidecar.tags, &service.tags);
+    inherit(&mut sidecar.meta, &service.meta);
+    inherit(&mut sidecar.token, &service.token);
+    inherit(&mut sidecar.locality, &service.locality);
+    let proxy = &mut sidecar.proxy;
     inherit(&mut proxy.destination_service_name, &service.name);
     inherit(&mut proxy.destination_service_id, &service.own_id().into());
     if proxy.local_service_address.is_empty() && proxy.local_service_port == 0 {
@@ -172,10 +173,11 @@ fn sidecar_of(
         inherit(&mut proxy.local_service_address, &LOOPBACK.into());
         inherit(&mut proxy.local_service_port, &service.port);
     }
-    own.connect.is_sidecar = true;
-    own.connect.wants_checks = own.checks.is_empty() && own.check.as_ref().is_none_or(CheckDefinition::is_empty);
-    own.check_proxy()?;
-    Ok(own)
+    sidecar.connect.is_sidecar = true;
+    sidecar.connect.wants_checks =
+        sidecar.checks.is_empty() && sidecar.check.as_ref().is_none_or(CheckDefinition::is_empty);
+    sidecar.check_proxy()?;
+    Ok(sidecar)
 }
 
 /// A whole number in the `Config` of a proxy. Consul stores 1000 there as 1000.0, and templates write "1000".
@@ -287,16 +289,16 @@ mod tests {
     fn a_sidecar_inherits_from_its_service() {
         let text = r#"name = "web" id = "w1" port = 80 tags = ["v1"] token = "t" address = "fd00::1"
             connect { sidecar_service { proxy { upstreams { destination_name = "db" local_bind_port = 9191 } } } }"#;
-        let mut own = read(text).unwrap().sidecar.unwrap();
+        let mut sidecar = read(text).unwrap().sidecar.unwrap();
         assert_eq!(
-            (&*own.id, &*own.name, &*own.token, own.tags.len()),
+            (&*sidecar.id, &*sidecar.name, &*sidecar.token, sidecar.tags.len()),
             ("w1-sidecar-proxy", "web-sidecar-proxy", "t", 1)
         );
-        assert_eq!((own.proxy.local_service_port, &*own.proxy.destination_service_id), (80, "w1"));
-        assert_eq!(own.proxy.checked_upstreams().unwrap()[0].1.local_address(), "127.0.0.1:9191");
-        own.port = 21000;
-        own.add_sidecar_checks();
-        assert_eq!((&*own.checks[0].tcp, &*own.checks[1].alias_service), ("[fd00::1]:21000", "w1"));
+        assert_eq!((sidecar.proxy.local_service_port, &*sidecar.proxy.destination_service_id), (80, "w1"));
+        assert_eq!(sidecar.proxy.checked_upstreams().unwrap()[0].1.local_address(), "127.0.0.1:9191");
+        sidecar.port = 21000;
+        sidecar.add_sidecar_checks();
+        assert_eq!((&*sidecar.checks[0].tcp, &*sidecar.checks[1].alias_service), ("[fd00::1]:21000", "w1"));
         assert_eq!(read(r#"{"Name": "web", "Connect": {"SidecarService": null}}"#).unwrap().sidecar, None);
     }
 

@@ -120,7 +120,7 @@ fn equal<T: PartialEq + Send + Sync + 'static>(
     let (negated, value) = (condition.negated, &condition.value);
     let wrong = || FilterSyntaxError { at: value.at, said: format!("expected {kind}") };
     let value = read(&value.text).ok_or_else(wrong)?;
-    Ok(Box::new(move |own| (*own == value) != negated))
+    Ok(Box::new(move |actual| (*actual == value) != negated))
 }
 
 impl Filterable for bool {
@@ -188,14 +188,14 @@ impl Filterable for Value {
             _ => String::test(&[], &FieldMatch { negated: false, ..condition.clone() })?,
         };
         let holds = move |value: &Value| match (value, relation) {
-            (Value::String(own), _) => text(own),
+            (Value::String(actual), _) => text(actual),
             (Value::Null, MatchOperator::Equal) => wanted.is_empty() || parse_bool(&wanted) == Some(false),
             (Value::Null, _) => text(&String::new()),
-            (Value::Bool(own), MatchOperator::Equal) => parse_bool(&wanted) == Some(*own),
-            (Value::Number(own), MatchOperator::Equal) => wanted.parse().ok() == own.as_f64(),
+            (Value::Bool(actual), MatchOperator::Equal) => parse_bool(&wanted) == Some(*actual),
+            (Value::Number(actual), MatchOperator::Equal) => wanted.parse().ok() == actual.as_f64(),
             (Value::Array(list), MatchOperator::Empty) => list.is_empty(),
             (Value::Array(list), MatchOperator::Contains) => {
-                steps::spend(list.len()) && list.iter().any(|own| *own == wanted)
+                steps::spend(list.len()) && list.iter().any(|actual| *actual == wanted)
             }
             (Value::Object(map), MatchOperator::Empty) => map.is_empty(),
             (Value::Object(map), MatchOperator::Contains) => map.contains_key(&wanted),

@@ -622,11 +622,12 @@ impl BudgetLedger {
 
     fn may_overdraw(&self, account: &BudgetAccount, resource: BudgetResource, amount: usize) -> bool {
         let overdrawn = &self.overdrawn[usize::from(account.is_anonymous())];
-        let (all, own) = (overdrawn.values().sum::<usize>(), overdrawn.get(&account.client).copied().unwrap_or(0));
+        let (all, of_client) =
+            (overdrawn.values().sum::<usize>(), overdrawn.get(&account.client).copied().unwrap_or(0));
         // One amount of any size passes, so that all data can be read in one response. With a token, also beside a
         // client that never reads its own.
-        (own == 0 && overdrawn.len() <= usize::from(!account.is_anonymous()))
-            || (all + amount <= account.capacity(resource) / 2 && own + amount <= account.capacity(resource) / 4)
+        (of_client == 0 && overdrawn.len() <= usize::from(!account.is_anonymous()))
+            || (all + amount <= account.capacity(resource) / 2 && of_client + amount <= account.capacity(resource) / 4)
     }
 
     /// Adds an amount to all sums, or takes it off.

@@ -72,8 +72,8 @@ impl SwimCore {
     }
 
     fn raise_generation(&mut self, above: u64, output: &mut SwimOutput) {
-        let own = self.swim.identity().clone();
-        let info = MemberInfo { generation: own.generation.max(above) + 1, ..own };
+        let local = self.swim.identity().clone();
+        let info = MemberInfo { generation: local.generation.max(above) + 1, ..local };
         if let Err(error) = self.swim.change_identity(info, output) {
             tracing::debug!(%error, "cannot announce a new card");
         }
@@ -82,14 +82,14 @@ impl SwimCore {
 
 impl GossipInner {
     pub(super) async fn handle_probe(&self, ProbeRequest { sender, challenger }: ProbeRequest) -> Claim {
-        let own = self.core().claim();
-        if sender.info.id == own.info.id && sender.info.run_id != own.info.run_id {
-            self.settle(&own, &sender).await;
+        let local = self.core().claim();
+        if sender.info.id == local.info.id && sender.info.run_id != local.info.run_id {
+            self.settle(&local, &sender).await;
         }
-        if let Some(twin) = challenger.filter(|twin| twin.id == own.info.id) {
+        if let Some(twin) = challenger.filter(|twin| twin.id == local.info.id) {
             self.update(|core, _, _| core.check_twin(twin)).await;
         }
-        own
+        local
     }
 
     /// Refuses a peer whose id belongs to another live host.
@@ -172,11 +172,11 @@ impl GossipInner {
     }
 
     /// Both hosts call this with the same two claims.
-    async fn settle(&self, own: &Claim, other: &Claim) {
-        let first = own.beats(other);
+    async fn settle(&self, local: &Claim, other: &Claim) {
+        let first = local.beats(other);
         match first {
-            true => self.report(&own.info, &other.info),
-            false => self.report(&other.info, &own.info),
+            true => self.report(&local.info, &other.info),
+            false => self.report(&other.info, &local.info),
         }
         self.update(|core, _, output| {
             if first && matches!(other.rank, ClaimRank::Joined(_)) {

@@ -67,9 +67,11 @@ impl DatacenterDirectory {
     }
 
     /// Follows a change of the members.
-    pub(super) fn regroup(&self, members: &[GossipMember], own: &str, identity: &rpc::RpcIdentity) {
+    pub(super) fn regroup(&self, members: &[GossipMember], local_datacenter: &str, identity: &rpc::RpcIdentity) {
         let mut groups: BTreeMap<&str, Vec<GossipMember>> = BTreeMap::new();
-        for member in members.iter().filter(|member| member.datacenter != own && member.life != MemberStatus::Left) {
+        for member in
+            members.iter().filter(|member| member.datacenter != local_datacenter && member.life != MemberStatus::Left)
+        {
             let server = GossipMember { server_port: Some(member.address.port()), ..member.clone() };
             groups.entry(&member.datacenter).or_default().push(server);
         }
@@ -125,7 +127,7 @@ impl DatacenterDirectory {
             let accepted = if has_roll && live.len() == 1 { live.first().copied() } else { None };
             let Some(chosen) = accepted.or(choose(current, &present)) else { continue };
             let stays = |id: &Uuid| {
-                cluster(id).map_or(current == Some(chosen) && entry.chosen.contains(id), |own| own == chosen)
+                cluster(id).map_or(current == Some(chosen) && entry.chosen.contains(id), |previous| previous == chosen)
             };
             entry.chosen = servers.iter().map(|server| server.id).filter(stays).collect();
             if entry.identity.cluster() != Some(chosen) {

@@ -147,11 +147,11 @@ impl SwimCore {
         now: Instant,
         output: &mut SwimOutput,
     ) -> Option<SwimMember> {
-        let (info, own) = (update.id(), self.swim.identity());
-        if info == own {
+        let (info, local) = (update.id(), self.swim.identity());
+        if info == local {
             return Some(update);
         }
-        if info.id == own.id {
+        if info.id == local.id {
             // foca would declare the other info down, which may belong to a live host.
             if self.is_twin(&update) {
                 self.check_twin(info.clone());
@@ -377,8 +377,8 @@ impl SwimCore {
 
     /// Whether this is a live member with the id of this node at another address.
     pub(super) fn is_twin(&self, member: &SwimMember) -> bool {
-        let own = self.swim.identity();
-        member.id().id == own.id && member.id().address != own.address && swim::lives(member)
+        let local = self.swim.identity();
+        member.id().id == local.id && member.id().address != local.address && swim::lives(member)
     }
 
     /// Asks for an exchange with this node.

@@ -103,14 +103,14 @@ impl Gossip {
 
     async fn collect_reports(&self, only_servers: bool, with_details: bool) -> Diagnosis {
         let inner = &self.inner;
-        let own = inner.core().swim.identity().clone();
+        let local = inner.core().swim.identity().clone();
         let mut members = expected(&self.members());
-        members.retain(|member| member.id != own.id && (member.server_port.is_some() || !only_servers));
+        members.retain(|member| member.id != local.id && (member.server_port.is_some() || !only_servers));
         let deadline = inner.world.clock.now() + limits::DIAGNOSIS_TIMEOUT;
         let requests =
             Vec::from_iter(members.into_iter().map(|member| request(inner.clone(), member, with_details, deadline)));
         let mut responses = stream::iter(requests).buffer_unordered(limits::DIAGNOSIS_CALLS);
-        let mut all = inner.own_report(&own.name, with_details);
+        let mut all = inner.own_report(&local.name, with_details);
         while let Some((member, response)) = responses.next().await {
             all.nodes += usize::from(response.is_ok());
             let problems = match response {
@@ -118,7 +118,7 @@ impl Gossip {
                     all.details.extend(report.details);
                     report.problems
                 }
-                Err((kind, cause)) => vec![describe(&inner.world, &own.name, kind, member, cause)],
+                Err((kind, cause)) => vec![describe(&inner.world, &local.name, kind, member, cause)],
             };
             for problem in problems {
                 // An omitted problem makes the cluster count as unhealthy, so notes leave room for what lasts.

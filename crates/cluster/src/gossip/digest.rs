@@ -56,11 +56,12 @@ impl GossipInner {
         // Only the handshake of an exchange proves to which cluster a server belongs.
         let is_unverified = member.server_port.is_some() && !self.core().servers.verified.contains(&member.id);
         let mut responses = self.comparisons.received.subscribe();
-        let Some(own) = (if is_unverified { None } else { self.send_digest(member.address, false).await }) else {
+        let Some(local_digest) = (if is_unverified { None } else { self.send_digest(member.address, false).await })
+        else {
             return false;
         };
         let has_responded = self.world.timeout(limits::ROUND_TRIP_WAIT, responses.changed()).await.is_some();
-        let agrees = has_responded && *responses.borrow() == Some((member.address, own));
+        let agrees = has_responded && *responses.borrow() == Some((member.address, local_digest));
         probe!(agrees, "equal digests save an exchange of members");
         agrees
     }

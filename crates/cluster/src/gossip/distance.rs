@@ -57,12 +57,12 @@ impl LocalCoordinate {
 
     /// The coordinate. `None` before the first measurement, unless the server is alone.
     pub(super) fn known(&self) -> Option<Coordinate> {
-        (self.learned > 0 || self.is_alone).then(|| self.vivaldi.own())
+        (self.learned > 0 || self.is_alone).then(|| self.vivaldi.coordinate())
     }
 
     /// Learns from a round trip. A new node measures often, but only while its coordinate predicts badly.
     fn learn(&mut self, other: &Coordinate, took: Duration) {
-        let error = (self.vivaldi.own().round_trip(other) - took.as_secs_f64()).abs();
+        let error = (self.vivaldi.coordinate().round_trip(other) - took.as_secs_f64()).abs();
         let is_predicted = error <= (took / 4).max(limits::ROUND_TRIP_NOISE).as_secs_f64();
         self.vivaldi.learn(other, took);
         self.learned += 1;
@@ -80,11 +80,11 @@ pub(super) async fn measure(inner: Opaque<GossipInner>) {
         // Nodes that started together should not measure at the same moment.
         let jitter = Duration::from_nanos(inner.world.entropy.below(pause.as_nanos() as u64 / 4));
         inner.world.sleep(pause - jitter).await;
-        let (own, members) = (inner.id(), inner.members.borrow().clone());
-        inner.local_coordinate().is_alone = inner.server && members.iter().all(|one| one.id == own);
+        let (local_id, members) = (inner.id(), inner.members.borrow().clone());
+        inner.local_coordinate().is_alone = inner.server && members.iter().all(|one| one.id == local_id);
         let others: Vec<SocketAddr> = members
             .iter()
-            .filter(|one| one.life == MemberStatus::Alive && one.id != own)
+            .filter(|one| one.life == MemberStatus::Alive && one.id != local_id)
             .map(|one| one.address)
             .collect();
         let Some(other) = others.get(inner.world.entropy.below(others.len() as u64) as usize) else { continue };
@@ -107,7 +107,7 @@ impl GossipInner {
         let at = {
             let mut local = self.local_coordinate();
             local.open = Some((number, sender));
-            local.vivaldi.own()
+            local.vivaldi.coordinate()
         };
         let asked = self.world.clock.now();
         let run_id = swim::run_id(&self.core().swim, other)?;
@@ -131,7 +131,7 @@ impl GossipInner {
                 let _ = waiting.send((now, at));
             }
         } else if self.settings.coordinates {
-            let at = self.local_coordinate().vivaldi.own();
+            let at = self.local_coordinate().vivaldi.coordinate();
             self.say(&PingMessage { is_response: true, number, at, run_id: self.run_id() }, from, run_id).await;
         }
     }

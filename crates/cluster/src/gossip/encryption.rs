@@ -43,7 +43,7 @@ impl GossipCiphers {
 
 /// Encrypts the datagrams of this node, and decrypts those of others.
 pub struct Encryption {
-    own: DatagramSenderId,
+    sender: DatagramSenderId,
     sent: u64,
     /// Only a datagram that decrypts adds a sender, so forged ones cannot evict the replay window of a member.
     heard: LruCache<DatagramSenderId, ReplayWindow>,
@@ -75,9 +75,9 @@ impl ReplayWindow {
 impl Encryption {
     /// Draws the id of this node as a sender.
     pub fn new(entropy: &dyn Entropy) -> Encryption {
-        let mut own = DatagramSenderId::default();
-        entropy.fill(&mut own);
-        Encryption { own, sent: 0, heard: LruCache::counting(limits::MAX_MEMBERS) }
+        let mut sender = DatagramSenderId::default();
+        entropy.fill(&mut sender);
+        Encryption { sender, sent: 0, heard: LruCache::counting(limits::MAX_MEMBERS) }
     }
 
     /// Encrypts a datagram for the node with this `run_id`.
@@ -85,7 +85,7 @@ impl Encryption {
         let Some(cipher) = keys.ciphers.first().filter(|_| !keys.connects_plain) else { return message.into() };
         self.sent += 1;
         let mut nonce = [0; NONCE];
-        nonce[..16].copy_from_slice(&self.own);
+        nonce[..16].copy_from_slice(&self.sender);
         nonce[16..].copy_from_slice(&self.sent.to_be_bytes());
         let payload = Payload { msg: message, aad: &run_id.to_be_bytes() };
         let encrypted =
@@ -130,17 +130,17 @@ mod tests {
 
     #[test]
     fn only_who_has_the_key_reads_and_writes() {
-        let (own, other, none) = (keys(&[b"a key"]), keys(&[b"another"]), keys(&[]));
+        let (key, other, none) = (keys(&[b"a key"]), keys(&[b"another"]), keys(&[]));
         let (mut from, mut to) = (Encryption::new(&RealEntropy), Encryption::new(&RealEntropy));
-        let encrypted = from.encrypt(&own, 7, b"hello");
+        let encrypted = from.encrypt(&key, 7, b"hello");
         assert_eq!((encrypted.len(), to.decrypt(&other, 7, &encrypted)), (5 + ENCRYPTION_OVERHEAD, None));
-        assert_eq!((to.decrypt(&own, 7, b"hello"), to.decrypt(&own, 7, b"")), (None, None));
+        assert_eq!((to.decrypt(&key, 7, b"hello"), to.decrypt(&key, 7, b"")), (None, None));
         for at in 0..encrypted.len() {
             let mut changed = encrypted.clone();
             changed[at] ^= 1;
-            assert_eq!(to.decrypt(&own, 7, &changed), None, "byte {at}");
+            assert_eq!(to.decrypt(&key, 7, &changed), None, "byte {at}");
         }
-        assert_eq!(to.decrypt(&own, 7, &encrypted).as_deref(), Some(&b"hello"[..]));
+        assert_eq!(to.decrypt(&key, 7, &encrypted).as_deref(), Some(&b"hello"[..]));
         let plain = from.encrypt(&none, 7, b"hello");
         assert_eq!((&plain[..], to.decrypt(&none, 7, &plain).as_deref()), (&b"hello"[..], Some(&b"hello"[..])));
     }

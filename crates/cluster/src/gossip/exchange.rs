@@ -229,9 +229,10 @@ impl GossipInner {
 
     /// Reads what the node at an address knows, as a node of `cluster`. Neither node learns anything by it.
     pub(super) async fn peek(&self, at: SocketAddr, cluster: Option<Uuid>) -> Result<PushPullMessage, RpcError> {
-        let own = self.core().swim.identity().clone();
+        let local = self.core().swim.identity().clone();
         let (members, events, departed) = Default::default();
-        let request = PushPullMessage { own, cluster: None, members, events, keys: None, departed, is_declared: false };
+        let request =
+            PushPullMessage { own: local, cluster: None, members, events, keys: None, departed, is_declared: false };
         let client = RpcClient::new(&self.world, &self.identity.in_cluster(cluster), at, None);
         let response = client.call(self.area.number(EXCHANGE), write(&request), limits::EXCHANGE_WAIT).await?;
         PushPullMessage::decode(&response).map_err(RpcError::Remote)

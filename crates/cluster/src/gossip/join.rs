@@ -160,8 +160,8 @@ async fn search(inner: &GossipInner, known: &[SocketAddr]) {
 
 /// Whether no other datacenter is known, or no server of one is alive. Servers that have left count, too: an operator
 /// makes lost servers leave before the datacenter is rebuilt.
-fn lacks_datacenter(members: &[GossipMember], own: &str) -> bool {
-    let others = || members.iter().filter(|one| one.datacenter != own);
+fn lacks_datacenter(members: &[GossipMember], local_datacenter: &str) -> bool {
+    let others = || members.iter().filter(|one| one.datacenter != local_datacenter);
     let alive: BTreeSet<&str> =
         others().filter(|one| one.life == MemberStatus::Alive).map(|one| &*one.datacenter).collect();
     alive.is_empty() || others().any(|one| !alive.contains(&*one.datacenter))
@@ -212,8 +212,8 @@ impl GossipInner {
         let members = self.members.borrow().clone();
         let core = self.core();
         if self.area.is_wan() {
-            let own = core.swim.identity();
-            return own.gone == LeaveStatus::No && lacks_datacenter(&members, &own.datacenter);
+            let local = core.swim.identity();
+            return local.gone == LeaveStatus::No && lacks_datacenter(&members, &local.datacenter);
         }
         let only = self.server && core.servers.addresses().is_empty() && core.swim.num_members() > 0;
         core.servers.verified.is_empty() && !only && core.swim.identity().gone == LeaveStatus::No

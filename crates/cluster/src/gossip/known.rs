@@ -130,10 +130,10 @@ pub(super) async fn persist(inner: Opaque<GossipInner>) {
     while members.changed().await.is_ok() {
         store_cluster(&inner, &mut cluster).await;
         inner.world.sleep(limits::KNOWN_PAUSE).await;
-        let (own, known) = (inner.id(), members.borrow_and_update().clone());
+        let (local_id, known) = (inner.id(), members.borrow_and_update().clone());
         // The agent may have followed another cluster during the pause.
         store_cluster(&inner, &mut cluster).await;
-        let text = match lines(&known, own) {
+        let text = match lines(&known, local_id) {
             text if text == persisted && !text.is_empty() => continue,
             text if !text.is_empty() => text,
             // Without any live member, the old addresses are more useful than none.
@@ -168,9 +168,9 @@ async fn without_departed(inner: &GossipInner, members: &[GossipMember]) -> Opti
 
 /// The addresses to store, or nothing if no other member is alive. Servers come first, because they are replaced less
 /// often. Failed ones stay: they may come back, or this node may be the one that is cut off.
-fn lines(members: &[GossipMember], own: Uuid) -> String {
+fn lines(members: &[GossipMember], local_id: Uuid) -> String {
     let mut others: Vec<&GossipMember> =
-        members.iter().filter(|one| one.id != own && one.life == MemberStatus::Alive).collect();
+        members.iter().filter(|one| one.id != local_id && one.life == MemberStatus::Alive).collect();
     if !others.is_empty() {
         let failed = members.iter().filter(|one| one.server_port.is_some() && one.life == MemberStatus::Failed);
         others.extend(failed.take(limits::JOINED_AT_ONCE / 2));
@@ -204,14 +204,14 @@ mod tests {
 
     #[test]
     fn a_node_that_is_being_cut_off_keeps_all_servers() {
-        let own = Uuid::from_u128(9);
+        let local_id = Uuid::from_u128(9);
         let mut members = vec![
             member(9, false, MemberStatus::Alive),
             member(1, true, MemberStatus::Failed),
             member(2, true, MemberStatus::Left),
         ];
-        assert_eq!(lines(&members, own), "");
+        assert_eq!(lines(&members, local_id), "");
         members.extend([member(3, true, MemberStatus::Alive), member(4, false, MemberStatus::Failed)]);
-        assert_eq!(lines(&members, own), "10.0.0.1:1\n10.0.0.3:1\n");
+        assert_eq!(lines(&members, local_id), "10.0.0.1:1\n10.0.0.3:1\n");
     }
 }

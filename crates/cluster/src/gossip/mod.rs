@@ -296,18 +296,18 @@ impl Gossip {
     /// [`Error::Operator`] if the port cannot be used.
     pub async fn start(
         world: &World,
-        own: &LocalNodeInfo,
+        local: &LocalNodeInfo,
         identity: &rpc::RpcIdentity,
         keyring: GossipKeyring,
         settings: GossipSettings,
     ) -> Result<Gossip> {
-        Gossip::start_with(world, own, identity, keyring, settings, GossipLan::default()).await
+        Gossip::start_with(world, local, identity, keyring, settings, GossipLan::default()).await
     }
 
     /// [`Gossip::start`] with the timing of `gossip_lan`.
     pub fn start_with<'a>(
         world: &'a World,
-        own: &'a LocalNodeInfo,
+        local: &'a LocalNodeInfo,
         identity: &'a rpc::RpcIdentity,
         keyring: GossipKeyring,
         settings: GossipSettings,
@@ -315,30 +315,30 @@ impl Gossip {
     ) -> BoxFuture<'a, Result<Gossip>> {
         let gossip_identity = rpc::RpcIdentity { authenticator: keyring.authenticator(), ..identity.clone() };
         let identities = (gossip_identity.with_admission(identity.admission()), identity.clone());
-        Box::pin(Self::launch(world, GossipPool::Lan, own, identities, keyring, settings, timing))
+        Box::pin(Self::launch(world, GossipPool::Lan, local, identities, keyring, settings, timing))
     }
 
     /// Starts this server as a member of the WAN pool, under the name `NODE.DATACENTER`. The authenticator of
     /// `identity` protects its port, and `service` responds to what other servers send there besides gossip.
     pub fn start_wan<'a>(
         world: &'a World,
-        own: &LocalNodeInfo,
+        local: &LocalNodeInfo,
         identity: &rpc::RpcIdentity,
         keyring: GossipKeyring,
         (settings, timing): (GossipSettings, GossipLan),
         service: Arc<dyn rpc::RpcService>,
     ) -> BoxFuture<'a, Result<Gossip>> {
-        let own = LocalNodeInfo { name: format!("{}.{}", own.name, own.datacenter), ..own.clone() };
+        let local = LocalNodeInfo { name: format!("{}.{}", local.name, local.datacenter), ..local.clone() };
         let identity = identity.clone().with_admission(rpc::PeerAdmission::ALL);
         let (area, identities) =
             (GossipPool::Wan { service, directory: Default::default() }, (identity.clone(), identity));
-        Box::pin(async move { Self::launch(world, area, &own, identities, keyring, settings, timing).await })
+        Box::pin(async move { Self::launch(world, area, &local, identities, keyring, settings, timing).await })
     }
 
     async fn launch(
         world: &World,
         area: GossipPool,
-        own: &LocalNodeInfo,
+        local: &LocalNodeInfo,
         (identity, rpc_identity): (rpc::RpcIdentity, rpc::RpcIdentity),
         keyring: GossipKeyring,
         settings: GossipSettings,
@@ -347,18 +347,18 @@ impl Gossip {
         identity.authenticator.share_node_with(&rpc_identity.authenticator);
         let handle = Arc::new(OnceLock::new());
         let (server, socket) = listen(world, settings.listen, &area, &identity, &handle).await?;
-        let last_cluster = if own.server { None } else { known::load_cluster(world, &settings).await };
+        let last_cluster = if local.server { None } else { known::load_cluster(world, &settings).await };
         let run_id = world.entropy.u64();
         let info = MemberInfo {
-            id: own.id,
+            id: local.id,
             // Higher than before a restart, unless the clock was set back. Then the first exchange corrects it.
             generation: world.clock.wall().0,
             address: SocketAddr::new(settings.advertise, server.addr.port()),
-            server_port: own.server.then_some(own.server_port),
+            server_port: local.server.then_some(local.server_port),
             gone: LeaveStatus::No,
-            name: own.name.clone(),
-            datacenter: own.datacenter.clone(),
-            version: own.version.into(),
+            name: local.name.clone(),
+            datacenter: local.datacenter.clone(),
+            version: local.version.into(),
             run_id,
         };
         let heard = ReceivedUserEvents::default();
@@ -371,7 +371,7 @@ impl Gossip {
             area,
             identity,
             rpc_identity,
-            server: own.server,
+            server: local.server,
             last_cluster,
             keyring,
             encryption: Mutex::new(Encryption::new(&*world.entropy)),
@@ -693,8 +693,9 @@ impl GossipInner {
     /// Whether this address is this node's own, for gossip or for servers.
     fn is_own(&self, address: SocketAddr) -> bool {
         let core = self.core();
-        let own = core.swim.identity();
-        own.address == address || (own.address.ip(), own.server_port) == (address.ip(), Some(address.port()))
+        let identity = core.swim.identity();
+        identity.address == address
+            || (identity.address.ip(), identity.server_port) == (address.ip(), Some(address.port()))
     }
 
     fn id(&self) -> Uuid {

@@ -150,7 +150,7 @@ impl MergeableKeyring {
     /// Whether it has only the first key of a configuration, and that is not this one.
     pub(super) fn has_only_another(&self, key: &[u8]) -> bool {
         let mut first = MergeableKeyring::default();
-        self.keys().first().is_some_and(|own| *own != key && first.configure(own) && first == *self)
+        self.keys().first().is_some_and(|primary| *primary != key && first.configure(primary) && first == *self)
     }
 
     /// Marks an unknown key as removed before all changes. So the mark yields to any node that has the key.

@@ -84,9 +84,10 @@ pub(super) async fn mend(inner: Opaque<GossipInner>) {
         let period = backoff.advance();
         let jitter = Duration::from_nanos(inner.world.entropy.below(period.as_nanos() as u64 / 2));
         inner.world.sleep(period - jitter).await;
-        let (own, members) = (inner.id(), inner.members.borrow().clone());
+        let (local_id, members) = (inner.id(), inner.members.borrow().clone());
         for life in [MemberStatus::Alive, MemberStatus::Failed] {
-            let others: Vec<&GossipMember> = members.iter().filter(|one| one.life == life && one.id != own).collect();
+            let others: Vec<&GossipMember> =
+                members.iter().filter(|one| one.life == life && one.id != local_id).collect();
             let chosen = others.get(inner.world.entropy.below(others.len() as u64) as usize);
             if let Some(member) = chosen
                 && !(life == MemberStatus::Alive && inner.agrees_with(member).await)

@@ -34,9 +34,9 @@ pub(super) struct RememberedServers {
 }
 
 impl RememberedServers {
-    pub(super) fn note(&mut self, members: &[GossipMember], own: Uuid) {
+    pub(super) fn note(&mut self, members: &[GossipMember], local_id: Uuid) {
         let servers: Vec<&GossipMember> =
-            members.iter().filter(|one| one.server_port.is_some() && one.id != own).collect();
+            members.iter().filter(|one| one.server_port.is_some() && one.id != local_id).collect();
         self.verified.retain(|id| servers.iter().any(|server| server.id == *id && server.life == MemberStatus::Alive));
         self.recent.retain(|(at, _)| !servers.iter().any(|one| one.address == *at && one.life != MemberStatus::Failed));
         for server in servers.iter().filter(|server| server.life == MemberStatus::Alive) {
@@ -122,17 +122,17 @@ impl GossipInner {
 
     /// The same, if it is not this one.
     fn enrolled_in_other_cluster(&self, cluster: Uuid) -> Option<Uuid> {
-        self.enrolled_cluster().filter(|own| *own != cluster)
+        self.enrolled_cluster().filter(|enrolled| *enrolled != cluster)
     }
 
     /// Refuses a cluster with these members, unless this agent has enrolled there or has no roll.
     pub(super) fn require_enrollment(&self, cluster: Uuid, members: &[SwimMember]) -> Result<()> {
-        let Some(own) = self.enrolled_in_other_cluster(cluster) else { return Ok(()) };
-        if is_related(cluster, own) {
+        let Some(enrolled) = self.enrolled_in_other_cluster(cluster) else { return Ok(()) };
+        if is_related(cluster, enrolled) {
             self.note_successors(members, false);
         }
         Err(Error::Operator(format!(
-            "it belongs to the cluster {cluster}, and this agent has enrolled in the cluster {own}"
+            "it belongs to the cluster {cluster}, and this agent has enrolled in the cluster {enrolled}"
         )))
     }
 
@@ -153,7 +153,9 @@ impl GossipInner {
     pub(super) fn is_unconfirmed_successor(&self, peer: &rpc::RpcPeer) -> bool {
         peer.cluster.is_some_and(|theirs| match &self.area {
             GossipPool::Wan { directory, .. } => self.has_roll() && directory.follows_ancestor_of(theirs),
-            GossipPool::Lan => self.enrolled_in_other_cluster(theirs).is_some_and(|own| rpc::is_fork_of(theirs, own)),
+            GossipPool::Lan => {
+                self.enrolled_in_other_cluster(theirs).is_some_and(|enrolled| rpc::is_fork_of(theirs, enrolled))
+            }
         })
     }
 

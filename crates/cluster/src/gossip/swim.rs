@@ -128,8 +128,8 @@ pub fn lives(member: &SwimMember) -> bool {
 
 /// All members, this node included, sorted by name. A rebuilt host has a new id, and the newest node of a name is the last one.
 pub fn members(swim: &SwimProtocol) -> Vec<GossipMember> {
-    let own = own(swim);
-    let mut all: Vec<&SwimMember> = others(swim).chain([&own]).collect();
+    let local = local_member(swim);
+    let mut all: Vec<&SwimMember> = others(swim).chain([&local]).collect();
     all.sort_unstable_by(|a, b| {
         let (a, b) = (a.id(), b.id());
         (&a.name, a.generation, a.id).cmp(&(&b.name, b.generation, b.id))
@@ -164,15 +164,15 @@ fn describe(known: &SwimMember) -> GossipMember {
 
 /// Everything that this node knows, itself included, to send it to another node.
 pub fn state(swim: &SwimProtocol) -> Vec<SwimMember> {
-    others(swim).cloned().chain([own(swim)]).collect()
+    others(swim).cloned().chain([local_member(swim)]).collect()
 }
 
-fn own(swim: &SwimProtocol) -> SwimMember {
+fn local_member(swim: &SwimProtocol) -> SwimMember {
     SwimMember::alive(swim.identity().clone())
 }
 
 /// The other members. The list can contain this node with an old generation from before a restart.
 fn others(swim: &SwimProtocol) -> impl Iterator<Item = &SwimMember> {
-    let own = swim.identity().id;
-    swim.iter_membership_state().filter(move |known| known.id().id != own)
+    let local_id = swim.identity().id;
+    swim.iter_membership_state().filter(move |known| known.id().id != local_id)
 }

@@ -51,7 +51,7 @@ async fn start_with(
     key: Option<&str>,
 ) -> Gossip {
     let id = Uuid::from_u128(number as u128 + 1);
-    let own = LocalNodeInfo {
+    let local = LocalNodeInfo {
         id,
         name: NAMES[number].into(),
         datacenter: datacenter.into(),
@@ -63,7 +63,7 @@ async fn start_with(
     let identity = rpc::RpcIdentity::new(id);
     let encrypt = Encrypt { key: key.map(|key| Secret(key.into())), ..Encrypt::default() };
     let keyring = GossipKeyring::open(world, vec![rpc::PeerAuthenticator::default()], &encrypt, None).await.unwrap();
-    Gossip::start(world, &own, &identity, keyring, settings).await.unwrap()
+    Gossip::start(world, &local, &identity, keyring, settings).await.unwrap()
 }
 
 async fn start(world: &World, number: usize, join: &[&Gossip]) -> Gossip {
@@ -271,11 +271,11 @@ fn datagrams_that_are_no_gossip_change_nothing() {
 async fn start_server(world: &World, listen: SocketAddr, (id, cluster): (u128, u128)) -> Gossip {
     let (id, settings) = (Uuid::from_u128(id), GossipSettings { listen, ..settings(Vec::new(), None) });
     let (name, datacenter, advertise) = (NAMES[0].into(), "dc1".into(), settings.advertise);
-    let own = LocalNodeInfo { id, name, datacenter, server: true, advertise, server_port: 8300, version: "1.0.0" };
+    let local = LocalNodeInfo { id, name, datacenter, server: true, advertise, server_port: 8300, version: "1.0.0" };
     let identity = rpc::RpcIdentity::new(id).in_cluster(Some(Uuid::from_u128(cluster)));
     let keyring =
         GossipKeyring::open(world, vec![rpc::PeerAuthenticator::default()], &Encrypt::default(), None).await.unwrap();
-    Gossip::start(world, &own, &identity, keyring, settings).await.unwrap()
+    Gossip::start(world, &local, &identity, keyring, settings).await.unwrap()
 }
 
 #[test]
@@ -357,14 +357,14 @@ fn members_need_an_exchange_only_if_they_know_different_things() {
 async fn start_release(world: &World, number: usize, version: &'static str, join: &[&Gossip]) -> Gossip {
     let (id, settings) = (Uuid::from_u128(number as u128 + 1), settings(addresses(join), None));
     let (name, datacenter, advertise) = (NAMES[number].into(), "dc1".into(), settings.advertise);
-    let own = LocalNodeInfo { id, name, datacenter, server: number < 2, advertise, server_port: 8300, version };
+    let local = LocalNodeInfo { id, name, datacenter, server: number < 2, advertise, server_port: 8300, version };
     let identity = rpc::RpcIdentity::new(id);
-    if own.server {
+    if local.server {
         identity.cluster.set(Uuid::from_u128(77)).unwrap();
     }
     let keyring =
         GossipKeyring::open(world, vec![rpc::PeerAuthenticator::default()], &Encrypt::default(), None).await.unwrap();
-    Gossip::start(world, &own, &identity, keyring, settings).await.unwrap()
+    Gossip::start(world, &local, &identity, keyring, settings).await.unwrap()
 }
 
 #[test]

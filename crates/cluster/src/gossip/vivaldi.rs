@@ -21,7 +21,7 @@ const ONE_POINT: f64 = 1e-9;
 
 /// The coordinate of this node, and what is needed to improve it.
 pub struct VivaldiState {
-    own: Coordinate,
+    local: Coordinate,
     /// The last measurements, each minus its estimate.
     longer: VecDeque<f64>,
     luck: StdRng,
@@ -31,11 +31,11 @@ impl VivaldiState {
     /// The coordinate before the first measurement.
     pub fn new(seed: u64) -> VivaldiState {
         let luck = StdRng::seed_from_u64(seed);
-        VivaldiState { own: Coordinate::default(), longer: VecDeque::new(), luck }
+        VivaldiState { local: Coordinate::default(), longer: VecDeque::new(), luck }
     }
 
-    pub fn own(&self) -> Coordinate {
-        self.own
+    pub fn coordinate(&self) -> Coordinate {
+        self.local
     }
 
     /// Learns from one round trip to another node. Ignores impossible values.
@@ -43,44 +43,44 @@ impl VivaldiState {
         if other.check().is_err() || took > limits::ROUND_TRIP_WAIT {
             return;
         }
-        let (took, apart) = (took.as_secs_f64().max(ONE_POINT), self.own.apart(other));
+        let (took, apart) = (took.as_secs_f64().max(ONE_POINT), self.local.apart(other));
         // The node with the smaller error moves less.
-        let share = self.own.error / (self.own.error + other.error).max(f64::EPSILON);
+        let share = self.local.error / (self.local.error + other.error).max(f64::EPSILON);
         let wrong = (apart - took).abs() / took;
         let believed = BELIEF * share;
-        let error = wrong * believed + self.own.error * (1.0 - believed);
+        let error = wrong * believed + self.local.error * (1.0 - believed);
         let moved = self.moved(other, believed * (took - apart));
-        let own = Coordinate { error: error.min(limits::WORST_ESTIMATE), ..moved };
+        let local = Coordinate { error: error.min(limits::WORST_ESTIMATE), ..moved };
 
-        self.longer.push_back(took - own.apart(other));
+        self.longer.push_back(took - local.apart(other));
         self.longer.drain(..self.longer.len().saturating_sub(ADJUSTED_OVER));
         // An estimate adds the adjustments of both nodes, so each is half of the difference.
         let adjustment = self.longer.iter().sum::<f64>() / (2 * ADJUSTED_OVER) as f64;
-        let own = Coordinate { adjustment, ..own };
+        let local = Coordinate { adjustment, ..local };
         // Wrong coordinates of other nodes can push this one out of all bounds. Then it starts again.
-        match own.check() {
-            Ok(()) => self.own = own,
-            Err(_) => (self.own, self.longer) = Default::default(),
+        match local.check() {
+            Ok(()) => self.local = local,
+            Err(_) => (self.local, self.longer) = Default::default(),
         }
     }
 
     /// This coordinate, moved away from another one.
     fn moved(&mut self, other: &Coordinate, by: f64) -> Coordinate {
-        let mut own = self.own;
-        let mut away: [f64; DIMENSIONS] = std::array::from_fn(|at| own.point[at] - other.point[at]);
-        let mut length = own.apart(other);
-        if own.across(other) > ONE_POINT {
-            let height = own.height + by * (own.height + other.height) / length;
-            own.height = height.max(limits::LEAST_HEIGHT.as_secs_f64());
+        let mut local = self.local;
+        let mut away: [f64; DIMENSIONS] = std::array::from_fn(|at| local.point[at] - other.point[at]);
+        let mut length = local.apart(other);
+        if local.across(other) > ONE_POINT {
+            let height = local.height + by * (local.height + other.height) / length;
+            local.height = height.max(limits::LEAST_HEIGHT.as_secs_f64());
         } else {
             // Any direction is right, but the nodes must choose different ones.
             away = std::array::from_fn(|_| self.luck.random_range(-1.0..1.0));
             length = away.iter().map(|step| step * step).sum::<f64>().sqrt().max(ONE_POINT);
         }
-        for (component, step) in own.point.iter_mut().zip(away) {
+        for (component, step) in local.point.iter_mut().zip(away) {
             *component += by * step / length;
         }
-        own
+        local
     }
 }
 
@@ -104,8 +104,8 @@ mod tests {
 
         /// Seconds without any delay. Each node has its own way to its site.
         fn truth(&self, one: usize, other: usize) -> f64 {
-            let own = |node: usize| 0.05 + 0.01 * (node % 7) as f64;
-            (SITES[one % 3][other % 3] + own(one) + own(other)) / 1000.0
+            let height = |node: usize| 0.05 + 0.01 * (node % 7) as f64;
+            (SITES[one % 3][other % 3] + height(one) + height(other)) / 1000.0
         }
 
         /// Each node asks another one, and is sometimes acknowledged late.
@@ -113,7 +113,7 @@ mod tests {
             for one in 0..self.nodes.len() {
                 let other = (one + self.luck.random_range(1..self.nodes.len())) % self.nodes.len();
                 let took = self.truth(one, other) * self.luck.random_range(1.0..1.2);
-                let at = self.nodes[other].own();
+                let at = self.nodes[other].coordinate();
                 self.nodes[one].learn(&at, Duration::from_secs_f64(took));
             }
         }
@@ -124,7 +124,7 @@ mod tests {
             let pairs = all.clone().flat_map(|one| (0..one).map(move |other| (one, other)));
             let error = |(one, other): (usize, usize)| {
                 let truth = self.truth(one, other);
-                (self.nodes[one].own().round_trip(&self.nodes[other].own()) - truth).abs() / truth
+                (self.nodes[one].coordinate().round_trip(&self.nodes[other].coordinate()) - truth).abs() / truth
             };
             let mut errors: Vec<f64> = pairs.map(error).collect();
             errors.sort_by(f64::total_cmp);
@@ -142,7 +142,7 @@ mod tests {
             assert!(middle < 0.15 && p70 < 0.25, "seed {seed}: half within {middle}, most within {p70}");
             // Whatever is at the same site is nearer than anything elsewhere.
             for (one, node) in network.nodes.iter().enumerate() {
-                let to = |other: usize| node.own().round_trip(&network.nodes[other].own());
+                let to = |other: usize| node.coordinate().round_trip(&network.nodes[other].coordinate());
                 let others = || (0..network.nodes.len()).filter(|other| *other != one);
                 let same_site = others().filter(|other| other % 3 == one % 3).map(to).fold(0.0, f64::max);
                 let there = others().filter(|other| other % 3 != one % 3).map(to).fold(f64::MAX, f64::min);
@@ -160,7 +160,7 @@ mod tests {
         for _ in 0..1000 {
             network.nodes[0].learn(&far, Duration::ZERO);
             network.nodes[0].learn(&wrong, Duration::from_secs(1));
-            assert_eq!(network.nodes[0].own().check(), Ok(()));
+            assert_eq!(network.nodes[0].coordinate().check(), Ok(()));
         }
         (0..300).for_each(|_| network.round());
         let errors = network.errors();

@@ -198,11 +198,11 @@ pub(crate) fn first_root(
 
 fn make_root(world: &World, trust_domain: Uuid, key: &RootKey, settings: &Settings) -> Result<CaRoot> {
     let certificate = match &settings.root_cert {
-        Some(own) if own.matches("-----BEGIN").count() != 1 => {
+        Some(pem) if pem.matches("-----BEGIN").count() != 1 => {
             return Err(Error::Request("RootCert must be one certificate in PEM, and nothing else".into()));
         }
         // Clients get this text, and their readers of PEM are stricter.
-        Some(own) => pem::encode_certificate(&issue::parse(own)?),
+        Some(pem) => pem::encode_certificate(&issue::parse(pem)?),
         None => key.self_signed(world, &format!("{trust_domain}.consul"), settings.root_life)?,
     };
     let signer = Signer::new(&certificate, key.clone())?;

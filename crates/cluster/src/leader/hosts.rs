@@ -169,7 +169,7 @@ impl HostReconciler {
 
     /// In the order of the list, so the newest one is last.
     fn hosts_called(&self, name: &str) -> Vec<GossipMember> {
-        let ids = self.by_name.range((name.to_string(), Uuid::nil())..).take_while(|(own, _)| own == name);
+        let ids = self.by_name.range((name.to_string(), Uuid::nil())..).take_while(|(host_name, _)| host_name == name);
         let positions = BTreeSet::from_iter(ids.filter_map(|(_, id)| self.positions.get(id)));
         positions.into_iter().map(|at| self.members[*at].clone()).collect()
     }
@@ -178,7 +178,7 @@ impl HostReconciler {
     /// servers. The list can be wrong, so what it says of a host only counts once it is `confirmed`.
     pub(super) fn reconcile(
         &mut self,
-        own: &LocalNodeInfo,
+        local: &LocalNodeInfo,
         (batch, confirmed): (ReconcileBatch, impl Fn(&GossipMember) -> bool),
         catalog: &Catalog,
         now: Instant,
@@ -187,7 +187,7 @@ impl HostReconciler {
             let mut commands = Vec::new();
             let mut undecided = Vec::new();
             for host in self.hosts_called(&name) {
-                match follow(own, &host, catalog) {
+                match follow(local, &host, catalog) {
                     Some(command) if confirmed(&host) => commands.push(command),
                     // A change of the node that has its id would not name this host.
                     None if host.life != MemberStatus::Alive || !has_other_name(&host, catalog) => {}
@@ -267,7 +267,7 @@ pub(super) fn has_new_failure(members: &[GossipMember], catalog: &Catalog) -> bo
         .any(|host| catalog.check(&host.name, SERF_HEALTH).is_some_and(|row| row.check.status == CheckStatus::Passing))
 }
 
-fn follow(own: &LocalNodeInfo, member: &GossipMember, catalog: &Catalog) -> Option<Command> {
+fn follow(local: &LocalNodeInfo, member: &GossipMember, catalog: &Catalog) -> Option<Command> {
     let known = catalog.node(&member.name).map(|row| &row.node).filter(|node| node.id == Some(member.id));
     let external = |row: &Arc<NodeRow>| catalog.check(&row.node.name, SERF_HEALTH).is_none();
     let mut replaced = [catalog.node(&member.name), catalog.node_by_id(member.id)].into_iter().flatten();
@@ -276,7 +276,7 @@ fn follow(own: &LocalNodeInfo, member: &GossipMember, catalog: &Catalog) -> Opti
         MemberStatus::Alive if known.is_none() && replaced.any(external) => None,
         MemberStatus::Alive => {
             let version = Some(member.version.as_str());
-            let node = Node::with_agent(member.id, &member.name, &own.datacenter, member.address.ip(), version);
+            let node = Node::with_agent(member.id, &member.name, &local.datacenter, member.address.ip(), version);
             // The agent may have registered more data about its node, which stays.
             let node = known.filter(|known| known.address == node.address).cloned().unwrap_or(node);
             register(node, true, catalog)

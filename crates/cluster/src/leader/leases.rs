@@ -161,7 +161,11 @@ impl LeaseDeadlines {
         let has_left = |fifths: u32, lease: &LeaseDeadline| lease.until.since(now) > lease.ttl / 5 * fifths;
         let first = self.queue.first().and_then(|(_, first)| self.leases.get(first));
         match (self.leases.get(&session), first) {
-            (Some(own), Some(first)) if !has_left(4, own) && has_left(3, own) && has_left(3, first) => own.ttl / parts,
+            (Some(requested), Some(first))
+                if !has_left(4, requested) && has_left(3, requested) && has_left(3, first) =>
+            {
+                requested.ttl / parts
+            }
             _ => Duration::ZERO,
         }
     }

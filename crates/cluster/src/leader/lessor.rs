@@ -380,8 +380,8 @@ impl<R: LeasedRow> StateViewObserver for SessionLessor<R> {
             self.reset(|term| term);
             return self.replaced.notify_one();
         };
-        let own = touched.iter().filter(|change| change.subject == R::SUBJECT);
-        let mut ids = own.filter_map(|change| Uuid::from_slice(change.key.as_bytes()).ok()).peekable();
+        let changes = touched.iter().filter(|change| change.subject == R::SUBJECT);
+        let mut ids = changes.filter_map(|change| Uuid::from_slice(change.key.as_bytes()).ok()).peekable();
         // A heavy entry is published on another thread. Raft's thread gets the lock while that one looks up a step.
         while ids.peek().is_some() {
             let step =

@@ -75,7 +75,7 @@ impl ServerRegistrar {
     /// The commands that make the catalog equal to the list of servers and their health.
     fn reconcile(
         &mut self,
-        own: &LocalNodeInfo,
+        local: &LocalNodeInfo,
         servers: &[RaftServerInfo],
         (alive, members): (&BTreeSet<Uuid>, &[gossip::GossipMember]),
         (catalog, index): (&Catalog, u64),
@@ -92,11 +92,11 @@ impl ServerRegistrar {
                 "the silence of a server is not timed, or outlasts its answer"
             );
             probe!(!lives && !has_failed(catalog, server.id), "a leader marks a silent server as failed");
-            let version = match server.id == own.id {
-                true => Some(own.version.to_string()),
+            let version = match server.id == local.id {
+                true => Some(local.version.to_string()),
                 false => self.versions.of(server, catalog),
             };
-            let registration = registration(own, server, lives, catalog, version);
+            let registration = registration(local, server, lives, catalog, version);
             let refused = self.refused.get(&server.id).map(|(refused, _)| refused);
             commands.extend(registration.filter(|it| refused != Some(it)).map(|it| Command::Register(it.into())));
         }
@@ -172,9 +172,9 @@ fn spare_host(command: &mut Command, members: &GossipMembers) {
 }
 
 /// Whether a command registers a server that runs as a client agent now. `hosts.rs` says whether that one is alive.
-fn registers_host(command: &Command, own: &LocalNodeInfo, members: &GossipMembers) -> bool {
+fn registers_host(command: &Command, local: &LocalNodeInfo, members: &GossipMembers) -> bool {
     let Command::Register(registration) = command else { return false };
-    members.iter().any(|one| Some(one.id) == registration.node.id && one.id != own.id && one.server_port.is_none())
+    members.iter().any(|one| Some(one.id) == registration.node.id && one.id != local.id && one.server_port.is_none())
 }
 
 /// Whether a member is a host of the cluster. Without a roll, each one is.
@@ -191,7 +191,7 @@ fn index(state: &State) -> u64 {
 
 /// The registration of a server, unless the catalog has it already.
 fn registration(
-    own: &LocalNodeInfo,
+    local: &LocalNodeInfo,
     server: &RaftServerInfo,
     lives: bool,
     catalog: &Catalog,
@@ -199,7 +199,7 @@ fn registration(
 ) -> Option<CatalogRegistration> {
     let address: SocketAddr = server.member.address.parse().ok()?;
     let name = &server.member.name;
-    let node = Node::with_agent(server.id, name, &own.datacenter, address.ip(), version.as_deref());
+    let node = Node::with_agent(server.id, name, &local.datacenter, address.ip(), version.as_deref());
     // The agent may have registered more data about its node, which stays.
     let node = match catalog.node(name).map(|row| &row.node) {
         Some(row) if (row.id, &row.address) == (node.id, &node.address) => row.clone(),
@@ -289,7 +289,7 @@ impl ServerRegistrar {
     /// Compares the servers and a batch of the other hosts with the catalog, and proposes what is missing.
     pub(super) async fn poll(
         &mut self,
-        own: &LocalNodeInfo,
+        local: &LocalNodeInfo,
         (members, changed): (Option<GossipMembers>, &ChangedNodes),
         world: &World,
         raft: &Raft,
@@ -316,10 +316,10 @@ impl ServerRegistrar {
         let (view, gaps) = (raft.view(), contact.gaps());
         let now = gaps.clock(now);
         let catalog = (view.state.catalog(), index(&view.state));
-        let mut commands = self.reconcile(own, &servers, (&alive, listed), catalog, now);
+        let mut commands = self.reconcile(local, &servers, (&alive, listed), catalog, now);
         let mut hosts = Vec::new();
         if let Some(members) = members {
-            commands.retain(|command| !registers_host(command, own, &members));
+            commands.retain(|command| !registers_host(command, local, &members));
             commands.iter_mut().for_each(|command| spare_host(command, &members));
             let confirmed = |&gossip::GossipMember { id, life, ref name, .. }: &gossip::GossipMember| match life {
                 MemberStatus::Alive => !unconfirmed.contains(&id) && is_enrolled(&view.state, id, name),
@@ -327,7 +327,7 @@ impl ServerRegistrar {
                 // While this server was cut off, also before its election, all hosts seemed to fail.
                 _ => connected && self.gossip.as_ref().is_none_or(|gossip| gossip.confirm_failure(id, gaps.last)),
             };
-            hosts = self.hosts.reconcile(own, (batch, confirmed), catalog.0, now);
+            hosts = self.hosts.reconcile(local, (batch, confirmed), catalog.0, now);
             hosts.iter_mut().for_each(|commands| commands.retain(|command| !self.was_refused(command)));
         }
         let index = catalog.1;
@@ -365,7 +365,7 @@ mod tests {
     use crate::raft::RaftNodeInfo;
     use crate::state::{CommandEntry, LogTime};
 
-    const OWN: Uuid = Uuid::from_u128(1);
+    const LOCAL_ID: Uuid = Uuid::from_u128(1);
 
     fn server(id: u128, name: &str) -> RaftServerInfo {
         let member = RaftNodeInfo { name: name.into(), address: format!("10.0.0.{id}:8300") };
@@ -375,7 +375,7 @@ mod tests {
     fn identity() -> LocalNodeInfo {
         let advertise = IpAddr::V4(Ipv4Addr::LOCALHOST);
         let (name, datacenter) = ("one".into(), "dc1".into());
-        LocalNodeInfo { id: OWN, name, datacenter, server: true, advertise, server_port: 8300, version: "1.0.0" }
+        LocalNodeInfo { id: LOCAL_ID, name, datacenter, server: true, advertise, server_port: 8300, version: "1.0.0" }
     }
 
     /// One poll. Executes its commands and returns their number.

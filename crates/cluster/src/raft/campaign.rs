@@ -82,7 +82,9 @@ impl ElectionCampaign {
     /// Whether another server's pre-vote has crossed one of this server, and this server is the better candidate.
     pub(super) fn outranks(&self, request: &VoteRequest<TypeConfig>, now: Instant) -> bool {
         let (other, term) = (rank(request), request.vote.leader_id.term);
-        self.open().get(&other.1).is_some_and(|own| own.term == term && now < own.until && own.rank > other)
+        self.open()
+            .get(&other.1)
+            .is_some_and(|campaign| campaign.term == term && now < campaign.until && campaign.rank > other)
     }
 }
 

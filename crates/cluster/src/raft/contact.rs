@@ -40,7 +40,7 @@ pub(super) struct LeaderContact {
     /// The last term in which this server asked another one to take the lead.
     handed_over: AtomicU64,
     fresh: Mutex<StateFreshness>,
-    own: OnceLock<Own>,
+    metrics: OnceLock<MetricsReceiver>,
     pub(super) lease: LeaderReadLease,
 }
 
@@ -78,17 +78,17 @@ impl StateFreshness {
 }
 
 /// What openraft knows about this server.
-type Own = WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>;
+type MetricsReceiver = WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>;
 
 impl LeaderContact {
     pub(super) fn new(world: &World, id: Uuid, published: Arc<ViewPublisher>) -> Self {
-        let (heard, followed, handed_over, fresh, own, lease) = Default::default();
-        LeaderContact { world: world.clone(), id, published, heard, followed, handed_over, fresh, own, lease }
+        let (heard, followed, handed_over, fresh, metrics, lease) = Default::default();
+        LeaderContact { world: world.clone(), id, published, heard, followed, handed_over, fresh, metrics, lease }
     }
 
     /// Must be called once, after openraft has started.
-    pub(super) fn watch(&self, metrics: Own) {
-        let _ = self.own.set(metrics);
+    pub(super) fn watch(&self, metrics: MetricsReceiver) {
+        let _ = self.metrics.set(metrics);
     }
 
     /// A leader's message has arrived. Its response can wait for a sync, and the leader is not silent meanwhile.
@@ -151,7 +151,7 @@ impl LeaderContact {
     /// On a leader, how long ago a majority followed it. It counts as now if the others cannot have started an election
     /// since then.
     pub(super) fn as_leader(&self) -> Option<Duration> {
-        let metrics = self.own.get()?.borrow_watched();
+        let metrics = self.metrics.get()?.borrow_watched();
         if matches!(&metrics.membership_config.get_joint_config()[..], [voters] if voters.iter().eq([&self.id])) {
             return Some(Duration::ZERO);
         }
@@ -170,13 +170,13 @@ impl LeaderContact {
     /// have applied what another leader acknowledged in between.
     pub(super) fn as_leader_in(&self, term: u64) -> Option<Duration> {
         let silence = self.as_leader();
-        if self.own.get()?.borrow_watched().current_term <= term { silence } else { self.age() }
+        if self.metrics.get()?.borrow_watched().current_term <= term { silence } else { self.age() }
     }
 
     /// On a leader that has not handed over: its term, and when it sent the last messages that a majority has
     /// responded.
     pub(super) fn majority(&self) -> Option<(u64, Instant)> {
-        let metrics = self.own.get()?.borrow_watched();
+        let metrics = self.metrics.get()?.borrow_watched();
         let leads = metrics.state.is_leader() && self.handed_over.load(Ordering::SeqCst) < metrics.current_term;
         Some((metrics.current_term, metrics.last_quorum_acked.filter(|_| leads)?.into_inner().0))
     }

@@ -214,7 +214,7 @@ impl Raft {
             needs_id,
             permit: None,
             is_large: false,
-            own: None,
+            assigned_id: None,
             copies: 0,
             lost: None,
         };
@@ -263,7 +263,7 @@ struct ForwardedWrite<'a> {
     permit: Option<AdmissionPermit>,
     is_large: bool,
     /// The id that this server gave to the write.
-    own: Option<Open<'a>>,
+    assigned_id: Option<Open<'a>>,
     /// The number of copies that may have reached a leader.
     copies: u32,
     /// The reason why the outcome of a copy is unknown.
@@ -282,9 +282,9 @@ impl ForwardedWrite<'_> {
             self.is_large = cost.is_large();
             self.permit = Some(inner.forwarding.admit(&inner.world, self.client, cost).await?);
         }
-        let id = match self.origin.request.or(self.own.as_ref().map(|open| open.id)) {
+        let id = match self.origin.request.or(self.assigned_id.as_ref().map(|open| open.id)) {
             None if self.needs_id || *leader != LeaderLocation::Local => {
-                Some(self.own.insert(inner.numbers[usize::from(self.is_large)].open(self.raft).await?).id)
+                Some(self.assigned_id.insert(inner.numbers[usize::from(self.is_large)].open(self.raft).await?).id)
             }
             id => id,
         };
@@ -339,7 +339,7 @@ impl ForwardedWrite<'_> {
     /// The error for the caller. `None` if the write can be tried again.
     fn give_up(&mut self, failed: PeerCallFailure, waited: std::time::Duration) -> Option<Error> {
         let PeerCallFailure { error, nothing_was_done, refused } = failed;
-        let named = self.origin.request.is_some() || self.own.is_some();
+        let named = self.origin.request.is_some() || self.assigned_id.is_some();
         if !nothing_was_done {
             // Without an id, a second copy could be a second write.
             if !named || waited >= limits::FORWARD_WAIT {
@@ -360,7 +360,7 @@ impl ForwardedWrite<'_> {
     /// The state has forgotten this process's incarnation. If only one copy was sent, it was not applied, so it can be
     /// sent again with a new incarnation.
     async fn forgotten(&mut self) -> Result<()> {
-        let Some(open) = self.own.take().filter(|_| self.copies <= 1) else {
+        let Some(open) = self.assigned_id.take().filter(|_| self.copies <= 1) else {
             return Err(unknown("it was sent twice, and its request id has been forgotten since"));
         };
         let view = self.raft.linearizable().await?;

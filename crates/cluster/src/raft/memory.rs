@@ -25,9 +25,9 @@ impl Raft {
     /// Asks all servers for their memory, stores the smallest if it has changed, and returns it. A cluster that cannot
     /// store it goes by this server's.
     pub(crate) async fn update_server_memory(&self) -> Result<Option<u64>> {
-        let own = self.memory_limit().0;
+        let local_limit = self.memory_limit().0;
         let stored = self.view().state.server_memory();
-        if own.is_none() {
+        if local_limit.is_none() {
             return Ok(stored);
         }
         let request = async |RaftServerInfo { id, member, .. }: &RaftServerInfo| {
@@ -37,7 +37,7 @@ impl Raft {
         };
         let servers = self.local_servers();
         let others = join_all(servers.iter().filter(|server| server.id != self.inner.joining.id).map(request)).await;
-        let smallest = others.into_iter().flatten().chain(own).min();
+        let smallest = others.into_iter().flatten().chain(local_limit).min();
         if let Some(bytes) = smallest.filter(|_| smallest != stored) {
             self.submit(None, Command::Cluster(ClusterChange::ServerMemory(bytes))).await?;
             tracing::info!(bytes, "stored the smallest limits.memory among the servers");

@@ -317,7 +317,7 @@ impl VoteRequest {
         }
         let mut request = raft::VoteRequest::new(self.vote.vote(), self.last.map(log_id));
         request.leadership_transfer_from =
-            own_vote.filter(|own| self.transfer && own.leader_id.term.checked_add(1) == Some(self.vote.term));
+            own_vote.filter(|local| self.transfer && local.leader_id.term.checked_add(1) == Some(self.vote.term));
         Ok(request)
     }
 }

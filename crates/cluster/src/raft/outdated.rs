@@ -83,8 +83,8 @@ impl PeerConnections {
             return Ok(());
         }
         // Look for a live server that is outdated.
-        let own = self.cluster.identity().node;
-        let others = Vec::from_iter(membership.nodes().filter(|(id, _)| **id != own));
+        let local_id = self.cluster.identity().node;
+        let others = Vec::from_iter(membership.nodes().filter(|(id, _)| **id != local_id));
         join_all(others.iter().map(|(id, member)| self.require_supported(**id, member))).await;
         let Some((_, outdated)) = others.iter().find(|(id, _)| self.outdated.of(**id) == Some(true)) else {
             return Ok(());
@@ -93,7 +93,7 @@ impl PeerConnections {
         // It was only forgotten if the upgraded servers have raised the version, or have the majority to do so.
         let supported = Vec::from_iter(others.iter().filter(|(id, _)| self.outdated.of(**id) == Some(false)));
         let versions = join_all(supported.iter().map(|(id, member)| self.state_version(**id, member))).await;
-        let mut upgraded = BTreeSet::from([own]);
+        let mut upgraded = BTreeSet::from([local_id]);
         for ((id, _), version) in supported.into_iter().zip(versions) {
             match version {
                 Some(version) if version >= OLDEST_RUNNING_FORMAT => return Ok(()),

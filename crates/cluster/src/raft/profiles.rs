@@ -31,7 +31,7 @@ pub(crate) fn acl_mode(settings: &SharedSettings) -> Option<AclMode> {
 
 #[derive(Default)]
 pub(super) struct ServerProfiles {
-    own: OnceLock<SharedSettings>,
+    local: OnceLock<SharedSettings>,
     others: ArcSwap<BTreeMap<Uuid, ProfileSample>>,
 }
 
@@ -59,26 +59,26 @@ pub(crate) type ServerDescription = (String, WallTime, SharedSettings);
 
 /// The median of the clocks, or this server's own clock if that agrees with it. Of two, the earlier counts, because a
 /// token must not end early.
-fn median(own: u64, others: impl Iterator<Item = u64>) -> u64 {
-    let mut times = Vec::from_iter(others.chain([own]));
+fn median(local: u64, others: impl Iterator<Item = u64>) -> u64 {
+    let mut times = Vec::from_iter(others.chain([local]));
     times.sort_unstable();
     let median = times[(times.len() - 1) / 2];
-    if Duration::from_millis(own.abs_diff(median)) <= limits::CLOCK_TOLERANCE { own } else { median }
+    if Duration::from_millis(local.abs_diff(median)) <= limits::CLOCK_TOLERANCE { local } else { median }
 }
 
 impl Raft {
     /// Names the settings of this server that all servers should share.
     pub fn share_settings(&self, settings: SharedSettings) {
-        let _ = self.inner.profiles.own.set(settings);
+        let _ = self.inner.profiles.local.set(settings);
     }
 
     /// The access control in this server's settings, if it is on.
     pub(crate) fn configured_acl_mode(&self) -> Option<AclMode> {
-        acl_mode(self.inner.profiles.own.get()?)
+        acl_mode(self.inner.profiles.local.get()?)
     }
 
     pub(super) fn profile(&self) -> ServerProfile {
-        let mut settings = self.inner.profiles.own.get().cloned().unwrap_or_default();
+        let mut settings = self.inner.profiles.local.get().cloned().unwrap_or_default();
         settings.extend(self.is_for_restore().then(|| (AWAIT_RESTORE.into(), true.to_string())));
         ServerProfile { time: self.inner.world.clock.wall().0, settings }
     }
@@ -109,10 +109,10 @@ impl Raft {
 
     /// This server, and those that have responded lately.
     pub(crate) fn profiles(&self) -> Vec<ServerDescription> {
-        let (now, others, own) = (self.inner.world.clock.now(), self.inner.profiles.others.load(), self.profile());
+        let (now, others, local) = (self.inner.world.clock.now(), self.inner.profiles.others.load(), self.profile());
         let others = others.values().filter(|sample| sample.is_current(now));
         let others = others.map(|it| (it.name.clone(), WallTime(it.time(now)), it.profile.settings.clone()));
-        others.chain([(self.inner.joining.member.name.clone(), WallTime(own.time), own.settings)]).collect()
+        others.chain([(self.inner.joining.member.name.clone(), WallTime(local.time), local.settings)]).collect()
     }
 
     /// The time of the cluster.
@@ -190,7 +190,7 @@ mod tests {
     fn one_wrong_clock_of_three_does_not_count() {
         const NOW: u64 = 1_800_000_000_000;
         const HOURS: u64 = 7_200_000;
-        for (own, others, expected) in [
+        for (local, others, expected) in [
             (NOW + 40, vec![NOW, NOW - 30], NOW + 40),
             (NOW + HOURS, vec![NOW, NOW], NOW),
             (NOW - HOURS, vec![NOW, NOW], NOW),
@@ -198,7 +198,7 @@ mod tests {
             (NOW + HOURS, vec![NOW], NOW),
             (NOW + HOURS, vec![], NOW + HOURS),
         ] {
-            assert_eq!(median(own, others.iter().copied()), expected, "{own} {others:?}");
+            assert_eq!(median(local, others.iter().copied()), expected, "{local} {others:?}");
         }
     }
 }

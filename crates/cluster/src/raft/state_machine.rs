@@ -165,7 +165,7 @@ impl StateMachine {
             DecodedPayload::Command(entry) => {
                 let (term, state) = (log_id.committed_leader_id().term, &mut self.view.state);
                 let response = state.apply(term, &entry, touched);
-                self.published.observers().iter().for_each(|own| own.applied(term, &entry, &response, state));
+                self.published.observers().iter().for_each(|observer| observer.applied(term, &entry, &response, state));
                 response
             }
             DecodedPayload::Blank => self.unchanged(),

@@ -455,9 +455,9 @@ fn a_change_of_the_voters_that_was_left_halfway_is_finished() {
     run(|machine| async move {
         let raft = machine.start().await.unwrap();
         raft.submit(None, set("a", "1")).await.unwrap();
-        let own = Uuid::from_u128(1);
-        let voters = std::collections::BTreeSet::from([own]);
-        let members = BTreeMap::from([(own, raft.leader().unwrap().1)]);
+        let local_id = Uuid::from_u128(1);
+        let voters = std::collections::BTreeSet::from([local_id]);
+        let members = BTreeMap::from([(local_id, raft.leader().unwrap().1)]);
         let half = openraft::Membership::new(vec![voters.clone(), voters], members).unwrap();
         raft.inner.raft.append_membership(half, openraft::EntryPayload::Blank, []).await.unwrap();
         let mut metrics = raft.inner.raft.server_metrics();

@@ -16,11 +16,11 @@ impl PeerAdmission {
     pub(crate) const ALL: PeerAdmission = PeerAdmission { other_clusters: true, other_datacenters: true };
 
     /// A node without a cluster can talk to all.
-    pub(crate) fn admits_cluster(self, own: Option<Uuid>, peer: Option<Uuid>) -> bool {
-        self.other_clusters || own.zip(peer).is_none_or(|(own, peer)| own == peer)
+    pub(crate) fn admits_cluster(self, local: Option<Uuid>, peer: Option<Uuid>) -> bool {
+        self.other_clusters || local.zip(peer).is_none_or(|(local, peer)| local == peer)
     }
 
-    pub(crate) fn admits_datacenter(self, own: &str, peer: &str) -> bool {
-        self.other_datacenters || own == peer
+    pub(crate) fn admits_datacenter(self, local: &str, peer: &str) -> bool {
+        self.other_datacenters || local == peer
     }
 }

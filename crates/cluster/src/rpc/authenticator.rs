@@ -6,7 +6,8 @@
 //!
 //! While a running cluster gets its first key, some nodes do not have it yet. So a node can be told to accept
 //! unencrypted connections, or to open them ([`PeerSecurityRules`]). An operator's own certificates are introduced in
-//! the same way ([`Own`]): first they are accepted besides the key, and when verification is on, they replace it.
+//! the same way ([`OperatorTls`]): first they are accepted besides the key, and when verification is on, they replace
+//! it.
 //!
 //! The authenticator of an enrolled host ends the handshake with a [`Proof`], which `PeerAuthenticator::admit`
 //! verifies.
@@ -55,12 +56,12 @@ pub struct PeerSecurityRules {
     /// Whether to open unencrypted connections although there is a key.
     pub connects_plain: bool,
     /// The operator's own certificates.
-    pub own: Option<Own>,
+    pub operator_tls: Option<OperatorTls>,
 }
 
 /// The operator's own certificates, which are used besides the keys or instead of them.
 #[derive(Debug, Clone)]
-pub struct Own {
+pub struct OperatorTls {
     /// The certificate of this node, and the authorities that it trusts.
     pub certificates: Certificates,
     /// Accept only connections with such a certificate.
@@ -204,7 +205,7 @@ impl PeerAuthenticator {
         let mut current = hold(&self.0.rules);
         let mut rules = current.clone();
         change(&mut rules);
-        let made = match rules.keys.is_empty() && rules.own.is_none() {
+        let made = match rules.keys.is_empty() && rules.operator_tls.is_none() {
             true => None,
             false => {
                 let (host, in_place) = (hold(&self.0.host).clone(), hold(&self.0.in_place).clone());
@@ -444,9 +445,12 @@ impl PeerTlsConfig {
     ) -> Result<PeerTlsConfig> {
         let failed =
             |error: &dyn fmt::Display| Error::Operator(format!("cannot encrypt connections between nodes: {error}"));
-        let PeerSecurityRules { keys, accepts_plain, connects_plain, own } = rules;
-        let certificates = own.as_ref().map(|own| own.certificates.clone()).unwrap_or_default();
-        let (only_in, only_out) = own.as_ref().map_or((false, false), |own| (own.verify_incoming, own.verify_outgoing));
+        let PeerSecurityRules { keys, accepts_plain, connects_plain, operator_tls } = rules;
+        let certificates =
+            operator_tls.as_ref().map(|operator_tls| operator_tls.certificates.clone()).unwrap_or_default();
+        let (only_in, only_out) = operator_tls
+            .as_ref()
+            .map_or((false, false), |operator_tls| (operator_tls.verify_incoming, operator_tls.verify_outgoing));
         let believes = |certificates_alone: bool| -> Result<Arc<RootCertStore>> {
             let mut all = certificates.authorities.as_deref().cloned().unwrap_or_else(RootCertStore::empty);
             let of_keys = keys.iter().filter(|_| !certificates_alone).map(Credential::certificate);
@@ -457,8 +461,8 @@ impl PeerTlsConfig {
         };
         let shows: Vec<Credential> = certificates.credential.iter().chain(keys).cloned().collect();
         let accepts_plain = !only_in && (keys.is_empty() || *accepts_plain);
-        let keyed_clients = own.as_ref().is_some_and(|own| own.keyed_clients);
-        let name = own.as_ref().and_then(|own| own.server_name.clone());
+        let keyed_clients = operator_tls.as_ref().is_some_and(|operator_tls| operator_tls.keyed_clients);
+        let name = operator_tls.as_ref().and_then(|operator_tls| operator_tls.server_name.clone());
         let name = name.as_deref().map(Name::parse).transpose().map_err(|error| failed(&error))?;
         let mut clients = Arc::unwrap_or_clone(believes(only_in && !keyed_clients)?);
         // An operator can give the mesh the same root that the servers have.
@@ -494,7 +498,7 @@ impl PeerTlsConfig {
                 encrypts: only_out || !(keys.is_empty() || *connects_plain),
                 verify_incoming: only_in,
                 verify_outgoing: only_out,
-                server_name: own.as_ref().and_then(|own| own.server_name.clone()),
+                server_name: operator_tls.as_ref().and_then(|operator_tls| operator_tls.server_name.clone()),
                 authorizes_hosts: host.is_some(),
             },
             server: server.into(),

@@ -69,7 +69,7 @@ use uuid::Uuid;
 use crate::sync::MutexExt;
 
 pub use admission::PeerAdmission;
-pub use authenticator::{Own, PeerAuthenticator, PeerSecurityRules};
+pub use authenticator::{OperatorTls, PeerAuthenticator, PeerSecurityRules};
 pub(crate) use call::{CallError, TypedCall};
 pub use client::RpcClient;
 pub use enrollment::exchange::enroll;

@@ -15,13 +15,13 @@ pub(super) struct QueueClosed;
 /// also need capacity from a common bound.
 #[derive(Clone)]
 pub(super) struct SharedCapacity {
-    own: Arc<Semaphore>,
+    per_connection: Arc<Semaphore>,
     shared: Arc<dyn Fn() -> Option<Arc<Semaphore>> + Send + Sync>,
 }
 
 /// Capacity that is taken until this is dropped.
 pub(super) struct Taken {
-    _own: Option<OwnedSemaphorePermit>,
+    _per_connection: Option<OwnedSemaphorePermit>,
     _shared: Option<OwnedSemaphorePermit>,
 }
 
@@ -33,19 +33,19 @@ impl SharedCapacity {
 
     /// Capacity that is also taken from the semaphore that `shared` returns at that time.
     pub(super) fn shared(shared: impl Fn() -> Option<Arc<Semaphore>> + Send + Sync + 'static) -> Self {
-        SharedCapacity { own: Arc::new(Semaphore::new(limits::RPC_QUEUE_BYTES)), shared: Arc::new(shared) }
+        SharedCapacity { per_connection: Arc::new(Semaphore::new(limits::RPC_QUEUE_BYTES)), shared: Arc::new(shared) }
     }
 
     /// Waits for capacity for a frame with a body of this size. The largest body always fits if the queue is empty.
     /// After the connection's capacity is closed, nothing waits for it.
     pub(super) async fn take(&self, body: usize) -> Taken {
         let size = (HEAD + body) as u32;
-        let own = self.own.clone().acquire_many_owned(size).await.ok();
+        let per_connection = self.per_connection.clone().acquire_many_owned(size).await.ok();
         let shared = match (self.shared)() {
             Some(shared) => shared.acquire_many_owned(size).await.ok(),
             None => None,
         };
-        Taken { _own: own, _shared: shared }
+        Taken { _per_connection: per_connection, _shared: shared }
     }
 }
 
@@ -88,7 +88,7 @@ impl FrameSender {
 
     /// Sends a frame without a body, unless the queue is full.
     pub(super) fn try_push(&self, frame: RpcFrame) {
-        let _ = self.frames.try_send(QueuedFrame { frame, capacity: Taken { _own: None, _shared: None } });
+        let _ = self.frames.try_send(QueuedFrame { frame, capacity: Taken { _per_connection: None, _shared: None } });
     }
 
     pub(super) fn is_gone(&self) -> bool {
@@ -110,6 +110,6 @@ impl FrameReceiver {
 
 impl Drop for FrameReceiver {
     fn drop(&mut self) {
-        self.capacity.own.close();
+        self.capacity.per_connection.close();
     }
 }

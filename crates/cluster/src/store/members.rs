@@ -73,8 +73,8 @@ impl Store {
                 GossipMember { id, name: name.clone(), address, server_port, datacenter, life: life(&id), version };
             members.insert((name, id), member);
         }
-        let own = self.member();
-        members.insert((own.name.clone(), own.id), own);
+        let local = self.member();
+        members.insert((local.name.clone(), local.id), local);
         members.into_values().collect()
     }
 }

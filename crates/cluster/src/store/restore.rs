@@ -67,8 +67,8 @@ pub fn restore_as(
     archive: BackupArchive,
     restorer: RestoreCaller,
 ) -> BoxFuture<'static, Result<(u64, RestoreReport)>> {
-    let own = store.clone();
-    let restoring = store.inner.world.spawn(async move { Box::pin(own.bring_in(archive, restorer)).await });
+    let for_task = store.clone();
+    let restoring = store.inner.world.spawn(async move { Box::pin(for_task.bring_in(archive, restorer)).await });
     Box::pin(async { restoring.await.unwrap_or_else(|_| Err(Error::Unknown("this server has stopped".into()))) })
 }
 
@@ -120,7 +120,7 @@ impl Store {
 
     async fn bring_in(self, archive: BackupArchive, restorer: RestoreCaller) -> Result<(u64, RestoreReport)> {
         let BackupArchive { meta, chunks, state } = archive;
-        let position = BackupPosition { cluster: meta.own.cluster, revision: meta.own.revision };
+        let position = BackupPosition { cluster: meta.quorate.cluster, revision: meta.quorate.revision };
         if self.awaits_newer_backup(position).await? {
             return Err(Error::Request(
                 "nothing was restored: this backup may lack revocations or rotations that the backup of -init-from has. \
@@ -130,7 +130,7 @@ impl Store {
         }
         let world = &self.inner.world;
         let version = state.cluster_version();
-        let first_cluster = state.first_cluster().unwrap_or(meta.own.cluster);
+        let first_cluster = state.first_cluster().unwrap_or(meta.quorate.cluster);
         let caller = restorer.accessor.filter(|accessor| *accessor != ANONYMOUS);
         let id = world.entropy.uuid();
         // The seal takes one revision.
@@ -138,7 +138,7 @@ impl Store {
         // The log makes its own copy, so free this one. That takes too long for a thread that serves requests.
         let _ = world.blocking(move || drop(state)).await;
         self.inner.raft.require_version(version).await?;
-        let cluster = meta.own.cluster;
+        let cluster = meta.quorate.cluster;
         let preserved = self.decide(restorer, caller, position).await?;
         let foreign = self.inner.raft.cluster() != Some(cluster);
         self.inner.raft.prepare_restore(id, Some(cluster)).await.map_err(unchanged)?;
@@ -152,7 +152,7 @@ impl Store {
         }
         probe!("a restore is sealed, and has not switched yet");
         // A cluster has deleted no token of a stranger. After a recovery or a rebuild, it has a new id.
-        let is_fork = self.inner.raft.cluster().is_some_and(|own| is_fork_of(own, cluster));
+        let is_fork = self.inner.raft.cluster().is_some_and(|local_cluster| is_fork_of(local_cluster, cluster));
         let is_related = !foreign || is_fork || self.read_local(State::first_cluster) == Some(first_cluster);
         // A cluster that was created for this restore expects the backup of another one.
         let was_in_use = !self.awaits_restore();

@@ -309,7 +309,7 @@ impl WatchScope {
             {
                 true
             }
-            WatchScope::Key(_, own) => *own == change.key,
+            WatchScope::Key(_, watched) => *watched == change.key,
             WatchScope::Prefix(WatchSubject::Folder | WatchSubject::Report, inner)
                 if inner.as_bytes().starts_with(change.key.as_bytes()) =>
             {

@@ -95,7 +95,7 @@ pub(crate) fn check_cached(schemas: &SchemaCache, rules: &FolderRuleTable, value
     for (key, value) in values {
         for requirement in ValueRequirement::all(rules, key.as_bytes(), value) {
             if let Some(text) = requirement.schema
-                && !last.as_ref().is_some_and(|(own, _)| std::ptr::eq(*own, text))
+                && !last.as_ref().is_some_and(|(cached, _)| std::ptr::eq(*cached, text))
             {
                 last = Some((text, schemas.get(text)?));
             }

@@ -124,7 +124,7 @@ impl DocumentNode {
 
     pub fn field(&self, name: &str) -> Option<&DocumentNode> {
         let fields = self.fields();
-        fields.binary_search_by(|(own, _)| (**own).cmp(name)).ok().map(|position| &fields[position].1)
+        fields.binary_search_by(|(key, _)| (**key).cmp(name)).ok().map(|position| &fields[position].1)
     }
 
     /// A field, or the item with this number.

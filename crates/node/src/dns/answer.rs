@@ -201,8 +201,9 @@ impl<'a> RecordSearch<'a> {
         let (mut luck, authorizer) = (StdRng::from_rng(&mut self.luck), self.context.authorizer);
         let rows = catalog.shuffled_instances(service, move |bound| luck.random_range(..bound));
         let rows = rows.map(|row| &**row).filter(|row| authorizer.instance(row));
-        let tagged =
-            |row: &&ServiceRow| tag.is_none_or(|tag| row.service.tags.iter().any(|own| own.eq_ignore_ascii_case(tag)));
+        let tagged = |row: &&ServiceRow| {
+            tag.is_none_or(|tag| row.service.tags.iter().any(|service_tag| service_tag.eq_ignore_ascii_case(tag)))
+        };
         let worst = if settings.dns.only_passing { CheckStatus::Passing } else { CheckStatus::Warning };
         let instances = rows.filter(tagged).filter_map(|row| instance(catalog, row, worst));
         self.instances(name, zone, kind, settings.dns.service_ttl(service.trim_start_matches('\0')), instances)
@@ -227,9 +228,9 @@ impl<'a> RecordSearch<'a> {
         let rows = prepared_query::find(state.catalog(), &query.service, self.asking, &mut self.luck);
         // The query has already decided which checks count.
         let context = self.context;
-        let own = (!query.token.is_empty())
+        let query_authorizer = (!query.token.is_empty())
             .then(|| context.access.authorizer_or_deny(state, &query.token, &FilteredByAclFlag::default()));
-        let rows = rows.into_iter().filter(|row| own.as_ref().unwrap_or(context.authorizer).instance(row));
+        let rows = rows.into_iter().filter(|row| query_authorizer.as_ref().unwrap_or(context.authorizer).instance(row));
         let instances = rows.filter_map(|row| instance(state.catalog(), row, CheckStatus::Critical));
         self.instances(name, zone, kind, ttl, instances)
     }

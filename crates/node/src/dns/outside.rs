@@ -60,7 +60,7 @@ pub async fn resolve(world: &World, settings: &DnsSettings, name: &DomainName, k
 pub fn records(reply: &[u8]) -> Option<Vec<DnsRecord>> {
     let message = Message::from_slice(reply).ok()?;
     let known = message.answer().ok()?.limit_to::<ZoneRecordData<_, ParsedName<_>>>().flatten();
-    let mut own = Vec::new();
+    let mut local_records = Vec::new();
     for record in known.take(limits::DNS_ALIAS_RECORDS) {
         let data = match record.data() {
             ZoneRecordData::A(a) => A::new(a.addr()).into(),
@@ -68,9 +68,9 @@ pub fn records(reply: &[u8]) -> Option<Vec<DnsRecord>> {
             ZoneRecordData::Cname(alias) => Cname::new(alias.cname().to_name()).into(),
             _ => continue,
         };
-        own.push(DnsRecord::new(record.owner().to_name(), record.class(), record.ttl(), data));
+        local_records.push(DnsRecord::new(record.owner().to_name(), record.class(), record.ttl(), data));
     }
-    Some(own)
+    Some(local_records)
 }
 
 /// Whether an answer is about the name, and not about a problem of the name server.

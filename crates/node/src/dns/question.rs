@@ -49,12 +49,12 @@ impl Question {
         }
         let refused = |code| {
             let mut head = HeaderSection::new();
-            let own = head.header_mut();
-            own.set_id(header.id());
-            own.set_qr(true);
-            own.set_opcode(header.opcode());
-            own.set_rd(header.rd());
-            own.set_rcode(code);
+            let response_header = head.header_mut();
+            response_header.set_id(header.id());
+            response_header.set_qr(true);
+            response_header.set_opcode(header.opcode());
+            response_header.set_rd(header.rd());
+            response_header.set_rcode(code);
             Err(Some(head.as_slice().to_vec()))
         };
         if header.opcode() != Opcode::QUERY {

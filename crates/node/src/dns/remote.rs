@@ -179,13 +179,13 @@ impl DnsResolver<'_> {
             .map(|(of, all)| Ok((name(of)?, records(&all).unwrap_or_default())))
             .collect::<Result<ExternalAliases>>()?;
         let query = query.map(|query| serde_json::from_str(&query)).transpose().map_err(unreadable)?;
-        let own = |state: &State| {
+        let read = |state: &State| {
             EnrollmentView::of(state)
                 .host_token(self.store.identity().id)
                 .filter(|_| EnrollmentView::of(state).is_federated())
                 .cloned()
         };
-        let token = if token.0 == HOST_TOKEN { self.store.read_local(own).unwrap_or_default() } else { token };
+        let token = if token.0 == HOST_TOKEN { self.store.read_local(read).unwrap_or_default() } else { token };
         let (message, agent, token, query) = (&message, (&*node, &*datacenter), &token.0, query.as_ref());
         let request = ResolverInput { message, question, settings, agent, client, token, seed, now, aliases, query };
         let LocalReply { alone, better } = self.resolve(request, &request.caller()).await?;

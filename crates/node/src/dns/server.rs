@@ -113,8 +113,8 @@ async fn both(world: &World, addr: SocketAddr) -> io::Result<(SocketAddr, Arc<dy
     }
 }
 
-fn settings(identity: &LocalNodeInfo, own: &[SocketAddr], dns: Dns) -> Result<DnsSettings> {
-    if let Some(addr) = dns.recursors.iter().find(|addr| own.contains(addr)) {
+fn settings(identity: &LocalNodeInfo, local_addresses: &[SocketAddr], dns: Dns) -> Result<DnsSettings> {
+    if let Some(addr) = dns.recursors.iter().find(|addr| local_addresses.contains(addr)) {
         return Err(Error::Operator(format!(
             "recursors: {addr} is this agent itself, which would ask itself for ever"
         )));

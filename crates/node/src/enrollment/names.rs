@@ -31,8 +31,8 @@ pub(super) fn common_names(identity: &HostIdentity, domain: &str, address: Optio
 }
 
 /// The servers other than this node. Failed ones count, because this node may be the one that is cut off.
-pub(super) fn other_servers(members: &[GossipMember], own: Uuid) -> Vec<SocketAddr> {
-    let mut servers = Vec::from_iter(members.iter().filter(|it| it.server_port.is_some() && it.id != own));
+pub(super) fn other_servers(members: &[GossipMember], local_id: Uuid) -> Vec<SocketAddr> {
+    let mut servers = Vec::from_iter(members.iter().filter(|it| it.server_port.is_some() && it.id != local_id));
     servers.retain(|server| server.life != MemberStatus::Left);
     servers.sort_by_key(|server| server.life != MemberStatus::Alive);
     let address = |server: &GossipMember| Some(SocketAddr::new(server.address.ip(), server.server_port?));

@@ -148,8 +148,8 @@ impl OriginalClusterClient {
     ) -> Option<(SocketAddr, MeetResponse)> {
         // The roll decides, because the original may have another CA by now.
         let check = |proof: &Proof| server_in(&original.roll, proof).map(drop).ok_or_else(|| "it is a stranger".into());
-        let (own, any_ca) = (self.authenticators.presented(), (Fingerprint::default(), "quorate"));
-        match decode(enroll_host(self.store.world(), (&own.certificate, any_ca), (at, &check), request).await) {
+        let (presented, any_ca) = (self.authenticators.presented(), (Fingerprint::default(), "quorate"));
+        match decode(enroll_host(self.store.world(), (&presented.certificate, any_ca), (at, &check), request).await) {
             // A recovery of the original counts as the original once it is declared.
             Ok(DatacenterResponse::Met(stance))
                 if stance.recovered_at == original.roll.recovered_at || !stance.is_drill =>

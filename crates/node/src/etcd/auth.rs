@@ -197,7 +197,9 @@ fn names(keys: impl TableCursor<Key>) -> RepeatedField {
 }
 
 pub(super) async fn get_user(call: &EtcdCall, NameRequest { name }: NameRequest) -> Result<RolesResponse, GrpcStatus> {
-    let is_own = |users: &EtcdAuthTables, own: &EtcdUser| users.user(&name).is_some_and(|user| user.id == own.id);
+    let is_own = |users: &EtcdAuthTables, caller_user: &EtcdUser| {
+        users.user(&name).is_some_and(|user| user.id == caller_user.id)
+    };
     let users = call.service.keys.authorized().read_users(&call.caller, &is_own).await?;
     let roles = users.user(&name).ok_or(InvalidAuthChange::UserNotFound)?.roles.clone();
     Ok(RolesResponse { header: call.service.current_header(), roles })
@@ -207,7 +209,8 @@ pub(super) async fn get_role(
     call: &EtcdCall,
     RoleRequest { role }: RoleRequest,
 ) -> Result<PermissionsResponse, GrpcStatus> {
-    let users = call.service.keys.authorized().read_users(&call.caller, &|_, own| own.has_role(&role)).await?;
+    let users =
+        call.service.keys.authorized().read_users(&call.caller, &|_, caller_user| caller_user.has_role(&role)).await?;
     let granted = &users.role(&role).ok_or(InvalidAuthChange::RoleNotFound)?.permissions[..];
     let everything = [users::KeyRangePermission { range: KeyRange::prefix(b""), reads: true, writes: true }];
     let permissions = if role == ROOT { &everything[..] } else { granted };

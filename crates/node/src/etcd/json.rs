@@ -80,7 +80,7 @@ pub(super) fn read<T: GatewayJson>(object: &Value, name: &str, names: &[&str]) -
     let fields = object.as_object().ok_or("expected an object")?;
     match fields
         .iter()
-        .find(|(own, value)| own.len() <= name.len() && letters(own).eq(letters(name)) && !value.is_null())
+        .find(|(key, value)| key.len() <= name.len() && letters(key).eq(letters(name)) && !value.is_null())
     {
         Some((_, value)) => T::from_json(value, names).map_err(|reason| format!("{name}: {reason}")),
         None => Ok(T::default()),

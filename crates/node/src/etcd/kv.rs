@@ -113,7 +113,7 @@ async fn transact(call: &EtcdCall, request: &TxnRequest) -> Result<ChunkedRespon
     let mut txn = EtcdTxn::default();
     add_block(&mut txn, request, call.service.keys.max_operations())?;
     let consistency = consistency(request);
-    let is_keys_only = |own: &RequestOp| own.request_range.as_ref().is_some_and(|range| range.keys_only);
+    let is_keys_only = |operation: &RequestOp| operation.request_range.as_ref().is_some_and(|range| range.keys_only);
     let has_values = !request.success.iter().chain(&request.failure).all(is_keys_only);
     let size = |results: &[EtcdOpResult]| response_size(results, has_values);
     let (EtcdTxnResult { revision, results }, permit) =
@@ -123,7 +123,7 @@ async fn transact(call: &EtcdCall, request: &TxnRequest) -> Result<ChunkedRespon
     let done = results
         .rest
         .next()
-        .and_then(|own| response(&RequestOp::default(), Some(request), own, &mut results).response_txn);
+        .and_then(|operation| response(&RequestOp::default(), Some(request), operation, &mut results).response_txn);
     let head = TxnResponse { header: call.service.header(revision), ..done.unwrap_or_default() };
     Ok(ChunkedResponse { head, lists: results.lists.unwrap_or_default(), permit: Some(permit) })
 }
@@ -169,8 +169,9 @@ fn response_size(results: &[EtcdOpResult], has_values: bool) -> usize {
 fn encoded_size(results: &[EtcdOpResult], has_values: bool) -> usize {
     let value = |row: &EtcdKeyRow| if has_values { value_size(row) } else { 0 };
     let rows = results.iter().filter_map(rows_of).flatten().map(|(key, row)| key_size(key) + value(row));
-    let replaced =
-        results.iter().filter_map(|own| if let EtcdOpResult::Put { old, .. } = own { old.as_deref() } else { None });
+    let replaced = results
+        .iter()
+        .filter_map(|result| if let EtcdOpResult::Put { old, .. } = result { old.as_deref() } else { None });
     let add = |sum: usize, size: usize| Some(sum + size).filter(|sum| *sum < limits::ETCD_CHUNKED_VALUES);
     rows.chain(replaced.map(value)).try_fold(0, add).unwrap_or(limits::ETCD_CHUNKED_VALUES)
 }
@@ -317,7 +318,9 @@ fn response(
         EtcdOpResult::Txn { succeeded } => {
             let branch = txn.into_iter().flat_map(|txn| if succeeded { &txn.success } else { &txn.failure });
             let responses = branch
-                .map_while(|own| Some(response(own, own.request_txn.as_deref(), results.rest.next()?, results)))
+                .map_while(|operation| {
+                    Some(response(operation, operation.request_txn.as_deref(), results.rest.next()?, results))
+                })
                 .collect();
             done.response_txn = Some(TxnResponse { header: header(0), succeeded, responses });
         }

@@ -41,12 +41,12 @@ pub(super) async fn revoke(call: &EtcdCall, LeaseId { id }: LeaseId) -> Result<H
 
 /// A client renews all its leases on one stream, so several renewals share a round of the majority.
 pub(super) async fn keep_alive(call: &EtcdCall, requests: RequestStream) -> Result<Response<Body>, GrpcStatus> {
-    let (format, own) = (requests.format, call.clone());
+    let (format, task_call) = (requests.format, call.clone());
     let ids = stream::try_unfold((requests, call.clone()), |(mut requests, call)| async {
         Ok::<_, GrpcStatus>(requests.next::<LeaseId>(&call).await?.map(|LeaseId { id }| (id, (requests, call))))
     });
     let renewing = Arc::new(Semaphore::new(1));
-    let renewals = ids.map_ok(move |id| renew(own.clone(), id, renewing.clone()));
+    let renewals = ids.map_ok(move |id| renew(task_call.clone(), id, renewing.clone()));
     let responses = renewals.try_buffered(limits::ETCD_RENEWALS).map_ok(OutgoingMessage::Whole).boxed();
     format.stream_responses(call, responses).await
 }

@@ -60,9 +60,9 @@ async fn contend(
     let waits = call.account.acquire_now(BudgetResource::Waits, 2 + retained / limits::WAIT_BYTES)?;
     // A slice would keep the whole request in memory.
     let (name, value) = (name.to_vec(), value.as_deref().map(Bytes::copy_from_slice));
-    let ((mut responder, response), own) = (oneshot::channel(), call.clone());
+    let ((mut responder, response), task_call) = (oneshot::channel(), call.clone());
     call.service.world.spawn(async move {
-        let (call, _waits) = (own, waits);
+        let (call, _waits) = (task_call, waits);
         let (mut candidate, lease) = match Box::pin(begin(&call, &name, lease, &value)).await {
             Ok(enqueued) => enqueued,
             Err(status) => return drop(responder.send(Err(status))),

@@ -181,10 +181,10 @@ fn certificate_tokens(config: &Config) -> BTreeMap<String, Secret> {
 }
 
 /// Patroni moves to this URL, so it prefers an address that other hosts reach.
-fn advertised_url(etcd: &Etcd, addrs: &[SocketAddr], own: IpAddr) -> Option<String> {
+fn advertised_url(etcd: &Etcd, addrs: &[SocketAddr], local_ip: IpAddr) -> Option<String> {
     let reached =
-        |addr: &SocketAddr| if addr.ip().is_unspecified() { SocketAddr::new(own, addr.port()) } else { *addr };
-    let best = addrs.iter().map(reached).min_by_key(|addr| (addr.ip() != own, addr.ip().is_loopback()))?;
+        |addr: &SocketAddr| if addr.ip().is_unspecified() { SocketAddr::new(local_ip, addr.port()) } else { *addr };
+    let best = addrs.iter().map(reached).min_by_key(|addr| (addr.ip() != local_ip, addr.ip().is_loopback()))?;
     let scheme = if etcd.tls.is_some() { "https" } else { "http" };
     Some(etcd.advertise_url.clone().unwrap_or_else(|| format!("{scheme}://{best}")))
 }

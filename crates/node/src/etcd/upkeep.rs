@@ -65,7 +65,7 @@ async fn publish(service: &EtcdService, settings: Option<&EtcdUpkeepSettings>) {
         if !state.is_current() {
             return [None, None];
         }
-        let history = settings.filter(|_| store.leads()).and_then(|own| own.history_change(state));
+        let history = settings.filter(|_| store.leads()).and_then(|configured| configured.history_change(state));
         [history, service.has_moved(state).then(|| EtcdChange::Advertise { server, url: service.url.clone() })]
     };
     let mut retry = Retry::new(&service.world, "update of etcd's settings", limits::ETCD_UPKEEP);

@@ -170,7 +170,7 @@ impl WatchMultiplexer {
     /// An ended watch keeps its wait until `wakes` is polled, which a client can prevent.
     fn drop_ended(&mut self) {
         if self.wakes.len() > 2 * self.open.len() {
-            self.wakes = std::mem::take(&mut self.wakes).into_iter().filter(|own| !own.is_aborted()).collect();
+            self.wakes = std::mem::take(&mut self.wakes).into_iter().filter(|wake| !wake.is_aborted()).collect();
         }
     }
 
@@ -258,8 +258,8 @@ impl WatchMultiplexer {
             self.next_id = id + 1;
         }
         debug_assert!(id != NO_WATCH && !self.open.contains_key(&id), "a new watch takes an id that is in use");
-        let (own, wakes) = stream::abortable(watch.wakes().map(move |()| id).boxed());
-        self.wakes.push(own);
+        let (abortable, wakes) = stream::abortable(watch.wakes().map(move |()| id).boxed());
+        self.wakes.push(abortable);
         let (WatchCreateRequest { progress_notify, prev_kv, fragment, .. }, filters) = (&request, &request.filters);
         let is_filtered = [PUT, DELETE].map(|kind| filters.contains(&kind));
         let options =
@@ -388,14 +388,14 @@ impl ActiveWatch {
     fn to_messages(&self, events: &[Arc<EtcdEvent>]) -> Vec<(Vec<messages::Event>, bool)> {
         let (mut fragments, mut size) = (Vec::<(Vec<_>, bool)>::new(), 0);
         for event in events.iter().filter_map(|event| self.options.message(event)) {
-            let own = if self.options.fragment { event.encoded_len() } else { 0 };
-            size += own;
+            let event_bytes = if self.options.fragment { event.encoded_len() } else { 0 };
+            size += event_bytes;
             match fragments.last_mut() {
                 Some((last, _)) if size <= limits::MAX_ETCD_REQUEST => last.push(event),
                 last => {
                     last.into_iter().for_each(|(_, is_continued)| *is_continued = true);
                     fragments.push((vec![event], false));
-                    size = own;
+                    size = event_bytes;
                 }
             }
         }

@@ -25,13 +25,13 @@ pub(super) fn charged<F>(world: &World, body: Body, acquire: impl Fn() -> F + Se
 where
     F: Future<Output = Result<BudgetPermit>> + Send,
 {
-    let (own, (sender, mut receiver)) = (world.clone(), mpsc::channel(1));
+    let (task_world, (sender, mut receiver)) = (world.clone(), mpsc::channel(1));
     // A body that nobody reads is not polled, so only a task can notice the backlog.
     world.spawn(async move {
         tokio::select! {
             biased;
             () = sender.closed() => {}
-            ended = forward(&own, body, &sender, acquire) => if let Err(refused) = ended {
+            ended = forward(&task_world, body, &sender, acquire) => if let Err(refused) = ended {
                 let _ = sender.send(Err(axum::Error::new(refused))).await;
             }
         }

@@ -184,7 +184,8 @@ impl QueryParams {
 
     /// The values of a parameter, even if the route does not declare it.
     pub(super) fn sent(&self, name: &str) -> impl Iterator<Item = &[u8]> {
-        let named = self.ranges.iter().filter(move |(own, _)| self.decoded[own.clone()] == *name.as_bytes());
+        let named =
+            self.ranges.iter().filter(move |(name_range, _)| self.decoded[name_range.clone()] == *name.as_bytes());
         named.map(|(_, value)| &self.decoded[value.clone()])
     }
 

@@ -117,9 +117,9 @@ impl<'a> ListResponder<'a> {
 
     async fn response(&self) -> HandlerResult {
         let (context, headers) = (&self.call.context, self.headers.clone());
-        let mut own = None;
+        let mut unshared = None;
         if let Some(BodySharing { render_key, index, unchanged, .. }) = &self.sharing {
-            let rendered = context.bodies.get(render_key, (*index, &**unchanged), self.render(&mut own));
+            let rendered = context.bodies.get(render_key, (*index, &**unchanged), self.render(&mut unshared));
             // The builder can be a client that waits behind its own work, which is no reason to fail this one.
             match context
                 .world
@@ -136,7 +136,7 @@ impl<'a> ListResponder<'a> {
                 Err(NotRendered::Failed(failure)) => return Err(failure),
             }
         }
-        let begun = match own {
+        let begun = match unshared {
             Some(long) => StartedBody::Long(long),
             None => self.begin_with_permit().await?,
         };
@@ -200,7 +200,7 @@ impl<'a> ListResponder<'a> {
     }
 
     /// Builds the body for all who wait for it. If that is not possible, it leaves its selection in `own`.
-    async fn render(&self, own: &mut Option<StreamedBody>) -> Result<RenderedBody, NotRendered> {
+    async fn render(&self, unshared: &mut Option<StreamedBody>) -> Result<RenderedBody, NotRendered> {
         let HttpCall { context, account, caller, .. } = self.call;
         let rendered = |body: Option<EncodedBody>| RenderedBody {
             body: body.map(SharedBody::new),
@@ -215,7 +215,7 @@ impl<'a> ListResponder<'a> {
             (MemoryReservation::new(account, BudgetResource::Responses), self.gzip, context.max_whole_body);
         let body = self.call.offload().run(move || join(chunks, gzip, max_bytes, reservation)).await?;
         if !matches!(body, Ok(Some(_))) {
-            *own = Some(StreamedBody {
+            *unshared = Some(StreamedBody {
                 chunks: selection.chunks(self.call.style(), self.chunk),
                 selection,
                 memory,

@@ -83,8 +83,8 @@ impl RequestHandler for HttpRouter {
     // Not an `async fn`: it would hold the request, and hyper copies the future of each request several times.
     fn handle(&self, mut request: Request, client: ClientInfo) -> impl Future<Output = Response> + Send {
         // Only agents send these headers, and their requests do not come through this function.
-        for own in [ITSELF, AGENT, ORIGIN, RELAYED, POLL] {
-            request.headers_mut().remove(own);
+        for internal in [ITSELF, AGENT, ORIGIN, RELAYED, POLL] {
+            request.headers_mut().remove(internal);
         }
         let (config, method, path) = (&self.context.config, request.method(), request.uri().path());
         let now = || self.context.world.clock.now();

@@ -217,13 +217,13 @@ impl ServerCall {
             _ => &[],
         };
         let others = others.iter().map(|other| state.index_of(*other)).max().unwrap_or(0);
-        let (own, store) = (state.index_of(scope.subject()), self.store.unchecked());
+        let (subject_index, store) = (state.index_of(scope.subject()), self.store.unchecked());
         BodySharing {
             render_key: RenderKey::of(&self.head, audience, state.epoch()).near(origin.unwrap_or_default()),
             index: state.index_of(subject).max(others),
             is_pure: true,
             unchanged: Box::new(move |from, to| {
-                others <= from && (own <= from || store.unchanged_between(&scope, from, to))
+                others <= from && (subject_index <= from || store.unchanged_between(&scope, from, to))
             }),
         }
     }

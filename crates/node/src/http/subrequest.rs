@@ -24,7 +24,8 @@ impl HttpCall {
         body: Vec<u8>,
     ) -> Result<(HeaderMap, T), HttpError> {
         let path = target.split_once('?').map_or(target, |(path, _)| path);
-        let is_for = |own: &str| own.split_once("{*").map_or(own == path, |(start, _)| path.starts_with(start));
+        let is_for =
+            |pattern: &str| pattern.split_once("{*").map_or(pattern == path, |(start, _)| path.starts_with(start));
         let route = routes::all().enumerate().find(|(_, route)| is_for(route.path) && route.method == method);
         let (route_index, route) = route.ok_or_else(|| HttpError::internal("bug: a subrequest has no route"))?;
         let request = Request::builder().method(method).uri(target).body(());

@@ -66,8 +66,8 @@ pub(super) async fn check_first_choice(world: &World, config: &Config) -> Result
 pub(super) async fn store(world: &World, config: &Config, address: IpAddr) {
     let Some(dir) = &config.data_dir else { return };
     let interfaces = world.net.interfaces().unwrap_or_default();
-    let Some(own) = interfaces.iter().find(|one| one.addr == address && !address.is_loopback()) else { return };
-    let (path, line) = (dir.join(FILE), format!("{address} {}\n", own.name));
+    let Some(interface) = interfaces.iter().find(|one| one.addr == address && !address.is_loopback()) else { return };
+    let (path, line) = (dir.join(FILE), format!("{address} {}\n", interface.name));
     if read(world, &path).await.is_ok_and(|stored| stored == line) {
         return;
     }

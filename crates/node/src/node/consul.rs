@@ -82,12 +82,12 @@ pub(super) async fn has_run_in(world: &World, dir: &Path) -> bool {
 /// # Errors
 /// [`Error::Operator`] with a file that cannot be renamed.
 pub(super) async fn put_aside(world: &World, dir: &Path) -> Result<()> {
-    let own = world.disk.list(dir).await.unwrap_or_default();
-    if !own.iter().any(|name| name == IMPORTED) {
+    let entries = world.disk.list(dir).await.unwrap_or_default();
+    if !entries.iter().any(|name| name == IMPORTED) {
         return Ok(());
     }
     // The marker is the last one.
-    for name in OUTDATED.iter().filter(|name| own.iter().any(|own| own == *name)) {
+    for name in OUTDATED.iter().filter(|name| entries.iter().any(|entries| entries == *name)) {
         let (path, suffix) = (dir.join(name), format!("{}.old", world.clock.wall().0));
         let failed = |error| Error::io(format!("cannot put {} aside", path.display()), &error);
         world.disk.rename(&path, &path.with_added_extension(suffix)).await.map_err(failed)?;
@@ -101,8 +101,8 @@ pub(super) async fn put_aside(world: &World, dir: &Path) -> Result<()> {
 /// # Errors
 /// [`Error::Operator`] with a file that cannot be read or written.
 pub(super) async fn import(world: &World, dir: &Path, config: &Config) -> Result<()> {
-    let (source, own) = (ConsulDataDir { world, dir }, world.disk.list(dir).await.unwrap_or_default());
-    let lacks = |name: &str| !own.iter().any(|own| own == name);
+    let (source, entries) = (ConsulDataDir { world, dir }, world.disk.list(dir).await.unwrap_or_default());
+    let lacks = |name: &str| !entries.iter().any(|entries| entries == name);
     let (persisted, states) = source.registrations().await?;
     let count = persisted.len();
     agent::import(world, dir.join("agent"), persisted, states).await?;

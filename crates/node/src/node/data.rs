@@ -233,7 +233,7 @@ fn nameless(dir: &Path, wal: &Wal) -> Error {
 async fn make_private(world: &World, dir: &Path) {
     let all = world.disk.list(dir).await.unwrap_or_default();
     let managed = if all.iter().any(|name| name == Managed::CREDENTIALS) { OF_ENROLLED_HOSTS } else { &[] };
-    let is_ours = |name: &&String| OURS.iter().chain(managed).any(|own| *own == name.trim_end_matches(".tmp"));
+    let is_ours = |name: &&String| OURS.iter().chain(managed).any(|known| *known == name.trim_end_matches(".tmp"));
     // If there are other files in the directory, their users may need access.
     if all.iter().all(|name| is_ours(&name)) && world.disk.make_private(dir).await.unwrap_or(false) {
         tracing::warn!("other users of this machine could read {}; now they cannot", dir.display());

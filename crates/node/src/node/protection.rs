@@ -13,7 +13,7 @@ use crate::error::{Error, Result};
 use crate::gossip::GossipKeyring;
 use crate::gossip::keyring::KEYRING_FILE;
 use crate::http::HttpsSettings;
-use crate::rpc::{Own, PeerAuthenticator};
+use crate::rpc::{OperatorTls, PeerAuthenticator};
 use crate::sync::{Mutex, MutexExt};
 use crate::tls::expiry::{Expiries, ExpiryMonitor};
 use crate::tls::{self, Acceptor, Credential, Files, Served};
@@ -47,7 +47,7 @@ pub(super) struct ActiveCertificates {
 /// What the files have.
 #[derive(Clone, Default)]
 struct ConfiguredCertificates {
-    own: Option<Own>,
+    operator_tls: Option<OperatorTls>,
     /// With whether TLS 1.2 is refused. Its authorities are those that clients need a certificate of.
     https: Option<(tls::Certificates, bool)>,
 }
@@ -87,7 +87,7 @@ impl ActiveCertificates {
         let mut current = self.current.locked();
         let mut next = current.clone();
         change(&mut next);
-        let (ConfiguredCertificates { mut own, https }, issued) = next.clone();
+        let (ConfiguredCertificates { mut operator_tls, https }, issued) = next.clone();
         if let Some((certificates, newest)) = https {
             // Until the servers have responded, no client accepts the certificate.
             let provisional = || Credential::of_secret(self.machine.entropy.uuid().as_bytes());
@@ -98,10 +98,10 @@ impl ActiveCertificates {
                 None => drop(self.https.set(Acceptor::new(&self.machine, served)?)),
             }
         }
-        if let Some(own) = &mut own {
-            own.certificates.credential = own.certificates.credential.take().or(issued);
+        if let Some(operator_tls) = &mut operator_tls {
+            operator_tls.certificates.credential = operator_tls.certificates.credential.take().or(issued);
         }
-        self.authenticator.change(&self.machine, |rules| rules.own = own)?;
+        self.authenticator.change(&self.machine, |rules| rules.operator_tls = operator_tls)?;
         *current = next;
         Ok(())
     }
@@ -122,7 +122,7 @@ impl NodeSecurity {
         let ReloadedCertificates { configured, expiries } =
             ReloadedCertificates::read(machine, config, serves_https(config)).await?;
         let wan = PeerAuthenticator::default();
-        wan.change(machine, |rules| rules.own = configured.own.clone().map(for_wan))?;
+        wan.change(machine, |rules| rules.operator_tls = configured.operator_tls.clone().map(for_wan))?;
         let issued = ActiveCertificates::new(machine, authenticator.clone(), configured)?;
         let authenticators = vec![authenticator.clone(), wan.clone(), PeerAuthenticator::default()];
         let is_new = !has_been_member(world, dir).await;
@@ -187,9 +187,9 @@ impl NodeSecurity {
     /// # Errors
     /// [`Error::Operator`] if a certificate cannot be used. Then it is not replaced.
     pub(super) fn renew(&self, ReloadedCertificates { configured, expiries }: ReloadedCertificates) -> Result<()> {
-        let for_wan = configured.own.clone().map(for_wan);
+        let for_wan = configured.operator_tls.clone().map(for_wan);
         self.issued.change(|(current, _)| *current = configured)?;
-        self.wan.change(&self.machine, |rules| rules.own = for_wan)?;
+        self.wan.change(&self.machine, |rules| rules.operator_tls = for_wan)?;
         self.expiry.watch(&self.machine, expiries);
         Ok(())
     }
@@ -204,8 +204,10 @@ pub(super) struct ReloadedCertificates {
 
 impl ReloadedCertificates {
     async fn read(machine: &World, config: &Config, serves_https: bool) -> Result<ReloadedCertificates> {
-        let (mut configured, mut expiries) =
-            (ConfiguredCertificates { own: own(machine, config).await?, https: None }, Expiries::default());
+        let (mut configured, mut expiries) = (
+            ConfiguredCertificates { operator_tls: load_operator_tls(machine, config).await?, https: None },
+            Expiries::default(),
+        );
         expiries.read(machine, &config.tls.internal_rpc.files()).await?;
         let etcd = config.etcd.as_ref().and_then(|etcd| etcd.tls.as_ref());
         for port in [etcd, config.zookeeper.as_ref().and_then(|it| it.tls.as_ref())].into_iter().flatten() {
@@ -223,7 +225,7 @@ impl ReloadedCertificates {
 }
 
 /// The operator's own certificates for other agents.
-async fn own(machine: &World, config: &Config) -> Result<Option<Own>> {
+async fn load_operator_tls(machine: &World, config: &Config) -> Result<Option<OperatorTls>> {
     let tls = &config.tls;
     let wanted = &tls.internal_rpc;
     let certificates = wanted.files().read(machine).await?;
@@ -234,7 +236,7 @@ async fn own(machine: &World, config: &Config) -> Result<Option<Own>> {
     // As in Consul, these settings mean nothing without TLS, and so turn it on.
     let implied = wanted.verify_server_hostname || (config.auto_encrypt.is_some() && config.encrypt.key.is_none());
     let verify_outgoing = wanted.verify_outgoing || (implied && certificates.authorities.is_some());
-    Ok((certificates.authorities.is_some() || certificates.credential.is_some()).then(|| Own {
+    Ok((certificates.authorities.is_some() || certificates.credential.is_some()).then(|| OperatorTls {
         certificates,
         verify_incoming: wanted.verify_incoming,
         verify_outgoing,
@@ -244,9 +246,9 @@ async fn own(machine: &World, config: &Config) -> Result<Option<Own>> {
 }
 
 /// The same between datacenters, where each peer is a server of any of them.
-fn for_wan(own: Own) -> Own {
+fn for_wan(operator_tls: OperatorTls) -> OperatorTls {
     let any = |name: String| Some(format!("server.*.{}", name.splitn(3, '.').nth(2)?));
-    Own { server_name: own.server_name.and_then(any), keyed_clients: false, ..own }
+    OperatorTls { server_name: operator_tls.server_name.and_then(any), keyed_clients: false, ..operator_tls }
 }
 
 fn serves_https(config: &Config) -> bool {

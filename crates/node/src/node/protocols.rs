@@ -156,13 +156,13 @@ pub(super) async fn start(
     let renewal = host
         .zip(gossip.clone())
         .map(|(host, it)| spawn(host.run(it, protection.keyring.clone(), context.clone()).boxed()));
-    let (inside, own) = http.in_process(world);
+    let (inside, server_end) = http.in_process(world);
     protocols.push(Box::new(http));
-    let watches = AgentWatches::through(world, Some((inside.clone(), own.clone())));
+    let watches = AgentWatches::through(world, Some((inside.clone(), server_end.clone())));
     watches.run(watches::read(&config.watches)?);
     let exec = config
         .remote_exec
-        .then(|| exec::serve(&inside, &config.node_name, own, context.tokens.clone(), agent.events()));
+        .then(|| exec::serve(&inside, &config.node_name, server_end, context.tokens.clone(), agent.events()));
     let monitor = ProblemMonitor {
         context: context.clone(),
         members: gossip.as_ref().map(Gossip::follow),

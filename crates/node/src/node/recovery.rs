@@ -221,10 +221,10 @@ async fn plan(
     dir: &Path,
     cause: ForkCause,
     original: Uuid,
-    own: (Uuid, RaftNodeInfo),
+    local: (Uuid, RaftNodeInfo),
 ) -> Result<ForkPlan> {
     let (lan, wan) = (stored_members(world, dir, LAN_MEMBERS).await?, stored_members(world, dir, WAN_MEMBERS).await?);
-    Ok(ForkPlan { cause, original, own, remembered: RememberedAddresses { lan, wan } })
+    Ok(ForkPlan { cause, original, local, remembered: RememberedAddresses { lan, wan } })
 }
 
 async fn stored_members(world: &World, dir: &Path, name: &str) -> Result<Vec<String>> {
@@ -287,10 +287,10 @@ pub(super) async fn rejoin(world: &World, config: &mut Config, dir: &Path, data:
     Ok(())
 }
 
-async fn read_peers(world: &World, path: &Path, own: Uuid) -> Result<Option<PeersFile>> {
+async fn read_peers(world: &World, path: &Path, local_id: Uuid) -> Result<Option<PeersFile>> {
     let text = small::read(world, path).await;
     let text = text.map_err(|error| Error::io(format!("cannot read {}", path.display()), &error))?;
-    let peers = text.map(|text| PeersFile::parse(&text, own)).transpose();
+    let peers = text.map(|text| PeersFile::parse(&text, local_id)).transpose();
     peers.map_err(|reason| Error::Operator(format!("cannot use {}: {reason}", path.display())))
 }
 

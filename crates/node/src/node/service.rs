@@ -203,9 +203,9 @@ mod tests {
     #[test]
     fn a_server_that_is_starting_sends_a_write_elsewhere() {
         let test = |world: World| async move {
-            let [own, agent] = [1, 2].map(|id| rpc::RpcIdentity::new(Uuid::from_u128(id)));
+            let [local, agent] = [1, 2].map(|id| rpc::RpcIdentity::new(Uuid::from_u128(id)));
             let service = Arc::new(ServerRpcService::new(&world, STATE_FORMAT));
-            let server = rpc::serve(&world, "127.0.0.1:0".parse().unwrap(), &own, service).await.unwrap();
+            let server = rpc::serve(&world, "127.0.0.1:0".parse().unwrap(), &local, service).await.unwrap();
             let client = rpc::RpcClient::new(&world, &agent, server.addr, None);
             let (outgoing, mut incoming) = client.stream(forward::STREAM).await.unwrap();
             let (near, far) = tokio::io::duplex(1 << 16);

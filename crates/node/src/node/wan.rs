@@ -26,7 +26,7 @@ use crate::world::World;
 /// `known_as` has the authenticator for the WAN port.
 pub(super) async fn start(
     config: &Config,
-    own: &LocalNodeInfo,
+    local: &LocalNodeInfo,
     server: &RunningServer,
     (known_as, keyring, lan): (rpc::RpcIdentity, GossipKeyring, Option<Gossip>),
 ) -> Result<Wan> {
@@ -35,7 +35,7 @@ pub(super) async fn start(
     let setup = config.ports.serf_wan.map(|port| {
         let settings = gossip::GossipSettings {
             listen: SocketAddr::new(wan.bind.unwrap_or_else(|| server::listen(config)), port),
-            advertise: wan.advertise.get("wan").copied().unwrap_or(own.advertise),
+            advertise: wan.advertise.get("wan").copied().unwrap_or(local.advertise),
             join: wan.join.clone(),
             port: if port == 0 { limits::WAN_PORT } else { port },
             interval: wan.retry_interval,

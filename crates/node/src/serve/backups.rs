@@ -74,9 +74,9 @@ pub fn send(
     permit: OwnedSemaphorePermit,
 ) -> Body {
     let ((sender, pieces), size) = (mpsc::channel(1), encoder.size);
-    let (own, permits) = (world.clone(), permits.clone());
+    let (task_world, permits) = (world.clone(), permits.clone());
     world.spawn(async move {
-        if let Err(error) = produce(&own, encoder, &sender, &permits).await {
+        if let Err(error) = produce(&task_world, encoder, &sender, &permits).await {
             tracing::warn!(%error, "the download of a backup was ended");
         }
         drop(permit);

@@ -28,8 +28,8 @@ pub fn discard(world: &World, headers: &HeaderMap, mut body: Body) {
     {
         return;
     }
-    let (own, draining) = (world.clone(), async move { while let Some(Ok(_)) = body.frame().await {} });
-    world.spawn(async move { own.timeout(limits::DRAIN_TIME, draining).await });
+    let (task_world, draining) = (world.clone(), async move { while let Some(Ok(_)) = body.frame().await {} });
+    world.spawn(async move { task_world.timeout(limits::DRAIN_TIME, draining).await });
 }
 
 /// Reads a bounded part of a refused body and drops it, so that the client gets to read the refusal; see

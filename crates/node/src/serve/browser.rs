@@ -142,8 +142,8 @@ mod tests {
         ] {
             assert!(!is_served("evil.example", page, true), "{page:?}");
             assert!(is_served("evil.example", page, false), "a page can log in");
-            for own in ["10.0.0.1:8500", "ui.example", "consul.service.consul:8500", "host.docker.internal"] {
-                assert!(is_served(own, page, true), "{own}");
+            for private in ["10.0.0.1:8500", "ui.example", "consul.service.consul:8500", "host.docker.internal"] {
+                assert!(is_served(private, page, true), "{private}");
             }
         }
         let powershell = ("user-agent", "Mozilla/5.0 (Windows NT 10.0) PowerShell/7.4");

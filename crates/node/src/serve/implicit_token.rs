@@ -26,8 +26,8 @@ impl ImplicitToken {
     }
 
     pub fn current(&self, context: &ProtocolContext, tokens: &CertificateTokens) -> Secret {
-        let own = self.common_name.as_deref().and_then(|name| tokens.load().get(name).cloned());
-        own.unwrap_or_else(|| Secret(context.tokens.get(AgentTokenPurpose::Default)))
+        let by_name = self.common_name.as_deref().and_then(|name| tokens.load().get(name).cloned());
+        by_name.unwrap_or_else(|| Secret(context.tokens.get(AgentTokenPurpose::Default)))
     }
 
     /// The common name, unless it has a token. It can then name a user.

@@ -72,9 +72,9 @@ impl PasswordHasher {
     ) -> Result<T> {
         let mut waits_for_others = false;
         let waiting = async {
-            let own = self.addresses.lock(address).await;
+            let of_address = self.addresses.lock(address).await;
             waits_for_others = true;
-            (own, self.threads.clone().acquire_owned().await)
+            (of_address, self.threads.clone().acquire_owned().await)
         };
         let permits = self.world.timeout(limits::LOGIN_TIMEOUT, waiting).await;
         let permits = permits.ok_or_else(|| {

@@ -139,7 +139,7 @@ fn render(
             )
         }
         "mntr" => {
-            let own = [
+            let lines = [
                 ("version", VERSION.to_owned()),
                 ("server_state", mode.into()),
                 ("uptime", service.world.clock.now().since(service.started).as_millis().to_string()),
@@ -158,7 +158,7 @@ fn render(
             ];
             let others = files(service).into_iter().chain(ensemble(service, mode));
             let others = others.map(|(name, count)| (name, count.to_string()));
-            own.into_iter().chain(others).map(|(name, value)| format!("zk_{name}\t{value}\n")).collect()
+            lines.into_iter().chain(others).map(|(name, value)| format!("zk_{name}\t{value}\n")).collect()
         }
         _ => format!("{word} is not executed because quorate does not have it. It has {WORDS}.\n"),
     }

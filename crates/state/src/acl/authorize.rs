@@ -170,8 +170,9 @@ fn permit_part(
         } => on_old_check(catalog, permissions, node, &check.id),
         TxnOperation::Check { node, check, .. } => {
             let beside = operations[..at].iter().rev().find_map(|earlier| match earlier {
-                TxnOperation::Service { node: own, service, verb: CatalogVerb::Set | CatalogVerb::Cas(_) } => {
-                    let is_owner = own.eq_ignore_ascii_case(node) && service.id.eq_ignore_ascii_case(&check.service_id);
+                TxnOperation::Service { node: service_node, service, verb: CatalogVerb::Set | CatalogVerb::Cas(_) } => {
+                    let is_owner =
+                        service_node.eq_ignore_ascii_case(node) && service.id.eq_ignore_ascii_case(&check.service_id);
                     is_owner.then_some(service)
                 }
                 _ => None,

@@ -165,10 +165,10 @@ impl Authorizer {
     }
 
     /// Whether the client may see this intention: that needs the permission for its destination, or for its source.
-    pub fn intention(&self, own: &crate::api::intention::Intention) -> bool {
-        let by_source = own.source_name != "*"
-            && self.permissions.allows(AclResource::Intention, &own.source_name, AccessLevel::Read);
-        by_source || self.shows(AclResource::Intention, &own.destination_name)
+    pub fn intention(&self, intention: &crate::api::intention::Intention) -> bool {
+        let by_source = intention.source_name != "*"
+            && self.permissions.allows(AclResource::Intention, &intention.source_name, AccessLevel::Read);
+        by_source || self.shows(AclResource::Intention, &intention.destination_name)
     }
 
     /// Whether the client may see this config entry.

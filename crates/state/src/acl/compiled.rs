@@ -112,26 +112,28 @@ impl CompiledRulesCache {
             layers.extend_from_slice(&self.of(acl, copied.drain(..policies).as_slice()).0.0);
         }
         // The last layer has a copy of the rest.
-        let (mut own, mut size) = (AclRules::default(), OVERHEAD);
+        let (mut unshared, mut size) = (AclRules::default(), OVERHEAD);
         for source in &copied {
             // A manager may write where no rule matches, and these rules would match everywhere.
-            if *source == RuleSource::ReadOtherProtocols && is_manager(layers.iter().map(Arc::as_ref).chain([&own])) {
+            if *source == RuleSource::ReadOtherProtocols
+                && is_manager(layers.iter().map(Arc::as_ref).chain([&unshared]))
+            {
                 continue;
             }
             match source {
                 RuleSource::Policy { .. } if sources.len() > 1 => {
                     let (policy, bytes) = self.of(acl, slice::from_ref(source));
-                    policy.0.iter().for_each(|rules| own.join(rules));
+                    policy.0.iter().for_each(|rules| unshared.join(rules));
                     size += bytes;
                 }
                 _ => {
                     let (rules, bytes) = compile(acl, source);
-                    own.join(&rules);
+                    unshared.join(&rules);
                     size += bytes;
                 }
             }
         }
-        layers.push(own.into());
+        layers.push(unshared.into());
         self.lock().insert(sources, (RuleLayers(layers.into()), size))
     }
 }
@@ -180,7 +182,8 @@ fn gather(
     datacenter: &str,
     sources: &mut Vec<RuleSource>,
 ) {
-    let applies = |datacenters: &[String]| datacenters.is_empty() || datacenters.iter().any(|own| own == datacenter);
+    let applies =
+        |datacenters: &[String]| datacenters.is_empty() || datacenters.iter().any(|listed| listed == datacenter);
     for (id, row) in grants.policies.iter().filter_map(|id| Some((*id, acl.policy(*id)?))) {
         sources.extend(
             applies(&row.policy.datacenters).then_some(RuleSource::Policy { id, modify_index: row.modify_index }),

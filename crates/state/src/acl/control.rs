@@ -181,8 +181,8 @@ impl AccessControl {
     /// What this node enforces.
     pub fn mode(&self) -> AclMode {
         match (self.configured_mode(), self.cluster.get()) {
-            (own, Some(cluster)) if own < AclMode::Deny => own.max(cluster.acl_mode()),
-            (own, _) => own,
+            (local, Some(cluster)) if local < AclMode::Deny => local.max(cluster.acl_mode()),
+            (local, _) => local,
         }
     }
 

@@ -115,7 +115,7 @@ impl<L: RuleLayerList> RuleLayers<L> {
         beginning: &[u8],
         otherwise: AccessLevel,
     ) -> impl Iterator<Item = AccessLevel> {
-        let own = self.longest(resource, beginning).map_or(otherwise, |(_, access)| access);
+        let inherited = self.longest(resource, beginning).map_or(otherwise, |(_, access)| access);
         let tables = self.sections(resource).flat_map(|section| [(&section.names, true), (&section.beginnings, false)]);
         let inner = tables.flat_map(move |(rules, is_exact)| {
             let from = rules.range::<[u8], _>((Included(beginning), Unbounded));
@@ -125,7 +125,7 @@ impl<L: RuleLayerList> RuleLayers<L> {
                 false => self.longest(resource, name),
             })
         });
-        [own].into_iter().chain(inner.map(|(_, access)| access))
+        [inherited].into_iter().chain(inner.map(|(_, access)| access))
     }
 
     /// The names at which the access can change: where a rule begins to apply, and where it no longer does.
@@ -188,7 +188,7 @@ fn closer(mut one: RuleMatch, other: RuleMatch) -> RuleMatch {
 
 /// The access to intentions, from the best rule with `intentions` and the best rule about the service.
 fn intention(explicit: Option<RuleMatch>, service: Option<RuleMatch>) -> Option<AccessLevel> {
-    let explicit = explicit.filter(|(own, _)| service.is_none_or(|(other, _)| *own >= other));
+    let explicit = explicit.filter(|(length, _)| service.is_none_or(|(other, _)| *length >= other));
     explicit.map(|(_, access)| access).or(service.map(|(_, access)| access.min(AccessLevel::Read)))
 }
 

@@ -102,9 +102,9 @@ impl PolicyRuleKind {
     fn parse(word: &str) -> Result<PolicyRuleKind, String> {
         let word = word.to_ascii_lowercase();
         let (stem, prefix) = word.strip_suffix("_prefix").map_or((&*word, false), |stem| (stem, true));
-        let own = AclResource::ALL.into_iter().chain([AclResource::Mesh, AclResource::EtcdKey, AclResource::Znode]);
-        let own = own.map(|resource| (resource.name(), resource.has_names(), Some(resource)));
-        let mut known = own.chain(UNUSED.map(|(name, has_names)| (name, has_names, None)));
+        let named = AclResource::ALL.into_iter().chain([AclResource::Mesh, AclResource::EtcdKey, AclResource::Znode]);
+        let named = named.map(|resource| (resource.name(), resource.has_names(), Some(resource)));
+        let mut known = named.chain(UNUSED.map(|(name, has_names)| (name, has_names, None)));
         match known.find(|(name, has_names, _)| *name == stem && (*has_names || !prefix)) {
             Some((_, has_names, resource)) => Ok(PolicyRuleKind { resource, has_names, prefix }),
             None if matches!(stem, "namespace" | "partition") => {

@@ -25,14 +25,18 @@ impl PermittedKeyRanges {
         // No key is empty, so etcd's clients begin the range of all keys with a zero byte.
         let mut next = range.from.clone().max("\0".into());
         if range.end == RangeEnd::Single {
-            return self.permitted(wanted).any(|own| own.contains(next.as_bytes()));
+            return self.permitted(wanted).any(|permitted_range| permitted_range.contains(next.as_bytes()));
         }
-        let overlaps = |own: &&KeyRange| own.contains(next.as_bytes()) || range.contains(own.from.as_bytes());
+        let overlaps = |permitted_range: &&KeyRange| {
+            permitted_range.contains(next.as_bytes()) || range.contains(permitted_range.from.as_bytes())
+        };
         let mut overlapping = Vec::from_iter(self.permitted(wanted).filter(overlaps));
         overlapping.sort_by(|one, other| one.from.cmp(&other.from));
-        for own in overlapping {
-            if own.contains(next.as_bytes()) {
-                let Some(end) = key_after(own).filter(|end| range.contains(end.as_bytes())) else { return true };
+        for permitted_range in overlapping {
+            if permitted_range.contains(next.as_bytes()) {
+                let Some(end) = key_after(permitted_range).filter(|end| range.contains(end.as_bytes())) else {
+                    return true;
+                };
                 next = end;
             }
         }
@@ -42,7 +46,7 @@ impl PermittedKeyRanges {
     /// As [`RuleLayers::boundaries`](super::layers::RuleLayers::boundaries).
     pub fn boundaries(&self) -> impl Iterator<Item = Vec<u8>> {
         let ranges = self.0.iter().flat_map(|role| &role.permissions).map(|permission| &permission.range);
-        ranges.flat_map(|own| [Some(own.from.clone()), key_after(own)]).flatten().map(|key| key.as_bytes().into())
+        ranges.flat_map(|range| [Some(range.from.clone()), key_after(range)]).flatten().map(|key| key.as_bytes().into())
     }
 
     fn permitted(&self, wanted: AccessLevel) -> impl Iterator<Item = &KeyRange> {

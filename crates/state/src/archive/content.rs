@@ -8,7 +8,7 @@ use std::mem;
 use bytes::Bytes;
 
 use super::unpacking::{UnpackedBackup, broken, fill};
-use super::{BackupArchive, BackupMeta, BackupReadPurpose, LAYOUT, MAGIC, META, Own, RestoreCapacity};
+use super::{BackupArchive, BackupMeta, BackupReadPurpose, LAYOUT, MAGIC, META, QuorateMeta, RestoreCapacity};
 use crate::codec;
 use crate::error::{Error, Result};
 use crate::state::{self, STATE_FORMAT, State, StateLoader};
@@ -142,7 +142,7 @@ impl StateFileReader {
         if !self.pending.is_empty() {
             return Err(broken("it ends early"));
         }
-        check_format(meta.own.format)?;
+        check_format(meta.quorate.format)?;
         let state = self.loader.map_err(broken)?.finish().map_err(|_| broken("the digest of its rows is wrong"))?;
         check_meta(&meta, &state, self.size)?;
         let summary = self.purpose.summarize(&state);
@@ -162,7 +162,7 @@ fn check_format(format: u8) -> Result<()> {
 
 /// Checks the description against the state, because a restore relies on it.
 fn check_meta(meta: &BackupMeta, state: &State, size: u64) -> Result<()> {
-    let Own { format: _, cluster, revision, epoch } = meta.own;
+    let QuorateMeta { format: _, cluster, revision, epoch } = meta.quorate;
     if cluster.is_nil() || (revision, epoch, meta.size) != (state.revision(), state.epoch(), size) {
         return Err(broken(format!("{META} does not describe the state")));
     }

@@ -98,8 +98,8 @@ fn what_is_written_is_read_back() {
         let mut chunks = Vec::new();
         state.pack(&mut |chunk| chunks.push(chunk));
         assert_eq!(archive.chunks, chunks);
-        assert_eq!(archive.meta.own.revision, state.revision());
-        assert_eq!((archive.meta.index, archive.meta.term, archive.meta.own.cluster), (42, 3, origin().cluster));
+        assert_eq!(archive.meta.quorate.revision, state.revision());
+        assert_eq!((archive.meta.index, archive.meta.term, archive.meta.quorate.cluster), (42, 3, origin().cluster));
     }
 }
 

@@ -180,11 +180,19 @@ mod tests {
                     fields.split(' ').flat_map(|field| ["==", "!=", "contains"].map(|sign| (field, sign)))
                 {
                     let text = &format!("{part}{field} {relation} {value}");
-                    let own = Filter::<HealthInstance>::parse(text).map(|filter| selector(&filter, catalog)(&row));
-                    assert_eq!(own, Filter::<ServiceEntry>::parse(text).map(|filter| filter.wants(&entry)), "{text}");
-                    let own = Filter::<CatalogInstance>::parse(text).map(|filter| selector(&filter, catalog)(&row));
-                    assert_eq!(own, Filter::<CatalogService>::parse(text).map(|filter| filter.wants(&flat)), "{text}");
-                    selected += usize::from(relation == "==" && own == Ok(true));
+                    let on_row = Filter::<HealthInstance>::parse(text).map(|filter| selector(&filter, catalog)(&row));
+                    assert_eq!(
+                        on_row,
+                        Filter::<ServiceEntry>::parse(text).map(|filter| filter.wants(&entry)),
+                        "{text}"
+                    );
+                    let on_row = Filter::<CatalogInstance>::parse(text).map(|filter| selector(&filter, catalog)(&row));
+                    assert_eq!(
+                        on_row,
+                        Filter::<CatalogService>::parse(text).map(|filter| filter.wants(&flat)),
+                        "{text}"
+                    );
+                    selected += usize::from(relation == "==" && on_row == Ok(true));
                 }
             }
         }

@@ -55,8 +55,8 @@ fn check_node(name: &str, address: &str, skip_node: bool) -> Result<(), String> 
     Ok(())
 }
 
-fn check_datacenter(named: &str, own: &str) -> Result<(), String> {
-    if named.is_empty() || named == own { Ok(()) } else { Err(crate::api::phrase::NO_PATH.into()) }
+fn check_datacenter(named: &str, local: &str) -> Result<(), String> {
+    if named.is_empty() || named == local { Ok(()) } else { Err(crate::api::phrase::NO_PATH.into()) }
 }
 
 fn check_address(address: &str) -> Result<(), String> {

@@ -54,7 +54,7 @@ impl DeferredAclRecords {
     ) -> Result<(), String> {
         if [&self.policies, &self.roles, &self.auth_methods, &self.binding_rules, &self.tokens]
             .iter()
-            .all(|own| own.is_empty())
+            .all(|value| value.is_empty())
         {
             return Ok(());
         }
@@ -196,9 +196,12 @@ impl AclImporter<'_> {
         extension.templates.iter().try_for_each(|templated| templated.rules().map(drop))?;
         let acl = self.builder.state().acl();
         let ids = |links: &[api::Link]| Vec::from_iter(links.iter().filter_map(|link| Uuid::try_parse(&link.id).ok()));
-        let service =
-            |own: api::ServiceIdentity| ServiceIdentity { name: own.service_name, datacenters: own.datacenters };
-        let node = |own: api::NodeIdentity| NodeIdentity { name: own.node_name, datacenter: own.datacenter };
+        let service = |identity: api::ServiceIdentity| ServiceIdentity {
+            name: identity.service_name,
+            datacenters: identity.datacenters,
+        };
+        let node =
+            |identity: api::NodeIdentity| NodeIdentity { name: identity.node_name, datacenter: identity.datacenter };
         let grants = AclGrants {
             policies: ids(&base.policies).into_iter().filter(|id| acl.policy(*id).is_some()).collect(),
             roles: ids(&roles).into_iter().filter(|id| acl.role(*id).is_some()).collect(),

@@ -111,24 +111,25 @@ impl ImportedConfigEntries {
             report.note(DENIED, Some(&label));
             read(serde_json::json!({"Name": record.text(name), "Action": DENY}))
         });
-        let own = self.sources.entry(destination.into()).or_default();
+        let of_destination = self.sources.entry(destination.into()).or_default();
         let precedence = record.number("Precedence");
         let highest = self.precedences.entry((destination.into(), record.text(name))).or_insert(precedence);
         if precedence > *highest && sources.is_ok() {
             *highest = precedence;
-            own.retain(|old| old.name != record.text(name));
+            of_destination.retain(|old| old.name != record.text(name));
             report.note(REPLACED, Some(&label));
         }
-        let added = sources.and_then(|new| match new.iter().any(|new| own.iter().any(|old| old.name == new.name)) {
-            true => Err("they are there twice".into()),
-            false => {
-                if new.iter().any(|source| !source.permissions.is_empty()) {
-                    report.note(DENIED, Some(&label));
+        let added =
+            sources.and_then(|new| match new.iter().any(|new| of_destination.iter().any(|old| old.name == new.name)) {
+                true => Err("they are there twice".into()),
+                false => {
+                    if new.iter().any(|source| !source.permissions.is_empty()) {
+                        report.note(DENIED, Some(&label));
+                    }
+                    of_destination.extend(new);
+                    Ok(())
                 }
-                own.extend(new);
-                Ok(())
-            }
-        });
+            });
         report.record("intentions", (record, &INTENTION), &label, added);
     }
 

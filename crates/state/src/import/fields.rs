@@ -71,9 +71,9 @@ impl FieldNameTree {
     fn lost(&self, object: &Value, path: &str, report: &mut dyn FnMut(&str)) {
         for (name, value) in object.as_map().into_iter().flatten().filter(|(_, value)| !is_empty(value)) {
             let name = String::from_utf8_lossy(name.as_slice().unwrap_or_default());
-            if let Some((_, inner)) = self.1.iter().find(|(own, _)| *own == name) {
+            if let Some((_, inner)) = self.1.iter().find(|(key, _)| *key == name) {
                 inner.lost(value, &format!("{path}{name}."), report);
-            } else if !self.0.split(' ').chain(EVERYWHERE).any(|own| own == name) {
+            } else if !self.0.split(' ').chain(EVERYWHERE).any(|key| key == name) {
                 report(&format!("{path}{name}"));
             }
         }

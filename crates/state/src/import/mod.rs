@@ -27,7 +27,7 @@ use crate::api::duration::GoDuration;
 use crate::api::query::Query;
 use crate::api::register::Registration;
 use crate::archive::{
-    self, BackupArchive, BackupMeta, BackupReadPurpose, BackupSummary, BackupUnpacker, Own, RestoreCapacity,
+    self, BackupArchive, BackupMeta, BackupReadPurpose, BackupSummary, BackupUnpacker, QuorateMeta, RestoreCapacity,
     UnpackedBackup,
 };
 use crate::codec::hex;
@@ -291,10 +291,11 @@ impl ConsulSnapshotImporter {
         let (node, service, mut check) = (record.text("Node"), record.part("Service"), record.part("Check"));
         let port = service.as_ref().and_then(|service| default_port(&service.json()));
         // Without its failing check, a service would look healthy.
-        let is_renamed = check.as_mut().is_some_and(|own| own.cut("Name", MAX_NAME));
-        let is_cut =
-            check.as_mut().is_some_and(|own| own.cut("Output", MAX_CHECK_OUTPUT) | own.cut("Notes", MAX_CHECK_OUTPUT));
-        let (what, name, own) = match (&service, &check) {
+        let is_renamed = check.as_mut().is_some_and(|item| item.cut("Name", MAX_NAME));
+        let is_cut = check
+            .as_mut()
+            .is_some_and(|item| item.cut("Output", MAX_CHECK_OUTPUT) | item.cut("Notes", MAX_CHECK_OUTPUT));
+        let (what, name, item) = match (&service, &check) {
             (Some(service), _) => ("services", format!("{node}/{}", service.text("ID")), (service, &fields::SERVICE)),
             (_, Some(check)) => ("checks", format!("{node}/{}", check.text("CheckID")), (check, &fields::CHECK)),
             _ => ("nodes", node, (record, &fields::NODE)),
@@ -304,9 +305,9 @@ impl ConsulSnapshotImporter {
                 return Err("they belong to a peer".into());
             }
             let mut asked: Registration = record.decode()?;
-            if let Some((new, own)) = asked.check.as_mut().zip(check.as_ref()) {
+            if let Some((new, item)) = asked.check.as_mut().zip(check.as_ref()) {
                 new.definition = record::check_definition(new.definition.take());
-                (new.name, new.output, new.notes) = (own.text("Name"), own.text("Output"), own.text("Notes"));
+                (new.name, new.output, new.notes) = (item.text("Name"), item.text("Output"), item.text("Notes"));
             }
             if let Some(new) = asked.service.as_mut().filter(|new| new.port == 0) {
                 new.port = port.unwrap_or_default();
@@ -335,7 +336,7 @@ impl ConsulSnapshotImporter {
         {
             self.report.note("failing checks are replaced by a critical check with the id not-imported:…", Some(name));
         }
-        self.report.record(what, own, name, registered);
+        self.report.record(what, item, name, registered);
     }
 
     fn autopilot(&mut self, record: &ConsulRecord) {
@@ -389,7 +390,7 @@ impl ConsulSnapshotImporter {
         }
         // No cluster has this id, so every restore lets the indexes jump.
         let cluster = Uuid::from_slice(&Sha256::digest(&meta.id)[..16]).unwrap_or_default();
-        meta.own = Own { format: state.cluster_version(), cluster, revision: state.revision(), epoch: 0 };
+        meta.quorate = QuorateMeta { format: state.cluster_version(), cluster, revision: state.revision(), epoch: 0 };
         Ok((state, report))
     }
 }

@@ -157,7 +157,7 @@ impl TokenRow {
 
     /// A restored token keeps the log time that it had left.
     pub(super) fn restored(&self, at: &RestoreContext<'_>) -> Option<TokenRow> {
-        let then = if keeps_acl(at) { at.own.log_time } else { at.backup.log_time };
+        let then = if keeps_acl(at) { at.current.log_time } else { at.backup.log_time };
         let until = self.until.map(|until| at.now + Duration::from_millis(until.0.saturating_sub(then.0)));
         Some(TokenRow { until, create_index: at.revision, modify_index: at.revision, ..self.clone() })
     }

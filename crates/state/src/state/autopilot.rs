@@ -40,8 +40,8 @@ pub struct AutopilotRow {
 impl AutopilotRow {
     /// The backup may be of a smaller cluster, whose minimum would let autopilot remove a voter that this one needs.
     pub(super) fn restored(&self, at: &RestoreContext<'_>) -> Option<AutopilotRow> {
-        let own = at.own.autopilot.config().filter(|_| at.own.semantics().restore_keeps_safeguards());
-        let min_quorum = self.config.min_quorum.max(own.map_or(0, |own| own.config.min_quorum));
+        let current = at.current.autopilot.config().filter(|_| at.current.semantics().restore_keeps_safeguards());
+        let min_quorum = self.config.min_quorum.max(current.map_or(0, |current| current.config.min_quorum));
         let config = AutopilotConfig { min_quorum, ..self.config };
         Some(AutopilotRow { config, create_index: at.revision, modify_index: at.revision })
     }

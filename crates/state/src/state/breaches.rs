@@ -72,8 +72,8 @@ impl LockBreakingWrites {
         // A list that is also a lock can be deleted with the session of its holder.
         let is_lock = |list: &Key| state.kv.holder(list).is_some() || state.queues.waited_for(list);
         let may_change = |list: Key| is_deleted(&list) || self.lists.contains(&list) || is_lock(&list);
-        let own = state.kv.locks_of(id).chain(self.asked.get(&id).into_iter().flatten()).cloned();
-        let mut locks = own.chain(state.queues.locks_awaited_by(id));
+        let of_session = state.kv.locks_of(id).chain(self.asked.get(&id).into_iter().flatten()).cloned();
+        let mut locks = of_session.chain(state.queues.locks_awaited_by(id));
         let is_concerned = |key: Key| is_deleted(&key) || list_of(&key, id).is_some_and(may_change);
         let breaks_nothing = self.deleted.is_empty() && self.trees.is_empty() && self.lists.is_empty() && !self.expires;
         !locks.by_ref().take(COUNTED_ROWS).any(is_concerned) && (breaks_nothing || locks.next().is_none())

@@ -38,7 +38,7 @@ impl State {
         // At the end of time, no TTL has anything left that could differ.
         let states = [backup, self].map(|state| State { log_time: LogTime(u64::MAX), ..state.clone() });
         let [expected, actual] = states.each_ref().map(|backup| RestoreContext {
-            own: self,
+            current: self,
             backup,
             revision: 1,
             is_stamped: false,

@@ -158,8 +158,9 @@ impl ConfigTable {
 
     /// Replaces the intentions with those of another table. Their destinations keep a protocol that they need.
     pub(super) fn take_intentions_of(&mut self, other: &ConfigTable) {
-        let own = self.clone();
-        for ParsedConfigEntry { entry, .. } in own.of_kind(SERVICE_INTENTIONS).chain(other.of_kind(SERVICE_INTENTIONS))
+        let before = self.clone();
+        for ParsedConfigEntry { entry, .. } in
+            before.of_kind(SERVICE_INTENTIONS).chain(other.of_kind(SERVICE_INTENTIONS))
         {
             self.take_entry_of(other, SERVICE_INTENTIONS, &entry.name);
             let requirements = other.requirements.get(&key(SERVICE_INTENTIONS, &entry.name));
@@ -185,7 +186,10 @@ impl ConfigTable {
 
     /// By name.
     pub fn of_kind<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a ParsedConfigEntry> {
-        self.parsed.range(key(kind, "")..).map(|(_, parsed)| &**parsed).take_while(move |own| own.entry.kind == kind)
+        self.parsed
+            .range(key(kind, "")..)
+            .map(|(_, parsed)| &**parsed)
+            .take_while(move |entry| entry.entry.kind == kind)
     }
 
     /// All intentions, by destination.
@@ -199,7 +203,7 @@ impl ConfigTable {
         let names = [service].into_iter().chain((service != ANY).then_some(ANY));
         let of = |name: &str| self.get(SERVICE_INTENTIONS, name).into_iter().flat_map(|parsed| &parsed.intentions);
         let lower = service.to_ascii_lowercase();
-        let alike = self.spellings.range((lower.clone(), String::new())..).take_while(move |(own, _)| *own == lower);
+        let alike = self.spellings.range((lower.clone(), String::new())..).take_while(move |(to, _)| *to == lower);
         let others = alike.filter(move |(_, name)| name != service).flat_map(move |(_, name)| of(name));
         names.flat_map(of).chain(others.filter(|intention| intention.action != ALLOW))
     }
@@ -271,12 +275,12 @@ impl ConfigTable {
 
     /// Otherwise the owner of one destination could catch the requests for an intention of another.
     fn check_ids(&self, kind: &str, name: &str) -> Result<()> {
-        let own = self.get(kind, name).into_iter().flat_map(|parsed| &parsed.intentions);
-        let own = Vec::from_iter(own.map(|intention| &intention.id).filter(|id| !id.is_empty()));
-        let ids = BTreeSet::from_iter(&own);
-        let mentions = Vec::from_iter(own.iter().map(|id| ConfigEntryReference::IntentionId(id.as_str().into())));
+        let stored = self.get(kind, name).into_iter().flat_map(|parsed| &parsed.intentions);
+        let stored = Vec::from_iter(stored.map(|intention| &intention.id).filter(|id| !id.is_empty()));
+        let ids = BTreeSet::from_iter(&stored);
+        let mentions = Vec::from_iter(stored.iter().map(|id| ConfigEntryReference::IntentionId(id.as_str().into())));
         let with_these_ids = self.intentions_mentioning(&mentions).filter(|other| ids.contains(&&other.id));
-        match ids.len() == own.len() && with_these_ids.count() == own.len() {
+        match ids.len() == stored.len() && with_these_ids.count() == stored.len() {
             true => Ok(()),
             false => Err(Refusal::IntentionIdTaken),
         }
@@ -337,7 +341,8 @@ impl ConfigTable {
         new: Option<&str>,
         step: &mut CommandExecution<'_>,
     ) -> Result<bool> {
-        let fields = self.get(SERVICE_INTENTIONS, destination).map(|own| own.entry.fields.clone()).unwrap_or_default();
+        let fields =
+            self.get(SERVICE_INTENTIONS, destination).map(|stored| stored.entry.fields.clone()).unwrap_or_default();
         let mut entry = ConfigEntry { kind: SERVICE_INTENTIONS.into(), name: destination.into(), fields };
         let mut sources = entry.sources();
         let position = sources.iter().position(|source| match old {
@@ -367,16 +372,16 @@ impl ConfigTable {
             PROXY_DEFAULTS => self.requirements.keys().collect(),
             _ => self.mentions.group(ConfigEntryReference::Required(name.into())).chain([&changed]).collect(),
         };
-        for own in dependents {
-            let Some(requirements) = self.requirements.get(own) else { continue };
+        for dependent in dependents {
+            let Some(requirements) = self.requirements.get(dependent) else { continue };
             let is_affected = |requirement: &&Requirement| match requirement {
-                _ if *own == changed => true,
+                _ if *dependent == changed => true,
                 Requirement::Http { service } => kind == PROXY_DEFAULTS || (kind, name) == (SERVICE_DEFAULTS, service),
                 Requirement::Subset { service, .. } => (kind, name) == (SERVICE_RESOLVER, service),
             };
             let broken = requirements.iter().filter(is_affected).find_map(|requirement| self.unmet(requirement));
             if let Some(reason) = broken {
-                return Err(Refusal::UnmetRequirement { entry: own.clone(), reason });
+                return Err(Refusal::UnmetRequirement { entry: dependent.clone(), reason });
             }
         }
         Ok(())
@@ -390,7 +395,7 @@ impl ConfigTable {
                 (!is_http(protocol)).then(|| Unmet::Http { service: service.clone(), protocol: protocol.into() })
             }
             Requirement::Subset { service, subset } => {
-                let has = self.get(SERVICE_RESOLVER, service).is_some_and(|own| own.entry.has_subset(subset));
+                let has = self.get(SERVICE_RESOLVER, service).is_some_and(|resolver| resolver.entry.has_subset(subset));
                 (!has).then(|| Unmet::Subset { service: service.clone(), subset: subset.clone() })
             }
         }

@@ -131,8 +131,8 @@ fn rows<R: TableRow + Send + Sync + 'static>(table: Table<R>, prefix: Vec<u8>) -
 fn members(index: super::index::OrdSet<(i64, Key)>, owner: i64) -> impl TableCursor<Key> {
     let mut start = Bound::Included((owner, Key::default()));
     pages(move || {
-        let own = index.range((start.clone(), Bound::Unbounded)).take_while(|(own, _)| *own == owner);
-        let page = Vec::from_iter(own.take(CURSOR_PAGE).map(|(_, key)| key.clone()));
+        let group = index.range((start.clone(), Bound::Unbounded)).take_while(|(group, _)| *group == owner);
+        let page = Vec::from_iter(group.take(CURSOR_PAGE).map(|(_, key)| key.clone()));
         start = Bound::Excluded((owner, page.last().cloned().unwrap_or_default()));
         page
     })

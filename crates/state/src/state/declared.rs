@@ -195,13 +195,13 @@ impl<R: TableRow> DeclaredTable for TableDeclaration<R> {
 
     fn restore(&self, state: &mut State, at: &RestoreContext<'_>) {
         let (source, renew) = match self.lifecycle.restore {
-            OnRestore::ReplaceUnless(keeps_own, renew) if keeps_own(at) => (at.own, renew),
+            OnRestore::ReplaceUnless(keeps_own, renew) if keeps_own(at) => (at.current, renew),
             OnRestore::Adopt { adopt, .. } if at.is_stamped => return adopt(state, at),
             OnRestore::Replace(renew) | OnRestore::Adopt { renew, .. } | OnRestore::ReplaceUnless(_, renew) => {
                 (at.backup, renew)
             }
             OnRestore::Share { keeps_own, share, renew, .. } => {
-                let source = if keeps_own.is_some_and(|keeps_own| keeps_own(at)) { at.own } else { at.backup };
+                let source = if keeps_own.is_some_and(|keeps_own| keeps_own(at)) { at.current } else { at.backup };
                 share(state, source);
                 for (key, old) in (self.of)(source).prefix(b"", None) {
                     if let Some(row) = renew(old, at).filter(|row| *row != **old) {

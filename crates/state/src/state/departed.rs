@@ -47,7 +47,7 @@ pub(super) static DEPARTED_SERVICES: TableDeclaration<DepartedServiceRow> = Tabl
     load: |state, key, row| Arc::make_mut(&mut state.departed).insert(key, row),
     lifecycle: TableLifecycle::unsaved(
         |state| state.departed = Arc::default(),
-        OnRestore::Keep(|state, at| state.departed = at.own.departed.clone()),
+        OnRestore::Keep(|state, at| state.departed = at.current.departed.clone()),
     ),
 };
 

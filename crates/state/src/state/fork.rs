@@ -92,7 +92,7 @@ impl From<ForkChange> for Command {
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct ForkTables {
     /// At most one row, with the empty key.
-    own: Table<ForkRow>,
+    row: Table<ForkRow>,
     /// By the name of the datacenter.
     followed: Table<FollowedRow>,
 }
@@ -108,7 +108,7 @@ impl<'a> ForkView<'a> {
 
     /// `None` unless this cluster is a fork.
     pub fn row(self) -> Option<&'a ForkRow> {
-        self.0.fork.own.get(b"").map(|row| &**row)
+        self.0.fork.row.get(b"").map(|row| &**row)
     }
 
     /// Whether this cluster is a fork that nobody has declared.
@@ -195,7 +195,7 @@ fn tables(state: &mut State) -> &mut ForkTables {
 
 impl State {
     fn set_fork(&mut self, row: ForkRow) {
-        tables(self).own.insert(Key::from(""), row);
+        tables(self).row.insert(Key::from(""), row);
     }
 
     pub(super) fn change_fork(&mut self, change: &ForkChange, step: &mut CommandExecution<'_>) -> Result<bool> {
@@ -276,11 +276,11 @@ impl TableRow for FollowedRow {
 pub(super) static FORK: TableDeclaration<ForkRow> = TableDeclaration {
     name: "declaration of a fork",
     kind: "Fork",
-    of: |state| &state.fork.own,
-    load: |state, key, row| drop(tables(state).own.insert(key, row)),
+    of: |state| &state.fork.row,
+    load: |state, key, row| drop(tables(state).row.insert(key, row)),
     lifecycle: TableLifecycle::unsaved(
-        |state| tables(state).own = Table::default(),
-        OnRestore::Keep(|state, at| tables(state).own = at.own.fork.own.clone()),
+        |state| tables(state).row = Table::default(),
+        OnRestore::Keep(|state, at| tables(state).row = at.current.fork.row.clone()),
     ),
 };
 
@@ -291,6 +291,6 @@ pub(super) static FOLLOWED: TableDeclaration<FollowedRow> = TableDeclaration {
     load: |state, key, row| drop(tables(state).followed.insert(key, row)),
     lifecycle: TableLifecycle::unsaved(
         |state| tables(state).followed = Table::default(),
-        OnRestore::Keep(|state, at| tables(state).followed = at.own.fork.followed.clone()),
+        OnRestore::Keep(|state, at| tables(state).followed = at.current.fork.followed.clone()),
     ),
 };

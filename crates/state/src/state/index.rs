@@ -90,7 +90,7 @@ impl<T: Ord> OrdSet<T> {
 impl<G: Ord + Clone, M: Ord + Default> OrdSet<(G, M)> {
     /// The members of a group, in their order. The default of their type must be its least value.
     pub fn group(&self, group: G) -> impl Iterator<Item = &M> {
-        self.range((group.clone(), M::default())..).take_while(move |(own, _)| *own == group).map(|(_, member)| member)
+        self.range((group.clone(), M::default())..).take_while(move |(key, _)| *key == group).map(|(_, member)| member)
     }
 }
 

@@ -29,7 +29,10 @@ impl State {
         assert!(history.bytes() <= history.bounds().bytes, "the history is larger than history.bytes");
         assert!(history.revisions() <= history.bounds().revisions, "the history is longer than history.revisions");
         let subjects = BTreeSet::from_iter(touched.iter().map(|change| change.subject));
-        assert!(subjects.iter().all(|own| subjects.contains(&own.parent())), "one of {subjects:?} lacks its parent");
+        assert!(
+            subjects.iter().all(|woken| subjects.contains(&woken.parent())),
+            "one of {subjects:?} lacks its parent"
+        );
         for change in touched {
             let TouchedRow { revision, subject, key } = change;
             assert!(before < *revision && *revision == self.revision, "{change:?} has not the entry's revision");

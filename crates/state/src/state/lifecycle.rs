@@ -149,7 +149,7 @@ pub(super) enum AtQuota {
 /// The inputs of a restore.
 pub(super) struct RestoreContext<'a> {
     /// The state that is replaced.
-    pub own: &'a State,
+    pub current: &'a State,
     pub backup: &'a State,
     /// That of all restored rows.
     pub revision: u64,

@@ -118,12 +118,20 @@ impl State {
 
     /// A restore never weakens access control, and never opens the data of a backup that had it.
     pub(super) fn merge_metadata(&mut self, at: &RestoreContext<'_>) {
-        let (own, backup) = (at.own.metadata(), at.backup.metadata());
-        let first_cluster = backup.first_cluster.or(at.origin.and_then(|origin| origin.cluster)).or(own.first_cluster);
-        let jumped_at = own.jumped_at.max(backup.jumped_at).max(at.jump.time);
-        let (acl, restore_delay) = (own.acl.max(backup.acl), at.delay);
-        let metadata =
-            ClusterMetadata { acl, first_cluster, jumped_at, restore: None, chosen_delay: None, restore_delay, ..own };
+        let (current, backup) = (at.current.metadata(), at.backup.metadata());
+        let first_cluster =
+            backup.first_cluster.or(at.origin.and_then(|origin| origin.cluster)).or(current.first_cluster);
+        let jumped_at = current.jumped_at.max(backup.jumped_at).max(at.jump.time);
+        let (acl, restore_delay) = (current.acl.max(backup.acl), at.delay);
+        let metadata = ClusterMetadata {
+            acl,
+            first_cluster,
+            jumped_at,
+            restore: None,
+            chosen_delay: None,
+            restore_delay,
+            ..current
+        };
         // Only a format without metadata refuses it.
         let _ = self.set_metadata(metadata);
     }

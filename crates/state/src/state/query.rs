@@ -170,7 +170,7 @@ impl State {
 
     /// Deletes the queries of an ended session.
     pub(super) fn end_queries(&mut self, session: Uuid, step: &mut CommandExecution<'_>) {
-        let of_it = self.queries.by_session.range((session, Uuid::nil())..).take_while(|(own, _)| *own == session);
+        let of_it = self.queries.by_session.range((session, Uuid::nil())..).take_while(|(owner, _)| *owner == session);
         let ids: Vec<Uuid> = of_it.map(|(_, id)| *id).collect();
         ids.into_iter().for_each(|id| {
             self.delete_query(id, step);

@@ -355,7 +355,7 @@ impl LockQueues {
                 "the revisions of a waiter are out of order"
             );
             debug_assert!(
-                state.is_taken(&lock) || self.parked.iter().any(|(_, own)| *own == lock),
+                state.is_taken(&lock) || self.parked.iter().any(|(_, parked)| *parked == lock),
                 "G6: nothing will pass on {lock:?}"
             );
         }

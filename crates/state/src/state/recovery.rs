@@ -87,7 +87,7 @@ impl State {
     pub(super) fn delay_unknown_locks(&mut self, at: &RestoreContext<'_>) {
         let Some(delay) = at.delay else { return };
         // A choice of zero does the same before the restore as after it.
-        if at.own.metadata().chosen_delay == Some(Duration::ZERO) {
+        if at.current.metadata().chosen_delay == Some(Duration::ZERO) {
             self.end_claim_delays();
         }
         self.delays.set_all(at.now + delay.duration);

@@ -399,16 +399,16 @@ mod tests {
         }
 
         fn assert_loads(&self) {
-            let (own, mut loaded) = (&self.requests, RequestIdTable::default());
-            for (key, row) in own.incarnations.prefix(b"", None) {
+            let (current, mut loaded) = (&self.requests, RequestIdTable::default());
+            for (key, row) in current.incarnations.prefix(b"", None) {
                 loaded.load_incarnation(key.clone(), IncarnationRow::clone(row));
             }
-            for (key, row) in own.responses.rows.prefix(b"", None) {
+            for (key, row) in current.responses.rows.prefix(b"", None) {
                 loaded.load_response(key.clone(), EncodedResponse::clone(row));
             }
-            loaded.load_forgotten_before(own.forgotten_before);
-            loaded.evicted = own.evicted.clone();
-            assert!(loaded == *own, "the indexes differ after a restart");
+            loaded.load_forgotten_before(current.forgotten_before);
+            loaded.evicted = current.evicted.clone();
+            assert!(loaded == *current, "the indexes differ after a restart");
         }
     }
 

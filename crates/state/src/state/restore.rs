@@ -387,7 +387,7 @@ impl State {
         };
         let delay = if foreign { self.delay_for_restore(backup) } else { None };
         let at = RestoreContext {
-            own: self,
+            current: self,
             backup,
             revision,
             is_stamped,
@@ -431,7 +431,7 @@ impl State {
     pub(super) fn delay_held_locks(&mut self, at: &RestoreContext<'_>) {
         let knows_semaphores = self.semantics().knows_semaphores();
         // As in a recovery, the delay of all locks covers those of the backup, so that an operator can replace them too.
-        for (from, is_covered) in [(at.own, false), (at.backup, at.delay.is_some())] {
+        for (from, is_covered) in [(at.current, false), (at.backup, at.delay.is_some())] {
             for (key, until) in from.delays.iter().filter(|(key, _)| !is_covered || from.is_claim_delay(key)) {
                 let left = Duration::from_millis(until.0.saturating_sub(from.log_time.0));
                 self.delays.set(key.clone(), at.now + left);
@@ -458,7 +458,7 @@ impl State {
 /// jumped twice would be ahead of the next one that is rebuilt from the same backup.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct RevisionJump {
-    own: u64,
+    current: u64,
     backup: u64,
     /// In milliseconds since 1970. 0 if it is not known.
     pub time: u64,
@@ -477,9 +477,9 @@ impl RevisionJump {
         let time = time.min(*JUMP_TIMES.end());
         let elapsed = time.saturating_sub(last.max(*JUMP_TIMES.start())) * JUMP_PER_MILLISECOND;
         match (elapsed, last) {
-            (0, _) => RevisionJump { own: FOREIGN_JUMP, backup: FOREIGN_JUMP, time: 0 },
-            (_, 0) => RevisionJump { own: 0, backup: FOREIGN_JUMP + elapsed, time },
-            _ => RevisionJump { own: 0, backup: elapsed, time },
+            (0, _) => RevisionJump { current: FOREIGN_JUMP, backup: FOREIGN_JUMP, time: 0 },
+            (_, 0) => RevisionJump { current: 0, backup: FOREIGN_JUMP + elapsed, time },
+            _ => RevisionJump { current: 0, backup: elapsed, time },
         }
     }
 
@@ -489,8 +489,8 @@ impl RevisionJump {
     }
 
     /// The revision that follows these two.
-    pub fn beyond(self, own: u64, backup: u64) -> u64 {
-        own.saturating_add(self.own).max(backup.saturating_add(self.backup))
+    pub fn beyond(self, current: u64, backup: u64) -> u64 {
+        current.saturating_add(self.current).max(backup.saturating_add(self.backup))
     }
 }
 

@@ -119,12 +119,12 @@ impl State {
 
     /// The first restore of a rebuilt cluster shows its original, and those of the original. Any other changes nothing.
     fn merge_rivalry(&mut self, at: &RestoreContext<'_>) {
-        self.rivalry = at.own.rivalry.clone();
-        let is_rebuilt = ForkView::of(at.own).row().is_some_and(|row| row.rebuilt_from.is_some());
+        self.rivalry = at.current.rivalry.clone();
+        let is_rebuilt = ForkView::of(at.current).row().is_some_and(|row| row.rebuilt_from.is_some());
         if is_rebuilt
-            && at.own.epoch() == 0
-            && let Some((own, saved)) = at.own.enrollment().roll().zip(at.backup.enrollment().roll())
-            && !is_same_cluster(&own.roll, &saved.roll)
+            && at.current.epoch() == 0
+            && let Some((current, saved)) = at.current.enrollment().roll().zip(at.backup.enrollment().roll())
+            && !is_same_cluster(&current.roll, &saved.roll)
         {
             let catalog = at.backup.catalog();
             let servers = saved.roll.servers.keys().filter_map(|id| {

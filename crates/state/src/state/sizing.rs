@@ -33,7 +33,7 @@ pub(super) static SIZING: TableDeclaration<ClusterMemorySizing> = TableDeclarati
     load: |state, key, row| drop(Arc::make_mut(&mut state.sizing).insert(key, row)),
     lifecycle: TableLifecycle::unsaved(
         |state| state.sizing = Arc::default(),
-        OnRestore::Keep(|state, at| state.sizing = at.own.sizing.clone()),
+        OnRestore::Keep(|state, at| state.sizing = at.current.sizing.clone()),
     ),
 };
 

@@ -62,7 +62,7 @@ pub(super) static TABLES: &[&dyn DeclaredTable] = &[
         load: |state, key, row| state.requests.load_incarnation(key, row),
         lifecycle: TableLifecycle {
             backup: OnBackup::Omitted(|state| state.requests = Default::default()),
-            restore: OnRestore::Keep(|state, at| state.requests = at.own.requests.clone()),
+            restore: OnRestore::Keep(|state, at| state.requests = at.current.requests.clone()),
             rebuild: RebuiltBy::Nobody,
             import: OnConsulImport::Skipped,
             replication: OnReplication::Local,
@@ -77,7 +77,7 @@ pub(super) static TABLES: &[&dyn DeclaredTable] = &[
         load: |state, key, row| state.requests.load_response(key, row),
         lifecycle: TableLifecycle {
             backup: OnBackup::Omitted(|state| state.requests = Default::default()),
-            restore: OnRestore::Keep(|state, at| state.requests = at.own.requests.clone()),
+            restore: OnRestore::Keep(|state, at| state.requests = at.current.requests.clone()),
             rebuild: RebuiltBy::Nobody,
             import: OnConsulImport::Skipped,
             replication: OnReplication::Local,
@@ -364,7 +364,7 @@ pub(super) static TABLES: &[&dyn DeclaredTable] = &[
         load: |state, key, row| drop(state.replicas.rows.insert(key, row)),
         lifecycle: TableLifecycle {
             backup: OnBackup::Omitted(|state| state.replicas.rows = Default::default()),
-            restore: OnRestore::Keep(|state, at| state.replicas.restart(&at.own.replicas, at.own.entries)),
+            restore: OnRestore::Keep(|state, at| state.replicas.restart(&at.current.replicas, at.current.entries)),
             rebuild: RebuiltBy::Servers,
             import: OnConsulImport::Skipped,
             replication: OnReplication::Local,
@@ -566,7 +566,7 @@ pub(super) static TABLES: &[&dyn DeclaredTable] = &[
         load: |state, key, row| drop(state.etcd.endpoints.insert(key, row)),
         lifecycle: TableLifecycle {
             backup: OnBackup::Omitted(|state| state.etcd.endpoints = Default::default()),
-            restore: OnRestore::Keep(|state, at| state.etcd.endpoints = at.own.etcd.endpoints.clone()),
+            restore: OnRestore::Keep(|state, at| state.etcd.endpoints = at.current.etcd.endpoints.clone()),
             rebuild: RebuiltBy::Servers,
             import: OnConsulImport::Skipped,
             replication: OnReplication::Local,
@@ -704,17 +704,19 @@ fn keeps_autopilot(at: &RestoreContext<'_>) -> bool {
 ///
 /// Agents may have certificates of a root that can sign, so that one is preferred.
 fn keeps_root(at: &RestoreContext<'_>) -> bool {
-    let (own, backup) = (&at.own.authority, &at.backup.authority);
+    let (current, backup) = (&at.current.authority, &at.backup.authority);
     backup.root().is_none()
-        || (backup.signer().is_none() && own.signer().is_some())
+        || (backup.signer().is_none() && current.signer().is_some())
         || enrollment::rotation::would_undo_mesh(at)
         || has_later_root(at)
 }
 
 /// Another cluster with the same mesh, such as the original of a rebuild, may have rotated later than this one.
 fn has_later_root(at: &RestoreContext<'_>) -> bool {
-    let Some(((own, _), saved)) = at.own.authority.signer().zip(at.backup.authority.root()) else { return false };
-    at.own.semantics().restore_keeps_safeguards()
-        && own.trust_domain == saved.root.trust_domain
-        && (!at.is_foreign || own.not_before >= saved.root.not_before)
+    let Some(((current, _), saved)) = at.current.authority.signer().zip(at.backup.authority.root()) else {
+        return false;
+    };
+    at.current.semantics().restore_keeps_safeguards()
+        && current.trust_domain == saved.root.trust_domain
+        && (!at.is_foreign || current.not_before >= saved.root.not_before)
 }

@@ -58,7 +58,7 @@ pub(super) static TIMELINES: TableDeclaration<LeaderTimeline> = TableDeclaration
     load: |state, key, row| drop(Arc::make_mut(&mut state.timelines).insert(key, row)),
     lifecycle: TableLifecycle::unsaved(
         |state| state.timelines = Table::default().into(),
-        OnRestore::Keep(|state, at| state.timelines = at.own.timelines.clone()),
+        OnRestore::Keep(|state, at| state.timelines = at.current.timelines.clone()),
     ),
 };
 
@@ -113,7 +113,7 @@ impl State {
     }
 
     pub fn evaluate_point(&self, point: TimelinePoint) -> TimelineVerdict {
-        if !self.contains(point) && self.point().is_none_or(|own| own.accepted <= point.accepted) {
+        if !self.contains(point) && self.point().is_none_or(|local| local.accepted <= point.accepted) {
             TimelineVerdict::Refuse
         } else if self.revision < point.revision && self.point().is_some() {
             TimelineVerdict::LiftFences

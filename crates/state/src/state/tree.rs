@@ -350,8 +350,8 @@ impl<V: HasModifyIndex> PersistentTree<V> {
 
     /// The values from a key on.
     pub fn starting_at(&self, key: &[u8]) -> impl Iterator<Item = (&Key, &V)> + use<'_, V> {
-        let own = self.root.as_ref().map(|root| root.nearest(key)).filter(|(leaf_key, _)| leaf_key.as_bytes() == key);
-        own.into_iter().chain(self.range(b"", Some(key)))
+        let exact = self.root.as_ref().map(|root| root.nearest(key)).filter(|(leaf_key, _)| leaf_key.as_bytes() == key);
+        exact.into_iter().chain(self.range(b"", Some(key)))
     }
 
     /// The number of values with a prefix. The cost does not depend on that number.

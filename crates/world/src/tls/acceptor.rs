@@ -90,8 +90,8 @@ impl Acceptor {
             Arc::new(config)
         };
         let stream = self.handshake(stream, without_http2).await?;
-        let names = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).and_then(|own| {
-            Some(Names { common: subject::common_name(own), distinguished: distinguished::name(own)? })
+        let names = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).and_then(|leaf| {
+            Some(Names { common: subject::common_name(leaf), distinguished: distinguished::name(leaf)? })
         });
         Ok((Box::new(stream), names))
     }

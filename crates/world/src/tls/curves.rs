@@ -65,8 +65,8 @@ impl SignatureVerificationAlgorithm for EcdsaVerifier {
         // A hash counts as a number, so zeros in front make a short one long enough for the library.
         let mut hash = [0; 64];
         match self.hash {
-            own if own == ECDSA_SHA256 => hash[32..].copy_from_slice(&Sha256::digest(message)),
-            own if own == ECDSA_SHA384 => hash[16..].copy_from_slice(&Sha384::digest(message)),
+            algorithm if algorithm == ECDSA_SHA256 => hash[32..].copy_from_slice(&Sha256::digest(message)),
+            algorithm if algorithm == ECDSA_SHA384 => hash[16..].copy_from_slice(&Sha384::digest(message)),
             _ => hash.copy_from_slice(&Sha512::digest(message)),
         }
         macro_rules! verify {
@@ -76,8 +76,8 @@ impl SignatureVerificationAlgorithm for EcdsaVerifier {
             };
         }
         let verified = match self.curve {
-            own if own == ECDSA_P256 => verify!(p256),
-            own if own == ECDSA_P384 => verify!(p384),
+            algorithm if algorithm == ECDSA_P256 => verify!(p256),
+            algorithm if algorithm == ECDSA_P384 => verify!(p384),
             _ => verify!(p521),
         };
         verified.map_err(|_| InvalidSignature)

@@ -145,9 +145,9 @@ impl<K: rcgen::SigningKey> CertificateIssuer<K> {
         name: Option<&[u8]>,
     ) -> Result<String> {
         params.use_authority_key_identifier_extension = !self.subject.key_id.is_empty();
-        let mut own = CertificateParams::default();
-        own.key_identifier_method = KeyIdMethod::PreSpecified(self.subject.key_id.clone());
-        let draft = params.signed_by(public, &rcgen::Issuer::new(own, PlaceholderSigningKey(&self.key)));
+        let mut parameters = CertificateParams::default();
+        parameters.key_identifier_method = KeyIdMethod::PreSpecified(self.subject.key_id.clone());
+        let draft = params.signed_by(public, &rcgen::Issuer::new(parameters, PlaceholderSigningKey(&self.key)));
         let draft = draft.map_err(|error| refused(&error))?;
         let too_large = || refused(&"it is too large");
         let (signed, algorithm) = renamed(draft.der(), &self.subject.name, name).ok_or_else(too_large)?;
@@ -163,8 +163,8 @@ impl<K: rcgen::SigningKey> CertificateIssuer<K> {
 fn renamed<'a>(mut certificate: &'a [u8], issuer: &[u8], subject: Option<&[u8]>) -> Option<(Vec<u8>, &'a [u8])> {
     let mut parts = der::expect(&mut certificate, der::SEQUENCE)?;
     let mut rest = der::expect(&mut parts, der::SEQUENCE)?;
-    let [version, serial, algorithm, _, validity, own] = [(); 6].map(|()| der::whole(&mut rest));
-    let fields = [version?, serial?, algorithm?, issuer, validity?, subject.or(own)?, rest];
+    let [version, serial, algorithm, _, validity, subject_name] = [(); 6].map(|()| der::whole(&mut rest));
+    let fields = [version?, serial?, algorithm?, issuer, validity?, subject.or(subject_name)?, rest];
     Some((der::write(der::SEQUENCE, &fields.concat()), algorithm?))
 }
 

@@ -63,8 +63,8 @@ impl Mutant {
     }
 
     fn overlaps(&self, other: &Mutant) -> bool {
-        let (own, others) = (&self.mutation.bytes, &other.mutation.bytes);
-        self.path == other.path && others.start < own.end && own.start < others.end
+        let (ours, others) = (&self.mutation.bytes, &other.mutation.bytes);
+        self.path == other.path && others.start < ours.end && ours.start < others.end
     }
 }
 

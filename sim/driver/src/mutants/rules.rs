@@ -103,7 +103,7 @@ impl Visit<'_> for Finder<'_> {
     }
 
     fn visit_impl_item(&mut self, item: &syn::ImplItem) {
-        if matches!(item, syn::ImplItem::Fn(own) if is_mutable(&own.sig, &own.attrs)) {
+        if matches!(item, syn::ImplItem::Fn(function) if is_mutable(&function.sig, &function.attrs)) {
             visit::visit_impl_item(self, item);
         }
     }
@@ -152,14 +152,14 @@ impl Visit<'_> for Finder<'_> {
 
     fn visit_stmt(&mut self, statement: &Stmt) {
         let source = self.source(statement);
-        let is_call = |own: &Expr| matches!(own, Expr::MethodCall(_) | Expr::Call(_));
-        let has_effect = |own: &Expr| match own {
+        let is_call = |expression: &Expr| matches!(expression, Expr::MethodCall(_) | Expr::Call(_));
+        let has_effect = |expression: &Expr| match expression {
             // The old value of a variable may have been moved, and then the mutant would not compile.
             Expr::Assign(both) => !(matches!(*both.left, Expr::Path(_)) && is_call(&both.right)),
-            own => is_call(own) || matches!(own, Expr::Binary(_) | Expr::Try(_) | Expr::Await(_)),
+            expression => is_call(expression) || matches!(expression, Expr::Binary(_) | Expr::Try(_) | Expr::Await(_)),
         };
         // A value that is not dropped can keep a future from being `Send`.
-        if matches!(statement, Stmt::Expr(own, Some(_)) if has_effect(own) && !asserts(own))
+        if matches!(statement, Stmt::Expr(expression, Some(_)) if has_effect(expression) && !asserts(expression))
             && !source.starts_with("drop(")
         {
             self.add(statement, format!("if crate::planted::negate({NAME}, true) {{ {source} }}"), "left out");

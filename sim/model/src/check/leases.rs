@@ -62,11 +62,11 @@ impl Checker<'_> {
             // A renewal that overlaps another tenure can belong to that one.
             let previous = tenures[..index].iter().rfind(|other| other.lease == tenure.lease);
             let next = tenures[index + 1..].iter().find(|other| other.lease == tenure.lease);
-            let own = renewals.iter().filter(|renewal| {
+            let of_lease = renewals.iter().filter(|renewal| {
                 previous.is_none_or(|other| self.time_of(other.moments.end) + SLACK < renewal.time.start)
                     && next.is_none_or(|other| renewal.time.end + SLACK < self.time_of(other.moments.start))
             });
-            if let Err(violation) = self.check_not_early(tenure, own) {
+            if let Err(violation) = self.check_not_early(tenure, of_lease) {
                 self.report(self.time_of(tenure.moments.end), violation);
             }
             let is_revoked = self.moments[tenure.moments.end - 1].model.is_revoked(&tenure.lease);

@@ -263,10 +263,10 @@ impl<'a> Checker<'a> {
     fn models(&self, window: RangeInclusive<usize>) -> impl Iterator<Item = (&Model, ModelPast<'_>)> {
         let (moments, last) = (&self.moments, *window.end());
         let is_last = move |at: &usize| {
-            let (own, next) = (&moments[*at], &moments[last.min(at + 1)]);
+            let (current, next) = (&moments[*at], &moments[last.min(at + 1)]);
             // Other clients move etcd's revisions, too.
             let bounds = |moment: &ModelMoment| (moment.entry.compacted, moment.entry.etcd_revision);
-            *at == last || !Arc::ptr_eq(&own.model, &next.model) || bounds(own) != bounds(next)
+            *at == last || !Arc::ptr_eq(&current.model, &next.model) || bounds(current) != bounds(next)
         };
         window.rev().filter(is_last).map(move |at| (&*moments[at].model, ModelPast(&moments[..=at])))
     }
@@ -297,20 +297,21 @@ impl<'a> Checker<'a> {
     }
 
     /// Whether a later request of a waiting session has prolonged its wait for the same lock.
-    fn is_asked_again(&self, request: &Request, own: &Execution, received: Instant) -> bool {
+    fn is_asked_again(&self, request: &Request, execution: &Execution, received: Instant) -> bool {
         let is_same = |other: &Request| {
             (other.method, other.route, &other.name) == ("PUT", "/v1/lock/{*key}", &request.name)
                 && (other.route, other.get("session")) == (request.route, request.get("session"))
         };
         let same = self.executed.iter().filter(|(tag, _)| is_same(&self.attempts[**tag][0].request));
-        same.flat_map(|(_, all)| all).any(|other| own.position < other.position && other.position <= received.entries)
+        same.flat_map(|(_, all)| all)
+            .any(|other| execution.position < other.position && other.position <= received.entries)
     }
 
     /// Whether a compaction or a restore has come between a transaction of etcd and its read of an earlier revision, which
     /// the server does afterwards.
-    fn has_lost_past(&self, request: &Request, own: &Execution, received: Instant) -> bool {
+    fn has_lost_past(&self, request: &Request, execution: &Execution, received: Instant) -> bool {
         let reads_past = request.route == "/v3/kv/txn" && request.body.to_string().contains("\"revision\":");
-        reads_past && self.moments[own.position].entry.compacted < self.moments[received.entries].entry.compacted
+        reads_past && self.moments[execution.position].entry.compacted < self.moments[received.entries].entry.compacted
     }
 
     /// The last moment that began before this time.
@@ -347,26 +348,29 @@ impl<'a> Checker<'a> {
         }
         let executions = self.executed.get(tag).map_or(&[][..], Vec::as_slice);
         let mut expected = Vec::new();
-        for Execution { position, outcome, .. } in executions.iter().filter(|own| own.position <= received.entries) {
+        for Execution { position, outcome, .. } in
+            executions.iter().filter(|execution| execution.position <= received.entries)
+        {
             expected.extend(self.models(*position..=received.entries).filter_map(|(model, _)| outcome(model)));
         }
         if expected.iter().any(|expected| expected.explains(response)) {
             return Ok(());
         }
-        let lacks_result =
-            |own| self.is_asked_again(request, own, received) || self.has_lost_past(request, own, received);
+        let lacks_result = |execution| {
+            self.is_asked_again(request, execution, received) || self.has_lost_past(request, execution, received)
+        };
         if response.is_unknown(request) && executions.iter().any(lacks_result) {
             return Ok(());
         }
         // A wait for a lock keeps its position when its server stops.
         let is_attributed = self.attempts[tag].len() == 1 && request.route != "/v1/lock/{*key}";
-        let has_changed = is_attributed && executions.iter().any(|own| own.has_changed);
+        let has_changed = is_attributed && executions.iter().any(|execution| execution.has_changed);
         let window = self.models(exchange.sent.entries..=received.entries).filter(|_| !has_changed);
         let unlogged = Vec::from_iter(window.filter_map(|(model, past)| model.response_without_entry(request, past)));
         if may_fail && !has_changed || unlogged.iter().any(|expected| expected.explains(response)) {
             return Ok(());
         }
-        let is_logged = executions.iter().any(|own| own.position <= received.entries);
+        let is_logged = executions.iter().any(|execution| execution.position <= received.entries);
         match expected.last().or(unlogged.last().filter(|_| !is_logged)) {
             None if is_logged => wrong("G6", "a wait for a lock ends while its session is queued", "no response yet"),
             _ if has_changed && response.is_failure() => {

@@ -45,12 +45,12 @@ impl Replay {
     }
 
     fn at(&self, zxid: i64) -> &ZnodeTree {
-        &self.trees[self.trees.partition_point(|(own, ..)| *own <= zxid) - 1].1
+        &self.trees[self.trees.partition_point(|(tree_zxid, ..)| *tree_zxid <= zxid) - 1].1
     }
 
     /// The changes after one zxid, and up to another.
     fn between(&self, after: i64, last: i64) -> &[(i64, ZnodeTree, Duration)] {
-        let index = |zxid| self.trees.partition_point(|(own, ..)| *own <= zxid);
+        let index = |zxid| self.trees.partition_point(|(tree_zxid, ..)| *tree_zxid <= zxid);
         &self.trees[index(after)..index(last.max(after))]
     }
 
@@ -94,7 +94,7 @@ impl Checker<'_> {
             }
             for (path, zxid) in &entry.reaped {
                 let tree = replay.newest().clone();
-                if !tree.reapable().any(|own| own == path) {
+                if !tree.reapable().any(|reapable| reapable == path) {
                     return Err(Violation::new("Z1", format!("the leader deletes {path} too early")).at(entry.at));
                 }
                 replay.remove(&tree, std::slice::from_ref(path), (*zxid, entry.at));
@@ -340,7 +340,7 @@ impl<'a> Follower<'a> {
                 tree.transact(who, request, zxid).1
             }
             Request::Write(_) | Request::Multi(_) => match self.replay.executed.get(&(self.number, index)) {
-                Some((own, outcome)) => (*own == zxid).then(|| outcome.clone())?,
+                Some((write_zxid, outcome)) => (*write_zxid == zxid).then(|| outcome.clone())?,
                 None => Some(tree.transact(who, request, zxid)).filter(|(changed, _)| changed.is_none())?.1,
             },
             Request::Read(read) => tree.read(who, read),
@@ -416,7 +416,7 @@ impl<'a> Follower<'a> {
         for event in due {
             let allowed = listeners.iter().filter(|who| who.may_hear(&event)).count();
             let event = (event.zxid, event.kind, event.path);
-            match heard.iter().position(|own| *own == event) {
+            match heard.iter().position(|received| *received == event) {
                 Some(index) if allowed > 0 => _ = heard.remove(index),
                 None if allowed == listeners.len() => return Err(wrong_event("a reply comes before an event", &event)),
                 _ => {}

@@ -63,7 +63,7 @@ pub fn corrupt(d: &mut RandomDraw<'_>) {
         return;
     }
     let (_, path, value) = d.pick(&faults);
-    let (parent, field) = path.rsplit_once('/').map_or((String::new(), *path), |(up, own)| (format!("/{up}"), own));
+    let (parent, field) = path.rsplit_once('/').map_or((String::new(), *path), |(up, last)| (format!("/{up}"), last));
     let is_set = d.request.route != "/v1/txn" || d.request.body[0].to_string().contains(r#""Verb":"set""#);
     match (d.request.body.pointer_mut(&parent), field.strip_prefix('?')) {
         _ if field == "{}" => d.request.name = text(&value()).into(),

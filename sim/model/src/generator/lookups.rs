@@ -32,7 +32,7 @@ impl RandomDraw<'_> {
         let differing = Vec::from_iter(SELECTING.into_iter().filter(|name| other.get(name) != self.request.get(name)));
         if !differing.is_empty() {
             let name = self.pick(&differing);
-            self.request.query.retain(|(own, _)| *own != name);
+            self.request.query.retain(|(key, _)| *key != name);
             self.request.query.extend(other.get(name).map(|value| (name, value.into())));
         }
     }

@@ -95,7 +95,7 @@ impl GeneratorMemory {
             self.secrets.extend(row["SecretID"].as_str().map(|secret| (id.into(), secret.into())));
             self.expiring.extend(["1s", "2s"].contains(&text(&request.body["TTL"])).then(|| id.into()));
             let ids = self.ids.entry(kind).or_default();
-            if !ids.iter().any(|own| own == id) {
+            if !ids.iter().any(|known| known == id) {
                 ids.push_front(id.into());
             }
             if ids.len() > KEPT {

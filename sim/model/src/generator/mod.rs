@@ -126,7 +126,10 @@ impl RequestGenerator {
         let possible = all.filter(|(operation, _)| !watches || operation.kind == Kind::Blocking);
         let focused = self.focus.filter(|_| entropy.below(2) == 0).and_then(|focus| {
             let unscaled = possible.clone().map(|(operation, _)| (operation, operation.weight));
-            by_weight(entropy, unscaled.filter(|(it, _)| focus.routes().iter().any(|own| it.route.starts_with(own))))
+            by_weight(
+                entropy,
+                unscaled.filter(|(it, _)| focus.routes().iter().any(|prefix| it.route.starts_with(prefix))),
+            )
         });
         self.draw_operation(entropy, focused.or_else(|| by_weight(entropy, possible)).unwrap_or(&OPERATIONS[0][0]))
     }

@@ -54,18 +54,19 @@ impl RandomDraw<'_> {
 
     /// Replaces the request with the last successful one of its route, but keeps one of its own fields.
     pub fn amend(&mut self, number: u64) {
-        let own = &self.request;
-        let is_like = |old: &&Request| (old.method, old.route) == (own.method, own.route) && old.request_id.is_some();
-        let Some(old) = self.memory.repeats.writes.iter().find(is_like).filter(|_| own.request_id.is_some()) else {
+        let current = &self.request;
+        let is_like =
+            |old: &&Request| (old.method, old.route) == (current.method, current.route) && old.request_id.is_some();
+        let Some(old) = self.memory.repeats.writes.iter().find(is_like).filter(|_| current.request_id.is_some()) else {
             return;
         };
         let mut amended = old.clone().renumbered(number);
-        let fields = own.body.as_object().into_iter().flatten();
+        let fields = current.body.as_object().into_iter().flatten();
         let fields = Vec::from_iter(
             fields.filter(|(name, _)| BOUND.split(' ').all(|bound| bound != *name) && old.body.get(name).is_some()),
         );
-        match &own.body {
-            Value::String(_) if self.chance(50) => amended.body = own.body.clone(),
+        match &current.body {
+            Value::String(_) if self.chance(50) => amended.body = current.body.clone(),
             Value::String(_) => {
                 amended.query.retain(|(name, _)| *name != "flags");
                 amended.query.push(("flags", self.below(3).to_string()));

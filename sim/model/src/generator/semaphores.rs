@@ -13,11 +13,11 @@ impl RandomDraw<'_> {
     /// Locks or releases the key of a contender, or writes the list of holders.
     pub fn write_semaphore(&mut self) {
         let session = self.id("session");
-        let own = format!("{PREFIX}{session}");
+        let contender_key = format!("{PREFIX}{session}");
         self.request.body = "".into();
         match self.below(10) {
-            0..4 => self.name(&[&own]).with("acquire", session),
-            4 => self.name(&[&own]).with("release", session),
+            0..4 => self.name(&[&contender_key]).with("acquire", session),
+            4 => self.name(&[&contender_key]).with("release", session),
             _ => self.write_holders(),
         };
         let flags = if self.chance(90) { SEMAPHORE_FLAGS } else { 0 };
@@ -34,8 +34,8 @@ impl RandomDraw<'_> {
 
     /// Deletes the list, the key of a contender, or all of them.
     pub fn delete_from_semaphore(&mut self) {
-        let own = format!("{PREFIX}{}", self.id("session"));
-        if self.name(&[LIST, &own, &own, PREFIX]).request.name == PREFIX {
+        let contender_key = format!("{PREFIX}{}", self.id("session"));
+        if self.name(&[LIST, &contender_key, &contender_key, PREFIX]).request.name == PREFIX {
             self.with("recurse", "");
         }
     }

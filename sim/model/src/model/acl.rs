@@ -59,7 +59,7 @@ fn to_api(model: &Model, row: &Value, with_secret: bool) -> Value {
         let links = row["Links"].take();
         for (field, table) in [("Policies", &model.tables.policies), ("Roles", &model.tables.roles)] {
             let linked = list(&links[field]).iter().filter_map(|id| table.get(text(id)));
-            row[field] = linked.map(|own| json!({"ID": own["ID"], "Name": own["Name"]})).collect();
+            row[field] = linked.map(|target| json!({"ID": target["ID"], "Name": target["Name"]})).collect();
         }
         EMBEDDED.into_iter().chain(["Local"]).for_each(|field| row[field] = links[field].clone());
     }
@@ -114,11 +114,13 @@ pub fn links(row: &Value) -> Value {
 
 /// Returns the links that a token or a role gets.
 pub fn admit(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<Value> {
-    let (tables, body, own) = (&model.tables, &request.body, model.token_with(&request.token));
+    let (tables, body, caller) = (&model.tables, &request.body, model.token_with(&request.token));
     match request.route {
         "/v1/acl/bootstrap" => return Ok(Value::Null),
         "/v1/acl/login" => return bind(model, text(&body["AuthMethod"])),
-        "/v1/acl/logout" => return require(own.is_some_and(|own| own["AuthMethod"] != ""), 403).map(|()| Value::Null),
+        "/v1/acl/logout" => {
+            return require(caller.is_some_and(|caller| caller["AuthMethod"] != ""), 403).map(|()| Value::Null);
+        }
         _ => permissions.demand("acl", "", Level::Write)?,
     }
     let resolve = |field: &str, table| -> Refusable<Vec<&str>> {
@@ -127,7 +129,7 @@ pub fn admit(model: &Model, request: &Request, permissions: &Permissions) -> Ref
     };
     let resolved = match (request.method, kind(request)) {
         ("DELETE", _) => {
-            require(own.is_none_or(|own| own["AccessorID"] != *request.name), 500)?;
+            require(caller.is_none_or(|caller| caller["AccessorID"] != *request.name), 500)?;
             Value::Null
         }
         (_, "token") if let Some(of) = request.name.strip_suffix("/clone") => {

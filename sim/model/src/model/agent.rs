@@ -100,12 +100,11 @@ impl Agent {
             }
             "service/maintenance" => {
                 self.service(&id, permissions, Level::Write)?;
-                let own = format!("{MAINTENANCE}{id}");
-                let check =
-                    json!({"CheckID": own, "ServiceID": id, "Status": "critical", "Notes": request.get("reason")});
+                let maintenance_id = format!("{MAINTENANCE}{id}");
+                let check = json!({"CheckID": maintenance_id, "ServiceID": id, "Status": "critical", "Notes": request.get("reason")});
                 match request.get("enable") {
-                    Some("true") => _ = self.checks.entry(own).or_insert(check),
-                    _ => _ = self.checks.remove(&own),
+                    Some("true") => _ = self.checks.entry(maintenance_id).or_insert(check),
+                    _ => _ = self.checks.remove(&maintenance_id),
                 }
             }
             "check/register" => {

@@ -178,7 +178,7 @@ impl Model {
     pub(super) fn authorize_service(&self, node: &str, service: &Value, permissions: &Permissions) -> Refusable<()> {
         for name in [&service["Service"], &service["Proxy"]["DestinationServiceName"]].into_iter().filter_map(filled) {
             let all = rows(&self.tables.services).map(|row| text(&row["Service"]));
-            let mut spellings = Vec::from_iter(all.filter(|own| own.eq_ignore_ascii_case(name)));
+            let mut spellings = Vec::from_iter(all.filter(|spelling| spelling.eq_ignore_ascii_case(name)));
             // A new spelling joins the instances of the others.
             if spellings.contains(&name) {
                 spellings.clear();

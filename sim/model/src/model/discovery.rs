@@ -20,15 +20,15 @@ pub struct Instance<'a> {
 impl Instance<'_> {
     /// Whether it is an instance of this service, or in the mesh its proxy or an instance that needs none.
     pub fn serves(&self, name: &str, in_mesh: bool) -> bool {
-        let own = match in_mesh {
+        let served = match in_mesh {
             true if self.service["Connect"]["Native"] != true => &self.service["Proxy"]["DestinationServiceName"],
             _ => &self.service["Service"],
         };
-        text(own).eq_ignore_ascii_case(name)
+        text(served).eq_ignore_ascii_case(name)
     }
 
     pub fn has_tag(&self, tag: &str) -> bool {
-        list(&self.service["Tags"]).iter().any(|own| text(own).eq_ignore_ascii_case(tag))
+        list(&self.service["Tags"]).iter().any(|service_tag| text(service_tag).eq_ignore_ascii_case(tag))
     }
 
     pub fn is_seen(&self, permissions: &Permissions) -> bool {
@@ -77,13 +77,13 @@ pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refu
     let (name, tables) = (&*request.name, &model.tables);
     let selected = |rows: &mut dyn Iterator<Item = Value>| Value::from_iter(rows.filter(|row| passes(request, row)));
     let instances = || {
-        let is_well = |own: &Instance<'_>| own.checks.iter().all(|check| check["Status"] == "passing");
-        model.instances().filter(move |own| {
-            own.serves(name, request.route.contains("/connect/"))
-                && has_meta(request, own.node)
-                && request.all("tag").all(|tag| own.has_tag(tag))
-                && (!request.has("passing") || is_well(own))
-                && own.is_seen(permissions)
+        let is_well = |instance: &Instance<'_>| instance.checks.iter().all(|check| check["Status"] == "passing");
+        model.instances().filter(move |instance| {
+            instance.serves(name, request.route.contains("/connect/"))
+                && has_meta(request, instance.node)
+                && request.all("tag").all(|tag| instance.has_tag(tag))
+                && (!request.has("passing") || is_well(instance))
+                && instance.is_seen(permissions)
         })
     };
     let on_node = key(name, "");
@@ -94,22 +94,28 @@ pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refu
         }
         "/v1/catalog/services" => {
             let mut tags: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-            for own in model.instances().filter(|own| has_meta(request, own.node) && passes(request, &own.flat())) {
-                let name = text(&own.service["Service"]);
+            for instance in model
+                .instances()
+                .filter(|instance| has_meta(request, instance.node) && passes(request, &instance.flat()))
+            {
+                let name = text(&instance.service["Service"]);
                 if permissions.sees("service", name) {
-                    tags.entry(name).or_default().extend(list(&own.service["Tags"]).iter().map(text));
+                    tags.entry(name).or_default().extend(list(&instance.service["Tags"]).iter().map(text));
                 }
             }
             ok(exact(&json!(tags))).shared()
         }
         "/v1/catalog/service/{*name}" | "/v1/catalog/connect/{*name}" => {
-            ok(selected(&mut instances().map(|own| own.flat())))
+            ok(selected(&mut instances().map(|instance| instance.flat())))
         }
         "/v1/health/service/{*service}" | "/v1/health/connect/{*service}" => {
-            ok(selected(&mut instances().map(|own| own.with_health())))
+            ok(selected(&mut instances().map(|instance| instance.with_health())))
         }
         "/v1/health/checks/{*service}" => ok(selected(
-            &mut instances().flat_map(|own| own.checks).filter(|own| own["ServiceID"].is_string()).cloned(),
+            &mut instances()
+                .flat_map(|instance| instance.checks)
+                .filter(|instance| instance["ServiceID"].is_string())
+                .cloned(),
         )),
         "/v1/health/node/{*node}" => {
             let checks = under(&tables.checks, &on_node).map(|(_, check)| check);
@@ -128,10 +134,13 @@ pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refu
                 return Ok(ok(json!({"Node": null, "Services": null})));
             };
             let services = under(&tables.services, &on_node).map(|(_, service)| service);
-            let services =
-                services.filter(|own| permissions.sees("service", text(&own["Service"])) && passes(request, own));
+            let services = services.filter(|instance| {
+                permissions.sees("service", text(&instance["Service"])) && passes(request, instance)
+            });
             let services = match route {
-                "/v1/catalog/node/{*node}" => exact(&services.map(|own| (text(&own["ID"]), own.clone())).collect()),
+                "/v1/catalog/node/{*node}" => {
+                    exact(&services.map(|instance| (text(&instance["ID"]), instance.clone())).collect())
+                }
                 _ => array(services),
             };
             ok(json!({"Node": node, "Services": services}))

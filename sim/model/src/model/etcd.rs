@@ -66,7 +66,7 @@ fn authorize(model: &Model, operation: &Value, permissions: &Permissions) -> Ref
             list(&txn["success"])
                 .iter()
                 .chain(list(&txn["failure"]))
-                .try_for_each(|own| authorize(model, own, permissions))
+                .try_for_each(|op| authorize(model, op, permissions))
         }
         ("put", put) if number(&put["lease"]) != 0 => {
             demand(put, Level::Write)?;
@@ -191,7 +191,7 @@ pub fn write(model: &mut Model, request: &Request, past: ModelPast<'_>) -> Refus
 fn flattened(operation: &Value) -> Vec<(&str, &Value)> {
     let (kind, fields) = parts(operation);
     let branches = || list(&fields["success"]).iter().chain(list(&fields["failure"]));
-    let nested = branches().flat_map(|own| flattened(own).into_iter().skip(1));
+    let nested = branches().flat_map(|op| flattened(op).into_iter().skip(1));
     [(kind, fields)].into_iter().chain(branches().map(parts)).chain(nested).collect()
 }
 
@@ -286,8 +286,8 @@ fn execute(
         _ => {
             let succeeded = list(&asked["compare"]).iter().all(|compare| holds(before, compare));
             let mut responses = Vec::new();
-            for own in list(&asked[if succeeded { "success" } else { "failure" }]) {
-                responses.push(json!({format!("response_{}", parts(own).0): execute(model, before, own, read)?}));
+            for op in list(&asked[if succeeded { "success" } else { "failure" }]) {
+                responses.push(json!({format!("response_{}", parts(op).0): execute(model, before, op, read)?}));
             }
             Ok(json!({"succeeded": succeeded, "responses": responses}))
         }

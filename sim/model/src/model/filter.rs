@@ -32,12 +32,15 @@ fn compare(comparison: &str, row: &Value) -> bool {
         ("contains", Value::Array(elements)) => elements.iter().any(|element| element == wanted),
         ("contains", Value::Object(map)) => map.contains_key(wanted),
         ("contains", _) => text(field).contains(wanted),
-        (_, Value::Number(_) | Value::Bool(_)) => serde_json::from_str(wanted).is_ok_and(|own: Value| own == *field),
+        (_, Value::Number(_) | Value::Bool(_)) => {
+            serde_json::from_str(wanted).is_ok_and(|parsed: Value| parsed == *field)
+        }
         _ => text(field) == wanted,
     };
     // In a list of objects, one element is enough, also for a negated operator.
     let fields = path.split('.').fold(vec![row], |found, name| {
-        let owners = found.into_iter().flat_map(|own| own.as_array().map_or(std::slice::from_ref(own), Vec::as_slice));
+        let owners =
+            found.into_iter().flat_map(|parsed| parsed.as_array().map_or(std::slice::from_ref(parsed), Vec::as_slice));
         owners.map(|owner| &owner[name]).collect()
     });
     fields.into_iter().any(|field| is_true(field) != is_negated)

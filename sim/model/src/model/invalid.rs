@@ -40,7 +40,7 @@ fn is_too_long(txn: &Value) -> bool {
 /// Whether a branch of an etcd transaction puts a key twice, or puts and deletes it.
 fn has_duplicates(branch: &Value) -> bool {
     let of =
-        |kind| list(branch).iter().map(move |operation| &operation[kind]).filter(|own| !text(&own["key"]).is_empty());
+        |kind| list(branch).iter().map(move |operation| &operation[kind]).filter(|op| !text(&op["key"]).is_empty());
     let writes = || of("request_put").chain(of("request_delete_range")).map(super::etcd::bounds);
     of("request_put")
         .map(super::etcd::bounds)

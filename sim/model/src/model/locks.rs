@@ -35,7 +35,8 @@ pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refu
         }
         _ => {
             permissions.demand("key", name, Level::Read)?;
-            let queue = model.queue(name).iter().map(|own| json!({"Session": own.session, "Place": own.position}));
+            let queue =
+                model.queue(name).iter().map(|waiter| json!({"Session": waiter.session, "Place": waiter.position}));
             let (holder, fence) = (model.holder(name), model.tables.fences.get(name));
             require(model.users_of(name).next().is_some(), 404)?;
             Ok(ok(json!({
@@ -122,8 +123,8 @@ fn enqueue(model: &mut Model, lock: &str, session: &str, wait: u64) -> Refusable
     require(wait > 0, 423)?;
     let (asked, until) = (model.revision, model.time + wait);
     let queue = model.tables.queues.entry(lock.into()).or_default();
-    match queue.iter_mut().find(|own| own.session == session) {
-        Some(own) => (own.asked, own.until) = (asked, until),
+    match queue.iter_mut().find(|waiter| waiter.session == session) {
+        Some(waiter) => (waiter.asked, waiter.until) = (asked, until),
         None => queue.push(Waiter { session: session.into(), position: asked, asked, until }),
     }
     model.freed.insert(lock.into());
@@ -162,7 +163,7 @@ impl Model {
     }
 
     pub(super) fn waiters_of(&self, lock: &str) -> impl Iterator<Item = &str> {
-        self.queue(lock).iter().map(|own| &*own.session)
+        self.queue(lock).iter().map(|waiter| &*waiter.session)
     }
 
     pub(super) fn locks_of(&self, session: &str) -> Vec<String> {
@@ -174,7 +175,7 @@ impl Model {
     }
 
     pub(super) fn position(&self, lock: &str, session: &str) -> Option<u64> {
-        self.queue(lock).iter().find(|own| own.session == session).map(|own| own.position)
+        self.queue(lock).iter().find(|waiter| waiter.session == session).map(|waiter| waiter.position)
     }
 
     fn keep_waiters(&mut self, stays: impl Fn(&str, &Waiter) -> bool) {
@@ -232,7 +233,7 @@ impl Model {
         match self.holder(key) {
             Some(holder) if holder == session => self.update(key, content, |_| {}),
             _ if self.is_taken(key) => return Ok(None),
-            _ if is_delayed || self.queue(key).first().is_some_and(|own| own.session != session) => {
+            _ if is_delayed || self.queue(key).first().is_some_and(|queued| queued.session != session) => {
                 return Ok(None);
             }
             _ => {
@@ -271,7 +272,7 @@ impl Model {
                 continue;
             }
             if !self.tables.keys.contains_key(&lock) && !self.is_delayed(&lock) && self.checks_creation(&lock) {
-                self.keep_waiters(|own, _| own != lock);
+                self.keep_waiters(|name, _| name != lock);
             }
             if let Some(first) = self.queue(&lock).first().cloned() {
                 self.lock(&lock, None, &first.session)?;
@@ -281,7 +282,7 @@ impl Model {
     }
 
     pub(super) fn cancel_wait(&mut self, lock: &str, session: &str, asked: u64) {
-        self.keep_waiters(|own, waiter| (own, &*waiter.session, waiter.asked) != (lock, session, asked));
+        self.keep_waiters(|name, waiter| (name, &*waiter.session, waiter.asked) != (lock, session, asked));
     }
 
     pub(super) fn pass_time(&mut self) {

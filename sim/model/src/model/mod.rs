@@ -290,7 +290,7 @@ impl Model {
             before
                 .token_with(&request.token)
                 .into_iter()
-                .for_each(|own| self.stamp["Accessor"] = own["AccessorID"].clone());
+                .for_each(|token| self.stamp["Accessor"] = token["AccessorID"].clone());
         }
         let mut execute = || -> Refusable<WriteOutcome> {
             self.validate_values(request)?;

@@ -49,14 +49,15 @@ fn rule(line: &str) -> Rule {
 /// The rules of a templated policy. The identity of a service or a node has those of its template.
 fn templated(template: &str, name: &str) -> Vec<Rule> {
     let all = |resource: &str, level| Rule { resource: resource.into(), name: String::new(), is_prefix: true, level };
-    let own = |resource: &str, name: &str| Rule { name: name.into(), is_prefix: false, ..all(resource, Level::Write) };
+    let exact =
+        |resource: &str, name: &str| Rule { name: name.into(), is_prefix: false, ..all(resource, Level::Write) };
     let mut rules = match template {
-        "builtin/node" => return vec![own("node", name), all("service", Level::Read)],
-        "builtin/service" => vec![own("service", name), own("service", &format!("{name}-sidecar-proxy"))],
-        "builtin/api-gateway" => vec![own("service", name)],
+        "builtin/node" => return vec![exact("node", name), all("service", Level::Read)],
+        "builtin/service" => vec![exact("service", name), exact("service", &format!("{name}-sidecar-proxy"))],
+        "builtin/api-gateway" => vec![exact("service", name)],
         "builtin/dns" => vec![all("query", Level::Read)],
         "builtin/nomad-client" => vec![all("service", Level::Write), all("key", Level::Read)],
-        _ => vec![all("service", Level::Write), own("acl", "")],
+        _ => vec![all("service", Level::Write), exact("acl", "")],
     };
     rules.extend([all("service", Level::Read), all("node", Level::Read)]);
     rules

@@ -83,16 +83,20 @@ pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refu
             };
             let allowed = if wanted["OnlyPassing"] == true { &["passing"][..] } else { &["passing", "warning"] };
             let is_ignored = |check: &Value| list(&wanted["IgnoreCheckIDs"]).contains(&check["CheckID"]);
-            let found = model.instances().filter(|own| {
-                let fits = |tag: &str| tag.strip_prefix('!').map_or(own.has_tag(tag), |tag| !own.has_tag(tag));
-                own.serves(text(&wanted["Service"]), request.has("connect") || wanted["Connect"] == true)
-                    && has_meta(own.node, &wanted["NodeMeta"])
-                    && has_meta(own.service, &wanted["ServiceMeta"])
+            let found = model.instances().filter(|instance| {
+                let fits =
+                    |tag: &str| tag.strip_prefix('!').map_or(instance.has_tag(tag), |tag| !instance.has_tag(tag));
+                instance.serves(text(&wanted["Service"]), request.has("connect") || wanted["Connect"] == true)
+                    && has_meta(instance.node, &wanted["NodeMeta"])
+                    && has_meta(instance.service, &wanted["ServiceMeta"])
                     && list(&wanted["Tags"]).iter().map(text).all(fits)
-                    && own.checks.iter().all(|check| allowed.contains(&text(&check["Status"])) || is_ignored(check))
-                    && own.is_seen(permissions)
+                    && instance
+                        .checks
+                        .iter()
+                        .all(|check| allowed.contains(&text(&check["Status"])) || is_ignored(check))
+                    && instance.is_seen(permissions)
             });
-            let mut nodes = Vec::from_iter(found.map(|own| own.with_health()));
+            let mut nodes = Vec::from_iter(found.map(|instance| instance.with_health()));
             // Any of them can come first.
             if let Some(limit) = request.number("limit").filter(|limit| nodes.len() > *limit as usize) {
                 nodes = vec![json!({}); limit as usize];
@@ -117,7 +121,10 @@ pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<E
     }
     let id = if request.method == "POST" { &write.id } else { &request.name };
     require(query["Session"] == "" || model.tables.sessions.contains_key(text(&query["Session"])), 500)?;
-    require(query["Name"] == "" || rows(queries).all(|own| own["Name"] != query["Name"] || own["ID"] == **id), 500)?;
+    require(
+        query["Name"] == "" || rows(queries).all(|other| other["Name"] != query["Name"] || other["ID"] == **id),
+        500,
+    )?;
     query["ID"] = json!(id);
     upsert(queries, id, query, model.revision);
     Ok(if request.method == "POST" { ok(json!({"ID": id})) } else { status(200) })

@@ -28,14 +28,14 @@ impl Model {
     /// If the backup had no tokens, those of the cluster stay.
     pub(super) fn restore(&mut self, backup: &Model, restore: &Restore) {
         let Restore { time: then, has_tokens, is_foreign, keeps_access, lock_delay: delay_of_all, .. } = *restore;
-        let (own, mut tables) = (self.clone(), backup.tables.clone());
+        let (current, mut tables) = (self.clone(), backup.tables.clone());
         if !has_tokens || keeps_access {
-            let ModelTables { tokens, policies, roles, methods, rules, .. } = own.tables.clone();
+            let ModelTables { tokens, policies, roles, methods, rules, .. } = current.tables.clone();
             tables = ModelTables { tokens, policies, roles, methods, rules, ..tables };
         }
         if keeps_access {
-            tables.intentions = own.tables.intentions.clone();
-            tables.folders.add_protections(&own.tables.folders);
+            tables.intentions = current.tables.intentions.clone();
+            tables.folders.add_protections(&current.tables.folders);
         }
         for key in backup.tables.fences.keys() {
             let session = backup.holder(key).map(|id| &backup.tables.sessions[id]);
@@ -65,13 +65,13 @@ impl Model {
         }
         let (fences, revoked, sessions, queues, delays) = Default::default();
         self.tables = ModelTables { fences, revoked, sessions, queues, delays, epoch: self.revision, ..tables };
-        self.restore_leases(&own, is_foreign);
+        self.restore_leases(&current, is_foreign);
         self.restore_folders(backup, then);
         if let Some(duration) = delay_of_all {
             self.delay(ALL, duration);
         }
         // The delay of all locks replaces those of the backup, except for etcd's.
-        for (from, time, is_covered) in [(&own, own.time, false), (backup, then, delay_of_all.is_some())] {
+        for (from, time, is_covered) in [(&current, current.time, false), (backup, then, delay_of_all.is_some())] {
             for (lock, until) in from.tables.delays.iter().filter(|(lock, _)| !is_covered || is_claim_delay(lock)) {
                 self.delay(lock, until.saturating_sub(time));
             }

@@ -54,8 +54,8 @@ impl Model {
     pub(super) fn revoked_slots(&self, list: &str) -> BTreeSet<String> {
         let Some(prefix) = prefix_of(list) else { return BTreeSet::new() };
         let slots = self.tables.revoked.iter().filter(|(_, hold)| hold.is_slot);
-        let own = slots.filter(|(lock, hold)| lock.strip_prefix(prefix) == Some(&hold.session));
-        own.map(|(_, hold)| hold.session.clone()).collect()
+        let contenders = slots.filter(|(lock, hold)| lock.strip_prefix(prefix) == Some(&hold.session));
+        contenders.map(|(_, hold)| hold.session.clone()).collect()
     }
 
     /// Whether a key is a list with a slot that is held or revoked.

@@ -57,7 +57,8 @@ fn authorize(model: &Model, request: &Request, permissions: &Permissions) -> Ref
                 model.authorize_service(node, row, permissions)
             }
             ("Service", _) => {
-                let names = model.service(node, text(&row["ID"])).into_iter().chain([row]).map(|own| &own["Service"]);
+                let names =
+                    model.service(node, text(&row["ID"])).into_iter().chain([row]).map(|entry| &entry["Service"]);
                 names.into_iter().try_for_each(|name| permissions.demand("service", text(name), Level::Write))
             }
             (_, "set" | "cas") => {

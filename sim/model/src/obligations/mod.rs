@@ -108,14 +108,14 @@ pub fn all() -> BTreeSet<Obligation> {
 
 /// A route, and some of its parameters. One piece of code reads the shared parameters, so they belong to no route.
 fn of_route(route: &HttpRoute, has: impl Fn(&str) -> bool) -> Vec<Obligation> {
-    let own = format!("{} {}", route.method, route.path);
-    let mut items = vec![Obligation::new(ObligationKind::Route, &own)];
+    let endpoint = format!("{} {}", route.method, route.path);
+    let mut items = vec![Obligation::new(ObligationKind::Route, &endpoint)];
     for parameter in route.parameters.iter().copied().flatten().chain(COMMON).filter(|it| has(it.name)) {
         let is_shared = [COMMON, FRESH, WAIT].into_iter().flatten().any(|shared| shared.name == parameter.name)
             || UNDER.contains(parameter);
         items.push(Obligation::new(
             ObligationKind::Parameter,
-            format!("{}?{}", if is_shared { "" } else { &own }, parameter.name),
+            format!("{}?{}", if is_shared { "" } else { &endpoint }, parameter.name),
         ));
     }
     items

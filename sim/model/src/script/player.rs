@@ -83,7 +83,7 @@ pub struct NamedArguments(Vec<(String, String)>);
 
 impl NamedArguments {
     pub fn take(&mut self, key: &str) -> Option<String> {
-        self.0.iter().position(|(own, _)| own == key).map(|position| self.0.remove(position).1)
+        self.0.iter().position(|(name, _)| name == key).map(|position| self.0.remove(position).1)
     }
 }
 
@@ -242,7 +242,7 @@ async fn effect_of(host: &Host, settings: &[&str]) -> Result {
     };
     let mut changed = Vec::from_iter(after.lines());
     for line in before.lines() {
-        if let Some(position) = changed.iter().position(|own| *own == line) {
+        if let Some(position) = changed.iter().position(|other| *other == line) {
             changed.remove(position);
         }
     }

@@ -26,10 +26,10 @@ pub struct Provider {
 impl Provider {
     pub fn serve(&self, nodes: &Nodes, path: &str, status: &str, body: &str) -> Result<()> {
         if hold(&self.responses).is_empty() {
-            let (listener, own) = (nodes.wait(nodes.world.net.listen(([0; 4], 80).into()))??, self.clone());
+            let (listener, provider) = (nodes.wait(nodes.world.net.listen(([0; 4], 80).into()))??, self.clone());
             let accept = async move {
                 while let Ok((stream, _)) = listener.accept().await {
-                    let _ = own.respond(BufReader::new(stream)).await;
+                    let _ = provider.respond(BufReader::new(stream)).await;
                 }
             };
             nodes.wait(async { drop(nodes.world.spawn(accept)) })?;

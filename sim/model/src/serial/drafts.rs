@@ -67,7 +67,7 @@ impl Draft {
     fn amended(mut self, published: &Files, key: &'static str, file: File, overwrites: bool) -> Option<Files> {
         // The digest is that of the whole preview, also of a key that is overwritten.
         let is_approved = self.approved.1 == self.merged(published);
-        self.files.retain(|own, _| !overwrites || *own != key);
+        self.files.retain(|name, _| !overwrites || *name != key);
         let mut files = self.results(published).filter(|_| is_approved || self.merged(published).is_empty())?;
         let drafted = *files.get(key).unwrap_or(&file);
         // Two edits of one file never merge here, because nobody has seen that result.

@@ -68,16 +68,16 @@ pub async fn run(s: &mut Serial) -> Checked {
             0..4 if waiting < 2 => calls.push(begin(s, lease)),
             4 | 5 if !calls.is_empty() => {
                 let cancelled = calls.remove(s.below(calls.len() as u64) as usize);
-                queue.retain(|(own, _)| *own != cancelled.lease || !cancelled.has_created_key);
+                queue.retain(|(queued, _)| *queued != cancelled.lease || !cancelled.has_created_key);
             }
             // Of two calls, either could create the key again.
             6 if waiting < 2 => {
                 s.call("POST /v3/lock/unlock", json!({"key": key(lease)})).await?;
-                queue.retain(|(own, _)| *own != lease);
+                queue.retain(|(queued, _)| *queued != lease);
             }
             7 => {
                 s.call("POST /v3/lease/revoke", json!({"ID": revoked.insert(lease)})).await?;
-                queue.retain(|(own, _)| *own != lease);
+                queue.retain(|(queued, _)| *queued != lease);
             }
             8 => {
                 let body = json!({"leader": leader, "value": base64("c")});
@@ -92,7 +92,7 @@ pub async fn run(s: &mut Serial) -> Checked {
         s.world.sleep(SETTLED).await;
         for mut call in std::mem::take(&mut calls) {
             let is_lost = revoked == Some(call.lease);
-            if !is_lost && queue.iter().all(|(own, _)| *own != call.lease) {
+            if !is_lost && queue.iter().all(|(queued, _)| *queued != call.lease) {
                 queue.push((call.lease, call.value.unwrap_or_default()));
                 call.has_created_key = true;
             }

@@ -26,7 +26,7 @@ pub async fn run(s: &mut Serial) -> Checked {
     let (mut versions, mut draft, mut drafted) = (Vec::<Version>::new(), BTreeMap::<&str, &str>::new(), Value::Null);
     for _ in 0..60 {
         let (key, value) = (s.pick(&KEYS), s.pick(&VALUES));
-        let current = versions.iter().position(|own| own.key == key && own.is_current);
+        let current = versions.iter().position(|version| version.key == key && version.is_current);
         match s.below(10) {
             0..5 if current.is_none_or(|at| versions[at].value != Some(value)) => {
                 s.call(&format!("PUT /v1/kv/{key}"), value.into()).await?;
@@ -47,19 +47,23 @@ pub async fn run(s: &mut Serial) -> Checked {
             }
             _ => {
                 let (leaked, recurse) = (s.pick(&["leak", "leak", "leak", ""]), s.chance(40));
-                let leaks = |own: &str, value: Option<&str>| {
-                    (own == key || recurse && own.starts_with(key)) && value.is_some_and(|value| value.contains(leaked))
+                let leaks = |version: &str, value: Option<&str>| {
+                    (version == key || recurse && version.starts_with(key))
+                        && value.is_some_and(|value| value.contains(leaked))
                 };
                 let mut expected = status(409);
-                if leaked.is_empty() || !versions.iter().any(|own| own.is_current && leaks(own.key, own.value)) {
-                    let old = versions.iter_mut().filter(|own| !own.is_current && leaks(own.key, own.value));
-                    let old = Vec::from_iter(old.map(|own| (own.key, own.value.take())));
-                    let is_leak = |own: &str, value| match leaked {
-                        "" => old.contains(&(own, Some(value))),
-                        _ => leaks(own, Some(value)),
+                if leaked.is_empty()
+                    || !versions.iter().any(|version| version.is_current && leaks(version.key, version.value))
+                {
+                    let old =
+                        versions.iter_mut().filter(|version| !version.is_current && leaks(version.key, version.value));
+                    let old = Vec::from_iter(old.map(|version| (version.key, version.value.take())));
+                    let is_leak = |version: &str, value| match leaked {
+                        "" => old.contains(&(version, Some(value))),
+                        _ => leaks(version, Some(value)),
                     };
                     let (erased, drafts) =
-                        (old.len(), draft.iter().filter(|(own, value)| is_leak(own, **value)).count());
+                        (old.len(), draft.iter().filter(|(version, value)| is_leak(version, **value)).count());
                     draft.retain(|_, _| drafts == 0);
                     let discarded = Vec::from_iter((drafts > 0).then_some("d"));
                     expected = ok(json!({"Erased": erased + drafts, "Discarded": discarded}));

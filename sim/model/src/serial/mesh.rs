@@ -35,22 +35,22 @@ impl Token {
         let (mut token, mut policy) = (Token::default(), json!({}));
         let level = |percent| s.chance(percent).then(|| s.pick(&[0, READ, WRITE, WRITE]));
         for (kind, name) in [("service", "mesh-a"), ("service_prefix", "mesh-"), ("service_prefix", "")] {
-            let (Some(own), intentions) = (level(70), level(60)) else { continue };
-            policy[kind][name] = json!({"policy": LEVELS[own], "intentions": intentions.map_or("", |own| LEVELS[own])});
-            token.rules.push((name, own, intentions));
+            let (Some(service_level), intentions) = (level(70), level(60)) else { continue };
+            policy[kind][name] = json!({"policy": LEVELS[service_level], "intentions": intentions.map_or("", |service_level| LEVELS[service_level])});
+            token.rules.push((name, service_level, intentions));
         }
-        for (kind, own) in ["operator", "mesh"].into_iter().filter_map(|kind| Some((kind, level(60)?))) {
-            (policy[kind], token.mesh) = (LEVELS[own].into(), own);
+        for (kind, service_level) in ["operator", "mesh"].into_iter().filter_map(|kind| Some((kind, level(60)?))) {
+            (policy[kind], token.mesh) = (LEVELS[service_level].into(), service_level);
         }
         Ok(Token { secret: s.create_token(policy.to_string()).await?, ..token })
     }
 
     fn level(&self, kind: &str, name: &str) -> usize {
-        let of = |(_, own, intentions): &(&str, usize, Option<usize>)| match kind {
-            INTENTIONS => intentions.unwrap_or(READ.min(*own)),
-            _ => *own,
+        let of = |(_, service_level, intentions): &(&str, usize, Option<usize>)| match kind {
+            INTENTIONS => intentions.unwrap_or(READ.min(*service_level)),
+            _ => *service_level,
         };
-        let matches = |(own, ..): &&(&str, _, _)| name.starts_with(own);
+        let matches = |(service_level, ..): &&(&str, _, _)| name.starts_with(service_level);
         match (kind, name, self.rules.iter().find(matches).map_or(0, of)) {
             ("proxy-defaults", ..) => self.mesh.max(READ),
             (INTENTIONS, "*", WRITE) if self.rules.iter().all(|rule| of(rule) == WRITE) => WRITE,
@@ -77,19 +77,22 @@ impl Entries {
     /// By precedence: an exact destination counts more than an exact source.
     fn intentions(&self) -> Vec<Value> {
         let of = |((_, name), entry): (&(_, &str), &Value)| {
-            let to_api = |own: &Value| json!({"ID": own["LegacyID"], "SourceName": own["Name"], "DestinationName": name, "Action": own["Action"]});
+            let to_api = |source: &Value| json!({"ID": source["LegacyID"], "SourceName": source["Name"], "DestinationName": name, "Action": source["Action"]});
             Vec::from_iter(list(&entry["Sources"]).iter().map(to_api))
         };
         let mut all = Vec::from_iter(self.0.iter().flat_map(of));
-        all.sort_by_key(|own| (rank(own), own["SourceName"].to_string(), own["DestinationName"].to_string()));
+        all.sort_by_key(|source| {
+            (rank(source), source["SourceName"].to_string(), source["DestinationName"].to_string())
+        });
         all
     }
 
     /// What does not allow a connection also applies to the other spellings of its destination.
     fn intentions_to(&self, name: &str) -> Vec<Value> {
-        let applies = |own: &Value| {
-            let destination = text(&own["DestinationName"]);
-            [name, "*"].contains(&destination) || destination.eq_ignore_ascii_case(name) && own["Action"] != "allow"
+        let applies = |intention: &Value| {
+            let destination = text(&intention["DestinationName"]);
+            [name, "*"].contains(&destination)
+                || destination.eq_ignore_ascii_case(name) && intention["Action"] != "allow"
         };
         self.intentions().into_iter().filter(applies).collect()
     }
@@ -121,7 +124,7 @@ impl Entries {
 
     /// Removes the source with a name from the intentions of a destination, and adds one.
     fn replace(&mut self, token: &Token, destination: &'static str, old: &str, new: Option<Value>) -> Refusable<()> {
-        let others = list(&self.get(INTENTIONS, destination)["Sources"]).iter().filter(|own| own["Name"] != old);
+        let others = list(&self.get(INTENTIONS, destination)["Sources"]).iter().filter(|source| source["Name"] != old);
         self.put(token, (INTENTIONS, destination), json!({"Sources": Value::from_iter(others.cloned().chain(new))}))
     }
 }
@@ -235,7 +238,9 @@ pub async fn run(s: &mut Serial) -> Checked {
             let request = Request { token: token.secret.clone(), ..s.request(&line, body) };
             let response = s.evaluate(&request, &outcome.unwrap_or_else(|refusal| refusal)).await?;
             let sources = entries.0.values_mut().filter_map(|entry| entry.get_mut("Sources")?.as_array_mut()).flatten();
-            sources.filter(|own| own["LegacyID"] == "").for_each(|own| own["LegacyID"] = response["ID"].clone());
+            sources
+                .filter(|source| source["LegacyID"] == "")
+                .for_each(|source| source["LegacyID"] = response["ID"].clone());
         }
     }
     Ok(())

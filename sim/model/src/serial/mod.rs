@@ -95,7 +95,8 @@ impl Serial {
     /// A request with all permissions. `line` has its method and its target.
     fn request(&self, line: &str, body: Value) -> Request {
         let (method, target) = line.split_once(' ').expect("a line has two words");
-        let method = ["GET", "PUT", "POST", "DELETE"].into_iter().find(|own| *own == method).expect("it is a method");
+        let method =
+            ["GET", "PUT", "POST", "DELETE"].into_iter().find(|known| *known == method).expect("it is a method");
         let token = self.setup.management.clone().unwrap_or_default();
         Request { method, name: target.into(), body, token, ..Request::default() }
     }

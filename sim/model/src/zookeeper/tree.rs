@@ -178,7 +178,7 @@ impl ZnodeTree {
     }
 
     fn children(&self, path: &str) -> impl Iterator<Item = &str> {
-        self.nodes.keys().map(|own| split(own)).filter(move |(parent, _)| *parent == path).map(|(_, name)| name)
+        self.nodes.keys().map(|child| split(child)).filter(move |(parent, _)| *parent == path).map(|(_, name)| name)
     }
 
     fn stat(&self, path: &str) -> Vec<Field> {
@@ -198,10 +198,10 @@ impl ZnodeTree {
     pub fn read(&self, who: &RequestSender, Read { opcode, path, watches }: &Read) -> Outcome {
         let opcode = *opcode;
         if opcode == opcode::GET_EPHEMERALS {
-            let mut own = self.owned_by(|owner| owner == who.session);
-            own.retain(|own| own.starts_with(path.trim()));
-            own.sort_by(|one, other| split(one).cmp(&split(other)));
-            return Ok(texts(own.iter().map(String::as_str)));
+            let mut ephemerals = self.owned_by(|owner| owner == who.session);
+            ephemerals.retain(|ephemerals| ephemerals.starts_with(path.trim()));
+            ephemerals.sort_by(|one, other| split(one).cmp(&split(other)));
+            return Ok(texts(ephemerals.iter().map(String::as_str)));
         }
         let tells_absence = !(*watches && opcode == opcode::EXISTS) && self.sees_absence(who, path);
         who.authorize(path, false).map_err(|denied| if tells_absence { NO_NODE } else { denied })?;
@@ -218,7 +218,7 @@ impl ZnodeTree {
             opcode::GET_ACL => grants(&Vec::from_iter(acl.iter().map(render))),
             opcode::COUNT_DESCENDANTS => {
                 return Ok(vec![Field::Int(
-                    self.nodes.keys().filter(|own| own.starts_with(&format!("{path}/"))).count() as i32,
+                    self.nodes.keys().filter(|ephemerals| ephemerals.starts_with(&format!("{path}/"))).count() as i32,
                 )]);
             }
             _ => Vec::new(),
@@ -229,9 +229,12 @@ impl ZnodeTree {
     /// Whether a node is missing, and a client may list its closest ancestor.
     fn sees_absence(&self, who: &RequestSender, path: &str) -> bool {
         let mut ancestors = std::iter::successors(Some(path), |path| Some(path.rsplit_once('/')?.0));
-        ancestors.find(|own| self.nodes.contains_key(*own)).is_some_and(|own| {
-            own != path
-                && who.authorize(if own.is_empty() { "/" } else { own }, false).and(self.find(who, own, READ)).is_ok()
+        ancestors.find(|ancestor| self.nodes.contains_key(*ancestor)).is_some_and(|ancestor| {
+            ancestor != path
+                && who
+                    .authorize(if ancestor.is_empty() { "/" } else { ancestor }, false)
+                    .and(self.find(who, ancestor, READ))
+                    .is_ok()
         })
     }
 

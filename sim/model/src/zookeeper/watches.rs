@@ -57,12 +57,12 @@ impl Watches {
     /// One event serves all watches. Those that fire once are used up, also if the client may not hear of it.
     pub fn fire(&mut self, Event { kind, path, .. }: &Event) -> bool {
         let mut is_fired = false;
-        self.0.retain(|(own, watch)| {
+        self.0.retain(|(watched, watch)| {
             let fires = match *watch {
-                ON_DATA => own == path && *kind != CHILDREN,
-                ON_CHILDREN => own == path && [CHILDREN, DELETED].contains(kind),
-                PERSISTENT => own == path,
-                _ => *kind != CHILDREN && (own == path || path.starts_with(&format!("{own}/"))),
+                ON_DATA => watched == path && *kind != CHILDREN,
+                ON_CHILDREN => watched == path && [CHILDREN, DELETED].contains(kind),
+                PERSISTENT => watched == path,
+                _ => *kind != CHILDREN && (watched == path || path.starts_with(&format!("{watched}/"))),
             };
             is_fired |= fires;
             !fires || *watch >= PERSISTENT
@@ -72,7 +72,7 @@ impl Watches {
 
     /// Whether it has had such a watch.
     pub fn find(&mut self, (path, kind): &Watch, removes: bool) -> bool {
-        let is_named = |(own, watch): &Watch| own == path && [ANY, *watch].contains(kind);
+        let is_named = |(watched, watch): &Watch| watched == path && [ANY, *watch].contains(kind);
         let is_found = self.0.iter().any(is_named);
         self.0.retain(|watch| !removes || !is_named(watch));
         is_found

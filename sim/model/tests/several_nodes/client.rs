@@ -50,7 +50,7 @@ impl<'a> Client<'a> {
     fn exchange(&self, line: &str, body: Value, archive: Bytes) -> LocalBoxFuture<'a, (HttpResponse, Bytes)> {
         let (method, target) = line.split_once(' ').expect("a line has two words");
         let mut request = self.template.clone();
-        request.method = ["GET", "PUT", "POST", "DELETE"].into_iter().find(|own| *own == method).unwrap();
+        request.method = ["GET", "PUT", "POST", "DELETE"].into_iter().find(|known| *known == method).unwrap();
         (request.name, request.body, request.archive) = (target.into(), body, archive);
         let (world, ports) =
             (self.testbed.world.clone(), [8500, 2379].map(|port| SocketAddr::new(ip(self.node), port)));

@@ -21,7 +21,7 @@ async fn cluster(t: &Testbed) -> Checked {
 }
 
 fn others(server: &str) -> Vec<&'static str> {
-    THREE.into_iter().filter(|own| *own != server).collect()
+    THREE.into_iter().filter(|other| *other != server).collect()
 }
 
 /// Each server in turn, because the agent's first choice is not known.

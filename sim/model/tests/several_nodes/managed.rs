@@ -110,7 +110,8 @@ pub async fn join_tokens_that_admit_nobody(t: &Testbed) -> Checked {
     t.join("a1", &[&setting(&used)]).await?;
     t.sleep(10.0).await;
 
-    let entries = async || server.get("/v1/agent/self").await.map(|own| own["Stats"]["state"]["entries"].clone());
+    let entries =
+        async || server.get("/v1/agent/self").await.map(|agent_self| agent_self["Stats"]["state"]["entries"].clone());
     let before = entries().await?;
     for token in [text(&revoked["Token"]).parse()?, expired, used] {
         fails(t, "a2", &[&setting(&token)], "has expired, is used up, or was revoked").await?;
@@ -141,7 +142,7 @@ pub async fn certificate_of_a_client_agent(t: &Testbed) -> Checked {
         ensure!(!tls::mutual::is_named(credential.certificate(), &ip("s2").into()), "it has chosen its address")?;
         let authorities = Some(tls::authorities_in(&t.read_file(holder, "tls/ca.pem").await)?.into());
         let certificates = Certificates { authorities, credential: Some(credential) };
-        let own = rpc::Own {
+        let operator_tls = rpc::OperatorTls {
             certificates,
             verify_incoming: true,
             verify_outgoing: true,
@@ -149,7 +150,7 @@ pub async fn certificate_of_a_client_agent(t: &Testbed) -> Checked {
             keyed_clients: false,
         };
         let identity = rpc::RpcIdentity::new(t.read_file(holder, "node-id").await.trim().parse().unwrap());
-        identity.authenticator.change(&t.world, |rules| rules.own = Some(own)).unwrap();
+        identity.authenticator.change(&t.world, |rules| rules.operator_tls = Some(operator_tls)).unwrap();
         let client = rpc::RpcClient::new(&t.world, &identity, (ip("s1"), 8300).into(), None);
         let response = client.call(rpc::CallType::Vote.number(), Default::default(), Duration::from_secs(3)).await;
         let reason = Error::from(response.unwrap_err()).to_string();

@@ -116,7 +116,7 @@ pub async fn key_of_the_ca_opens_no_port(t: &Testbed) -> Checked {
         authorities: Some(tls::authorities_in(ca)?.into()),
         credential: Credential::of_chain(&certificate, &private),
     };
-    let own = rpc::Own {
+    let operator_tls = rpc::OperatorTls {
         certificates,
         verify_incoming: true,
         verify_outgoing: true,
@@ -125,7 +125,7 @@ pub async fn key_of_the_ca_opens_no_port(t: &Testbed) -> Checked {
     };
     for id in [t.read_file("s2", "node-id").await.trim().parse().unwrap(), t.world.entropy.uuid()] {
         let identity = rpc::RpcIdentity::new(id);
-        identity.authenticator.change(&t.world, |rules| rules.own = Some(own.clone())).unwrap();
+        identity.authenticator.change(&t.world, |rules| rules.operator_tls = Some(operator_tls.clone())).unwrap();
         let client = rpc::RpcClient::new(&t.world, &identity, (ip("s1"), 8300).into(), None);
         let response = client.call(rpc::CallType::Locate.number(), Default::default(), Duration::from_secs(3)).await;
         ensure!(matches!(response, Err(rpc::RpcError::NotSent { .. })), "{response:?}")?;

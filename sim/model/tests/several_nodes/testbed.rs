@@ -327,8 +327,8 @@ impl Testbed {
 
     /// A number of the section `state` of `/v1/agent/self`.
     pub async fn stat(&self, server: &'static str, name: &str) -> Checked<u64> {
-        let own = self.at(server).get("/v1/agent/self").await?;
-        text(&own["Stats"]["state"][name]).parse().map_err(|_| format!("{server} shows no {name}"))
+        let agent_self = self.at(server).get("/v1/agent/self").await?;
+        text(&agent_self["Stats"]["state"][name]).parse().map_err(|_| format!("{server} shows no {name}"))
     }
 
     /// A cluster at rest writes nothing: all that repairs a copy has come to an end.

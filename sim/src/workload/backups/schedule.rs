@@ -42,7 +42,7 @@ fn evaluate(server: &SimNode, newest: &str, index: u64, retain: usize) -> Result
     }
     // The backups of a cluster before its recovery stay.
     let is_own = |name: &&String| {
-        archive::read_meta(&bytes(name)).is_some_and(|meta| meta.own.cluster == backup.meta.own.cluster)
+        archive::read_meta(&bytes(name)).is_some_and(|meta| meta.quorate.cluster == backup.meta.quorate.cluster)
     };
     match names.iter().filter(is_own).count() {
         count if count > retain => Err(format!("keeps {count} backups, and backup.retain is {retain}")),

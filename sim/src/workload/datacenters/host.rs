@@ -50,41 +50,41 @@ pub struct Host {
 
 pub async fn run(of: &DatacentersWorkload, mut client: WorkloadClient, settings: &Settings) {
     let Some(ip) = client.world.net.interfaces().ok().and_then(|all| Some(all.first()?.addr)) else { return };
-    let (own, address) = (name(client.player.nth), SocketAddr::new(ip, HTTP));
+    let (datacenter, address) = (name(client.player.nth), SocketAddr::new(ip, HTTP));
     let local = |role| client.beside(role, &[address]);
     let (visitor, writer, reader, guest) = (local("visits"), local("writer"), local("reader"), local("guest"));
     let targets = [HOME.to_string()];
     let clients = async {
         tokio::join!(
             of.visits.play(visitor, &targets),
-            of.copies.write(writer, &own),
+            of.copies.write(writer, &datacenter),
             of.copies.read(reader, HOME),
             of.copies.use_tokens(guest, settings),
         )
     };
     let server = async {
-        hold(&of.hosts).insert(own.clone(), Host { name: client.machine.name.clone(), ..Host::default() });
-        let is_off = || hold(&of.hosts)[&own].is_off;
+        hold(&of.hosts).insert(datacenter.clone(), Host { name: client.machine.name.clone(), ..Host::default() });
+        let is_off = || hold(&of.hosts)[&datacenter].is_off;
         let mut checkpoints: BTreeMap<u32, Arc<MemoryCheckpoint>> = BTreeMap::new();
         loop {
             while is_off() {
                 client.world.sleep(AGAIN).await;
             }
-            let host = hold(&of.hosts)[&own].clone();
+            let host = hold(&of.hosts)[&datacenter].clone();
             let checkpoint = checkpoints.entry(host.disk).or_default().clone();
-            let node = match start(&client, &own, address, settings, &host, checkpoint).await {
+            let node = match start(&client, &datacenter, address, settings, &host, checkpoint).await {
                 Ok(node) => node,
-                Err(error) => return client.shared.contradict("D1", format!("{own} does not start: {error}")),
+                Err(error) => return client.shared.contradict("D1", format!("{datacenter} does not start: {error}")),
             };
-            hold(&of.running).insert(own.clone(), address);
+            hold(&of.running).insert(datacenter.clone(), address);
             let until = client.world.clock.now() + Duration::from_millis(client.rng.between(4_000, 30_000));
             let restarts = || settings.restarts && client.shared.storms() && client.world.clock.now() > until;
             while !is_off() && !restarts() {
                 client.world.sleep(AGAIN).await;
             }
-            event!("datacenter", "{own} stops");
+            event!("datacenter", "{datacenter} stops");
             node.shutdown().await;
-            hold(&of.running).remove(&own);
+            hold(&of.running).remove(&datacenter);
             client.pause(500, 5_000).await;
         }
     };
@@ -93,7 +93,7 @@ pub async fn run(of: &DatacentersWorkload, mut client: WorkloadClient, settings:
 
 async fn start(
     client: &WorkloadClient,
-    own: &str,
+    datacenter: &str,
     address: SocketAddr,
     settings: &Settings,
     host: &Host,
@@ -107,7 +107,7 @@ async fn start(
     let mut keys: Vec<(&'static str, Value)> = vec![
         ("server", json!(true)),
         ("bootstrap", json!(true)),
-        ("datacenter", json!(own)),
+        ("datacenter", json!(datacenter)),
         ("node_name", json!(client.machine.name)),
         ("data_dir", json!(data)),
         ("bind_addr", json!(address.ip())),

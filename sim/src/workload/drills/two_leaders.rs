@@ -81,6 +81,6 @@ async fn membership(calm: &CalmCluster, server: &SimNode) -> Result<Membership, 
 async fn term_of_write(calm: &CalmCluster, server: &SimNode) -> Result<String, String> {
     let (mut client, retry) = (calm.client_of(server.http_addr()), calm.retry(SOON));
     while retry.again(client.put(KEY, Value::Null).await).await? {}
-    let own: Value = client.get("/v1/agent/self").await?;
-    own["Stats"]["raft"]["term"].as_str().map(String::from).ok_or("a server shows no term".into())
+    let agent_self: Value = client.get("/v1/agent/self").await?;
+    agent_self["Stats"]["raft"]["term"].as_str().map(String::from).ok_or("a server shows no term".into())
 }

@@ -36,7 +36,7 @@ impl RevisionLedger {
     /// The first known revision in this span that has changed a key.
     pub fn change_of(&self, key: &str, after: u64, until: u64) -> Option<u64> {
         let mut between = self.0.range(after + 1..).take_while(|(revision, _)| **revision <= until);
-        between.find(|(_, events)| events.iter().any(|(own, _)| own == key)).map(|(revision, _)| *revision)
+        between.find(|(_, events)| events.iter().any(|(changed, _)| changed == key)).map(|(revision, _)| *revision)
     }
 }
 

@@ -162,7 +162,7 @@ impl Operator {
 /// The same backup, as if another cluster had made it.
 fn foreign_copy(archive: &Archive) -> Option<Bytes> {
     let origin = Origin {
-        cluster: Uuid::from_u128(!archive.meta.own.cluster.as_u128()),
+        cluster: Uuid::from_u128(!archive.meta.quorate.cluster.as_u128()),
         index: archive.meta.index,
         term: archive.meta.term,
         servers: Vec::new(),

@@ -63,9 +63,9 @@ impl Grant {
     pub async fn revoke(&self, admin: &mut WorkloadClient) -> Result<Value, String> {
         let (method, path, body) = admin.rng.pick(&self.revocations).clone();
         let token = if path == LOGOUT { &self.secret } else { &admin.http.token }.clone();
-        let own = std::mem::replace(&mut admin.http.token, token);
+        let previous = std::mem::replace(&mut admin.http.token, token);
         let response = admin.call(method, &path, body).await;
-        admin.http.token = own;
+        admin.http.token = previous;
         response
     }
 

@@ -169,8 +169,8 @@ impl SimConnections {
     /// Adds a delay to one direction of a link, or takes it away again.
     pub fn delay(&self, from: IpAddr, to: IpAddr, delay: Duration, on: bool) {
         let link = hold(&self.post).link(from, to);
-        let own = &mut hold(&link).delay;
-        *own = if on { *own + delay } else { own.saturating_sub(delay) };
+        let current = &mut hold(&link).delay;
+        *current = if on { *current + delay } else { current.saturating_sub(delay) };
     }
 
     /// Limits one direction of a link to so many bytes a second.

@@ -534,11 +534,11 @@ impl AtomicDirectory {
         let names = if_exists(disk.list(&dir).await).with_context(|| failed("read", &dir))?.unwrap_or_default();
         let taken = BTreeSet::from_iter(disk.list(&self.root).await.with_context(|| failed("read", &self.root))?);
         let written = self.manifest(generation).await?.map(|manifest| manifest.files).unwrap_or_default();
-        let own: BTreeSet<String> = written.keys().map(|name| names::top(name).to_owned()).collect();
+        let top_names: BTreeSet<String> = written.keys().map(|name| names::top(name).to_owned()).collect();
         for name in names.iter().filter(|name| !taken.contains(*name)) {
             let Some(file_type) = self.file_type(&dir.join(name)).await? else { continue };
             // The program may have missed the file. A foreign one may be from the command, which would then run forever.
-            if own.contains(name) {
+            if top_names.contains(name) {
                 self.remove(&self.root.join(APPLIED)).await?;
             }
             let link = self.root.join(name);

@@ -43,11 +43,11 @@ impl ZooKeeperSourceConnection {
         let (requests, queued) = mpsc::channel(1);
         // No more requests are ever outstanding, so the task does not wait for the importer.
         let (received, replies) = mpsc::channel(2 * limits::ZOOKEEPER_IMPORT_WINDOW);
-        let own = world.clone();
+        let task_world = world.clone();
         world.spawn(async move {
             let result = tokio::select! {
                 biased;
-                result = run(&own, client, interval, queued, &received) => result,
+                result = run(&task_world, client, interval, queued, &received) => result,
                 () = received.closed() => Ok(()),
             };
             if let Err(error) = result {

@@ -164,14 +164,14 @@ pub(super) async fn run(cx: &mut CliContext, restore: &SnapshotRestoreArgs) -> a
         leader: Box::pin(client.leader()).await.ok().flatten(),
         revision: cluster.as_ref().map(|cluster| cluster.state.revision()),
     };
-    let named = time_in_name(path, backup.meta.own.revision);
+    let named = time_in_name(path, backup.meta.quorate.revision);
     let created = cx.world.disk.created(path).await.ok().flatten().filter(|_| !is_pipe).map(|time| time.0);
 
     let empty = Box::<State>::default();
     let now = cluster.as_ref().map_or(&*empty, |cluster| &cluster.state);
     let origin = if report.is_some() { BackupRelation::Consul } else { origin(cluster.as_deref(), &backup) };
-    let position = BackupPosition { cluster: backup.meta.own.cluster, revision: backup.meta.own.revision };
-    let is_own = cluster.as_ref().is_some_and(|it| is_own_backup(it.meta.own.cluster, now, position));
+    let position = BackupPosition { cluster: backup.meta.quorate.cluster, revision: backup.meta.quorate.revision };
+    let is_own = cluster.as_ref().is_some_and(|it| is_own_backup(it.meta.quorate.cluster, now, position));
     let keeps_access = is_own && !restore.undo_revocations && now.cluster_version() >= KEEPS_ACCESS_SINCE;
     let keeps_token = keeps_access || restore.keep_token || now.cluster_ca().is_some();
     let mut untouched = untouched_tokens(now, &backup.state);
@@ -191,7 +191,7 @@ pub(super) async fn run(cx: &mut CliContext, restore: &SnapshotRestoreArgs) -> a
             file: path.display().to_string(),
             origin,
             index: backup.meta.index,
-            revision: backup.meta.own.revision,
+            revision: backup.meta.quorate.revision,
             age_seconds: named.or(created).map(|time| cx.world.clock.wall().0.saturating_sub(time) / 1000),
             age_is_exact: named.is_some(),
         },
@@ -235,11 +235,13 @@ fn time_in_name(path: &Path, revision: u64) -> Option<u64> {
 }
 
 fn origin(cluster: Option<&BackupArchive>, backup: &BackupArchive) -> BackupRelation {
-    let first = |archive: &BackupArchive| archive.state.first_cluster().unwrap_or(archive.meta.own.cluster);
+    let first = |archive: &BackupArchive| archive.state.first_cluster().unwrap_or(archive.meta.quorate.cluster);
     match cluster {
-        Some(cluster) if cluster.meta.own.cluster == backup.meta.own.cluster => BackupRelation::Same,
+        Some(cluster) if cluster.meta.quorate.cluster == backup.meta.quorate.cluster => BackupRelation::Same,
         Some(cluster) if first(cluster) == first(backup) => BackupRelation::Related,
-        Some(cluster) if supersedes(cluster.meta.own.cluster, backup.meta.own.cluster) => BackupRelation::Related,
+        Some(cluster) if supersedes(cluster.meta.quorate.cluster, backup.meta.quorate.cluster) => {
+            BackupRelation::Related
+        }
         _ => BackupRelation::Other,
     }
 }
@@ -264,11 +266,11 @@ fn revived(now: &State, backup: &State, untouched: &BTreeSet<Uuid>, time: u64) -
 /// The accessors of the tokens that a restore neither deletes nor brings back, in a cluster created with `-init`.
 /// Follows `State::merge_hosts` and `State::keep_roll`.
 fn untouched_tokens(now: &State, backup: &State) -> BTreeSet<Uuid> {
-    let Some(own) = now.cluster_ca() else { return BTreeSet::new() };
+    let Some(current_ca) = now.cluster_ca() else { return BTreeSet::new() };
     let saved = backup.cluster_ca();
-    let has_same_admin = saved.is_some_and(|saved| saved.admin == own.admin);
-    let is_rebuilt = !has_same_admin && saved.is_some_and(|saved| saved.certificate == own.certificate);
-    let mut all = BTreeSet::from([own.admin]);
+    let has_same_admin = saved.is_some_and(|saved| saved.admin == current_ca.admin);
+    let is_rebuilt = !has_same_admin && saved.is_some_and(|saved| saved.certificate == current_ca.certificate);
+    let mut all = BTreeSet::from([current_ca.admin]);
     for (state, with_hosts, with_admins) in [(now, true, true), (backup, !is_rebuilt, has_same_admin)] {
         for host in state.enrolled_hosts().filter(|_| with_hosts) {
             all.insert(host.accessor);

@@ -1,6 +1,6 @@
 //! Alias checks that follow other checks of this node.
 
-use super::{LocalState, OwnCheck};
+use super::{LocalCheck, LocalState};
 use crate::agent::check_method::CheckMethod;
 use crate::agent::status;
 use crate::limits;
@@ -24,14 +24,14 @@ pub(super) fn reach(check: &Check, changes_status: bool) -> AffectedAliases {
 
 impl LocalState {
     /// What a check follows on this node: see [`AffectedAliases::Target`].
-    pub(super) fn alias_target(&self, own: &OwnCheck) -> Option<String> {
-        let CheckMethod::Follow { service, .. } = &own.work else { return None };
-        own.work.follows_on(&self.node).then(|| service.as_deref().unwrap_or_default().to_ascii_lowercase())
+    pub(super) fn alias_target(&self, entry: &LocalCheck) -> Option<String> {
+        let CheckMethod::Follow { service, .. } = &entry.work else { return None };
+        entry.work.follows_on(&self.node).then(|| service.as_deref().unwrap_or_default().to_ascii_lowercase())
     }
 
     /// Starts `DeregisterCriticalServiceAfter` again for an alias that cannot read its target, which may be healthy.
     pub fn postpone_deregistration(&mut self, id: &str, now: Instant) {
-        if let Some(since) = self.checks.get_mut(id).and_then(|own| own.critical.as_mut()) {
+        if let Some(since) = self.checks.get_mut(id).and_then(|entry| entry.critical.as_mut()) {
             *since = now;
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::register::DefinitionOrigin;
-use super::{DefinitionSource, LocalState, OwnCheck, PersistedDefinition, RegistrationError, Result, own_id};
+use super::{DefinitionSource, LocalCheck, LocalState, PersistedDefinition, RegistrationError, Result, own_id};
 use crate::agent::check_method::CheckMethod;
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::world::Instant;
@@ -45,8 +45,8 @@ impl LocalState {
 
     /// Whether a probe is critical only because it has never run.
     pub(in crate::agent) fn awaits_first_results(&self) -> bool {
-        let is_pending = |own: &OwnCheck| matches!(own.work, CheckMethod::Probe(_)) && !own.tracker.is_known();
-        self.checks().any(|own| is_pending(own) && own.definition.status.is_empty())
+        let is_pending = |check: &LocalCheck| matches!(check.work, CheckMethod::Probe(_)) && !check.tracker.is_known();
+        self.checks().any(|check| is_pending(check) && check.definition.status.is_empty())
     }
 
     fn restore(&mut self, persisted: PersistedDefinition, now: Instant) {
@@ -62,7 +62,7 @@ impl LocalState {
 
     /// Makes the checks due whose commands are not allowed, so that they become critical at once.
     pub(super) fn plan_forbidden(&mut self, now: Instant) {
-        let forbidden = self.checks.iter().filter(|(_, own)| self.permit(&own.work, own.source).is_err());
+        let forbidden = self.checks.iter().filter(|(_, check)| self.permit(&check.work, check.source).is_err());
         for id in Vec::from_iter(forbidden.map(|(id, _)| id.clone())) {
             self.plan(&id, Some(now));
         }
@@ -71,12 +71,13 @@ impl LocalState {
     /// Makes the checks due whose commands a reload has allowed or forbidden. The result of a command that still runs is
     /// ignored, and the time without a run does not count towards a deregistration.
     pub(super) fn restart_commands(&mut self, before: &LocalState, now: Instant) {
-        let differs = |own: &OwnCheck| self.permit(&own.work, own.source) != before.permit(&own.work, own.source);
-        let changed = self.checks.iter().filter(|(id, own)| before.checks.contains_key(*id) && differs(own));
+        let differs =
+            |check: &LocalCheck| self.permit(&check.work, check.source) != before.permit(&check.work, check.source);
+        let changed = self.checks.iter().filter(|(id, check)| before.checks.contains_key(*id) && differs(check));
         for id in Vec::from_iter(changed.map(|(id, _)| id.clone())) {
             self.changes += 1;
-            if let Some(own) = self.checks.get_mut(&id) {
-                (own.run, own.critical) = (self.changes, own.critical.map(|_| now));
+            if let Some(check) = self.checks.get_mut(&id) {
+                (check.run, check.critical) = (self.changes, check.critical.map(|_| now));
             }
             self.plan(&id, Some(now));
         }

@@ -39,10 +39,10 @@ impl LocalState {
     /// The status and output of all checks, to store them, with a bound on all outputs together.
     pub(in crate::agent) fn states_to_persist(&self) -> CheckStates {
         let mut remaining = limits::STORED_OUTPUT_BYTES;
-        let states = self.checks.iter().map(|(id, own)| {
-            let output = if own.check.output.len() <= remaining { own.check.output.clone() } else { String::new() };
+        let states = self.checks.iter().map(|(id, entry)| {
+            let output = if entry.check.output.len() <= remaining { entry.check.output.clone() } else { String::new() };
             remaining -= output.len();
-            (id.clone(), (own.check.status, output))
+            (id.clone(), (entry.check.status, output))
         });
         states.collect()
     }
@@ -52,14 +52,14 @@ impl LocalState {
         match item {
             RegistrationId::Node => None,
             RegistrationId::Service(id) => {
-                let own = self.services.get(id).filter(|own| own.source == DefinitionSource::Program)?;
-                Some(PersistedDefinition::Service(Box::new(own.definition.clone())))
+                let entry = self.services.get(id).filter(|entry| entry.source == DefinitionSource::Program)?;
+                Some(PersistedDefinition::Service(Box::new(entry.definition.clone())))
             }
             RegistrationId::Check(id) => {
-                let own = self.checks.get(id).filter(|own| own.source == DefinitionSource::Program)?;
-                let mut definition = own.definition.clone();
-                if let CheckMethod::Report { .. } = own.work {
-                    definition.status = to_api::status(own.check.status).into();
+                let entry = self.checks.get(id).filter(|entry| entry.source == DefinitionSource::Program)?;
+                let mut definition = entry.definition.clone();
+                if let CheckMethod::Report { .. } = entry.work {
+                    definition.status = to_api::status(entry.check.status).into();
                 }
                 Some(PersistedDefinition::Check(Box::new(definition)))
             }

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::register::DefinitionOrigin;
-use super::{DefinitionSource, LocalState, OwnCheck, RegistrationError, RegistrationId, Result};
+use super::{DefinitionSource, LocalCheck, LocalState, RegistrationError, RegistrationId, Result};
 use crate::agent::check_method::{CheckMethod, output_limit};
 use crate::limits;
 use crate::state::index::OrdMap;
@@ -47,12 +47,12 @@ impl LocalState {
     }
 
     /// With the longest output, because a report is never refused. Neither is maintenance, so it counts as nothing.
-    pub(super) fn check_size(&self, own: &OwnCheck) -> usize {
-        if own.work == CheckMethod::Nothing {
+    pub(super) fn check_size(&self, check: &LocalCheck) -> usize {
+        if check.work == CheckMethod::Nothing {
             return 0;
         }
-        let tags = own.check.service_tags.iter().map(|tag| size_of::<String>() + tag.len()).sum::<usize>();
-        definition_size(&own.definition) + tags + output_limit(&own.definition, &self.rules)
+        let tags = check.check.service_tags.iter().map(|tag| size_of::<String>() + tag.len()).sum::<usize>();
+        definition_size(&check.definition) + tags + output_limit(&check.definition, &self.rules)
     }
 
     /// Refuses items with these sizes if they do not fit. The operator's files and earlier registrations must always load.

@@ -3,8 +3,8 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use super::{
-    DefinitionSource, LocalState, OwnCheck, OwnService, RegistrationError, RegistrationId, Result, quota, take_checks,
-    unknown,
+    DefinitionSource, LocalCheck, LocalService, LocalState, RegistrationError, RegistrationId, Result, quota,
+    take_checks, unknown,
 };
 use super::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 use crate::agent::check_method::CheckMethod;
@@ -87,7 +87,7 @@ impl LocalState {
         let checks = checks.into_iter().map(|check| self.prepare(check, origin, Some(&service)));
         let checks = checks.collect::<Result<Vec<_>>>()?;
         let mut sizes = vec![(RegistrationId::Service(id.clone()), quota::definition_size(&definition))];
-        sizes.extend(checks.iter().map(|(id, own)| (RegistrationId::Check(id.clone()), self.check_size(own))));
+        sizes.extend(checks.iter().map(|(id, entry)| (RegistrationId::Check(id.clone()), self.check_size(entry))));
         self.check_quota(origin, &sizes)?;
 
         if replace_checks {
@@ -102,18 +102,18 @@ impl LocalState {
         }
         // The checks that stay must have the service's new name and tags.
         for check in self.ids_under(&id) {
-            let own = self.checks.get_mut(&check).expect("it was found a moment ago");
-            if (&own.check.service_name, &own.check.service_tags) != (&service.name, &service.tags) {
-                (own.check.service_name, own.check.service_tags) = (service.name.clone(), service.tags.clone());
+            let entry = self.checks.get_mut(&check).expect("it was found a moment ago");
+            if (&entry.check.service_name, &entry.check.service_tags) != (&service.name, &service.tags) {
+                (entry.check.service_name, entry.check.service_tags) = (service.name.clone(), service.tags.clone());
                 self.schedule_sync(RegistrationId::Check(check), now);
             }
         }
-        let own = OwnService { service, definition, source };
-        if self.services.get(&id).is_none_or(|old| (&old.definition, old.source) != (&own.definition, source)) {
+        let entry = LocalService { service, definition, source };
+        if self.services.get(&id).is_none_or(|old| (&old.definition, old.source) != (&entry.definition, source)) {
             self.mark_unpersisted(RegistrationId::Service(id.clone()));
         }
-        self.list_service(&id, own);
-        checks.into_iter().for_each(|(id, own)| self.put_check(id, own, now));
+        self.list_service(&id, entry);
+        checks.into_iter().for_each(|(id, entry)| self.put_check(id, entry, now));
         self.quota.take(source, sizes);
         for check in self.orphans.remove(&id).into_iter().flatten() {
             if !self.checks.contains_key(&check) {
@@ -139,18 +139,18 @@ impl LocalState {
             "" => None,
             id => Some(self.service(id).ok_or_else(|| unknown("service", id))?.service.clone()),
         };
-        let (id, mut own) = self.prepare(definition, origin, service.as_ref())?;
+        let (id, mut check) = self.prepare(definition, origin, service.as_ref())?;
         if let Some(service) = service.as_ref().filter(|_| !id.starts_with(SERVICE_MAINTENANCE)) {
             self.limit_copies(origin, service, [&*id], true)?;
         }
-        if own.work != CheckMethod::Nothing {
+        if check.work != CheckMethod::Nothing {
             // As in Consul: a missing time is zero here, but empty in a check that is registered with its service.
-            let times = [&mut own.check.interval, &mut own.check.timeout];
+            let times = [&mut check.check.interval, &mut check.check.timeout];
             times.into_iter().filter(|time| time.is_empty()).for_each(|time| "0s".clone_into(time));
         }
-        let sizes = vec![(RegistrationId::Check(id.clone()), self.check_size(&own))];
+        let sizes = vec![(RegistrationId::Check(id.clone()), self.check_size(&check))];
         self.check_quota(origin, &sizes)?;
-        self.put_check(id, own, now);
+        self.put_check(id, check, now);
         self.quota.take(origin.source(), sizes);
         self.follow(now);
         Ok(())
@@ -162,7 +162,7 @@ impl LocalState {
         definition: CheckDefinition,
         origin: DefinitionOrigin,
         service: Option<&Service>,
-    ) -> Result<(String, OwnCheck)> {
+    ) -> Result<(String, LocalCheck)> {
         let maintenance = definition.id == NODE_MAINTENANCE || definition.id.starts_with(SERVICE_MAINTENANCE);
         let work = match maintenance {
             true => CheckMethod::Nothing,
@@ -177,7 +177,7 @@ impl LocalState {
         let status_changes = VecDeque::new();
         Ok((
             id,
-            OwnCheck {
+            LocalCheck {
                 check,
                 definition,
                 source: origin.source(),

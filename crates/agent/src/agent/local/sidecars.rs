@@ -28,8 +28,8 @@ impl LocalState {
         if !needs_port(definition) {
             return Ok(());
         }
-        let own = self.service(definition.own_id()).map(|own| own.service.port);
-        let port = own.filter(|port| self.sidecar_ports.contains(port));
+        let existing = self.service(definition.own_id()).map(|existing| existing.service.port);
+        let port = existing.filter(|port| self.sidecar_ports.contains(port));
         let port = port.or_else(|| self.sidecar_ports.clone().find(|port| self.by_port.group(*port).next().is_none()));
         let cure = "give it a Port, or widen ports.sidecar_min_port and ports.sidecar_max_port";
         definition.port =
@@ -39,8 +39,8 @@ impl LocalState {
 
     /// The id of the sidecar of a service, if it has one.
     pub(super) fn sidecar_of(&self, id: &str) -> Option<String> {
-        let own = self.service(&format!("{id}{SUFFIX}"))?;
-        own.definition.connect.is_sidecar().then(|| own.service.id.clone())
+        let existing = self.service(&format!("{id}{SUFFIX}"))?;
+        existing.definition.connect.is_sidecar().then(|| existing.service.id.clone())
     }
 }
 
@@ -63,7 +63,7 @@ mod tests {
     fn a_sidecar_keeps_its_port_and_ends_with_its_service() {
         let (mut local, now) =
             (LocalState::new("n".into(), CheckRules::default()).with_sidecar_ports(7..=8), Instant::default());
-        let ports = |local: &LocalState| Vec::from_iter(local.services().map(|own| own.service.port));
+        let ports = |local: &LocalState| Vec::from_iter(local.services().map(|existing| existing.service.port));
         for name in ["b", "a", "b"] {
             local.register_all(with_sidecar(name), false, now).unwrap();
         }

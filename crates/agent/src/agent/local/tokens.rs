@@ -1,6 +1,6 @@
 //! Chooses the token with which an item is synced, as Consul does.
 
-use super::{DefinitionSource, LocalState, OwnCheck, RegistrationId};
+use super::{DefinitionSource, LocalCheck, LocalState, RegistrationId};
 use crate::acl::AgentTokenPurpose;
 use crate::secret::Secret;
 use crate::tokens::AgentTokenStore;
@@ -52,10 +52,10 @@ impl LocalState {
         let registered = match item {
             RegistrationId::Node => None,
             RegistrationId::Service(id) => {
-                self.services.get(id).map(|own| Credential::new(&own.definition.token, own.source))
+                self.services.get(id).map(|entry| Credential::new(&entry.definition.token, entry.source))
             }
             RegistrationId::Check(id) => {
-                self.checks.get(id).map(|own| Credential::new(&own.definition.token, own.source))
+                self.checks.get(id).map(|entry| Credential::new(&entry.definition.token, entry.source))
             }
         };
         registered.unwrap_or(Credential::AGENT)
@@ -80,10 +80,10 @@ impl LocalState {
 
     /// Whether an alias check may repeat the output of a service on this node. It names the service by an id, which can
     /// pass to a service that its token was never checked for.
-    pub(super) fn may_quote(&self, alias: &OwnCheck, id: &str) -> bool {
+    pub(super) fn may_quote(&self, alias: &LocalCheck, id: &str) -> bool {
         let checked = |name: &str| name == id || name == alias.check.service_name;
         alias.source == DefinitionSource::Configuration
             || alias.definition.token.is_empty()
-            || self.service(id).is_none_or(|own| checked(&own.service.name))
+            || self.service(id).is_none_or(|entry| checked(&entry.service.name))
     }
 }

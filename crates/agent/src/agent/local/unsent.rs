@@ -57,7 +57,7 @@ impl LocalState {
     /// After a start, sends no service whose tags others may have set, until [`LocalState::send_deferred`].
     pub(in crate::agent) fn defer_overridden(&mut self) {
         self.new_tags.clear();
-        let overridden = self.services.iter().filter(|(_, own)| own.service.enable_tag_override);
+        let overridden = self.services.iter().filter(|(_, entry)| entry.service.enable_tag_override);
         self.deferred = overridden.map(|(id, _)| id.clone()).collect();
         for item in Vec::from_iter(self.deferred.iter().flat_map(|id| self.items_of(id))) {
             self.unsent.remove(&item);

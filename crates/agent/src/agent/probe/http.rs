@@ -226,9 +226,9 @@ async fn ask(
 
 /// The status with the server's own text, such as `200 OK`.
 fn phrase(response: &Response<Incoming>) -> String {
-    let own = response.extensions().get::<ReasonPhrase>().map(|own| String::from_utf8_lossy(own.as_bytes()));
+    let sent = response.extensions().get::<ReasonPhrase>().map(|sent| String::from_utf8_lossy(sent.as_bytes()));
     let usual = response.status().canonical_reason().unwrap_or_default();
-    format!("{} {}", response.status().as_u16(), own.as_deref().unwrap_or(usual)).trim_end().to_owned()
+    format!("{} {}", response.status().as_u16(), sent.as_deref().unwrap_or(usual)).trim_end().to_owned()
 }
 
 /// Reads a body until it ends, fails or is long enough.

@@ -129,14 +129,14 @@ pub struct ProbeTlsOptions {
 
 impl ProbeTlsOptions {
     /// These settings, together with the agent's own certificates.
-    fn client(&self, own: &Certificates) -> tls::Client {
-        let trust = match &own.authorities {
+    fn client(&self, certificates: &Certificates) -> tls::Client {
+        let trust = match &certificates.authorities {
             _ if self.skip_verify => Trust::Anybody,
             Some(authorities) => Trust::These(authorities.clone()),
             None => Trust::Authorities,
         };
         let name = Some(self.server_name.clone()).filter(|name| !name.is_empty());
-        tls::Client { trust, name, shows: own.credential.clone() }
+        tls::Client { trust, name, shows: certificates.credential.clone() }
     }
 }
 
@@ -162,13 +162,19 @@ impl ProbeTarget {
 }
 
 /// Runs a probe once. If the future is dropped, the connection is closed and the command is killed.
-pub async fn run_probe(world: &World, probe: &CheckProbe, own: &Certificates) -> ProbeResult {
-    let client = |tls: &Option<ProbeTlsOptions>| tls.as_ref().map(|tls| tls.client(own));
+pub async fn run_probe(world: &World, probe: &CheckProbe, certificates: &Certificates) -> ProbeResult {
+    let client = |tls: &Option<ProbeTlsOptions>| tls.as_ref().map(|tls| tls.client(certificates));
     let (timeout, output) = (probe.timeout, probe.output);
     match &probe.target {
         ProbeTarget::Http { url, method, headers, body, redirects, tls } => {
-            let probe_request =
-                http::ProbeRequest { url, method, headers, body, redirects: *redirects, tls: &tls.client(own) };
+            let probe_request = http::ProbeRequest {
+                url,
+                method,
+                headers,
+                body,
+                redirects: *redirects,
+                tls: &tls.client(certificates),
+            };
             http::run_probe(world, &probe_request, timeout, output).await
         }
         ProbeTarget::Tcp { address, tls } => {

@@ -63,8 +63,8 @@ impl StatusLineProgress {
 fn respell(message: &mut [u8], names: &[String]) {
     for line in message.split_mut(|byte| *byte == b'\n').skip(1).take_while(|line| **line != *b"\r") {
         let name = line.split_mut(|byte| *byte == b':').next().unwrap_or_default();
-        if let Some(own) = names.iter().find(|own| name.eq_ignore_ascii_case(own.as_bytes())) {
-            name.copy_from_slice(own.as_bytes());
+        if let Some(spelling) = names.iter().find(|spelling| name.eq_ignore_ascii_case(spelling.as_bytes())) {
+            name.copy_from_slice(spelling.as_bytes());
         }
     }
 }

@@ -64,8 +64,8 @@ fn catalog(checks: usize, output: usize) -> Catalog {
         let check = Check { id, output, service_id: of.into(), service_name: of.into(), ..Check::default() };
         CheckRow { check, node_name: "n".into(), create_index, modify_index }
     };
-    let own = NodeRow { node: node(), node_name: "n".into(), create_index, modify_index };
-    Catalog::of_node(own, vec![row("a"), row("B")], (0..checks).map(check).collect())
+    let node_row = NodeRow { node: node(), node_name: "n".into(), create_index, modify_index };
+    Catalog::of_node(node_row, vec![row("a"), row("B")], (0..checks).map(check).collect())
 }
 
 /// Reads all pages through their encoding. Also returns their number.

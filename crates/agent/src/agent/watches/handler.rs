@@ -111,15 +111,15 @@ fn without_path(text: &str, url: &str) -> String {
 
 /// The request to a URL.
 fn request(to: &HttpHandler, index: &str, body: String) -> ProbeTarget {
-    let own = [("Content-Type", "application/json"), ("User-Agent", "quorate watch"), ("X-Consul-Index", index)];
+    let defaults = [("Content-Type", "application/json"), ("User-Agent", "quorate watch"), ("X-Consul-Index", index)];
     let named = |name: &str| to.header.keys().any(|other| other.eq_ignore_ascii_case(name));
-    let own = own.into_iter().filter(|(name, _)| !named(name));
-    let own = own.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let defaults = defaults.into_iter().filter(|(name, _)| !named(name));
+    let defaults = defaults.map(|(name, value)| (name.to_owned(), value.to_owned()));
     let given = to.header.iter().flat_map(|(name, all)| all.iter().map(|one| (name.clone(), one.clone())));
     ProbeTarget::Http {
         url: to.path.clone(),
         method: if to.method.is_empty() { "POST".into() } else { to.method.clone() },
-        headers: own.chain(given).collect(),
+        headers: defaults.chain(given).collect(),
         body,
         redirects: true,
         tls: ProbeTlsOptions { server_name: String::new(), skip_verify: to.tls_skip_verify },

@@ -156,7 +156,9 @@ pub(super) async fn expand(
         false => required(&managed.dir, &identity),
     };
     for (key, value) in &required {
-        if read.value(key).is_some_and(|own| own != "" && !own.to_string().eq_ignore_ascii_case(&value.to_string())) {
+        if read.value(key).is_some_and(|configured| {
+            configured != "" && !configured.to_string().eq_ignore_ascii_case(&value.to_string())
+        }) {
             // Under the stored name, a copy of a host would collide with its original.
             let cure = match *key {
                 "node_name" => {

@@ -72,21 +72,21 @@ pub struct OidcConfig {
 impl OidcConfig {
     pub fn parse(text: &str, unknown: Unknown) -> Result<(OidcConfig, jwt::JwtConfig), String> {
         let fields: Map<String, Value> = serde_json::from_str(&without_unset(text)).unwrap_or_default();
-        let (shared, own): (Map<_, _>, Map<_, _>) =
+        let (shared, specific): (Map<_, _>, Map<_, _>) =
             fields.into_iter().partition(|(name, _)| SHARED.iter().any(|shared| same_name(name, shared)));
         let invalid = |error| format!("Config: {error}");
-        let own: OidcConfig = decode::from_value_weakly(own.into(), unknown).map_err(invalid)?;
+        let specific: OidcConfig = decode::from_value_weakly(specific.into(), unknown).map_err(invalid)?;
         let shared: jwt::JwtConfig = decode::from_value_weakly(shared.into(), unknown).map_err(invalid)?;
-        if shared.discovery_url.is_empty() || own.client_id.is_empty() || own.redirect_uris.is_empty() {
+        if shared.discovery_url.is_empty() || specific.client_id.is_empty() || specific.redirect_uris.is_empty() {
             return Err("set OIDCDiscoveryURL, OIDCClientID and AllowedRedirectURIs".into());
         }
-        if own.client_secret.is_empty() && !own.uses_pkce() {
+        if specific.client_secret.is_empty() && !specific.uses_pkce() {
             return Err("a client without PKCE needs an OIDCClientSecret".into());
         }
-        if let Some(uri) = own.redirect_uris.iter().find(|uri| fluent_uri::Uri::parse(uri.as_str()).is_err()) {
+        if let Some(uri) = specific.redirect_uris.iter().find(|uri| fluent_uri::Uri::parse(uri.as_str()).is_err()) {
             return Err(format!("AllowedRedirectURIs has {uri:?}: use the form https://HOST:PORT/ui/oidc/callback"));
         }
-        Ok((own, shared))
+        Ok((specific, shared))
     }
 
     pub fn uses_pkce(&self) -> bool {

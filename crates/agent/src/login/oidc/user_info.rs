@@ -69,7 +69,7 @@ impl OidcVerifier {
 pub(super) fn merged(id_token: &Value, user_info: &Value) -> Value {
     let mut all = id_token.as_object().cloned().unwrap_or_default();
     for (name, value) in user_info.as_object().into_iter().flatten() {
-        if all.get(name).is_none_or(|own| own.is_null() || own.as_str() == Some("")) {
+        if all.get(name).is_none_or(|existing| existing.is_null() || existing.as_str() == Some("")) {
             all.insert(name.clone(), value.clone());
         }
     }

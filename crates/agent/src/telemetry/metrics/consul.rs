@@ -59,8 +59,8 @@ pub enum ConsulMetricValue {
 
 /// The metrics that pass the filter of the settings.
 pub fn renamed(metrics: &[MetricFamily], settings: &Telemetry) -> Vec<ConsulMetric> {
-    let one = |(name, own): &(&'static str, &str)| {
-        let MetricFamily { help, samples, .. } = metrics.iter().find(|metric| metric.name == *own)?;
+    let one = |(name, native): &(&'static str, &str)| {
+        let MetricFamily { help, samples, .. } = metrics.iter().find(|metric| metric.name == *native)?;
         let reading = match &samples.first()?.1 {
             MetricValue::Gauge(number) => ConsulMetricValue::Gauge(*number),
             MetricValue::Counter(number) => ConsulMetricValue::Counter(*number),
@@ -88,9 +88,9 @@ fn prometheus_name(settings: &Telemetry, name: &str) -> String {
 }
 
 /// Adds them to the text of our own metrics. With some prefixes both have the same name, which may occur only once.
-pub fn extend_prometheus(own: String, mut all: Vec<ConsulMetric>, settings: &Telemetry) -> String {
-    all.retain(|one| !own.contains(&format!("# TYPE {} ", prometheus_name(settings, one.name))));
-    own + &prometheus(&all, settings)
+pub fn extend_prometheus(native: String, mut all: Vec<ConsulMetric>, settings: &Telemetry) -> String {
+    all.retain(|one| !native.contains(&format!("# TYPE {} ", prometheus_name(settings, one.name))));
+    native + &prometheus(&all, settings)
 }
 
 pub fn millis(time: Duration) -> f64 {

@@ -98,7 +98,7 @@ fn fields_of(kind: &str) -> Result<schema::Fields, Invalid> {
     if let Some((feature, _)) = UNSUPPORTED.iter().find(|(_, kinds)| kinds.contains(&kind)) {
         return Err(Invalid::Unsupported(format!("quorate lacks {feature}, and so the kind {kind}")));
     }
-    KINDS.iter().find(|(own, _)| *own == kind).map(|(_, fields)| *fields).ok_or_else(|| {
+    KINDS.iter().find(|(known, _)| *known == kind).map(|(_, fields)| *fields).ok_or_else(|| {
         let kinds = KINDS.map(|(kind, _)| kind).join(", ");
         Invalid::Malformed(format!("invalid config entry kind: {kind:?}; the kinds are {kinds}"))
     })

@@ -317,7 +317,8 @@ pub fn normalize(value: Value, known: &[Fields], path: &str) -> Result<Map<Strin
     }
     let mut normal = Map::new();
     for (field, kind) in known() {
-        let value = given.iter_mut().find(|(own, _)| own == field).map(|(_, value)| value.take()).unwrap_or_default();
+        let value =
+            given.iter_mut().find(|(written, _)| written == field).map(|(_, value)| value.take()).unwrap_or_default();
         let value = kind.normalize(value, &format!("{path}{field}"))?;
         let is_empty = value.as_object().map_or_else(|| says_nothing(&value), Map::is_empty);
         if !is_empty || matches!(kind, Always(_)) {

@@ -172,7 +172,7 @@ impl DataLossCheck {
     }
 
     /// The progress that this server cannot lose in a crash. `None` before its first vote.
-    fn own(&self) -> Option<ServerLogProgress> {
+    fn durable_progress(&self) -> Option<ServerLogProgress> {
         let durable = self.wal.durable();
         let vote = WireVote::of(&to_vote(durable.vote?));
         Some(ServerLogProgress {
@@ -186,12 +186,12 @@ impl DataLossCheck {
     }
 
     fn message(&self, state: Option<StateFingerprint>) -> DataLossCheckMessage {
-        let own = self.own().map(|progress| (self.id(), progress));
+        let local = self.durable_progress().map(|progress| (self.id(), progress));
         expensive_check(|| {
-            assert_eq!(own.and_then(|(_, own)| self.lacks(&own)), None, "a server claims more than it has")
+            assert_eq!(local.and_then(|(_, local)| self.lacks(&local)), None, "a server claims more than it has")
         });
         DataLossCheckMessage {
-            members: hold(&self.known).iter().map(|(id, known)| (*id, *known)).chain(own).collect(),
+            members: hold(&self.known).iter().map(|(id, known)| (*id, *known)).chain(local).collect(),
             state,
         }
     }
@@ -205,8 +205,8 @@ impl DataLossCheck {
         if members.len() > limits::MAX_SERVERS {
             return Err(Error::Request(format!("a server remembers {} others", members.len())));
         }
-        let own = members.iter().find(|(id, _)| *id == self.id());
-        if let Some(what) = own.and_then(|(_, known)| self.lacks(known)) {
+        let local = members.iter().find(|(id, _)| *id == self.id());
+        if let Some(what) = local.and_then(|(_, known)| self.lacks(known)) {
             probe!("a server hears that it has lost acknowledged data");
             let reason = format!("this server has forgotten what it had acknowledged to others: {what}");
             let believed = asked || self.wal.vote().is_none() || self.last().is_none();
@@ -399,11 +399,11 @@ pub(crate) async fn run(raft: Raft) {
         }
         let servers = raft.local_servers();
         hold(&data_loss_check.known).retain(|id, _| servers.iter().any(|server| server.id == *id));
-        let own = data_loss_check.digests.chosen(&data_loss_check.published.view());
+        let local = data_loss_check.digests.chosen(&data_loss_check.published.view());
         let others = servers.iter().filter(|server| server.id != data_loss_check.id());
         let asked = others.map(async |server| {
             let state = data_loss_check
-                .ask(server.id, &server.member, Some(own), limits::DATA_LOSS_CHECK_TIMEOUT)
+                .ask(server.id, &server.member, Some(local), limits::DATA_LOSS_CHECK_TIMEOUT)
                 .await
                 .ok()
                 .flatten();
@@ -411,7 +411,7 @@ pub(crate) async fn run(raft: Raft) {
         });
         let states: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
         let voters = servers.iter().filter(|server| server.voter).count();
-        if let Some(reason) = data_loss_check.digests.find_divergence(&own, &states, voters) {
+        if let Some(reason) = data_loss_check.digests.find_divergence(&local, &states, voters) {
             data_loss_check.refuse(&reason);
         }
         let differs = |server: Uuid| (server.to_string(), "one of the two gives wrong answers".into());
@@ -480,9 +480,9 @@ mod tests {
     #[test]
     fn a_server_that_went_back_to_a_vote_stops_although_it_knows_nobody_to_ask() {
         real::block_on(|world| async move {
-            let [own, peer] = [1, 2].map(Uuid::from_u128);
-            let more = [(own, ServerLogProgress { vote: WireVote::of(&Vote::new(1, own)), committed: 9 })];
-            assert!(matches!(server(world, own).await.take(peer, &more, false), Err(Error::Operator(_))));
+            let [local, peer] = [1, 2].map(Uuid::from_u128);
+            let more = [(local, ServerLogProgress { vote: WireVote::of(&Vote::new(1, local)), committed: 9 })];
+            assert!(matches!(server(world, local).await.take(peer, &more, false), Err(Error::Operator(_))));
         })
         .unwrap();
     }
@@ -490,11 +490,11 @@ mod tests {
     #[test]
     fn a_stranger_cannot_stop_a_server_that_has_data() {
         real::block_on(|world| async move {
-            let [own, peer] = [1, 2].map(Uuid::from_u128);
-            let data_loss_check = server(world, own).await;
+            let [local, peer] = [1, 2].map(Uuid::from_u128);
+            let data_loss_check = server(world, local).await;
             let (at, kind) = (wal::LogPosition { term: 1, index: 0 }, wal::EntryKind::Blank);
             data_loss_check.wal.append(vec![wal::LogEntry { at, kind, bytes: bytes::Bytes::new() }], Box::new(drop));
-            let more = [(own, ServerLogProgress { vote: WireVote::of(&Vote::new(1, own)), committed: 9 })];
+            let more = [(local, ServerLogProgress { vote: WireVote::of(&Vote::new(1, local)), committed: 9 })];
 
             assert!(matches!(data_loss_check.take(peer, &more, false), Err(Error::Retry(_))));
             assert!(data_loss_check.refused.borrow().is_none() && !hold(&data_loss_check.heard).contains(&peer));

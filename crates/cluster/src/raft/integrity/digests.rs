@@ -102,11 +102,11 @@ impl RecentDigests {
     /// The reason to stop, if a majority of the voters agrees on another digest.
     pub(crate) fn find_divergence(
         &self,
-        own: &StateFingerprint,
+        local: &StateFingerprint,
         others: &[(Uuid, StateFingerprint)],
         voters: usize,
     ) -> Option<String> {
-        let differs = |other: &StateFingerprint| own.is_comparable(other) && other.digest != own.digest;
+        let differs = |other: &StateFingerprint| local.is_comparable(other) && other.digest != local.digest;
         let differ: Vec<_> = others.iter().filter(|(_, other)| differs(other)).collect();
         let mut votes: BTreeMap<u128, usize> = BTreeMap::new();
         differ.iter().for_each(|(_, other)| *votes.entry(other.digest).or_default() += 1);
@@ -114,8 +114,8 @@ impl RecentDigests {
             return Some(format!(
                 "this server's data differs from that of the others: after raft index {} its digest is {:032x}, and {count} of \
                  {voters} servers have {digest:032x}",
-                own.index.unwrap_or_default(),
-                own.digest
+                local.index.unwrap_or_default(),
+                local.digest
             ));
         }
         self.marks().undecided = differ.iter().map(|(id, _)| *id).collect();
@@ -138,10 +138,10 @@ mod tests {
 
     #[test]
     fn only_a_majority_that_agrees_stops_a_server() {
-        let (digests, own) = (RecentDigests::default(), at(5, 1));
+        let (digests, local) = (RecentDigests::default(), at(5, 1));
         let stops = |others: &[StateFingerprint], voters| {
             let others: Vec<_> = others.iter().map(|other| (Uuid::nil(), *other)).collect();
-            digests.find_divergence(&own, &others, voters).is_some()
+            digests.find_divergence(&local, &others, voters).is_some()
         };
         assert!(stops(&[at(5, 2), at(5, 2)], 3));
         assert!(!stops(&[at(5, 2)], 3), "one is missing, and may agree with either");

@@ -27,9 +27,9 @@ const MISSED: u64 = 64;
 
 /// The newest term that a server with the term `own` believes. Above [`UNDOUBTED`], it is one for each microsecond
 /// since 1970.
-fn newest(own: u64, wall: WallTime) -> u64 {
+fn newest(local_term: u64, wall: WallTime) -> u64 {
     let possible = UNDOUBTED.saturating_add(wall.0.saturating_mul(1000)).min(END);
-    possible.max(own.saturating_add(MISSED))
+    possible.max(local_term.saturating_add(MISSED))
 }
 
 /// Checks the terms in messages of other servers.
@@ -47,8 +47,8 @@ impl TermValidator {
     /// Refuses a vote with an impossible term. Every message to openraft contains a vote, and nothing in it has a later
     /// term.
     pub(crate) fn believe(&self, vote: &Vote) -> Result<()> {
-        let (term, own) = (vote.leader_id.term, self.wal.vote().map_or(0, |vote| vote.term));
-        if term <= newest(own, self.clock.wall()) {
+        let (term, local_term) = (vote.leader_id.term, self.wal.vote().map_or(0, |vote| vote.term));
+        if term <= newest(local_term, self.clock.wall()) {
             return Ok(());
         }
         Err(Error::Request(format!("term {term} is impossible, there were never so many elections: check the clocks")))

@@ -45,10 +45,10 @@ enum LeaderMessageVerdict {
 }
 
 /// Decides for a server with the vote `own`, which has a message from `leader`.
-fn decide(own: &Vote, support: LeaderSupport, leader: &Vote, leader_has_majority: bool) -> LeaderMessageVerdict {
-    if !own.committed
-        || own.leader_id.voted_for == leader.leader_id.voted_for
-        || leader.leader_id.term < own.leader_id.term
+fn decide(local_vote: &Vote, support: LeaderSupport, leader: &Vote, leader_has_majority: bool) -> LeaderMessageVerdict {
+    if !local_vote.committed
+        || local_vote.leader_id.voted_for == leader.leader_id.voted_for
+        || leader.leader_id.term < local_vote.leader_id.term
     {
         return LeaderMessageVerdict::Pass;
     }
@@ -56,7 +56,7 @@ fn decide(own: &Vote, support: LeaderSupport, leader: &Vote, leader_has_majority
         // Nobody can be elected without the only voter. So the cluster has grown, and this server has forgotten it.
         LeaderSupport::OnlyItself => LeaderMessageVerdict::Stop,
         // An ordinary successor.
-        _ if leader.leader_id.term > own.leader_id.term => LeaderMessageVerdict::Pass,
+        _ if leader.leader_id.term > local_vote.leader_id.term => LeaderMessageVerdict::Pass,
         // One term has two leaders. The side with a majority continues, and its messages stop the other side.
         LeaderSupport::Majority => LeaderMessageVerdict::Refuse,
         LeaderSupport::NoMajority if leader_has_majority => LeaderMessageVerdict::Stop,
@@ -71,8 +71,8 @@ impl Raft {
     /// # Errors
     /// If it is a second leader. This server may stop then.
     pub(in crate::raft) fn check_leader(&self, leader: &Vote, progress: &LeaderProgress) -> Result<()> {
-        let own = self.inner.raft.server_metrics().borrow_watched().vote;
-        if own == *leader {
+        let local_vote = self.inner.raft.server_metrics().borrow_watched().vote;
+        if local_vote == *leader {
             return Ok(());
         }
         let support = match (self.leads_alone(), self.knows_leader()) {
@@ -82,13 +82,13 @@ impl Raft {
         };
         let has_majority = u128::from(progress.silence) <= membership::max_silence(self.inner.multiplier).as_millis();
         let finding = || {
-            let [first, second] = [&own, leader].map(|vote| vote.leader_id);
+            let [first, second] = [&local_vote, leader].map(|vote| vote.leader_id);
             format!(
                 "server {} leads term {}, and server {} leads term {}",
                 first.voted_for, first.term, second.voted_for, second.term
             )
         };
-        match decide(&own, support, leader, has_majority) {
+        match decide(&local_vote, support, leader, has_majority) {
             LeaderMessageVerdict::Pass => Ok(()),
             LeaderMessageVerdict::Refuse => Err(Error::Retry(format!("the cluster has two leaders: {}", finding()))),
             LeaderMessageVerdict::Stop => Err(self.stop_for_second_leader(&finding())),
@@ -168,11 +168,11 @@ mod tests {
             (leads(5, one), NoMajority, leads(5, one), true, Pass),
             (Vote::new(5, one), NoMajority, leads(5, two), true, Pass),
         ];
-        for (own, support, leader, has_majority, verdict) in table {
+        for (local_vote, support, leader, has_majority, verdict) in table {
             assert_eq!(
-                decide(&own, support, &leader, has_majority),
+                decide(&local_vote, support, &leader, has_majority),
                 verdict,
-                "{own} {support:?} {leader} {has_majority}"
+                "{local_vote} {support:?} {leader} {has_majority}"
             );
         }
     }

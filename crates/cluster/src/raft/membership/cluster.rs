@@ -130,8 +130,8 @@ impl ClusterIdStore {
     pub(crate) async fn adopt(&self, id: Uuid) -> Result<()> {
         let _guard = self.persisting.lock().await;
         match self.id() {
-            Some(own) if own == id => return Ok(()),
-            Some(own) => return Err(Error::Operator(format!("this server is of cluster {own}, not of {id}"))),
+            Some(current) if current == id => return Ok(()),
+            Some(current) => return Err(Error::Operator(format!("this server is of cluster {current}, not of {id}"))),
             None => {}
         }
         write_id(&self.world, &self.dir, FILE, id)

@@ -143,8 +143,8 @@ impl JoiningServer {
         let met = self.met.locked();
         let now = world.clock.now();
         let recent = met.iter().filter(|(_, (_, last))| now.since(*last) < limits::HELLO_MEMORY);
-        let own = (self.id, self.member.clone());
-        recent.map(|(id, (member, _))| (*id, member.clone())).chain([own]).collect()
+        let local = (self.id, self.member.clone());
+        recent.map(|(id, (member, _))| (*id, member.clone())).chain([local]).collect()
     }
 }
 
@@ -198,8 +198,8 @@ impl Raft {
             let gossiped = joining.discovery.members.as_ref().map(|members| members.borrow().clone());
             resolved.extend(gossiped.iter().flat_map(|members| members.iter()).filter_map(|member| member.server()));
         }
-        let own = crate::raft::links::address(&joining.member).ok();
-        resolved.retain(|address| Some(*address) != own);
+        let local = crate::raft::links::address(&joining.member).ok();
+        resolved.retain(|address| Some(*address) != local);
         resolved.sort_unstable();
         resolved.dedup();
         resolved.truncate(limits::MAX_SERVERS);
@@ -208,9 +208,9 @@ impl Raft {
 
     /// Sends a hello to all addresses, once. Returns the responses with their addresses.
     async fn send_hellos(&self) -> Vec<(SocketAddr, BootstrapHello)> {
-        let own = self.hello();
+        let local = self.hello();
         let send_hello = async |address: SocketAddr| {
-            let response = self.inner.links.ask_at::<call::Hello>(address, &own, limits::HELLO_TIMEOUT).await;
+            let response = self.inner.links.ask_at::<call::Hello>(address, &local, limits::HELLO_TIMEOUT).await;
             match response.map_err(|failed| failed.error).and_then(BootstrapHello::check) {
                 Ok(hello) => Some((address, hello)),
                 Err(error) => {
@@ -220,7 +220,7 @@ impl Raft {
             }
         };
         let responses = join_all(self.addresses().await.into_iter().map(send_hello)).await;
-        let responses: Vec<_> = responses.into_iter().flatten().filter(|(_, hello)| hello.id != own.id).collect();
+        let responses: Vec<_> = responses.into_iter().flatten().filter(|(_, hello)| hello.id != local.id).collect();
         for (_, hello) in responses.iter().filter(|(_, hello)| !hello.initialized) {
             self.inner.joining.meet(&self.inner.world, hello);
         }
@@ -228,8 +228,8 @@ impl Raft {
     }
 
     pub(super) async fn responds_now(&self, server: &super::RaftServerInfo) -> bool {
-        let (own, to) = (self.hello(), (server.id, &server.member));
-        server.id == own.id || self.inner.links.ask::<call::Hello>(to, &own, limits::HELLO_TIMEOUT).await.is_ok()
+        let (local, to) = (self.hello(), (server.id, &server.member));
+        server.id == local.id || self.inner.links.ask::<call::Hello>(to, &local, limits::HELLO_TIMEOUT).await.is_ok()
     }
 
     /// Checks that a server responds at its new address. Anybody can ask to join, and a configuration can have a wrong
@@ -240,12 +240,12 @@ impl Raft {
         }
         let busy = |_| Error::Retry("too many servers ask to join at once".into());
         let _visit = self.inner.joining.visits.try_acquire().map_err(busy)?;
-        let own = self.hello();
-        let response = match *id == own.id {
-            true => Ok(own),
+        let local = self.hello();
+        let response = match *id == local.id {
+            true => Ok(local),
             false => {
                 let at = crate::raft::links::address(member)?;
-                self.inner.links.ask_at::<call::Hello>(at, &own, limits::HELLO_TIMEOUT).await
+                self.inner.links.ask_at::<call::Hello>(at, &local, limits::HELLO_TIMEOUT).await
             }
         };
         match response.map_err(|failed| failed.error).and_then(BootstrapHello::check) {
@@ -265,14 +265,14 @@ impl Raft {
         if known.map_or(*moves, |server| server.member.name.eq_ignore_ascii_case(&member.name)) {
             return Ok(());
         }
-        let own = self.hello();
+        let local = self.hello();
         for other in &servers {
             if !is_namesake(&other.member, member) {
                 continue;
             }
-            let responses = other.id == own.id || {
+            let responses = other.id == local.id || {
                 let to = (other.id, &other.member);
-                let response = self.inner.links.ask::<call::Hello>(to, &own, limits::HELLO_TIMEOUT).await;
+                let response = self.inner.links.ask::<call::Hello>(to, &local, limits::HELLO_TIMEOUT).await;
                 response.is_ok_and(|hello| hello.id == other.id && is_namesake(&hello.member, member))
             };
             if responses {
@@ -334,15 +334,15 @@ impl Raft {
 
     /// Bootstraps the cluster if this server is the one to do it.
     async fn bootstrap(&self, hellos: &[(SocketAddr, BootstrapHello)]) -> Result<()> {
-        let own = self.hello();
-        check_bootstrap_names(&own, hellos)?;
-        check_bootstrap_count(&own, hellos)?;
-        let Some(members) = initial_members(&own, hellos) else { return Ok(()) };
+        let local = self.hello();
+        check_bootstrap_names(&local, hellos)?;
+        check_bootstrap_count(&local, hellos)?;
+        let Some(members) = initial_members(&local, hellos) else { return Ok(()) };
         debug_assert!(
-            !own.initialized && members.len() == own.expect as usize,
+            !local.initialized && members.len() == local.expect as usize,
             "a cluster is founded twice, or by the wrong number"
         );
-        debug_assert_eq!(members.keys().next(), Some(&own.id), "another server must found the cluster");
+        debug_assert_eq!(members.keys().next(), Some(&local.id), "another server must found the cluster");
         let version = self.common_version(members.clone().into_iter().collect()).await?;
         self.inner.links.cluster.bootstrap(version, self.any_expects_restore(&members).await?).await?;
         tracing::info!(servers = members.len(), "founding the cluster");
@@ -376,8 +376,8 @@ impl From<Error> for JoinError {
 }
 
 /// Refuses to bootstrap a cluster while two of its servers have one name.
-fn check_bootstrap_names(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapHello)]) -> Result<()> {
-    let all = hellos.iter().map(|(_, hello)| hello).chain([own]);
+fn check_bootstrap_names(local: &BootstrapHello, hellos: &[(SocketAddr, BootstrapHello)]) -> Result<()> {
+    let all = hellos.iter().map(|(_, hello)| hello).chain([local]);
     let members = Vec::from_iter(all.filter(|hello| hello.expect > 1).map(|hello| &hello.member));
     for one in &members {
         if let Some(other) = members.iter().find(|other| is_namesake(one, other)) {
@@ -393,8 +393,8 @@ fn check_bootstrap_names(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapH
 
 /// Says why waiting bootstraps no cluster. With more servers than expected, two groups of them could each bootstrap
 /// one.
-fn check_bootstrap_count(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapHello)]) -> Result<()> {
-    let (expect, seen) = (own.expect, own.sees.len());
+fn check_bootstrap_count(local: &BootstrapHello, hellos: &[(SocketAddr, BootstrapHello)]) -> Result<()> {
+    let (expect, seen) = (local.expect, local.sees.len());
     let mut others = hellos.iter().map(|(_, hello)| hello);
     let reason = match others.find(|other| ![0, expect].contains(&other.expect)) {
         _ if expect < 2 => return Ok(()),
@@ -412,20 +412,21 @@ fn check_bootstrap_count(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapH
 /// Each of them must see exactly these, have no cluster, and expect the same number. Servers that only join do not
 /// count.
 fn initial_members(
-    own: &BootstrapHello,
+    local: &BootstrapHello,
     hellos: &[(SocketAddr, BootstrapHello)],
 ) -> Option<BTreeMap<Uuid, RaftNodeInfo>> {
-    let members: BTreeMap<Uuid, RaftNodeInfo> = own.sees.iter().cloned().collect();
+    let members: BTreeMap<Uuid, RaftNodeInfo> = local.sees.iter().cloned().collect();
     // A server that only joins cannot bootstrap another cluster, so it does not matter whether others see it.
     let responsive = hellos.iter().map(|(_, hello)| hello).filter(|hello| hello.expect > 0);
     let responsive: BTreeMap<Uuid, &BootstrapHello> = responsive.map(|hello| (hello.id, hello)).collect();
-    let agrees = |hello: &BootstrapHello| !hello.initialized && hello.expect == own.expect && hello.ids() == own.ids();
-    let all = own.expect > 1
-        && members.len() == own.expect as usize
-        && members.keys().filter(|id| **id != own.id).eq(responsive.keys())
-        && agrees(own)
+    let agrees =
+        |hello: &BootstrapHello| !hello.initialized && hello.expect == local.expect && hello.ids() == local.ids();
+    let all = local.expect > 1
+        && members.len() == local.expect as usize
+        && members.keys().filter(|id| **id != local.id).eq(responsive.keys())
+        && agrees(local)
         && responsive.values().all(|hello| agrees(hello));
-    (all && members.keys().next() == Some(&own.id)).then_some(members)
+    (all && members.keys().next() == Some(&local.id)).then_some(members)
 }
 
 /// Finds or bootstraps the cluster. Later, reports a new address, and joins again if the server was removed. Runs until
@@ -518,10 +519,10 @@ mod tests {
         assert!(reason(&[1, 2], 5).unwrap().to_string().contains("n2 has bootstrap_expect 5"));
     }
 
-    fn bootstraps(own: &BootstrapHello, others: &[BootstrapHello]) -> bool {
+    fn bootstraps(local: &BootstrapHello, others: &[BootstrapHello]) -> bool {
         let address = SocketAddr::from(([10, 0, 0, 1], 8300));
         let hellos: Vec<_> = others.iter().map(|hello| (address, hello.clone())).collect();
-        initial_members(own, &hellos).is_some_and(|members| members.len() == 3)
+        initial_members(local, &hellos).is_some_and(|members| members.len() == 3)
     }
 
     #[test]

@@ -129,10 +129,10 @@ impl Raft {
 
     async fn try_to_leave(&self) -> Result<()> {
         self.step_down().await;
-        let own = self.inner.joining.id;
+        let local_id = self.inner.joining.id;
         // An earlier attempt may have succeeded without a response.
-        match self.servers(false).await?.iter().any(|server| server.id == own) {
-            true => self.remove(own).await,
+        match self.servers(false).await?.iter().any(|server| server.id == local_id) {
+            true => self.remove(local_id).await,
             false => Ok(()),
         }
     }
@@ -298,11 +298,11 @@ impl Raft {
     }
 
     pub(super) async fn hand_over_as_leader(&self, to: Option<Uuid>) -> Result<()> {
-        let (own, alive) = (self.inner.links.cluster.identity().node, self.alive());
-        let others = self.local_servers().into_iter().filter(|server| server.voter && server.id != own);
+        let (local_id, alive) = (self.inner.links.cluster.identity().node, self.alive());
+        let others = self.local_servers().into_iter().filter(|server| server.voter && server.id != local_id);
         let asked = to;
         let to = match to {
-            Some(to) if to == own => return Ok(()),
+            Some(to) if to == local_id => return Ok(()),
             Some(to) => others.map(|server| server.id).find(|id| *id == to),
             None => others.max_by_key(|server| (alive.contains(&server.id), server.last_index)).map(|server| server.id),
         };
@@ -311,7 +311,7 @@ impl Raft {
             return Err(Error::Retry(format!("server {to} does not answer the leader: start it, or choose another")));
         }
         tracing::info!(%to, "handing over the lead");
-        debug_assert!(to != own && asked.is_none_or(|asked| asked == to), "the lead goes to the wrong server");
+        debug_assert!(to != local_id && asked.is_none_or(|asked| asked == to), "the lead goes to the wrong server");
         self.inner.raft.trigger().transfer_leader(to).await.map_err(|fatal| Error::Retry(cause(&fatal).into()))?;
         let mut metrics = self.inner.raft.server_metrics();
         let moved = async {

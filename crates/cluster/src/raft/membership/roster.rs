@@ -108,18 +108,19 @@ impl Raft {
 
     /// Whether a majority of the voters responds to this leader's heartbeats.
     pub(crate) fn hears_majority(&self) -> bool {
-        let (own, silence) = (self.inner.joining.id, self.silence());
+        let (local_id, silence) = (self.inner.joining.id, self.silence());
         let max = 2 * self.heartbeat() + limits::MAJORITY_SILENCE;
-        let heard = |id: &Uuid| *id == own || silence.get(id).copied().flatten().is_some_and(|silence| silence <= max);
+        let heard =
+            |id: &Uuid| *id == local_id || silence.get(id).copied().flatten().is_some_and(|silence| silence <= max);
         let voters: Vec<Uuid> = self.inner.raft.voter_ids().collect();
         voters.iter().filter(|id| heard(id)).count() > voters.len() / 2
     }
 
     /// The servers that have responded to this leader recently, and this server. Empty if it does not lead.
     pub fn alive(&self) -> BTreeSet<Uuid> {
-        let (own, max_silence) = (self.inner.joining.id, max_silence(self.inner.multiplier));
+        let (local_id, max_silence) = (self.inner.joining.id, max_silence(self.inner.multiplier));
         let of_late = |silence: Option<Duration>| silence.is_some_and(|silence| silence <= max_silence);
-        let alive = self.silence().into_iter().filter(|(id, silence)| *id == own || of_late(*silence));
+        let alive = self.silence().into_iter().filter(|(id, silence)| *id == local_id || of_late(*silence));
         alive.map(|(id, _)| id).collect()
     }
 

@@ -116,7 +116,7 @@ pub struct RecoveryElection<'a> {
     identity: &'a rpc::RpcIdentity,
     pool: RpcClientPool,
     peers: &'a PeersFile,
-    own: Candidate,
+    local: Candidate,
 }
 
 impl<'a> RecoveryElection<'a> {
@@ -128,8 +128,8 @@ impl<'a> RecoveryElection<'a> {
         cluster: Uuid,
         last: LogPosition,
     ) -> Self {
-        let own = Candidate { id: identity.node, cluster, last: (last.term, last.index), roles: peers.roles() };
-        RecoveryElection { world, identity, pool: RpcClientPool::new(world, identity), peers, own }
+        let local = Candidate { id: identity.node, cluster, last: (last.term, last.index), roles: peers.roles() };
+        RecoveryElection { world, identity, pool: RpcClientPool::new(world, identity), peers, local }
     }
 
     /// Responds to the other servers at this address. Keep the result until the recovery is stored: of two servers that
@@ -138,7 +138,7 @@ impl<'a> RecoveryElection<'a> {
     /// # Errors
     /// [`Error::Operator`] if the port is in use.
     pub async fn listen(&self, address: SocketAddr) -> Result<rpc::RpcServer> {
-        rpc::serve(self.world, address, self.identity, Arc::new(self.own.clone())).await
+        rpc::serve(self.world, address, self.identity, Arc::new(self.local.clone())).await
     }
 
     /// Asks the listed servers until the outcome is known.
@@ -147,12 +147,12 @@ impl<'a> RecoveryElection<'a> {
     /// [`Error::Operator`] after `limits::RECOVERY_TIMEOUT`.
     pub async fn outcome(&self) -> Result<RecoveryElectionOutcome> {
         let deadline = self.world.clock.now() + limits::RECOVERY_TIMEOUT;
-        let others: Vec<_> = self.peers.iter().filter(|peer| peer.id != self.own.id).collect();
+        let others: Vec<_> = self.peers.iter().filter(|peer| peer.id != self.local.id).collect();
         let mut logged = String::new();
         loop {
             let responses = join_all(others.iter().map(|peer| self.request(peer.id, &peer.address))).await;
             let responses: Vec<_> = others.iter().map(|peer| &*peer.address).zip(responses).collect();
-            let reason = match self.own.decide(&responses) {
+            let reason = match self.local.decide(&responses) {
                 Ok(outcome) => return Ok(outcome),
                 Err(reason) => reason,
             };
@@ -176,12 +176,12 @@ impl<'a> RecoveryElection<'a> {
     }
 
     async fn ask_lost(&self, survivor: &SurvivingServerData) -> Result<()> {
-        let lost: Vec<_> = survivor.members().filter(|(id, _)| !self.own.roles.contains_key(id)).collect();
+        let lost: Vec<_> = survivor.members().filter(|(id, _)| !self.local.roles.contains_key(id)).collect();
         let responses = join_all(lost.iter().map(|(id, member)| self.request(*id, &member.address))).await;
         for ((_, member), response) in lost.into_iter().zip(responses) {
             let cure = match response {
                 Err(_) | Ok(RecoveryResponse::Running { cluster: None }) => continue,
-                Ok(RecoveryResponse::Running { cluster: Some(cluster) }) if supersedes(cluster, self.own.cluster) => {
+                Ok(RecoveryResponse::Running { cluster: Some(cluster) }) if supersedes(cluster, self.local.cluster) => {
                     "It has recovered the cluster already: empty this data directory, and this server joins it"
                 }
                 Ok(_) => "Stop it or add it to the list. If the cluster works, remove raft/peers.json",
@@ -205,7 +205,7 @@ impl<'a> RecoveryElection<'a> {
             {
                 Ok(body) => return message::decode(&body).map_err(|error| error.to_string()),
                 // It is starting, or too old to know this call.
-                Err(RpcError::Remote(_)) => return Ok(RecoveryResponse::Running { cluster: Some(self.own.cluster) }),
+                Err(RpcError::Remote(_)) => return Ok(RecoveryResponse::Running { cluster: Some(self.local.cluster) }),
                 Err(RpcError::Refused { reason: ConnectionRefusal::WrongCluster { server, .. }, .. }) => {
                     return Ok(RecoveryResponse::Running { cluster: Some(server) });
                 }
@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn nothing_is_decided_while_a_listed_server_is_missing_or_disagrees() {
-        let (own, older) = (candidate(0, (5, 5)), candidate(1, (1, 9)));
+        let (local, older) = (candidate(0, (5, 5)), candidate(1, (1, 9)));
         let running = |cluster| Ok(RecoveryResponse::Running { cluster });
         let waiting = |other| Ok(RecoveryResponse::Waiting(other));
         let new = Uuid::from_u128(101);
@@ -241,13 +241,13 @@ mod tests {
             (waiting(Candidate { roles: BTreeMap::new(), ..older.clone() }), "another list"),
             (waiting(Candidate { cluster: Uuid::max(), ..older.clone() }), "another cluster"),
         ] {
-            assert!(own.decide(&[("a", obstacle.clone())]).unwrap_err().contains(reason), "{reason}");
+            assert!(local.decide(&[("a", obstacle.clone())]).unwrap_err().contains(reason), "{reason}");
             assert_eq!(
-                own.decide(&[("a", obstacle), ("b", running(Some(new)))]),
+                local.decide(&[("a", obstacle), ("b", running(Some(new)))]),
                 Ok(RecoveryElectionOutcome::Join(new))
             );
         }
-        assert_eq!(own.decide(&[("a", waiting(older)), ("b", running(None))]), Ok(RecoveryElectionOutcome::Chosen));
+        assert_eq!(local.decide(&[("a", waiting(older)), ("b", running(None))]), Ok(RecoveryElectionOutcome::Chosen));
     }
 
     proptest! {

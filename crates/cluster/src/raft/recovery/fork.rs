@@ -22,7 +22,7 @@ pub enum ForkCause {
 pub struct ForkPlan {
     pub cause: ForkCause,
     pub original: Uuid,
-    pub own: (Uuid, RaftNodeInfo),
+    pub local: (Uuid, RaftNodeInfo),
     pub remembered: RememberedAddresses,
 }
 
@@ -35,12 +35,12 @@ pub async fn fork(survivor: &mut SurvivingServerData, world: &World, dir: &Path,
     let copied = matches!(plan.cause, ForkCause::Copy).then_some(plan.original);
     let (cluster, kept) = match plan.cause {
         ForkCause::Recovery(listed) => (successor(plan.original, &*world.entropy), listed),
-        ForkCause::Copy => (copy_of(plan.original, &*world.entropy), vec![plan.own.0]),
+        ForkCause::Copy => (copy_of(plan.original, &*world.entropy), vec![plan.local.0]),
     };
     let addresses = survivor.members().filter_map(|(_, member)| member.address.parse::<SocketAddr>().ok());
     let servers = Vec::from_iter(addresses.map(|address| (address.ip().to_string(), address.port())));
     survivor.view.state.note_original(servers.into_iter());
     recover_roll(&mut survivor.view.state, &kept, world.clock.wall().0)?;
     begin_fork(&mut survivor.view.state, plan.remembered, copied);
-    survivor.continue_as(world, dir, cluster, plan.own).await
+    survivor.continue_as(world, dir, cluster, plan.local).await
 }

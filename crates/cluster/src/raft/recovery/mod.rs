@@ -93,18 +93,30 @@ impl SurvivingServerData {
     ///
     /// # Errors
     /// [`Error::Operator`] if the disk fails.
-    pub async fn recover(&mut self, world: &World, dir: &Path, cluster: Uuid, own: (Uuid, RaftNodeInfo)) -> Result<()> {
-        self.continue_as(world, dir, rpc::successor(cluster, &*world.entropy), own).await
+    pub async fn recover(
+        &mut self,
+        world: &World,
+        dir: &Path,
+        cluster: Uuid,
+        local: (Uuid, RaftNodeInfo),
+    ) -> Result<()> {
+        self.continue_as(world, dir, rpc::successor(cluster, &*world.entropy), local).await
     }
 
     /// Makes this server the only member of the cluster with this new id.
-    async fn continue_as(&mut self, world: &World, dir: &Path, cluster: Uuid, own: (Uuid, RaftNodeInfo)) -> Result<()> {
+    async fn continue_as(
+        &mut self,
+        world: &World,
+        dir: &Path,
+        cluster: Uuid,
+        local: (Uuid, RaftNodeInfo),
+    ) -> Result<()> {
         self.view.state.recover_at(world.clock.wall().0)?;
         let last = self.last();
         let term = last.term.max(self.wal.vote().map_or(0, |vote| vote.term)) + 1;
         let position = LogPosition { term, index: last.index + 1 };
-        let vote = WalVote { term, candidate: own.0.as_u128(), committed: false };
-        let members = Membership::new(vec![BTreeSet::from([own.0])], BTreeMap::from([own]));
+        let vote = WalVote { term, candidate: local.0.as_u128(), committed: false };
+        let members = Membership::new(vec![BTreeSet::from([local.0])], BTreeMap::from([local]));
         let members = members.map_err(|error| Error::Bug(error.to_string()))?;
         self.view.applied = Some(to_log_id(position));
         self.view.membership = StoredMembership::new(self.view.applied, members);

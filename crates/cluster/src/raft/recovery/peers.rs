@@ -27,8 +27,8 @@ pub struct PeersFile(Vec<PeersFileEntry>);
 const EXAMPLE: &str = r#"[{"id": "<content of node-id>", "address": "10.0.0.1:8300", "non_voter": false}]"#;
 
 impl PeersFile {
-    /// Checks the list of the server with the id `own`. The error has cause and cure.
-    pub fn new(peers: Vec<PeersFileEntry>, own: Uuid) -> Result<PeersFile, String> {
+    /// Checks the list of the server with the id `local`. The error has cause and cure.
+    pub fn new(peers: Vec<PeersFileEntry>, local_id: Uuid) -> Result<PeersFile, String> {
         if peers.len() > limits::MAX_SERVERS {
             return Err(format!("it has {} servers, and a cluster at most {}", peers.len(), limits::MAX_SERVERS));
         }
@@ -41,8 +41,10 @@ impl PeersFile {
                 return Err(format!("it has the id {id} or the address {address} twice: list each server once"));
             }
         }
-        if !ids.contains(&own) {
-            return Err(format!("it lacks this server ({own}): add it, or empty its data directory if it is lost"));
+        if !ids.contains(&local_id) {
+            return Err(format!(
+                "it lacks this server ({local_id}): add it, or empty its data directory if it is lost"
+            ));
         }
         if peers.iter().all(|peer| peer.non_voter) {
             return Err("it has no voter: set non_voter to false for at least one server".into());
@@ -50,10 +52,10 @@ impl PeersFile {
         Ok(PeersFile(peers))
     }
 
-    pub fn parse(bytes: &[u8], own: Uuid) -> Result<PeersFile, String> {
+    pub fn parse(bytes: &[u8], local_id: Uuid) -> Result<PeersFile, String> {
         let text = quorate_base::text::decode(bytes).map_err(|reason| format!("it {reason}"))?;
         let peers = serde_json::from_str(&text).map_err(|error| format!("{error}. It must look like {EXAMPLE}"))?;
-        PeersFile::new(peers, own)
+        PeersFile::new(peers, local_id)
     }
 
     pub fn to_json(&self) -> String {
@@ -75,8 +77,11 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<PeersFile, String> {
-        let [own, other] = [1, 2].map(Uuid::from_u128);
-        PeersFile::parse(text.replace("OWN", &own.to_string()).replace("OTHER", &other.to_string()).as_bytes(), own)
+        let [local_id, other] = [1, 2].map(Uuid::from_u128);
+        PeersFile::parse(
+            text.replace("OWN", &local_id.to_string()).replace("OTHER", &other.to_string()).as_bytes(),
+            local_id,
+        )
     }
 
     #[test]

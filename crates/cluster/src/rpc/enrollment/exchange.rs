@@ -45,11 +45,11 @@ pub async fn enroll(
 /// The same.
 pub async fn enroll_host(
     world: &World,
-    (own, pin): (&HostCertificate, (Fingerprint, &str)),
+    (certificate, pin): (&HostCertificate, (Fingerprint, &str)),
     (server, check): (SocketAddr, &ServerCheck<'_>),
     request: &[u8],
 ) -> Result<Vec<u8>, String> {
-    let (mut config, verifier) = host::enrolling(world, own, pin).map_err(|error| error.to_string())?;
+    let (mut config, verifier) = host::enrolling(world, certificate, pin).map_err(|error| error.to_string())?;
     config.alpn_protocols.push(ENROLLMENT.into());
     let connect = async {
         let name = ServerName::try_from("quorate").map_err(io::Error::other)?;
@@ -66,13 +66,15 @@ pub async fn enroll_host(
 /// Why it has not got the invitation.
 pub async fn invite_host(
     world: &World,
-    own: &HostCertificate,
+    certificate: &HostCertificate,
     host: SocketAddr,
     servers: &[SocketAddr],
 ) -> Result<(), String> {
     let invitation = postcard::to_vec(servers).map_err(|error| error.to_string())?;
     // An invitation has no secret, so anybody may get it.
-    enroll_host(world, (own, (Fingerprint::default(), "quorate")), (host, &|_| Ok(())), &invitation).await.map(drop)
+    enroll_host(world, (certificate, (Fingerprint::default(), "quorate")), (host, &|_| Ok(())), &invitation)
+        .await
+        .map(drop)
 }
 
 /// A client agent takes an invitation only from a server of its roll, or from one that was rebuilt from a backup of it.

@@ -173,7 +173,7 @@ impl EtcdWriter<'_> {
         let store = self.keys.store();
         store.world().stall_point(FaultPoint::EtcdLockWait).await;
         let wait = |key: &Key| store.inner.watch.wait(WatchScope::Key(WatchSubject::Etcd, key.clone()));
-        let (own, other) = (wait(key)?, wait(&ahead.0)?);
+        let (on_claim, other) = (wait(key)?, wait(&ahead.0)?);
         let may = |permissions: &Permissions| {
             permissions.demand_range(queue, AccessLevel::Read)?;
             permissions.demand(AclResource::EtcdKey, key.as_bytes(), AccessLevel::Write)
@@ -185,7 +185,7 @@ impl EtcdWriter<'_> {
         while store.read_local(both_exist)? {
             store
                 .world()
-                .timeout(limits::ETCD_PERMISSIONS_CHECK, select(pin!(own.changed()), pin!(other.changed())))
+                .timeout(limits::ETCD_PERMISSIONS_CHECK, select(pin!(on_claim.changed()), pin!(other.changed())))
                 .await;
         }
         Ok(())

@@ -37,7 +37,7 @@ impl ZooKeeperStore {
         }
         // Each lookup copies its path, and a path can have thousands of ancestors. So the search is binary.
         let ancestors = Vec::from_iter(path.match_indices('/').map(|(slash, _)| &path[..slash.max(1)]));
-        let existing = ancestors.partition_point(|own| state.zookeeper().get(own).is_some());
+        let existing = ancestors.partition_point(|ancestor| state.zookeeper().get(ancestor).is_some());
         let Some(nearest) = ancestors[..existing].last().copied() else { return false };
         let node = state.zookeeper().get(nearest);
         permissions.demand(nearest.as_bytes(), AccessLevel::Read).is_ok()
@@ -68,7 +68,10 @@ impl ZooKeeperStore {
             permissions.demand(parent.as_bytes(), AccessLevel::Read).is_ok()
                 && node.is_some_and(|node| permissions.is_listed(&node.acl, &client.credentials, ZnodePermission::Read))
         };
-        Ok(state.zookeeper().ephemerals(session).filter(move |own| path::parent(own).is_some_and(&may_list)))
+        Ok(state
+            .zookeeper()
+            .ephemerals(session)
+            .filter(move |ephemeral| path::parent(ephemeral).is_some_and(&may_list)))
     }
 
     /// The number of connections to this server that have a watch.

@@ -94,7 +94,10 @@ impl ZnodeReader<'_> {
                 node => ZnodeReadResult::Acl(node.acl.redacted(), node.stat()),
             },
             ZnodeReadKind::Ephemerals => ZnodeReadResult::Paths(
-                self.namespace.ephemerals(self.session).filter(|own| own.starts_with(path.trim())).collect(),
+                self.namespace
+                    .ephemerals(self.session)
+                    .filter(|ephemeral| ephemeral.starts_with(path.trim()))
+                    .collect(),
             ),
         })
     }

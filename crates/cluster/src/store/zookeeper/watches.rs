@@ -93,8 +93,8 @@ impl PathWatchers {
     }
 
     fn kinds(&self, id: u64) -> u8 {
-        let own = Self::entries(ZnodeWatchKinds::ANY.0, id).filter(|entry| self.0.contains(entry));
-        own.fold(0, |kinds, entry| kinds | (entry >> 56) as u8)
+        let present = Self::entries(ZnodeWatchKinds::ANY.0, id).filter(|entry| self.0.contains(entry));
+        present.fold(0, |kinds, entry| kinds | (entry >> 56) as u8)
     }
 
     fn oldest(&self) -> Option<u64> {
@@ -175,7 +175,7 @@ impl ZnodeWatchTable {
     /// The next connection that has a watch, and its session.
     pub fn connection_after(&self, last: u64) -> Option<(u64, i64)> {
         let inner = self.lock();
-        let (id, connection) = inner.connections.range(last + 1..).find(|(_, own)| !own.paths.is_empty())?;
+        let (id, connection) = inner.connections.range(last + 1..).find(|(_, watcher)| !watcher.paths.is_empty())?;
         Some((*id, connection.session))
     }
 
@@ -296,14 +296,22 @@ impl ZnodeWatchTableInner {
             assert!(bytes <= memory.permits.len() * limits::ZOOKEEPER_WATCH_STEP, "watches are not charged");
         }
         assert_eq!((self.len, self.recursive), (len, recursive), "the number of watches is wrong");
-        assert_eq!(self.paths.values().map(|own| own.0.len()).sum::<usize>(), watches, "a watch has no connection");
-        assert!(self.paths.values().all(|own| !own.0.is_empty()), "a path without watches stays in the table");
+        assert_eq!(
+            self.paths.values().map(|watchers| watchers.0.len()).sum::<usize>(),
+            watches,
+            "a watch has no connection"
+        );
+        assert!(
+            self.paths.values().all(|watchers| !watchers.0.is_empty()),
+            "a path without watches stays in the table"
+        );
     }
 
     /// Returns the number of connections that get the event.
     fn fire(&mut self, event: &ZnodeEvent) -> usize {
         let (path, fired) = (event.path.as_bytes(), ZnodeWatchKinds::fired_by(event.kind));
-        let watching = |path: &[u8], wanted: u8| self.paths.get(path).into_iter().flat_map(move |own| own.with(wanted));
+        let watching =
+            |path: &[u8], wanted: u8| self.paths.get(path).into_iter().flat_map(move |watchers| watchers.with(wanted));
         let mut ids = Vec::from_iter(watching(path, fired));
         if self.recursive > 0 && event.kind != ZnodeEventKind::Children {
             let ancestors = (0..path.len()).filter(|end| path[*end] == b'/').map(|end| &path[..end.max(1)]);
@@ -533,7 +541,7 @@ mod tests {
                 acl: Default::default(),
             });
             assert!(quorate_base::visits::total() - before <= 2);
-            assert!(table.connections.iter().all(|(id, own)| own.events.len() == usize::from(*id == 7)));
+            assert!(table.connections.iter().all(|(id, watcher)| watcher.events.len() == usize::from(*id == 7)));
             assert_eq!(table.kinds(7, &"/a/b".into()), ZnodeWatchKinds::CHILDREN.0);
         });
         run.unwrap();

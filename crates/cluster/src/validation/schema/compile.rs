@@ -171,14 +171,14 @@ impl<'a> SchemaCompiler<'a> {
         let fragment = Some(fragment).filter(|it| !it.is_empty() && !it.starts_with('/'));
         let anchors = [fragment, self.text(schema, "$anchor").map(Cow::Borrowed), dynamic.map(Cow::Borrowed)];
         let is_recursive = is_true(self.get(schema, "$recursiveAnchor"));
-        let own = &mut self.resources[resource];
+        let current = &mut self.resources[resource];
         for name in anchors.into_iter().flatten() {
-            if own.anchors.insert(name.clone(), schema).is_some_and(|earlier| !std::ptr::eq(earlier, schema)) {
+            if current.anchors.insert(name.clone(), schema).is_some_and(|earlier| !std::ptr::eq(earlier, schema)) {
                 return Err(InvalidValue::new(1, format!("two subschemas have the anchor {name:?}: rename one")));
             }
         }
-        let recursive = (is_recursive && std::ptr::eq(own.root, schema)).then_some("");
-        own.dynamic_anchors.extend(dynamic.or(recursive).map(|name| (name, schema)));
+        let recursive = (is_recursive && std::ptr::eq(current.root, schema)).then_some("");
+        current.dynamic_anchors.extend(dynamic.or(recursive).map(|name| (name, schema)));
         for (keyword, value) in schema.fields() {
             match holds_subschemas(keyword) {
                 // Earlier drafts do not know it, so only a reference makes its members subschemas.

@@ -76,12 +76,12 @@ impl<'a> SchemaEvaluator<'a, '_> {
         let flags = if is_tracked { value.items().len() + value.fields().len() } else { 0 };
         self.budget.spend(1 + subschema.keywords.len() / 8 + flags / 64)?;
         self.budget.allocate(flags)?;
-        let mut own = vec![false; flags];
+        let mut local_flags = vec![false; flags];
         self.scope.push(subschema.resource);
-        let verdict = subschema.keywords.iter().try_for_each(|keyword| self.keyword(keyword, value, &mut own));
+        let verdict = subschema.keywords.iter().try_for_each(|keyword| self.keyword(keyword, value, &mut local_flags));
         self.scope.pop();
         self.budget.free(flags);
-        verdict.map(|()| evaluated.iter_mut().zip(own).for_each(|(flag, own)| *flag |= own))
+        verdict.map(|()| evaluated.iter_mut().zip(local_flags).for_each(|(flag, local_flags)| *flag |= local_flags))
     }
 
     /// Applies a subschema that the value may violate.
@@ -215,9 +215,9 @@ impl<'a> SchemaEvaluator<'a, '_> {
             (SchemaKeyword::Properties { named, patterns, additional }, DocumentNodeKind::Map(fields)) => {
                 self.budget.spend(fields.iter().map(|(name, _)| 16 + name.len()).sum::<usize>() / 64)?;
                 for (position, (name, _)) in fields.iter().enumerate() {
-                    let own = named.get(name);
-                    own.map_or(Ok(()), |target| self.descend(*target, value, position, evaluated))?;
-                    let mut additional = additional.filter(|_| own.is_none());
+                    let declared = named.get(name);
+                    declared.map_or(Ok(()), |target| self.descend(*target, value, position, evaluated))?;
+                    let mut additional = additional.filter(|_| declared.is_none());
                     for (pattern, target) in patterns {
                         if self.is_match(pattern, name)? {
                             additional = None;
@@ -302,7 +302,7 @@ impl<'a> SchemaEvaluator<'a, '_> {
                 spelling
                     .iter()
                     .chain([value])
-                    .any(|own| values.binary_search_by(|allowed| allowed.compare(own)).is_ok())
+                    .any(|actual| values.binary_search_by(|allowed| allowed.compare(actual)).is_ok())
             }
             (SchemaKeyword::Format(name, format), DocumentNodeKind::Text(text)) => {
                 standard::has_format(text, name, *format, self.budget)?

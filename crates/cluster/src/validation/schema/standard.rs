@@ -160,8 +160,8 @@ fn charge(
     }
     // Each error has a copy of its path.
     let mut memory = errors * (size_of::<ValidationError<'_, '_>>() + depth * size_of::<boon::InstanceToken<'_>>());
-    for (own, child) in value.children() {
-        memory += charge(child, [name, own], depth + 1, largest_text, budget)?;
+    for (child_name, child) in value.children() {
+        memory += charge(child, [name, child_name], depth + 1, largest_text, budget)?;
     }
     Ok(memory)
 }

@@ -21,9 +21,9 @@ fn assert_same_verdicts(schema: &Value, values: &[Value]) {
     let Ok(root) = compiler.compile("quorate:///schema.json", &mut reference) else {
         return assert!(JsonSchema::check_new(&schema.to_string()).is_err(), "{schema}");
     };
-    let own = JsonSchema::compile(&schema.to_string()).unwrap();
+    let ours = JsonSchema::compile(&schema.to_string()).unwrap();
     for value in values {
-        assert_eq!(fits(&own, value), reference.validate(value, root).is_ok(), "{schema} on {value}");
+        assert_eq!(fits(&ours, value), reference.validate(value, root).is_ok(), "{schema} on {value}");
     }
 }
 

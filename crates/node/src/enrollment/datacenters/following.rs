@@ -121,15 +121,20 @@ impl OtherDatacenters {
     }
 
     async fn identity_at(&self, datacenter: &FederatedDatacenter, address: SocketAddr) -> Option<ContactedServer> {
-        let (own, name, proven) = (self.authenticators.presented(), server_name(&datacenter.name), OnceLock::new());
+        let (presented, name, proven) =
+            (self.authenticators.presented(), server_name(&datacenter.name), OnceLock::new());
         let note = |proof: &Proof| {
             proven.get_or_init(|| proof.clone());
             Ok(())
         };
         let request = serde_json::to_vec(&DatacenterRequest::Identify).ok()?;
-        let response =
-            enroll_host(self.store.world(), (&own.certificate, (datacenter.ca, &name)), (address, &note), &request)
-                .await;
+        let response = enroll_host(
+            self.store.world(),
+            (&presented.certificate, (datacenter.ca, &name)),
+            (address, &note),
+            &request,
+        )
+        .await;
         let identity = match decode(response) {
             Ok(DatacenterResponse::Identity(identity)) => Some(identity),
             _ => None,

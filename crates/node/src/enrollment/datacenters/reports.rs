@@ -81,11 +81,11 @@ impl OtherDatacenters {
         // In this order, a server that was revoked before a change of the keys does not get them.
         let keys = self.keyring.export()?;
         let (world, state) = (self.store.world(), self.store.read_local(State::clone));
-        let (own, mut due) = (self.describe(&state).await?, Vec::new());
+        let (local, mut due) = (self.describe(&state).await?, Vec::new());
         for row in callable(&state) {
             let (name, now) = (&row.datacenter.name, world.clock.now());
             let request =
-                DatacenterRequest::Report(Base64Encoded((self.report_to(&state, name, own.clone()), keys.clone())));
+                DatacenterRequest::Report(Base64Encoded((self.report_to(&state, name, local.clone()), keys.clone())));
             let request = serde_json::to_vec(&request).map_err(|error| Error::Bug(error.to_string()))?;
             let content = (row.datacenter.clone(), request);
             if sent.get(name).is_none_or(|sent| sent.content != content || sent.repeat_at <= now) {
@@ -141,11 +141,11 @@ impl OtherDatacenters {
     async fn send(&self, to: &FederatedDatacenter, request: &[u8]) -> Result<Option<u64>, String> {
         let mut addresses = self.addresses_in_pool(&to.roll);
         addresses.extend(to.wan.iter().take(limits::MAX_SERVERS).filter_map(|text| text.parse::<SocketAddr>().ok()));
-        let (own, name) = (self.authenticators.presented(), server_name(&to.name));
+        let (presented, name) = (self.authenticators.presented(), server_name(&to.name));
         let check = |proof: &Proof| {
             server_in(&to.roll, proof).map(drop).ok_or_else(|| format!("it is no server of {}", to.name))
         };
-        let host = (&own.certificate, (to.ca, &*name));
+        let host = (&presented.certificate, (to.ca, &*name));
         let calls =
             Vec::from_iter(addresses.iter().map(|at| enroll_host(self.store.world(), host, (*at, &check), request)));
         let (mut outcome, mut failures) = (None::<Option<u64>>, Vec::new());
@@ -195,12 +195,12 @@ impl OtherDatacenters {
         self.note_dialed_by(&report.sender.name).await?;
         // Each datacenter decides for itself whether it follows the fork of a third one.
         for other in report.directory.iter_mut().flat_map(|directory| &mut directory.others) {
-            if let Some(DatacenterRow { datacenter: own, .. }) = known.get(&other.name)
-                && own.first_server == other.first_server
-                && own.roll.version > 0
-                && own.roll.recovered_at != other.roll.recovered_at
+            if let Some(DatacenterRow { datacenter: local, .. }) = known.get(&other.name)
+                && local.first_server == other.first_server
+                && local.roll.version > 0
+                && local.roll.recovered_at != other.roll.recovered_at
             {
-                other.clone_from(own);
+                other.clone_from(local);
             }
         }
         if report.is_new(&state) {

@@ -75,7 +75,7 @@ impl HostEnrollment {
         let request =
             serde_json::to_vec(&DatacenterRequest::Apply(Application { datacenter, id: self.id, join_secret, ticket }));
         let request = request.map_err(|error| Error::Bug(error.to_string()))?;
-        let own = HostCertificate::new(
+        let presented = HostCertificate::new(
             &self.authenticators.presented().key,
             "",
             &EndorsementChain::default().encode(),
@@ -87,7 +87,7 @@ impl HostEnrollment {
             let servers = self.world.addresses(text, limits::SERVER_PORT).await;
             for server in servers.inspect_err(|error| failures.push(format!("{text}: {error}"))).unwrap_or_default() {
                 let pin = (token.fingerprint, &*name);
-                match decode(enroll_host(&self.world, (&own, pin), (server, &check), &request).await) {
+                match decode(enroll_host(&self.world, (&presented, pin), (server, &check), &request).await) {
                     Err(EnrollError::Unavailable(reason)) => failures.push(format!("{server} of {primary}: {reason}")),
                     decided => return decided,
                 }

@@ -134,7 +134,7 @@ async fn read_secrets(
     Ok(FirstSecrets {
         ca: Issued { certificate: ca.certificate.clone(), key: ca.key.0.clone() },
         rebuild_key,
-        backup: Some(BackupPosition { cluster: meta.own.cluster, revision: meta.own.revision }),
+        backup: Some(BackupPosition { cluster: meta.quorate.cluster, revision: meta.quorate.revision }),
     })
 }
 
@@ -144,9 +144,9 @@ impl HostEnrollment {
         config.bootstrap = true;
         if let Some(signer) = self.rebuild_key().filter(|_| self.settings.init_from.is_some()) {
             probe!("a server rebuilds a cluster with the CA of a backup");
-            let own =
+            let endorsements =
                 EndorsementChain::default().extended(&signer, self.id, self.authenticators.presented().key.public(), 0);
-            self.update(|credentials| credentials.endorsements = Some(Base64Encoded(own))).await?;
+            self.update(|credentials| credentials.endorsements = Some(Base64Encoded(endorsements))).await?;
         }
         let mut key = vec![0; 32];
         self.world.entropy.fill(&mut key);

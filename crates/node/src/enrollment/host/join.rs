@@ -74,7 +74,7 @@ impl HostEnrollment {
             self.authenticators.hosts.set_cluster(response.cluster);
         }
         if let Some(new) = response.cluster
-            && self.credentials.cluster.is_some_and(|own| own != new)
+            && self.credentials.cluster.is_some_and(|local| local != new)
             && !self.credentials.identity.server
             && !FormerCluster::is(&self.world, &self.settings.dir, new).await
         {
@@ -95,8 +95,8 @@ impl HostEnrollment {
         probe!("an enrolled host has its keys, but has not stored its credentials");
         let (address, token, pinned) = (self.advertise, self.join_token_hash(), self.pinned_ca());
         let token_addresses = self.token_addresses().to_vec();
-        let own = &self.authenticators.presented().endorsements;
-        let is_endorsed = own.are_for(&key.public()) && own.subject() == Some(self.id);
+        let local = &self.authenticators.presented().endorsements;
+        let is_endorsed = local.are_for(&key.public()) && local.subject() == Some(self.id);
         let stored = self.update(|credentials| {
             (credentials.secret, credentials.next_secret) = (secret, None);
             (credentials.key, credentials.next_key) = (Some(Secret(key.pem())), None);

@@ -52,13 +52,13 @@ impl HostEnrollment {
 
     /// Sends no secret. A server evaluates an enrollment only if that names its own cluster.
     async fn is_server_of(&self, cluster: Uuid, server: SocketAddr) -> Result<bool> {
-        let own = self.authenticators.presented();
-        let mut request = self.enroll_request(Secret::default(), &own.key, None).await?;
+        let presented = self.authenticators.presented();
+        let mut request = self.enroll_request(Secret::default(), &presented.key, None).await?;
         (request.cluster, request.revocations) = (Some(cluster), None);
         let request = serde_json::to_vec(&request).map_err(|error| Error::Bug(error.to_string()))?;
         let pin = (self.pinned_ca(), &*server_name(&self.credentials.identity.datacenter));
         let check = |proof: &Proof| proof.objection.clone().map_or(Ok(()), Err);
-        let response = enroll_host(&self.world, (&own.certificate, pin), (server, &check), &request).await;
+        let response = enroll_host(&self.world, (&presented.certificate, pin), (server, &check), &request).await;
         let outcome =
             response.ok().and_then(|it| serde_json::from_slice::<Result<EnrollResponse, EnrollError>>(&it).ok());
         Ok(matches!(outcome, Some(Err(EnrollError::NotEnrolled | EnrollError::Revoked))))

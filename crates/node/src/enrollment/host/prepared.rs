@@ -36,7 +36,7 @@ pub(super) async fn creates_cluster(world: &World, config: &Config, file: &InitF
     }
     let (token, join) = (&file.for_servers, &config.join);
     let name = server_name(&token.datacenter);
-    let own = HostCertificate::new(&HostKey::generate(world), "", &EndorsementChain::default().encode(), true)?;
+    let presented = HostCertificate::new(&HostKey::generate(world), "", &EndorsementChain::default().encode(), true)?;
     // The handshake is the response, so no request is sent. Any CA counts, because the cluster may have replaced this
     // one.
     let has_responded = AtomicBool::new(false);
@@ -49,7 +49,7 @@ pub(super) async fn creates_cluster(world: &World, config: &Config, file: &InitF
     {
         // Before the first server runs, its name may not resolve.
         for server in world.addresses(text, limits::SERVER_PORT).await.unwrap_or_default() {
-            let _ = enroll_host(world, (&own, (token.fingerprint, &name)), (server, &check), &[]).await;
+            let _ = enroll_host(world, (&presented, (token.fingerprint, &name)), (server, &check), &[]).await;
             if has_responded.load(Relaxed) {
                 tracing::info!(%server, "a cluster runs at an address of init_file, so this server tries to join it");
                 return Ok(false);

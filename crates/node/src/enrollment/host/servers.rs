@@ -28,7 +28,7 @@ impl HostEnrollment {
         key: &HostKey,
         mut request: EnrollRequest,
     ) -> EnrollResult {
-        let own = HostCertificate::new(key, "", &EndorsementChain::default().encode(), true)?;
+        let presented = HostCertificate::new(key, "", &EndorsementChain::default().encode(), true)?;
         let (mut failures, mut round) = (Vec::new(), EnrollmentRound::default());
         let dialed = self.dialed_addresses(&mut failures).await;
         let invitation = self.authenticators.hosts.invitation();
@@ -45,7 +45,8 @@ impl HostEnrollment {
             }
             for server in &servers {
                 let is_dialed = invitation.is_named || dialed.contains(server);
-                let Some(response) = self.ask((*server, is_dialed), (&own, &request), wanted, &mut round).await? else {
+                let Some(response) = self.ask((*server, is_dialed), (&presented, &request), wanted, &mut round).await?
+                else {
                     continue;
                 };
                 if wanted == AcceptedCluster::Fork
@@ -79,7 +80,7 @@ impl HostEnrollment {
     async fn ask(
         &self,
         (server, is_dialed): (SocketAddr, bool),
-        (own, request): (&HostCertificate, &EnrollRequest),
+        (presented, request): (&HostCertificate, &EnrollRequest),
         wanted: AcceptedCluster,
         round: &mut EnrollmentRound,
     ) -> Result<Option<EnrollResponse>, EnrollError> {
@@ -102,7 +103,7 @@ impl HostEnrollment {
                 _ => Ok(()),
             }
         };
-        let response = enroll_host(&self.world, (own, pin), (server, &check), &request).await;
+        let response = enroll_host(&self.world, (presented, pin), (server, &check), &request).await;
         // A server that is starting responds in the format of `auto_encrypt`.
         let decode =
             |bytes: Vec<u8>| serde_json::from_slice::<EnrollResult>(&bytes).map_err(|_| "it is not ready".to_owned());

@@ -109,11 +109,11 @@ impl CredentialIssuer {
         }
         let (HostRecord { roll, agent_token, since }, ca, other_cas) =
             Box::pin(self.authenticate(source, &key, &request)).await?;
-        let own = self.authenticators.presented();
+        let presented = self.authenticators.presented();
         // A server that has joined after the first roll needs this one's word for the hosts that have an older roll.
-        let needs_word = since > 0 && key != own.key.public();
+        let needs_word = since > 0 && key != presented.key.public();
         let endorsements =
-            needs_word.then(|| Base64Encoded(own.endorsements.extended(&own.key, request.id, key, since)));
+            needs_word.then(|| Base64Encoded(presented.endorsements.extended(&presented.key, request.id, key, since)));
         let servers = other_servers(&self.members.borrow(), request.id);
         let grant = if request.identity.server {
             Grant::Server { ca_key: ca.key }
@@ -127,7 +127,7 @@ impl CredentialIssuer {
                 lineage(&ca.certificate, &other_cas).sign(&world, &ca.key.0, &wanted, request.public_key)?;
             Grant::Client { certificate }
         };
-        let attestation = roll.as_ref().map(|roll| Base64Encoded(RevocationAttestation::new(&own, roll)));
+        let attestation = roll.as_ref().map(|roll| Base64Encoded(RevocationAttestation::new(&presented, roll)));
         let (ca, keyring, roll) = (ca.certificate, self.keyring.export()?, roll.map(Base64Encoded));
         Ok(EnrollResponse {
             ca,

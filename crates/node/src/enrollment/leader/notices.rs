@@ -28,7 +28,9 @@ impl RollAcknowledgements {
     /// The live members that have yet to acknowledge this version of the roll.
     pub fn waiting_for(&self, members: &GossipMembers, version: u64) -> Vec<GossipMember> {
         let acknowledged = self.acknowledged.locked();
-        let is_waiting = |member: &&GossipMember| acknowledged.get(&member.id).is_none_or(|own| *own < version);
+        let is_waiting = |member: &&GossipMember| {
+            acknowledged.get(&member.id).is_none_or(|acknowledged_version| *acknowledged_version < version)
+        };
         members.iter().filter(|member| member.life == MemberStatus::Alive).filter(is_waiting).cloned().collect()
     }
 }

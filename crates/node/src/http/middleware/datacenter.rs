@@ -146,7 +146,7 @@ fn field(json: &[u8], name: &str) -> Option<Value> {
     let may_have = json.windows(name.len()).any(|text| text.eq_ignore_ascii_case(name.as_bytes()));
     let is_object = json.trim_ascii_start().starts_with(b"{");
     let Value::Object(fields) = (is_object && may_have).then(|| decode::document(json).ok())?? else { return None };
-    fields.into_iter().rfind(|(own, _)| same_name(own, name)).map(|(_, value)| value)
+    fields.into_iter().rfind(|(key, _)| same_name(key, name)).map(|(_, value)| value)
 }
 
 /// Makes a request name this datacenter.

@@ -122,7 +122,7 @@ impl CatalogJsonShape {
 /// Rewrites JSON that arrives in pieces. All bytes but those of a translated row stay as they are.
 struct WanAddressTranslator {
     shape: CatalogJsonShape,
-    own: String,
+    local_datacenter: String,
     /// The open arrays and objects.
     depth: usize,
     is_in_string: bool,
@@ -136,11 +136,11 @@ struct WanAddressTranslator {
 }
 
 impl WanAddressTranslator {
-    fn new(shape: CatalogJsonShape, own: &str) -> WanAddressTranslator {
-        let (own, name) = (own.into(), Vec::new());
+    fn new(shape: CatalogJsonShape, local_datacenter: &str) -> WanAddressTranslator {
+        let (local_datacenter, name) = (local_datacenter.into(), Vec::new());
         WanAddressTranslator {
             shape,
-            own,
+            local_datacenter,
             depth: 0,
             is_in_string: false,
             is_escaped: false,
@@ -202,7 +202,7 @@ impl WanAddressTranslator {
         let is_node =
             if matches!(self.shape, CatalogJsonShape::Entries(_)) { self.name == b"Node" } else { depth == 1 };
         if is_node {
-            self.is_foreign = value["Datacenter"].as_str().is_some_and(|name| name != self.own);
+            self.is_foreign = value["Datacenter"].as_str().is_some_and(|name| name != self.local_datacenter);
         }
         if !self.is_foreign {
             return Ok(row);

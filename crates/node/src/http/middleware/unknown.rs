@@ -55,8 +55,9 @@ fn is_tolerated(route: &HttpRoute, name: &str) -> bool {
 }
 
 fn refusal(route: &HttpRoute, name: &str) -> HttpError {
-    let own = Vec::from_iter(route.parameters.iter().copied().flatten().map(|parameter| parameter.name));
-    let known = if own.is_empty() { "no parameters of its own".into() } else { format!("only {}", own.join(", ")) };
+    let declared = Vec::from_iter(route.parameters.iter().copied().flatten().map(|parameter| parameter.name));
+    let known =
+        if declared.is_empty() { "no parameters of its own".into() } else { format!("only {}", declared.join(", ")) };
     let (method, path) = (&route.method, route.documented_path());
     HttpError::bad_request(format!(
         "Invalid query parameter: {name:.100?} - {method} {path} takes {known}. Nothing was done: correct it, or leave it out"

@@ -107,7 +107,7 @@ impl HttpRoute {
 
     /// Whether the endpoint has this parameter.
     pub fn declares(&self, name: &str) -> bool {
-        self.parameters.iter().copied().flatten().any(|own| own.name == name)
+        self.parameters.iter().copied().flatten().any(|parameter| parameter.name == name)
     }
 
     /// The path as the documentation writes it: `/v1/kv/:key`.

@@ -133,7 +133,7 @@ async fn collect(mut body: Pin<&mut Body>, limit: &BodyLimit) -> Result<Bytes, H
 /// Whether a JSON object has a field, in any case, and not as null.
 pub fn has_field(body: &[u8], name: &str) -> bool {
     let fields: BTreeMap<String, Option<IgnoredAny>> = serde_json::from_slice(body).unwrap_or_default();
-    fields.iter().any(|(own, value)| same_name(own, name) && value.is_some())
+    fields.iter().any(|(key, value)| same_name(key, name) && value.is_some())
 }
 
 #[cfg(test)]

@@ -148,7 +148,7 @@ impl LazyJson {
         debug_assert!(lists.iter().all(|(name, _)| envelope.get(name).is_some()), "{envelope} lacks a field");
         let Value::Object(fields) = envelope else { return LazyJson::value(&envelope) };
         LazyJson::object(fields.into_iter().map(|(name, value)| {
-            let list = lists.iter().find(|(own, _)| *own == name);
+            let list = lists.iter().find(|(key, _)| *key == name);
             (name, list.map_or_else(|| LazyJson::value(&value), |(_, list)| list.clone()))
         }))
     }

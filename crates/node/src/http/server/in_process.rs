@@ -26,7 +26,7 @@ impl HttpServer {
     pub(crate) fn in_process(&self, world: &World) -> (World, Address) {
         // The address that a connection to the agent's own port would have, which `allow_write_http_from` may name.
         let address = match self.addrs.iter().chain(&self.secure).next() {
-            Some(own) if !own.ip().is_unspecified() => own.ip(),
+            Some(bound) if !bound.ip().is_unspecified() => bound.ip(),
             Some(SocketAddr::V6(_)) => Ipv6Addr::LOCALHOST.into(),
             _ => Ipv4Addr::LOCALHOST.into(),
         };

@@ -133,7 +133,7 @@ impl UiAssets {
 
     pub async fn file(&self, name: &str) -> Option<UiFile> {
         let content = match &self.dir {
-            None => Bytes::from_static(FILES.iter().find(|(own, _)| *own == name)?.1),
+            None => Bytes::from_static(FILES.iter().find(|(file_name, _)| *file_name == name)?.1),
             Some(dir) if is_plain(name) => self.read(dir.join(name)).await?,
             Some(_) => return None,
         };

@@ -24,8 +24,8 @@ fn written(dir: &Path, prefix: &str, found: &mut BTreeMap<String, Vec<u8>>) {
 
 /// Our own scripts, by name.
 fn scripts() -> impl Iterator<Item = (&'static str, &'static str)> {
-    let own = FILES.iter().filter(|(name, _)| name.ends_with(".js") && !name.starts_with("vendor/"));
-    own.map(|(name, content)| (*name, std::str::from_utf8(content).unwrap()))
+    let ours = FILES.iter().filter(|(name, _)| name.ends_with(".js") && !name.starts_with("vendor/"));
+    ours.map(|(name, content)| (*name, std::str::from_utf8(content).unwrap()))
 }
 
 #[test]

@@ -472,11 +472,9 @@ pub async fn delete_token(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let id = accessor(&named(&call, TOKEN, "token AccessorID")?)?;
     // So whoever deletes tokens keeps one that can create others. This server has just authorized it, so it knows it.
-    if call
-        .store
-        .unchecked()
-        .read_local(|state| state.acl().by_secret(call.caller.token()).is_some_and(|(own, _)| own == id))
-    {
+    if call.store.unchecked().read_local(|state| {
+        state.acl().by_secret(call.caller.token()).is_some_and(|(caller_accessor, _)| caller_accessor == id)
+    }) {
         return Err(HttpError::internal("A token cannot delete itself: use another token with the right acl:write"));
     }
     delete(&call, AclChange::DropToken(id), "token").await
@@ -764,13 +762,14 @@ fn grants(acl: &AclTables, asked: &api::Token) -> Result<AclGrants, String> {
         }
         Ok::<_, String>(ids)
     };
-    if let Some(wrong) = asked.service_identities.iter().find(|own| !is_identity_name(&own.service_name)) {
+    if let Some(wrong) = asked.service_identities.iter().find(|identity| !is_identity_name(&identity.service_name)) {
         let name = &wrong.service_name;
         return Err(format!(
             "A service identity needs a ServiceName of small letters, digits, - and _; found {name:?}"
         ));
     }
-    if let Some(wrong) = asked.node_identities.iter().find(|own| own.node_name.is_empty() || own.datacenter.is_empty())
+    if let Some(wrong) =
+        asked.node_identities.iter().find(|identity| identity.node_name.is_empty() || identity.datacenter.is_empty())
     {
         return Err(format!("A node identity needs a NodeName and a Datacenter; found {:?}", wrong.node_name));
     }
@@ -780,12 +779,15 @@ fn grants(acl: &AclTables, asked: &api::Token) -> Result<AclGrants, String> {
         services: asked
             .service_identities
             .iter()
-            .map(|own| ServiceIdentity { name: own.service_name.clone(), datacenters: own.datacenters.clone() })
+            .map(|identity| ServiceIdentity {
+                name: identity.service_name.clone(),
+                datacenters: identity.datacenters.clone(),
+            })
             .collect(),
         nodes: asked
             .node_identities
             .iter()
-            .map(|own| NodeIdentity { name: own.node_name.clone(), datacenter: own.datacenter.clone() })
+            .map(|identity| NodeIdentity { name: identity.node_name.clone(), datacenter: identity.datacenter.clone() })
             .collect(),
     })
 }

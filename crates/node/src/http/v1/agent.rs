@@ -26,7 +26,7 @@ pub static ROUTES: &[HttpRoute] = &[
         body: RequestBodyKind::Nothing,
         needs: &[Permission::Agent(AccessLevel::Read)],
         by: ServedBy::Node,
-        handler: Handler::Node(|call, _| boxed(own(call))),
+        handler: Handler::Node(|call, _| boxed(get_self(call))),
     },
     HttpRoute {
         method: Method::PUT,
@@ -61,7 +61,7 @@ pub static ROUTES: &[HttpRoute] = &[
 ];
 
 /// `GET /v1/agent/self`
-pub async fn own(call: HttpCall) -> HandlerResult {
+pub async fn get_self(call: HttpCall) -> HandlerResult {
     let style = call.style();
     let identity = &call.context.identity;
     let body = AgentSelf {
@@ -77,7 +77,7 @@ pub async fn own(call: HttpCall) -> HandlerResult {
         },
         debug_config: debug_config(&call.context),
         coord: call.context.node.gossip.as_ref().and_then(Gossip::coordinate).as_ref().map(Coord::from),
-        member: members::own(&call.context).await?,
+        member: members::local_member(&call.context).await?,
         stats: stats(&call.context),
         meta: BTreeMap::from([("consul-network-segment", ""), ("consul-version", CONSUL_VERSION)]),
     };
@@ -120,7 +120,7 @@ fn stats(context: &HttpContext) -> AgentStats {
         ]),
     };
     let agent = context.node.agent.read_local(|local| {
-        let of_kind = |kind: &str| local.checks().filter(|own| own.check.kind == kind).count();
+        let of_kind = |kind: &str| local.checks().filter(|entry| entry.check.kind == kind).count();
         [
             ("check_monitors", of_kind("script")),
             ("check_ttls", of_kind("ttl")),

@@ -132,12 +132,13 @@ fn to_api(world: &World, authority: &CertificateAuthority) -> Roots {
 }
 
 fn root_to_api(RootRow { root, create_index }: &RootRow) -> Root {
-    let (own, mut body) = (root.clone(), Root::default());
-    (body.id, body.name, body.serial_number, body.signing_key_id) = (own.id, own.name, own.serial, own.signing_key_id);
-    (body.not_before, body.not_after) = (date(own.not_before), date(own.not_after));
-    body.private_key_bits = Description::of(&own.certificate).map_or(0, |description| description.key_bits);
-    (body.external_trust_domain, body.private_key_type) = (own.trust_domain.to_string(), "ec".into());
-    (body.root_cert, body.create_index, body.modify_index) = (own.certificate, *create_index, *create_index);
+    let (copy, mut body) = (root.clone(), Root::default());
+    (body.id, body.name, body.serial_number, body.signing_key_id) =
+        (copy.id, copy.name, copy.serial, copy.signing_key_id);
+    (body.not_before, body.not_after) = (date(copy.not_before), date(copy.not_after));
+    body.private_key_bits = Description::of(&copy.certificate).map_or(0, |description| description.key_bits);
+    (body.external_trust_domain, body.private_key_type) = (copy.trust_domain.to_string(), "ec".into());
+    (body.root_cert, body.create_index, body.modify_index) = (copy.certificate, *create_index, *create_index);
     body
 }
 

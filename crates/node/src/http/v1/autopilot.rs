@@ -212,6 +212,6 @@ pub(super) fn tolerance(conditions: &[ServerHealthEntry]) -> usize {
     healthy.saturating_sub(voters.len() / 2 + 1)
 }
 
-fn version_to_api(own: String) -> String {
-    if own == "unknown" { own } else { compatible_version(&own) }
+fn version_to_api(version: String) -> String {
+    if version == "unknown" { version } else { compatible_version(&version) }
 }

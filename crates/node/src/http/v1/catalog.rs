@@ -354,7 +354,7 @@ impl InstanceFilter {
 
     /// Whether an instance is selected.
     pub fn has(&self, catalog: &Catalog, row: &ServiceRow) -> bool {
-        let tagged = |tag: &String| row.service.tags.iter().any(|own| own.to_lowercase() == *tag);
+        let tagged = |tag: &String| row.service.tags.iter().any(|service_tag| service_tag.to_lowercase() == *tag);
         self.tags.iter().all(tagged) && self.has_node(catalog, &row.node_name)
     }
 

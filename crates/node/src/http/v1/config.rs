@@ -102,11 +102,13 @@ async fn get(call: ServerCall) -> HandlerResult {
         }
         let scope = WatchScope::Prefix(WatchSubject::Config, config::key(&kind, ""));
         let all = move |state: &State, authorizer: &Authorizer| {
-            let seen = state.config().of_kind(&kind).filter(|own| authorizer.config_entry(&kind, &own.entry.name));
-            let wanted = seen.filter(|own| selected.wants_all() || selected.wants(&own.entry.shown(own.indexes)));
-            let names = Vec::from_iter(wanted.map(|own| own.entry.name.clone()));
+            let seen =
+                state.config().of_kind(&kind).filter(|parsed| authorizer.config_entry(&kind, &parsed.entry.name));
+            let wanted =
+                seen.filter(|parsed| selected.wants_all() || selected.wants(&parsed.entry.shown(parsed.indexes)));
+            let names = Vec::from_iter(wanted.map(|parsed| parsed.entry.name.clone()));
             let (table, kind, bytes) = (state.config().clone(), kind.clone(), names.iter().map(String::len).sum());
-            let to_body = move |name: &String| table.get(&kind, name).map(|own| own.entry.shown(own.indexes));
+            let to_body = move |name: &String| table.get(&kind, name).map(|parsed| parsed.entry.shown(parsed.indexes));
             LazyJson::filter_list(names, to_body).holding(bytes)
         };
         return call.respond_with_subject(scope, BodyReuse::Watchers, all).await;
@@ -116,7 +118,7 @@ async fn get(call: ServerCall) -> HandlerResult {
             AclResource::Mesh => {}
             resource => authorizer.demand(resource, &name, AccessLevel::Read)?,
         }
-        Ok(state.config().get(&kind, &name).map(|own| own.entry.shown(own.indexes)))
+        Ok(state.config().get(&kind, &name).map(|parsed| parsed.entry.shown(parsed.indexes)))
     };
     let missing = || HttpError::new(StatusCode::NOT_FOUND, phrase::no_config_entry(&kind, &name));
     call.respond_checked(&[WatchScope::Key(WatchSubject::Config, config::key(&kind, &name))], one, missing).await

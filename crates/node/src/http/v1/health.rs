@@ -109,8 +109,11 @@ pub async fn checks(call: ServerCall) -> HandlerResult {
     let checks = move |state: &State, authorizer: &Authorizer, part: RowSelection<'_>| {
         let (catalog, mut visible) = (state.catalog(), RowAuthorizer::new(authorizer));
         let rows = part.instances(catalog, &name).filter(|row| wanted.has(catalog, row) && visible.instance(row));
-        let own = rows.flat_map(|row| catalog.own_checks(&row.node_name, &row.service.id));
-        LazyJson::rows(near.sorted(catalog, own.filter(|row| filter.wants(row)), |row| &row.node_name), to_api::check)
+        let service_checks = rows.flat_map(|row| catalog.own_checks(&row.node_name, &row.service.id));
+        LazyJson::rows(
+            near.sorted(catalog, service_checks.filter(|row| filter.wants(row)), |row| &row.node_name),
+            to_api::check,
+        )
     };
     call.respond_with_rows(table, checks).await
 }

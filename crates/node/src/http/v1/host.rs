@@ -65,7 +65,7 @@ fn to_api(machine: Machine, path: String, since_1970: Duration) -> Host {
             swap_total: memory("SwapTotal"),
             swap_free: memory("SwapFree"),
         },
-        cpu: machine.processors.iter().enumerate().map(|(cpu, own)| processor(cpu, own)).collect(),
+        cpu: machine.processors.iter().enumerate().map(|(cpu, fields)| processor(cpu, fields)).collect(),
         host: System {
             uptime: machine.uptime.as_secs(),
             boot_time: since_1970.saturating_sub(machine.uptime).as_secs(),
@@ -94,8 +94,8 @@ fn to_api(machine: Machine, path: String, since_1970: Duration) -> Host {
     }
 }
 
-fn processor(cpu: usize, own: &BTreeMap<String, String>) -> Cpu {
-    let text = |name: &str| own.get(name).cloned().unwrap_or_default();
+fn processor(cpu: usize, fields: &BTreeMap<String, String>) -> Cpu {
+    let text = |name: &str| fields.get(name).cloned().unwrap_or_default();
     Cpu {
         cpu,
         vendor_id: text("vendor_id"),

@@ -214,9 +214,9 @@ fn sorted<'a>(intentions: impl Iterator<Item = &'a Intention>) -> Vec<&'a Intent
 /// The handle of an intention is its destination, and its position in the entry of that.
 fn document<'a>(state: &'a State, intentions: impl Iterator<Item = &'a Intention>) -> LazyJson {
     let table = state.config().clone();
-    let handle = |own: &Intention| {
-        let entry = state.config().get(SERVICE_INTENTIONS, &own.destination_name)?;
-        Some((own.destination_name.clone(), entry.intentions.element_offset(own)?))
+    let handle = |intention: &Intention| {
+        let entry = state.config().get(SERVICE_INTENTIONS, &intention.destination_name)?;
+        Some((intention.destination_name.clone(), entry.intentions.element_offset(intention)?))
     };
     let handles = Vec::from_iter(sorted(intentions).into_iter().filter_map(handle));
     let names = handles.iter().map(|(name, _)| name.len()).sum();
@@ -231,7 +231,10 @@ async fn list(call: ServerCall) -> HandlerResult {
     call.require_mesh()?;
     let filter = call.filter::<Intention>().await?;
     let all = move |state: &State, authorizer: &Authorizer| {
-        document(state, state.config().intentions().filter(|own| filter.wants(own) && authorizer.intention(own)))
+        document(
+            state,
+            state.config().intentions().filter(|intention| filter.wants(intention) && authorizer.intention(intention)),
+        )
     };
     call.respond_with_subject(scope(), BodyReuse::Watchers, all).await
 }
@@ -305,7 +308,7 @@ async fn find(call: &ServerCall, options: &ReadOptions) -> Result<(Intention, Op
         let intention = match &names {
             Some((source, destination)) => config
                 .get(SERVICE_INTENTIONS, destination)
-                .and_then(|entry| entry.intentions.iter().find(|own| own.source_name == *source)),
+                .and_then(|entry| entry.intentions.iter().find(|candidate| candidate.source_name == *source)),
             None => config.intention_by_id(&id),
         };
         let intention = intention.ok_or_else(missing)?;

@@ -73,14 +73,14 @@ pub async fn list(call: ServerCall) -> HandlerResult {
     check(&call)?;
     let held = gossip(&call)?.keys().await;
     let servers = ListKeysResponse::of(held.iter().filter(|(member, _)| member.server_port.is_some()).cloned())?;
-    let own = ListKeysResponse::of(held)?;
-    if own.0.iter().all(Vec::is_empty) {
+    let local = ListKeysResponse::of(held)?;
+    if local.0.iter().all(Vec::is_empty) {
         return Err(HttpError::internal(
             "There are no keys: the traffic between these agents is not encrypted (encrypt)",
         ));
     }
     let datacenter = &call.context.identity.datacenter;
-    let mut rings = vec![counted(datacenter, false, &own)];
+    let mut rings = vec![counted(datacenter, false, &local)];
     if !call.query.switch("local-only")? {
         let (servers, others) = of_others(&call).await?.unwrap_or((servers, Vec::new()));
         rings.insert(0, counted(datacenter, true, &servers));

@@ -241,8 +241,8 @@ async fn list(call: &ServerCall, name: KeyLookupName, shape: KeyListFormat) -> H
         let next = HeaderValue::try_from(percent_encode(end, ESCAPED).to_string());
         headers.insert(reply::NEXT, next.expect("percent-encoding is ASCII"));
     }
-    let own = page.clone();
-    let response = call.respond(headers, is_long, sharing, move || Ok(own.clone())).await?;
+    let page_copy = page.clone();
+    let response = call.respond(headers, is_long, sharing, move || Ok(page_copy.clone())).await?;
     // The chunks would tell only after the headers that a key is hidden.
     if response.body().size_hint().exact().is_none() && !call.caller.filtered().get() && page.selection.may_hide() {
         Box::pin(call.offload().run(move || page.authorize())).await?;

@@ -129,7 +129,7 @@ fn without_expired(chain: &str, now: WallTime) -> String {
     let mut certificates =
         pem::stored_certificates(chain).flatten().map(|certificate| pem::encode_certificate(&certificate));
     let leaf = certificates.next();
-    let has_expired = |text: &str| Description::of(text).is_ok_and(|own| own.not_after <= now.0 / 1000);
+    let has_expired = |text: &str| Description::of(text).is_ok_and(|description| description.not_after <= now.0 / 1000);
     leaf.into_iter().chain(certificates.filter(|text| !has_expired(text))).collect()
 }
 

@@ -12,7 +12,9 @@ use twox_hash::XxHash3_128;
 use super::local_permissions::{LocalAuthorizer, RegistrationOwner};
 use crate::acl::{AccessLevel, AclResource, Authorizer, PermissionDenied};
 use crate::agent::Agent;
-use crate::agent::local::{LocalState, NODE_MAINTENANCE, OwnCheck, OwnService, RegistrationError, SERVICE_MAINTENANCE};
+use crate::agent::local::{
+    LocalCheck, LocalService, LocalState, NODE_MAINTENANCE, RegistrationError, SERVICE_MAINTENANCE,
+};
 use crate::api::agent::{AgentCheck, AgentService, CheckUpdate, ServiceHealth};
 use crate::api::decode::Unknown;
 use crate::api::definition::CheckDefinition;
@@ -200,8 +202,8 @@ pub async fn services(call: HttpCall) -> HandlerResult {
         call.is_long(context.node.agent.read_local(|local| local.services().take(limits::INLINE_ROWS + 1).count()));
     let select = move || {
         let services = context.node.agent.read_local(|local| {
-            let seen = local.services().filter(|own| authorizer.service(&own.service.name));
-            seen.map(|own| service_of(&context, own)).collect()
+            let seen = local.services().filter(|entry| authorizer.service(&entry.service.name));
+            seen.map(|entry| service_of(&context, entry)).collect()
         });
         let services = filter.of(services).into_iter().map(|service| (service.id.clone(), service));
         LazyJson::built_map(&account, BTreeMap::from_iter(services))
@@ -217,19 +219,19 @@ pub async fn checks(call: HttpCall) -> HandlerResult {
     let is_long =
         call.is_long(context.node.agent.read_local(|local| local.checks().take(limits::INLINE_ROWS + 1).count()));
     let select = move || {
-        let seen = |own: &&OwnCheck| match &own.check.service_name {
+        let seen = |entry: &&LocalCheck| match &entry.check.service_name {
             node if node.is_empty() => authorizer.node(&context.identity.name),
             service => authorizer.service(service),
         };
-        let to_body = |own: &OwnCheck| {
-            let check = to_api::check_on(&context.identity.name, &own.check);
-            AgentCheck { check, changes: counted.then(|| LocalState::status_changes(own, now)) }
+        let to_body = |entry: &LocalCheck| {
+            let check = to_api::check_on(&context.identity.name, &entry.check);
+            AgentCheck { check, changes: counted.then(|| LocalState::status_changes(entry, now)) }
         };
         // A pattern can take long, and all checks of the agent would wait for its lock.
         let all: Vec<AgentCheck> =
             context.node.agent.read_local(|local| local.checks().filter(seen).map(to_body).collect());
-        let wanted = all.into_iter().filter(|own| filter.wants(&own.check));
-        LazyJson::built_map(&account, BTreeMap::from_iter(wanted.map(|own| (own.check.check_id.clone(), own))))
+        let wanted = all.into_iter().filter(|entry| filter.wants(&entry.check));
+        LazyJson::built_map(&account, BTreeMap::from_iter(wanted.map(|entry| (entry.check.check_id.clone(), entry))))
     };
     call.respond(HeaderMap::new(), is_long, None, select).await
 }
@@ -241,7 +243,7 @@ pub async fn service(call: HttpCall) -> HandlerResult {
     let wait = query.read_options()?.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME);
     let until = call.context.world.clock.now() + wait;
     loop {
-        let (value, seen) = read_service(&call, &id, |_, own| service_of(&call.context, own)).await?;
+        let (value, seen) = read_service(&call, &id, |_, entry| service_of(&call.context, entry)).await?;
         let mut service =
             value.ok_or_else(|| HttpError::new(StatusCode::NOT_FOUND, format!("unknown service ID: {id}")))?;
         let text = json::to_vec(&service, json::Style::Compact);
@@ -361,7 +363,7 @@ pub async fn update(call: HttpCall, body: Body) -> HandlerResult {
 /// `GET /v1/agent/health/service/id/:id`
 pub async fn health_by_id(call: HttpCall) -> HandlerResult {
     let id = named_or(&call, "/v1/agent/health/service/id/", || HttpError::internal("Missing service ID"))?;
-    match read_service(&call, &id, |local, own| health(&call, local, own)).await?.0 {
+    match read_service(&call, &id, |local, entry| health(&call, local, entry)).await?.0 {
         Some(health) => healthy(&call, health.aggregated_status, &health),
         None => {
             let none = ServiceHealth { aggregated_status: "critical", checks: None, service: None };
@@ -377,7 +379,7 @@ pub async fn health_by_name(call: HttpCall) -> HandlerResult {
         call.demand(&|authorizer| authorizer.demand(AclResource::Service, &name, AccessLevel::Read)).await?;
     let all: Vec<ServiceHealth> = call.context.node.agent.read_local(|local| {
         let of_it = local.services_named(&name);
-        of_it.filter(|own| authorizer.service(&own.service.name)).map(|own| health(&call, local, own)).collect()
+        of_it.filter(|entry| authorizer.service(&entry.service.name)).map(|entry| health(&call, local, entry)).collect()
     });
     match all.iter().map(|health| health.aggregated_status).max_by_key(|status| rank(status)) {
         Some(worst) => healthy(&call, worst, &all),
@@ -397,8 +399,8 @@ fn rank(status: &str) -> Option<usize> {
     AGGREGATED.iter().position(|(word, _)| *word == status)
 }
 
-fn health(call: &HttpCall, local: &LocalState, own: &OwnService) -> ServiceHealth {
-    let (id, node) = (&own.service.id, &call.context.identity.name);
+fn health(call: &HttpCall, local: &LocalState, entry: &LocalService) -> ServiceHealth {
+    let (id, node) = (&entry.service.id, &call.context.identity.name);
     let maintained = |id: &str| id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE);
     let status = match local.checks_of(id).map(|check| check.status).max() {
         _ if local.checks_of(id).any(|check| maintained(&check.id)) => "maintenance",
@@ -408,7 +410,7 @@ fn health(call: &HttpCall, local: &LocalState, own: &OwnService) -> ServiceHealt
     ServiceHealth {
         aggregated_status: status,
         checks: Some(checks.map(|check| to_api::check_on(node, check)).collect()),
-        service: Some(service_of(&call.context, own)),
+        service: Some(service_of(&call.context, entry)),
     }
 }
 
@@ -441,9 +443,9 @@ fn health_response(call: &HttpCall, status: StatusCode, reason: String, body: &i
 }
 
 /// A service of this node as the API shows it.
-fn service_of(context: &HttpContext, own: &OwnService) -> AgentService {
+fn service_of(context: &HttpContext, entry: &LocalService) -> AgentService {
     let api::Service { kind, id, service, tags, address, tagged_addresses, meta, port, weights, socket_path, .. } =
-        to_api::instance(&own.service);
+        to_api::instance(&entry.service);
     AgentService {
         kind,
         id,
@@ -455,10 +457,10 @@ fn service_of(context: &HttpContext, own: &OwnService) -> AgentService {
         socket_path,
         tagged_addresses,
         weights,
-        enable_tag_override: own.service.enable_tag_override,
-        proxy: own.definition.proxy.clone(),
-        connect: own.definition.connect.shown(),
-        locality: own.definition.locality.clone(),
+        enable_tag_override: entry.service.enable_tag_override,
+        proxy: entry.definition.proxy.clone(),
+        connect: entry.definition.connect.shown(),
+        locality: entry.definition.locality.clone(),
         datacenter: context.identity.datacenter.clone(),
         content_hash: None,
     }
@@ -506,11 +508,11 @@ impl AuthorizedAgent {
 async fn read_service<T>(
     call: &HttpCall,
     id: &str,
-    show: impl Fn(&LocalState, &OwnService) -> T,
+    show: impl Fn(&LocalState, &LocalService) -> T,
 ) -> Result<(Option<T>, u64), HttpError> {
     let (name, service, changes) = call.context.node.agent.read_local(|local| {
-        let own = local.service(id);
-        (own.map(|own| own.service.name.clone()), own.map(|own| show(local, own)), local.changes())
+        let entry = local.service(id);
+        (entry.map(|entry| entry.service.name.clone()), entry.map(|entry| show(local, entry)), local.changes())
     });
     call.demand(&|authorizer| {
         name.iter().try_for_each(|name| authorizer.demand(AclResource::Service, name, AccessLevel::Read))

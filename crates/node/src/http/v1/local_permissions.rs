@@ -33,8 +33,8 @@ impl LocalAuthorizer<'_> {
     pub fn item(&self, owner: &RegistrationOwner, wanted: AccessLevel) -> Result<(), PermissionDenied> {
         let service = match owner {
             RegistrationOwner::Node => Some(""),
-            RegistrationOwner::Service(id) => self.local.service(id).map(|own| &*own.service.name),
-            RegistrationOwner::Check(id) => self.local.check(id).map(|own| &*own.check.service_name),
+            RegistrationOwner::Service(id) => self.local.service(id).map(|entry| &*entry.service.name),
+            RegistrationOwner::Check(id) => self.local.check(id).map(|entry| &*entry.check.service_name),
         };
         service.map_or(Ok(()), |name| self.owner(Some(name).filter(|name| !name.is_empty()), wanted))
     }
@@ -71,8 +71,10 @@ impl LocalAuthorizer<'_> {
             }
             (_, "") => self.owner(None, Read),
             // The same request registers that service.
-            (_, id) if beside.is_some_and(|own| own.connect.is_sidecar() && own.id == format!("{id}{SUFFIX}")) => {
-                self.owner(self.name_of(id, None).or(beside.map(|own| &*own.proxy.destination_service_name)), Read)
+            (_, id)
+                if beside.is_some_and(|entry| entry.connect.is_sidecar() && entry.id == format!("{id}{SUFFIX}")) =>
+            {
+                self.owner(self.name_of(id, None).or(beside.map(|entry| &*entry.proxy.destination_service_name)), Read)
             }
             // The service can be registered later, and then its id is its name by default.
             (_, id) => self.owner(self.name_of(id, beside).or(Some(id)), Read),
@@ -90,7 +92,7 @@ impl LocalAuthorizer<'_> {
     /// The name of the service with this id on this node.
     fn name_of<'a>(&'a self, id: &str, beside: Option<&'a ServiceDefinition>) -> Option<&'a str> {
         let beside = beside.filter(|service| service.own_id().eq_ignore_ascii_case(id));
-        let service = beside.or_else(|| self.local.service(id).map(|own| &own.definition));
+        let service = beside.or_else(|| self.local.service(id).map(|entry| &entry.definition));
         let servers = (self.node.server && id.eq_ignore_ascii_case(SERVERS)).then_some(SERVERS);
         service.map(|service| service.name.as_str()).or(servers)
     }

@@ -104,13 +104,13 @@ pub fn node_name(member: &gossip::GossipMember) -> &str {
 }
 
 /// This node as a member.
-pub async fn own(context: &HttpContext) -> Result<Member, HttpError> {
+pub async fn local_member(context: &HttpContext) -> Result<Member, HttpError> {
     let members = match &context.node.gossip {
         Some(gossip) => (*gossip.members()).clone(),
         None => vec![without_gossip(context)?.member()],
     };
-    let own = members.iter().find(|member| member.id == context.identity.id);
-    Ok(own.map(|member| to_api(context, member)).expect("a node is a member"))
+    let local = members.iter().find(|member| member.id == context.identity.id);
+    Ok(local.map(|member| to_api(context, member)).expect("a node is a member"))
 }
 
 /// What knows the members if this node does not gossip. Only a server can do without.

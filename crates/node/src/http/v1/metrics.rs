@@ -204,8 +204,8 @@ fn of_agent(context: &HttpContext) -> Vec<MetricFamily> {
     let (services, checks, flapping) = context.node.agent.read_local(|local| {
         let mut checks =
             BTreeMap::from([(CheckStatus::Passing, 0), (CheckStatus::Warning, 0), (CheckStatus::Critical, 0)]);
-        local.checks().for_each(|own| *checks.entry(own.check.status).or_default() += 1);
-        (local.services().count(), checks, local.checks().filter(|own| LocalState::flaps(own, now)).count())
+        local.checks().for_each(|entry| *checks.entry(entry.check.status).or_default() += 1);
+        (local.services().count(), checks, local.checks().filter(|entry| LocalState::flaps(entry, now)).count())
     });
     let by_status = |(status, count)| (Labels::from([("status", to_api::status(status).to_string())]), Gauge(count));
     vec![

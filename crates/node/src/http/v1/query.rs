@@ -116,8 +116,8 @@ const QUERY: &str = "/v1/query/";
 pub async fn all(call: ServerCall) -> HandlerResult {
     let all = |state: &State, authorizer: &Authorizer| {
         let rows = state.queries().iter().filter(|(_, row)| authorizer.query(&row.query.name, row.query.template));
-        let own = authorizer.clone();
-        LazyJson::list(rows.map(|(id, row)| (id, row.clone())), move |(id, row)| to_api_for(&own, *id, row))
+        let authorizer_copy = authorizer.clone();
+        LazyJson::list(rows.map(|(id, row)| (id, row.clone())), move |(id, row)| to_api_for(&authorizer_copy, *id, row))
     };
     call.respond_with_subject(WatchScope::Prefix(WatchSubject::Query, "".into()), BodyReuse::Watchers, all).await
 }

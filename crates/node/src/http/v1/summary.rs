@@ -175,13 +175,14 @@ pub async fn nodes(call: ServerCall) -> HandlerResult {
         part.with_status(only_failing, statuses, |row| {
             let name = &row.node.name;
             let services = catalog.services_on(name).filter(|row| authorizer.service(&row.service.name));
-            let own = condition_of(catalog, name, "");
-            let instances = health(services.map(|row| own.max(condition_of(catalog, name, &row.service.id))));
+            let node_condition = condition_of(catalog, name, "");
+            let instances =
+                health(services.map(|row| node_condition.max(condition_of(catalog, name, &row.service.id))));
             api::Node {
                 node: name.clone(),
                 address: row.node.address.clone(),
-                status: to_api::status(own.status()),
-                maintenance: own == HealthCondition::Maintenance,
+                status: to_api::status(node_condition.status()),
+                maintenance: node_condition == HealthCondition::Maintenance,
                 instances,
             }
         })
@@ -295,10 +296,11 @@ pub async fn sessions(call: ServerCall) -> HandlerResult {
     let part = SummaryPageQuery::of(&call)?;
     let listing = KeyListPermission::new(&call, "".into());
     let (response, headers) = wait(&call, &[WatchSubject::Session, WatchSubject::Lock].map(whole)).await?;
-    let (seen, own) = (response.value.clone().ok_or_else(no_state)?, part.clone());
+    let (seen, part_copy) = (response.value.clone().ok_or_else(no_state)?, part.clone());
     let select = move || {
         let (state, authorizer) = &*seen;
-        own.page(state.sessions().iter().map(|(id, _)| id).filter(|id| own.has_session(state, authorizer, *id)))
+        part_copy
+            .page(state.sessions().iter().map(|(id, _)| id).filter(|id| part_copy.has_session(state, authorizer, *id)))
     };
     let page = call.offload().run(select).await?;
     let leases = Box::pin(leases(&call, page.rows.iter().copied().collect())).await;

@@ -278,8 +278,8 @@ fn tree(operation: &TxnOperation) -> Option<Vec<KeyRange>> {
 }
 
 fn keys_from<'a>(table: &'a KvTable, first: &'a Key) -> impl Iterator<Item = (&'a Key, &'a Arc<KvRow>)> {
-    let own = table.get(first.as_bytes()).map(|row| (first, row));
-    own.into_iter().chain(table.prefix_after(b"", first.as_bytes()))
+    let exact = table.get(first.as_bytes()).map(|row| (first, row));
+    exact.into_iter().chain(table.prefix_after(b"", first.as_bytes()))
 }
 
 fn result(operation_result: &OperationResult) -> TxnResult {

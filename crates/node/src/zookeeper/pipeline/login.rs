@@ -39,7 +39,7 @@ impl RequestPipeline<'_> {
         let is_accepted = if name == ZooKeeperUser::RESERVED_NAME {
             self.use_token(Secret(password.into())).await?
         } else if self.service.users.load().get(name).is_some_and(is_privileged) {
-            self.log_in(name, |own| bool::from(sha1(own).ct_eq(&sha1(password))).then_some(())).await?.is_some()
+            self.log_in(name, |stored| bool::from(sha1(stored).ct_eq(&sha1(password))).then_some(())).await?.is_some()
         } else {
             true
         };
@@ -57,7 +57,9 @@ impl RequestPipeline<'_> {
             self.service.logins.report(self.session.client.caller.address(), cause);
             return Ok(None);
         };
-        let Some(proof) = self.log_in(response.user(), |own| response.verify(own)).await? else { return Ok(None) };
+        let Some(proof) = self.log_in(response.user(), |stored| response.verify(stored)).await? else {
+            return Ok(None);
+        };
         Ok(self.add_identity(ZooKeeperIdentity::SASL, response.user().into())?.then_some(proof))
     }
 

@@ -81,7 +81,7 @@ impl AclTables {
         self.links.candidates(&self.tokens, links.first().copied()).filter(move |(accessor, row)| {
             links.iter().all(|link| match link {
                 AclLink::AuthMethod(name) => self.is_login_of(*accessor, name),
-                _ => row.token.grants.links().any(|own| own == *link),
+                _ => row.token.grants.links().any(|linked| linked == *link),
             })
         })
     }
@@ -107,6 +107,6 @@ impl AclTables {
     }
 
     fn is_login_of(&self, accessor: Uuid, method: &str) -> bool {
-        self.auth_method_of(accessor).is_some_and(|own| own.eq_ignore_ascii_case(method))
+        self.auth_method_of(accessor).is_some_and(|name| name.eq_ignore_ascii_case(method))
     }
 }

@@ -157,8 +157,9 @@ impl State {
         }
         let logins = acl.logins_of(name);
         // A copied token is from a method of the primary datacenter, which may have the same name.
-        let own = logins.filter(|accessor| !is_copy || acl.token(*accessor).is_some_and(|row| row.token.local));
-        for accessor in Vec::from_iter(own) {
+        let local_logins =
+            logins.filter(|accessor| !is_copy || acl.token(*accessor).is_some_and(|row| row.token.local));
+        for accessor in Vec::from_iter(local_logins) {
             acl.drop_token(accessor);
             revoke(accessor, step);
         }

@@ -26,13 +26,13 @@ impl Catalog {
     /// Sorts elements by the distance between their node and another one. The node itself comes first. Nodes without a
     /// coordinate come last. Elements with the same distance keep their order.
     pub fn sort_by_distance<T>(&self, from: &str, all: &mut [T], node: impl Fn(&T) -> &str) {
-        let own = self.coordinate(from);
+        let origin = self.coordinate(from);
         all.sort_by_cached_key(|one| {
             let node = node(one);
             if node.eq_ignore_ascii_case(from) {
                 return 0;
             }
-            let seconds = own.zip(self.coordinate(node)).map(|(own, other)| own.round_trip(other));
+            let seconds = origin.zip(self.coordinate(node)).map(|(origin, other)| origin.round_trip(other));
             // Nanoseconds.
             seconds.map_or(u64::MAX, |seconds| 1 + (seconds * 1e9) as u64)
         });

@@ -253,7 +253,7 @@ pub struct Catalog {
 /// The removals do not count. Nor do the numbers of the instances, only the rows that they lead to.
 impl PartialEq for Catalog {
     fn eq(&self, other: &Self) -> bool {
-        let [own, other] = [self, other].map(|catalog| {
+        let [ours, other] = [self, other].map(|catalog| {
             let Catalog {
                 nodes, services, checks, coordinates, by_id, nodes_at, services_at, by_target, offered, ..
             } = catalog;
@@ -265,7 +265,7 @@ impl PartialEq for Catalog {
             let indexes = (by_id, nodes_at, services_at, by_target, offered, &catalog.failing, &catalog.by_meta);
             (nodes, services, checks, coordinates, indexes, instances)
         });
-        own == other
+        ours == other
     }
 }
 
@@ -354,7 +354,7 @@ impl Catalog {
     ) -> impl Iterator<Item = (&Key, &Arc<ServiceRow>)> + use<'_> {
         let name = node_key(name);
         let later = self.by_name.range((std::ops::Bound::Excluded((name.clone(), last)), std::ops::Bound::Unbounded));
-        later.take_while(move |((own, _), _)| *own == name).map(|((_, key), (_, row))| (key, row))
+        later.take_while(move |((service, _), _)| *service == name).map(|((_, key), (_, row))| (key, row))
     }
 
     pub fn instance_count(&self, name: &str) -> usize {
@@ -363,7 +363,7 @@ impl Catalog {
 
     fn count(&self, name: &Key) -> usize {
         let last = self.numbered.get_prev(&(name.clone(), usize::MAX));
-        last.filter(|((own, _), _)| own == name).map_or(0, |((_, number), _)| number + 1)
+        last.filter(|((service, _), _)| service == name).map_or(0, |((_, number), _)| number + 1)
     }
 
     /// The instances in a random order. The cost depends on how many the caller takes. `below` draws a number below
@@ -426,8 +426,8 @@ impl Catalog {
 
     /// The checks that decide whether an instance works: its own and those of its node.
     pub fn checks_of<'a>(&'a self, node: &'a str, service_id: &'a str) -> impl Iterator<Item = &'a Arc<CheckRow>> {
-        let own = Some(service_id).filter(|id| !id.is_empty());
-        [""].into_iter().chain(own).flat_map(move |target| self.own_checks(node, target))
+        let of_service = Some(service_id).filter(|id| !id.is_empty());
+        [""].into_iter().chain(of_service).flat_map(move |target| self.own_checks(node, target))
     }
 
     /// The checks of one instance, or those of the node itself if the id is empty.
@@ -626,7 +626,10 @@ impl Catalog {
             debug_assert!(self.node(&row.node_name).is_some(), "the instance {key:?} has no node");
             for name in row.service.listings() {
                 let listed = self.by_name.get(&(node_key(&name), key.clone()));
-                debug_assert!(listed.is_some_and(|(_, own)| own == row), "{name:?} does not list {key:?} as it is");
+                debug_assert!(
+                    listed.is_some_and(|(_, listed_row)| listed_row == row),
+                    "{name:?} does not list {key:?} as it is"
+                );
             }
         }
         for (key, row) in self.checks.prefix(b"", None) {

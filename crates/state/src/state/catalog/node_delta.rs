@@ -41,7 +41,7 @@ impl RecentRemovals {
 
     fn since(&self, node: Key, revision: u64) -> impl Iterator<Item = &Key> {
         let later = self.by_node.range((node.clone(), revision.saturating_add(1), Key::default())..);
-        later.take_while(move |(own, ..)| *own == node).map(|(.., id)| id)
+        later.take_while(move |(owner, ..)| *owner == node).map(|(.., id)| id)
     }
 }
 

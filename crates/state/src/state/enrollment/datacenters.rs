@@ -134,9 +134,10 @@ impl DatacenterTable {
     /// The rows that a report changes, the revoked ones first.
     fn changed_by(&self, Report { sender, directory }: &Report) -> Vec<DatacenterRow> {
         let first_server = self.get(&sender.name).map_or(sender.first_server, |row| row.datacenter.first_server);
-        let (mut own, mut rows) = (self.replaced(FederatedDatacenter { first_server, ..sender.clone() }), Vec::new());
+        let (mut of_sender, mut rows) =
+            (self.replaced(FederatedDatacenter { first_server, ..sender.clone() }), Vec::new());
         if let Some(Directory { others, tickets, .. }) = directory {
-            own.received = tickets.iter().take(MAX_TICKETS).cloned().collect();
+            of_sender.received = tickets.iter().take(MAX_TICKETS).cloned().collect();
             let is_listed = |name: &String| *name == sender.name || others.iter().any(|other| other.name == *name);
             rows.extend(self.admitted().filter(|row| !is_listed(&row.datacenter.name)).map(DatacenterRow::revoked));
             let is_new = |other: &&FederatedDatacenter| {
@@ -147,7 +148,7 @@ impl DatacenterTable {
             };
             rows.extend(others.iter().filter(is_new).map(|other| self.replaced(other.clone())));
         }
-        rows.push(own);
+        rows.push(of_sender);
         rows.retain(|row| self.get(&row.datacenter.name) != Some(row));
         rows
     }
@@ -285,7 +286,7 @@ impl State {
 
     /// As with hosts, only a rebuilt cluster adds those of the backup. Their tickets may have been used since.
     fn merge_datacenters(&mut self, at: &RestoreContext<'_>) {
-        tables(self).datacenters = at.own.enrollment.datacenters.clone();
+        tables(self).datacenters = at.current.enrollment.datacenters.clone();
         for row in at.backup.enrollment().datacenters().all().filter(|_| is_rebuilt(at)) {
             if self.enrollment.datacenters.get(row.datacenter.name.as_bytes()).is_none() {
                 self.set_datacenter(DatacenterRow { issued: Vec::new(), ..row.clone() });

@@ -307,12 +307,12 @@ impl State {
     /// cluster, which has the backup's CA with another admin, adds the backup's hosts. For any other cluster, a host that
     /// only the backup has is revoked or foreign.
     fn merge_hosts(&mut self, at: &RestoreContext<'_>) {
-        let own_ca = at.own.cluster_ca();
+        let own_ca = at.current.cluster_ca();
         if is_rebuilt(at) {
             tables(self).hosts = at.backup.enrollment.hosts.clone();
             let is_decided = |host: &&HostRow| {
-                let revocation = at.own.enrollment().roll().and_then(|row| row.roll.revocation(host.id));
-                revocation.is_some_and(|it| it.by_operator) || at.own.enrollment().host_key(host.id).is_some()
+                let revocation = at.current.enrollment().roll().and_then(|row| row.roll.revocation(host.id));
+                revocation.is_some_and(|it| it.by_operator) || at.current.enrollment().host_key(host.id).is_some()
             };
             // A host that has joined this cluster is added again below.
             for host in at.backup.enrolled_hosts().filter(is_decided) {
@@ -324,7 +324,7 @@ impl State {
                 self.acl.drop_token(host.accessor);
             }
         }
-        for host in at.own.enrolled_hosts() {
+        for host in at.current.enrolled_hosts() {
             if let Some(replaced) = tables(self).hosts.insert(node_key(&host.name), host.clone()) {
                 self.acl.drop_token(replaced.accessor);
             }
@@ -336,21 +336,21 @@ impl State {
     }
 
     fn carry_over_token(&mut self, accessor: Uuid, at: &RestoreContext<'_>) {
-        let Some(row) = at.own.acl.token(accessor).and_then(|row| row.restored(at)) else { return };
+        let Some(row) = at.current.acl.token(accessor).and_then(|row| row.restored(at)) else { return };
         if let Some((same_secret, _)) = self.acl.by_secret(&row.token.secret.0) {
             self.acl.drop_token(same_secret);
         }
         let owner = acl::AclExtensionOwner::Token(accessor);
         self.acl.load_token(Key::from(&accessor.as_bytes()[..]), row);
-        self.acl.extend(owner, at.own.acl.extension(owner).map(|it| AclExtension::clone(it)).unwrap_or_default());
+        self.acl.extend(owner, at.current.acl.extension(owner).map(|it| AclExtension::clone(it)).unwrap_or_default());
     }
 }
 
 /// Also if this cluster has no CA. A backup without one has only the hosts that another backup has brought.
 fn is_rebuilt(at: &RestoreContext<'_>) -> bool {
-    let cas = at.own.cluster_ca().zip(at.backup.cluster_ca());
-    let takes_any = at.own.cluster_ca().is_none() || !at.own.semantics().restore_needs_ca_for_hosts();
-    cas.map_or(takes_any, |(own, saved)| own.certificate == saved.certificate && own.admin != saved.admin)
+    let cas = at.current.cluster_ca().zip(at.backup.cluster_ca());
+    let takes_any = at.current.cluster_ca().is_none() || !at.current.semantics().restore_needs_ca_for_hosts();
+    cas.map_or(takes_any, |(current, saved)| current.certificate == saved.certificate && current.admin != saved.admin)
 }
 
 fn tables(state: &mut State) -> &mut EnrollmentTables {
@@ -390,7 +390,7 @@ pub(super) static CLUSTER_CA: TableDeclaration<CaRow> = TableDeclaration {
     kind: "ClusterCA",
     of: |state| &state.enrollment.ca,
     load: |state, key, row| drop(tables(state).ca.insert(key, row)),
-    lifecycle: saved(OnRestore::Keep(|state, at| tables(state).ca = at.own.enrollment.ca.clone())),
+    lifecycle: saved(OnRestore::Keep(|state, at| tables(state).ca = at.current.enrollment.ca.clone())),
 };
 
 pub(super) static JOIN_TOKENS: TableDeclaration<JoinTokenRow> = TableDeclaration {
@@ -400,7 +400,7 @@ pub(super) static JOIN_TOKENS: TableDeclaration<JoinTokenRow> = TableDeclaration
     load: |state, key, row| drop(tables(state).tokens.insert(key, row)),
     lifecycle: TableLifecycle::unsaved(
         |state| tables(state).tokens = Table::default(),
-        OnRestore::Keep(|state, at| tables(state).tokens = at.own.enrollment.tokens.clone()),
+        OnRestore::Keep(|state, at| tables(state).tokens = at.current.enrollment.tokens.clone()),
     ),
 };
 

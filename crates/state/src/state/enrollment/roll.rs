@@ -337,7 +337,7 @@ impl State {
         let Some(old) = self.enrollment().host_row(name).filter(|row| row.hash == *hash).cloned() else {
             return Ok(false);
         };
-        if self.enrollment().key_of(&old).is_some_and(|own| Some(own) != public) {
+        if self.enrollment().key_of(&old).is_some_and(|stored| Some(stored) != public) {
             return Ok(false);
         }
         let host = HostRow { id, ..old.clone() };
@@ -376,11 +376,13 @@ impl State {
 
     /// Comes after [`State::merge_hosts`]. Each host has the key row of the state that it comes from.
     fn merge_keys(&mut self, at: &RestoreContext<'_>) {
-        tables(self).keys = at.own.enrollment.keys.clone();
+        tables(self).keys = at.current.enrollment.keys.clone();
         for (name, host) in self.enrollment.hosts.clone().prefix(b"", None) {
-            if at.own.enrollment.hosts.get(name.as_bytes()).is_none() && self.enrollment().host_key(host.id).is_none() {
+            if at.current.enrollment.hosts.get(name.as_bytes()).is_none()
+                && self.enrollment().host_key(host.id).is_none()
+            {
                 let public = at.backup.enrollment().key_of(host);
-                if public.is_some() || at.own.enrollment().roll().is_some() {
+                if public.is_some() || at.current.enrollment().roll().is_some() {
                     self.insert_key(host, public, 0);
                 }
             }
@@ -389,13 +391,13 @@ impl State {
             state.enrollment.keys.prefix(b"", None).filter_map(|(_, row)| row.former_token).collect()
         };
         former_tokens(at.backup).into_iter().for_each(|accessor| _ = self.acl.drop_token(accessor));
-        former_tokens(at.own).into_iter().for_each(|accessor| self.carry_over_token(accessor, at));
+        former_tokens(at.current).into_iter().for_each(|accessor| self.carry_over_token(accessor, at));
     }
 
     /// The tokens of `admin.env` stay as they are. Those of another cluster come with its backup, and join the list.
     fn keep_roll(&mut self, at: &RestoreContext<'_>) {
-        tables(self).roll = at.own.enrollment.roll.clone();
-        let Some(own) = at.own.enrollment().roll() else { return };
+        tables(self).roll = at.current.enrollment.roll.clone();
+        let Some(current) = at.current.enrollment().roll() else { return };
         // A rebuilt cluster keeps out the hosts that the backup has revoked.
         let revoked =
             at.backup.enrollment().roll().filter(|_| is_rebuilt(at)).into_iter().flat_map(|row| &row.roll.revoked);
@@ -407,12 +409,12 @@ impl State {
             .into_iter()
             .chain(at.backup.enrollment().roll().into_iter().flat_map(|row| row.admins.clone()));
         let (known, foreign): (Vec<_>, Vec<_>) =
-            saved.partition(|it| admin_of(at.own) == admin_of(at.backup) || own.admins.contains(it));
-        for accessor in known.iter().chain(&own.admins) {
+            saved.partition(|it| admin_of(at.current) == admin_of(at.backup) || current.admins.contains(it));
+        for accessor in known.iter().chain(&current.admins) {
             self.acl.drop_token(*accessor);
             self.carry_over_token(*accessor, at);
         }
-        let newest = own.admins.last().copied();
+        let newest = current.admins.last().copied();
         self.edit_roll(|row, _| {
             row.admins.pop();
             foreign.into_iter().chain(newest).for_each(|accessor| row.add_admin(accessor));

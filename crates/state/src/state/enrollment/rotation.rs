@@ -331,21 +331,21 @@ impl State {
 
     /// A rebuilt cluster continues the overlap of the backup's CAs, because clients may still trust only a former one.
     fn keep_rotation(&mut self, at: &RestoreContext<'_>) {
-        tables(self).rotation = at.own.enrollment.rotation.clone();
-        let (mut own, mut saved) = (at.own.enrollment().rotation(), at.backup.enrollment().rotation());
-        if at.own.cluster_ca().is_none() || !is_rebuilt(at) {
+        tables(self).rotation = at.current.enrollment.rotation.clone();
+        let (mut current, mut saved) = (at.current.enrollment().rotation(), at.backup.enrollment().rotation());
+        if at.current.cluster_ca().is_none() || !is_rebuilt(at) {
             return;
         }
         // An older backup must not bring back a root of the mesh that this one has replaced.
-        if saved.has_rotated_mesh && at.own.semantics().rebuild_keeps_mesh_rotation() {
-            own.has_rotated_mesh = true;
-            tables(self).rotation.insert(Key::from(""), own.clone());
+        if saved.has_rotated_mesh && at.current.semantics().rebuild_keeps_mesh_rotation() {
+            current.has_rotated_mesh = true;
+            tables(self).rotation.insert(Key::from(""), current.clone());
         }
-        if !own.former.is_empty() || saved.former.is_empty() {
+        if !current.former.is_empty() || saved.former.is_empty() {
             return;
         }
         saved.distrust_stolen_cas();
-        tables(self).rotation.insert(Key::from(""), RotationRow { former: saved.former, ..own });
+        tables(self).rotation.insert(Key::from(""), RotationRow { former: saved.former, ..current });
         self.announce_change();
     }
 }
@@ -353,8 +353,8 @@ impl State {
 /// Whether the backup may have a root of the mesh that a rotation has replaced.
 pub(in crate::state) fn would_undo_mesh(at: &RestoreContext<'_>) -> bool {
     let trust_domain = |state: &State| state.authority.root().map(|row| row.root.trust_domain);
-    let has_rotated = at.own.enrollment.rotation.get(b"").is_some_and(|row| row.has_rotated_mesh);
-    has_rotated && trust_domain(at.own) == trust_domain(at.backup)
+    let has_rotated = at.current.enrollment.rotation.get(b"").is_some_and(|row| row.has_rotated_mesh);
+    has_rotated && trust_domain(at.current) == trust_domain(at.backup)
 }
 
 stored!(RotationRow, "rotation of secrets", version 11);

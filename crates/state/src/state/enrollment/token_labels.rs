@@ -64,6 +64,6 @@ pub(in crate::state) static JOIN_TOKEN_LABELS: TableDeclaration<LabelRow> = Tabl
     load: |state, key, row| drop(tables(state).token_labels.insert(key, row)),
     lifecycle: TableLifecycle::unsaved(
         |state| tables(state).token_labels = Table::default(),
-        OnRestore::Keep(|state, at| tables(state).token_labels = at.own.enrollment.token_labels.clone()),
+        OnRestore::Keep(|state, at| tables(state).token_labels = at.current.enrollment.token_labels.clone()),
     ),
 };

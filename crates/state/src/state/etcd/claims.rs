@@ -150,29 +150,29 @@ impl State {
         if !self.semantics().protects_etcd_holders() {
             return;
         }
-        let own = &at.own.etcd;
+        let current = &at.current.etcd;
         let backup = &at.backup.etcd;
         let knows_all_recipes = self.semantics().knows_all_lock_recipes();
         // A backup from before a cutover gives the lease back to its import, which can delete the keys at any time.
         let is_copied_again = |lease: EtcdLease| {
-            knows_all_recipes && at.backup.is_suspended_lease(lease) && !at.own.is_suspended_lease(lease)
+            knows_all_recipes && at.backup.is_suspended_lease(lease) && !at.current.is_suspended_lease(lease)
         };
         let is_intact = |id| {
             let leases =
-                own.lease(id).zip(backup.lease(id)).filter(|(lease, _)| !is_foreign && !is_copied_again(*lease));
-            leases.is_some_and(|(lease, saved)| lease.ttl == saved.ttl && !at.own.is_condemned_lease(lease))
-                && own.holds(id).eq(backup.holds(id))
+                current.lease(id).zip(backup.lease(id)).filter(|(lease, _)| !is_foreign && !is_copied_again(*lease));
+            leases.is_some_and(|(lease, saved)| lease.ttl == saved.ttl && !at.current.is_condemned_lease(lease))
+                && current.holds(id).eq(backup.holds(id))
         };
         for lease in backup.leases().filter(|lease| !is_intact(lease.id)) {
             self.etcd.leases.insert(Key::from(&lease.id.to_be_bytes()[..]), lease.granted_at(at.revision - 1));
             // With such a key, a former holder would lead again, and its fenced writes would succeed.
-            let has_left = |key: &&Key| is_foreign || own.create_revision(key) != backup.create_revision(key);
+            let has_left = |key: &&Key| is_foreign || current.create_revision(key) != backup.create_revision(key);
             for key in backup.queue_keys(lease.id).filter(has_left) {
                 let row = self.etcd.rows.remove(key.as_bytes());
                 self.etcd.attach(key, row.as_deref(), None);
             }
         }
-        for from in [at.own].into_iter().chain(is_foreign.then_some(at.backup)) {
+        for from in [at.current].into_iter().chain(is_foreign.then_some(at.backup)) {
             for lease in from.etcd.leases().filter(|lease| !is_intact(lease.id)) {
                 let until = at.now + lease.life().min(MAX_RECOVERY_DELAY);
                 let was_live = knows_all_recipes && !from.is_suspended_lease(lease);

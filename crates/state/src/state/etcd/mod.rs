@@ -401,10 +401,10 @@ impl EtcdKeySpace {
     /// Continues above the revisions of both key spaces. The keys of a backup keep theirs, because locks are ordered by
     /// them.
     pub(super) fn restore_head(&mut self, at: &RestoreContext<'_>) {
-        let (own, backup) = (&at.own.etcd, &at.backup.etcd);
-        if own.head.len() + own.endpoints.len() + backup.head.len() > 0 {
-            (self.head, self.history) = (own.head.clone(), own.history.clone());
-            self.skip_beyond(at.jump.beyond(own.revision(), backup.revision()).min(MAX_REVISION));
+        let (current, backup) = (&at.current.etcd, &at.backup.etcd);
+        if current.head.len() + current.endpoints.len() + backup.head.len() > 0 {
+            (self.head, self.history) = (current.head.clone(), current.history.clone());
+            self.skip_beyond(at.jump.beyond(current.revision(), backup.revision()).min(MAX_REVISION));
         }
     }
 

@@ -109,7 +109,8 @@ impl Model {
             EtcdChange::Grant { lease, .. } if self.leases.contains(lease) => return Err(EtcdRefusal::LeaseExists),
             EtcdChange::Grant { lease, .. } => self.leases.push(*lease),
             EtcdChange::Revoke(lease) => {
-                self.leases.remove(self.leases.iter().position(|own| own == lease).ok_or(EtcdRefusal::LeaseNotFound)?);
+                self.leases
+                    .remove(self.leases.iter().position(|granted| granted == lease).ok_or(EtcdRefusal::LeaseNotFound)?);
                 keys.retain(|_, row| row.lease != *lease);
             }
             EtcdChange::Compact(future) if *future > revision => return Err(EtcdRefusal::FutureRevision),

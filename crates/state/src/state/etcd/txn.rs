@@ -201,27 +201,27 @@ impl EtcdTxn {
         });
         let mut all = TxnWriteSet::default();
         for operation in in_etcds_order {
-            let mut own = TxnWriteSet::default();
+            let mut of_branch = TxnWriteSet::default();
             match operation {
                 EtcdOp::Range(_) => {}
-                EtcdOp::Put(put) => drop(own.puts.insert(&put.key, put.value.is_none() || put.lease.is_none())),
-                EtcdOp::Delete { range, .. } => own.deletions.push(range),
+                EtcdOp::Put(put) => drop(of_branch.puts.insert(&put.key, put.value.is_none() || put.lease.is_none())),
+                EtcdOp::Delete { range, .. } => of_branch.deletions.push(range),
                 // Only one of its branches is taken, so they cannot collide with each other.
                 EtcdOp::Txn(nested) => {
                     let TxnBlock { success, failure, .. } = &self.0[*nested as usize];
                     let failure = self.writes(failure)?;
-                    own = self.writes(success)?;
+                    of_branch = self.writes(success)?;
                     for (key, keeps_old) in failure.puts {
-                        *own.puts.entry(key).or_default() |= keeps_old;
+                        *of_branch.puts.entry(key).or_default() |= keeps_old;
                     }
-                    own.deletions.extend(failure.deletions);
+                    of_branch.deletions.extend(failure.deletions);
                 }
             }
-            if own.puts.iter().any(|(key, keeps_old)| all.collides_with(key, *keeps_old)) {
+            if of_branch.puts.iter().any(|(key, keeps_old)| all.collides_with(key, *keeps_old)) {
                 return Err(InvalidTxn::DuplicateKey);
             }
-            all.puts.extend(own.puts);
-            all.deletions.extend(own.deletions);
+            all.puts.extend(of_branch.puts);
+            all.deletions.extend(of_branch.deletions);
         }
         Ok(all)
     }

@@ -221,8 +221,9 @@ impl State {
         let (client, parts) = (step.stamp.clone().unwrap_or_default().client(), &self.folders.uploads.parts);
         let bytes = edits.iter().map(KeyEdit::size).sum::<usize>() as u64;
         let staged = || parts.prefix(b"", None).map(|(_, part)| part);
-        let own: u64 = staged().filter(|part| part.client == client).map(|part| part.bytes).sum();
-        if own + bytes > UPLOADS_PER_CLIENT || staged().map(|part| part.bytes).sum::<u64>() + bytes > MAX_UPLOADS {
+        let of_client: u64 = staged().filter(|part| part.client == client).map(|part| part.bytes).sum();
+        if of_client + bytes > UPLOADS_PER_CLIENT || staged().map(|part| part.bytes).sum::<u64>() + bytes > MAX_UPLOADS
+        {
             return Err(Refusal::TooManyUploads);
         }
         let (key, until) = ([&upload.as_bytes()[..], &part.to_be_bytes()].concat(), step.time + UPLOAD_TIMEOUT);
@@ -322,8 +323,8 @@ impl State {
         authors.truncate(DRAFTS_PER_CLIENT);
         self.discard(prefix, &new.name, step);
         let DraftTables { heads, counts, .. } = &self.folders.drafts;
-        let own = counts.get(&authors.first().cloned()).copied().unwrap_or(0);
-        if heads.len() >= MAX_DRAFTS || own >= DRAFTS_PER_CLIENT {
+        let of_client = counts.get(&authors.first().cloned()).copied().unwrap_or(0);
+        if heads.len() >= MAX_DRAFTS || of_client >= DRAFTS_PER_CLIENT {
             return Err(Refusal::TooManyDrafts);
         }
         let skipped = self.leave_out(&mut edits, State::skips_in_draft);

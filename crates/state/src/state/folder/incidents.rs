@@ -60,7 +60,7 @@ impl RolloutIncidentTable {
         let position = (row.revision, key.clone());
         self.by_age.remove(&position);
         match self.by_client.get_mut(&row.last.client) {
-            Some(own) if own.len() > 1 => drop(own.remove(&position)),
+            Some(positions) if positions.len() > 1 => drop(positions.remove(&position)),
             _ => drop(self.by_client.remove(&row.last.client)),
         }
         step.touch(WatchSubject::Report, split(key).0);
@@ -69,8 +69,9 @@ impl RolloutIncidentTable {
     /// At a limit, the oldest incident goes, because a refusal would hide the newest.
     fn insert(&mut self, key: Key, row: Incident, step: &mut CommandExecution<'_>) {
         self.remove(&key, step);
-        let own = self.by_client.get(&row.last.client).filter(|own| own.len() >= INCIDENTS_PER_CLIENT);
-        let full = own.or((self.rows.len() >= MAX_INCIDENTS).then_some(&self.by_age));
+        let positions =
+            self.by_client.get(&row.last.client).filter(|positions| positions.len() >= INCIDENTS_PER_CLIENT);
+        let full = positions.or((self.rows.len() >= MAX_INCIDENTS).then_some(&self.by_age));
         if let Some((_, oldest)) = full.and_then(|rows| rows.get_min()).cloned() {
             self.remove(&oldest, step);
         }

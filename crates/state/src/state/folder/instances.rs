@@ -37,8 +37,8 @@ impl State {
         let holder = |name: &str| self.folders.reports.rows.get(key(name).as_bytes()).map(|row| row.instance);
         // A report without an instance may be from this host.
         let is_free = holder(host).is_none_or(|holder| holder == 0 || holder == instance || Some(holder) == previous);
-        let own = alias(host, instance);
-        let aliases = [own.clone(), alias(host, previous.unwrap_or(instance))];
+        let stored_name = alias(host, instance);
+        let aliases = [stored_name.clone(), alias(host, previous.unwrap_or(instance))];
         // An alias stays, or its host would hide that the other one has dropped out.
         let has_alias = aliases.iter().any(|name| holder(name).is_some());
         let Some(report) = report else {
@@ -48,7 +48,7 @@ impl State {
             }
             return Ok(());
         };
-        let name = if !has_alias && (is_free || previous.is_none()) { host } else { own.as_str() };
+        let name = if !has_alias && (is_free || previous.is_none()) { host } else { stored_name.as_str() };
         for former in aliases.iter().filter(|former| *former != name) {
             if self.folders_mut().reports.remove(&key(former)).is_some() || self.has_incidents(prefix, former) {
                 self.forget_incidents(prefix, former, step);

@@ -145,8 +145,8 @@ impl State {
         }
         let protections = &self.rules().protections;
         if protections.rows.count(&[ERASURE]) > MAX_ERASURES {
-            let own = protections.under(ERASURE, &Key::from("")).filter(|it| self.check_own_key(it.key()).is_ok());
-            for oldest in BTreeSet::from_iter(own.cloned()).iter().rev().skip(MAX_ERASURES) {
+            let local = protections.under(ERASURE, &Key::from("")).filter(|it| self.check_own_key(it.key()).is_ok());
+            for oldest in BTreeSet::from_iter(local.cloned()).iter().rev().skip(MAX_ERASURES) {
                 self.tracking_mut().rules.protections.remove(oldest);
             }
         }

@@ -124,10 +124,11 @@ impl State {
         // A host with an older revision is not behind if none of these keys has changed since.
         let rows = self.reports(folder.as_bytes()).map(|(_, row)| row);
         let rows = rows.chain(self.incidents_since(folder, revision).map(|incident| &incident.last));
-        let mut older = Vec::from_iter(rows.map(|row| row.report.revision).filter(|own| *own < revision));
+        let mut older = Vec::from_iter(rows.map(|row| row.report.revision).filter(|reported| *reported < revision));
         older.sort_unstable();
         older.dedup();
-        let sufficient = older.get(older.partition_point(|own| !self.is_unchanged(shared, *own))).unwrap_or(&revision);
+        let sufficient =
+            older.get(older.partition_point(|reported| !self.is_unchanged(shared, *reported))).unwrap_or(&revision);
 
         let runs_draft = self.runs_draft(folder);
         let state = |_: &str, report: &RolloutReport| match &*report.draft {

@@ -40,9 +40,9 @@ impl RuleLog {
     }
 
     fn append(&mut self, prefix: &Key, change: RuleChange) {
-        let own = row_key(prefix.as_bytes(), b"");
-        let evicted = if self.rows.count(own.as_bytes()) >= CHANGES_PER_RULE {
-            self.rows.under(own).next().map(|(key, oldest)| (oldest.revision, key.clone()))
+        let start = row_key(prefix.as_bytes(), b"");
+        let evicted = if self.rows.count(start.as_bytes()) >= CHANGES_PER_RULE {
+            self.rows.under(start).next().map(|(key, oldest)| (oldest.revision, key.clone()))
         } else {
             self.by_revision.get_min().filter(|_| self.rows.len() >= MAX_RULE_CHANGES).cloned()
         };

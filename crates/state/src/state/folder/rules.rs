@@ -180,9 +180,9 @@ impl RuleRow {
         gaps: impl IntoIterator<Item = (Key, u64)>,
     ) -> RuleRow {
         let mut gaps = Vec::from_iter(gaps);
-        gaps.sort_by_key(|(_, own)| *own);
-        let since = gaps.iter().rev().nth(MAX_VERSION_GAPS).map_or(since, |(_, own)| since.max(*own));
-        gaps.retain(|(_, own)| *own > since);
+        gaps.sort_by_key(|(_, at_revision)| *at_revision);
+        let since = gaps.iter().rev().nth(MAX_VERSION_GAPS).map_or(since, |(_, at_revision)| since.max(*at_revision));
+        gaps.retain(|(_, at_revision)| *at_revision > since);
         RuleRow { rule: rule.clone(), since, gaps, extension: extension.clone(), knows_all_endings, adds_up }
     }
 
@@ -313,7 +313,7 @@ impl FolderRuleTable {
     pub fn versioned_since(&self, prefix: &[u8]) -> Option<u64> {
         let mut all = [self.row_of(prefix)?].into_iter().chain(self.rows.prefix(prefix, None));
         all.try_fold(0, |since, (ruled, row)| {
-            let gaps = row.gaps_of(prefix).map(|(_, own)| *own);
+            let gaps = row.gaps_of(prefix).map(|(_, at_revision)| *at_revision);
             (self.versions_of(ruled.as_bytes()) > 0).then(|| gaps.fold(row.since.max(since), u64::max))
         })
     }
@@ -387,8 +387,8 @@ impl State {
         for (heir, before) in heirs {
             let rules = &mut self.tracking_mut().rules;
             let begins_versions = before == 0 && rules.versions_of(heir.as_bytes()) > 0;
-            if let Some(own) = rules.at(&heir).filter(|_| begins_versions) {
-                rules.load(heir.clone(), RuleRow::new(own, step.revision, []));
+            if let Some(heir_rule) = rules.at(&heir).filter(|_| begins_versions) {
+                rules.load(heir.clone(), RuleRow::new(heir_rule, step.revision, []));
             }
             self.adapt_versions(&heir, before, &mut work, step)?;
         }

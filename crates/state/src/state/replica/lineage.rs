@@ -38,8 +38,9 @@ impl ReplicaTables {
 
     /// The same, or else the lineage of the longest prefix that contains this one.
     pub fn inherited_lineage(&self, dataset: &ReplicatedDataset) -> Option<&DatasetLineage> {
-        let own = dataset.key();
-        let around = self.lineages.prefix(b"", None).filter(|(key, _)| own.as_bytes().starts_with(key.as_bytes()));
+        let dataset_key = dataset.key();
+        let around =
+            self.lineages.prefix(b"", None).filter(|(key, _)| dataset_key.as_bytes().starts_with(key.as_bytes()));
         around.last().map(|(_, row)| &**row)
     }
 

@@ -195,8 +195,8 @@ impl ReplicaTables {
     fn of_key(&self, key: &Key, tree: bool) -> Option<&ReplicaRow> {
         let key = key.as_bytes();
         self.iter().find(|row| match &row.dataset {
-            ReplicatedDataset::Prefix(own) => {
-                key.starts_with(own.as_bytes()) || (tree && own.as_bytes().starts_with(key))
+            ReplicatedDataset::Prefix(prefix) => {
+                key.starts_with(prefix.as_bytes()) || (tree && prefix.as_bytes().starts_with(key))
             }
             ReplicatedDataset::Acl | ReplicatedDataset::Config => false,
         })

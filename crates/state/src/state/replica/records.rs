@@ -143,10 +143,9 @@ impl ReplicaUpdate {
                 FIELDS + policy.name.len() + policy.description.len() + policy.rules.len() + texts(&policy.datacenters)
             }
             ReplicaUpdate::Put(ReplicaRecord::Extension(_, extension)) => {
-                let sizes = extension
-                    .templates
-                    .iter()
-                    .map(|own| own.template.len() + own.name.len() + 12 + texts(&own.datacenters));
+                let sizes = extension.templates.iter().map(|templated| {
+                    templated.template.len() + templated.name.len() + 12 + texts(&templated.datacenters)
+                });
                 FIELDS + extension.auth_method.as_ref().map_or(0, String::len) + sizes.sum::<usize>()
             }
             ReplicaUpdate::Put(ReplicaRecord::Role(_, role)) => {
@@ -216,10 +215,10 @@ impl State {
     /// Puts the secret in place of the digest in an update of a token whose secret this state has.
     pub fn keep_secret(&self, update: &mut ReplicaUpdate) {
         if let ReplicaUpdate::Put(ReplicaRecord::Token { accessor, token, .. }) = update
-            && let Some(own) = self.acl.token(*accessor).filter(|_| token.is_hashed())
-            && hashed_secret(&own.token.secret.0) == token.secret
+            && let Some(stored) = self.acl.token(*accessor).filter(|_| token.is_hashed())
+            && hashed_secret(&stored.token.secret.0) == token.secret
         {
-            token.secret = own.token.secret.clone();
+            token.secret = stored.token.secret.clone();
         }
     }
 
@@ -283,14 +282,16 @@ impl State {
 
     /// The updates that give a dataset the content of a complete copy.
     pub fn updates_to(&self, dataset: &ReplicatedDataset, copy: Vec<ReplicaUpdate>) -> Vec<ReplicaUpdate> {
-        let mut own: BTreeMap<ReplicaRecordId, ReplicaRecord> =
+        let mut stored: BTreeMap<ReplicaRecordId, ReplicaRecord> =
             self.records(dataset).map(|record| (record.item(), record)).collect();
         let mut updates = copy;
         updates.retain(|update| match update {
-            ReplicaUpdate::Put(record) => own.remove(&record.item()).is_none_or(|own| !own.has_content_of(record)),
+            ReplicaUpdate::Put(record) => {
+                stored.remove(&record.item()).is_none_or(|stored| !stored.has_content_of(record))
+            }
             ReplicaUpdate::Delete(_) => false,
         });
-        updates.extend(own.into_keys().map(ReplicaUpdate::Delete));
+        updates.extend(stored.into_keys().map(ReplicaUpdate::Delete));
         updates
     }
 
@@ -305,7 +306,7 @@ impl State {
         let mut added = Vec::new();
         let mut removed = Vec::new();
         for update in updates {
-            let has = |key: &Key| matches!(dataset, ReplicatedDataset::Prefix(own) if key.as_bytes().starts_with(own.as_bytes()));
+            let has = |key: &Key| matches!(dataset, ReplicatedDataset::Prefix(prefix) if key.as_bytes().starts_with(prefix.as_bytes()));
             match update {
                 ReplicaUpdate::Put(ReplicaRecord::Key { key, value, flags }) if has(key) => {
                     self.kv.set(key, value, *flags, None, step)?;

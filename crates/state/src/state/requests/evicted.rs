@@ -46,7 +46,7 @@ pub(in crate::state) static EVICTED_IDS: TableDeclaration<Hashes> = TableDeclara
     load: |state, key, row| drop(state.requests.evicted.rows.insert(key, row)),
     lifecycle: TableLifecycle {
         backup: OnBackup::Omitted(|state| state.requests = Default::default()),
-        restore: OnRestore::Keep(|state, at| state.requests = at.own.requests.clone()),
+        restore: OnRestore::Keep(|state, at| state.requests = at.current.requests.clone()),
         rebuild: RebuiltBy::Nobody,
         import: OnConsulImport::Skipped,
         replication: OnReplication::Local,

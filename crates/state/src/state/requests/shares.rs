@@ -103,14 +103,15 @@ impl RequestIdUsage {
         self.by_owner.assert_entries(self.by_incarnation.values().map(|share| (share.owner, share.used)));
         let mut totals = std::collections::BTreeMap::<RequestIdOwner, RequestIdTotals>::new();
         for share in self.by_incarnation.values() {
-            let own = totals.entry(share.owner).or_default();
-            own.incarnations += 1;
-            own.responses += share.responses;
+            let total = totals.entry(share.owner).or_default();
+            total.incarnations += 1;
+            total.responses += share.responses;
         }
-        self.by_incarnations
-            .assert_entries(totals.iter().filter_map(|(owner, own)| Some((own.incarnations, self.idlest(*owner)?))));
+        self.by_incarnations.assert_entries(
+            totals.iter().filter_map(|(owner, total)| Some((total.incarnations, self.idlest(*owner)?))),
+        );
         self.by_responses
-            .assert_entries(totals.iter().filter_map(|(owner, own)| Some((own.responses, self.idlest(*owner)?))));
+            .assert_entries(totals.iter().filter_map(|(owner, total)| Some((total.responses, self.idlest(*owner)?))));
         self.totals.assert_entries(totals.into_iter());
     }
 }

@@ -101,7 +101,7 @@ fn only_the_oldest_of_many_removed_rules_concern_other_keys() {
         removed.push(state.revision());
         let expected = number.checked_sub(MAX_VERSION_GAPS).map_or(first, |oldest| removed[oldest]);
         assert_eq!(
-            [b"a/other/", prefix.as_bytes()].map(|own| state.folder_revision(own)),
+            [b"a/other/", prefix.as_bytes()].map(|key| state.folder_revision(key)),
             [expected, state.revision()]
         );
     }

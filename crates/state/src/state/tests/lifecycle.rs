@@ -347,10 +347,11 @@ fn a_backup_has_the_tables_that_are_saved() {
 
 #[test]
 fn restores_rebuilds_and_recoveries_do_what_each_table_declares() {
-    let (own, backup) = (filled(OWN), filled(SAVED));
-    let mut recovered = own.clone();
+    let (current, backup) = (filled(OWN), filled(SAVED));
+    let mut recovered = current.clone();
     recovered.recover().unwrap();
-    let results = [restored(own.clone(), &backup), restored(own, &empty()), restored(empty(), &backup), recovered];
+    let results =
+        [restored(current.clone(), &backup), restored(current, &empty()), restored(empty(), &backup), recovered];
     for (table, LifecycleDecisions { name, restore, .. }) in tables() {
         // After a restore, that of an empty backup, a rebuild, and a recovery.
         let expected: [&[&str]; 4] = match restore {

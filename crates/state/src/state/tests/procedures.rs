@@ -59,10 +59,10 @@ fn a_restore_delays_the_slots_of_a_semaphore_that_the_cluster_or_the_backup_know
         state
     });
     let free = cluster(STATE_FORMAT);
-    let mut own = restore(held.clone(), &free, NOW);
-    run_at(&mut own, 0, delay_all(0)).unwrap();
+    let mut current = restore(held.clone(), &free, NOW);
+    run_at(&mut current, 0, delay_all(0)).unwrap();
     for (mut state, end) in
-        [(own, 20), (restore(free.clone(), &held, NOW), 60), (restore(cluster(12), &held_12, NOW), 20)]
+        [(current, 20), (restore(free.clone(), &held, NOW), 60), (restore(cluster(12), &held_12, NOW), 20)]
     {
         let new = contend(&mut state, 2);
         assert!(!list(&mut state, 0, &[Uuid::from_u128(3)]), "a waiter whose session the restore has ended");
@@ -203,7 +203,7 @@ fn after_a_restore_only_a_cluster_that_never_had_a_first_token_gives_one() {
     let (open, mut closed) = (cluster(STATE_FORMAT), cluster(STATE_FORMAT));
     assert!(bootstrap(&mut closed, 10));
     let pairs = [(&open, &open), (&open, &closed), (&closed, &open), (&closed, &closed)];
-    let granted = pairs.map(|(own, backup)| bootstrap(&mut restore(own.clone(), backup, NOW), 11));
+    let granted = pairs.map(|(current, backup)| bootstrap(&mut restore(current.clone(), backup, NOW), 11));
     assert_eq!(granted, [true, false, false, false]);
 }
 

@@ -73,9 +73,9 @@ fn disabling_replaces_the_tokens_only_if_authentication_was_on() {
 
 #[test]
 fn a_restore_neither_disables_authentication_nor_leaves_it_without_root() {
-    let own = changed(changed(empty(), add(ROOT, ADMIN)), [EtcdAuthChange::Enable]);
-    let state = restored(own.clone(), &changed(empty(), add("shop", SHOP)));
-    assert_eq!(state.users(), own.users());
+    let current = changed(changed(empty(), add(ROOT, ADMIN)), [EtcdAuthChange::Enable]);
+    let state = restored(current.clone(), &changed(empty(), add("shop", SHOP)));
+    assert_eq!(state.users(), current.users());
 }
 
 #[test]

@@ -208,7 +208,7 @@ impl EtcdAuthTables {
     fn revoke_role(&mut self, user: &str, role: &str, step: &mut CommandExecution<'_>) -> Result<(), Refusal> {
         let mut row = self.existing_user(user)?;
         require(row.has_role(role), InvalidAuthChange::RoleNotGranted)?;
-        row.roles.retain(|own| own != role);
+        row.roles.retain(|granted| granted != role);
         self.put_user(user, row, step)
     }
 

@@ -71,7 +71,7 @@ pub(in crate::state) static AUTHENTICATION: TableDeclaration<AuthEnabledRow> = T
     of: |state| &state.users.enabled,
     load: |state, key, row| drop(state.users_mut().enabled.insert(key, row)),
     lifecycle: lifecycle(OnRestore::Merge(|state, at| {
-        if at.own.users.is_enabled() || at.backup.users.is_enabled() {
+        if at.current.users.is_enabled() || at.backup.users.is_enabled() {
             state.users_mut().enabled.insert(Key::default(), AuthEnabledRow);
         }
     })),
@@ -83,5 +83,5 @@ pub(in crate::state) static AUTHENTICATION: TableDeclaration<AuthEnabledRow> = T
 /// A backup from before the users, or from before they had to include `root`, must not shut everybody out.
 fn keeps_users(at: &RestoreContext<'_>) -> bool {
     let saved = &at.backup.users;
-    saved.users.len() + saved.roles.len() == 0 || (at.own.users.is_enabled() && !saved.is_enabled())
+    saved.users.len() + saved.roles.len() == 0 || (at.current.users.is_enabled() && !saved.is_enabled())
 }

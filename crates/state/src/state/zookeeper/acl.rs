@@ -144,7 +144,7 @@ impl ZnodeAcl {
         let gives = |permissions: i32| permissions & wanted as i32 != 0;
         let is_named =
             |identity: &ZooKeeperIdentity| identity.scheme == "world" || credentials.identities.contains(identity);
-        let is_inside = |network: &IpNet| credentials.address.is_some_and(|own| network.contains(&own));
+        let is_inside = |network: &IpNet| credentials.address.is_some_and(|address| network.contains(&address));
         list.grants.iter().any(|grant| gives(grant.permissions) && is_named(&grant.identity))
             || list.networks.iter().any(|(permissions, network)| gives(*permissions) && is_inside(network))
     }

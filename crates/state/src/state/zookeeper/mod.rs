@@ -244,11 +244,11 @@ impl ZooKeeperTree {
 
     /// Continues above the zxids of both states, without the ephemeral nodes of the backup.
     fn restore_head(&mut self, at: &RestoreContext<'_>) {
-        let (own, backup) = (&at.own.zookeeper, &at.backup.zookeeper);
-        let zxid = (at.jump.beyond(own.zxid(), backup.zxid()) + 1).min(MAX_ZXID);
-        let semantics = at.own.semantics();
-        let closed_until =
-            at.now + own.reliance(at.own.log_time, semantics).max(backup.reliance(at.backup.log_time, semantics));
+        let (current, backup) = (&at.current.zookeeper, &at.backup.zookeeper);
+        let zxid = (at.jump.beyond(current.zxid(), backup.zxid()) + 1).min(MAX_ZXID);
+        let semantics = at.current.semantics();
+        let closed_until = at.now
+            + current.reliance(at.current.log_time, semantics).max(backup.reliance(at.backup.log_time, semantics));
         let ephemeral = Vec::from_iter(self.nodes.ephemeral.iter().map(|(_, key)| path::of(key)));
         ZnodeWriter::new(&mut self.nodes, &mut self.events, zxid - 1, at.now)
             .remove_all(ephemeral.iter().map(String::as_str));

@@ -46,7 +46,7 @@ pub(in crate::state) static ZXID: TableDeclaration<ZnodeTreeHeader> = TableDecla
     load: |state, _, row| state.zookeeper_mut().load_head(row),
     lifecycle: lifecycle(
         OnRestore::Merge(|state, at| {
-            if at.own.zookeeper.head.len() + at.backup.zookeeper.head.len() > 0 {
+            if at.current.zookeeper.head.len() + at.backup.zookeeper.head.len() > 0 {
                 state.zookeeper_mut().restore_head(at);
             }
         }),

@@ -124,7 +124,7 @@ impl CaCertificate {
     }
 
     pub fn has_id(&self, id: IssuerId<'_>) -> bool {
-        self.name() == id.name && self.key_id.as_deref().zip(id.key_id).is_none_or(|(own, named)| own == named)
+        self.name() == id.name && self.key_id.as_deref().zip(id.key_id).is_none_or(|(key_id, named)| key_id == named)
     }
 
     /// Whether it has the name of its issuer, as a root has, or a CA that its namesake has signed.

@@ -170,8 +170,8 @@ enum CaVerifier {
 }
 
 impl Verifier {
-    fn new(world: &World, by_ca: CaVerifier, mut hints: Vec<DistinguishedName>, own: &HostCertificate) -> Verifier {
-        hints.push(marker(own.is_server));
+    fn new(world: &World, by_ca: CaVerifier, mut hints: Vec<DistinguishedName>, local: &HostCertificate) -> Verifier {
+        hints.push(marker(local.is_server));
         Verifier { by_ca, defers_all: false, hints, time: WorldTimeProvider::of(world) }
     }
 
@@ -280,15 +280,15 @@ impl ResolvesClientCert for HostCertificateResolver {
 /// The same.
 pub fn server(
     world: &World,
-    own: &HostCertificate,
+    local: &HostCertificate,
     side: Side,
     anybody: bool,
 ) -> Result<(ServerConfig, Arc<Verifier>), Error> {
     let by_ca = verifier::of_clients(side.believes.clone(), anybody)?;
-    let verifier = Arc::new(Verifier::new(world, CaVerifier::OfClients(by_ca), side.believes.subjects(), own));
+    let verifier = Arc::new(Verifier::new(world, CaVerifier::OfClients(by_ca), side.believes.subjects(), local));
     let builder = ServerConfig::builder_with_details(fast_provider(), WorldTimeProvider::of(world))
         .with_protocol_versions(&[&TLS13])?;
-    let presented = Arc::new(HostCertificateResolver(own.clone(), PresentedCredentials(side.shows)));
+    let presented = Arc::new(HostCertificateResolver(local.clone(), PresentedCredentials(side.shows)));
     let mut config = builder.with_client_cert_verifier(verifier.clone()).with_cert_resolver(presented);
     config.send_tls13_tickets = 0;
     Ok((config, verifier))
@@ -300,14 +300,14 @@ pub fn server(
 /// The same.
 pub fn client(
     world: &World,
-    own: &HostCertificate,
+    local: &HostCertificate,
     side: Side,
     name: Option<Name>,
 ) -> Result<(ClientConfig, Arc<Verifier>), Error> {
     let hints = side.believes.subjects();
     let unchecked = ServerName::try_from("quorate").map_err(|error| Error::General(error.to_string()))?;
     let by_ca = CaVerifier::OfServers(Box::new(OfServers { hints: None, roots: side.believes, name }), unchecked);
-    client_with(world, own, side.shows, Verifier::new(world, by_ca, hints, own))
+    client_with(world, local, side.shows, Verifier::new(world, by_ca, hints, local))
 }
 
 /// The client's side of an enrollment. A proof has no objection if the CA with this fingerprint has certified the server
@@ -317,17 +317,17 @@ pub fn client(
 /// The name is invalid.
 pub fn enrolling(
     world: &World,
-    own: &HostCertificate,
+    local: &HostCertificate,
     (ca, name): (Fingerprint, &str),
 ) -> Result<(ClientConfig, Arc<Verifier>), Error> {
     let name = ServerName::try_from(name.to_owned()).map_err(|error| Error::General(error.to_string()))?;
-    let verifier = Verifier::new(world, CaVerifier::OfServers(Box::new(PinnedCaVerifier(ca)), name), Vec::new(), own);
-    client_with(world, own, Vec::new(), Verifier { defers_all: true, ..verifier })
+    let verifier = Verifier::new(world, CaVerifier::OfServers(Box::new(PinnedCaVerifier(ca)), name), Vec::new(), local);
+    client_with(world, local, Vec::new(), Verifier { defers_all: true, ..verifier })
 }
 
 fn client_with(
     world: &World,
-    own: &HostCertificate,
+    local: &HostCertificate,
     others: Vec<Credential>,
     verifier: Verifier,
 ) -> Result<(ClientConfig, Arc<Verifier>), Error> {
@@ -335,8 +335,8 @@ fn client_with(
     let builder = ClientConfig::builder_with_details(fast_provider(), WorldTimeProvider::of(world))
         .with_protocol_versions(&[&TLS13])?;
     let builder = builder.dangerous().with_custom_certificate_verifier(verifier.clone());
-    let mut config =
-        builder.with_client_cert_resolver(Arc::new(HostCertificateResolver(own.clone(), PresentedCredentials(others))));
+    let mut config = builder
+        .with_client_cert_resolver(Arc::new(HostCertificateResolver(local.clone(), PresentedCredentials(others))));
     config.resumption = Resumption::disabled();
     config.enable_sni = false;
     Ok((config, verifier))
@@ -352,11 +352,13 @@ mod tests {
     async fn meet(world: &World, hosts: [Option<&HostCertificate>; 2], sides: [Side; 2]) -> Option<[Option<Proof>; 2]> {
         let [at_server, at_client] = sides;
         let (server, of_client) = match hosts[0] {
-            Some(own) => server(world, own, at_server, false).map(|(config, it)| (config.into(), Some(it))).unwrap(),
+            Some(local) => {
+                server(world, local, at_server, false).map(|(config, it)| (config.into(), Some(it))).unwrap()
+            }
             None => (mutual::server(world, at_server, false).unwrap(), None),
         };
         let (client, of_server) = match hosts[1] {
-            Some(own) => client(world, own, at_client, None).map(|(config, it)| (config.into(), Some(it))).unwrap(),
+            Some(local) => client(world, local, at_client, None).map(|(config, it)| (config.into(), Some(it))).unwrap(),
             None => (mutual::client(world, at_client, None).unwrap(), None),
         };
         let (near, far) = tokio::io::duplex(1 << 16);
@@ -398,11 +400,11 @@ mod tests {
     #[test]
     fn a_copied_certificate_is_useless_without_its_key() {
         let test = async |world: World| {
-            let [own, victim, thief] =
+            let [local, victim, thief] =
                 [(); 3].map(|()| HostCertificate::new(&HostKey::generate(&world), "", &[], true).unwrap());
             let certified = CertifiedKey::new(victim.certified.cert.clone(), thief.certified.key.clone()).into();
             let (thief, side) = (HostCertificate { certified, is_server: true }, mutual::tests::side(&world));
-            for hosts in [[Some(&own), Some(&thief)], [Some(&thief), Some(&own)]] {
+            for hosts in [[Some(&local), Some(&thief)], [Some(&thief), Some(&local)]] {
                 assert!(meet(&world, hosts, [side.clone(), side.clone()]).await.is_none());
             }
         };

@@ -81,7 +81,7 @@ impl CaCertificateSet {
     pub fn of(ca: &str) -> CaCertificateSet {
         let mut chain = certificates(ca);
         let is_isolated =
-            matches!(&chain[..], [own, .., last] if subject::public_key(own) == subject::public_key(last));
+            matches!(&chain[..], [first, .., last] if subject::public_key(first) == subject::public_key(last));
         let copy = if is_isolated { chain.pop() } else { None };
         CaCertificateSet { chain, copy }
     }
@@ -106,7 +106,7 @@ impl CaCertificateSet {
 
 /// The subject of a CA, as in RFC 2253.
 pub fn name(ca: &str) -> String {
-    issue::parse(ca).ok().and_then(|own| distinguished::name(&own)).unwrap_or_default()
+    issue::parse(ca).ok().and_then(|parsed| distinguished::name(&parsed)).unwrap_or_default()
 }
 
 /// When the first certificate of a CA expires, in milliseconds since 1970.
@@ -116,7 +116,7 @@ pub fn end(ca: &str) -> u64 {
 
 /// Whether another authority has issued the CA, so that clients may trust that one instead.
 pub fn is_intermediate(ca: &str) -> bool {
-    issue::parse(ca).is_ok_and(|own| !mutual::is_issued_by(&own, &own))
+    issue::parse(ca).is_ok_and(|parsed| !mutual::is_issued_by(&parsed, &parsed))
 }
 
 pub fn is_isolated(ca: &str) -> bool {
@@ -139,7 +139,7 @@ pub fn have_same_key(one: &str, other: &str) -> bool {
 /// [`Error::Request`] with what the CA lacks.
 pub fn accept(world: &World, (ca, key): (&str, &str), needed: &Wanted) -> Result<Issued> {
     let chain = pem::certificates(ca).map_err(unusable)?;
-    let own = &chain[0];
+    let first = &chain[0];
     let ca = pem::encode_certificates(&chain);
     if chain.len() > limits::CLUSTER_CA_CERTIFICATES {
         return Err(unusable(format!("it has more than {} certificates", limits::CLUSTER_CA_CERTIFICATES)));
@@ -147,14 +147,14 @@ pub fn accept(world: &World, (ca, key): (&str, &str), needed: &Wanted) -> Result
     if ca.len() > limits::CLUSTER_CA_BYTES {
         return Err(unusable(format!("its certificates have more than {} bytes", limits::CLUSTER_CA_BYTES)));
     }
-    if subject::public_key(own) != Some(CaKey::from_pem(key)?.der_bytes()) {
+    if subject::public_key(first) != Some(CaKey::from_pem(key)?.der_bytes()) {
         return Err(unusable("the key is not that of the first certificate: put the CA's own before its issuers'"));
     }
     authority::check_chain(&chain, world.clock.wall())
         .map_err(|(number, defect)| unusable(format!("certificate {number}: {defect}")))?;
     let public = KeyPair::new(world)?.public;
     let key = pem::encode_key(&pem::private_key(key).map_err(unusable)?);
-    let (root, between) = chain.split_last().unwrap_or((own, &[]));
+    let (root, between) = chain.split_last().unwrap_or((first, &[]));
     let root = anchor(root).map_err(unusable)?;
     let check = |wanted: &Wanted| {
         Ok(verify(world, &root, between, &cluster_ca::sign(world, (&ca, &key), wanted, public.clone())?))
@@ -185,8 +185,8 @@ pub(super) fn sign_permitted(
     // The library applies constraints only in a path. So each one gets the shortest: the CA itself, as if it had them.
     let mut anchors = Vec::new();
     for constrained in binding.iter().filter(|one| constraints::has_any(one)) {
-        if let (Ok(own), Ok(other)) = (anchor(&issue::parse(ca.0)?), anchor(constrained)) {
-            anchors.push(TrustAnchor { name_constraints: other.name_constraints, ..own });
+        if let (Ok(ours), Ok(other)) = (anchor(&issue::parse(ca.0)?), anchor(constrained)) {
+            anchors.push(TrustAnchor { name_constraints: other.name_constraints, ..ours });
         }
     }
     let check = |leaf: &str| anchors.iter().try_for_each(|anchor| verify(world, anchor, &[], leaf));

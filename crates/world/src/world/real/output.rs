@@ -31,8 +31,8 @@ impl LogOutput {
     /// If the operating system provides no thread.
     pub fn start(mut output: impl Write + Send + 'static) -> io::Result<LogOutput> {
         let log = LogOutput::default();
-        let own = log.clone();
-        std::thread::Builder::new().name("log".into()).spawn(move || own.drain(&mut output))?;
+        let for_thread = log.clone();
+        std::thread::Builder::new().name("log".into()).spawn(move || for_thread.drain(&mut output))?;
         Ok(log)
     }
 

@@ -100,8 +100,8 @@ impl Control for SharedStream {
     }
 
     fn poll_sent(&self, cx: &mut Context<'_>) -> Poll<()> {
-        let mut own = self.lock();
-        let Ok(stream) = own.on_this_runtime() else { return Poll::Ready(()) };
+        let mut guard = self.lock();
+        let Ok(stream) = guard.on_this_runtime() else { return Poll::Ready(()) };
         let sent = || if platform::has_unsent(&stream) { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) };
         // An attempt that would block clears the readiness, so the next round waits for the system.
         while sent().is_err() && ready!(stream.poll_write_ready(cx)).is_ok() {

@@ -57,7 +57,7 @@ impl Model {
     }
 
     fn was_only_locked(&self, key: &str, draft: &Value) -> bool {
-        let newest = self.tables.folders.versions.get(key).and_then(|own| own.last());
+        let newest = self.tables.folders.versions.get(key).and_then(|of_key| of_key.last());
         self.spares_locks()
             && self.file(key).is_some()
             && newest.is_some_and(|version| version.revision < number(&draft["Revision"]))

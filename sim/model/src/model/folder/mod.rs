@@ -59,8 +59,8 @@ impl Folders {
     pub(super) fn add_protections(&mut self, cluster: &Folders) {
         for (prefix, protected) in cluster.rules.iter().filter(|(_, rule)| protects(rule)) {
             let saved = self.rule(prefix);
-            let is_old =
-                saved.is_none_or(|(own, _)| self.old_rules.contains(own)) && cluster.old_rules.contains(prefix);
+            let is_old = saved.is_none_or(|(rule_prefix, _)| self.old_rules.contains(rule_prefix))
+                && cluster.old_rules.contains(prefix);
             let mut rule = saved.map_or(json!({"Versions": 0, "Format": "", "Schema": ""}), |(_, rule)| json!(**rule));
             rule["Prefix"] = prefix.as_str().into();
             for setting in ["Secret", "Review"] {
@@ -236,7 +236,7 @@ impl Model {
 
     fn record_version(&mut self, key: &str) {
         let (revision, row) = (self.revision, content(self.file(key)));
-        let newest = self.tables.folders.versions.get(key).and_then(|own| own.last());
+        let newest = self.tables.folders.versions.get(key).and_then(|of_key| of_key.last());
         if self.spares_locks() && row.is_null() && newest.is_none_or(|version| version.row.is_null()) {
             return;
         }
@@ -253,8 +253,8 @@ impl Model {
         let kept = self.versions_kept(key);
         let kept = kept + usize::from(kept > 0 && self.file(key).is_none());
         let all = &mut self.tables.folders.versions;
-        all.get_mut(key).into_iter().for_each(|own| drop(own.drain(..own.len().saturating_sub(kept))));
-        all.retain(|_, own| !own.is_empty());
+        all.get_mut(key).into_iter().for_each(|of_key| drop(of_key.drain(..of_key.len().saturating_sub(kept))));
+        all.retain(|_, of_key| !of_key.is_empty());
     }
 
     /// The keys at a revision. Beyond the history only versions can respond, which know neither locks nor indexes.
@@ -273,8 +273,8 @@ impl Model {
         if self.spares_locks() && is_versioned && at < past.last().history_floor {
             let is_unchanged = |key: &str| (1..=at).contains(&super::modify_index(self.tables.keys.get(key)));
             let has_version = |key: &str| {
-                let own = self.tables.folders.versions.get(key).into_iter().flatten();
-                own.rev().find(|version| version.revision <= at).is_some_and(|version| !version.row.is_null())
+                let of_key = self.tables.folders.versions.get(key).into_iter().flatten();
+                of_key.rev().find(|version| version.revision <= at).is_some_and(|version| !version.row.is_null())
             };
             keys.retain(|key, row| !then.belongs_to_lock(key, row) || is_unchanged(key) || has_version(key));
         }
@@ -287,11 +287,12 @@ impl Model {
     /// Whether the keys under a prefix have all their versions from a revision on.
     pub(super) fn versions_reach(&self, prefix: &str, at: u64) -> bool {
         let Folders { rules, ruled, versions, .. } = &self.tables.folders;
-        let mut prefixes = under(rules, prefix).map(|(own, _)| &**own).chain([prefix]);
-        let mut oldest = versions.iter().filter(|(key, _)| key.starts_with(prefix)).map(|(_, own)| &own[0]);
+        let mut prefixes = under(rules, prefix).map(|(rule_prefix, _)| &**rule_prefix).chain([prefix]);
+        let mut oldest =
+            versions.iter().filter(|(key, _)| key.starts_with(prefix)).map(|(_, rule_prefix)| &rule_prefix[0]);
         *ruled <= at
             && !self.is_lock_key(prefix)
-            && prefixes.all(|own| self.versions_kept(own) > 0)
+            && prefixes.all(|rule_prefix| self.versions_kept(rule_prefix) > 0)
             && oldest.all(|version| version.is_first || version.revision <= at)
     }
 
@@ -315,7 +316,11 @@ impl Model {
         self.tables.folders.failures.clear();
         for draft in self.tables.folders.drafts.values_mut().map(Arc::make_mut) {
             if draft["Folder"] == backup.indexes_under(text(&draft["Prefix"])) {
-                draft["Folder"].as_object_mut().into_iter().flatten().for_each(|(_, own)| *own = self.revision.into());
+                draft["Folder"]
+                    .as_object_mut()
+                    .into_iter()
+                    .flatten()
+                    .for_each(|(_, since)| *since = self.revision.into());
                 draft["Since"] = self.revision.into();
             }
         }

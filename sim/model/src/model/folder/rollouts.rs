@@ -77,7 +77,7 @@ impl Model {
 
     pub(super) fn retire_host(&mut self, key: &str) {
         self.tables.folders.dropouts.remove(key);
-        self.tables.folders.failures.retain(|own, _| host_of(own) != host_of(key));
+        self.tables.folders.failures.retain(|failed, _| host_of(failed) != host_of(key));
     }
 
     /// The draft that the host of a request gets, or null.
@@ -145,8 +145,8 @@ impl Model {
         for ((folder, host), report) in self.followers(revision) {
             let has_revision = match number(&report["Revision"]) {
                 _ if report["Draft"] != "" => Some(false),
-                own if own >= revision => Some(true),
-                own => is_unchanged(folder, own),
+                reported if reported >= revision => Some(true),
+                reported => is_unchanged(folder, reported),
             };
             let state = match (has_revision, report["At"].is_null()) {
                 (None, _) => None,

@@ -183,18 +183,18 @@ impl<'a> RotationDriver<'a> {
     /// Gives this server the keys of a step, and sends them to all members. Returns those that did not have them yet.
     async fn spread_key(&self, step: RotationStep, key: &[u8]) -> Result<BTreeSet<Uuid>> {
         let all = self.gossip.keys().await;
-        let own = all.iter().find(|(member, _)| member.id == self.store.identity().id).map(|(_, held)| held);
-        let Some(Ok(own)) = own else { return Err(Error::Retry("this server is no member of gossip yet".into())) };
+        let local = all.iter().find(|(member, _)| member.id == self.store.identity().id).map(|(_, held)| held);
+        let Some(Ok(local)) = local else { return Err(Error::Retry("this server is no member of gossip yet".into())) };
         let is_complete = |held: &Vec<Vec<u8>>| key_changes(step, key, held).is_empty();
         // Whoever differs although it has just heard this server has keys that no server knows, as after a recovery.
         let differing =
             Vec::from_iter(all.iter().filter_map(|(_, held)| held.as_ref().ok()).filter(|it| !is_complete(it)));
-        if step >= RotationStep::Use && is_complete(own) && !differing.is_empty() {
+        if step >= RotationStep::Use && is_complete(local) && !differing.is_empty() {
             let others = differing.into_iter().flatten().filter(|other| step >= RotationStep::Retire && *other != key);
             let others = BTreeSet::from_iter(others).into_iter().take(limits::KEYS);
             self.gossip.insist_on_key(key, &Vec::from_iter(others.cloned())).await?;
         }
-        for (change, key) in key_changes(step, key, own) {
+        for (change, key) in key_changes(step, key, local) {
             probe!(matches!(change, KeyringOperation::Install), "a rotation installs a gossip key");
             probe!(matches!(change, KeyringOperation::Use), "a rotation switches to its gossip key");
             probe!(matches!(change, KeyringOperation::Remove), "a rotation removes an old gossip key");

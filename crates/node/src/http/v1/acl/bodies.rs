@@ -56,7 +56,10 @@ pub(super) fn with_subject(acl: &AclTables, id: Uuid, token: &Extended<api::Toke
 }
 
 fn extended<T>(acl: &AclTables, owner: AclExtensionOwner, base: T) -> Extended<T> {
-    Extended { base, extension: acl.extension(owner).map(|own| AclExtension::clone(own).into()).unwrap_or_default() }
+    Extended {
+        base,
+        extension: acl.extension(owner).map(|stored| AclExtension::clone(stored).into()).unwrap_or_default(),
+    }
 }
 
 pub(super) fn policy_of(id: Uuid, row: &PolicyRow) -> api::Policy {
@@ -96,17 +99,19 @@ fn links(acl: &AclTables, grants: &AclGrants) -> Vec<api::Link> {
 }
 
 fn services(grants: &AclGrants) -> Vec<api::ServiceIdentity> {
-    let own = |own: &ServiceIdentity| api::ServiceIdentity {
-        service_name: own.name.clone(),
-        datacenters: own.datacenters.clone(),
+    let convert = |convert: &ServiceIdentity| api::ServiceIdentity {
+        service_name: convert.name.clone(),
+        datacenters: convert.datacenters.clone(),
     };
-    grants.services.iter().map(own).collect()
+    grants.services.iter().map(convert).collect()
 }
 
 fn nodes(grants: &AclGrants) -> Vec<api::NodeIdentity> {
-    let own =
-        |own: &NodeIdentity| api::NodeIdentity { node_name: own.name.clone(), datacenter: own.datacenter.clone() };
-    grants.nodes.iter().map(own).collect()
+    let convert = |convert: &NodeIdentity| api::NodeIdentity {
+        node_name: convert.name.clone(),
+        datacenter: convert.datacenter.clone(),
+    };
+    grants.nodes.iter().map(convert).collect()
 }
 
 /// A token with its policies and roles in full.

@@ -351,8 +351,8 @@ async fn check_quorum_without(store: &Store, id: Uuid, roll: &RollRow) -> Result
     if staying.is_empty() {
         return Err(Failure::bad_request("This is the last voting server: add another one before you revoke it"));
     }
-    let own = store.identity().id;
-    let others = Vec::from_iter(staying.iter().copied().filter(|server| server.id != own));
+    let local_id = store.identity().id;
+    let others = Vec::from_iter(staying.iter().copied().filter(|server| server.id != local_id));
     let responses = store.raft().versions(&others).await;
     let silent = others.iter().zip(responses).filter(|(_, (_, version))| version.is_none());
     let silent = Vec::from_iter(silent.map(|(server, _)| &*server.member.name));
@@ -362,7 +362,7 @@ async fn check_quorum_without(store: &Store, id: Uuid, roll: &RollRow) -> Result
             "Without this server the others would have no quorum: first start or revoke those that do not answer ({names})"
         )));
     }
-    match id == own {
+    match id == local_id {
         // It would be cut off before it could see the result. A client agent tries the next server.
         true => Err(Error::Retry("a server cannot revoke itself: send this request to another host".into()).into()),
         false => Ok(()),

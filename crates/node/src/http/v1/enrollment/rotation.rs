@@ -216,7 +216,7 @@ async fn create_admin(call: ServerCall) -> Outcome {
         Ok(EnrollmentView::of(state)
             .roll()
             .zip(authorizer.accessor())
-            .is_some_and(|(row, own)| row.admins.contains(&own)))
+            .is_some_and(|(row, caller_accessor)| row.admins.contains(&caller_accessor)))
     };
     created.replaces_caller = call.read_once(&ReadOptions::default(), is_admin).await?.value == Some(true);
     let token = acl::manager(Secret(created.secret_id.clone()), "Administrator", call.context.access.time());
@@ -228,10 +228,10 @@ async fn create_admin(call: ServerCall) -> Outcome {
 }
 
 async fn delete_former_admins(call: ServerCall) -> Outcome {
-    let own = |state: &State, authorizer: &Authorizer| require_roll(state).map(|_| authorizer.accessor());
-    let own = call.read_once(&ReadOptions::default(), own).await?.value.flatten();
-    if let Some(own) = own
-        && call.write(RotationAction::KeepAdmin(own).into()).await? == CommandReply::Done(true)
+    let caller_accessor = |state: &State, authorizer: &Authorizer| require_roll(state).map(|_| authorizer.accessor());
+    let caller_accessor = call.read_once(&ReadOptions::default(), caller_accessor).await?.value.flatten();
+    if let Some(caller_accessor) = caller_accessor
+        && call.write(RotationAction::KeepAdmin(caller_accessor).into()).await? == CommandReply::Done(true)
     {
         return Ok(reply::done(true));
     }

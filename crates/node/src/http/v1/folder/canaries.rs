@@ -34,7 +34,7 @@ impl CanaryFilterCache {
     pub(super) fn selects(&self, text: &str, host: &Host) -> bool {
         let (name, value) = OPT_IN_META;
         // The filter alone would not do, because an `or` can follow.
-        let is_allowed = !text.starts_with(OPT_IN_FILTER) || host.meta.get(name).is_some_and(|own| own == value);
+        let is_allowed = !text.starts_with(OPT_IN_FILTER) || host.meta.get(name).is_some_and(|actual| actual == value);
         is_allowed && !text.is_empty() && self.compiled(text.to_owned()).is_some_and(|filter| filter.wants(host))
     }
 

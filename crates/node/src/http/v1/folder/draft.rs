@@ -200,8 +200,8 @@ pub async fn amend(call: ServerCall, body: Body) -> HandlerResult {
     }
     // The state refuses any other draft.
     if let Some(draft) = seen.0.draft(&commit.prefix, name).filter(|draft| draft.revision == *cas).cloned() {
-        let own = if message.is_empty() { call.write_options()?.message } else { message };
-        let stamp = call.store.stamp(&call.caller, &seen.0, &own);
+        let new_message = if message.is_empty() { call.write_options()?.message } else { message };
+        let stamp = call.store.stamp(&call.caller, &seen.0, &new_message);
         let earlier = (&draft.stamp, seen.0.edits_of(&draft).count());
         message = combined_message(earlier, (&stamp, commit.edits.len()), *canary != draft.canary);
         if message.len() > limits::MAX_MESSAGE {

@@ -50,12 +50,12 @@ impl FolderLogPage {
             let stamp = rule.as_ref().map(|(_, change)| &change.stamp).or(versions.stamp(revision));
             let stamp_size = stamp.map_or(0, |stamp| stamp.author.len() + stamp.message.len());
             size += stamp_size + rule.as_ref().map_or(0, |(prefix, _)| prefix.as_bytes().len());
-            let own = std::iter::from_fn(|| keys.next_if(|key| key.0 == revision).map(|(_, key)| key));
-            let own = Vec::from_iter(own);
-            size += own.iter().map(|key| key.as_bytes().len() + size_of::<api::LogKey>()).sum::<usize>();
+            let of_revision = std::iter::from_fn(|| keys.next_if(|key| key.0 == revision).map(|(_, key)| key));
+            let of_revision = Vec::from_iter(of_revision);
+            size += of_revision.iter().map(|key| key.as_bytes().len() + size_of::<api::LogKey>()).sum::<usize>();
             // Each key is also in the list of the entry that is being encoded. The stamp of a rule is a copy.
-            memory += own.capacity() * 2 * size_of::<Key>() + rule.as_ref().map_or(0, |_| stamp_size);
-            log.push((revision, rule.map(|(prefix, change)| (prefix, change.clone())), own));
+            memory += of_revision.capacity() * 2 * size_of::<Key>() + rule.as_ref().map_or(0, |_| stamp_size);
+            log.push((revision, rule.map(|(prefix, change)| (prefix, change.clone())), of_revision));
         }
         let versions = Arc::new(versions.clone());
         let entry = move |(revision, rule, keys): &(u64, Option<(Key, RuleChange)>, Vec<Key>)| {

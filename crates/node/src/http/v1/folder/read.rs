@@ -270,8 +270,8 @@ impl FolderKeysQuery {
         // The edits of the draft hide the stored keys. A deletion has no row.
         let mut edits = BTreeMap::new();
         if let Some(draft) = draft {
-            let own = state.edits_of(draft).filter(|edit| edit.key.as_bytes().starts_with(prefix));
-            for edit in own.filter(|edit| !state.skips_in_draft(edit)) {
+            let drafted = state.edits_of(draft).filter(|edit| edit.key.as_bytes().starts_with(prefix));
+            for edit in drafted.filter(|edit| !state.skips_in_draft(edit)) {
                 edits.insert(&edit.key, edit.value.as_ref().map(|value| (&value.bytes, value.flags, draft.revision)));
             }
         }
@@ -401,9 +401,10 @@ pub async fn status(call: ServerCall) -> HandlerResult {
         authorizer.demand(AclResource::Key, folder, AccessLevel::Read)?;
         let revision = state.folder_revision(folder);
         // The revision of a folder can rise without a change of its keys. Such hosts are not behind.
-        let reported = state.reports(folder).map(|(_, row)| row.report.revision).filter(|own| *own < revision);
+        let reported = state.reports(folder).map(|(_, row)| row.report.revision).filter(|applied| *applied < revision);
         let reported = BTreeSet::from_iter(reported).into_iter().rev();
-        let current = reported.take_while(|own| state.is_unchanged(folder, *own)).take(limits::SUMMARY_ROWS).last();
+        let current =
+            reported.take_while(|applied| state.is_unchanged(folder, *applied)).take(limits::SUMMARY_ROWS).last();
         let hosts = state.reports(folder).map(|(host, row)| {
             let (report, time) = (row.report.clone(), date(row.time));
             let is_current = report.draft.is_empty() && current.is_some_and(|oldest| oldest <= report.revision);

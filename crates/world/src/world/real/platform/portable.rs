@@ -91,10 +91,10 @@ pub fn ask<T>(pid: u32, wanted: ProcessRefreshKind, read: impl FnOnce(&Process) 
 
 /// sysinfo knows neither the threads nor the anonymous memory, so they are 0.
 pub fn usage() -> Option<Usage> {
-    let read = |own: &Process| Usage {
-        cpu: Duration::from_millis(own.accumulated_cpu_time()),
-        resident: own.memory(),
-        open_files: own.open_files().unwrap_or_default() as u64,
+    let read = |process: &Process| Usage {
+        cpu: Duration::from_millis(process.accumulated_cpu_time()),
+        resident: process.memory(),
+        open_files: process.open_files().unwrap_or_default() as u64,
         ..Usage::default()
     };
     ask(std::process::id(), ProcessRefreshKind::nothing().with_cpu().with_memory(), read).ok()
@@ -115,8 +115,12 @@ pub fn default_interface() -> Option<String> {
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
     // This chooses a route, and sends nothing.
     socket.connect((REMOTE_ADDRESS, 9)).ok()?;
-    let own = socket.local_addr().ok()?.ip();
-    if_addrs::get_if_addrs().ok()?.into_iter().find(|interface| interface.ip() == own).map(|interface| interface.name)
+    let local_ip = socket.local_addr().ok()?.ip();
+    if_addrs::get_if_addrs()
+        .ok()?
+        .into_iter()
+        .find(|interface| interface.ip() == local_ip)
+        .map(|interface| interface.name)
 }
 
 /// How long a supervisor may wait before it looks at the clock again.

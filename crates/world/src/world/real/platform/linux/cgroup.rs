@@ -100,18 +100,18 @@ fn in_mount(membership: &[u8], mount: &[u8]) -> Option<Vec<Cgroup>> {
         (b"cgroup2", _) => (CgroupVersion::Two, b""),
         _ => return None,
     };
-    let own = split(membership, b'\n').find_map(|line| {
+    let group = split(membership, b'\n').find_map(|line| {
         let mut fields = line.splitn(3, |byte| *byte == b':').skip(1);
         if split(fields.next()?, b',').any(|name| name == controller) { fields.next() } else { None }
     })?;
     // A container mounts only its own part of the hierarchy, and a process can be outside of that.
-    let own = Path::new(OsStr::from_bytes(own)).strip_prefix(unescape(root)).ok()?;
-    if own.components().any(|part| part == Component::ParentDir) {
+    let group = Path::new(OsStr::from_bytes(group)).strip_prefix(unescape(root)).ok()?;
+    if group.components().any(|part| part == Component::ParentDir) {
         return None;
     }
     let mount_point = unescape(mount_point);
-    let cgroup = |path: &Path| Cgroup { dir: mount_point.join(path), version, is_own: path == own };
-    Some(own.ancestors().map(cgroup).collect())
+    let cgroup = |path: &Path| Cgroup { dir: mount_point.join(path), version, is_own: path == group };
+    Some(group.ancestors().map(cgroup).collect())
 }
 
 fn split(bytes: &[u8], separator: u8) -> impl Iterator<Item = &[u8]> {

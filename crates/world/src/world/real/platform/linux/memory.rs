@@ -70,15 +70,17 @@ fn used(
     fixed: Option<u64>,
 ) -> Option<u64> {
     let size = |name| proc::size(status.iter().copied(), name);
-    let own = anonymous(status)? + swapped(status);
+    let of_process = anonymous(status)? + swapped(status);
     let mapped = match fixed {
         Some(fixed) => size("VmData:").map(|data| [data, data + fixed]),
-        None => proc::number(status.iter().copied(), "Threads:").map(|count| [own + count * THREAD_STACK as u64; 2]),
+        None => {
+            proc::number(status.iter().copied(), "Threads:").map(|count| [of_process + count * THREAD_STACK as u64; 2])
+        }
     };
     let limits = address_space_limits.into_iter().zip(mapped.into_iter().flatten());
     let reserved = limits.filter_map(|(max, mapped)| Some(mapped.saturating_sub(max?.saturating_sub(limit))));
-    let charged = share.map(|share| (own + share.sockets).saturating_sub(share.total().saturating_sub(limit)));
-    reserved.chain(charged).chain([own]).max()
+    let charged = share.map(|share| (of_process + share.sockets).saturating_sub(share.total().saturating_sub(limit)));
+    reserved.chain(charged).chain([of_process]).max()
 }
 
 /// What the other processes of a cgroup leave to this one.

@@ -47,7 +47,7 @@ pub fn adopt_orphans() {
 
 /// In a new namespace of processes, `/proc` can still have the numbers of the old one.
 fn has_own_proc() -> bool {
-    fs::read_link("/proc/self").is_ok_and(|own| own == Path::new(&getpid().to_string()))
+    fs::read_link("/proc/self").is_ok_and(|target| target == Path::new(&getpid().to_string()))
 }
 
 fn own_children() -> Vec<Pid> {
@@ -71,10 +71,10 @@ fn group_and_session(process: Pid) -> Option<(i32, i32)> {
 
 /// A daemon has left on purpose, so the processes of another session do not count.
 pub fn descendants() -> Vec<Descendant> {
-    let (own, mut descendants) = (group_and_session(getpid()).map(|(_, session)| session), Vec::new());
+    let (our_session, mut descendants) = (group_and_session(getpid()).map(|(_, session)| session), Vec::new());
     let mut left = Vec::from_iter(own_children().into_iter().map(|child| (child, true)));
     while let Some((pid, is_child)) = left.pop() {
-        if let Some((group, _)) = group_and_session(pid).filter(|(_, session)| Some(*session) == own) {
+        if let Some((group, _)) = group_and_session(pid).filter(|(_, session)| Some(*session) == our_session) {
             left.extend(children(pid).into_iter().map(|child| (child, false)));
             descendants.push(Descendant { pid, group, is_child });
         }

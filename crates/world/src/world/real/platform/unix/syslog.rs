@@ -33,7 +33,7 @@ impl Syslog {
     /// Never waits. The line is lost if the daemon is slow or gone.
     pub fn send(&self, level: Level, line: &[u8]) {
         let severity = [(Level::ERROR, 3), (Level::WARN, 4), (Level::INFO, 5), (Level::DEBUG, 6)];
-        let severity = severity.iter().find(|(own, _)| *own == level).map_or(7, |(_, severity)| *severity);
+        let severity = severity.iter().find(|(known, _)| *known == level).map_or(7, |(_, severity)| *severity);
         let head = format!("<{}>quorate[{}]: ", self.facility * 8 + severity, std::process::id());
         let _ = self.socket.send_to(&[head.as_bytes(), line.trim_ascii_end()].concat(), &self.path);
     }

@@ -23,7 +23,8 @@ fn private() -> io::Result<Access> {
         Some(account) => account,
         None => {
             let wanted = ProcessRefreshKind::nothing().with_user(UpdateKind::Always);
-            let found = portable::ask(std::process::id(), wanted, |own| own.user_id().map(|id| (**id).to_string()))?;
+            let found =
+                portable::ask(std::process::id(), wanted, |process| process.user_id().map(|id| (**id).to_string()))?;
             let found = found.ok_or_else(|| io::Error::other("Windows does not name the account of this process"))?;
             ACCOUNT.get_or_init(|| found)
         }
@@ -70,7 +71,9 @@ pub fn make_private(path: &Path) -> io::Result<bool> {
     // Windows writes both texts, so an account has the same name in both.
     let (ours, present) = (private.sddl()?, Access::of(path)?.sddl()?);
     // Without a list, everybody has all rights.
-    if present.contains('(') && allowed(&present).all(|account| allowed(&ours).any(|own| own == account)) {
+    if present.contains('(')
+        && allowed(&present).all(|account| allowed(&ours).any(|allowed_account| allowed_account == account))
+    {
         return Ok(false);
     }
     private.apply(path)?;

@@ -83,10 +83,10 @@ fn receive(owner: &UnixStream) -> io::Result<(Vec<u8>, Option<OwnedFd>)> {
 /// Starts the job in its own group. Linux ties the job's life to this thread.
 fn start(program: &Program, stdin: Option<OwnedFd>) -> io::Result<Child> {
     let stdin = stdin.map_or_else(Stdio::null, Stdio::from);
-    let own = std::process::id().to_string();
+    let pid = std::process::id().to_string();
     Command::new(os::own_program()?)
         .arg0("quorate")
-        .args([CHILD, &own])
+        .args([CHILD, &pid])
         .args(program.args())
         .stdin(stdin)
         .process_group(0)
