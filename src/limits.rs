@@ -37,7 +37,7 @@ pub(crate) const CONTEXTS_LINKS: usize = 40;
 /// How long a command waits while another one changes the contexts, and how often it looks.
 pub(crate) const CONTEXTS_LOCK_WAIT: Duration = Duration::from_secs(10);
 pub(crate) const CONTEXTS_LOCK_POLL: Duration = Duration::from_millis(20);
-/// How often `quorate rotate` asks for the progress.
+/// How often `quorate rotate` requests the progress.
 pub(crate) const ROTATE_POLL: Duration = Duration::from_secs(1);
 /// How long `quorate rotate` waits for another datacenter, before it goes on and names that datacenter.
 pub(crate) const ROTATE_DATACENTER_WAIT: Duration = Duration::from_secs(10);

@@ -26,7 +26,7 @@ fn sasl(message: &[u8]) -> Vec<u8> {
 fuzz_target!(|data: &[u8]| {
     let _bound = quorate_fuzz::Bound::NODE.enforce(data.len());
     let Some((choice, rest)) = data.split_first() else { return };
-    // Zeros ask for a new session. It is closed at the end, so that its address has room for the next.
+    // Zeros request a new session. It is closed at the end, so that its address has room for the next.
     let (handshake, close) = (frame(&[0; 28]), frame(&[0, 0, 0, 0, 0xff, 0xff, 0xff, 0xf5]));
     let bytes = match choice % 8 {
         0 => rest.to_vec(),

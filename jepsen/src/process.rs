@@ -134,7 +134,7 @@ impl Process {
         }
     }
 
-    /// Sends the signals that the run asks for, and tells the run when the process has started or ended.
+    /// Sends the signals that the run requests, and tells the run when the process has started or ended.
     pub fn step(&mut self) -> io::Result<()> {
         let Some(child) = &mut self.child else { return Ok(()) };
         if let Some(status) = child.try_wait()? {

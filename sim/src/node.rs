@@ -123,7 +123,7 @@ impl Location {
 pub enum ProcessExit {
     /// As it was told to.
     Stopped,
-    /// It has left, because a client asked for it: nobody starts it again by itself.
+    /// It has left, because a client requested it: nobody starts it again by itself.
     Left,
     /// With an error, as a process that prints it and exits with 1.
     Failed(Error),

@@ -10,7 +10,7 @@ use quorate::world::FaultPoint;
 use quorate_base::probe::CoverageProbe;
 use quorate_model::obligations::{self, Counts, Obligation, ObligationKind, Origin};
 
-// The probes that the simulator asks for by name.
+// The probes that the simulator requests by name.
 pub const SNAPSHOT: &str = "a server catches up by a snapshot";
 pub const RESTORE: &str = "a backup is restored";
 pub const SEALED: &str = "a restore is sealed, and has not switched yet";

@@ -1,4 +1,4 @@
-//! What happened, in order: an order-sensitive hash of every event, and a line for each if asked for.
+//! What happened, in order: an order-sensitive hash of every event, and a line for each if requested.
 //!
 //! The trace is how determinism is tested: two runs are the same if their traces are, byte for byte. Each run has a thread
 //! of its own, so the trace is the thread's. The subscriber is the process's, because tracing caches per call site what

@@ -54,8 +54,9 @@ pub async fn run(cx: &mut CliContext, keyring: KeyringArgs) -> anyhow::Result<Ex
         (&keyring.use_key, "use", Method::PUT, "Changing primary gossip encryption key..."),
         (&keyring.remove, "remove", Method::DELETE, "Removing gossip encryption key..."),
     ];
-    let asked = lists.iter().filter(|list| **list).count() + changes.iter().filter(|(key, ..)| key.is_some()).count();
-    if asked != 1 {
+    let requested =
+        lists.iter().filter(|list| **list).count() + changes.iter().filter(|(key, ..)| key.is_some()).count();
+    if requested != 1 {
         bail!("say one thing to do: -list, -list-primary, -install=KEY, -use=KEY or -remove=KEY");
     }
     if keyring.local_only && !lists.contains(&true) {
@@ -74,7 +75,7 @@ pub async fn run(cx: &mut CliContext, keyring: KeyringArgs) -> anyhow::Result<Ex
     writeln!(cx.text_out(), "==> Gathering installed {which} keys...")?;
     let mut rings = client.keyring(keyring.local_only).await?;
     if keyring.list_primary {
-        // The other keys are secrets that nobody has asked for.
+        // The other keys are secrets that nobody has requested.
         for ring in &mut rings {
             ring.keys.retain(|key, _| ring.primary_keys.contains_key(key));
         }

@@ -228,7 +228,7 @@ async fn run(cx: &mut CliContext, args: Vec<OsString>) -> ExitCode {
         Ok(Ok(cli)) => dispatch(cx, cli.command).await,
         Err(slip) => Err(slip),
         Ok(Err(usage)) => {
-            // Help is a result if the user asked for it. Otherwise it is an error, with Consul's exit code.
+            // Help is a result if the user requested it. Otherwise it is an error, with Consul's exit code.
             let (out, code): (&mut dyn Write, _) = match usage.use_stderr() {
                 true if Cli::command().find_subcommand(&name).is_none() => {
                     (&mut cx.err, ExitCode::from(NO_SUCH_COMMAND))

@@ -345,13 +345,14 @@ impl Renewer {
             let first = sessions.front().map(due).unwrap_or_else(Instant::now);
             if created < count && (sessions.is_empty() || first > Instant::now()) {
                 let body = format!(r#"{{"TTL": "{}s"}}"#, TTL.as_secs());
-                let (asked, status, response) = self.ask(&mut line, &mut server, "/v1/session/create", &body).await;
+                let (requested_at, status, response) =
+                    self.ask(&mut line, &mut server, "/v1/session/create", &body).await;
                 let id = serde_json::from_str::<serde_json::Value>(&response)
                     .ok()
                     .and_then(|response| Some(response["ID"].as_str()?.to_owned()));
                 // A session can exist without a response. It ends by itself.
                 if let Some(id) = id.filter(|_| status == 200) {
-                    sessions.push_back((id, asked));
+                    sessions.push_back((id, requested_at));
                     created += 1;
                 }
                 if created == count {
@@ -363,9 +364,9 @@ impl Renewer {
             let Some((id, renewed)) = sessions.pop_front() else { continue };
             let path = format!("/v1/session/renew/{id}");
             match self.ask(&mut line, &mut server, &path, "").await {
-                (asked, 200, _) => {
+                (requested_at, 200, _) => {
                     self.renewals.fetch_add(1, Ordering::Relaxed);
-                    sessions.push_back((id, asked));
+                    sessions.push_back((id, requested_at));
                 }
                 (_, status, response) if renewed.elapsed() < TTL => {
                     share.early.push(format!("{path}: {status} {response} {:?} after a renewal", renewed.elapsed()));
@@ -381,7 +382,7 @@ impl Renewer {
     /// safe.
     async fn ask(&self, line: &mut Option<Line>, server: &mut usize, path: &str, body: &str) -> (Instant, u16, String) {
         loop {
-            let asked = Instant::now();
+            let requested_at = Instant::now();
             let ask = async {
                 if line.is_none() {
                     *line = Some(Line::open(self.all[*server % self.all.len()]).await?);
@@ -389,7 +390,9 @@ impl Renewer {
                 line.as_mut().unwrap().ask("PUT", path, body).await
             };
             match tokio::time::timeout(Duration::from_secs(3), ask).await {
-                Ok(Ok((status, response))) if status == 200 || status == 404 => return (asked, status, response),
+                Ok(Ok((status, response))) if status == 200 || status == 404 => {
+                    return (requested_at, status, response);
+                }
                 _ => {
                     (*line, *server) = (None, *server + 1);
                     self.repeats.fetch_add(1, Ordering::Relaxed);

@@ -41,7 +41,7 @@ fn redeem(issuer: &str, head: &str, form: &Parameters) -> Option<Value> {
         .then(|| json!({"id_token": jwt(0, claims), "access_token": access_token}))
 }
 
-/// The access token `signed:CHANGES` asks for a JWT. With the change `key`, the provider does not know its key.
+/// The access token `signed:CHANGES` requests a JWT. With the change `key`, the provider does not know its key.
 fn signed_user_info(issuer: &str, head: &str) -> Option<String> {
     let changes: Value = serde_json::from_str(head.split_once("Bearer signed:")?.1.lines().next()?).ok()?;
     let mut claims = json!({"iss": issuer, "sub": "user-1", "groups": ["developers"], "iat": null, "exp": null});

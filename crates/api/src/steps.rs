@@ -23,7 +23,7 @@ thread_local! {
     static CANCELLED: RefCell<Option<Arc<AtomicBool>>> = const { RefCell::new(None) };
 }
 
-/// Asks for steps. After `false`, the caller must stop, and can return anything.
+/// Requests steps. After `false`, the caller must stop, and can return anything.
 #[inline]
 pub fn spend(steps: usize) -> bool {
     let before = SPENT.get();

@@ -117,7 +117,7 @@ impl Client {
     /// As [`Http::send`], and the server's errors.
     pub async fn bootstrap(&self, secret: Option<&str>) -> Result<Token> {
         let body = secret.map_or_else(Bytes::new, |secret| written(&json!({ "BootstrapSecret": secret })));
-        let token: Token = self.ask(Method::PUT, Path::new("/v1/acl/bootstrap".into()), body).await?;
+        let token: Token = self.request_json(Method::PUT, Path::new("/v1/acl/bootstrap".into()), body).await?;
         // The secret again, for old clients.
         Ok(Token { id: String::new(), ..token })
     }
@@ -127,7 +127,7 @@ impl Client {
     /// # Errors
     /// As [`Client::bootstrap`].
     pub async fn list<K: Kind>(&self) -> Result<Vec<K::Head>> {
-        self.ask(Method::GET, Path::new(K::ALL.into()), Bytes::new()).await
+        self.request_json(Method::GET, Path::new(K::ALL.into()), Bytes::new()).await
     }
 
     /// Completes an id from its first characters.
@@ -175,7 +175,7 @@ impl Client {
     /// # Errors
     /// As [`Client::bootstrap`].
     pub async fn token(&self, accessor: &str) -> Result<Token> {
-        self.ask(Method::GET, one::<Token>(accessor), Bytes::new()).await
+        self.request_json(Method::GET, one::<Token>(accessor), Bytes::new()).await
     }
 
     /// Reads a token with the rules of its policies and roles.
@@ -183,7 +183,7 @@ impl Client {
     /// # Errors
     /// As [`Client::bootstrap`].
     pub async fn expanded(&self, accessor: &str) -> Result<Expanded> {
-        self.ask(Method::GET, one::<Token>(accessor).with("expanded", Some("true")), Bytes::new()).await
+        self.request_json(Method::GET, one::<Token>(accessor).with("expanded", Some("true")), Bytes::new()).await
     }
 
     /// Creates a policy, a role or a token, and returns what the server stored.
@@ -191,7 +191,7 @@ impl Client {
     /// # Errors
     /// As [`Client::bootstrap`].
     pub async fn create<K: Kind>(&self, new: &K) -> Result<K> {
-        self.ask(Method::PUT, Path::new(format!("/v1/acl/{}", K::NAME)), written(new)).await
+        self.request_json(Method::PUT, Path::new(format!("/v1/acl/{}", K::NAME)), written(new)).await
     }
 
     /// Replaces a policy, a role or a token, and returns what the server stored.
@@ -199,7 +199,7 @@ impl Client {
     /// # Errors
     /// As [`Client::bootstrap`].
     pub async fn update<K: Kind>(&self, id: &str, new: &K) -> Result<K> {
-        self.ask(Method::PUT, one::<K>(id), written(new)).await
+        self.request_json(Method::PUT, one::<K>(id), written(new)).await
     }
 
     /// Deletes a policy, a role or a token.
@@ -207,7 +207,7 @@ impl Client {
     /// # Errors
     /// As [`Client::bootstrap`].
     pub async fn delete<K: Kind>(&self, id: &str) -> Result<()> {
-        self.ask::<bool>(Method::DELETE, one::<K>(id), Bytes::new()).await.map(drop)
+        self.request_json::<bool>(Method::DELETE, one::<K>(id), Bytes::new()).await.map(drop)
     }
 
     /// Creates a copy of a token with a new secret. An empty description keeps the old one.
@@ -216,7 +216,7 @@ impl Client {
     /// As [`Client::bootstrap`].
     pub async fn clone_token(&self, accessor: &str, description: &str) -> Result<Token> {
         let path = Path::new(String::from(one::<Token>(accessor)) + "/clone");
-        self.ask(Method::PUT, path, written(&json!({ "Description": description }))).await
+        self.request_json(Method::PUT, path, written(&json!({ "Description": description }))).await
     }
 
     /// Sets a token that the agent itself uses. An empty secret removes it.
@@ -234,37 +234,38 @@ impl Client {
     /// # Errors
     /// As [`Client::bootstrap`], also for the next ones.
     pub async fn extended_token(&self, accessor: &str) -> Result<Extended<Token>> {
-        self.ask(Method::GET, one::<Token>(accessor), Bytes::new()).await
+        self.request_json(Method::GET, one::<Token>(accessor), Bytes::new()).await
     }
 
     /// Exchanges a credential for a token.
     pub async fn login(&self, login: &Login) -> Result<Extended<Token>> {
-        self.ask(Method::POST, Path::new("/v1/acl/login".into()), written(login)).await
+        self.request_json(Method::POST, Path::new("/v1/acl/login".into()), written(login)).await
     }
 
     /// Begins a login with OIDC. The user opens the returned URL in a browser.
     pub async fn oidc_auth_url(&self, request: &OidcAuthUrlRequest) -> Result<OidcAuthUrlResponse> {
-        self.ask(Method::POST, Path::new("/v1/acl/oidc/auth-url".into()), written(request)).await
+        self.request_json(Method::POST, Path::new("/v1/acl/oidc/auth-url".into()), written(request)).await
     }
 
     /// Exchanges the provider's code for a token.
     pub async fn oidc_callback(&self, request: &OidcCallbackRequest) -> Result<Extended<Token>> {
-        self.ask(Method::POST, Path::new("/v1/acl/oidc/callback".into()), written(request)).await
+        self.request_json(Method::POST, Path::new("/v1/acl/oidc/callback".into()), written(request)).await
     }
 
     /// Deletes the token of this client, which is from a login.
     pub async fn logout(&self) -> Result<()> {
-        self.ask::<bool>(Method::POST, Path::new("/v1/acl/logout".into()), Bytes::new()).await.map(drop)
+        self.request_json::<bool>(Method::POST, Path::new("/v1/acl/logout".into()), Bytes::new()).await.map(drop)
     }
 
     /// All templated policies, by name.
     pub async fn templates(&self) -> Result<std::collections::BTreeMap<String, Template>> {
-        self.ask(Method::GET, Path::new("/v1/acl/templated-policies".into()), Bytes::new()).await
+        self.request_json(Method::GET, Path::new("/v1/acl/templated-policies".into()), Bytes::new()).await
     }
 
     /// The policy that a template gives.
     pub async fn preview(&self, template: &str, variables: &Variables) -> Result<Policy> {
-        self.ask(Method::POST, Path::named("/v1/acl/templated-policy/preview/", template), written(variables)).await
+        self.request_json(Method::POST, Path::named("/v1/acl/templated-policy/preview/", template), written(variables))
+            .await
     }
 
     async fn find<K: Kind>(&self, path: Path) -> Result<Option<K>> {
@@ -272,7 +273,7 @@ impl Client {
         if reply.status == StatusCode::NOT_FOUND { Ok(None) } else { self.parse(&reply).map(Some) }
     }
 
-    async fn ask<T: DeserializeOwned>(&self, method: Method, path: Path, body: Bytes) -> Result<T> {
+    async fn request_json<T: DeserializeOwned>(&self, method: Method, path: Path, body: Bytes) -> Result<T> {
         self.parse(&self.send(method, path, body).await?)
     }
 

@@ -111,7 +111,7 @@ impl Http {
         self.exchange_json(Method::GET, Path::new(CA_CONFIGURATION.into()), None).await
     }
 
-    /// Sets it. One that asks for another key also replaces the root.
+    /// Sets it. One that requests another key also replaces the root.
     pub async fn set_ca_configuration(&self, configuration: &Configuration) -> Result<()> {
         self.exchange_json::<Value>(Method::PUT, Path::new(CA_CONFIGURATION.into()), Some(json!(configuration)))
             .await

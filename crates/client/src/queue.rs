@@ -106,16 +106,16 @@ struct QueueRequestOutcome {
 /// one starts after the first turn, on a second connection. If the agent has no room for it, the waiter keeps the first.
 pub(super) async fn wait_in_queue(http: Http, key: &str, session: Uuid, contest: &Contest<'_>) -> Result<(Turn, Http)> {
     let world = contest.http.world();
-    let ask = |http: Http| {
+    let send = |http: Http| {
         let wait = contest.left().min(2 * LOCK_TURN);
         let request = async move { QueueRequestOutcome { turn: http.lock_queue(key, session, wait).await, http } };
         (Box::pin(request), (wait > LOCK_TURN).then(|| world.clock.now() + LOCK_TURN))
     };
-    let (mut request, mut due) = ask(http);
+    let (mut request, mut due) = send(http);
     loop {
         let mut outcome = world.timeout(left(world, due), &mut request).await;
         while outcome.is_none() {
-            let (mut next, next_due) = ask(contest.http.another());
+            let (mut next, next_due) = send(contest.http.another());
             // The next request extends the place. So the server would not end this one at its time, but fail it later.
             let rest = left(world, due.map(|due| due + LOCK_TURN));
             tokio::select! {
@@ -138,6 +138,6 @@ pub(super) async fn wait_in_queue(http: Http, key: &str, session: Uuid, contest:
             Ok(turn) => return Ok((turn, http)),
             Err(error) => contest.wait_out(error).await?,
         }
-        (request, due) = ask(http);
+        (request, due) = send(http);
     }
 }

@@ -97,7 +97,7 @@ pub struct Change {
     /// The new entry. `None` after a deletion.
     #[serde(default)]
     pub entry: Option<Pair>,
-    /// The old entry, if there was one and the options ask for it.
+    /// The old entry, if there was one and the options request it.
     #[serde(default)]
     pub prev: Option<Pair>,
 }

@@ -8,7 +8,7 @@ use std::fmt::Display;
 use crate::error::Error;
 use crate::world::{ProblemKind, World};
 
-/// The client has asked for more than its share. That is no problem of the node.
+/// The client has requested more than its share. That is no problem of the node.
 pub fn client_excess(message: impl Into<String>) -> Error {
     Error::Busy(message.into())
 }

@@ -570,7 +570,7 @@ pub const RPC_FILES: usize = 1;
 
 // --- Problem reports -------------------------------------------------------------------------------------------------
 
-/// Members that a node asks for their problems at once, for all its clients together.
+/// Members that a node requests their problems at once, for all its clients together.
 pub(crate) const DIAGNOSIS_CALLS: usize = 64;
 /// Timeout for collecting the problems of all members. The command line waits 30 s.
 pub(crate) const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(20);

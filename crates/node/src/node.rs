@@ -107,7 +107,7 @@ pub struct Node {
     /// The task of scheduled backups.
     backups: Option<TaskStopper>,
     /// Requests of clients for the program around the node.
-    asks: mpsc::Receiver<Ask>,
+    requests: mpsc::Receiver<Ask>,
     /// Held until the node has stopped, so that no other process uses the directory.
     _lock: Box<dyn Lock>,
 }
@@ -469,7 +469,7 @@ impl Node {
             error = failed => Event::Failed(error),
             error = gave_up_wan => Event::Failed(error),
             error = gave_up => Event::Failed(error),
-            Some(ask) = self.asks.recv() => Event::Asked(ask),
+            Some(request) = self.requests.recv() => Event::Asked(request),
         }
     }
 

@@ -193,7 +193,7 @@ impl BackupSummary {
         BackupSummary { kinds: DataKindSizes::default(), keys: Some((prefix.into(), depth, DataKindSizes::default())) }
     }
 
-    /// The kinds of rows, and the groups of keys if they were asked for.
+    /// The kinds of rows, and the groups of keys if they were requested.
     pub fn into_shares(self) -> (Vec<DataKindSize>, Option<Vec<DataKindSize>>) {
         (self.kinds.sorted(), self.keys.map(|(_, _, shares)| shares.sorted()))
     }

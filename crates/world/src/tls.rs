@@ -59,7 +59,7 @@ pub struct Client {
     pub trust: Trust,
     /// The name that the certificate must have, if it is not the host's name.
     pub name: Option<String>,
-    /// The client's own certificate, for servers that ask for it.
+    /// The client's own certificate, for servers that request it.
     pub shows: Option<Credential>,
 }
 

@@ -18,7 +18,7 @@ pub const ENGINES: &[&Engine] = &[
     &Engine { name: "madsim", package: "quorate-sim-madsim" },
 ];
 
-/// The allocator gives memory back after a second, which in there is soon over, and then asks for it again.
+/// The allocator gives memory back after a second, which in there is soon over, and then requests it again.
 pub const ENVIRONMENT: [(&str, &str); 1] = [("MIMALLOC_PURGE_DELAY", "-1")];
 
 /// An engine that was built, to be given arguments and run.

@@ -97,7 +97,7 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
     let programs = make_copy(&sources)?.engines(profile, &wanted)?;
 
     println!("{:<30} {:<8} {:<28} {:>6} {:>8} {:>7}  after", "bug", "engine", "found by", "seeds", "seconds", "seed");
-    // A hunt of all bugs also tests the product itself, in every kind of run that the bugs ask for.
+    // A hunt of all bugs also tests the product itself, in every kind of run that the bugs request.
     let kinds: BTreeSet<&[String]> =
         chosen.iter().filter(|_| arguments.is_empty()).map(|bug| bug.arguments.as_slice()).collect();
     let runs = wanted.iter().flat_map(|engine| kinds.iter().map(move |kind| (engine, kind)));

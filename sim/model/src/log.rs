@@ -92,7 +92,7 @@ pub enum Event {
     WaitCancelled {
         lock: String,
         session: String,
-        asked: u64,
+        request_revision: u64,
     },
     /// Waits, lock-delays, keys and reports can end.
     TimePassed,
@@ -186,9 +186,11 @@ impl ModelLogReader {
             (Command::SessionExpire { id, term }, Ok(CommandReply::Done(true))) => {
                 Event::Expired { lease: Lease::Consul(id.to_string()), term: *term }
             }
-            (Command::LockCallOff { lock, session, asked }, _) => {
-                Event::WaitCancelled { lock: lock.to_string(), session: session.to_string(), asked: *asked }
-            }
+            (Command::LockCallOff { lock, session, request_revision }, _) => Event::WaitCancelled {
+                lock: lock.to_string(),
+                session: session.to_string(),
+                request_revision: *request_revision,
+            },
             (Command::LockPass, _) => Event::TimePassed,
             (Command::Etcd(change), Ok(CommandReply::Etcd(Ok(_))))
                 if let etcd::EtcdChange::Expire { timer, term } = **change =>

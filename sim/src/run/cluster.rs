@@ -255,7 +255,7 @@ impl SimCluster {
         self.excused[node_index] |= faults.errors_per_mille > 0 || faults.sync_failed || cannot_start;
     }
 
-    /// Does to a machine what an audit has asked for.
+    /// Does to a machine what an audit has requested.
     fn switch(&mut self, hosts: &mut dyn HostControl, now: Duration, machine: IpAddr, switch: MachineAction) {
         let Some(node_index) = self.nodes.iter().position(|node| node.ip == machine) else { return };
         let label = if self.shared.storms() { "operator" } else { "final check" };
@@ -370,7 +370,7 @@ impl SimCluster {
         if matches!(fault.kind, FaultKind::Copy | FaultKind::Rollback) {
             self.images[fault.node_index] = Some((self.nodes[fault.node_index].machine.image(), false));
         }
-        if self.shared.errands.ask(fault) {
+        if self.shared.errands.request(fault) {
             // It has happened when it is done: `carry_out`.
             return;
         }

@@ -117,7 +117,7 @@ async fn come_together(world: &World, shared: &SharedRunState, servers: &[Arc<Si
     let mut lines: Vec<Http> = servers.iter().map(|server| Http::new(world, server.http_addr())).collect();
     let mut calm_since = None;
     loop {
-        let (calm, asked) = (shared.phase() == RunPhase::Calm, trace::now());
+        let (calm, requested_at) = (shared.phase() == RunPhase::Calm, trace::now());
         let mut views = Vec::new();
         for (line, server) in lines.iter_mut().zip(servers) {
             if !server.is_member() {
@@ -134,7 +134,7 @@ async fn come_together(world: &World, shared: &SharedRunState, servers: &[Arc<Si
             let now = world.clock.now();
             let waited = now.since(*calm_since.get_or_insert(now));
             shared.progress.set(RunStep::Recovery(waited, TOGETHER));
-            let settled = shared.is_undisturbed_since(asked);
+            let settled = shared.is_undisturbed_since(requested_at);
             if together(&views) && settled {
                 event!("together", "after {waited:?}");
                 hold(&shared.observations).together_after = Some(waited);
@@ -223,7 +223,8 @@ async fn let_go(world: &World, nodes: &[Arc<SimNode>], cached: usize) -> Result<
     let nodes: Vec<&Arc<SimNode>> = nodes.iter().filter(|node| node.enlisted()).collect();
     let agents = nodes.iter().filter(|node| !node.is_server()).count();
     for node in &nodes {
-        // First the queries, because asking for them takes a connection. The agents of hosts without a server wait at servers.
+        // First the queries, because requesting them takes a connection. The agents of hosts without a server wait at
+        // servers.
         while node.is_server() {
             let waits = blocked(world, node).await;
             let others = AGENT_WAITS as usize * agents

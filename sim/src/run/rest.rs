@@ -60,7 +60,7 @@ pub async fn fill_caches(observer: &WorkloadClient, services: &mut BTreeSet<Stri
     }
 }
 
-/// Waits until all copies are right. `services` are those that the caches were asked for.
+/// Waits until all copies are right. `services` are those that the caches were requested.
 pub async fn audit(calm: &CalmCluster, services: &BTreeSet<String>) -> Result<(), String> {
     audit_within(calm, services, SOON).await
 }
@@ -208,7 +208,7 @@ fn uses_caches(client: &WorkloadClient) -> bool {
 }
 
 async fn cached(client: &mut WorkloadClient, path: &str) -> Result<Vec<Value>, String> {
-    client.shared.asks_cache(&client.machine.name, client.http.server(), path);
+    client.shared.reads_cache(&client.machine.name, client.http.server(), path);
     rows::read(client, &format!("{path}?cached")).await
 }
 

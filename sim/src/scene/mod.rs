@@ -40,7 +40,7 @@ use crate::workload::registers::RegistersWorkload;
 use crate::workload::{WORKLOADS, Workload, datacenters, majority, misconfigured, quota};
 use crate::world::entropy::Limits;
 
-/// Commands and summaries name only the other engines, which a person has asked for.
+/// Commands and summaries name only the other engines, which a person has requested.
 pub const USUAL_ENGINE: &str = "turmoil";
 /// Cluster sizes, as often as they are to be drawn.
 const DRAWN_NODES: &[usize] = &[1, 3, 3, 5];
@@ -53,7 +53,7 @@ const ALWAYS: [&str; 4] = ["generated", "locks", "bystanders", "minority"];
 /// These play whenever their features are on.
 const OF_FEATURES: [&str; 4] = [datacenters::NAME, majority::NAME, quota::NAME, misconfigured::NAME];
 
-/// What a person asked for. What is not said here, the seed draws; and it draws the same whatever is said.
+/// What a person requested. What is not said here, the seed draws; and it draws the same whatever is said.
 #[derive(Debug, Clone, PartialEq)]
 pub struct SceneOptions {
     /// The kind of run: its own choice of faults and clients.
@@ -83,7 +83,7 @@ pub struct SceneOptions {
 }
 
 impl SceneOptions {
-    /// Nothing is asked for: the seed draws all of it.
+    /// Nothing is requested: the seed draws all of it.
     pub fn of_everything() -> Self {
         SceneOptions {
             scenario: None,
@@ -196,7 +196,7 @@ pub struct Scene {
     pub without: BTreeSet<String>,
     /// Whether somebody changes the catalog at the end, which the nodes must repair.
     pub tampers: bool,
-    /// Whether the run ends with the clients of R10. A scenario that is asked for by name has only its own clients.
+    /// Whether the run ends with the clients of R10. A scenario that is requested by name has only its own clients.
     pub audits_isolation: bool,
     /// Whether it ends with `run/reports.rs`, and if so, whether it waits there until all problems have ended.
     pub audits_reports: Option<bool>,

@@ -28,7 +28,7 @@ pub const UNDER_FAULTS: &str = "model-under-faults";
 /// Longer than a server tries to commit or to forward a request.
 const STALL: Duration = Duration::from_secs(22);
 
-/// The scenario of a seed with [`FEATURE`]. `None` if the options ask for something that neither scenario has.
+/// The scenario of a seed with [`FEATURE`]. `None` if the options request something that neither scenario has.
 pub(super) fn draw(seed: u64, options: &SceneOptions) -> Option<&'static Scenario> {
     FEATURES.iter().find(|feature| feature.name == FEATURE && feature.draw(seed, options).0)?;
     let fits = |name: &&str| options.features.iter().all(|(feature, is_on)| !is_on || admits(name, feature));

@@ -2,7 +2,7 @@
 //!
 //! Many seeds draw one of the model's (`model.rs`). Of the other seeds without lasting faults, the share `WITH_SCENARIO`
 //! draws one by its weight, and draws features and further clients as all seeds do.
-//! A scenario that is asked for by its name has only its own features and clients.
+//! A scenario that is requested by its name has only its own features and clients.
 //!
 //! The scenarios for benchmarks, for crowds and for real processes run only if `--scenario` names them.
 
@@ -39,7 +39,7 @@ pub struct Scenario {
     pub about: &'static str,
     /// Servers, unless somebody says otherwise.
     pub nodes: Option<usize>,
-    /// Its features when it is asked for by its name.
+    /// Its features when it is requested by its name.
     pub features: &'static [&'static str],
     /// Kinds of faults that may happen.
     pub faults: &'static [FaultKind],

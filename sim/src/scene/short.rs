@@ -4,7 +4,7 @@
 //! few runs with everything. The feature `long` keeps such runs as a small share.
 //!
 //! A short run has one or three servers, and 12 to 20 s with a few kinds of faults. It ends as soon as the audits of
-//! its own workloads have passed. A scenario or a feature can ask for more servers or more time.
+//! its own workloads have passed. A scenario or a feature can request more servers or more time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -28,7 +28,7 @@ const KINDS: usize = 5;
 /// Of a thousand short runs, so many have each of the audits that belong to no workload.
 const AUDITS_PER_MILLE: u64 = 120;
 
-/// A scenario that is asked for by its name keeps its size.
+/// A scenario that is requested by its name keeps its size.
 pub(super) fn is_short(seed: u64, options: &SceneOptions) -> bool {
     options.scenario.is_none() && FEATURES.iter().any(|feature| feature.name == LONG && !feature.draw(seed, options).0)
 }

@@ -1,7 +1,7 @@
 //! Small seeds are small runs, as the first cases of a property test are. A person tries them first, without optimization.
 //!
 //! The seeds below 10 have three servers, and a few clients of each protocol, under partitions, crashes, power failures
-//! and clock jumps. Such a seed gives a full-sized run only if the options ask for something that this scenario lacks.
+//! and clock jumps. Such a seed gives a full-sized run only if the options request something that this scenario lacks.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,12 +23,12 @@ pub const FAULTS: &[FaultKind] = &[FaultKind::Partition, FaultKind::Kill, FaultK
 /// The first seed that is not small.
 const END: u64 = 10;
 
-/// The scenario of a small seed. `None` if the options ask for something that this scenario lacks.
+/// The scenario of a small seed. `None` if the options request something that this scenario lacks.
 pub(super) fn draw(seed: u64, options: &SceneOptions) -> Option<&'static Scenario> {
     Scenario::find(NAME).ok().filter(|_| seed < END && !asks_for_more(options, FAULTS))
 }
 
-/// Whether the options ask for a feature, or for other kinds of faults than these.
+/// Whether the options request a feature, or for other kinds of faults than these.
 pub(super) fn asks_for_more(options: &SceneOptions, faults: &[FaultKind]) -> bool {
     let wants_features = options.features.iter().any(|(name, is_on)| *is_on || *name == model::FEATURE);
     // The command that replays a run without faults has no list of their kinds.

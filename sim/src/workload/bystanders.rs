@@ -22,7 +22,7 @@ const TWIN: Duration = Duration::from_secs(5);
 /// What came of it.
 #[derive(Debug, Default)]
 pub struct BystandersWorkload {
-    /// By the name of the node: the id of its session, and when it was asked for.
+    /// By the name of the node: the id of its session, and when it was requested.
     sessions: Mutex<BTreeMap<String, (Value, Duration)>>,
     beside_failure: AtomicBool,
     /// How many nodes were bystanders to the end.

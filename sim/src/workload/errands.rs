@@ -10,7 +10,7 @@ use crate::world::hold;
 /// What the run and the operator tell each other.
 #[derive(Debug, Default)]
 pub struct OperatorTasks {
-    asked: Mutex<VecDeque<Fault>>,
+    requested: Mutex<VecDeque<Fault>>,
     done: Mutex<Vec<Fault>>,
     /// What became of the disk that was damaged last: whether its data were lost.
     damage: Mutex<Option<bool>>,
@@ -19,10 +19,10 @@ pub struct OperatorTasks {
 
 impl OperatorTasks {
     /// Takes on what only the cluster can do to itself; false if that is not this fault.
-    pub fn ask(&self, fault: &Fault) -> bool {
+    pub fn request(&self, fault: &Fault) -> bool {
         let ours = fault.kind.is_errand();
         if ours {
-            hold(&self.asked).push_back(fault.clone());
+            hold(&self.requested).push_back(fault.clone());
         }
         ours
     }
@@ -51,7 +51,7 @@ impl OperatorTasks {
     }
 
     pub(super) fn next(&self) -> Option<Fault> {
-        hold(&self.asked).pop_front()
+        hold(&self.requested).pop_front()
     }
 
     pub(super) fn done(&self, fault: Fault) {

@@ -238,7 +238,7 @@ impl FreshnessWorkload {
             Mode::Stale => (format!("{PATH}?stale"), ""),
             Mode::MaxStale(max) => (format!("{PATH}?max_stale={}ms", max.as_millis()), ""),
             Mode::Cached(control) => {
-                shared.asks_cache(&client.machine.name, node, PATH);
+                shared.reads_cache(&client.machine.name, node, PATH);
                 (format!("{PATH}?cached"), control)
             }
         };

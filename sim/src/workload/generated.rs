@@ -270,7 +270,7 @@ impl GeneratedWorkload {
                 crate::event!("generated", "{} {target}", request.method);
             }
             if let Some(payload) = own.cached_request() {
-                shared.asks_cache(&client.machine.name, node, &payload);
+                shared.reads_cache(&client.machine.name, node, &payload);
             }
             if response.is_none() || client.rng.chance(150) {
                 self.choose_node(&mut client);

@@ -25,7 +25,7 @@ pub struct MachineHistory {
     wrong_clock: AtomicBool,
     /// `reconnect_timeout`
     reconnect: Option<Duration>,
-    /// What audits have asked for, until the run has done it.
+    /// What audits have requested, until the run has done it.
     switched: Mutex<Vec<(IpAddr, MachineAction)>>,
 }
 
@@ -175,12 +175,12 @@ impl MachineHistory {
         is_since(&self.shadowed, machine, moment)
     }
 
-    /// Asks for a change of a machine. The run makes the change in its next step.
+    /// Requests a change of a machine. The run makes the change in its next step.
     pub fn switch(&self, machine: IpAddr, switch: MachineAction) {
         hold(&self.switched).push((machine, switch));
     }
 
-    /// The changes that were asked for since the last call.
+    /// The changes that were requested since the last call.
     pub fn take_switched(&self) -> Vec<(IpAddr, MachineAction)> {
         std::mem::take(&mut *hold(&self.switched))
     }

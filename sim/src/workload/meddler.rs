@@ -60,8 +60,8 @@ pub async fn play(mut client: WorkloadClient, folder: &str) {
     while client.goes_on() {
         client.pause(100, 1_200).await;
         if seen.is_none_or(|seen| client.shared.restored_since(seen)) {
-            let asked = trace::now();
-            seen = revokes_holds(&mut client).await.then_some(asked);
+            let requested_at = trace::now();
+            seen = revokes_holds(&mut client).await.then_some(requested_at);
         }
         let keys = if seen.is_some() { read_locks(&mut client, folder).await } else { Vec::new() };
         if keys.is_empty() {
@@ -130,7 +130,7 @@ impl Folder<'_> {
         }
     }
 
-    /// Asks for a folder that has exactly these keys, as `kv rollback` and `kv push -prune` do.
+    /// Requests a folder that has exactly these keys, as `kv rollback` and `kv push -prune` do.
     fn push(&self, wanted: &[Value]) -> (Method, String, Value) {
         let set = wanted.iter().map(|row| json!({"Key": row["Key"], "Value": row["Value"], "Flags": row["Flags"]}));
         let others = self.keys.iter().map(|row| &row["Key"]).filter(|key| wanted.iter().all(|row| row["Key"] != **key));

@@ -54,7 +54,7 @@ impl Workload for MeshWorkload {
             if round == 3 {
                 let _ = client.call(Method::POST, "/v1/connect/ca/rotate", Value::Null).await;
             }
-            asks_cache(&client, ["roots", "roots for an unknown token"]);
+            reads_cache(&client, ["roots", "roots for an unknown token"]);
             self.certificates.fetch_add(client.get::<Value>(LEAF).await.is_ok().into(), Ordering::Relaxed);
             // With `allow`, an agent without a server gives every token all permissions.
             if client.shared.setup.access
@@ -99,9 +99,9 @@ fn action(is_allowed: bool) -> &'static str {
 }
 
 /// For certificates and decisions, a client agent asks its own cache, and so keeps these responses current.
-fn asks_cache(client: &WorkloadClient, requests: [&str; 2]) {
+fn reads_cache(client: &WorkloadClient, requests: [&str; 2]) {
     for request in requests {
-        client.shared.asks_cache(&client.machine.name, client.http.server(), request);
+        client.shared.reads_cache(&client.machine.name, client.http.server(), request);
     }
 }
 
@@ -111,7 +111,7 @@ async fn follows(client: &mut WorkloadClient, is_allowed: bool) -> Result<(), St
     let active = roots["Roots"].as_array().into_iter().flatten().find(|root| root["Active"] == true);
     let chain = active.and_then(|root| root["IntermediateCerts"].as_array()).filter(|chain| !chain.is_empty());
     let cross_signed: String = chain.ok_or("M3: no root is cross-signed")?.iter().filter_map(Value::as_str).collect();
-    asks_cache(client, ["roots", "intentions"]);
+    reads_cache(client, ["roots", "intentions"]);
     let leaf: Value = client.get(LEAF).await?;
     if !leaf["CertPEM"].as_str().is_some_and(|chain| chain.ends_with(&cross_signed)) {
         return Err("M3: the certificate is of an earlier root".into());

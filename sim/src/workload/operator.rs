@@ -1,9 +1,9 @@
 //! The operator: a client who changes the cluster itself, over `/v1/operator/raft`, as a person or a script would.
 //!
-//! The nemesis asks for an errand; the operator runs it when the cluster is able to, and says when machines may go. Only
-//! one server is ever on its way out or in, and a machine is lost only while all others are voters who have everything:
-//! what a cluster may not lose (R2 says: a majority) is never taken from it. While a new server looks for the cluster no
-//! other one moves, or it might look where nobody is any more.
+//! The nemesis requests an errand; the operator runs it when the cluster is able to, and says when machines may go.
+//! Only one server is ever on its way out or in, and a machine is lost only while all others are voters who have
+//! everything: what a cluster may not lose (R2 says: a majority) is never taken from it. While a new server looks for
+//! the cluster no other one moves, or it might look where nobody is any more.
 //!
 //! Start with [`run`].
 

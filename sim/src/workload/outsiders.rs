@@ -73,7 +73,7 @@ impl Workload for OutsidersWorkload {
             };
             // For the mesh, a client agent asks its own cache.
             if path.contains("cached") || path.starts_with("/v1/agent/connect/") {
-                client.shared.asks_cache(&client.machine.name, client.http.server(), &format!("{path} {outside}"));
+                client.shared.reads_cache(&client.machine.name, client.http.server(), &format!("{path} {outside}"));
             }
             if let Reply::Response { status, body, .. } = client.send(method.clone(), &path, body, TIMEOUT).await {
                 self.responses.fetch_add(1, Ordering::Relaxed);

@@ -16,7 +16,7 @@ use async_trait::async_trait;
 use hyper::Method;
 use uuid::Uuid;
 
-pub use self::kind::{Ask, Put};
+pub use self::kind::{Put, RequestDraft};
 use super::http::Reply;
 use super::{CalmCluster, Workload, WorkloadClient, WorkloadInfo, display};
 use crate::check::{self, CheckReport, Checker};
@@ -219,7 +219,7 @@ impl Workload for RegistersWorkload {
 pub struct RegisterClient {
     /// The client.
     pub client: WorkloadClient,
-    /// Of each register the modify index last seen, which a comparison asks for, and the index to wait after.
+    /// Of each register the modify index last seen, which a comparison requests, and the index to wait after.
     seen: BTreeMap<String, (u64, u64)>,
     /// Names this client in request ids.
     incarnation: Uuid,
@@ -266,7 +266,7 @@ impl RegisterClient {
         let seen = self.seen.get(key).map_or(0, |(modified, _)| *modified);
         let cas = (RegisterKind::of(key).compares() && self.client.rng.chance(mix.compares)).then_some(seen);
         if self.client.rng.chance(mix.deletes) {
-            // Deleting only what is not there asks for nothing.
+            // Deleting only what is not there requests nothing.
             return Call::Delete { cas: cas.filter(|index| *index > 0) };
         }
         Call::Put { value: self.fresh_value(), cas }
@@ -341,17 +341,17 @@ impl RegisterClient {
         if self.client.rng.chance(PASTS) {
             self.read_the_past().await;
         }
-        let mut ask = kind.get(key);
+        let mut request = kind.get(key);
         let (_, seen) = self.seen.get(key).copied().unwrap_or_default();
         if kind == RegisterKind::Pair && self.client.rng.chance(self.transactions) {
-            ask = RegisterKind::get_in_transaction(key);
+            request = RegisterKind::get_in_transaction(key);
         } else if timeout == TIMEOUT && seen > 0 && self.client.rng.chance(self.waits) {
-            ask.path += &format!("&index={seen}&wait={}ms", self.client.rng.between(10, 500));
+            request.path += &format!("&index={seen}&wait={}ms", self.client.rng.between(10, 500));
         }
         if self.client.rng.chance(300) {
-            ask.path += "&consistent";
+            request.path += "&consistent";
         }
-        let reply = self.client.http.send(ask.method, &ask.path, None, ask.body, timeout).await;
+        let reply = self.client.http.send(request.method, &request.path, None, request.body, timeout).await;
         let outcome = kind.read(&reply).unwrap_or_else(|sentence| {
             self.client.shared.contradict("R1", format!("{} read {key}: {sentence}", self.client.player));
             Outcome::Failed
@@ -368,7 +368,7 @@ impl RegisterClient {
     async fn write(&mut self, key: &str, call: Call, timeout: Duration) -> Outcome {
         let kind = RegisterKind::of(key);
         let late = self.client.rng.chance(500);
-        let (ask, doomed) = match call {
+        let (request, doomed) = match call {
             Call::Put { value, cas } => {
                 let doomed = kind == RegisterKind::Pair && self.client.rng.chance(self.doomed);
                 (kind.put(key, Put { value, padding: self.padding, cas, late, doomed }), doomed)
@@ -376,7 +376,7 @@ impl RegisterClient {
             Call::Delete { cas } => (kind.delete(key, cas, late), false),
             Call::Get => unreachable!("reads go elsewhere"),
         };
-        let outcome = self.send(kind, &ask, timeout).await;
+        let outcome = self.send(kind, &request, timeout).await;
         if !doomed {
             return outcome;
         }
@@ -388,7 +388,7 @@ impl RegisterClient {
         Outcome::Failed
     }
 
-    async fn send(&mut self, kind: RegisterKind, ask: &Ask, timeout: Duration) -> Outcome {
+    async fn send(&mut self, kind: RegisterKind, request: &RequestDraft, timeout: Duration) -> Outcome {
         // Only a numbered write may be repeated without risk.
         let id = self.client.rng.chance(500).then(|| self.next_id());
         // A client can stand still until the servers have forgotten it. With an early `born`, they refuse its repeat then.
@@ -396,15 +396,16 @@ impl RegisterClient {
         let mut maybe_applied = false;
         for attempt in 1..=ATTEMPTS {
             let sent_id = if maybe_applied { &repeat } else { &id };
-            let outcome = self.send_once(kind, ask, sent_id.as_deref(), timeout).await;
+            let outcome = self.send_once(kind, request, sent_id.as_deref(), timeout).await;
             match outcome {
                 Outcome::Failed if maybe_applied => {}
                 Outcome::Unknown => maybe_applied = true,
                 Outcome::Written { .. } if id.is_some() && self.client.rng.chance(50) => {
                     self.client.switch_server();
-                    let again = self.send_once(kind, ask, repeat.as_deref(), timeout).await;
+                    let again = self.send_once(kind, request, repeat.as_deref(), timeout).await;
                     if matches!(again, Outcome::Written { .. }) && again != outcome {
-                        let sentence = format!("{} was answered with {outcome}, and its retry with {again}", ask.path);
+                        let sentence =
+                            format!("{} was answered with {outcome}, and its retry with {again}", request.path);
                         self.client.shared.contradict("L13", sentence);
                     }
                     return outcome;
@@ -421,8 +422,15 @@ impl RegisterClient {
         if maybe_applied { Outcome::Unknown } else { Outcome::Failed }
     }
 
-    async fn send_once(&mut self, kind: RegisterKind, ask: &Ask, id: Option<&str>, timeout: Duration) -> Outcome {
-        let reply = self.client.http.send(ask.method.clone(), &ask.path, id, ask.body.clone(), timeout).await;
+    async fn send_once(
+        &mut self,
+        kind: RegisterKind,
+        request: &RequestDraft,
+        id: Option<&str>,
+        timeout: Duration,
+    ) -> Outcome {
+        let reply =
+            self.client.http.send(request.method.clone(), &request.path, id, request.body.clone(), timeout).await;
         kind.written(&reply)
     }
 

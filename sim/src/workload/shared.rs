@@ -120,7 +120,7 @@ impl SharedRunState {
 
     /// A client asks a node for something with `cached`. A client agent then keeps the response current for minutes,
     /// for each host of clients.
-    pub fn asks_cache(&self, host: &str, node: SocketAddr, request: &str) {
+    pub fn reads_cache(&self, host: &str, node: SocketAddr, request: &str) {
         let request = format!("{host} {request}");
         hold(&self.cached).extend(self.is_agent(node).then_some((node, request)));
     }

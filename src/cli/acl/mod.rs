@@ -185,8 +185,8 @@ impl IdOrNameFlags {
             Some(id) => acl.read(&acl.whole_id::<K>(id).await?).await?,
             None => acl.named(name).await?,
         };
-        let asked = self.id.as_deref().unwrap_or(name);
-        found.with_context(|| format!("There is no {0} {asked:?}: quorate acl {0} list shows all", K::NAME))
+        let requested = self.id.as_deref().unwrap_or(name);
+        found.with_context(|| format!("There is no {0} {requested:?}: quorate acl {0} list shows all", K::NAME))
     }
 }
 

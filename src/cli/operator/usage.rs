@@ -38,11 +38,11 @@ pub struct UsageInstancesArgs {
 }
 
 pub async fn run(cx: &mut CliContext, usage: UsageCommand) -> anyhow::Result<ExitCode> {
-    let UsageCommand::Instances(asked) = usage;
-    let http = asked.http.client(cx).await?;
+    let UsageCommand::Instances(requested) = usage;
+    let http = requested.http.client(cx).await?;
     let mut report = http.usage().await?;
-    if asked.all_datacenters {
-        for name in http.catalog_datacenters(&asked.http.read_options()).await? {
+    if requested.all_datacenters {
+        for name in http.catalog_datacenters(&requested.http.read_options()).await? {
             if !report.usage.contains_key(&name) {
                 let remote = http.another().in_datacenter(Some(name.clone())).usage().await;
                 let cause = || format!("cannot count {name}; use -datacenter to count each of the others");
@@ -51,13 +51,13 @@ pub async fn run(cx: &mut CliContext, usage: UsageCommand) -> anyhow::Result<Exi
         }
     }
     cx.print_json(&report)?;
-    if !asked.connect {
+    if !requested.connect {
         write!(cx.text_out(), "{}", billable(&report))?;
     }
-    if !asked.connect && !asked.billable {
+    if !requested.connect && !requested.billable {
         write!(cx.text_out(), "\n\n")?;
     }
-    if !asked.billable {
+    if !requested.billable {
         write!(cx.text_out(), "{}", connect(&report))?;
     }
     Ok(ExitCode::SUCCESS)

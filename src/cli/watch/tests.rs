@@ -148,8 +148,8 @@ fn events_are_printed_as_they_come_until_some_are_gone() {
     let first = vec![head(5), record(&bookmark(5)), record(&changes(7)), Act::HangUp];
     let second = vec![head(7), record(&bookmark(8)), Act::HangUp];
     let (requests, out, err) = events(&["-prefix=a", "-since=5", "-prev"], vec![first, second]);
-    let asked = |since: u64| format!("GET /v1/watch?prefix=a&since={since}&prev");
-    assert_eq!(requests, [asked(5), asked(7), asked(8)]);
+    let requested = |since: u64| format!("GET /v1/watch?prefix=a&since={since}&prev");
+    assert_eq!(requests, [requested(5), requested(7), requested(8)]);
     let gone = r#"{"Type":"gone","Index":8,"Oldest":40}"#;
     assert_eq!(out, format!("{}\n{}\n{}\n{gone}\n", bookmark(5), changes(7), bookmark(8)));
     let lines: Vec<&str> = err.lines().collect();

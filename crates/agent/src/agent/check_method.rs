@@ -113,7 +113,7 @@ impl CheckMethod {
     }
 }
 
-/// All probes that the definition asks for.
+/// All probes that the definition requests.
 fn targets(check: &CheckDefinition) -> Vec<ProbeTarget> {
     let tls = || ProbeTlsOptions { server_name: check.tls_server_name.clone(), skip_verify: check.tls_skip_verify };
     let words = command_line(check);

@@ -234,7 +234,7 @@ impl BackupScheduler {
         Ok(())
     }
 
-    /// Reports it if the disk of the data has space for fewer backups of this size than the setting asks for.
+    /// Reports it if the disk of the data has space for fewer backups of this size than the setting requests.
     async fn report_space(&self, directory: &BackupDirectory, count: usize, bytes: u64) {
         let BackupSchedule { dir, retain, .. } = &self.schedule;
         if count < *retain && directory.is_crowded(bytes).await {

@@ -45,7 +45,7 @@ fn stopped() -> Error {
     Error::Retry("the work on the backup was stopped".into())
 }
 
-/// The bytes of a backup's file, made as they are asked for.
+/// The bytes of a backup's file, made as they are requested.
 pub struct AsyncBackupEncoder {
     inner: BlockingStepper<archive::BackupEncoder>,
     /// The size of the whole file.

@@ -39,7 +39,7 @@ pub(super) fn install(setup: &ContextSetup) {
 }
 
 impl PrimaryTokens {
-    fn ask(&self, secret: &str) -> impl Future<Output = Result<TokenResolution>> + use<> {
+    fn fetch(&self, secret: &str) -> impl Future<Output = Result<TokenResolution>> + use<> {
         let link = self.wan.upgrade().and_then(|wan| wan.known_link(&self.primary));
         let (datacenter, secret) = (self.datacenter.clone(), Secret(secret.into()));
         async move {
@@ -48,8 +48,8 @@ impl PrimaryTokens {
         }
     }
 
-    fn is_outdated(&self, asked: Instant) -> bool {
-        self.world.clock.now().since(asked) > self.ttl
+    fn is_outdated(&self, requested_at: Instant) -> bool {
+        self.world.clock.now().since(requested_at) > self.ttl
     }
 }
 
@@ -61,10 +61,10 @@ impl fmt::Debug for PrimaryTokens {
 
 impl TokenResolver for PrimaryTokens {
     fn cached(&self, secret: &str) -> Option<TokenResolution> {
-        let (asked, resolution) = self.cache.cached(secret)?;
+        let (requested_at, resolution) = self.cache.cached(secret)?;
         // A stream sends no new request that would renew its permissions.
-        if self.is_outdated(asked) {
-            self.cache.refresh(secret, || self.ask(secret));
+        if self.is_outdated(requested_at) {
+            self.cache.refresh(secret, || self.fetch(secret));
         }
         Some(resolution)
     }
@@ -77,8 +77,8 @@ impl TokenResolver for PrimaryTokens {
             ))
         };
         Box::pin(async move {
-            self.cache.resolve(secret, || self.ask(secret)).await.map_err(|error| failed(&error))?;
-            let is_outdated = self.cache.cached(secret).is_none_or(|(asked, _)| self.is_outdated(asked));
+            self.cache.resolve(secret, || self.fetch(secret)).await.map_err(|error| failed(&error))?;
+            let is_outdated = self.cache.cached(secret).is_none_or(|(requested_at, _)| self.is_outdated(requested_at));
             if is_outdated && self.down_policy != DownPolicy::Extend {
                 Err(failed(&"it does not answer"))
             } else {

@@ -1,6 +1,6 @@
 //! A cache of responses for requests with `?cached`.
 //!
-//! A response stays in the cache as long as clients ask for it from time to time. Meanwhile a blocking query at a
+//! A response stays in the cache as long as clients request it from time to time. Meanwhile a blocking query at a
 //! server keeps it up to date. So clients get it at once, and also when no server responds. `Age` says how old it can
 //! be. Responses without an index cannot be waited for, and are read again every few seconds.
 //!
@@ -48,8 +48,8 @@ struct ResponseCacheInner {
 /// A response in the cache, or one that is being read.
 struct ResponseCacheEntry {
     known: watch::Receiver<CacheEntryState>,
-    /// When a client last asked for it.
-    asked: Instant,
+    /// When a client last requested it.
+    requested_at: Instant,
     /// A datacenter that was built anew has another one.
     forwarder: WeakOpaque<super::ForwarderInner>,
     /// See [`Forwarder::generation`].
@@ -88,7 +88,7 @@ struct CachedResponse {
     body: Bytes,
     index: u64,
     /// When its request was sent.
-    asked: Instant,
+    requested_at: Instant,
     /// The share of [`ResponseCacheInner::room`]. A refusal has none, because it is not cached.
     _permits: Vec<OwnedSemaphorePermit>,
 }
@@ -107,7 +107,7 @@ impl CacheAgeLimits {
     ///
     /// # Errors
     /// [`Error::Request`] if a number of seconds is invalid.
-    pub fn asked(headers: &HeaderMap) -> Result<CacheAgeLimits> {
+    pub fn from_headers(headers: &HeaderMap) -> Result<CacheAgeLimits> {
         let mut age = CacheAgeLimits::default();
         let texts = headers.get_all(CACHE_CONTROL).iter().filter_map(|value| value.to_str().ok());
         for word in texts.flat_map(|text| text.split([',', ' '])).filter(|word| !word.is_empty()) {
@@ -147,7 +147,7 @@ impl ResponseCache {
     ///
     /// # Errors
     /// Those of [`Forwarder::send`].
-    pub async fn ask(
+    pub async fn serve(
         &self,
         forwarder: &Forwarder,
         mut head: Parts,
@@ -234,7 +234,7 @@ impl ResponseCacheInner {
         let mut entries = self.entries();
         let (weak, generation) = (Opaque::downgrade(&forwarder.inner), forwarder.generation());
         if let Some(entry) = entries.get(&key).filter(|entry| entry.is_from(forwarder, generation)) {
-            entry.asked = forwarder.now();
+            entry.requested_at = forwarder.now();
             return entry.known.clone();
         }
         let (send, known) = watch::channel(CacheEntryState::Nothing);
@@ -245,15 +245,20 @@ impl ResponseCacheInner {
             head.clone(),
             send,
         ));
-        let entry =
-            ResponseCacheEntry { known: known.clone(), asked: forwarder.now(), forwarder: weak, generation, refresher };
+        let entry = ResponseCacheEntry {
+            known: known.clone(),
+            requested_at: forwarder.now(),
+            forwarder: weak,
+            generation,
+            refresher,
+        };
         entries.insert(key, entry, 0);
         known
     }
 
     /// Whether a client has asked recently.
     fn is_wanted(&self, key: &ReadKey, now: Instant) -> bool {
-        self.entries().peek(key).is_some_and(|entry| now.since(entry.asked) < limits::CACHE_IDLE_TTL)
+        self.entries().peek(key).is_some_and(|entry| now.since(entry.requested_at) < limits::CACHE_IDLE_TTL)
     }
 }
 
@@ -279,7 +284,7 @@ async fn refresh_task(
     }
 }
 
-/// Keeps a response up to date until clients no longer ask for it, or a server refuses it.
+/// Keeps a response up to date until clients no longer request it, or a server refuses it.
 async fn refresh(
     inner: &Weak<ResponseCacheInner>,
     forwarder: &Forwarder,
@@ -302,7 +307,7 @@ async fn refresh(
         let outdated = async {
             match &before {
                 CacheEntryState::Cached(response, _) if index > 0 => {
-                    forwarder.inner.health.recovered_since(response.asked).await
+                    forwarder.inner.health.recovered_since(response.requested_at).await
                 }
                 _ => std::future::pending().await,
             }
@@ -345,7 +350,7 @@ async fn refresh(
 }
 
 async fn read(forwarder: &Forwarder, capacity: &Arc<Semaphore>, request: Parts) -> CacheEntryState {
-    let asked = forwarder.now();
+    let requested_at = forwarder.now();
     let (head, mut frames) = match forwarder.send(request, ForwardedBody::nothing()).await {
         Ok(response) => response.into_parts(),
         Err(error) => return CacheEntryState::Failed(Err(error)),
@@ -380,7 +385,7 @@ async fn read(forwarder: &Forwarder, capacity: &Arc<Semaphore>, request: Parts) 
         "a cached answer is not charged"
     );
     let response =
-        Arc::new(CachedResponse { head, body: body.into_boxed_slice().into(), index, asked, _permits: permits });
+        Arc::new(CachedResponse { head, body: body.into_boxed_slice().into(), index, requested_at, _permits: permits });
     if is_success { CacheEntryState::Cached(response, None) } else { CacheEntryState::Failed(Ok(response)) }
 }
 
@@ -396,7 +401,7 @@ impl CachedResponse {
         let (now, health) = (forwarder.now(), &forwarder.inner.health);
         // In this order, because the outage can end in between.
         let leaderless = health.leaderless_since(now);
-        let unwatched = (self.index <= 1 || health.has_recovered_since(self.asked)).then_some(self.asked);
+        let unwatched = (self.index <= 1 || health.has_recovered_since(self.requested_at)).then_some(self.requested_at);
         let since = [lost, unwatched, leaderless].into_iter().flatten().min();
         since.map_or(Duration::ZERO, |since| now.since(since))
     }
@@ -425,8 +430,8 @@ fn missed(mut response: Response<Body>) -> Response<Body> {
 mod tests {
     use super::*;
 
-    fn asked(text: &'static str) -> Result<CacheAgeLimits> {
-        CacheAgeLimits::asked(&HeaderMap::from_iter([(CACHE_CONTROL, HeaderValue::from_static(text))]))
+    fn from_headers(text: &'static str) -> Result<CacheAgeLimits> {
+        CacheAgeLimits::from_headers(&HeaderMap::from_iter([(CACHE_CONTROL, HeaderValue::from_static(text))]))
     }
 
     #[test]
@@ -435,11 +440,11 @@ mod tests {
             let seconds = |number: Option<u64>| number.map(Duration::from_secs);
             Ok(CacheAgeLimits { max: seconds(max), without_server: seconds(without) })
         };
-        assert_eq!(CacheAgeLimits::asked(&HeaderMap::new()), seconds(None, None));
-        assert_eq!(asked("max-age=30"), seconds(Some(30), None));
-        assert_eq!(asked("max-age=30 stale-if-error=259200"), seconds(Some(30), Some(259_200)));
-        assert_eq!(asked("Must-Revalidate, stale-if-error=9"), seconds(Some(0), Some(9)));
-        assert_eq!(asked("no-cache,private"), seconds(Some(0), None));
-        assert!(asked("max-age=soon").is_err() && asked("max-age=-1").is_err());
+        assert_eq!(CacheAgeLimits::from_headers(&HeaderMap::new()), seconds(None, None));
+        assert_eq!(from_headers("max-age=30"), seconds(Some(30), None));
+        assert_eq!(from_headers("max-age=30 stale-if-error=259200"), seconds(Some(30), Some(259_200)));
+        assert_eq!(from_headers("Must-Revalidate, stale-if-error=9"), seconds(Some(0), Some(9)));
+        assert_eq!(from_headers("no-cache,private"), seconds(Some(0), None));
+        assert!(from_headers("max-age=soon").is_err() && from_headers("max-age=-1").is_err());
     }
 }

@@ -62,7 +62,7 @@ pub async fn check_point_and_serve<F: Future<Output = Response<Body>>>(
         // An agent of 0.5.0 passes on the header of a client, but marks only its own probes.
         let name = request.headers().get(AGENT).filter(|_| request.headers().contains_key(ITSELF));
         let prober = name.map(|name| String::from_utf8_lossy(name.as_bytes()).into_owned());
-        if let Some(refusal) = Box::pin(ask_leader(store, prober, point)).await {
+        if let Some(refusal) = Box::pin(call_leader(store, prober, point)).await {
             return refusal;
         }
         is_confirmed = true;
@@ -86,7 +86,7 @@ fn awaits_verdict(store: &Store, request: &Request<Body>) -> bool {
 }
 
 /// The refusal, unless the host may be served.
-async fn ask_leader(store: &Store, prober: Option<String>, point: TimelinePoint) -> Option<Response<Body>> {
+async fn call_leader(store: &Store, prober: Option<String>, point: TimelinePoint) -> Option<Response<Body>> {
     let refuse = |error: Error, try_another| {
         let mut response = Response::new(Body::from(error.to_string()));
         *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;

@@ -305,7 +305,7 @@ impl Forwarder {
             RetryRule { harmless, has_id: write.is_some(), whole, risk, retry: RetryPolicy::UntilLeaderWait, begun };
         let outage = OutageWatch::default();
         let attempt = |server| {
-            inner.ask(server, content.request(&head), whole).map(|outcome| match outcome {
+            inner.send_to(server, content.request(&head), whole).map(|outcome| match outcome {
                 Ok(refusal) if refusal.headers().get(&ELSEWHERE) == Some(&ONCE) => {
                     AttemptOutcome::Unreachable(Ok(refusal))
                 }
@@ -411,7 +411,7 @@ impl ForwarderInner {
     }
 
     /// Sends one copy of a request. A `movable` one stops waiting for a connection when there is a better server.
-    async fn ask(
+    async fn send_to(
         &self,
         server: ServerEndpoint,
         mut request: Request<Body>,

@@ -72,7 +72,7 @@ impl SharedQueries {
     ///
     /// # Errors
     /// Those of [`Forwarder::send`].
-    pub async fn ask(&self, forwarder: &Forwarder, head: Parts, wait: Duration) -> Result<Response<Body>> {
+    pub async fn serve(&self, forwarder: &Forwarder, head: Parts, wait: Duration) -> Result<Response<Body>> {
         let (arrived, (responder, receiver)) = (forwarder.now(), oneshot::channel());
         let registration = {
             let mut lines = self.lines.locked();
@@ -145,9 +145,10 @@ async fn serve(lines: Arc<PollGroups>, forwarder: Forwarder, key: ReadKey, line:
 /// Whether a poll has ended before its time, with an index that is not above the one that it has waited for.
 fn ends_early_without_change(poll: &PlannedPoll<Parts>, response: &Response<Body>, took: Duration) -> bool {
     let is_early = poll.wait.is_some_and(|wait| wait.saturating_sub(took) > wait / 100 + limits::EARLY_RESPONSE);
-    let asked = poll.request.uri.query().and_then(|query| query.split('&').find_map(|it| it.strip_prefix("index=")));
+    let requested =
+        poll.request.uri.query().and_then(|query| query.split('&').find_map(|it| it.strip_prefix("index=")));
     let returned_index = index_of(response.headers());
-    is_early && returned_index.is_some() && returned_index <= asked.and_then(|index| index.parse().ok())
+    is_early && returned_index.is_some() && returned_index <= requested.and_then(|index| index.parse().ok())
 }
 
 /// One response for each query, or none at all if the response is too large to be copied.

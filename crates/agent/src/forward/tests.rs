@@ -373,7 +373,7 @@ fn a_new_epoch_ends_the_wait_for_a_cached_answer() {
             (ResponseCache::with_capacity(limits::CACHED_RESPONSES_KIB), &forwarder.inner.generation);
         generation.observe_epoch(None, 0);
         let (head, ()) = Request::get("/v1/catalog/services?cached&index=9").body(()).unwrap().into_parts();
-        let waiting = cache.ask(forwarder, head, CacheAgeLimits::default(), (9, Duration::from_secs(3600)));
+        let waiting = cache.serve(forwarder, head, CacheAgeLimits::default(), (9, Duration::from_secs(3600)));
         let serve = async {
             // This response has no index, so it is not newer than the client's.
             first.requests.recv().await.unwrap().1.send(201).unwrap();

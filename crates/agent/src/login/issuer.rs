@@ -74,24 +74,26 @@ impl JwtIssuer {
     }
 
     /// The keys for a login that has begun at this moment.
-    pub async fn keys(self: &Arc<Self>, world: &World, asked: Instant) -> Result<Arc<JwtKeySet>, LoginError> {
-        let cached = self.cache.borrow().keys.as_ref().map(|(fetched, _)| asked.since(*fetched));
+    pub async fn keys(self: &Arc<Self>, world: &World, requested_at: Instant) -> Result<Arc<JwtKeySet>, LoginError> {
+        let cached = self.cache.borrow().keys.as_ref().map(|(fetched, _)| requested_at.since(*fetched));
         match cached {
             Some(age) if age < limits::JWKS_FRESH => {}
             // An issuer that is down for a while must neither stop nor delay all logins.
             Some(age) if age < limits::JWKS_STALE => {
                 let last = self.cache.borrow().last;
-                let is_down = last.is_some_and(|(began, ok)| !ok && asked.since(began) < limits::JWKS_FRESH);
+                let is_down = last.is_some_and(|(began, ok)| !ok && requested_at.since(began) < limits::JWKS_FRESH);
                 let began = self.start(world);
                 if !is_down {
-                    world.timeout((began + limits::JWKS_WAIT).since(asked), self.fetched_since(world, began)).await;
+                    world
+                        .timeout((began + limits::JWKS_WAIT).since(requested_at), self.fetched_since(world, began))
+                        .await;
                 }
             }
             _ => {
                 // The running fetch may have begun before this login. If it fails, the login gets one of its own.
                 let began = self.start(world);
                 if !self.fetched_since(world, began).await {
-                    return self.newest_keys(world, asked).await;
+                    return self.newest_keys(world, requested_at).await;
                 }
             }
         }

@@ -114,7 +114,7 @@ impl DatasetReplica {
             ReplicatedDataset::Acl | ReplicatedDataset::Config => 0,
         };
         drop(state);
-        let mut offer = self.accept(self.ask().await??)?;
+        let mut offer = self.accept(self.source_position().await??)?;
         let (outgoing, mut incoming) = self.link().await?.open_stream(StreamType::Replica).await?;
         let subscription = self.subscription(cursor.position.filter(|_| resumes));
         send(&outgoing, &SubscribeRequest { protections, ..subscription }).await?;
@@ -143,7 +143,7 @@ impl DatasetReplica {
             self.node.store.world().fault_point(FaultPoint::ReplicaBatch).await?;
             // The source can have been restored or replaced since it was asked.
             if complete {
-                offer = self.accept(self.ask().await??)?;
+                offer = self.accept(self.source_position().await??)?;
             }
             if position.cluster != offer.position.cluster {
                 return Err(Error::Retry(format!("two clusters answer for {}", self.source.datacenter)));

@@ -47,7 +47,7 @@ pub(super) enum SubscribeResponse {
     Failed(String),
 }
 
-/// Asks for the newest change of a dataset.
+/// Requests the newest change of a dataset.
 pub(super) struct SourcePosition;
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -200,7 +200,7 @@ impl DatasetReplica {
     }
 
     /// Asks the source for its newest change. The inner error is its refusal.
-    async fn ask(&self) -> Result<Result<SourceOffer>> {
+    async fn source_position(&self) -> Result<Result<SourceOffer>> {
         let (link, subscription) = (self.link().await?, self.subscription(None));
         match link
             .invoke::<SourcePosition>(&subscription, limits::REPLICA_CATCH_UP, RetryPolicy::EachServerOnce)

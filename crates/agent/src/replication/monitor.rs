@@ -22,7 +22,7 @@ pub(super) struct StalenessMonitor {
     world: World,
     /// How long a confirmation counts for tokens.
     ttl: Duration,
-    /// Asks for a confirmation now.
+    /// Requests a confirmation now.
     wanted: Notify,
     /// Ends the waits for a confirmation.
     cancelled: Notify,
@@ -32,7 +32,7 @@ pub(super) struct StalenessMonitor {
 #[derive(Debug, Clone, Default)]
 pub struct ReplicaHealth {
     /// When the last request began that has an outcome.
-    asked: Option<Instant>,
+    requested_at: Option<Instant>,
     /// When the last request began that confirmed the copy.
     confirmed: Option<Instant>,
     /// Whether any request that the source has accepted has an outcome.
@@ -117,7 +117,8 @@ impl PrimaryDatacenter for StalenessMonitor {
 
     fn is_pending(&self) -> bool {
         let health = self.health.borrow();
-        health.asked.is_none() || (matches!(health.response, LastSourceResponse::Accepted(_)) && !health.has_compared)
+        health.requested_at.is_none()
+            || (matches!(health.response, LastSourceResponse::Accepted(_)) && !health.has_compared)
     }
 
     fn refuses(&self) -> bool {
@@ -128,14 +129,14 @@ impl PrimaryDatacenter for StalenessMonitor {
         Box::pin(async {
             let (now, mut health) = (self.world.clock.now(), self.health.subscribe());
             self.wanted.notify_one();
-            let asked = async {
+            let pending = async {
                 tokio::select! {
                     biased;
-                    _ = health.wait_for(|health| health.asked >= Some(now)) => {}
+                    _ = health.wait_for(|health| health.requested_at >= Some(now)) => {}
                     () = self.cancelled.notified() => {}
                 }
             };
-            self.world.timeout(limits::REPLICA_CATCH_UP, asked).await;
+            self.world.timeout(limits::REPLICA_CATCH_UP, pending).await;
         })
     }
 }
@@ -150,30 +151,30 @@ impl DatasetReplica {
     pub(super) async fn confirm_forever(&self) -> Infallible {
         let StalenessMonitor { world, wanted, health, .. } = &*self.monitor;
         loop {
-            let asked = world.clock.now();
+            let requested_at = world.clock.now();
             match self.confirm().await {
                 Ok(()) => health.send_modify(|health| {
                     if std::mem::take(&mut health.failing) {
                         health.copy_error = None;
                         world.problems().resolve(ProblemKind::ReplicationFailed, self.subject());
                     }
-                    (health.confirmed, health.last_success) = (Some(asked), Some(world.clock.wall()));
+                    (health.confirmed, health.last_success) = (Some(requested_at), Some(world.clock.wall()));
                 }),
                 Err(error) => self.monitor.record(self, &error),
             }
             health.send_modify(|health| {
-                health.asked = Some(asked);
+                health.requested_at = Some(requested_at);
                 health.has_compared |= matches!(health.response, LastSourceResponse::Accepted(_));
             });
             // Requests with wrong tokens share the requests, so they cannot flood the link.
             world.sleep(limits::REPLICA_POLL).await;
-            world.timeout((asked + limits::REPLICA_CHECK).since(world.clock.now()), wanted.notified()).await;
+            world.timeout((requested_at + limits::REPLICA_CHECK).since(world.clock.now()), wanted.notified()).await;
         }
     }
 
     async fn confirm(&self) -> Result<()> {
         let store = &self.node.store;
-        let offer = self.ask().await.map(|offer| self.accept(offer?));
+        let offer = self.source_position().await.map(|offer| self.accept(offer?));
         let response = match &offer {
             Ok(Ok(offer)) => LastSourceResponse::Accepted(offer.clone()),
             Ok(Err(_)) => LastSourceResponse::Refused,

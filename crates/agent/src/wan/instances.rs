@@ -12,7 +12,7 @@ use crate::api::catalog::{Node, Service};
 use crate::api::query::Query;
 use crate::convert::to_api;
 use crate::error::{Error, Result};
-use crate::prepared_query::{self, near::Asking};
+use crate::prepared_query::{self, near::QuerySource};
 use crate::state::catalog::ServiceRow;
 use crate::state::{Catalog, State};
 use crate::store::Caller;
@@ -22,12 +22,12 @@ pub fn find_instances(
     (state, access): (&State, &AccessControl),
     (caller, authorizer): (&Caller, &Authorizer),
     query: &Query,
-    (asking, seed, limit): (Asking<'_>, u64, usize),
+    (source, seed, limit): (QuerySource<'_>, u64, usize),
 ) -> Result<Vec<Arc<ServiceRow>>, UnknownToken> {
     let own =
         (!query.token.is_empty()).then(|| access.authorizer(state, &query.token, caller.filtered())).transpose()?;
     let authorizer = own.as_ref().unwrap_or(authorizer);
-    let instances = prepared_query::find(state.catalog(), &query.service, asking, &mut StdRng::seed_from_u64(seed));
+    let instances = prepared_query::find(state.catalog(), &query.service, source, &mut StdRng::seed_from_u64(seed));
     Ok(instances.into_iter().filter(|row| authorizer.instance(row)).take(limit).cloned().collect())
 }
 

@@ -60,14 +60,14 @@ impl Wan {
     pub async fn keys(&self) -> Result<Option<(ListKeysResponse, Vec<(String, ListKeysResponse)>)>> {
         let Some(pool) = self.pool().filter(Gossip::has_datacenters) else { return Ok(None) };
         let servers = ListKeysResponse::of(pool.keys().await)?;
-        let ask = async |name: String| {
+        let list_keys = async |name: String| {
             let link = self.link(&name).await?;
             let keys =
                 link.invoke::<ListKeys>(&ListKeysRequest, limits::WAN_KEYRING, RetryPolicy::EachServerOnce).await;
             keys.map(|keys| (name.clone(), keys))
                 .map_err(|error| Error::Operator(format!("datacenter {name}: {error}")))
         };
-        let asked: Vec<_> = pool.datacenters().into_iter().map(|datacenter| ask(datacenter.name)).collect();
-        Ok(Some((servers, join_all(asked).await.into_iter().collect::<Result<_>>()?)))
+        let pending: Vec<_> = pool.datacenters().into_iter().map(|datacenter| list_keys(datacenter.name)).collect();
+        Ok(Some((servers, join_all(pending).await.into_iter().collect::<Result<_>>()?)))
     }
 }

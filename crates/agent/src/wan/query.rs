@@ -13,7 +13,7 @@ use crate::codec::stored;
 use crate::error::{Error, Result};
 use crate::forward::RetryPolicy;
 use crate::limits;
-use crate::prepared_query::near::Asking;
+use crate::prepared_query::near::QuerySource;
 use crate::rpc::call::TypedCall;
 use crate::rpc::table::CallType;
 use crate::secret::Secret;
@@ -89,8 +89,8 @@ pub async fn fail_over(
     };
     for (datacenter, link) in wan.failover(&query.service.failover) {
         result.failovers += 1;
-        let asked = link.invoke::<ExecuteQuery>(&request, limits::WAN_FAILOVER, RetryPolicy::EachServerOnce);
-        let response = match store.unchecked().world().timeout(limits::WAN_FAILOVER, asked).await {
+        let pending = link.invoke::<ExecuteQuery>(&request, limits::WAN_FAILOVER, RetryPolicy::EachServerOnce);
+        let response = match store.unchecked().world().timeout(limits::WAN_FAILOVER, pending).await {
             Some(Ok(response)) => response,
             failed => {
                 let error = failed.and_then(Result::err).map_or("no answer in time".into(), |error| error.to_string());
@@ -119,7 +119,7 @@ pub async fn handle(store: &AuthorizedStore, request: &[u8]) -> Result<Bytes> {
     resolve_token((store.unchecked(), store.access()), &|_| Some(query.token.clone())).await?;
     let consistency = if stale { ReadConsistency::Stale } else { ReadConsistency::Default };
     // The client is not near any node here.
-    let order = (Asking { agent: "", client: None }, store.unchecked().world().entropy.u64(), limit as usize);
+    let order = (QuerySource { agent: "", client: None }, store.unchecked().world().entropy.u64(), limit as usize);
     let find = |state: &State, authorizer: &Authorizer| {
         let rows = find_instances((state, store.access()), (&caller, authorizer), &query, order)?;
         // No larger response fits into a frame.

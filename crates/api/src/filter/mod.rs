@@ -93,7 +93,7 @@ impl<T: Filterable> Filter<T> {
     /// Reads a filter. An empty text selects all rows.
     ///
     /// # Errors
-    /// The text is not a filter, or asks for a field that the rows do not have.
+    /// The text is not a filter, or requests a field that the rows do not have.
     pub fn parse(text: &str) -> Result<Self, Error> {
         if text.is_empty() {
             return Ok(Filter { test: None });

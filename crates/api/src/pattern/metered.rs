@@ -9,7 +9,7 @@ use crate::{limits, steps};
 const UNICODE_CLASS_STEPS: usize = 2_000;
 const FOLDED_CLASS_STEPS: usize = 500_000;
 
-/// Asks for the steps of parsing a translated pattern.
+/// Requests the steps of parsing a translated pattern.
 pub(super) fn spend_on_parsing(text: &str) -> Result<(), regex::Error> {
     let named = text.matches(r"\p").count() + text.matches(r"\P").count();
     // `[^a]` alone is cheap, because it is negated last.
@@ -27,7 +27,7 @@ pub fn metered_pattern(text: &str) -> Result<Pattern, regex::Error> {
     Pattern::go(text)
 }
 
-/// The groups of a match. It first asks for the most steps that the search can take. `compiled` is made of `text`.
+/// The groups of a match. It first requests the most steps that the search can take. `compiled` is made of `text`.
 pub fn metered_captures<'a>(text: &str, compiled: &Regex, searched: &'a str) -> Option<Captures<'a>> {
     let instructions = Pattern::go(text).map_or(limits::FILTER_PATTERN, |pattern| pattern.instructions());
     steps::spend(instructions.saturating_mul(searched.len())).then(|| compiled.captures(searched))?

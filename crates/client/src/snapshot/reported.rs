@@ -7,7 +7,7 @@ use crate::api::restore::RestoreReport;
 use crate::error::Result;
 use crate::http::Http;
 
-/// An [`Upload`] that asks for a report.
+/// An [`Upload`] that requests a report.
 pub struct ReportedUpload(Upload);
 
 impl ReportedUpload {

@@ -159,8 +159,8 @@ pub(super) async fn survey(inner: Opaque<GossipInner>) {
     loop {
         let all = members.borrow_and_update().clone();
         let others = all.iter().filter(|member| member.life == MemberStatus::Alive && member.id != inner.identity.node);
-        let asked: Vec<_> = others.map(|member| inner.describe(&pool, member)).collect();
-        directory.note(join_all(asked).await.into_iter().flatten().collect(), inner.has_roll());
+        let calls: Vec<_> = others.map(|member| inner.describe(&pool, member)).collect();
+        directory.note(join_all(calls).await.into_iter().flatten().collect(), inner.has_roll());
         inner.world.timeout(limits::SURVEY_PERIOD, members.changed()).await;
     }
 }

@@ -381,7 +381,7 @@ impl SwimCore {
         member.id().id == local.id && member.id().address != local.address && swim::lives(member)
     }
 
-    /// Asks for an exchange with this node.
+    /// Requests an exchange with this node.
     pub(super) fn call_back(&mut self, info: MemberInfo) {
         (self.detector.caller, self.detector.changed) = (Some(info), true);
     }

@@ -17,7 +17,7 @@ use crate::rpc::{RpcClient, RpcPeer};
 use crate::world::problems::Cures;
 use crate::world::{Instant, ProblemKind, World};
 
-/// The body of a [`PROBLEMS`] call that also asks for the details.
+/// The body of a [`PROBLEMS`] call that also requests the details.
 const DETAILS: &[u8] = b"details";
 
 /// Describes this node from what is in memory. It need not fill in the node's name, nor bound the lists.

@@ -91,7 +91,7 @@ pub(super) async fn measure(inner: Opaque<GossipInner>) {
         // The fastest of a few responses has waited least in queues.
         let mut fastest: Option<(Duration, Coordinate)> = None;
         for _ in 0..limits::MEASURED_IN_A_ROW {
-            let response = inner.ask(*other).await;
+            let response = inner.ping(*other).await;
             fastest = fastest.into_iter().chain(response).min_by_key(|(took, _)| *took);
         }
         if let Some((took, at)) = fastest {
@@ -102,18 +102,18 @@ pub(super) async fn measure(inner: Opaque<GossipInner>) {
 
 impl GossipInner {
     /// The round-trip time to a node, and its coordinate.
-    async fn ask(&self, other: SocketAddr) -> Option<(Duration, Coordinate)> {
+    async fn ping(&self, other: SocketAddr) -> Option<(Duration, Coordinate)> {
         let (number, (sender, response)) = (self.world.entropy.u64(), oneshot::channel());
         let at = {
             let mut local = self.local_coordinate();
             local.open = Some((number, sender));
             local.vivaldi.coordinate()
         };
-        let asked = self.world.clock.now();
+        let sent_at = self.world.clock.now();
         let run_id = swim::run_id(&self.core().swim, other)?;
         self.say(&PingMessage { is_response: false, number, at, run_id: self.run_id() }, other, run_id).await;
         let (responded_at, at) = self.world.timeout(limits::ROUND_TRIP_WAIT, response).await?.ok()?;
-        Some((responded_at.since(asked), at))
+        Some((responded_at.since(sent_at), at))
     }
 
     /// Handles a datagram that began with [`MARK`].
@@ -125,7 +125,7 @@ impl GossipInner {
             return;
         };
         if is_response {
-            let open = self.local_coordinate().open.take_if(|(asked, _)| *asked == number);
+            let open = self.local_coordinate().open.take_if(|(expected, _)| *expected == number);
             if let Some((_, waiting)) = open {
                 // The request may have timed out.
                 let _ = waiting.send((now, at));

@@ -33,7 +33,7 @@ const EXCHANGE: u8 = 1;
 const KEYS: u8 = 2;
 pub(super) const PROBE: u8 = 3;
 pub(super) const DESCRIBE: u8 = 4;
-/// Asks for the content of a member's register of problems.
+/// Requests the content of a member's register of problems.
 pub(super) const PROBLEMS: u8 = 5;
 /// Asks a host to enroll again.
 pub(super) const NOTICE: u8 = 6;

@@ -20,7 +20,7 @@ use crate::world::problems::Cures;
 use crate::world::{Instant, ProblemKind};
 use crate::{identity, limits};
 
-/// The call that asks for the gossip port of a node. Both of its ports respond to it. It comes before the first
+/// The call that requests the gossip port of a node. Both of its ports respond to it. It comes before the first
 /// exchange with a configured address, because the numbers of gossip's other calls are those of raft on the port for
 /// servers.
 pub const LOCATE: u8 = rpc::CallType::Locate.number();
@@ -31,7 +31,7 @@ pub fn locate_response(port: Option<u16>) -> Result<Bytes> {
     port.map(|port| write(&port)).ok_or_else(off)
 }
 
-/// The call that asks for the address of a server in the WAN pool.
+/// The call that requests the address of a server in the WAN pool.
 pub(super) const LOCATE_WAN: u8 = rpc::CallType::LocateWan.number();
 
 /// The response to [`rpc::CallType::LocateWan`]. `None` stands for the address that was called.
@@ -183,8 +183,8 @@ impl GossipInner {
             return Ok(());
         }
         // The list can be old, so only a server's own word counts.
-        let asked = servers.iter().take(limits::MAX_SERVERS).map(|one| self.peek(one.address, self.identity.cluster()));
-        let infos = Vec::from_iter(join_all(asked).await.into_iter().flatten().map(|known| known.own));
+        let calls = servers.iter().take(limits::MAX_SERVERS).map(|one| self.peek(one.address, self.identity.cluster()));
+        let infos = Vec::from_iter(join_all(calls).await.into_iter().flatten().map(|known| known.own));
         let live = Vec::from_iter(infos.iter().filter(|info| info.server_port.is_some()));
         match live.first() {
             Some(server) if live.iter().all(|info| identity::is_outdated(&info.version)) => {

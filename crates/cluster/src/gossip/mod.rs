@@ -602,7 +602,7 @@ impl GossipInner {
         self.local_coordinate.locked()
     }
 
-    /// Changes the state of the protocol, and executes what the protocol asks for.
+    /// Changes the state of the protocol, and executes what the protocol requests.
     async fn act<T>(
         &self,
         act: impl FnOnce(&mut SwimProtocol, &mut SwimOutput) -> std::result::Result<T, foca::Error>,

@@ -59,12 +59,12 @@ impl Gossip {
     pub async fn keys(&self) -> Vec<(GossipMember, MemberGossipKeys)> {
         let mut members = Vec::clone(&self.members());
         members.retain(|member| member.life == MemberStatus::Alive);
-        let asked = members.into_iter().map(|member| ask(self.inner.clone(), member));
-        stream::iter(asked).buffered(limits::KEYRING_CONCURRENCY).collect().await
+        let calls = members.into_iter().map(|member| request_keys(self.inner.clone(), member));
+        stream::iter(calls).buffered(limits::KEYRING_CONCURRENCY).collect().await
     }
 }
 
-async fn ask(inner: Opaque<GossipInner>, member: GossipMember) -> (GossipMember, MemberGossipKeys) {
+async fn request_keys(inner: Opaque<GossipInner>, member: GossipMember) -> (GossipMember, MemberGossipKeys) {
     let ring = match member.id == inner.id() {
         true => Ok(MergeableKeyring::clone(&inner.keyring.ring())),
         false => inner.send_keys(&member).await,

@@ -40,7 +40,7 @@ pub(super) enum TcpProbeOutcome {
     Silent,
 }
 
-/// Makes the probes that the detector asks for.
+/// Makes the probes that the detector requests.
 pub(super) async fn run(inner: Opaque<GossipInner>) {
     let mut running = FuturesUnordered::new();
     loop {

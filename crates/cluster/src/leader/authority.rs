@@ -114,7 +114,7 @@ fn no_signer() -> Error {
     Error::Retry("The root certificate cannot sign yet: wait for a leader, or finish the upgrade of the servers".into())
 }
 
-/// The command that sets a configuration. One that asks for another key or certificate also replaces the root.
+/// The command that sets a configuration. One that requests another key or certificate also replaces the root.
 ///
 /// # Errors
 /// [`Error::Request`] if the configuration is invalid. As [`signer`].

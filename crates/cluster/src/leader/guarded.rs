@@ -56,7 +56,7 @@ stored!(GuardedResponse, "response to a guarded question", version 1);
 /// Sends a request to the leader. Returns `None` if the permissions have changed, once this server has applied the change.
 ///
 /// # Errors
-/// Those of [`Raft::ask`], or this server lags for too long.
+/// Those of [`Raft::request_leader`], or this server lags for too long.
 pub(crate) async fn send<R: Request>(
     raft: &Raft,
     stamp: Option<AuthorizationStamp>,
@@ -65,7 +65,7 @@ pub(crate) async fn send<R: Request>(
     if stamp.is_none() {
         return requests::send(raft, request).await.map(Some);
     }
-    let response = raft.ask(encode(&GuardedRequest { stamp, request: request.into() })?).await?;
+    let response = raft.request_leader(encode(&GuardedRequest { stamp, request: request.into() })?).await?;
     match decode_response(&response)? {
         GuardedResponse::Executed(response) => decode_response(&response).map(Some),
         GuardedResponse::PermissionsChanged(revision) => raft.reach(revision).await.map(|()| None),

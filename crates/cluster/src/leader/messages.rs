@@ -110,9 +110,9 @@ fn respond<R: Request>(response: &R::Response) -> Result<Bytes> {
 /// `requests::send`, which knows that type.
 ///
 /// # Errors
-/// Those of [`Raft::ask`].
-pub async fn ask<A: Stored + DeserializeOwned>(raft: &Raft, request: &LeaderRequest) -> Result<A> {
-    decode_response(&raft.ask(encode(request)?).await?)
+/// Those of [`Raft::request_leader`].
+pub async fn send_untyped<A: Stored + DeserializeOwned>(raft: &Raft, request: &LeaderRequest) -> Result<A> {
+    decode_response(&raft.request_leader(encode(request)?).await?)
 }
 
 pub(super) fn decode_response<A: Stored>(response: &[u8]) -> Result<A> {

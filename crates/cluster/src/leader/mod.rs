@@ -47,7 +47,7 @@ use registrar::ServerRegistrar;
 
 pub use autopilot::{ServerHealthEntry, ServerHealthResponse};
 pub use lessor::RenewResponse;
-pub use messages::{Ack, LeaderRequest, LeasesResponse, LiveServersResponse, RenewZooKeeperResponse, ask};
+pub use messages::{Ack, LeaderRequest, LeasesResponse, LiveServersResponse, RenewZooKeeperResponse, send_untyped};
 
 /// The settings of the leader's own configuration.
 #[derive(Debug, Clone)]

@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::{
     Ack, LeaderRequest, LeasesResponse, LiveServersResponse, RenewResponse, RenewZooKeeperResponse,
-    ServerHealthResponse, ask,
+    ServerHealthResponse, send_untyped,
 };
 use crate::codec::Stored;
 use crate::coordinate::Coordinate;
@@ -22,9 +22,9 @@ pub(crate) trait Request: Into<LeaderRequest> {
 /// Sends a request to the leader, from any server.
 ///
 /// # Errors
-/// Those of [`Raft::ask`].
+/// Those of [`Raft::request_leader`].
 pub(crate) async fn send<R: Request>(raft: &Raft, request: R) -> Result<R::Response> {
-    ask(raft, &request.into()).await
+    send_untyped(raft, &request.into()).await
 }
 
 /// Declares each request with its fields, its variant of [`LeaderRequest`], and its response.

@@ -14,12 +14,12 @@ use crate::world::Instant;
 pub(super) struct ServerResponses<T> {
     responses: BTreeMap<Uuid, T>,
     /// When all servers were last asked.
-    asked: Option<Instant>,
+    polled_at: Option<Instant>,
 }
 
 impl<T> Default for ServerResponses<T> {
     fn default() -> Self {
-        ServerResponses { responses: BTreeMap::new(), asked: None }
+        ServerResponses { responses: BTreeMap::new(), polled_at: None }
     }
 }
 
@@ -31,12 +31,12 @@ impl<T> ServerResponses<T> {
         alive: &BTreeSet<Uuid>,
         now: Instant,
     ) -> Vec<&'a RaftServerInfo> {
-        let all = self.asked.is_none_or(|asked| now.since(asked) >= limits::VERSION_POLL);
+        let all = self.polled_at.is_none_or(|polled_at| now.since(polled_at) >= limits::VERSION_POLL);
         if all {
-            self.asked = Some(now);
+            self.polled_at = Some(now);
         }
-        let asks = |id: &Uuid| alive.contains(id) && (all || !self.responses.contains_key(id));
-        servers.filter(|server| asks(&server.id)).collect()
+        let is_due = |id: &Uuid| alive.contains(id) && (all || !self.responses.contains_key(id));
+        servers.filter(|server| is_due(&server.id)).collect()
     }
 
     /// Stores responses, and removes those of servers that are gone.

@@ -8,7 +8,7 @@ use super::*;
 pub const GOSSIP_PORT: u16 = 8301;
 /// The port for other datacenters. Consul uses the same for its gossip.
 pub const WAN_PORT: u16 = 8302;
-/// How often a server measures the round trip to each server of the WAN pool, and asks for its cluster.
+/// How often a server measures the round trip to each server of the WAN pool, and requests its cluster.
 pub(crate) const SURVEY_PERIOD: Duration = Duration::from_secs(3);
 /// How long a failed node is remembered, so that it can return. Consul's default (`reconnect_timeout`).
 pub const RECONNECT: Duration = Duration::from_secs(72 * 60 * 60);

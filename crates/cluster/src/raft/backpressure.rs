@@ -198,7 +198,7 @@ impl RaftInner {
         report(&self.world, "log", old, fault);
     }
 
-    /// Whether the checkpoint up to this index is too far behind. Each bound asks for one before any write waits.
+    /// Whether the checkpoint up to this index is too far behind. Each bound requests one before any write waits.
     pub(super) fn needs_checkpoint(&self, checkpoint: Option<u64>, since_last: Duration) -> bool {
         let (bounds, (usage, disk)) = (self.links.retention.limits, self.log_usage());
         let is_tight = |disk: u64| {
@@ -232,7 +232,8 @@ impl RaftInner {
 }
 
 impl Raft {
-    /// Asks for a checkpoint of all that is applied now. It frees the rows that were replaced or deleted since the last one.
+    /// Requests a checkpoint of all that is applied now. It frees the rows that were replaced or deleted since the last
+    /// one.
     pub(crate) fn request_checkpoint(&self) {
         self.inner.backpressure.requested.fetch_max(self.view().applied_index().map_or(0, |index| index + 1), Relaxed);
         self.inner.backpressure.wake.notify_one();

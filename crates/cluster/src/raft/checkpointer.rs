@@ -229,12 +229,12 @@ fn is_obsolete(stored: &State, newer: &State) -> bool {
 pub(super) async fn run(server: Raft, checkpointer: Weak<Checkpointer>, due: Checkpoints) {
     let inner = &*server.inner;
     let super::RaftInner { world, raft, backpressure, .. } = inner;
-    let mut asked = world.clock.now();
+    let mut requested_at = world.clock.now();
     let mut epoch = server.view().state.epoch();
     let mut trimmer = LogTrimmer::new(&server, due.trailing);
     let mut compactor = CheckpointCompactor::default();
     // The newest checkpoint, and since when the log has been long with it.
-    let mut long_since = (None, asked);
+    let mut long_since = (None, requested_at);
     loop {
         backpressure.pause(world).await;
         let Some(checkpointer) = checkpointer.upgrade() else { return };
@@ -280,10 +280,10 @@ pub(super) async fn run(server: Raft, checkpointer: Weak<Checkpointer>, due: Che
         // So do deleted rows.
         let (stored, view) = (checkpointer.stored(), server.view());
         let has_shrunk = is_obsolete(&stored.state, &view.state);
-        let waited = world.clock.now().since(asked);
+        let waited = world.clock.now().since(requested_at);
         let is_needed = inner.needs_checkpoint(stored.applied_index(), waited);
         if view.applied > stored.applied && (is_needed || waited >= due.interval || has_shrunk || is_failing) {
-            asked = world.clock.now();
+            requested_at = world.clock.now();
             // openraft ignores this while it writes a checkpoint.
             if raft.trigger().snapshot().await.is_err() {
                 return;

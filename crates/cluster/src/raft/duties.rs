@@ -40,22 +40,22 @@ impl Raft {
     ///
     /// # Errors
     /// [`Error::Retry`] if no leader responds in time. Otherwise the leader's error.
-    pub async fn ask(&self, request: Bytes) -> Result<Bytes> {
+    pub async fn request_leader(&self, request: Bytes) -> Result<Bytes> {
         let start = self.inner.world.clock.now();
         loop {
-            let asked = match self.whereabouts() {
+            let result = match self.whereabouts() {
                 Some(LeaderLocation::Local) => {
                     self.handle_leader_request(request.clone()).await.map_err(PeerCallFailure::remote)
                 }
                 Some(LeaderLocation::Remote(id, member)) => {
-                    let asked =
-                        self.ask_leader::<call::LeaderRequest>((id, &member), &LeaderPayload(request.clone())).await;
-                    asked.map(|LeaderPayload(response)| response)
+                    let result =
+                        self.call_leader::<call::LeaderRequest>((id, &member), &LeaderPayload(request.clone())).await;
+                    result.map(|LeaderPayload(response)| response)
                 }
                 None => Err(no_leader().into()),
             };
             let arrived = self.inner.world.fault_point(FaultPoint::LeaderResponse).await;
-            let failed = match arrived.map_err(PeerCallFailure::lost).and(asked) {
+            let failed = match arrived.map_err(PeerCallFailure::lost).and(result) {
                 Ok(response) => return Ok(response),
                 Err(failed) => failed,
             };

@@ -1,8 +1,9 @@
 //! Replaces a leader whose process has ended, without waiting for timers.
 //!
 //! The kernel closes the connections of such a process, and refuses new ones. A follower that sees both, and hears nothing
-//! for a moment, asks for pre-votes. The others grant one only if they have seen the same. So a follower that has merely
-//! lost its own connection deposes nobody. A machine that is off or cut off refuses nothing, and is left to the timers.
+//! for a moment, requests pre-votes. The others grant one only if they have seen the same. So a follower that has
+//! merely lost its own connection deposes nobody. A machine that is off or cut off refuses nothing, and is left to the
+//! timers.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -71,7 +72,7 @@ impl RaftInner {
         limits::FAILOVER_SILENCE.saturating_sub(silence).max(self.grants.remaining(self.world.clock.now()))
     }
 
-    /// Ends openraft's lease of a leader, and asks for pre-votes. Does nothing while a read lease lasts.
+    /// Ends openraft's lease of a leader, and requests pre-votes. Does nothing while a read lease lasts.
     pub(super) async fn depose(&self, leader: Vote) {
         let now = self.world.clock.now();
         let (Some(_suspended), Ok(_not_voting)) = (self.grants.suspend(now), self.failover.voting.try_write()) else {

@@ -205,19 +205,19 @@ impl Raft {
     }
 
     /// Asks some of the other voters. With a `leader`, each of them asks its own peers first.
-    async fn survey(&self, asks: impl Fn(Uuid) -> bool, leader: Option<Uuid>) -> VoterFitnessSurvey {
+    async fn survey(&self, includes: impl Fn(Uuid) -> bool, leader: Option<Uuid>) -> VoterFitnessSurvey {
         let mut voters: Vec<RaftServerInfo> = self.local_servers().into_iter().filter(|server| server.voter).collect();
         let majority = voters.len() / 2 + 1;
-        voters.retain(|server| server.id != self.inner.joining.id && asks(server.id));
+        voters.retain(|server| server.id != self.inner.joining.id && includes(server.id));
         let timeout = limits::HEARTBEAT_TIMEOUT * 2 * self.inner.multiplier * if leader.is_some() { 2 } else { 1 };
-        let ask = async |server: RaftServerInfo| {
+        let send = async |server: RaftServerInfo| {
             let to = (server.id, &server.member);
-            let role = self.inner.links.ask::<call::Role>(to, &RoleRequest { leader }, timeout).await;
+            let role = self.inner.links.call::<call::Role>(to, &RoleRequest { leader }, timeout).await;
             Some((server, role.ok()?))
         };
         VoterFitnessSurvey {
             majority,
-            responses: join_all(voters.into_iter().map(ask)).await.into_iter().flatten().collect(),
+            responses: join_all(voters.into_iter().map(send)).await.into_iter().flatten().collect(),
         }
     }
 

@@ -168,16 +168,16 @@ impl Raft {
     }
 
     /// Asks a leader on another server, until it responds or another server leads.
-    pub(super) async fn ask_leader<C: TypedCall>(
+    pub(super) async fn call_leader<C: TypedCall>(
         &self,
         leader: (Uuid, &RaftNodeInfo),
         request: &C::Request,
     ) -> Result<C::Response, PeerCallFailure> {
-        let asking = self.inner.links.ask::<C>(leader, request, limits::FORWARD_WAIT);
+        let pending = self.inner.links.call::<C>(leader, request, limits::FORWARD_WAIT);
         let from = LeaderLocation::Remote(leader.0, leader.1.clone());
         tokio::select! {
             biased;
-            response = asking => response,
+            response = pending => response,
             () = self.moved(&from) => {
                 probe!("the leader changes while a forwarded request waits");
                 Err(PeerCallFailure { error: unknown("its leader was replaced"), nothing_was_done: false, refused: false })
@@ -320,8 +320,8 @@ impl ForwardedWrite<'_> {
                     caller,
                     host: self.host(),
                 };
-                let asking = std::pin::pin!(self.raft.ask_leader::<call::Write>((*node, member), &write));
-                self.raft.forwarded(*node, asking).await.map(EncodedResponse::decode)
+                let pending = std::pin::pin!(self.raft.call_leader::<call::Write>((*node, member), &write));
+                self.raft.forwarded(*node, pending).await.map(EncodedResponse::decode)
             }
         }
         .inspect(|_| self.copies += 1)

@@ -217,7 +217,7 @@ impl PeerConnections {
     }
 
     /// Sends a call to a member.
-    pub(super) async fn ask<C: TypedCall>(
+    pub(super) async fn call<C: TypedCall>(
         &self,
         to: (Uuid, &RaftNodeInfo),
         request: &C::Request,
@@ -228,7 +228,7 @@ impl PeerConnections {
     }
 
     /// Sends a call to the server at an address.
-    pub(super) async fn ask_at<C: TypedCall>(
+    pub(super) async fn call_at<C: TypedCall>(
         &self,
         to: SocketAddr,
         request: &C::Request,

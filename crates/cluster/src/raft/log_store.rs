@@ -52,7 +52,7 @@ impl LogStore {
         to_raft_entry(entry).map_err(|e| self.unreadable.note(&at, e))
     }
 
-    /// Raft gets the entries that it has asked for, with their bytes, wherever they were read.
+    /// Raft gets the entries that it has requested, with their bytes, wherever they were read.
     fn assert_whole(entries: &[LogEntry], start: u64, end: u64) {
         for (entry, index) in entries.iter().zip(start..) {
             assert!(
@@ -68,7 +68,7 @@ impl LogStore {
         assert!(entries.is_sorted_by_key(|entry| entry.at.term), "a read has a truncated entry");
     }
 
-    /// Reads entries that openraft knows of. A failed log has refused the last entries, and openraft may ask for them
+    /// Reads entries that openraft knows of. A failed log has refused the last entries, and openraft may request them
     /// before it learns of the failure. This must be an error, and not a log without these entries.
     fn read(&self, start: u64, end: u64) -> io::Result<Vec<LogEntry>> {
         let entries = self.wal.entries(start, end);

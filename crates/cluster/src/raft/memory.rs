@@ -31,7 +31,7 @@ impl Raft {
             return Ok(stored);
         }
         let request = async |RaftServerInfo { id, member, .. }: &RaftServerInfo| {
-            let response = self.inner.links.ask::<call::MemoryLimit>((*id, member), &Empty, limits::PROFILE_WAIT);
+            let response = self.inner.links.call::<call::MemoryLimit>((*id, member), &Empty, limits::PROFILE_WAIT);
             // A server that does not respond may be the smallest.
             response.await.map_or(stored, |response| response.0)
         };

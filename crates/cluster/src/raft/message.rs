@@ -287,7 +287,7 @@ impl AppendOutcome {
     }
 }
 
-/// A candidate asks for a vote, or whether it would get one.
+/// A candidate requests a vote, or whether it would get one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct VoteRequest {
     vote: WireVote,
@@ -529,7 +529,7 @@ pub(super) struct VersionRequest {
     pub profile: bool,
 }
 
-/// The version of quorate on a server, and its profile if that was asked for.
+/// The version of quorate on a server, and its profile if that was requested.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename = "Version")]
 pub(super) struct VersionResponse {

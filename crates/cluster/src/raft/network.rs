@@ -103,9 +103,9 @@ impl PeerConnection {
         self.data_loss_check.hear(self.target, &self.member).await.map_err(fault)
     }
 
-    async fn ask<C: TypedCall>(&self, request: &C::Request, deadline: Duration) -> Result<C::Response, RaftRpcError> {
+    async fn call<C: TypedCall>(&self, request: &C::Request, deadline: Duration) -> Result<C::Response, RaftRpcError> {
         self.introduce().await?;
-        let response = self.links.ask::<C>((self.target, &self.member), request, deadline).await;
+        let response = self.links.call::<C>((self.target, &self.member), request, deadline).await;
         response.map_err(|failed| fault(failed.error))
     }
 
@@ -139,7 +139,7 @@ impl PeerConnection {
         let progress =
             self.links.contact.leader_progress(self.follower_clock.swap(0, Ordering::Relaxed), request.leader_commit);
         let request = AppendRequest::of(request, progress).map_err(fault)?;
-        let response: AppendResponse = self.ask::<call::Append>(&request, deadline).await?;
+        let response: AppendResponse = self.call::<call::Append>(&request, deadline).await?;
         self.follower_clock.store(response.clock, Ordering::Relaxed);
         if self.heartbeats.is_some() {
             self.links.note_response(self.target);
@@ -165,12 +165,12 @@ impl PeerConnection {
         Ok(response)
     }
 
-    async fn ask_to_vote<C: TypedCall<Request = message::VoteRequest, Response = message::VoteResponse>>(
+    async fn request_vote<C: TypedCall<Request = message::VoteRequest, Response = message::VoteResponse>>(
         &self,
         rpc: VoteRequest<TypeConfig>,
     ) -> Result<VoteResponse<TypeConfig>, RaftRpcError> {
         let voted: message::VoteResponse =
-            self.ask::<C>(&message::VoteRequest::of(&rpc), limits::VOTE_TIMEOUT * self.multiplier).await?;
+            self.call::<C>(&message::VoteRequest::of(&rpc), limits::VOTE_TIMEOUT * self.multiplier).await?;
         let response = voted.response();
         self.links.terms.believe(&response.vote).map_err(fault)?;
         probe!(C::TYPE == call::Vote::TYPE && response.vote_granted, "a candidate gets a vote");
@@ -232,7 +232,7 @@ impl RaftNetworkV2<TypeConfig> for PeerConnection {
         rpc: VoteRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RaftRpcError> {
-        self.ask_to_vote::<call::Vote>(rpc).await
+        self.request_vote::<call::Vote>(rpc).await
     }
 
     async fn pre_vote(
@@ -242,7 +242,7 @@ impl RaftNetworkV2<TypeConfig> for PeerConnection {
     ) -> Result<VoteResponse<TypeConfig>, RaftRpcError> {
         let PeerConnections { world, campaign, .. } = &*self.links;
         let _open = campaign.send(self.target, &rpc, world.clock.now(), limits::ELECTION * self.multiplier);
-        self.ask_to_vote::<call::PreVote>(rpc).await
+        self.request_vote::<call::PreVote>(rpc).await
     }
 
     async fn full_snapshot(
@@ -283,7 +283,7 @@ impl RaftNetworkV2<TypeConfig> for PeerConnection {
     ) -> Result<TransferLeaderResponse<TypeConfig>, RaftRpcError> {
         self.links.contact.hand_over(req.from_leader().leader_id.term);
         let heard: TransferResponse =
-            self.ask::<call::Transfer>(&TransferRequest::of(&req), limits::HAND_OVER_WAIT).await?;
+            self.call::<call::Transfer>(&TransferRequest::of(&req), limits::HAND_OVER_WAIT).await?;
         probe!("a server has heard of a hand-over, and has answered");
         Ok(heard.result())
     }

@@ -52,7 +52,7 @@ impl PeerConnections {
         if id == self.cluster.identity().node {
             return Ok(self.cluster.supported_version());
         }
-        match self.ask::<call::ClusterVersion>((id, member), &Empty, limits::HELLO_TIMEOUT).await {
+        match self.call::<call::ClusterVersion>((id, member), &Empty, limits::HELLO_TIMEOUT).await {
             Ok(ClusterVersionResponse(version)) => Ok(version),
             Err(failed) if CallType::ClusterVersion.is_refused_as_unknown(&failed.error) => Ok(0),
             Err(failed) => Err(Error::Retry(format!("server {} does not answer: {}", member.name, failed.error))),
@@ -110,7 +110,7 @@ impl PeerConnections {
 
     /// The cluster version in the state of a server. `None` unless it responds, and is newer than 0.5.0.
     async fn state_version(&self, id: Uuid, member: &RaftNodeInfo) -> Option<u8> {
-        let response = self.ask::<call::StateVersion>((id, member), &Empty, limits::HELLO_TIMEOUT).await;
+        let response = self.call::<call::StateVersion>((id, member), &Empty, limits::HELLO_TIMEOUT).await;
         response.ok().map(|ClusterVersionResponse(version)| version)
     }
 }

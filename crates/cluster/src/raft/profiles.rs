@@ -99,7 +99,7 @@ impl Raft {
         let mut expects = self.is_for_restore();
         for (id, member) in initial_members {
             if !expects && *id != self.inner.joining.id {
-                let response = self.inner.links.ask::<call::Version>((*id, member), &request, limits::HELLO_TIMEOUT);
+                let response = self.inner.links.call::<call::Version>((*id, member), &request, limits::HELLO_TIMEOUT);
                 let VersionResponse { profile, .. } = response.await.map_err(|failed| failed.error)?;
                 expects = profile.is_some_and(|profile| profile.settings.contains_key(AWAIT_RESTORE));
             }
@@ -131,14 +131,14 @@ impl Raft {
     /// Asks the other servers now. Returns whether a majority of the voters has responded, with this server.
     pub(crate) async fn compare_servers(&self) -> bool {
         let (inner, servers) = (&*self.inner, self.local_servers());
-        let ask = async |RaftServerInfo { id, member, .. }: &RaftServerInfo| {
-            let asked = inner.links.ask::<call::Version>(
+        let send = async |RaftServerInfo { id, member, .. }: &RaftServerInfo| {
+            let result = inner.links.call::<call::Version>(
                 (*id, member),
                 &VersionRequest { profile: true },
                 limits::PROFILE_WAIT,
             );
             let sent = inner.world.clock.now();
-            let response = asked.await.ok();
+            let response = result.await.ok();
             inner.diagnostics.record_call(*id, response.is_some().then(|| inner.world.clock.now().since(sent)));
             let VersionResponse { profile, .. } = response?;
             let profile = profile.filter(ServerProfile::is_bounded).map(Arc::new);
@@ -147,7 +147,7 @@ impl Raft {
         };
         let others = servers.iter().filter(|server| server.id != inner.joining.id);
         let responses: BTreeMap<Uuid, Option<ProfileSample>> =
-            join_all(others.map(ask)).await.into_iter().flatten().collect();
+            join_all(others.map(send)).await.into_iter().flatten().collect();
         inner.diagnostics.retain(&servers);
         let before = inner.profiles.others.load_full();
         let last = |id: &Uuid| responses.get(id).map_or(before.get(id), Option::as_ref).cloned();

@@ -166,8 +166,8 @@ async fn round(raft: &Raft) -> Result<ReadIndexRound> {
     match raft.whereabouts() {
         Some(LeaderLocation::Local) => confirm_as_leader(raft).await.map(|index| ReadIndexRound { index, led: true }),
         Some(LeaderLocation::Remote(id, member)) => {
-            let asked = raft.ask_leader::<call::Read>((id, &member), &TargetServer(None)).await;
-            asked
+            let response = raft.call_leader::<call::Read>((id, &member), &TargetServer(None)).await;
+            response
                 .map(|ReadIndexResponse(index)| ReadIndexRound { index, led: false })
                 .map_err(PeerCallFailure::harmless)
         }

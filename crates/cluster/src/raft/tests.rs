@@ -506,8 +506,12 @@ fn a_question_is_answered_by_the_layer_above_for_as_long_as_it_is_there() {
         raft.linearizable().await.unwrap();
         let echo: Arc<dyn LeaderRequestHandler> = Arc::new(Echo);
         raft.serve(&echo);
-        assert_eq!(raft.ask("hi".into()).await.unwrap(), "hi");
-        assert_eq!(raft.ask("".into()).await, Err(Error::Request("empty".into())), "a refusal is not asked again");
+        assert_eq!(raft.request_leader("hi".into()).await.unwrap(), "hi");
+        assert_eq!(
+            raft.request_leader("".into()).await,
+            Err(Error::Request("empty".into())),
+            "a refusal is not asked again"
+        );
         assert!(raft.confirmed().await.is_ok(), "the round was its own");
         drop(echo);
         assert_eq!(raft.handle_leader_request("hi".into()).await, Err(no_leader()));

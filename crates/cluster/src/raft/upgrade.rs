@@ -130,11 +130,11 @@ impl Raft {
     /// Raises the cluster version as far as all servers support.
     async fn upgrade(&self, term: u64) -> Result<()> {
         let servers = || self.local_servers().into_iter().map(|server| (server.id, server.member)).collect::<Vec<_>>();
-        let asked = servers();
-        let version = self.common_version(asked.clone()).await?;
+        let polled = servers();
+        let version = self.common_version(polled.clone()).await?;
         let _guard = self.inner.membership.lock().await;
         // Without a roster the membership is changing, and a server that is being removed may stay.
-        if self.roster().is_some() && servers() == asked && version > self.view().state.cluster_version() {
+        if self.roster().is_some() && servers() == polled && version > self.view().state.cluster_version() {
             self.propose_in(term, Command::Cluster(ClusterChange::Upgrade { version, new: false })).await?;
             tracing::info!(version, "all servers support this cluster version; older servers cannot join");
             if version >= timeline::FIRST_VERSION {

@@ -43,7 +43,7 @@ use crate::world::{BoxStream, World};
 /// The first byte of a TLS connection. An unencrypted handshake begins with another one.
 pub(super) const HANDSHAKE: u8 = 22;
 
-/// The protocol of a connection on which an agent asks for a certificate (ALPN).
+/// The protocol of a connection on which an agent requests a certificate (ALPN).
 pub(super) const ENROLLMENT: &[u8] = b"quorate-enroll/1";
 
 /// The rules for connections between nodes.
@@ -70,7 +70,7 @@ pub struct OperatorTls {
     pub verify_outgoing: bool,
     /// The name in the certificates of servers, if it is checked. `server.*.DOMAIN` accepts every datacenter.
     pub server_name: Option<String>,
-    /// Whether agents without a certificate can ask for one, and can connect with a key.
+    /// Whether agents without a certificate can request one, and can connect with a key.
     pub keyed_clients: bool,
 }
 
@@ -120,7 +120,7 @@ struct PeerTlsConfig {
     keys: Vec<Credential>,
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
-    /// The client's side for an agent that asks for a certificate.
+    /// The client's side for an agent that requests a certificate.
     enrolling: Arc<ClientConfig>,
     /// The authorities that only the certificates of client agents are accepted from.
     agents: Vec<CertificateDer<'static>>,
@@ -190,7 +190,7 @@ pub(super) struct AcceptedConnection {
     pub(super) welcome: bool,
     /// See [`RpcPeer::server`](super::RpcPeer::server).
     pub(super) server: bool,
-    /// Whether it only asks for a certificate, and may have none.
+    /// Whether it only requests a certificate, and may have none.
     pub(super) enrolls: bool,
     pub(super) pending_proof: PendingProof,
 }

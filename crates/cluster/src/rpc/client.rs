@@ -78,12 +78,12 @@ impl RpcClient {
             return Err(RpcError::TooLarge(body.len()));
         }
         let mut sent = false;
-        let result = self.dialer.world.timeout(deadline, self.ask(kind, body, &mut sent)).await;
+        let result = self.dialer.world.timeout(deadline, self.send_and_receive(kind, body, &mut sent)).await;
         probe!(result.is_none() && sent, "a call times out after it was sent");
         result.unwrap_or(Err(RpcError::TimedOut { peer: self.dialer.peer, after: deadline, sent }))
     }
 
-    async fn ask(&self, kind: u8, body: Bytes, sent: &mut bool) -> Result<Bytes, RpcError> {
+    async fn send_and_receive(&self, kind: u8, body: Bytes, sent: &mut bool) -> Result<Bytes, RpcError> {
         let not_sent = |lost: DisconnectReason| self.dialer.not_sent(lost.to_string());
         let fault = self.dialer.world.entropy.call_fault(kind);
         if fault == Some(CallFault::RequestLost) {

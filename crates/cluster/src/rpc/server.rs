@@ -42,7 +42,7 @@ pub trait RpcService: Send + Sync + 'static {
     /// Tells that a peer's connection for calls has ended.
     fn disconnected(&self, _peer: &RpcPeer) {}
 
-    /// Responds to an agent that asks for a certificate. Nothing is known about it.
+    /// Responds to an agent that requests a certificate. Nothing is known about it.
     async fn enroll(&self, _request: &[u8]) -> Vec<u8> {
         Vec::new()
     }
@@ -309,7 +309,7 @@ impl RpcServerContext {
         self.identity.admission().admits_cluster(self.identity.cluster(), cluster)
     }
 
-    /// Serves a connection here, until its first request asks for another world.
+    /// Serves a connection here, until its first request requests another world.
     async fn serve(
         self: &Arc<Self>,
         lane: ConnectionPurpose,

@@ -111,7 +111,7 @@ table! {
         70 ResolveToken      All      Always;
         /// A registration or a deregistration of an agent.
         71 SyncCatalog       All      WithId;
-        /// A page of a node's rows, after a wait if the agent asks for one.
+        /// A page of a node's rows, after a wait if the agent requests one.
         72 ReadNode          All      Always;
         73 UpdateCoordinate  All      Never;
         /// The rows of a node that have changed after an index.

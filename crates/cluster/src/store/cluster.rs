@@ -45,7 +45,7 @@ impl Store {
         values.into_iter().map(|(setting, values)| SettingConflict::new(setting, values)).collect()
     }
 
-    /// The servers that have responded lately, and whose configuration asks for stricter access control than this.
+    /// The servers that have responded lately, and whose configuration requests stricter access control than this.
     pub async fn servers_stricter_than(&self, mode: AclMode) -> Vec<String> {
         self.inner.raft.compare_servers().await;
         let profiles = self.inner.raft.profiles().into_iter();

@@ -42,12 +42,13 @@ impl Store {
         // This task continues if the request is dropped, because the position can be given up only when its number is
         // known.
         let (store, origin) = (self.clone(), origin.into());
-        let asked = self.inner.world.spawn(async move { store.join(origin, lock, session, wait).await }).await;
-        let mut line = match asked.unwrap_or_else(|_| Err(Error::Unknown("this server has stopped".into()).into()))? {
-            Asked::Held(fence) => return Ok(Some(fence)),
-            Asked::Refused => return Ok(None),
-            Asked::Waits(line) => line,
-        };
+        let response = self.inner.world.spawn(async move { store.join(origin, lock, session, wait).await }).await;
+        let mut line =
+            match response.unwrap_or_else(|_| Err(Error::Unknown("this server has stopped".into()).into()))? {
+                AcquireOutcome::Held(fence) => return Ok(Some(fence)),
+                AcquireOutcome::Refused => return Ok(None),
+                AcquireOutcome::Waits(line) => line,
+            };
         let grant = async {
             // In case log time stands still, or the session has asked again with a longer wait.
             let grant = self.inner.world.timeout(wait + limits::LEADER_WAIT, line.wait_for_grant()).await;
@@ -80,27 +81,27 @@ impl Store {
         lock: Key,
         session: Uuid,
         wait: Duration,
-    ) -> Result<Asked, WriteError<Error>> {
-        let asked = self.submit(origin, Command::LockQueue { lock: lock.clone(), session, wait }).await?;
-        match asked.reply.map_err(WriteError::Refused)? {
-            CommandReply::Granted { fence } => Ok(Asked::Held(fence)),
-            CommandReply::Done(_) => Ok(Asked::Refused),
-            CommandReply::Queued { position } => Ok(Asked::Waits(LockQueueGuard {
+    ) -> Result<AcquireOutcome, WriteError<Error>> {
+        let response = self.submit(origin, Command::LockQueue { lock: lock.clone(), session, wait }).await?;
+        match response.reply.map_err(WriteError::Refused)? {
+            CommandReply::Granted { fence } => Ok(AcquireOutcome::Held(fence)),
+            CommandReply::Done(_) => Ok(AcquireOutcome::Refused),
+            CommandReply::Queued { position } => Ok(AcquireOutcome::Waits(LockQueueGuard {
                 store: self,
                 lock,
                 session,
                 position,
-                asked: asked.revision,
+                request_revision: response.revision,
                 over: false,
             })),
-            CommandReply::PermissionsChanged => Err(WriteError::PermissionsChanged(asked.revision)),
+            CommandReply::PermissionsChanged => Err(WriteError::PermissionsChanged(response.revision)),
             other => Err(Error::Unknown(format!("the session may or may not wait for the lock: {other:?}")).into()),
         }
     }
 }
 
-/// The result of asking for a lock.
-enum Asked {
+/// The result of requesting a lock.
+enum AcquireOutcome {
     /// With this fence.
     Held(u64),
     Refused,
@@ -114,7 +115,7 @@ struct LockQueueGuard {
     session: Uuid,
     position: u64,
     /// The revision of the request that got the position.
-    asked: u64,
+    request_revision: u64,
     over: bool,
 }
 
@@ -128,7 +129,7 @@ impl LockQueueGuard {
             let view = inner.raft.view();
             let state = &view.state;
             // This server may be behind the leader.
-            let there = state.revision() >= self.asked;
+            let there = state.revision() >= self.request_revision;
             probe!(!there, "a wait for a lock begins before its server has the entry");
             if there && state.queues().position_of(&self.lock, self.session) != Some(self.position) {
                 let holder = state.kv().get(self.lock.as_bytes()).and_then(|row| row.holder);
@@ -153,7 +154,11 @@ impl Drop for LockQueueGuard {
             return;
         }
         probe!("a wait for a lock is called off");
-        let command = Command::LockCallOff { lock: self.lock.clone(), session: self.session, asked: self.asked };
+        let command = Command::LockCallOff {
+            lock: self.lock.clone(),
+            session: self.session,
+            request_revision: self.request_revision,
+        };
         let store = self.store.clone();
         self.store.inner.world.spawn(async move {
             // If this fails, the position ends with its time.

@@ -30,7 +30,7 @@ impl Store {
     /// The health of the servers as the leader sees it, ordered by name.
     ///
     /// # Errors
-    /// As [`crate::leader::ask`].
+    /// As [`crate::leader::send_untyped`].
     pub async fn health(&self) -> Result<Vec<ServerHealthEntry>> {
         let ServerHealthResponse(mut servers) = requests::send(&self.inner.raft, requests::ServerHealth).await?;
         servers.sort_by(|a, b| (&a.server.member.name, a.server.id).cmp(&(&b.server.member.name, b.server.id)));
@@ -52,8 +52,8 @@ impl Store {
     /// The members, ordered by name. Without a leader, their status is unknown.
     pub async fn members(&self) -> Vec<GossipMember> {
         let raft = &self.inner.raft;
-        let asking = self.inner.world.timeout(limits::MEMBERS_WAIT, requests::send(raft, requests::LiveServers));
-        let alive = if raft.knows_leader() { asking.await.and_then(std::result::Result::ok) } else { None };
+        let pending = self.inner.world.timeout(limits::MEMBERS_WAIT, requests::send(raft, requests::LiveServers));
+        let alive = if raft.knows_leader() { pending.await.and_then(std::result::Result::ok) } else { None };
         let life = |id: &Uuid| match &alive {
             None => MemberStatus::Unknown,
             Some(LiveServersResponse(alive)) if alive.contains(id) => MemberStatus::Alive,

@@ -251,7 +251,7 @@ impl Store {
         BTreeMap::from([("build", build), ("consul", consul), ("raft", raft), ("state", state)])
     }
 
-    /// Reads a state without waiting for a change. The read is linearizable unless `options` ask for less.
+    /// Reads a state without waiting for a change. The read is linearizable unless `options` request less.
     ///
     /// # Errors
     /// As [`Store::read`].

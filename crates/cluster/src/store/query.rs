@@ -75,7 +75,7 @@ pub struct ReadResponse<T> {
     /// X-Consul-LastContact: everything that was acknowledged longer than this before the request is in the response.
     /// [`Duration::MAX`] if this server has never heard from a leader.
     pub last_contact: Duration,
-    /// X-Consul-Effective-Consistency. Can be fresher than the client asked for, if this server was too far behind.
+    /// X-Consul-Effective-Consistency. Can be fresher than the client requested, if this server was too far behind.
     pub consistency: ReadConsistency,
     /// The revision of the last restored backup, or 0 (R4).
     pub epoch: u64,
@@ -208,13 +208,13 @@ impl Store {
     }
 
     /// The wait that the settings give a blocking query, without its jitter.
-    pub fn query_time(&self, asked: Option<Duration>) -> Duration {
+    pub fn query_time(&self, requested: Option<Duration>) -> Duration {
         let settings = &self.inner.settings;
-        asked.filter(|wait| !wait.is_zero()).unwrap_or(settings.default_query_time).min(settings.max_query_time)
+        requested.filter(|wait| !wait.is_zero()).unwrap_or(settings.default_query_time).min(settings.max_query_time)
     }
 
-    fn wait_time(&self, asked: Option<Duration>) -> Duration {
-        let wait = self.query_time(asked);
+    fn wait_time(&self, requested: Option<Duration>) -> Duration {
+        let wait = self.query_time(requested);
         let spread = u64::try_from((wait / limits::WAIT_JITTER_FRACTION).as_millis()).unwrap_or(u64::MAX);
         wait + Duration::from_millis(self.inner.world.entropy.below(spread.saturating_add(1)))
     }

@@ -116,7 +116,7 @@ impl Store {
             return unknown;
         }
         let request = requests::SessionLeases(sessions);
-        let asking = self.inner.world.timeout(limits::MEMBERS_WAIT, requests::send(raft, request));
-        asking.await.and_then(Result::ok).map_or(unknown, |LeasesResponse(left)| left)
+        let pending = self.inner.world.timeout(limits::MEMBERS_WAIT, requests::send(raft, request));
+        pending.await.and_then(Result::ok).map_or(unknown, |LeasesResponse(left)| left)
     }
 }

@@ -22,7 +22,7 @@ use crate::raft::StateView;
 use crate::state::{Key, KeyChange, KeyHistory, KvTable, WatchSubject, history};
 use crate::world::{FaultPoint, Instant};
 
-/// The history no longer reaches back to what was asked for.
+/// The history no longer reaches back to what was requested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HistoryCompacted {
     /// The oldest revision in the history.

@@ -14,7 +14,7 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 
-use super::names::{self, Asked};
+use super::names::{self, NameTarget};
 use super::question::Question;
 use super::settings::DnsSettings;
 use super::wire::{Answer, AnswerRecord, DnsRecord, DnsRecordData, DomainName, encode};
@@ -76,11 +76,11 @@ pub fn answer(question: &Question, context: &AnswerContext<'_>) -> LocalReply {
     let max_records = question.max_records(context.settings);
     // A resolver can pass on the network of its client.
     let client = question.subnet.map(|subnet| subnet.addr()).or(context.client);
-    let asking = near::Asking { agent: context.node, client };
+    let source = near::QuerySource { agent: context.node, client };
     let followed = vec![question.name.clone()];
     let mut search = RecordSearch {
         context,
-        asking,
+        source,
         luck,
         max_records,
         followed,
@@ -106,14 +106,14 @@ pub fn foreign(question: &Question, settings: &DnsSettings) -> LocalReply {
     LocalReply { alone: encode(question, &Answer::only(code), settings), better: UpstreamNeed::All }
 }
 
-/// The address that a reverse lookup asks for.
+/// The address that a reverse lookup requests.
 pub fn reverse_lookup(name: &DomainName, kind: Rtype) -> Option<IpAddr> {
     names::reverse(name).filter(|_| matches!(kind, Rtype::PTR | Rtype::ANY))
 }
 
 struct RecordSearch<'a> {
     context: &'a AnswerContext<'a>,
-    asking: near::Asking<'a>,
+    source: near::QuerySource<'a>,
     luck: StdRng,
     /// The largest number of records that is useful.
     max_records: usize,
@@ -153,14 +153,18 @@ impl<'a> RecordSearch<'a> {
             _ if let Some(query) = self.context.query.filter(|_| self.followed.len() == 1) => {
                 self.execute(name, &zone, kind, query)
             }
-            Some(Asked::Service { name, tag: None }) if ["_tcp", "_udp"].contains(&&*name.to_ascii_lowercase()) => {
+            Some(NameTarget::Service { name, tag: None })
+                if ["_tcp", "_udp"].contains(&&*name.to_ascii_lowercase()) =>
+            {
                 Some(Answer { authority: vec![self.start(&zone)], ..ours(OptRcode::NOERROR) })
             }
-            Some(Asked::Node(node)) => self.node(name, kind, &node),
-            Some(Asked::Service { name: service, tag }) => self.service(name, &zone, kind, (&service, tag.as_deref())),
-            Some(Asked::Query(query)) => self.query(name, &zone, kind, &query),
-            Some(Asked::Address(address)) => Some(self.address(name, kind, address)),
-            Some(Asked::Nothing) => Some(ours(OptRcode::NOERROR)),
+            Some(NameTarget::Node(node)) => self.node(name, kind, &node),
+            Some(NameTarget::Service { name: service, tag }) => {
+                self.service(name, &zone, kind, (&service, tag.as_deref()))
+            }
+            Some(NameTarget::Query(query)) => self.query(name, &zone, kind, &query),
+            Some(NameTarget::Address(address)) => Some(self.address(name, kind, address)),
+            Some(NameTarget::Nothing) => Some(ours(OptRcode::NOERROR)),
             // A resolver that asks label by label stops at a name that does not exist (RFC 8020).
             None if names::has_children(name, &zone, &settings.datacenter) => {
                 Some(Answer { authority: vec![self.start(&zone)], ..ours(OptRcode::NOERROR) })
@@ -225,7 +229,7 @@ impl<'a> RecordSearch<'a> {
         let ttl = prepared_query::ttl(&query.dns).ok().flatten();
         let ttl = ttl.unwrap_or_else(|| settings.dns.service_ttl(&query.service.service));
         self.local |= query.service.near == near::CLIENT;
-        let rows = prepared_query::find(state.catalog(), &query.service, self.asking, &mut self.luck);
+        let rows = prepared_query::find(state.catalog(), &query.service, self.source, &mut self.luck);
         // The query has already decided which checks count.
         let context = self.context;
         let query_authorizer = (!query.token.is_empty())
@@ -465,7 +469,7 @@ fn record(name: &DomainName, ttl: u32, data: DnsRecordData) -> DnsRecord {
     DnsRecord::new(name.clone(), Class::IN, Ttl::from_secs(ttl), data)
 }
 
-/// The record for an address. `None` if the client asked for the other address type.
+/// The record for an address. `None` if the client requested the other address type.
 fn address_record(name: &DomainName, kind: Rtype, address: IpAddr, ttl: u32) -> Option<DnsRecord> {
     let data = match address {
         _ if kind == Rtype::CNAME => return None,
@@ -505,7 +509,7 @@ fn endpoint_of_node(node: &Node, kind: Rtype, wan: bool) -> Option<HostAddress> 
     parse_endpoint(tagged(kind, wan, |tag| node.tagged_addresses.get(tag)).unwrap_or(&node.address))
 }
 
-/// The tagged address that replaces the usual one: that for the WAN, or that of the type which the client asks for.
+/// The tagged address that replaces the usual one: that for the WAN, or that of the type which the client requests.
 fn tagged<'a>(kind: Rtype, wan: bool, get: impl Fn(&str) -> Option<&'a String>) -> Option<&'a String> {
     let (of_wan, of_lan) = match kind {
         Rtype::A => (Some("wan_ipv4"), Some("lan_ipv4")),

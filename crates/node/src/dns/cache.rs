@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use domain::base::header::HeaderSection;
 use domain::base::iana::{Class, Rtype};
 
-use super::names::{self, Asked};
+use super::names::{self, NameTarget};
 use super::question::{DnsTransport, Question};
 use super::settings::DnsSettings;
 use crate::config::{Dns, DnsCache};
@@ -69,7 +69,7 @@ impl DnsCacheKey {
             datagram: question.datagram,
             subnet: question.subnet.map(|subnet| (subnet.addr(), subnet.source_prefix_len())),
             token: token.into(),
-            query_client: matches!(asked, Some(Asked::Query(_))).then_some(client),
+            query_client: matches!(asked, Some(NameTarget::Query(_))).then_some(client),
             generation,
         }
     }

@@ -12,7 +12,7 @@ use crate::state::catalog::in_mesh;
 
 /// The meaning of a name in one of our zones.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Asked {
+pub enum NameTarget {
     /// `NODE.node`
     Node(String),
     /// `TAG.SERVICE.service`, `_SERVICE._TAG.service`. For `SERVICE.connect`, the name is that in the mesh.
@@ -32,7 +32,7 @@ pub enum Asked {
 const KINDS: [&str; 5] = ["node", "service", "connect", "query", "addr"];
 
 /// Reads a name that ends with this zone.
-pub fn in_zone(name: &DomainName, zone: &DomainName, kind: Rtype, datacenter: &str) -> Option<Asked> {
+pub fn in_zone(name: &DomainName, zone: &DomainName, kind: Rtype, datacenter: &str) -> Option<NameTarget> {
     let labels: Vec<&str> = name.iter().map(|label| str::from_utf8(label.as_slice()).ok()).collect::<Option<_>>()?;
     read(&labels[..labels.len().saturating_sub(zone.label_count())], kind, datacenter)
 }
@@ -62,13 +62,13 @@ pub fn datacenter(Question { name, kind, .. }: &Question, settings: &DnsSettings
 /// The prepared query in the name of a question, in lower case.
 pub(super) fn query(Question { name, kind, .. }: &Question, settings: &DnsSettings) -> Option<String> {
     match in_zone(name, &settings.zone_of(name)?, *kind, &settings.datacenter)? {
-        Asked::Query(query) => Some(query.to_ascii_lowercase()),
+        NameTarget::Query(query) => Some(query.to_ascii_lowercase()),
         _ => None,
     }
 }
 
 /// Reads the labels before the zone. `None` if no name can have this form.
-pub fn read(labels: &[&str], kind: Rtype, datacenter: &str) -> Option<Asked> {
+pub fn read(labels: &[&str], kind: Rtype, datacenter: &str) -> Option<NameTarget> {
     let is = |label: &str, word: &str| label.eq_ignore_ascii_case(word);
     // In a question for `SRV` records, `_web._tcp` is a service even without `.service`.
     let short = |label: &str| kind == Rtype::SRV && label.starts_with('_');
@@ -88,7 +88,7 @@ pub fn read(labels: &[&str], kind: Rtype, datacenter: &str) -> Option<Asked> {
     }
     let (last, others) = before.split_last()?;
     if is(what, "node") {
-        return Some(Asked::Node(before.join(".")));
+        return Some(NameTarget::Node(before.join(".")));
     }
     let (name, tag) = match before {
         // RFC 2782 puts the protocol here, which is always TCP for us. Anything else is a tag.
@@ -99,15 +99,15 @@ pub fn read(labels: &[&str], kind: Rtype, datacenter: &str) -> Option<Asked> {
         _ => ((*last).to_owned(), Some(others.join(".")).filter(|tag| !tag.is_empty())),
     };
     let name = if is(what, "connect") { in_mesh(&name) } else { name };
-    Some(if is(what, "query") { Asked::Query(name) } else { Asked::Service { name, tag } })
+    Some(if is(what, "query") { NameTarget::Query(name) } else { NameTarget::Service { name, tag } })
 }
 
-fn address(text: &str) -> Option<Asked> {
+fn address(text: &str) -> Option<NameTarget> {
     let number = |text| u128::from_str_radix(text, 16).ok();
     match text.len() {
-        8 => Some(Asked::Address(Ipv4Addr::from_bits(number(text)? as u32).into())),
-        32 => Some(Asked::Address(Ipv6Addr::from_bits(number(text)?).into())),
-        _ => Some(Asked::Nothing),
+        8 => Some(NameTarget::Address(Ipv4Addr::from_bits(number(text)? as u32).into())),
+        32 => Some(NameTarget::Address(Ipv6Addr::from_bits(number(text)?).into())),
+        _ => Some(NameTarget::Nothing),
     }
 }
 

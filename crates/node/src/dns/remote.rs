@@ -99,7 +99,7 @@ fn written(all: &[DnsRecord]) -> Vec<u8> {
     message.finish().to_vec()
 }
 
-pub async fn ask(forwarder: &Forwarder, request: ResolverInput<'_>) -> Result<LocalReply> {
+pub async fn query_remote(forwarder: &Forwarder, request: ResolverInput<'_>) -> Result<LocalReply> {
     let ResolverInput {
         message,
         question,
@@ -112,7 +112,7 @@ pub async fn ask(forwarder: &Forwarder, request: ResolverInput<'_>) -> Result<Lo
         aliases,
         query,
     } = request;
-    let mut ask = DnsRequest {
+    let mut dns_request = DnsRequest {
         message: message.into(),
         tcp: question.way == DnsTransport::Tcp,
         dns: settings.sent(),
@@ -128,11 +128,12 @@ pub async fn ask(forwarder: &Forwarder, request: ResolverInput<'_>) -> Result<Lo
         query: query.and_then(|query| serde_json::to_string(query).ok()),
     };
     let mut response =
-        forwarder.invoke::<DnsCall>(&ask, limits::DNS_FORWARD_TIMEOUT, RetryPolicy::EachServerOnce).await;
+        forwarder.invoke::<DnsCall>(&dns_request, limits::DNS_FORWARD_TIMEOUT, RetryPolicy::EachServerOnce).await;
     // This server has not seen the settings yet.
-    if matches!(response, Err(Error::Request(_))) && ask.fingerprint.take().is_some() {
-        ask.dns = settings.dns.clone();
-        response = forwarder.invoke::<DnsCall>(&ask, limits::DNS_FORWARD_TIMEOUT, RetryPolicy::EachServerOnce).await;
+    if matches!(response, Err(Error::Request(_))) && dns_request.fingerprint.take().is_some() {
+        dns_request.dns = settings.dns.clone();
+        response =
+            forwarder.invoke::<DnsCall>(&dns_request, limits::DNS_FORWARD_TIMEOUT, RetryPolicy::EachServerOnce).await;
     }
     let DnsResponse { alone, foreign, aliases } = response?;
     let better = match foreign {

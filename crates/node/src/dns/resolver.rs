@@ -63,7 +63,7 @@ impl<'a> DnsResolver<'a> {
         if let Some(wan) = self.wan.filter(|wan| is_from_this_datacenter && query.is_none() && wan.has_others())
             && let Some(link) = names::datacenter(question, settings).and_then(|name| wan.known_link(&name))
         {
-            return Box::pin(self.ask(wan, &link, request)).await;
+            return Box::pin(self.query_remote(wan, &link, request)).await;
         }
         self.store.require_data().await?;
         let (node, translate) = if is_from_this_datacenter { (node, false) } else { ("", settings.translate) };
@@ -111,7 +111,7 @@ impl<'a> DnsResolver<'a> {
         }
     }
 
-    async fn ask(&self, wan: &Wan, link: &Forwarder, request: ResolverInput<'_>) -> Result<LocalReply> {
+    async fn query_remote(&self, wan: &Wan, link: &Forwarder, request: ResolverInput<'_>) -> Result<LocalReply> {
         let token = match request.token {
             token
                 if self.store.read_local(|state| {
@@ -123,7 +123,7 @@ impl<'a> DnsResolver<'a> {
             token if wan.is_local_token(self.access, token) => "",
             token => token,
         };
-        remote::ask(link, ResolverInput { token, ..request }).await
+        remote::query_remote(link, ResolverInput { token, ..request }).await
     }
 
     /// The answer of the first datacenter that has an instance.
@@ -133,11 +133,11 @@ impl<'a> DnsResolver<'a> {
             query.token.clear();
         }
         for (_, link) in wan.failover(&query.service.failover) {
-            let asked = self.ask(wan, &link, ResolverInput { query: Some(&query), ..request });
+            let pending = self.query_remote(wan, &link, ResolverInput { query: Some(&query), ..request });
             let is_found = |reply: &LocalReply| {
                 reply.alone.len() >= 12 && Header::for_message_slice(&reply.alone).rcode() == Rcode::NOERROR
             };
-            match self.store.world().timeout(limits::WAN_FAILOVER, asked).await {
+            match self.store.world().timeout(limits::WAN_FAILOVER, pending).await {
                 Some(Ok(reply)) if is_found(&reply) => return Some(reply),
                 _ => {}
             }

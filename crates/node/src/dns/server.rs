@@ -308,7 +308,7 @@ impl DnsContext {
         // If the other server fails, stale data may still be good enough.
         if let Some(forwarder) = self.diversion()
             && let Some(Ok(reply)) =
-                self.world.timeout(limits::DNS_RELAY_TIMEOUT, Box::pin(remote::ask(forwarder, request))).await
+                self.world.timeout(limits::DNS_RELAY_TIMEOUT, Box::pin(remote::query_remote(forwarder, request))).await
         {
             return Some(reply);
         }
@@ -318,7 +318,7 @@ impl DnsContext {
                 DnsResolver::new(store, self.wan.as_ref()).resolve(request, &caller).await
             }
             DataBackend::Client(carrier) => {
-                let reply = remote::ask(carrier, request).await;
+                let reply = remote::query_remote(carrier, request).await;
                 self.world.fault_point(FaultPoint::DnsResponse).await.and(reply)
             }
         };

@@ -148,7 +148,7 @@ pub struct EtcdClientWatch {
 }
 
 impl EtcdClientWatch {
-    /// Asks for a response without events. etcd ignores that while the watch is behind, so the caller repeats it.
+    /// Requests a response without events. etcd ignores that while the watch is behind, so the caller repeats it.
     pub fn request_progress(&self) {
         let _ = self.requests.try_send(WatchRequest { progress_request: Some(Empty {}), ..WatchRequest::default() });
     }

@@ -1,6 +1,6 @@
 //! The service Cluster: the members.
 //!
-//! As with `/v1/status`, everybody may ask for the members. Clients do so before they log in.
+//! As with `/v1/status`, everybody may request the members. Clients do so before they log in.
 
 use super::messages::{Member, MemberListRequest, MemberListResponse};
 use super::status::{GrpcStatus, NO_LEADER};

@@ -28,7 +28,7 @@ fn parameters(uri: &Uri) -> impl Iterator<Item = (&str, &str)> {
     uri.query().unwrap_or_default().split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")))
 }
 
-/// The checks that a probe asks for. `None` if the path is no probe.
+/// The checks that a probe requests. `None` if the path is no probe.
 fn checks(uri: &Uri) -> Option<Vec<&'static str>> {
     let has = |name: &str, value: &str| parameters(uri).any(|pair| pair == (name, value));
     let one = |all: &[&'static str], name: &str| all.iter().find(|check| **check == name).map(|check| vec![*check]);

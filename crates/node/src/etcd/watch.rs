@@ -349,7 +349,7 @@ impl WatchMultiplexer {
         }
     }
 
-    /// Reports progress to the quiet watches that ask for it. This also ends those that have lost their permission.
+    /// Reports progress to the quiet watches that request it. This also ends those that have lost their permission.
     fn notify_quiet(&mut self, state: &State) {
         self.tick = self.call.service.world.sleep(limits::ETCD_PROGRESS);
         let revision = state.etcd().revision();

@@ -106,8 +106,8 @@ impl HttpCall {
         if let DataBackend::Client(forwarder) = &self.context.backend
             && !authorizer.is_open()
         {
-            let asked = Box::pin(remote_permissions::resolve(forwarder.clone(), Secret(self.caller.token().into())));
-            if let Some(Ok(resolution)) = self.context.world.timeout(crate::limits::LEAF_RETRY, asked).await {
+            let pending = Box::pin(remote_permissions::resolve(forwarder.clone(), Secret(self.caller.token().into())));
+            if let Some(Ok(resolution)) = self.context.world.timeout(crate::limits::LEAF_RETRY, pending).await {
                 resolution.permissions.ok_or(UnknownToken)?.demand(resource, name, wanted)?;
             }
         }

@@ -106,7 +106,7 @@ pub(crate) struct NodeParts {
     /// `None` except on a server with join tokens.
     pub original: Option<Box<dyn OriginalCheck>>,
     /// Requests for the program around the node.
-    pub asks: mpsc::Sender<Ask>,
+    pub requests: mpsc::Sender<Ask>,
     /// Counts the responses to DNS questions.
     pub dns: Arc<LatencyMeter>,
     /// Describes the node's certificates and backups.

@@ -98,7 +98,7 @@ fn admit_roots(store: &Store, authenticator: &PeerAuthenticator) -> crate::error
 struct StoredCertificate {
     chain: String,
     key: Secret,
-    /// When to ask for the next one, in milliseconds since 1970.
+    /// When to request the next one, in milliseconds since 1970.
     renew_at: u64,
     /// The settings that it was made for.
     settings: AutoEncrypt,

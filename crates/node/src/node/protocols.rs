@@ -122,7 +122,7 @@ pub(super) async fn start(
     protocols.extend(Box::pin(etcd::start(ports, config)).await?);
     protocols.extend(Box::pin(zookeeper::start(ports, config, worker_threads(world, config))).await?);
     // The HTTP API comes last, because it takes the open files that are left. The node itself is one of its clients.
-    let (ask, asks) = mpsc::channel(1);
+    let (request_sender, requests) = mpsc::channel(1);
     let background = config.server.then(|| pool(world, config, Pool::Background)).transpose()?;
     let parts = http::NodeParts {
         agent: agent.clone(),
@@ -130,7 +130,7 @@ pub(super) async fn start(
         wan: wan.clone(),
         replication,
         original: host.as_deref().zip(store).map(|(host, store)| host.original_check(store)),
-        asks: ask,
+        requests: request_sender,
         dns: answered,
         details: Some(details),
         background: background.map(|pool| (pool, worker_threads(world, config))),
@@ -199,7 +199,7 @@ pub(super) async fn start(
         _mesh,
         _settings,
         backups,
-        asks,
+        requests,
         _lock: lock,
     })
 }

@@ -33,7 +33,7 @@ impl SaslChallenge {
         format!(r#"realm="{REALM}",nonce="{}",qop="auth",charset=utf-8,algorithm=md5-sess"#, self.nonce)
     }
 
-    /// `None` if it is malformed, belongs to another challenge, or asks for encryption or for another user's identity.
+    /// `None` if it is malformed, belongs to another challenge, or requests encryption or for another user's identity.
     pub fn decode_response(self, bytes: &[u8]) -> Option<SaslResponse> {
         let text = str::from_utf8(bytes).ok().filter(|text| text.len() <= limits::ZOOKEEPER_SASL_RESPONSE)?;
         let list: Vec<_> = separated(1.., directive, ',').parse(text).ok()?;

@@ -255,7 +255,7 @@ impl FrameBuffer {
 pub struct ConnectHandshake {
     /// In milliseconds. A server responds with 0 for a session that has expired.
     pub timeout: i32,
-    /// 0 asks for a new session.
+    /// 0 requests a new session.
     pub session: i64,
     pub password: Vec<u8>,
     /// Whether it ends with the byte for read-only mode, which old clients do not know.

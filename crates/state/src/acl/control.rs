@@ -290,7 +290,7 @@ impl AccessControl {
         self.authorizer(state, secret, filtered).unwrap_or_else(|_| Authorizer::new(nothing(), filtered.clone()))
     }
 
-    /// With `acl.enable_key_list_policy`, asking for the keys with a prefix needs the permission `list` to it.
+    /// With `acl.enable_key_list_policy`, requesting the keys with a prefix needs the permission `list` to it.
     ///
     /// # Errors
     /// The permission is missing.

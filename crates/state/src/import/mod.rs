@@ -304,19 +304,19 @@ impl ConsulSnapshotImporter {
             if !record.bytes("PeerName").is_empty() {
                 return Err("they belong to a peer".into());
             }
-            let mut asked: Registration = record.decode()?;
-            if let Some((new, item)) = asked.check.as_mut().zip(check.as_ref()) {
+            let mut requested: Registration = record.decode()?;
+            if let Some((new, item)) = requested.check.as_mut().zip(check.as_ref()) {
                 new.definition = record::check_definition(new.definition.take());
                 (new.name, new.output, new.notes) = (item.text("Name"), item.text("Output"), item.text("Notes"));
             }
-            if let Some(new) = asked.service.as_mut().filter(|new| new.port == 0) {
+            if let Some(new) = requested.service.as_mut().filter(|new| new.port == 0) {
                 new.port = port.unwrap_or_default();
             }
-            let datacenter = asked.datacenter.clone();
+            let datacenter = requested.datacenter.clone();
             // A node can lack its address.
-            asked.skip_node_update = true;
+            requested.skip_node_update = true;
             let registration =
-                state::CatalogRegistration { skip_node: false, ..to_state::registration(asked, &datacenter)? };
+                state::CatalogRegistration { skip_node: false, ..to_state::registration(requested, &datacenter)? };
             builder.execute(&Command::Register(registration.into()))
         };
         let (registered, name) = (register(&mut self.builder), &|| name.clone());

@@ -81,17 +81,17 @@ pub fn to_api(id: Uuid, row: &PreparedQueryRow) -> Query {
 ///
 /// # Errors
 /// The id of a template, because it needs a name.
-pub fn resolve(state: &State, asked: &str) -> Result<Option<Query>, String> {
+pub fn resolve(state: &State, requested: &str) -> Result<Option<Query>, String> {
     let queries = state.queries();
-    if let Some((id, row)) = id(asked).and_then(|id| Some((id, queries.get(id)?))) {
+    if let Some((id, row)) = id(requested).and_then(|id| Some((id, queries.get(id)?))) {
         if row.query.template {
             return Err("This query is a template: ask it by a name that begins with its own, not by its id".into());
         }
         return Ok(Some(to_api(id, row)));
     }
-    let Some((id, row)) = queries.named(asked) else { return Ok(None) };
+    let Some((id, row)) = queries.named(requested) else { return Ok(None) };
     let query = to_api(id, row);
-    if row.query.template { template::filled(&query, asked).map(Some) } else { Ok(Some(query)) }
+    if row.query.template { template::filled(&query, requested).map(Some) } else { Ok(Some(query)) }
 }
 
 /// Reads an id in its usual form. Other forms of an id can be names.
@@ -105,26 +105,26 @@ pub fn id(text: &str) -> Option<Uuid> {
 pub fn find<'a>(
     catalog: &'a Catalog,
     query: &Service,
-    asking: near::Asking<'_>,
+    source: near::QuerySource<'_>,
     luck: &mut StdRng,
 ) -> Vec<&'a Arc<ServiceRow>> {
     let name = if query.connect { in_mesh(&query.service) } else { query.service.clone() };
     let mut instances: Vec<_> = catalog.instances(&name).filter(|row| wanted(catalog, query, row)).collect();
     instances.shuffle(luck);
-    near::sort(catalog, &query.near, asking, &mut instances, |row| &row.node_name);
+    near::sort(catalog, &query.near, source, &mut instances, |row| &row.node_name);
     instances
 }
 
-fn wanted(catalog: &Catalog, asked: &Service, row: &ServiceRow) -> bool {
+fn wanted(catalog: &Catalog, requested: &Service, row: &ServiceRow) -> bool {
     let own = LazyCell::new(|| BTreeSet::from_iter(row.service.tags.iter().map(|own| own.to_lowercase())));
     let has = |tag: &str| own.contains(&tag.to_lowercase());
     let tagged = |tag: &String| tag.strip_prefix('!').map_or_else(|| has(tag), |unwanted| !has(unwanted));
-    let worst = if asked.only_passing { CheckStatus::Passing } else { CheckStatus::Warning };
-    let ignored = |id: &String| asked.ignore_check_ids.iter().flatten().any(|ignored| ignored == id);
-    asked.tags.iter().flatten().all(tagged)
-        && asked.service_meta.iter().flatten().all(|(key, value)| row.service.meta.get(key) == Some(value))
+    let worst = if requested.only_passing { CheckStatus::Passing } else { CheckStatus::Warning };
+    let ignored = |id: &String| requested.ignore_check_ids.iter().flatten().any(|ignored| ignored == id);
+    requested.tags.iter().flatten().all(tagged)
+        && requested.service_meta.iter().flatten().all(|(key, value)| row.service.meta.get(key) == Some(value))
         && catalog.node(&row.node_name).is_some_and(|node| {
-            asked.node_meta.iter().flatten().all(|(key, value)| node.node.meta.get(key) == Some(value))
+            requested.node_meta.iter().flatten().all(|(key, value)| node.node.meta.get(key) == Some(value))
         })
         && catalog
             .checks_of(&row.node_name, &row.service.id)

@@ -11,7 +11,7 @@ pub const CLIENT: &str = "_ip";
 
 /// Who sends a request, and who gets it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Asking<'a> {
+pub struct QuerySource<'a> {
     /// The name of the agent.
     pub agent: &'a str,
     /// The address of the client, if it is known.
@@ -20,11 +20,11 @@ pub struct Asking<'a> {
 
 /// Sorts elements by their distance from the node that `near` names. See [`Catalog::sort_by_distance`]. If there is no
 /// such node, the order stays the same.
-pub fn sort<T>(catalog: &Catalog, near: &str, asking: Asking<'_>, all: &mut [T], node: impl Fn(&T) -> &str) {
+pub fn sort<T>(catalog: &Catalog, near: &str, source: QuerySource<'_>, all: &mut [T], node: impl Fn(&T) -> &str) {
     let from = match near {
         "" => None,
-        AGENT => Some(asking.agent),
-        CLIENT => asking.client.and_then(|client| node_at(catalog, client)),
+        AGENT => Some(source.agent),
+        CLIENT => source.client.and_then(|client| node_at(catalog, client)),
         named => Some(named),
     };
     if let Some(from) = from {

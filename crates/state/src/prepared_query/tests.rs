@@ -115,7 +115,7 @@ fn three() -> State {
 #[test]
 fn a_query_finds_the_instances_that_it_asks_for() {
     let state = three();
-    for (asked, expected) in [
+    for (requested, expected) in [
         (json!({}), "ab"),
         (json!({"OnlyPassing": true}), "a"),
         (json!({"IgnoreCheckIDs": ["c-db"]}), "abc"),
@@ -127,28 +127,28 @@ fn a_query_finds_the_instances_that_it_asks_for() {
         (json!({"NodeMeta": {"row": ""}}), ""),
         (json!({"ServiceMeta": {"env": "primary"}}), "a"),
     ] {
-        let asked: Service = Service { service: "DB".into(), ..serde_json::from_value(asked).unwrap() };
-        let mut found: Vec<&str> = find(state.catalog(), &asked, from("other"), &mut StdRng::seed_from_u64(1))
+        let requested: Service = Service { service: "DB".into(), ..serde_json::from_value(requested).unwrap() };
+        let mut found: Vec<&str> = find(state.catalog(), &requested, from("other"), &mut StdRng::seed_from_u64(1))
             .into_iter()
             .map(|row| &*row.node_name)
             .collect();
         found.sort_unstable();
-        assert_eq!(found.concat(), expected, "{asked:?}");
+        assert_eq!(found.concat(), expected, "{requested:?}");
     }
 }
 
 #[test]
 fn what_is_near_comes_first_and_the_others_by_luck() {
     let state = three();
-    let asked = Service { service: "db".into(), near: "_agent".into(), ..Service::default() };
+    let requested = Service { service: "db".into(), near: "_agent".into(), ..Service::default() };
     let first = |agent: &str, seed| {
-        find(state.catalog(), &asked, from(agent), &mut StdRng::seed_from_u64(seed))[0].node_name.clone()
+        find(state.catalog(), &requested, from(agent), &mut StdRng::seed_from_u64(seed))[0].node_name.clone()
     };
     assert!((0..20).all(|seed| first("B", seed) == "b"));
     let by_luck: std::collections::BTreeSet<String> = (0..20).map(|seed| first("other", seed)).collect();
     assert_eq!(by_luck.len(), 2);
 }
 
-fn from(agent: &str) -> near::Asking<'_> {
-    near::Asking { agent, client: None }
+fn from(agent: &str) -> near::QuerySource<'_> {
+    near::QuerySource { agent, client: None }
 }

@@ -18,8 +18,8 @@ pub(super) struct LockBreakingWrites {
     trees: BTreeSet<Key>,
     /// The lists of semaphores that are written.
     lists: BTreeSet<Key>,
-    /// The locks that each session asks for.
-    asked: BTreeMap<Uuid, BTreeSet<Key>>,
+    /// The locks that each session requests.
+    requested: BTreeMap<Uuid, BTreeSet<Key>>,
     /// Whether keys can expire.
     expires: bool,
 }
@@ -41,7 +41,7 @@ impl LockBreakingWrites {
             KeyWrite::DeleteTree(prefix) => self.add_tree(prefix),
             KeyWrite::Lock(key, session) => {
                 self.lists.extend(prefix_of_list(key).map(|_| key.clone()));
-                self.asked.entry(session).or_default().insert(key.clone());
+                self.requested.entry(session).or_default().insert(key.clone());
             }
         });
     }
@@ -72,7 +72,7 @@ impl LockBreakingWrites {
         // A list that is also a lock can be deleted with the session of its holder.
         let is_lock = |list: &Key| state.kv.holder(list).is_some() || state.queues.waited_for(list);
         let may_change = |list: Key| is_deleted(&list) || self.lists.contains(&list) || is_lock(&list);
-        let of_session = state.kv.locks_of(id).chain(self.asked.get(&id).into_iter().flatten()).cloned();
+        let of_session = state.kv.locks_of(id).chain(self.requested.get(&id).into_iter().flatten()).cloned();
         let mut locks = of_session.chain(state.queues.locks_awaited_by(id));
         let is_concerned = |key: Key| is_deleted(&key) || list_of(&key, id).is_some_and(may_change);
         let breaks_nothing = self.deleted.is_empty() && self.trees.is_empty() && self.lists.is_empty() && !self.expires;

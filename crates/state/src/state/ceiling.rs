@@ -260,7 +260,7 @@ impl State {
         if !self.semantics().has_shared_ceiling() {
             return state_memory(memory);
         }
-        // The other parts do not shrink with a server that is smaller than the manual asks for.
+        // The other parts do not shrink with a server that is smaller than the manual requests.
         let rest = |memory| memory - MemoryPlan::of(memory).state - MemoryPlan::of(memory).second_state;
         memory.saturating_sub(rest(memory.max(MIN_SERVER_MEMORY))).max(state_memory(memory))
     }

@@ -187,7 +187,8 @@ pub enum Command {
         lock: Key,
         session: Uuid,
         /// The revision of the cancelled request. If the session has asked again since, it stays in the queue.
-        asked: u64,
+        #[serde(rename = "asked")]
+        request_revision: u64,
     },
     /// Releases a lock and keeps its value.
     LockRelease {

@@ -407,7 +407,9 @@ impl State {
                 self.write_key(key, verb, step)?
             }
             Command::LockQueue { lock, session, wait } => return self.queue_for(lock, *session, *wait, step),
-            Command::LockCallOff { lock, session, asked } => self.call_off(lock, *session, *asked, step),
+            Command::LockCallOff { lock, session, request_revision } => {
+                self.call_off(lock, *session, *request_revision, step)
+            }
             Command::LockRelease { lock, session, fence } => {
                 let released = self.kv.free(lock, (*session, *fence), step)?;
                 self.release_revoked(lock, (*session, *fence), step);

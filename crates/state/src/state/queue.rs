@@ -30,7 +30,8 @@ pub struct LockWaiter {
     pub until: LogTime,
     /// The revision of the last request. Cancelling an older request has no effect, because the session still waits for
     /// the last one.
-    pub asked: u64,
+    #[serde(rename = "asked")]
+    pub request_revision: u64,
 }
 
 stored!(LockWaiter, "waiter", version 1);
@@ -41,7 +42,7 @@ impl TableRow for LockWaiter {
     fn fields(&self, hash: &mut RowHash) -> bool {
         hash.bytes(self.session.as_bytes());
         hash.number(self.until.0);
-        hash.number(self.asked);
+        hash.number(self.request_revision);
         true
     }
 }
@@ -184,7 +185,10 @@ impl State {
             }
             None => self.check_name_fits(&self.queues.rows, lock).map(|()| step.revision)?,
         };
-        self.queues.put(row_key(lock, position), LockWaiter { session, until: step.time + wait, asked: step.revision });
+        self.queues.put(
+            row_key(lock, position),
+            LockWaiter { session, until: step.time + wait, request_revision: step.revision },
+        );
         step.touch(WatchSubject::Lock, lock.clone());
         // The lock may be free by now, for a session that came earlier. Or only its delay runs.
         self.hand_over(lock, step)?;
@@ -192,11 +196,18 @@ impl State {
     }
 
     /// Removes a session from a queue. Returns `false` if it does not wait, or has asked again since.
-    pub(super) fn call_off(&mut self, lock: &Key, session: Uuid, asked: u64, step: &mut CommandExecution<'_>) -> bool {
+    pub(super) fn call_off(
+        &mut self,
+        lock: &Key,
+        session: Uuid,
+        request_revision: u64,
+        step: &mut CommandExecution<'_>,
+    ) -> bool {
         let Some(key) = self.queues.position_of(lock, session).map(|position| row_key(lock, position)) else {
             return false;
         };
-        let latest = self.queues.rows.get(key.as_bytes()).is_some_and(|waiter| waiter.asked == asked);
+        let latest =
+            self.queues.rows.get(key.as_bytes()).is_some_and(|waiter| waiter.request_revision == request_revision);
         if latest {
             probe!("the wait for a lock is cancelled");
             self.leave(&key, step);
@@ -351,7 +362,7 @@ impl LockQueues {
             debug_assert!(state.sessions.get(waiter.session).is_some(), "L8: an ended session waits for {lock:?}");
             debug_assert_eq!(self.position_of(&lock, waiter.session), Some(position(key)), "G6: a session waits twice");
             debug_assert!(
-                (position(key)..=state.revision).contains(&waiter.asked),
+                (position(key)..=state.revision).contains(&waiter.request_revision),
                 "the revisions of a waiter are out of order"
             );
             debug_assert!(

@@ -192,7 +192,7 @@ impl State {
     }
 }
 
-/// The parts of [`State::pack`], each made when it is asked for.
+/// The parts of [`State::pack`], each made when it is requested.
 pub(crate) struct BackupParts {
     state: State,
     /// The first row of the next part.

@@ -203,7 +203,7 @@ impl State {
     }
 
     /// Whether the holds of a session are revoked when others end them. Consul's clients free their own locks in that
-    /// way, and do not ask for exact leases.
+    /// way, and do not request exact leases.
     pub(super) fn is_revocable(&self, id: Uuid) -> bool {
         self.semantics().revokes_holds()
             && self.sessions.get(id).is_some_and(|row| row.session.exact && !row.session.ttl.is_zero())

@@ -98,7 +98,7 @@ impl State {
     /// The memory of the data that a backup contains, with its indexes. It is the same on every server, and counts against
     /// the quota.
     pub fn stored_bytes(&self) -> u64 {
-        // Every write asks for this.
+        // Every write requests this.
         static SAVED: LazyLock<Vec<&dyn DeclaredTable>> = LazyLock::new(|| {
             TABLES.iter().copied().filter(|table| matches!(table.decisions().backup, OnBackup::Saved)).collect()
         });

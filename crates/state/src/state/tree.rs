@@ -18,7 +18,7 @@ use quorate_base::visits;
 use super::Key;
 
 pub(super) trait HasModifyIndex: Clone + PartialEq {
-    /// The revision of the last change. Can be 0 in tables that nobody asks for the newest change.
+    /// The revision of the last change. Can be 0 in tables that nobody requests the newest change.
     fn changed(&self) -> u64;
 }
 

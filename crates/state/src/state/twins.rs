@@ -1,6 +1,7 @@
 //! Twins: the locks `K` and `K/.lock` (G6).
 //!
-//! `quorate lock K` locks `K/.lock`, as Consul does. Those who ask for `K` mean the same lock, but would not exclude them.
+//! `quorate lock K` locks `K/.lock`, as Consul does. Those who request `K` mean the same lock, but would not exclude
+//! them.
 
 use uuid::Uuid;
 

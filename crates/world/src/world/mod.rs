@@ -113,13 +113,13 @@ impl World {
         InWorld { world: Some(self.clone()), future }
     }
 
-    /// Gives `ask` the world of the running task.
+    /// Gives `read` the world of the running task.
     ///
     /// # Panics
     /// Outside a task of [`World::spawn`] or [`World::enter`]. This is a bug in the caller.
-    pub fn current<T>(ask: impl FnOnce(&World) -> T) -> T {
+    pub fn current<T>(read: impl FnOnce(&World) -> T) -> T {
         CURRENT
-            .with_borrow(|world| ask(world.as_ref().expect("raft code runs only inside World::spawn or World::enter")))
+            .with_borrow(|world| read(world.as_ref().expect("raft code runs only inside World::spawn or World::enter")))
     }
 }
 

@@ -8,7 +8,7 @@
 //! - The index of a read names a state with the same response. So a client that waits for a later index misses nothing.
 //! - Without a fault, a blocking query ends soon after its response has changed, and not without a reason.
 //!
-//! `leases.rs` and `decisions.rs` check the entries that no client has asked for, `watches.rs` etcd's watches,
+//! `leases.rs` and `decisions.rs` check the entries that no client has requested, `watches.rs` etcd's watches,
 //! `agents.rs` the API of each agent, and `zookeeper.rs` the connections of that protocol.
 //!
 //! From each entry the model takes only what it cannot predict: the time and the random ids. "Soon" means within 1.5 s,
@@ -476,13 +476,13 @@ impl<'a> Checker<'a> {
                 then.to_string(),
             );
         }
-        let (Some(asked), Some(wait), true) = (request.number("index"), self.setup.wait_of(request), *undisturbed)
+        let (Some(requested), Some(wait), true) = (request.number("index"), self.setup.wait_of(request), *undisturbed)
         else {
             return Ok(());
         };
-        let (took, known) = (received.at.saturating_sub(sent.at), read(all.at_revision(asked)));
+        let (took, known) = (received.at.saturating_sub(sent.at), read(all.at_revision(requested)));
         let is_manager = self.setup.management.as_ref().is_none_or(|secret| *secret == request.token);
-        if index <= asked && took < wait - wait / 10 && is_manager {
+        if index <= requested && took < wait - wait / 10 && is_manager {
             return wrong(
                 "R8",
                 &format!("a blocking query ends after {took:.2?} without a change"),
@@ -494,7 +494,10 @@ impl<'a> Checker<'a> {
         }
         let due = self.position_at(received.at.saturating_sub(WAKE_UP)).min(received.entries);
         let mut since = self.models(due..=received.entries);
-        if took > WAKE_UP && self.moments[due].entry.revision > asked && since.all(|(model, _)| read(model) != known) {
+        if took > WAKE_UP
+            && self.moments[due].entry.revision > requested
+            && since.all(|(model, _)| read(model) != known)
+        {
             return wrong(
                 "R8",
                 "a blocking query does not wake up",

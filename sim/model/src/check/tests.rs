@@ -159,7 +159,7 @@ fn a_wait_is_cancelled_only_after_its_client_has_given_up() {
     for (ended, violated) in [(Some(ms(2_900)), ""), (None, "G6")] {
         let mut record = Record::with_waiter();
         record.exchanges[4].ended = ended;
-        record.append(3_000, Event::WaitCancelled { lock: "k".into(), session: "b".into(), asked: 6 });
+        record.append(3_000, Event::WaitCancelled { lock: "k".into(), session: "b".into(), request_revision: 6 });
         assert_eq!(record.violated(), violated);
     }
 }

@@ -1,6 +1,6 @@
 //! Checks the messages of an etcd watch against the keys at each revision (E2).
 //!
-//! The events must be the first ones that the watch asks for, in whole revisions. Without a fault, none may be missing
+//! The events must be the first ones that the watch requests, in whole revisions. Without a fault, none may be missing
 //! at the end, unless the server has cancelled the watch for a reason that the model knows too.
 
 use std::time::Duration;
@@ -29,7 +29,7 @@ impl Checker<'_> {
             Err(Violation::new(guarantee, sentence).exchange(request, expected, response))
         };
         let is_alone = self.setup.alone;
-        let asked = &request.body["create_request"];
+        let requested = &request.body["create_request"];
         let messages = Vec::from_iter(list(&response.body).iter().map(|message| &message["result"]));
         let verdicts = |first: usize| self.models(first..=received.entries).map(|(it, _)| it.may_watch(request));
         // A server can be behind when it creates a watch.
@@ -42,18 +42,19 @@ impl Checker<'_> {
             return wrong("A1", "a watch is not refused", &"a refusal");
         }
 
-        // The changes that the watch asks for, up to a restore. The revision of a restore has no events.
+        // The changes that the watch requests, up to a restore. The revision of a restore has no events.
         let header = number(&created["header"]["revision"]);
-        let start = Some(number(&asked["start_revision"])).filter(|start| *start > 0).unwrap_or(header + 1);
+        let start = Some(number(&requested["start_revision"])).filter(|start| *start > 0).unwrap_or(header + 1);
         let (oldest, newest) = (&self.moments[first].entry, &self.moments[received.entries].entry);
-        if number(&asked["start_revision"]) == 0 && !(oldest.etcd_revision..=newest.etcd_revision).contains(&header) {
+        if number(&requested["start_revision"]) == 0 && !(oldest.etcd_revision..=newest.etcd_revision).contains(&header)
+        {
             return wrong("E2", "a watch begins at a revision that is not the newest", &oldest.etcd_revision);
         }
         let from = self.moments.partition_point(|moment| moment.entry.etcd_revision < start).max(1);
         let goes_on = |at: &usize| !self.is_restore(*at) || self.moments[*at].entry.etcd_revision == start;
         let positions = (from..=received.entries).take_while(goes_on).filter(|at| !self.is_restore(*at));
         let mut changes =
-            positions.map(|at| (at, self.changes(asked, at, newest.compacted))).filter(|it| !it.1.is_empty());
+            positions.map(|at| (at, self.changes(requested, at, newest.compacted))).filter(|it| !it.1.is_empty());
 
         let events = Vec::from_iter(messages.iter().flat_map(|message| {
             list(&message["events"]).chunk_by(|one, next| one["kv"]["mod_revision"] == next["kv"]["mod_revision"])
@@ -94,10 +95,10 @@ impl Checker<'_> {
     }
 
     /// The events of the entry that leads to a moment. A compaction takes away the previous values at its revision.
-    fn changes(&self, asked: &Value, position: usize, compacted: u64) -> Vec<Value> {
+    fn changes(&self, requested: &Value, position: usize, compacted: u64) -> Vec<Value> {
         let (before, after) = (&self.moments[position - 1], &self.moments[position]);
         let revision = after.entry.etcd_revision;
-        let mut events = after.model.etcd_events(&before.model, asked, revision);
+        let mut events = after.model.etcd_events(&before.model, requested, revision);
         for event in events.iter_mut().filter(|_| revision <= compacted).filter_map(Value::as_object_mut) {
             event.remove("prev_kv");
         }

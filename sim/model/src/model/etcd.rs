@@ -109,35 +109,35 @@ pub fn read(
     }
 }
 
-fn range_at(model: &Model, asked: &Value, past: ModelPast<'_>) -> Refusable<Value> {
+fn range_at(model: &Model, requested: &Value, past: ModelPast<'_>) -> Refusable<Value> {
     let now = past.last();
-    match number(&asked["revision"]) {
-        0 => Ok(range(model, asked)),
+    match number(&requested["revision"]) {
+        0 => Ok(range(model, requested)),
         revision if (now.compacted.min(now.etcd_revision)..=now.etcd_revision).contains(&revision) => {
-            Ok(range(past.at_etcd_revision(revision), asked))
+            Ok(range(past.at_etcd_revision(revision), requested))
         }
         _ => Err(error(OUT_OF_RANGE)),
     }
 }
 
 /// Filters, then sorts, then limits. The count is that of the whole range.
-fn range(model: &Model, asked: &Value) -> Value {
-    let mut found = within(&model.tables.etcd_keys, asked);
+fn range(model: &Model, requested: &Value) -> Value {
+    let mut found = within(&model.tables.etcd_keys, requested);
     let count = found.len();
     found.retain(|row| {
         let fits = |field: &str| {
-            let [min, max] = ["min", "max"].map(|bound| number(&asked[format!("{bound}_{field}")]));
+            let [min, max] = ["min", "max"].map(|bound| number(&requested[format!("{bound}_{field}")]));
             number(&row[field]) >= min && (max == 0 || number(&row[field]) <= max)
         };
-        asked["count_only"] != true && fits("mod_revision") && fits("create_revision")
+        requested["count_only"] != true && fits("mod_revision") && fits("create_revision")
     });
     found.sort_by(|one, other| {
-        let order = order(one, other, text(&asked["sort_target"]));
-        if asked["sort_order"] == "DESCEND" { order.reverse() } else { order }
+        let order = order(one, other, text(&requested["sort_target"]));
+        if requested["sort_order"] == "DESCEND" { order.reverse() } else { order }
     });
-    let limit = Some(number(&asked["limit"]) as usize).filter(|limit| *limit > 0).unwrap_or(usize::MAX);
+    let limit = Some(number(&requested["limit"]) as usize).filter(|limit| *limit > 0).unwrap_or(usize::MAX);
     let mut kvs = Vec::from_iter(found.iter().take(limit).map(|row| Value::clone(row)));
-    kvs.iter_mut().filter(|_| asked["keys_only"] == true).for_each(|row| row["value"] = Value::Null);
+    kvs.iter_mut().filter(|_| requested["keys_only"] == true).for_each(|row| row["value"] = Value::Null);
     json!({"kvs": kvs, "count": count, "more": found.len() > limit})
 }
 
@@ -237,8 +237,8 @@ fn check_claims(model: &Model, operation: &Value) -> Refusable<()> {
 fn transact(model: &mut Model, request: &Request, past: ModelPast<'_>) -> Refusable<Value> {
     let before = model.tables.etcd_keys.clone();
     let mut failed_read = None;
-    let mut read = |model: &Model, asked: &Value| {
-        range_at(model, asked, past).map_err(|refusal| failed_read = Some(refusal)).unwrap_or_default()
+    let mut read = |model: &Model, requested: &Value| {
+        range_at(model, requested, past).map_err(|refusal| failed_read = Some(refusal)).unwrap_or_default()
     };
     let response = execute(model, &before, &operation(request), &mut read)?;
     failed_read.map_or(Ok(response), Err)
@@ -251,24 +251,24 @@ fn execute(
     operation: &Value,
     read: &mut dyn FnMut(&Model, &Value) -> Value,
 ) -> Refusable<Value> {
-    let (kind, asked) = parts(operation);
-    let (keys, wants_old) = (&mut model.tables.etcd_keys, asked["prev_kv"] == true);
+    let (kind, requested) = parts(operation);
+    let (keys, wants_old) = (&mut model.tables.etcd_keys, requested["prev_kv"] == true);
     match kind {
-        "range" => Ok(read(model, asked)),
+        "range" => Ok(read(model, requested)),
         "put" => {
-            let (key, revision) = (decoded(&asked["key"]), model.etcd_revision);
+            let (key, revision) = (decoded(&requested["key"]), model.etcd_revision);
             let old = keys.get(&key).map_or(Value::Null, |old| Value::clone(old));
-            let kept = |field: &str| match asked[format!("ignore_{field}")] == true {
+            let kept = |field: &str| match requested[format!("ignore_{field}")] == true {
                 true if old.is_null() => Err(error(INVALID_ARGUMENT)),
                 true => Ok(old[field].clone()),
-                false => Ok(asked[field].clone()),
+                false => Ok(requested[field].clone()),
             };
             let (value, lease) = (kept("value")?, number(&kept("lease")?));
             if lease != 0 && !model.tables.leases.contains_key(&lease) {
                 return Err(error(NOT_FOUND));
             }
             let row = json!({
-                "key": asked["key"],
+                "key": requested["key"],
                 "value": value,
                 "lease": lease,
                 "version": number(&old["version"]) + 1,
@@ -279,14 +279,14 @@ fn execute(
             Ok(json!({"prev_kv": wants_old.then_some(old)}))
         }
         "delete_range" => {
-            let old = Vec::from_iter(within(keys, asked).into_iter().cloned());
+            let old = Vec::from_iter(within(keys, requested).into_iter().cloned());
             old.iter().for_each(|row| drop(keys.remove(&decoded(&row["key"]))));
             Ok(json!({"deleted": old.len(), "prev_kvs": wants_old.then_some(old)}))
         }
         _ => {
-            let succeeded = list(&asked["compare"]).iter().all(|compare| holds(before, compare));
+            let succeeded = list(&requested["compare"]).iter().all(|compare| holds(before, compare));
             let mut responses = Vec::new();
-            for op in list(&asked[if succeeded { "success" } else { "failure" }]) {
+            for op in list(&requested[if succeeded { "success" } else { "failure" }]) {
                 responses.push(json!({format!("response_{}", parts(op).0): execute(model, before, op, read)?}));
             }
             Ok(json!({"succeeded": succeeded, "responses": responses}))
@@ -301,16 +301,17 @@ impl Model {
     }
 
     /// The events that a watch gets for the entry that leads from `before` to this model, and has this revision.
-    pub fn etcd_events(&self, before: &Model, asked: &Value, revision: u64) -> Vec<Value> {
+    pub fn etcd_events(&self, before: &Model, requested: &Value, revision: u64) -> Vec<Value> {
         let (old, new) = (&before.tables.etcd_keys, &self.tables.etcd_keys);
         let previous = |row: &Value| {
-            let row = old.get(&decoded(&row["key"])).filter(|_| asked["prev_kv"] == true);
+            let row = old.get(&decoded(&row["key"])).filter(|_| requested["prev_kv"] == true);
             row.map_or(json!({"key": null}), |row| Value::clone(row))
         };
-        let is_wanted = |filter: &str| !list(&asked["filters"]).contains(&filter.into());
-        let puts =
-            within(new, asked).into_iter().filter(|row| old.get(&decoded(&row["key"])).is_none_or(|it| **it != **row));
-        let deletions = within(old, asked).into_iter().filter(|row| !new.contains_key(&decoded(&row["key"])));
+        let is_wanted = |filter: &str| !list(&requested["filters"]).contains(&filter.into());
+        let puts = within(new, requested)
+            .into_iter()
+            .filter(|row| old.get(&decoded(&row["key"])).is_none_or(|it| **it != **row));
+        let deletions = within(old, requested).into_iter().filter(|row| !new.contains_key(&decoded(&row["key"])));
         let puts =
             puts.filter(|_| is_wanted("NOPUT")).map(|row| json!({"type": null, "kv": row, "prev_kv": previous(row)}));
         let deletions = deletions.filter(|_| is_wanted("NODELETE")).map(|row| {

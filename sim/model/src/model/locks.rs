@@ -14,7 +14,7 @@ pub struct Waiter {
     session: String,
     /// The revisions of its first and of its last request.
     position: u64,
-    asked: u64,
+    request_revision: u64,
     /// In log time.
     pub until: u64,
 }
@@ -84,20 +84,20 @@ pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<W
 }
 
 fn create_session(model: &mut Model, request: &Request, id: String) -> Refusable<WriteOutcome> {
-    let asked = &request.body;
-    let node = model.node(text(&asked["Node"])).ok_or(status(500))?;
-    let mut checks = list(&asked["NodeChecks"]).to_vec();
-    checks.extend(list(&asked["Checks"]).iter().filter(|id| !list(&asked["NodeChecks"]).contains(id)).cloned());
+    let body = &request.body;
+    let node = model.node(text(&body["Node"])).ok_or(status(500))?;
+    let mut checks = list(&body["NodeChecks"]).to_vec();
+    checks.extend(list(&body["Checks"]).iter().filter(|id| !list(&body["NodeChecks"]).contains(id)).cloned());
     let row = json!({
         "ID": id,
-        "Name": asked["Name"],
+        "Name": body["Name"],
         "Node": node["Node"],
-        "LockDelay": millis(text(&asked["LockDelay"])) * 1_000_000,
-        "Behavior": if asked["Behavior"] == "delete" { "delete" } else { "release" },
-        "TTL": text(&asked["TTL"]),
+        "LockDelay": millis(text(&body["LockDelay"])) * 1_000_000,
+        "Behavior": if body["Behavior"] == "delete" { "delete" } else { "release" },
+        "TTL": text(&body["TTL"]),
         "Exact": request.has("exact"),
         "NodeChecks": checks,
-        "ServiceChecks": asked["ServiceChecks"],
+        "ServiceChecks": body["ServiceChecks"],
     });
     require(model.is_healthy(&row), 500)?;
     replace(&mut model.tables.sessions, &id, row, model.revision);
@@ -121,11 +121,11 @@ fn enqueue(model: &mut Model, lock: &str, session: &str, wait: u64) -> Refusable
         return Ok(at_once(granted(fence)));
     }
     require(wait > 0, 423)?;
-    let (asked, until) = (model.revision, model.time + wait);
+    let (request_revision, until) = (model.revision, model.time + wait);
     let queue = model.tables.queues.entry(lock.into()).or_default();
     match queue.iter_mut().find(|waiter| waiter.session == session) {
-        Some(waiter) => (waiter.asked, waiter.until) = (asked, until),
-        None => queue.push(Waiter { session: session.into(), position: asked, asked, until }),
+        Some(waiter) => (waiter.request_revision, waiter.until) = (request_revision, until),
+        None => queue.push(Waiter { session: session.into(), position: request_revision, request_revision, until }),
     }
     model.freed.insert(lock.into());
     let (lock, session) = (lock.to_owned(), session.to_owned());
@@ -281,8 +281,10 @@ impl Model {
         Ok(())
     }
 
-    pub(super) fn cancel_wait(&mut self, lock: &str, session: &str, asked: u64) {
-        self.keep_waiters(|name, waiter| (name, &*waiter.session, waiter.asked) != (lock, session, asked));
+    pub(super) fn cancel_wait(&mut self, lock: &str, session: &str, request_revision: u64) {
+        self.keep_waiters(|name, waiter| {
+            (name, &*waiter.session, waiter.request_revision) != (lock, session, request_revision)
+        });
     }
 
     pub(super) fn pass_time(&mut self) {

@@ -335,7 +335,9 @@ impl Model {
         match event {
             Event::Expired { lease: Lease::Consul(id), .. } => self.expire_session(id),
             Event::Expired { lease: Lease::Etcd(id), .. } => drop(self.revoke(*id)),
-            Event::WaitCancelled { lock, session, asked } => self.cancel_wait(lock, session, *asked),
+            Event::WaitCancelled { lock, session, request_revision } => {
+                self.cancel_wait(lock, session, *request_revision)
+            }
             Event::TimePassed => self.pass_time(),
             Event::Restored(restore) => {
                 self.revision = entry.revision;

@@ -20,16 +20,17 @@ fn authorize(query: &Value, permissions: &Permissions, level: Level) -> Refusabl
 }
 
 /// The query with this id or name, or else the template with the longest prefix of the name, filled in.
-fn resolve(model: &Model, asked: &str) -> Refusable<Value> {
-    if let Some(query) = model.tables.queries.get(asked) {
+fn resolve(model: &Model, requested: &str) -> Refusable<Value> {
+    if let Some(query) = model.tables.queries.get(requested) {
         return require(!is_template(query), 500).map(|()| Value::clone(query));
     }
-    let responses =
-        |query: &&Value| query["Name"] == asked || is_template(query) && asked.starts_with(text(&query["Name"]));
+    let responses = |query: &&Value| {
+        query["Name"] == requested || is_template(query) && requested.starts_with(text(&query["Name"]))
+    };
     let found = rows(&model.tables.queries).filter(responses).max_by_key(|query| text(&query["Name"]).len());
     let mut query = found.ok_or(status(404))?.clone();
     if is_template(&query) {
-        let suffix = &asked[text(&query["Name"]).len()..];
+        let suffix = &requested[text(&query["Name"]).len()..];
         // The only regular expression of the generator captures the suffix.
         let service = text(&query["Service"]["Service"]).replace("${name.suffix}", suffix);
         query["Service"]["Service"] = service.replace("${match(1)}", suffix).into();

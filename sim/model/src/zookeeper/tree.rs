@@ -76,7 +76,7 @@ pub fn target(op: &Op) -> String {
 
 #[derive(Debug, Clone, Default)]
 pub struct Node {
-    /// What its creation has asked for, with the data and the access list of today.
+    /// What its creation has requested, with the data and the access list of today.
     pub content: Op,
     czxid: i64,
     pub mzxid: i64,

@@ -138,21 +138,21 @@ fn address(port: u16) -> SocketAddr {
     (Ipv4Addr::LOCALHOST, port).into()
 }
 
-fn asked_seeds() -> Option<Range<u64>> {
-    let asked = std::env::var("MODEL_SEEDS").ok()?;
-    asked.split_once("..").map(|(from, to)| from.parse().unwrap()..to.parse().unwrap())
+fn requested_seeds() -> Option<Range<u64>> {
+    let requested = std::env::var("MODEL_SEEDS").ok()?;
+    requested.split_once("..").map(|(from, to)| from.parse().unwrap()..to.parse().unwrap())
 }
 
 #[test]
 fn the_serial_models_explain_every_answer() {
     let mut outcome = Outcome::default();
-    asked_seeds().unwrap_or(3..5).for_each(|seed| run(seed, true, &mut outcome));
+    requested_seeds().unwrap_or(3..5).for_each(|seed| run(seed, true, &mut outcome));
     assert!(outcome.wrong.is_empty(), "\n{}", outcome.wrong.join("\n\n"));
 }
 
 #[test]
 fn the_model_explains_every_answer_and_the_generator_uses_every_verb_and_field() {
-    let seeds = asked_seeds();
+    let seeds = requested_seeds();
     let mut outcome = Outcome::default();
     for seed in seeds.clone().unwrap_or(SEEDS) {
         run(seed, false, &mut outcome);

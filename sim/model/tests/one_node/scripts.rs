@@ -12,7 +12,7 @@ const SEED: u64 = 2;
 #[expect(clippy::disallowed_methods, reason = "the scripts are outside of every world")]
 fn the_scripts_give_their_output_and_reach_what_is_listed_for_them() {
     let (selected, mut wrong) = (env::var("SCRIPTS").unwrap_or_default(), Vec::new());
-    for seed in crate::asked_seeds().unwrap_or(SEED..SEED + 1) {
+    for seed in crate::requested_seeds().unwrap_or(SEED..SEED + 1) {
         for script in Script::all().iter().filter(|script| script.to_string().contains(&selected)) {
             let outcome = match env::var_os("UPDATE_GOLDENFILES") {
                 Some(_) => script.generate(seed).map(|text| std::fs::write(script.path(), text).unwrap()),

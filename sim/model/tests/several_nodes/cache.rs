@@ -133,7 +133,7 @@ pub async fn bounds_of_the_cache(t: &Testbed) -> Checked {
     t.join("a1", &[]).await?;
     let (server, agent, other) = (t.at("s1"), t.at("a1"), format!("{WEB}&other"));
     register(t, 1).await?;
-    // A response that nobody asks for is kept for ten minutes.
+    // A response that nobody requests is kept for ten minutes.
     responds(&agent, WEB, 1, None).await?;
     responds(&agent, &other, 1, None).await?;
     t.sleep(590.0).await;

@@ -182,7 +182,7 @@ impl<'a> Client<'a> {
         self.evaluate("PUT /v1/snapshot", self.try_restore(archive).await, &status(200)).map(drop)
     }
 
-    /// Returns the report, if the query asks for it.
+    /// Returns the report, if the query requests it.
     pub async fn restore_with(&self, query: &str, archive: &Bytes) -> Checked<Value> {
         let line = &format!("PUT /v1/snapshot?{query}");
         self.evaluate(line, self.exchange(line, Value::Null, archive.clone()).await.0, &status(200))

@@ -89,8 +89,8 @@ fn run(case: impl AsyncFn(&Testbed) -> Checked) {
             print(info);
         }));
     });
-    let asked = std::env::var("MODEL_SEEDS").unwrap_or_else(|_| "1..2".into());
-    let (from, to) = asked.split_once("..").expect("MODEL_SEEDS is a range");
+    let requested = std::env::var("MODEL_SEEDS").unwrap_or_else(|_| "1..2".into());
+    let (from, to) = requested.split_once("..").expect("MODEL_SEEDS is a range");
     for seed in from.parse().unwrap()..to.parse().unwrap() {
         let (runtime, site) = Site::new(seed);
         let testbed = Testbed::new(site);

@@ -225,7 +225,7 @@ pub async fn hosts_that_are_off_throughout(t: &Testbed) -> Checked {
     cluster.gossip_key(4).await.map(drop)
 }
 
-/// It knows neither a server nor the CA, so it asks for a new join token.
+/// It knows neither a server nor the CA, so it requests a new join token.
 pub async fn new_join_token_after_a_missed_rotation(t: &Testbed) -> Checked {
     let cluster = cluster(t, &["s1", "a1"]).await?;
     t.kill("a1").await;

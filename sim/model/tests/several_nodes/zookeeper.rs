@@ -126,7 +126,7 @@ pub async fn znodes_at_a_server_that_lags(t: &Testbed) -> Checked {
     session.create(NO_AUTH, "/d", 0).await?;
     ensure!(t.stat(leader, "entries").await? == before, "a client without rights writes to the log")?;
 
-    // A read shows a write of another server, and only a read that asks for a watch sets one.
+    // A read shows a write of another server, and only a read that requests a watch sets one.
     grant(ZNODES).await?;
     let mut writer = Session::open(t, leader, None).await?;
     writer.log_in(MANAGEMENT).await?;

@@ -97,7 +97,7 @@ async fn compare(source: &mut WorkloadClient, copy: &mut WorkloadClient, path: &
 
 /// The moment up to which a server says that its copy is complete.
 async fn complete_until(client: &mut WorkloadClient, is_of_keys: bool) -> Option<Duration> {
-    let (asked, status) = (trace::now(), client.get::<Value>("/v1/operator/datacenters").await.ok()?);
+    let (requested_at, status) = (trace::now(), client.get::<Value>("/v1/operator/datacenters").await.ok()?);
     let replica = status["Replicas"]
         .as_array()?
         .iter()
@@ -107,7 +107,7 @@ async fn complete_until(client: &mut WorkloadClient, is_of_keys: bool) -> Option
     if lag > OLD {
         probe!("a copy of another datacenter is more than 5 s old");
     }
-    asked.checked_sub(lag)
+    requested_at.checked_sub(lag)
 }
 
 /// Whether a token works here. `None` without a response.

@@ -127,9 +127,9 @@ impl Watcher<'_> {
 
 /// The revision of a server that responds at once that it has no leader.
 async fn revision_without_leader(client: &mut WorkloadClient) -> Option<u64> {
-    let asked = trace::now();
+    let requested_at = trace::now();
     let status = call(client, "maintenance/status", json!({})).await.ok()?;
-    (status["leader"].is_null() && trace::now() < asked + POLL).then(|| revision(&status))
+    (status["leader"].is_null() && trace::now() < requested_at + POLL).then(|| revision(&status))
 }
 
 /// Whether a new watch gets the event of a write.

@@ -23,7 +23,7 @@ use crate::workload::http::Reply;
 
 /// A request in the making.
 #[derive(Debug, Clone)]
-pub struct Ask {
+pub struct RequestDraft {
     /// The method.
     pub method: Method,
     /// Path and parameters, which always end with one.
@@ -54,11 +54,11 @@ impl RegisterKind {
     }
 
     /// Writes it.
-    pub fn put(self, name: &str, put: Put) -> Ask {
+    pub fn put(self, name: &str, put: Put) -> RequestDraft {
         let text = put.value.to_string() + &" ".repeat(put.padding);
         match self {
             RegisterKind::Key => {
-                Ask { method: Method::PUT, path: with_cas(format!("/v1/kv/{name}?"), put.cas), body: text }
+                RequestDraft { method: Method::PUT, path: with_cas(format!("/v1/kv/{name}?"), put.cas), body: text }
             }
             RegisterKind::Pair => {
                 let value = STANDARD.encode(text);
@@ -81,20 +81,20 @@ impl RegisterKind {
                     "Node": name, "Address": "10.9.8.7", "NodeMeta": {"value": put.value.to_string()},
                     "Service": {"ID": "s", "Service": "storm", "Port": port(put.value)},
                 });
-                Ask { method: Method::PUT, path: "/v1/catalog/register?".into(), body: body.to_string() }
+                RequestDraft { method: Method::PUT, path: "/v1/catalog/register?".into(), body: body.to_string() }
             }
         }
     }
 
     /// Deletes it; `late` as in [`Put`].
-    pub fn delete(self, name: &str, cas: Option<u64>, late: bool) -> Ask {
+    pub fn delete(self, name: &str, cas: Option<u64>, late: bool) -> RequestDraft {
         match self {
             RegisterKind::Key => {
                 let path = with_cas(format!("/v1/kv/{name}?"), cas);
-                Ask { method: Method::DELETE, path, body: String::new() }
+                RequestDraft { method: Method::DELETE, path, body: String::new() }
             }
             RegisterKind::Pair if cas.is_none() && late => {
-                Ask { method: Method::DELETE, path: format!("/v1/kv/{name}/?recurse"), body: String::new() }
+                RequestDraft { method: Method::DELETE, path: format!("/v1/kv/{name}/?recurse"), body: String::new() }
             }
             RegisterKind::Pair => {
                 let mut first = json!({"Verb": "delete", "Key": format!("{name}/a")});
@@ -110,24 +110,24 @@ impl RegisterKind {
             }
             RegisterKind::Machine => {
                 let body = json!({"Node": name}).to_string();
-                Ask { method: Method::PUT, path: "/v1/catalog/deregister?".into(), body }
+                RequestDraft { method: Method::PUT, path: "/v1/catalog/deregister?".into(), body }
             }
         }
     }
 
     /// Reads it; a wait can be added.
-    pub fn get(self, name: &str) -> Ask {
+    pub fn get(self, name: &str) -> RequestDraft {
         let path = match self {
             RegisterKind::Key => format!("/v1/kv/{name}?"),
             RegisterKind::Pair => format!("/v1/kv/{name}/?recurse"),
             // `discovery_max_stale` may be set.
             RegisterKind::Machine => format!("/v1/catalog/node/{name}?leader"),
         };
-        Ask { method: Method::GET, path, body: String::new() }
+        RequestDraft { method: Method::GET, path, body: String::new() }
     }
 
     /// Reads a pair by a transaction, which responds only if it is there.
-    pub fn get_in_transaction(name: &str) -> Ask {
+    pub fn get_in_transaction(name: &str) -> RequestDraft {
         transaction(['a', 'b'].map(|part| json!({"Verb": "get", "Key": format!("{name}/{part}")})).to_vec())
     }
 
@@ -212,9 +212,9 @@ fn with_cas(path: String, cas: Option<u64>) -> String {
     cas.map_or(path.clone(), |index| format!("{path}cas={index}"))
 }
 
-fn transaction(parts: Vec<Value>) -> Ask {
+fn transaction(parts: Vec<Value>) -> RequestDraft {
     let parts: Vec<Value> = parts.into_iter().map(|part| json!({"KV": part})).collect();
-    Ask { method: Method::PUT, path: "/v1/txn?".into(), body: Value::from(parts).to_string() }
+    RequestDraft { method: Method::PUT, path: "/v1/txn?".into(), body: Value::from(parts).to_string() }
 }
 
 /// The entries of a list, or of a transaction's results.

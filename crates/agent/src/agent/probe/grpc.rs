@@ -50,7 +50,7 @@ pub async fn run_probe(
         .body(())
         .map_err(io::Error::other)?;
     tokio::select! {
-        response = ask(sender, request, request_body(service)) => evaluate(response?),
+        response = send_request(sender, request, request_body(service)) => evaluate(response?),
         ended = connection => Err(ended.err().map_or_else(closed, io::Error::other)),
     }
 }
@@ -76,7 +76,11 @@ fn request_body(service: &str) -> Bytes {
 }
 
 /// Sends the request, and returns the message of a successful response.
-async fn ask(sender: client::SendRequest<Bytes>, request: Request<()>, request_body: Bytes) -> io::Result<Vec<u8>> {
+async fn send_request(
+    sender: client::SendRequest<Bytes>,
+    request: Request<()>,
+    request_body: Bytes,
+) -> io::Result<Vec<u8>> {
     let mut sender = sender.ready().await.map_err(io::Error::other)?;
     let (response, mut stream) = sender.send_request(request, false).map_err(io::Error::other)?;
     stream.send_data(request_body, true).map_err(io::Error::other)?;

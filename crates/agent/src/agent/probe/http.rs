@@ -38,7 +38,7 @@ pub struct ProbeRequest<'a> {
     pub tls: &'a tls::Client,
 }
 
-/// Headers that a check can override. People read the output, so it asks for text.
+/// Headers that a check can override. People read the output, so it requests text.
 const DEFAULTS: [(HeaderName, &str); 4] = [
     (USER_AGENT, super::USER_AGENT),
     (ACCEPT, "text/plain, text/*, */*"),
@@ -79,11 +79,11 @@ pub async fn run_probe(
         body.push(part);
         body.total() < limits::PROBE_RESPONSE_BYTES
     };
-    let asked = world
-        .timeout(timeout, ask(world, probe_request, RedirectPolicy::AnyHost, timeout, &mut status, &mut keep))
+    let exchange = world
+        .timeout(timeout, send_request(world, probe_request, RedirectPolicy::AnyHost, timeout, &mut status, &mut keep))
         .await;
     let Some(HttpResponseHead { status, phrase, .. }) = status else {
-        let error = asked.unwrap_or_else(|| Err(late(timeout))).err().unwrap_or_else(|| late(timeout));
+        let error = exchange.unwrap_or_else(|| Err(late(timeout))).err().unwrap_or_else(|| late(timeout));
         return critical(format!("{what}: {}", reason(&error)));
     };
     ProbeResult { status: to_status(status), output: format!("{what}: {phrase} Output: {}", body.text()) }
@@ -104,10 +104,10 @@ pub(crate) async fn fetch_response(
         body.extend(part);
         body.len() <= max_bytes
     };
-    let asked = ask(world, probe_request, RedirectPolicy::SameHost, timeout, &mut status, &mut keep);
-    let asked = super::within(world, timeout, asked).await;
+    let exchange = send_request(world, probe_request, RedirectPolicy::SameHost, timeout, &mut status, &mut keep);
+    let exchange = super::within(world, timeout, exchange).await;
     let about = |what: &str| format!("{} {}: {what}", probe_request.method, without_password(probe_request.url));
-    asked.map_err(|error| about(&reason(&error)))?;
+    exchange.map_err(|error| about(&reason(&error)))?;
     let HttpResponseHead { status, phrase, challenge } = status.ok_or_else(|| about("there is no response"))?;
     if body.len() > max_bytes {
         return Err(about(&format!("the answer has more than {max_bytes} bytes ({phrase})")));
@@ -168,7 +168,7 @@ impl RedirectPolicy {
 }
 
 /// Sends requests until the response is not a redirect. Stores its status before it reads the body.
-async fn ask(
+async fn send_request(
     world: &World,
     probe_request: &ProbeRequest<'_>,
     reach: RedirectPolicy,
@@ -300,7 +300,7 @@ impl OutgoingRequest {
         Ok(request)
     }
 
-    /// Changes the request as a redirect asks for. Returns false if the response is not a redirect or has no location.
+    /// Changes the request as a redirect requests. Returns false if the response is not a redirect or has no location.
     fn follow(&mut self, response: &Response<Incoming>) -> io::Result<bool> {
         let again = match response.status().as_u16() {
             301..=303 => false,

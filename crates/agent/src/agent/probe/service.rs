@@ -17,12 +17,12 @@ pub async fn run_probe(world: &World, name: &str, timeout: Duration) -> ProbeRes
     let what = format!("OS service {name}");
     let words = ["systemctl", "is-active", "--", name].map(str::to_owned);
     let mut said = OutputTail::new(RESPONSE_BYTES);
-    let ask = async {
+    let exchange = async {
         let mut program = world.spawn.program(&words, &Given::default()).await?;
         said.read(&mut program, limits::COMMAND_PRINTS).await?;
         program.end().await
     };
-    match world.timeout(timeout, ask).await {
+    match world.timeout(timeout, exchange).await {
         Some(Ok(code)) => {
             let status = if code == Some(0) { CheckStatus::Passing } else { CheckStatus::Critical };
             ProbeResult { status, output: format!("{what}: {}", said.text().trim()) }

@@ -58,7 +58,7 @@ impl<'a> WatchPoller<'a> {
             // After a failure, another server can respond, and it can be behind. So first read what it has.
             let index = if self.failures == 0 { self.seen.index } else { 0 };
             let options = ReadOptions { index, wait: Some(limits::WATCH_WAIT), ..self.options.clone() };
-            let response = match ask(self.http, self.request, &options).await {
+            let response = match fetch(self.http, self.request, &options).await {
                 Ok(response) => response,
                 Err(error) => {
                     self.failures += 1;
@@ -100,7 +100,7 @@ impl WatchPoller<'_> {
     }
 }
 
-async fn ask(http: &Http, request: &WatchRequest, options: &ReadOptions) -> Result<Answer<Value>> {
+async fn fetch(http: &Http, request: &WatchRequest, options: &ReadOptions) -> Result<Answer<Value>> {
     let response: Answer<Value> = http.read(request.path.clone(), options).await?;
     if response.index == 0 {
         // Without an index, the next query could not wait.

@@ -1,6 +1,6 @@
 //! The registry of a node's metrics, in the text format of Prometheus and as the families of Consul's JSON.
 //!
-//! A part of the node registers a collector: a function that returns its metrics when a client asks for them. So the
+//! A part of the node registers a collector: a function that returns its metrics when a client requests them. So the
 //! crates below this one count in their own way, and need no library. To add a metric, add it to the list that its
 //! collector returns. `server.rs` has those of a server.
 

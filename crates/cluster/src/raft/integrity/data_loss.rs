@@ -196,12 +196,12 @@ impl DataLossCheck {
         }
     }
 
-    /// Adds what another server knows. `asked` says whether this server has asked for it.
+    /// Adds what another server knows. `calls` says whether this server has requested it.
     ///
     /// Anybody who reaches the server port can send such a message. So only a response from a member, at its address in
     /// the membership, can stop this server, or is passed on to others. A server without entries does not know the members,
     /// so it cannot ask them, and has at most a vote to lose.
-    fn take(&self, peer: Uuid, members: &[(Uuid, ServerLogProgress)], asked: bool) -> Result<()> {
+    fn take(&self, peer: Uuid, members: &[(Uuid, ServerLogProgress)], is_request: bool) -> Result<()> {
         if members.len() > limits::MAX_SERVERS {
             return Err(Error::Request(format!("a server remembers {} others", members.len())));
         }
@@ -209,10 +209,10 @@ impl DataLossCheck {
         if let Some(what) = local.and_then(|(_, known)| self.lacks(known)) {
             probe!("a server hears that it has lost acknowledged data");
             let reason = format!("this server has forgotten what it had acknowledged to others: {what}");
-            let believed = asked || self.wal.vote().is_none() || self.last().is_none();
+            let believed = is_request || self.wal.vote().is_none() || self.last().is_none();
             return Err(if believed { self.refuse(&reason) } else { Error::Retry(reason) });
         }
-        if asked {
+        if is_request {
             let others = members.iter().filter(|(id, _)| *id != self.id() && self.links.is_member(id));
             let mut all = hold(&self.known);
             others.for_each(|(id, known)| all.entry(*id).or_insert(*known).advance(*known));
@@ -269,11 +269,11 @@ impl DataLossCheck {
         if hold(&self.heard).contains(&peer) {
             return Ok(());
         }
-        self.ask(peer, member, None, limits::HELLO_TIMEOUT).await.map(drop)
+        self.call(peer, member, None, limits::HELLO_TIMEOUT).await.map(drop)
     }
 
     /// Tells a server what this one knows, and adds its response.
-    async fn ask(
+    async fn call(
         &self,
         peer: Uuid,
         member: &RaftNodeInfo,
@@ -372,8 +372,9 @@ impl Raft {
         let DataLossCheckMessage { members, state } = DataLossCheckCall::decode_request(body)?;
         data_loss_check.take(peer, &members, false)?;
         self.notice_followers();
-        let asked = state.and_then(|state| data_loss_check.digests.like(&state, &data_loss_check.published.view()));
-        DataLossCheckCall::encode_response(&data_loss_check.message(asked))
+        let fingerprint =
+            state.and_then(|state| data_loss_check.digests.like(&state, &data_loss_check.published.view()));
+        DataLossCheckCall::encode_response(&data_loss_check.message(fingerprint))
     }
 
     /// Notes how far the followers are, if this server leads.
@@ -401,15 +402,15 @@ pub(crate) async fn run(raft: Raft) {
         hold(&data_loss_check.known).retain(|id, _| servers.iter().any(|server| server.id == *id));
         let local = data_loss_check.digests.chosen(&data_loss_check.published.view());
         let others = servers.iter().filter(|server| server.id != data_loss_check.id());
-        let asked = others.map(async |server| {
+        let calls = others.map(async |server| {
             let state = data_loss_check
-                .ask(server.id, &server.member, Some(local), limits::DATA_LOSS_CHECK_TIMEOUT)
+                .call(server.id, &server.member, Some(local), limits::DATA_LOSS_CHECK_TIMEOUT)
                 .await
                 .ok()
                 .flatten();
             state.filter(|_| server.voter).map(|state| (server.id, state))
         });
-        let states: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
+        let states: Vec<_> = join_all(calls).await.into_iter().flatten().collect();
         let voters = servers.iter().filter(|server| server.voter).count();
         if let Some(reason) = data_loss_check.digests.find_divergence(&local, &states, voters) {
             data_loss_check.refuse(&reason);

@@ -210,7 +210,7 @@ impl Raft {
     async fn send_hellos(&self) -> Vec<(SocketAddr, BootstrapHello)> {
         let local = self.hello();
         let send_hello = async |address: SocketAddr| {
-            let response = self.inner.links.ask_at::<call::Hello>(address, &local, limits::HELLO_TIMEOUT).await;
+            let response = self.inner.links.call_at::<call::Hello>(address, &local, limits::HELLO_TIMEOUT).await;
             match response.map_err(|failed| failed.error).and_then(BootstrapHello::check) {
                 Ok(hello) => Some((address, hello)),
                 Err(error) => {
@@ -229,7 +229,7 @@ impl Raft {
 
     pub(super) async fn responds_now(&self, server: &super::RaftServerInfo) -> bool {
         let (local, to) = (self.hello(), (server.id, &server.member));
-        server.id == local.id || self.inner.links.ask::<call::Hello>(to, &local, limits::HELLO_TIMEOUT).await.is_ok()
+        server.id == local.id || self.inner.links.call::<call::Hello>(to, &local, limits::HELLO_TIMEOUT).await.is_ok()
     }
 
     /// Checks that a server responds at its new address. Anybody can ask to join, and a configuration can have a wrong
@@ -245,7 +245,7 @@ impl Raft {
             true => Ok(local),
             false => {
                 let at = crate::raft::links::address(member)?;
-                self.inner.links.ask_at::<call::Hello>(at, &local, limits::HELLO_TIMEOUT).await
+                self.inner.links.call_at::<call::Hello>(at, &local, limits::HELLO_TIMEOUT).await
             }
         };
         match response.map_err(|failed| failed.error).and_then(BootstrapHello::check) {
@@ -272,7 +272,7 @@ impl Raft {
             }
             let responses = other.id == local.id || {
                 let to = (other.id, &other.member);
-                let response = self.inner.links.ask::<call::Hello>(to, &local, limits::HELLO_TIMEOUT).await;
+                let response = self.inner.links.call::<call::Hello>(to, &local, limits::HELLO_TIMEOUT).await;
                 response.is_ok_and(|hello| hello.id == other.id && is_namesake(&hello.member, member))
             };
             if responses {
@@ -308,11 +308,11 @@ impl Raft {
     }
 
     /// Asks a member of a cluster to add this server.
-    async fn ask_to_join(&self, at: SocketAddr, wish: &JoinRequest) -> Result<()> {
+    async fn request_join(&self, at: SocketAddr, wish: &JoinRequest) -> Result<()> {
         let joined: JoinResponse = self
             .inner
             .links
-            .ask_at::<call::Join>(at, wish, limits::MEMBERSHIP_WAIT)
+            .call_at::<call::Join>(at, wish, limits::MEMBERSHIP_WAIT)
             .await
             .map_err(|failed| failed.error)?;
         probe!("a server is admitted, and has not stored that yet");
@@ -321,10 +321,10 @@ impl Raft {
     }
 
     /// Asks several members, one after the other. A server that has left or was removed cannot help.
-    async fn ask_any_to_join(&self, members: &[SocketAddr], wish: &JoinRequest) -> Result<(), JoinError> {
+    async fn request_join_from_any(&self, members: &[SocketAddr], wish: &JoinRequest) -> Result<(), JoinError> {
         let mut outcome = Ok(());
         for address in members {
-            outcome = self.ask_to_join(*address, wish).await.map_err(JoinError::from);
+            outcome = self.request_join(*address, wish).await.map_err(JoinError::from);
             if matches!(outcome, Ok(()) | Err(JoinError::NameTaken(_))) {
                 break;
             }
@@ -467,7 +467,7 @@ pub(crate) async fn run(raft: Raft) {
         let tried = match members.is_empty() {
             // The leader itself has a new address.
             _ if raft.lead().is_ok() => raft.join(raft.wish(lost)).await.map_err(JoinError::from),
-            false => raft.ask_any_to_join(&members, &raft.wish(lost)).await,
+            false => raft.request_join_from_any(&members, &raft.wish(lost)).await,
             true if !raft.initialized() => raft.bootstrap(&hellos).await.map_err(JoinError::from),
             true => Ok(()),
         };

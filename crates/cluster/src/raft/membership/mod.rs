@@ -62,17 +62,17 @@ impl Raft {
         }
         // Asks all of them, and only the leader responds. A removed server would not know the leader.
         let others = self.local_servers().into_iter().filter(|server| server.id != self.inner.joining.id);
-        let ask = |RaftServerInfo { id, member, .. }: RaftServerInfo| {
+        let send = |RaftServerInfo { id, member, .. }: RaftServerInfo| {
             Box::pin(async move {
-                let asked = self.inner.links.ask::<call::Servers>((id, &member), &Empty, limits::HELLO_TIMEOUT);
-                asked.await.map(|ServersResponse(servers)| servers)
+                let response = self.inner.links.call::<call::Servers>((id, &member), &Empty, limits::HELLO_TIMEOUT);
+                response.await.map(|ServersResponse(servers)| servers)
             })
         };
-        let asked: Vec<_> = others.map(ask).collect();
-        if asked.is_empty() {
+        let response: Vec<_> = others.map(send).collect();
+        if response.is_empty() {
             return Err(no_leader());
         }
-        select_ok(asked).await.map(|(servers, _)| servers).map_err(|_| no_leader())
+        select_ok(response).await.map(|(servers, _)| servers).map_err(|_| no_leader())
     }
 
     /// Removes a server from the cluster, whether it runs or not.
@@ -180,7 +180,7 @@ impl Raft {
                 self.join_as_leader(join).await
             }
             Some(LeaderLocation::Remote(leader, at)) => {
-                let response = self.ask_leader::<call::Join>((leader, &at), &join).await;
+                let response = self.call_leader::<call::Join>((leader, &at), &join).await;
                 // A request to join can be repeated safely.
                 response.map(drop).map_err(|failed| Error::Retry(failed.error.to_string()))
             }
@@ -191,7 +191,7 @@ impl Raft {
     async fn send_to_leader<C: TypedCall>(&self, request: &C::Request) -> Result<()> {
         match self.whereabouts() {
             Some(LeaderLocation::Remote(id, member)) => {
-                let response = self.ask_leader::<C>((id, &member), request).await;
+                let response = self.call_leader::<C>((id, &member), request).await;
                 response.map(drop).map_err(|failed| failed.error)
             }
             _ => Err(no_leader()),
@@ -231,15 +231,15 @@ impl Raft {
 
     /// The versions of these servers. `None` for one that does not respond.
     pub async fn versions(&self, servers: &[&RaftServerInfo]) -> Vec<(Uuid, Option<String>)> {
-        let ask = async |server: &RaftServerInfo| {
+        let send = async |server: &RaftServerInfo| {
             let to = (server.id, &server.member);
             let response =
-                self.inner.links.ask::<call::Version>(to, &VersionRequest::default(), limits::MEMBERS_WAIT).await;
+                self.inner.links.call::<call::Version>(to, &VersionRequest::default(), limits::MEMBERS_WAIT).await;
             let known =
                 response.ok().map(|VersionResponse { text, .. }| text).filter(|text| text.len() <= limits::MEMBER_TEXT);
             (server.id, known)
         };
-        join_all(servers.iter().map(|server| ask(server))).await
+        join_all(servers.iter().map(|server| send(server))).await
     }
 
     /// Whether the committed membership has this server with this address. An uncommitted membership does not count: it
@@ -300,18 +300,21 @@ impl Raft {
     pub(super) async fn hand_over_as_leader(&self, to: Option<Uuid>) -> Result<()> {
         let (local_id, alive) = (self.inner.links.cluster.identity().node, self.alive());
         let others = self.local_servers().into_iter().filter(|server| server.voter && server.id != local_id);
-        let asked = to;
+        let response = to;
         let to = match to {
             Some(to) if to == local_id => return Ok(()),
             Some(to) => others.map(|server| server.id).find(|id| *id == to),
             None => others.max_by_key(|server| (alive.contains(&server.id), server.last_index)).map(|server| server.id),
         };
         let to = to.ok_or_else(|| Error::Request(format!("{NO_OTHER_PEER}: no other voting server can lead")))?;
-        if asked.is_some() && !alive.contains(&to) {
+        if response.is_some() && !alive.contains(&to) {
             return Err(Error::Retry(format!("server {to} does not answer the leader: start it, or choose another")));
         }
         tracing::info!(%to, "handing over the lead");
-        debug_assert!(to != local_id && asked.is_none_or(|asked| asked == to), "the lead goes to the wrong server");
+        debug_assert!(
+            to != local_id && response.is_none_or(|response| response == to),
+            "the lead goes to the wrong server"
+        );
         self.inner.raft.trigger().transfer_leader(to).await.map_err(|fatal| Error::Retry(cause(&fatal).into()))?;
         let mut metrics = self.inner.raft.server_metrics();
         let moved = async {
@@ -327,7 +330,7 @@ impl Raft {
         let moved = self.inner.world.timeout(limits::HAND_OVER_WAIT, moved).await;
         probe!(moved.is_none(), "no server takes over after a hand-over");
         let is_other =
-            matches!(self.whereabouts(), Some(LeaderLocation::Remote(id, _)) if asked.is_some_and(|to| to != id));
+            matches!(self.whereabouts(), Some(LeaderLocation::Remote(id, _)) if response.is_some_and(|to| to != id));
         moved.filter(|()| !is_other).ok_or_else(|| Error::Retry(format!("server {to} did not take over the lead")))
     }
 

@@ -131,15 +131,15 @@ impl Raft {
 
     /// Asks servers whether they are read replicas. Servers that do not respond are missing in the result.
     pub async fn roles(&self, servers: &[&RaftServerInfo]) -> Vec<(Uuid, bool)> {
-        let ask = async |server: &RaftServerInfo| {
+        let send = async |server: &RaftServerInfo| {
             if server.id == self.inner.joining.id {
                 return Some((server.id, self.inner.read_replica));
             }
             let to = (server.id, &server.member);
             let RoleResponse { read_replica, .. } =
-                self.inner.links.ask::<call::Role>(to, &RoleRequest::default(), limits::MEMBERS_WAIT).await.ok()?;
+                self.inner.links.call::<call::Role>(to, &RoleRequest::default(), limits::MEMBERS_WAIT).await.ok()?;
             Some((server.id, read_replica))
         };
-        join_all(servers.iter().map(|server| ask(server))).await.into_iter().flatten().collect()
+        join_all(servers.iter().map(|server| send(server))).await.into_iter().flatten().collect()
     }
 }

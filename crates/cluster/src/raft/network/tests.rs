@@ -71,7 +71,7 @@ struct Ends {
 }
 
 impl Ends {
-    async fn ask(&self, prev: u64, last: u64) {
+    async fn send_append(&self, prev: u64, last: u64) {
         self.requests.send(request(prev, last)).await.unwrap();
     }
 
@@ -88,9 +88,9 @@ fn run(test: impl AsyncFnOnce(Ends)) {
         let server = serve(&world, any, &RpcIdentity::new(node), follower).await.unwrap();
         let client = RpcClient::new(&world, &RpcIdentity::new(LEADER), server.addr, Some(node));
         let (sender, receiver) = client.stream(StreamType::Append.number()).await.unwrap();
-        let (requests, mut asked) = mpsc::channel(8);
+        let (requests, mut received) = mpsc::channel(8);
         let (response, responses) = mpsc::channel(1);
-        let input = futures_util::stream::poll_fn(move |cx| asked.poll_recv(cx));
+        let input = futures_util::stream::poll_fn(move |cx| received.poll_recv(cx));
         let ends = Ends { requests, heard: hears, release, responses };
         let pipe = async {
             let published = Arc::new(ViewPublisher::new(StateView::default(), Vec::new()));
@@ -115,8 +115,8 @@ fn run(test: impl AsyncFnOnce(Ends)) {
 #[test]
 fn an_answer_speaks_for_its_own_request_where_the_next_asks_for_more() {
     run(async |mut ends: Ends| {
-        ends.ask(1, 2).await;
-        ends.ask(2, 4).await;
+        ends.send_append(1, 2).await;
+        ends.send_append(2, 4).await;
         ends.heard.recv().await;
         ends.heard.recv().await;
         ends.release.send(2).unwrap();

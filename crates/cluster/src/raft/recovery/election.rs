@@ -170,12 +170,12 @@ impl<'a> RecoveryElection<'a> {
 
     /// Refuses a recovery while a server responds that the list calls lost. It could be part of a working majority.
     pub async fn check_lost(&self, survivor: &SurvivingServerData) -> Result<()> {
-        self.ask_lost(survivor).await?;
+        self.check_lost_servers(survivor).await?;
         self.world.sleep(limits::RECOVERY_RECHECK).await;
-        self.ask_lost(survivor).await
+        self.check_lost_servers(survivor).await
     }
 
-    async fn ask_lost(&self, survivor: &SurvivingServerData) -> Result<()> {
+    async fn check_lost_servers(&self, survivor: &SurvivingServerData) -> Result<()> {
         let lost: Vec<_> = survivor.members().filter(|(id, _)| !self.local.roles.contains_key(id)).collect();
         let responses = join_all(lost.iter().map(|(id, member)| self.request(*id, &member.address))).await;
         for ((_, member), response) in lost.into_iter().zip(responses) {

@@ -181,7 +181,7 @@ fn a_leader_that_does_not_vote_becomes_a_voter_again() {
     });
 }
 
-/// A read can find that this server leads, and ask for the age of its data after the server has stepped down.
+/// A read can find that this server leads, and request the age of its data after the server has stepped down.
 #[test]
 fn a_server_that_has_stepped_down_names_the_age_of_a_follower() {
     run(2, |world, servers| async move {

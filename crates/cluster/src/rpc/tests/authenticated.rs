@@ -24,7 +24,7 @@ fn set(world: &World, identity: &RpcIdentity, rules: PeerSecurityRules) {
     identity.authenticator.change(world, |current| *current = rules).unwrap();
 }
 
-async fn ask(world: &World, from: &RpcIdentity, server: &RpcServer) -> Result<Bytes, RpcError> {
+async fn call(world: &World, from: &RpcIdentity, server: &RpcServer) -> Result<Bytes, RpcError> {
     echo(&RpcClient::new(world, from, server.addr, None)).await
 }
 
@@ -32,14 +32,14 @@ async fn ask(world: &World, from: &RpcIdentity, server: &RpcServer) -> Result<By
 fn only_nodes_with_the_same_key_hear_each_other() {
     run(|world| async move {
         let (service, server) = start(&world, &with(&world, 1, &["a"])).await;
-        assert_eq!(ask(&world, &with(&world, 2, &["a"]), &server).await.unwrap(), "hello");
+        assert_eq!(call(&world, &with(&world, 2, &["a"]), &server).await.unwrap(), "hello");
         for (stranger, reason) in [(me(2), "set encrypt"), (with(&world, 2, &["b"]), "another gossip key")] {
-            let refused = ask(&world, &stranger, &server).await.unwrap_err();
+            let refused = call(&world, &stranger, &server).await.unwrap_err();
             assert!(refused.nothing_was_done() && refused.to_string().contains(reason), "{refused}");
             assert!(RpcClient::new(&world, &stranger, server.addr, None).stream(BACK).await.is_err());
         }
         let (_, open) = start(&world, &me(3)).await;
-        let refused = ask(&world, &with(&world, 2, &["a"]), &open).await.unwrap_err();
+        let refused = call(&world, &with(&world, 2, &["a"]), &open).await.unwrap_err();
         assert!(refused.to_string().contains("it does not encrypt"), "{refused}");
         assert_eq!(service.running.load(SeqCst), 0);
     });
@@ -91,7 +91,7 @@ fn a_running_cluster_gets_its_first_key_node_by_node() {
                 set(&world, &caller, from.clone());
                 set(&world, &called, to.clone());
                 let (_, server) = start(&world, &called).await;
-                assert_eq!(ask(&world, &caller, &server).await.unwrap(), "hello", "{from:?} {to:?}");
+                assert_eq!(call(&world, &caller, &server).await.unwrap(), "hello", "{from:?} {to:?}");
             }
         }
     });
@@ -103,10 +103,10 @@ fn a_node_that_missed_a_change_is_understood_as_long_as_one_key_is_common() {
         let (away, others) = (with(&world, 1, &["old"]), with(&world, 2, &["new", "old"]));
         let (_, at_away) = start(&world, &away).await;
         let (_, at_others) = start(&world, &others).await;
-        assert_eq!(ask(&world, &away, &at_others).await.unwrap(), "hello");
-        assert_eq!(ask(&world, &others, &at_away).await.unwrap(), "hello");
+        assert_eq!(call(&world, &away, &at_others).await.unwrap(), "hello");
+        assert_eq!(call(&world, &others, &at_away).await.unwrap(), "hello");
         set(&world, &others, rules(&["new"]));
-        assert!(ask(&world, &away, &at_others).await.is_err() && ask(&world, &others, &at_away).await.is_err());
+        assert!(call(&world, &away, &at_others).await.is_err() && call(&world, &others, &at_away).await.is_err());
     });
 }
 

@@ -17,7 +17,7 @@ use crate::store::{HistoryCompacted, ReadOptions, ReadResponse, ReadResult, Stor
 type ErasedReadResult = Box<dyn Any + Send>;
 
 impl AuthorizedStore {
-    /// Reads what the caller may see, after a wait if `options` ask for one. `evaluate` checks the permissions, and can
+    /// Reads what the caller may see, after a wait if `options` request one. `evaluate` checks the permissions, and can
     /// be called several times. A wait also ends when the caller's permissions change.
     ///
     /// # Errors

@@ -96,7 +96,7 @@ impl AuthorizedStream {
         self.scan(&mut ScanBudget::new(usize::MAX))?.into_event()
     }
 
-    /// Whether this server is as fresh as the caller has asked for.
+    /// Whether this server is as fresh as the caller has requested.
     fn is_fresh(&self) -> bool {
         let raft = self.store.0.store.raft();
         match self.options.max_stale {

@@ -77,7 +77,7 @@ impl EtcdStore {
         Err(attempts_exhausted(self.store().world()).into())
     }
 
-    /// A lease, and its keys if they are asked for. `None` if it does not exist.
+    /// A lease, and its keys if they are requested. `None` if it does not exist.
     ///
     /// # Errors
     /// The caller may not use leases or read those keys, or there is no leader.

@@ -2,7 +2,7 @@
 //!
 //! Only bytes from the client, or its reading from a full socket, cause a renewal, after which a session with the
 //! timeout T [lives](ZooKeeperSessionRow::life) for 7T/6. A server sends a frame only if a renewal was granted that it
-//! asked for
+//! requested
 //!
 //! - less than T/6 before it last heard the client. So the whole T follows each request that gets a reply.
 //! - less than T/3 ago, which is the time between two pings. A client gives up 2T/3 after its last frame, whatever that
@@ -38,7 +38,7 @@ pub struct ConnectionLease {
     timeout: Duration,
     /// Whose token must permit the renewals.
     caller: Mutex<Caller>,
-    /// When the newest granted renewal was asked for.
+    /// When the newest granted renewal was requested.
     granted: AtomicU64,
     /// When the client has last sent something.
     heard: AtomicU64,
@@ -65,7 +65,7 @@ impl ConnectionLease {
         store: Arc<ZooKeeperStore>,
         session: &ZooKeeperSessionRow,
         caller: Caller,
-        asked: Instant,
+        requested_at: Instant,
         end: WatchRegistration,
     ) -> ConnectionLease {
         let (timer, timeout, (is_released, wanted, renewed)) = (session.timer(), session.timeout, Default::default());
@@ -75,8 +75,8 @@ impl ConnectionLease {
             timer,
             timeout,
             caller: Mutex::new(caller),
-            granted: asked.0.into(),
-            heard: asked.0.into(),
+            granted: requested_at.0.into(),
+            heard: requested_at.0.into(),
             is_released,
             wanted,
             renewed,
@@ -160,7 +160,7 @@ impl ConnectionLease {
             let renewal =
                 async { if !needs_token || self.authorize().await { Some(self.obtain().await) } else { None } };
             match world.timeout(self.timeout / 3, renewal).await {
-                Some(Some(asked)) => self.granted.store(asked.0, Relaxed),
+                Some(Some(requested_at)) => self.granted.store(requested_at.0, Relaxed),
                 Some(None) => return LeaseLossReason::Session,
                 None => return LeaseLossReason::NoLeader,
             }
@@ -233,15 +233,15 @@ impl ConnectionLease {
         permits(&store.inner.raft.linearizable().await?.state)
     }
 
-    /// Asks until a renewal is granted in time, and returns when that one was asked for.
+    /// Asks until a renewal is granted in time, and returns when that one was requested.
     async fn obtain(&self) -> Instant {
         let world = self.world();
         loop {
             // This renewal covers all that was heard so far.
             self.wanted.notified().now_or_never();
-            let asked = world.clock.now();
+            let requested_at = world.clock.now();
             if world.timeout(self.timeout / 6, self.store.renewals.request(self.timer)).await == Some(true) {
-                return asked;
+                return requested_at;
             }
             probe!("the renewal of a ZooKeeper session is repeated");
             world.sleep(limits::FORWARD_RETRY).await;
@@ -288,11 +288,11 @@ async fn forward(store: Store, mut queue: mpsc::Receiver<PendingRenewal>) {
             return;
         }
         last = clock.now();
-        open.push(ask(&store, std::mem::take(&mut batch)));
+        open.push(renew_batch(&store, std::mem::take(&mut batch)));
     }
 }
 
-async fn ask(store: &Store, batch: Vec<PendingRenewal>) {
+async fn renew_batch(store: &Store, batch: Vec<PendingRenewal>) {
     let request = requests::RenewZooKeeper(batch.iter().map(|(timer, _)| *timer).collect());
     if let Ok(RenewZooKeeperResponse(granted)) = requests::send(&store.inner.raft, request).await {
         // The connection may have stopped waiting.

@@ -101,7 +101,7 @@ impl ZooKeeperStore {
         quota: Option<SessionQuota>,
     ) -> Result<Option<(ZooKeeperSession, ConnectionLease)>> {
         // The leader begins a lease when it applies the entry, so the entry is the first renewal.
-        let asked = self.store().world().clock.now();
+        let requested_at = self.store().world().clock.now();
         let change = quota.map_or(ZooKeeperChange::Resume(handshake), |quota| ZooKeeperChange::Open(handshake, quota));
         let row = match self.propose_handshake(&client.caller, change).await? {
             Some(ZooKeeperOutcome::Connected(row)) => row,
@@ -118,7 +118,7 @@ impl ZooKeeperStore {
         let key = Key::from(&row.timer().as_bytes()[..]);
         let end = self.store().inner.watch.wait(WatchScope::Key(WatchSubject::ZooKeeperSession, key))?;
         let table = &self.tables[self.connections.fetch_add(1, Relaxed) % self.tables.len()];
-        let lease = ConnectionLease::new(self.clone(), &row, client.caller.clone(), asked, end);
+        let lease = ConnectionLease::new(self.clone(), &row, client.caller.clone(), requested_at, end);
         let watcher = table.watcher(row.id);
         Ok(Some((ZooKeeperSession::new(self.clone(), row, client, watcher), lease)))
     }

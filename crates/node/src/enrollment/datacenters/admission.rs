@@ -42,7 +42,7 @@ fn next_step(
     key: &PublicKey,
     seen: DatacenterApplication<'_>,
 ) -> Result<DatacenterAdmissionStep, EnrollError> {
-    // An applicant that has used the join token before may have spent it, so it is not asked for it again.
+    // An applicant that has used the join token before may have spent it, so it is not requested it again.
     if let Some(DatacenterRow { datacenter, issued, .. }) = seen.row {
         if !has_reported(datacenter) && datacenter.roll.servers.get(&application.id) == Some(key) {
             return Ok(DatacenterAdmissionStep::Welcome);

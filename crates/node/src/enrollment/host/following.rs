@@ -80,7 +80,7 @@ impl EnrollmentRound {
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum FollowStep {
-    Ask(AcceptedCluster),
+    Request(AcceptedCluster),
     /// The host stays in its cluster, and tries again later.
     Stay,
 }
@@ -93,8 +93,8 @@ pub(super) fn next_step(round: &EnrollmentRound, finished_rounds: u32, is_server
     }
     match finished_rounds {
         // The original gets a second round, because a cut of this host may have ended in the middle of the first one.
-        1 => FollowStep::Ask(AcceptedCluster::Original),
-        2 => FollowStep::Ask(AcceptedCluster::Fork),
+        1 => FollowStep::Request(AcceptedCluster::Original),
+        2 => FollowStep::Request(AcceptedCluster::Fork),
         _ => FollowStep::Stay,
     }
 }
@@ -110,10 +110,10 @@ mod tests {
         let rebuilt = || EnrollmentRound { rebuilt: server.clone(), ..EnrollmentRound::default() };
         let cases = [
             ("nobody answers", EnrollmentRound::default(), 1, false, FollowStep::Stay),
-            ("the first round", recovered(), 1, false, FollowStep::Ask(AcceptedCluster::Original)),
-            ("the second round", recovered(), 2, false, FollowStep::Ask(AcceptedCluster::Fork)),
+            ("the first round", recovered(), 1, false, FollowStep::Request(AcceptedCluster::Original)),
+            ("the second round", recovered(), 2, false, FollowStep::Request(AcceptedCluster::Fork)),
             ("the fork does not decide", recovered(), 3, false, FollowStep::Stay),
-            ("a rebuilt cluster", rebuilt(), 2, false, FollowStep::Ask(AcceptedCluster::Fork)),
+            ("a rebuilt cluster", rebuilt(), 2, false, FollowStep::Request(AcceptedCluster::Fork)),
             ("the original answers", EnrollmentRound { has_original: true, ..rebuilt() }, 2, false, FollowStep::Stay),
             ("a server", recovered(), 2, true, FollowStep::Stay),
         ];

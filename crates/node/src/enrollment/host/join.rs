@@ -192,7 +192,7 @@ impl HostEnrollment {
             (EnrollmentRoute::State, None) => None,
             (EnrollmentRoute::Servers(first), _) => first,
         };
-        Box::pin(self.ask_servers(first, &claim.key, request)).await
+        Box::pin(self.call_servers(first, &claim.key, request)).await
     }
 
     pub(super) async fn enroll_request(

@@ -22,7 +22,7 @@ type EnrollResult = Result<EnrollResponse, EnrollError>;
 
 impl HostEnrollment {
     /// Asks the servers until one decides, first the one with this address.
-    pub(super) async fn ask_servers(
+    pub(super) async fn call_servers(
         &self,
         first: Option<IpAddr>,
         key: &HostKey,
@@ -35,9 +35,9 @@ impl HostEnrollment {
         let invited = invitation.servers.into_iter().filter(|server| !dialed.contains(server));
         let mut servers = Vec::from_iter(dialed.iter().copied().chain(invited));
         servers.sort_by_key(|server| Some(server.ip()) != first);
-        let mut step = FollowStep::Ask(AcceptedCluster::Original);
+        let mut step = FollowStep::Request(AcceptedCluster::Original);
         for finished_rounds in 1.. {
-            let FollowStep::Ask(wanted) = step else { break };
+            let FollowStep::Request(wanted) = step else { break };
             let last = std::mem::take(&mut round);
             request.cluster = self.cluster();
             if wanted == AcceptedCluster::Fork {
@@ -45,7 +45,8 @@ impl HostEnrollment {
             }
             for server in &servers {
                 let is_dialed = invitation.is_named || dialed.contains(server);
-                let Some(response) = self.ask((*server, is_dialed), (&presented, &request), wanted, &mut round).await?
+                let Some(response) =
+                    self.call((*server, is_dialed), (&presented, &request), wanted, &mut round).await?
                 else {
                     continue;
                 };
@@ -77,7 +78,7 @@ impl HostEnrollment {
     }
 
     /// `None` if this server does not decide. The round then has the reason.
-    async fn ask(
+    async fn call(
         &self,
         (server, is_dialed): (SocketAddr, bool),
         (presented, request): (&HostCertificate, &EnrollRequest),

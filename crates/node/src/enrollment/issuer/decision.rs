@@ -19,7 +19,7 @@ use crate::state::refusal::Refusal;
 use crate::state::session::SERF_HEALTH;
 use crate::state::{AclMode, Command, State};
 
-/// A host that asks for credentials. Only `proven_key` and `source` are facts, and all else is its claim.
+/// A host that requests credentials. Only `proven_key` and `source` are facts, and all else is its claim.
 pub(super) struct EnrollmentApplicant<'a> {
     /// The row that it would have.
     pub host: &'a NewHost,

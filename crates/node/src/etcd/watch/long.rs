@@ -1,6 +1,6 @@
 //! Sends a revision that is too long for a batch, such as a large deletion, from the history in chunks.
 //!
-//! It is one message, unless the client has asked for fragments (E2).
+//! It is one message, unless the client has requested fragments (E2).
 
 use std::iter::Peekable;
 

@@ -4,7 +4,7 @@
 //! that have changed. That state can be newer than the one which has authorized the request, so the request then checks
 //! that its permissions have not changed in between (A1).
 //!
-//! Encoding each row alone costs more than encoding a list, so the rows are cached only for a list that is asked for
+//! Encoding each row alone costs more than encoding a list, so the rows are cached only for a list that is requested
 //! again after a change, or that an agent follows. A list that is too large to be whole keeps none.
 
 use std::collections::{BTreeSet, VecDeque};
@@ -56,7 +56,7 @@ struct CachedList {
     deltas: VecDeque<(u64, Delta)>,
     delta_bytes: usize,
     snapshot: Option<Delta>,
-    /// The index at which a client first asked for it.
+    /// The index at which a client first requested it.
     first_index: Option<u64>,
     /// When it was last found to be too large.
     overflowed: Option<Instant>,

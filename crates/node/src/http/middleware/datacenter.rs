@@ -89,7 +89,7 @@ pub(in crate::http) async fn serve(
     let target = named.filter(|name| *name != context.identity.datacenter);
     let translates =
         incoming.source.peer.is_some() && context.config.translate && translate::applies(route, target.is_some());
-    let asked = translates.then(|| incoming.head.headers.clone());
+    let request_headers = translates.then(|| incoming.head.headers.clone());
     if translates {
         incoming.head.headers.remove(ACCEPT_ENCODING);
     }
@@ -116,7 +116,7 @@ pub(in crate::http) async fn serve(
         }
         (_, None) => local(incoming, body).await,
     };
-    match asked {
+    match request_headers {
         Some(headers) => translate::response(context, route, &headers, response).await,
         None => Ok(response),
     }

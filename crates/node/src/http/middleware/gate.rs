@@ -138,7 +138,7 @@ fn relay<'a>(context: &'a HttpContext, incoming: &RoutedRequest) -> Option<&'a F
     context.relay.as_ref()?.route(&incoming.head.headers).filter(|_| can_relay(incoming))
 }
 
-/// A client that asks for `stale` data of any age gets that of this server.
+/// A client that requests `stale` data of any age gets that of this server.
 fn can_relay(RoutedRequest { route, query, .. }: &RoutedRequest) -> bool {
     let has = |name: &str| route.declares(name) && query.has(name);
     !matches!(route.handler, Handler::Node(_)) && (!has("stale") || has("max_stale"))
@@ -174,8 +174,8 @@ fn caller(
 /// The secret of the request's token. Without one, the default token of the agent that the client asked counts.
 pub fn token(context: &HttpContext, query: &QueryParams, headers: &HeaderMap) -> String {
     // Also without access control: a wait, a stream or a registration can last until it is turned on.
-    let asked = query.text("token").filter(|token| !token.is_empty()).map(Cow::into_owned);
-    match asked.or_else(|| bearer_token(headers)) {
+    let from_query = query.text("token").filter(|token| !token.is_empty()).map(Cow::into_owned);
+    match from_query.or_else(|| bearer_token(headers)) {
         Some(token) => token,
         None if headers.contains_key(forward::AGENT) => String::new(),
         None => context.tokens.get(AgentTokenPurpose::Default),
@@ -217,7 +217,7 @@ fn sharing(context: &HttpContext, incoming: &RoutedRequest) -> Result<SharingMod
     let wait = options.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME);
     Ok(match options.index {
         index if cached && query.has("cached") => {
-            SharingMode::Cached(CacheAgeLimits::asked(&head.headers)?, (index, wait))
+            SharingMode::Cached(CacheAgeLimits::from_headers(&head.headers)?, (index, wait))
         }
         0 => SharingMode::Nothing,
         _ => SharingMode::Wait(wait),
@@ -287,8 +287,8 @@ pub(in crate::http) async fn carry(
     let head = if matches!(sharing, SharingMode::Nothing) { head } else { on_its_own(head) };
     let send = async |head, content| match sharing {
         SharingMode::Nothing => carrier.send(head, content).await,
-        SharingMode::Wait(wait) => context.shared_queries.ask(carrier, head, wait).await,
-        SharingMode::Cached(age, newer) => context.cache.ask(carrier, head, age, newer).await,
+        SharingMode::Wait(wait) => context.shared_queries.serve(carrier, head, wait).await,
+        SharingMode::Cached(age, newer) => context.cache.serve(carrier, head, age, newer).await,
     };
     let again = (route.method == Method::GET).then(|| {
         let head = head.clone();

@@ -78,14 +78,17 @@ mod tests {
     fn who_sends_too_many_waits_and_others_do_not() {
         let clients = ClientRateLimiter::default();
         let rates = RateLimits { read: Some(2.0), write: None, permissive: false };
-        let asks = |client: &str, method: Method, millis: u64| {
+        let is_admitted = |client: &str, method: Method, millis: u64| {
             clients.refused(&rates, &method, client.parse().unwrap(), || Instant(millis * 1_000_000)).is_none()
         };
-        assert_eq!([0, 0, 0].map(|at| asks("10.0.0.1", Method::GET, at)), [true, true, false]);
-        assert!(asks("10.0.0.2", Method::GET, 0) && asks("10.0.0.1", Method::PUT, 0), "another client, another limit");
-        assert_eq!([400, 500, 500].map(|at| asks("::ffff:10.0.0.1", Method::GET, at)), [false, true, false]);
+        assert_eq!([0, 0, 0].map(|at| is_admitted("10.0.0.1", Method::GET, at)), [true, true, false]);
+        assert!(
+            is_admitted("10.0.0.2", Method::GET, 0) && is_admitted("10.0.0.1", Method::PUT, 0),
+            "another client, another limit"
+        );
+        assert_eq!([400, 500, 500].map(|at| is_admitted("::ffff:10.0.0.1", Method::GET, at)), [false, true, false]);
         assert_eq!(
-            [9000, 9000, 9000].map(|at| asks("10.0.0.1", Method::GET, at)),
+            [9000, 9000, 9000].map(|at| is_admitted("10.0.0.1", Method::GET, at)),
             [true, true, false],
             "it holds a second's"
         );

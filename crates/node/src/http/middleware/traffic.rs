@@ -48,8 +48,8 @@ impl HttpTraffic {
 
     /// The number of served reads.
     pub fn reads(&self) -> u64 {
-        let asked = routes::all().zip(&self.0).filter(|(route, _)| route.method == Method::GET);
-        asked.flat_map(|(_, traffic)| &traffic.classes).map(|count| count.load(Relaxed)).sum()
+        let read_routes = routes::all().zip(&self.0).filter(|(route, _)| route.method == Method::GET);
+        read_routes.flat_map(|(_, traffic)| &traffic.classes).map(|count| count.load(Relaxed)).sum()
     }
 
     /// The times of the two routes that Consul measures by themselves.

@@ -20,7 +20,7 @@ use crate::http::{HandlerResult, HttpContext};
 use crate::limits;
 use crate::world::World;
 
-/// It can have instances of another datacenter without being asked for one.
+/// It can have instances of another datacenter without being requested one.
 const EXECUTE: &str = "/v1/query/{name}/execute";
 
 /// The beginnings of the other routes whose responses have addresses.
@@ -31,11 +31,11 @@ pub fn applies(route: &HttpRoute, is_for_other_datacenter: bool) -> bool {
     route.path == EXECUTE || (is_for_other_datacenter && LISTS.iter().any(|list| route.path.starts_with(list)))
 }
 
-/// Rewrites a response that is not compressed. `asked` are the headers of the client.
+/// Rewrites a response that is not compressed. `request_headers` are the headers of the client.
 pub async fn response(
     context: &HttpContext,
     route: &HttpRoute,
-    asked: &HeaderMap,
+    request_headers: &HeaderMap,
     response: Response,
 ) -> HandlerResult {
     if response.status() != StatusCode::OK {
@@ -47,9 +47,9 @@ pub async fn response(
     let mut chunks = TranslatedBody { world: context.world.clone(), body, unread: Bytes::new(), translator };
     let (first, is_last) = chunks.read().await?;
     if is_last {
-        return Ok(reply::json(asked, head.headers, chunks.translator.push(&first)?));
+        return Ok(reply::json(request_headers, head.headers, chunks.translator.push(&first)?));
     }
-    let gzip = reply::accepts_gzip(asked);
+    let gzip = reply::accepts_gzip(request_headers);
     let start = Some((chunks, gzip.then(GzipCompressor::new), Some(first)));
     let chunks = stream::try_unfold(start, |open| async move {
         let Some((mut chunks, mut compressor, first)) = open else { return Ok::<_, Error>(None) };

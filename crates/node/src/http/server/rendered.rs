@@ -1,6 +1,6 @@
 //! Keeps the bodies of lists until their rows change.
 //!
-//! Many clients ask for the same list, and one change wakes all its watchers. Writing and compressing the JSON is
+//! Many clients request the same list, and one change wakes all its watchers. Writing and compressing the JSON is
 //! most of the cost of such a read, so the server does it once. Every read still gets its own state and its own
 //! permissions first (R1, A1). It takes a cached body only if that body was made from the same rows for the same
 //! audience.

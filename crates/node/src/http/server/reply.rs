@@ -50,7 +50,7 @@ pub const LEASE: HeaderName = HeaderName::from_static("x-quorate-lease-ms");
 /// The index at which a backup was last restored. What a client read under another epoch may be missing now (R4).
 /// Missing if no backup was restored.
 pub const EPOCH: HeaderName = HeaderName::from_static("x-quorate-epoch");
-/// The oldest index that a client can ask for, after it has asked for an older one (R5).
+/// The oldest index that a client can request, after it has requested an older one (R5).
 pub const OLDEST: HeaderName = HeaderName::from_static("x-quorate-oldest");
 /// See [`crate::state::etag`].
 const ETAG: HeaderName = HeaderName::from_static("x-quorate-etag");

@@ -53,7 +53,7 @@ fn sent(request: &HeaderMap, file: UiFile) -> Response {
     let tag = format!("W/\"{:x}\"", twox_hash::XxHash3_128::oneshot(&file.content));
     let mut headers = HeaderMap::from_iter([
         (CONTENT_TYPE, HeaderValue::from_static(file.kind)),
-        // The browser asks for each file again, so that all files have the same version.
+        // The browser requests each file again, so that all files have the same version.
         (CACHE_CONTROL, HeaderValue::from_static("no-cache")),
         (CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY)),
         (X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),

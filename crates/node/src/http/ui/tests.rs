@@ -65,8 +65,8 @@ fn every_text_is_there_in_every_language_and_is_used() {
         }
     }
     let code: String = scripts().filter(|(name, _)| *name != "texts.js").map(|(_, code)| code).collect();
-    for asked in Regex::new(r"\bt\('([a-z.]+)'").unwrap().captures_iter(&code) {
-        assert!(table.contains_key(&asked[1]), "there is no text {}", &asked[1]);
+    for requested in Regex::new(r"\bt\('([a-z.]+)'").unwrap().captures_iter(&code) {
+        assert!(table.contains_key(&requested[1]), "there is no text {}", &requested[1]);
     }
     for key in table.keys() {
         // `state.passing` is used as `state.${state}`.

@@ -254,9 +254,10 @@ pub async fn bootstrap(call: ServerCall, body: Body) -> HandlerResult {
     // A configured management token must come first.
     call.store.wait_for_acl().await?;
     let bytes = read_bytes(&call, body).await?;
-    let asked = if bytes.is_empty() { api::Bootstrap::default() } else { body::json(&call, &bytes, Unknown::Refused)? };
+    let result =
+        if bytes.is_empty() { api::Bootstrap::default() } else { body::json(&call, &bytes, Unknown::Refused)? };
     let world = &call.context.world;
-    let secret = Some(asked.bootstrap_secret).filter(|secret| !secret.is_empty());
+    let secret = Some(result.bootstrap_secret).filter(|secret| !secret.is_empty());
     // Only a client that has chosen the secret can repeat the request. Otherwise a request id would be enough to get it.
     let request = call.request_id()?.filter(|_| secret.is_some());
     let secret = secret.map_or_else(|| Ok(world.entropy.uuid().to_string()), |secret| new_secret(&secret))?;
@@ -370,24 +371,24 @@ pub async fn set_token(call: ServerCall, body: Body) -> HandlerResult {
     if let Some(of) = path.strip_suffix("/clone") {
         return clone_token(&call, accessor(of)?, body).await;
     }
-    let (asked, mut extension) = read_extended::<api::Token>(&call, body).await?;
+    let (request, mut extension) = read_extended::<api::Token>(&call, body).await?;
     let named = Some(&*path).filter(|path| !path.is_empty()).map(accessor).transpose()?;
     if let Some(id) = named
-        && !asked.accessor_id.is_empty()
-        && accessor(&asked.accessor_id)? != id
+        && !request.accessor_id.is_empty()
+        && accessor(&request.accessor_id)? != id
     {
         return Err(HttpError::bad_request("The accessor in the path differs from that in the body"));
     }
     let world = &call.context.world;
     let created = call.context.access.time();
-    if let Some(id) = named.filter(|_| asked.expiration_ttl.is_some_and(|ttl| ttl.0 != 0)) {
+    if let Some(id) = named.filter(|_| request.expiration_ttl.is_some_and(|ttl| ttl.0 != 0)) {
         return Err(HttpError::internal(format!(
             "Cannot change expiration time of {id}: leave out ExpirationTTL, or make a new token"
         )));
     }
-    let life = if named.is_none() { life(&asked, WallTime(created))? } else { None };
+    let life = if named.is_none() { life(&request, WallTime(created))? } else { None };
     if let Some(row) = named.and_then(|id| call.store.unchecked().read_local(|state| state.acl().token(id).cloned())) {
-        check_same_expiration(&asked.expiration_time, row.token.ends)?;
+        check_same_expiration(&request.expiration_time, row.token.ends)?;
     }
     // Clients send back what they have read.
     if let Some(method) = extension.auth_method.take()
@@ -395,27 +396,27 @@ pub async fn set_token(call: ServerCall, body: Body) -> HandlerResult {
     {
         return Err(HttpError::internal("Only a login sets the AuthMethod of a token: leave it out"));
     }
-    let grants = resolve(&call, |acl| grants(acl, &asked)).await?.map_err(HttpError::internal)?;
-    let secret = match (asked.secret_id.is_empty(), named) {
+    let grants = resolve(&call, |acl| grants(acl, &request)).await?.map_err(HttpError::internal)?;
+    let secret = match (request.secret_id.is_empty(), named) {
         (true, None) => world.entropy.uuid().to_string(),
         (true, Some(_)) => String::new(),
-        (false, None) => new_secret(&asked.secret_id)?,
+        (false, None) => new_secret(&request.secret_id)?,
         // What a client has read, it may send back.
-        (false, Some(_)) if asked.secret_id == HIDDEN => String::new(),
-        (false, Some(_)) => asked.secret_id,
+        (false, Some(_)) if request.secret_id == HIDDEN => String::new(),
+        (false, Some(_)) => request.secret_id,
     };
     let token = AclToken {
         secret: Secret(secret),
-        description: asked.description,
+        description: request.description,
         grants,
-        local: asked.local,
+        local: request.local,
         created,
         ends: life.map(|life| created.saturating_add(u64::try_from(life.as_millis()).unwrap_or(u64::MAX))),
     };
     let id = match named {
         Some(id) => id,
-        None if asked.accessor_id.is_empty() => call.new_id()?,
-        None => accessor(&asked.accessor_id)?,
+        None if request.accessor_id.is_empty() => call.new_id()?,
+        None => accessor(&request.accessor_id)?,
     };
     if named.is_none()
         && call.store.unchecked().read_local(|state| publishes_a_secret(state.acl(), id, &token.secret.0))
@@ -426,7 +427,7 @@ pub async fn set_token(call: ServerCall, body: Body) -> HandlerResult {
     }
     let change = match named {
         Some(_) => AclChange::SetToken { accessor: id, new: false, token, life }.extended(extension),
-        None => create_token((id, &asked.accessor_id), token, life, extension),
+        None => create_token((id, &request.accessor_id), token, life, extension),
     };
     store_token(&call, change, id).await
 }
@@ -494,10 +495,11 @@ pub async fn policies(call: ServerCall) -> HandlerResult {
 /// `GET /v1/acl/policy/:id`, and `name/:name`
 pub async fn policy(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
-    let asked = named(&call, POLICY, "policy ID")?;
+    let requested = named(&call, POLICY, "policy ID")?;
     one(&call, |acl| {
-        let id =
-            asked.strip_prefix("name/").map_or_else(|| Uuid::try_parse(&asked).ok(), |name| acl.policy_named(name))?;
+        let id = requested
+            .strip_prefix("name/")
+            .map_or_else(|| Uuid::try_parse(&requested).ok(), |name| acl.policy_named(name))?;
         Some((policy_of(id, acl.policy(id)?), Some(EditableObject::Policy(id))))
     })
     .await
@@ -515,16 +517,16 @@ fn storable(rules: String) -> Result<String, String> {
 /// `PUT /v1/acl/policy`, also with an id at the end.
 pub async fn set_policy(call: ServerCall, body: Body) -> HandlerResult {
     is_on(&call)?;
-    let asked: api::Policy = read(&call, body).await?;
-    let (id, new) = id_to_set(&call, POLICY, &asked.id).await?;
-    fine_name("policy", &asked.name, "/-_")?;
-    let rules = call.store.run_parser(&call.caller, asked.rules.len(), move || storable(asked.rules)).await?;
+    let request: api::Policy = read(&call, body).await?;
+    let (id, new) = id_to_set(&call, POLICY, &request.id).await?;
+    fine_name("policy", &request.name, "/-_")?;
+    let rules = call.store.run_parser(&call.caller, request.rules.len(), move || storable(request.rules)).await?;
     let rules = rules.map_err(|reason| HttpError::internal(format!("The rules cannot be read: {reason}")))?;
     let policy = AclPolicy {
-        name: asked.name.clone(),
-        description: asked.description,
+        name: request.name.clone(),
+        description: request.description,
         rules,
-        datacenters: asked.datacenters.unwrap_or_default(),
+        datacenters: request.datacenters.unwrap_or_default(),
     };
     // Nobody could undo it here.
     if id == crate::state::acl::MANAGEMENT && !policy.datacenters.is_empty() {
@@ -560,10 +562,11 @@ pub async fn roles(call: ServerCall) -> HandlerResult {
 /// `GET /v1/acl/role/:id`, and `name/:name`
 pub async fn role(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
-    let asked = named(&call, ROLE, "role ID")?;
+    let requested = named(&call, ROLE, "role ID")?;
     one(&call, |acl| {
-        let id =
-            asked.strip_prefix("name/").map_or_else(|| Uuid::try_parse(&asked).ok(), |name| acl.role_named(name))?;
+        let id = requested
+            .strip_prefix("name/")
+            .map_or_else(|| Uuid::try_parse(&requested).ok(), |name| acl.role_named(name))?;
         Some((role_of(acl, id, acl.role(id)?), Some(EditableObject::Role(id))))
     })
     .await
@@ -572,20 +575,20 @@ pub async fn role(call: ServerCall) -> HandlerResult {
 /// `PUT /v1/acl/role`, also with an id at the end.
 pub async fn set_role(call: ServerCall, body: Body) -> HandlerResult {
     is_on(&call)?;
-    let (asked, extension) = read_extended::<api::Role>(&call, body).await?;
+    let (request, extension) = read_extended::<api::Role>(&call, body).await?;
     if extension.auth_method.is_some() {
         return Err(HttpError::bad_request("A role has no AuthMethod: a binding rule gives it to logins"));
     }
-    let (id, new) = id_to_set(&call, ROLE, &asked.id).await?;
-    fine_name("role", &asked.name, "-_")?;
+    let (id, new) = id_to_set(&call, ROLE, &request.id).await?;
+    fine_name("role", &request.name, "-_")?;
     let links = api::Token {
-        policies: asked.policies,
-        service_identities: asked.service_identities,
-        node_identities: asked.node_identities,
+        policies: request.policies,
+        service_identities: request.service_identities,
+        node_identities: request.node_identities,
         ..Default::default()
     };
     let grants = resolve(&call, |acl| grants(acl, &links)).await?.map_err(HttpError::internal)?;
-    let role = AclRole { name: asked.name.clone(), description: asked.description, grants };
+    let role = AclRole { name: request.name.clone(), description: request.description, grants };
     change_or_refuse(&call, AclChange::SetRole { id, new, role }.extended(extension)).await?;
     respond(&call, &made(&call, |acl| acl.role(id).map(|row| role_of(acl, id, row))).await?)
 }
@@ -601,8 +604,8 @@ pub async fn delete_role(call: ServerCall) -> HandlerResult {
 pub async fn agent_token(call: HttpCall, body: Body) -> HandlerResult {
     is_on(&call)?;
     let kind = extract::rest(&call.head.uri, "/v1/agent/token/")?;
-    let asked: api::AgentToken = read(&call, body).await?;
-    check_not_hidden(&asked.token)?;
+    let request: api::AgentToken = read(&call, body).await?;
+    check_not_hidden(&request.token)?;
     let purpose = AgentTokenPurpose::named(&kind).ok_or_else(|| {
         let text = format!(
             "An agent has no token {kind:?}: there are default, agent, agent_recovery, replication, \
@@ -610,7 +613,7 @@ pub async fn agent_token(call: HttpCall, body: Body) -> HandlerResult {
         );
         HttpError::new(StatusCode::NOT_FOUND, text)
     })?;
-    call.context.tokens.give(purpose, Secret(asked.token)).await?;
+    call.context.tokens.give(purpose, Secret(request.token)).await?;
     Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
 }
 
@@ -701,11 +704,11 @@ fn named(call: &HttpCall, route: &str, what: &str) -> Result<String, HttpError> 
 }
 
 /// The id of the policy or role to store, and whether it is new.
-async fn id_to_set(call: &ServerCall, route: &str, asked: &str) -> Result<(Uuid, bool), HttpError> {
+async fn id_to_set(call: &ServerCall, route: &str, requested: &str) -> Result<(Uuid, bool), HttpError> {
     match extract::rest(&call.head.uri, route)? {
-        path if !path.is_empty() && (asked.is_empty() || asked == path) => Ok((accessor(&path)?, false)),
+        path if !path.is_empty() && (requested.is_empty() || requested == path) => Ok((accessor(&path)?, false)),
         path if !path.is_empty() => Err(HttpError::bad_request("The id in the path differs from that in the body")),
-        _ if asked.is_empty() => Ok((call.new_id()?, true)),
+        _ if requested.is_empty() => Ok((call.new_id()?, true)),
         _ => Err(HttpError::bad_request("A new policy or role gets its ID from the cluster: leave it out")),
     }
 }
@@ -749,7 +752,7 @@ fn fine_name(what: &str, name: &str, also: &str) -> Result<(), HttpError> {
 }
 
 /// The links of a token, with the ids that belong to the names.
-fn grants(acl: &AclTables, asked: &api::Token) -> Result<AclGrants, String> {
+fn grants(acl: &AclTables, request: &api::Token) -> Result<AclGrants, String> {
     let find = |links: &[api::Link], what: &str, named: &dyn Fn(&str) -> Option<Uuid>| {
         let mut ids = Vec::new();
         for link in links {
@@ -762,21 +765,21 @@ fn grants(acl: &AclTables, asked: &api::Token) -> Result<AclGrants, String> {
         }
         Ok::<_, String>(ids)
     };
-    if let Some(wrong) = asked.service_identities.iter().find(|identity| !is_identity_name(&identity.service_name)) {
+    if let Some(wrong) = request.service_identities.iter().find(|identity| !is_identity_name(&identity.service_name)) {
         let name = &wrong.service_name;
         return Err(format!(
             "A service identity needs a ServiceName of small letters, digits, - and _; found {name:?}"
         ));
     }
     if let Some(wrong) =
-        asked.node_identities.iter().find(|identity| identity.node_name.is_empty() || identity.datacenter.is_empty())
+        request.node_identities.iter().find(|identity| identity.node_name.is_empty() || identity.datacenter.is_empty())
     {
         return Err(format!("A node identity needs a NodeName and a Datacenter; found {:?}", wrong.node_name));
     }
     Ok(AclGrants {
-        policies: find(&asked.policies, "policy", &|name| acl.policy_named(name))?,
-        roles: find(&asked.roles, "role", &|name| acl.role_named(name))?,
-        services: asked
+        policies: find(&request.policies, "policy", &|name| acl.policy_named(name))?,
+        roles: find(&request.roles, "role", &|name| acl.role_named(name))?,
+        services: request
             .service_identities
             .iter()
             .map(|identity| ServiceIdentity {
@@ -784,7 +787,7 @@ fn grants(acl: &AclTables, asked: &api::Token) -> Result<AclGrants, String> {
                 datacenters: identity.datacenters.clone(),
             })
             .collect(),
-        nodes: asked
+        nodes: request
             .node_identities
             .iter()
             .map(|identity| NodeIdentity { name: identity.node_name.clone(), datacenter: identity.datacenter.clone() })

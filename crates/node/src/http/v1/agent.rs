@@ -167,9 +167,9 @@ fn debug_config(context: &HttpContext) -> DebugConfig {
 /// `PUT /v1/agent/reload`
 pub async fn reload(call: HttpCall) -> HandlerResult {
     let (responder, done) = oneshot::channel();
-    let asked = call.context.node.asks.send(Ask::Reload(responder)).await.is_ok();
+    let sent = call.context.node.requests.send(Ask::Reload(responder)).await.is_ok();
     match done.await {
-        Ok(done) if asked => done.map(|()| reply::empty(StatusCode::OK, HeaderMap::new())).map_err(HttpError::from),
+        Ok(done) if sent => done.map(|()| reply::empty(StatusCode::OK, HeaderMap::new())).map_err(HttpError::from),
         _ => Err(HttpError::internal("This agent has no configuration to reload")),
     }
 }

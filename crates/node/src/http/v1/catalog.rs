@@ -226,7 +226,7 @@ async fn listed(call: &ServerCall, name: String) -> HandlerResult {
     call.respond_with_rows(table, instances).await
 }
 
-/// The name under which the catalog lists the instances that the client asks for.
+/// The name under which the catalog lists the instances that the client requests.
 ///
 /// # Errors
 /// If the service has no name.

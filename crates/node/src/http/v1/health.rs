@@ -179,7 +179,7 @@ pub async fn state(call: ServerCall) -> HandlerResult {
     };
     let checks = move |state: &State, authorizer: &Authorizer| {
         let (catalog, mut visible) = (state.catalog(), RowAuthorizer::new(authorizer));
-        // An unknown state gives an empty list: some programs ask for Consul's "maintenance".
+        // An unknown state gives an empty list: some programs request Consul's "maintenance".
         let in_state = |row: &CheckRow| name == "any" || status == Some(row.check.status);
         let candidates: Box<dyn Iterator<Item = _>> = match failing {
             Some(status) => Box::new(catalog.checks_with_status(status)),

@@ -175,7 +175,7 @@ async fn current(call: &HttpCall, service: &str, roots: Option<&(u64, String)>) 
 async fn sign(call: &HttpCall, service: &str, index: u64) -> Result<CachedLeafCert, HttpError> {
     let (world, KeyPair { public, private }) = (&call.context.world, KeyPair::new(&call.context.world)?);
     let request = SignRequest { service: service.into(), public_key: STANDARD.encode(public) };
-    let (asked, generation) = (world.clock.now(), call.context.backend.generation());
+    let (requested_at, generation) = (world.clock.now(), call.context.backend.generation());
     let (_, response) = call.subrequest(Method::POST, SIGN, json::to_vec(&request, json::Style::Compact)).await?;
     world.fault_point(FaultPoint::LeafCertificate).await?;
     let SignResponse { mut leaf, root_id, roots_index, lifetime } = response;
@@ -184,15 +184,15 @@ async fn sign(call: &HttpCall, service: &str, index: u64) -> Result<CachedLeafCe
     (leaf.private_key_pem, leaf.create_index, leaf.modify_index) = (Secret(private), index, index);
     let life = Duration::from_secs(lifetime);
     // Between 60 and 70 % of its life, so that agents do not all ask at once.
-    let renew_at = asked + life.mul_f64(0.6 + world.entropy.below(1000) as f64 / 10_000.0);
+    let renew_at = requested_at + life.mul_f64(0.6 + world.entropy.below(1000) as f64 / 10_000.0);
     Ok(CachedLeafCert {
         leaf,
         root_id,
         roots_index,
         generation,
         renew_at,
-        expires: asked + life,
-        retry_at: asked + limits::LEAF_RETRY,
+        expires: requested_at + life,
+        retry_at: requested_at + limits::LEAF_RETRY,
     })
 }
 

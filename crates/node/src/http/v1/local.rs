@@ -267,9 +267,9 @@ pub async fn register(call: HttpCall, body: Body) -> HandlerResult {
     let all = Registration::read(read(&call, body).await?);
     let mut all = all.map_err(|reason| HttpError::bad_request(format!("Request decode failed: {reason}")))?;
     all.service.check_proxy().map_err(|reason| HttpError::bad_request(format!("Validation failed: {reason}")))?;
-    let asked = Vec::from_iter(all.clone().definitions());
+    let requested = Vec::from_iter(all.clone().definitions());
     let authorized =
-        authorize(&call, move |authorizer| asked.iter().try_for_each(|one| authorizer.service(one))).await?;
+        authorize(&call, move |authorizer| requested.iter().try_for_each(|one| authorizer.service(one))).await?;
     for definition in [&mut all.service].into_iter().chain(&mut all.sidecar) {
         definition.token = call.caller.token().into();
         // The checks get the token of their service.
@@ -312,8 +312,8 @@ async fn maintain(call: &HttpCall, service: Option<&str>) -> HandlerResult {
 /// `PUT /v1/agent/check/register`
 pub async fn register_check(call: HttpCall, body: Body) -> HandlerResult {
     let mut definition: CheckDefinition = read(&call, body).await?;
-    let asked = definition.clone();
-    let authorized = authorize(&call, move |authorizer| authorizer.check(&asked, None)).await?;
+    let requested = definition.clone();
+    let authorized = authorize(&call, move |authorizer| authorizer.check(&requested, None)).await?;
     definition.token = call.caller.token().into();
     admit_work(&call.context.budgets, "a registration")?;
     authorized.respond(authorized.agent.register_check(definition).await)

@@ -215,9 +215,9 @@ pub async fn force_leave(call: HttpCall) -> HandlerResult {
 /// `PUT /v1/agent/leave`
 pub async fn leave(call: HttpCall) -> HandlerResult {
     let (responder, left) = oneshot::channel();
-    let asked = call.context.node.asks.send(Ask::Leave(responder)).await.is_ok();
+    let sent = call.context.node.requests.send(Ask::Leave(responder)).await.is_ok();
     match left.await {
-        Ok(left) if asked => left.map_err(HttpError::from).and_then(|()| done()),
+        Ok(left) if sent => left.map_err(HttpError::from).and_then(|()| done()),
         _ => Err(HttpError::internal("This agent runs inside another program, which decides when it ends")),
     }
 }

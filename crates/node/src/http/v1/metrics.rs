@@ -75,8 +75,8 @@ pub struct AutopilotMetrics {
 /// The metrics with Consul's names. Asks autopilot first, because a collector must not wait.
 async fn renamed(context: &HttpContext) -> Vec<ConsulMetric> {
     if let Some(store) = context.backend.store() {
-        let asked = async { if store.metrics().raft.leads { store.health().await.ok() } else { None } };
-        let conditions = context.world.timeout(limits::METRICS_WAIT, asked).await.flatten();
+        let pending = async { if store.metrics().raft.leads { store.health().await.ok() } else { None } };
+        let conditions = context.world.timeout(limits::METRICS_WAIT, pending).await.flatten();
         for follower in conditions.iter().flatten().filter(|condition| !condition.server.leader) {
             context.autopilot.contacts.add(follower.last_contact);
         }

@@ -1,4 +1,4 @@
-//! `/v1/agent/monitor`: streams the log of this node, at the level that the reader asks for.
+//! `/v1/agent/monitor`: streams the log of this node, at the level that the reader requests.
 
 use std::convert::Infallible;
 
@@ -36,8 +36,8 @@ pub async fn get(call: HttpCall) -> HandlerResult {
     let level =
         log::level_named(&name).map_err(|reason| HttpError::bad_request(format!("Invalid loglevel: {reason}")))?;
     let (responder, logs) = oneshot::channel();
-    let asked = call.context.node.asks.send(Ask::Logs(responder)).await;
-    let (Ok(()), Ok(logs)) = (asked, logs.await) else {
+    let sent = call.context.node.requests.send(Ask::Logs(responder)).await;
+    let (Ok(()), Ok(logs)) = (sent, logs.await) else {
         return Err(HttpError::internal("This agent runs inside another program, which keeps the log to itself"));
     };
     let reader = logs.read(level, call.query.has("logjson"))?;

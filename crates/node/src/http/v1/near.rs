@@ -6,7 +6,7 @@ use std::sync::Arc;
 use http::HeaderName;
 
 use crate::http::{HttpCall, extract};
-use crate::prepared_query::near::{Asking, CLIENT, sort};
+use crate::prepared_query::near::{CLIENT, QuerySource, sort};
 use crate::state::Catalog;
 
 /// The address of the client. Proxies and client agents add it.
@@ -16,7 +16,7 @@ pub const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for")
 pub struct DistanceSorter {
     /// See [`sort`]. Empty for the usual order.
     node: String,
-    /// Decides what `_agent` and `_ip` mean, as in [`Asking`].
+    /// Decides what `_agent` and `_ip` mean, as in [`QuerySource`].
     agent: String,
     client: Option<IpAddr>,
 }
@@ -40,7 +40,7 @@ impl DistanceSorter {
         node: fn(&R) -> &str,
     ) -> std::vec::IntoIter<&'a Arc<R>> {
         let mut rows: Vec<&Arc<R>> = rows.collect();
-        sort(catalog, &self.node, Asking { agent: &self.agent, client: self.client }, &mut rows, |row| node(row));
+        sort(catalog, &self.node, QuerySource { agent: &self.agent, client: self.client }, &mut rows, |row| node(row));
         rows.into_iter()
     }
 }
@@ -48,16 +48,16 @@ impl DistanceSorter {
 impl HttpCall {
     /// Reads `?near=`.
     pub fn near(&self) -> DistanceSorter {
-        let Asking { agent, client } = self.asking();
+        let QuerySource { agent, client } = self.query_source();
         DistanceSorter { node: self.query.text("near").unwrap_or_default().into_owned(), agent: agent.into(), client }
     }
 
     /// The client of the request. A proxy names its own client.
-    pub fn asking(&self) -> Asking<'_> {
+    pub fn query_source(&self) -> QuerySource<'_> {
         let first = extract::listed(&self.head.headers, FORWARDED_FOR).next();
         let said: Option<IpAddr> = first.and_then(|address| address.trim().parse().ok());
         // A node of another datacenter has no coordinate here.
         let agent = if self.is_from_other_datacenter() { "" } else { self.caller.agent() };
-        Asking { agent, client: said.or(self.peer) }
+        QuerySource { agent, client: said.or(self.peer) }
     }
 }

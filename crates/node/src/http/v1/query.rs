@@ -17,7 +17,7 @@ use crate::http::server::document::LazyJson;
 use crate::http::server::reply::{self, HttpError};
 use crate::http::server_call::{BodyReuse, seen};
 use crate::http::{HandlerResult, HttpCall, ServerCall, extract};
-use crate::prepared_query::near::Asking;
+use crate::prepared_query::near::QuerySource;
 use crate::prepared_query::{self};
 use crate::state::{Command, CommandReply, Key, PreparedQueryRow, State, WatchSubject, catalog};
 use crate::store::{ReadResponse, ReadResult, WatchScope};
@@ -172,7 +172,7 @@ pub async fn delete(call: ServerCall) -> HandlerResult {
 pub async fn execute(call: ServerCall) -> HandlerResult {
     let limit = call.query.number("limit")?.filter(|limit| *limit > 0);
     let limit = limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
-    let asked_near = call.query.text("near").filter(|near| !near.is_empty()).map(|near| near.into_owned());
+    let requested_near = call.query.text("near").filter(|near| !near.is_empty()).map(|near| near.into_owned());
     let (identity, seed) = (&call.context.identity, call.context.world.entropy.u64());
     let in_mesh = call.query.switch("connect")?;
     let name = extract::rest(&call.head.uri, QUERY)?;
@@ -180,7 +180,7 @@ pub async fn execute(call: ServerCall) -> HandlerResult {
     resolve_token((call.store.unchecked(), &call.context.access), &token).await?;
     let result = resolved(&call, "/execute", |state, authorizer, mut query| {
         query.service.connect |= in_mesh;
-        query.service.near = asked_near.clone().unwrap_or(query.service.near);
+        query.service.near = requested_near.clone().unwrap_or(query.service.near);
         Ok((seen(state, authorizer), query))
     });
     let (origin, headers, result) = result.await?;
@@ -188,10 +188,10 @@ pub async fn execute(call: ServerCall) -> HandlerResult {
     let service = &query.service.service;
     let listing = if query.service.connect { catalog::in_mesh(service) } else { service.clone() };
     let is_long = call.is_long(seen.0.catalog().instance_count(&listing));
-    let (context, caller, client) = (call.context.clone(), call.caller.clone(), call.asking().client);
-    let agent = call.asking().agent.to_owned();
+    let (context, caller, client) = (call.context.clone(), call.caller.clone(), call.query_source().client);
+    let agent = call.query_source().agent.to_owned();
     let select = move || {
-        let ((state, authorizer), order) = (&*seen, (Asking { agent: &agent, client }, seed, limit));
+        let ((state, authorizer), order) = (&*seen, (QuerySource { agent: &agent, client }, seed, limit));
         let rows = find_instances((state, &context.access), (&caller, authorizer), &query, order)?;
         Ok::<_, HttpError>(((!rows.is_empty()).then(|| service_entries(state.catalog(), rows)), query))
     };

@@ -160,8 +160,8 @@ pub async fn renew(call: ServerCall) -> HandlerResult {
         None => None,
     };
     let Some(alive) = alive else {
-        let asked = extract::rest(&call.head.uri, RENEW)?;
-        return Ok(reply::text(StatusCode::NOT_FOUND, format!("Session id '{asked}' not found")));
+        let requested = extract::rest(&call.head.uri, RENEW)?;
+        return Ok(reply::text(StatusCode::NOT_FOUND, format!("Session id '{requested}' not found")));
     };
     let body = json::to_vec(&[to_api::session(alive.id, &alive.row)], style);
     Ok(reply::json(&call.head.headers, reply::leased(alive.lease), body))

@@ -383,7 +383,7 @@ fn remembered(state: &State, key: &Key) -> Vec<api::Version> {
     versions.into_values().collect()
 }
 
-/// Reads a state, after a wait if the client asks for one, and evaluates it on another thread.
+/// Reads a state, after a wait if the client requests one, and evaluates it on another thread.
 async fn read_offloaded(
     call: &ServerCall,
     scopes: &[WatchScope],

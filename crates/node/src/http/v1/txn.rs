@@ -52,12 +52,12 @@ pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
     let bytes = call.context.config.max_body.max(call.context.config.max_value);
     let limit = BodyLimit::new("Request body", bytes, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
-    let asked: Vec<api::Operation> = body::json(&call, &body, Unknown::Refused)?;
-    if asked.len() > MAX_TXN_OPERATIONS {
-        let text = format!("Transaction contains too many operations ({} > {MAX_TXN_OPERATIONS})", asked.len());
+    let requested: Vec<api::Operation> = body::json(&call, &body, Unknown::Refused)?;
+    if requested.len() > MAX_TXN_OPERATIONS {
+        let text = format!("Transaction contains too many operations ({} > {MAX_TXN_OPERATIONS})", requested.len());
         return Err(HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
     }
-    let operations = match translated(&call, asked)? {
+    let operations = match translated(&call, requested)? {
         Ok(operations) => operations,
         Err(failures) => return Ok(respond(&call, Err(failures))),
     };
@@ -306,10 +306,10 @@ fn entry(key: &Key, row: &KvRow) -> KvEntry {
 /// Converts the operations for the state, or says for each invalid one what is wrong with it.
 fn translated(
     call: &HttpCall,
-    asked: Vec<api::Operation>,
+    requested: Vec<api::Operation>,
 ) -> Result<Result<Vec<TxnOperation>, Vec<txn::TxnFailure>>, HttpError> {
     let (mut operations, mut failures) = (Vec::new(), Vec::new());
-    for (operation, number) in asked.into_iter().zip(0..) {
+    for (operation, number) in requested.into_iter().zip(0..) {
         if let api::Operation::Kv(KvOperation { key, value, .. }) = &operation {
             check_size(key, value.len(), call.context.config.max_value)?;
         }

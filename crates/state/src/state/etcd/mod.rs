@@ -3,7 +3,7 @@
 //! It has its own revision, which rises by one with each change of its keys. So Kubernetes compacts only its own
 //! history, and no rule about Consul's keys reads its Secrets. While nobody uses it, it has no rows.
 //!
-//! Start at [`EtcdChange`]. `txn.rs` has what a client can ask for, `execute.rs` does it, and `range.rs` reads.
+//! Start at [`EtcdChange`]. `txn.rs` has what a client can request, `execute.rs` does it, and `range.rs` reads.
 
 mod claims;
 mod execute;
@@ -84,7 +84,7 @@ pub type EtcdEvent = history::KeyChange<EtcdKeyRow>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct KeySpaceHeader {
     revision: u64,
-    /// The oldest revision that clients can ask for. The history can reach further back.
+    /// The oldest revision that clients can request. The history can reach further back.
     compacted: u64,
     /// See [`KeyHistory::floor`].
     floor: u64,

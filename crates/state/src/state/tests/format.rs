@@ -79,7 +79,7 @@ fn entries_keep_their_format() {
         "011118df2d00000d016c100102030405060708090a0b0c0d0e0f1000fc00a3e111",
     );
     since_the_first(
-        entry(Command::LockCallOff { lock: "l".into(), session: id(), asked: 300 }),
+        entry(Command::LockCallOff { lock: "l".into(), session: id(), request_revision: 300 }),
         "018dc68f1900000e016c100102030405060708090a0b0c0d0e0f10fb2c01",
     );
     since_the_first(
@@ -129,7 +129,7 @@ fn rows_keep_their_format() {
     let in_part = CommandReply::Folder(crate::state::folder::FolderCommitOutcome::WrittenInPart(7, skipped));
     check(CommandResponse { revision: 7, reply: Ok(in_part) }.encode(), "0329660d19070c040701016b02");
     check(
-        crate::state::queue::LockWaiter { session: id(), until: LogTime(300), asked: 7 },
+        crate::state::queue::LockWaiter { session: id(), until: LogTime(300), request_revision: 7 },
         "01646af434100102030405060708090a0b0c0d0e0f10fb2c0107",
     );
     let before = Some(KvRow { flags: 300, ..KvRow::default() }.into());

@@ -130,10 +130,10 @@ impl Model {
                     }
                 }
             }
-            Command::LockCallOff { lock, session, asked } => {
+            Command::LockCallOff { lock, session, request_revision } => {
                 let queue = self.queues.entry(lock.clone()).or_default();
                 let before = queue.len();
-                queue.retain(|waiter| (waiter.3, waiter.1) != (*asked, *session));
+                queue.retain(|waiter| (waiter.3, waiter.1) != (*request_revision, *session));
                 changed = queue.len() < before;
                 CommandReply::Done(changed)
             }
@@ -383,7 +383,7 @@ pub(super) fn lock_draw() -> impl Strategy<Value = Draw> {
         }),
         5 => (key.clone(), session(), fence).prop_map(|(lock, session, fence)| Command::LockRelease { lock, session, fence }),
         2 => (key.clone(), session(), 1..40u64)
-            .prop_map(|(lock, session, asked)| Command::LockCallOff { lock, session, asked }),
+            .prop_map(|(lock, session, request_revision)| Command::LockCallOff { lock, session, request_revision }),
         4 => Just(Command::LockPass),
         3 => (key.clone(), session())
             .prop_map(|(key, session)| Command::KvAcquire { key, value: Bytes::new(), flags: 0, session }),
@@ -440,7 +440,7 @@ fn compare_reads(state: &State, model: &Model) {
         let queue: Vec<_> = state
             .queues()
             .of(&key.into())
-            .map(|(position, waiter)| (position, waiter.session, waiter.until, waiter.asked))
+            .map(|(position, waiter)| (position, waiter.session, waiter.until, waiter.request_revision))
             .collect();
         assert_eq!(queue, model.queues.get(&Key::from(key)).cloned().unwrap_or_default(), "the queue of {key}");
         for id in (1..4).map(Uuid::from_u128) {

@@ -387,7 +387,7 @@ fn command(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
         }
         "call-off" => {
             let (lock, session) = (Key::from(&*next(args)?), id_of(&next(args)?));
-            Command::LockCallOff { lock, session, asked: args.parse_key("asked")?.ok_or("which request?")? }
+            Command::LockCallOff { lock, session, request_revision: args.parse_key("asked")?.ok_or("which request?")? }
         }
         "let-go" => {
             let (lock, session) = (Key::from(&*next(args)?), id_of(&next(args)?));

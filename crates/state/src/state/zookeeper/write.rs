@@ -73,7 +73,7 @@ pub enum ZnodeOp {
     Refused(ZooKeeperErrorCode),
 }
 
-/// The [`ZnodeKind`] that a client asks for.
+/// The [`ZnodeKind`] that a client requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CreateMode {
     Persistent,

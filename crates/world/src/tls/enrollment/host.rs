@@ -247,7 +247,7 @@ impl ServerCertVerifier for Verifier {
     verifier::handshake_signatures!();
 }
 
-/// Shows the host's certificate to a peer that asks for it, and else one of the others.
+/// Shows the host's certificate to a peer that requests it, and else one of the others.
 #[derive(Debug)]
 struct HostCertificateResolver(HostCertificate, PresentedCredentials);
 

@@ -246,7 +246,7 @@ pub fn cross_sign(world: &World, former: (&str, &str), next: &Issued) -> Result<
 }
 
 /// Adds a self-signed copy to a CA, so that `tls/ca.pem` no longer needs its issuers. They would also vouch for a stolen
-/// intermediate CA, and its revocation reaches only the few clients that ask for it.
+/// intermediate CA, and its revocation reaches only the few clients that request it.
 ///
 /// # Errors
 /// A certificate or the key cannot be read.

@@ -42,7 +42,7 @@ fn names(draft: &Value, host: &str) -> bool {
     text(&draft["Canary"]).ends_with(&format!("Host == {host:?}"))
 }
 
-/// Whether a filter can give a draft to hosts that have not asked for it.
+/// Whether a filter can give a draft to hosts that have not requested it.
 pub(super) fn is_unlimited(filter: &str) -> bool {
     !filter.is_empty() && !filter.starts_with(OPT_IN)
 }

@@ -1,5 +1,5 @@
-//! A list is encoded once for all its watchers, and row by row only if it is asked for again. The blocking queries come from
-//! the table of routes.
+//! A list is encoded once for all its watchers, and row by row only if it is requested again. The blocking queries come
+//! from the table of routes.
 
 use quorate_node::http::routes;
 use serde_json::{Value, json};

@@ -127,7 +127,7 @@ fn http2_is_agreed_on_in_tls() {
         let issued = Issued::new(&world, &["127.0.0.1"]);
         let (trusting, tasks) = (issued.trusted(&world), world.clone());
         let address = serve(&world, move |stream| {
-            // A server with several protocols chooses the one that the client asks for.
+            // A server with several protocols chooses the one that the client requests.
             let (accept, tasks) = (issued.accept(stream, &["http/1.1", "h2"]), tasks.clone());
             async move {
                 if let Ok(stream) = accept.await {

@@ -12,10 +12,10 @@ use crate::world::WallTime;
 const YEAR_10000: u64 = 253_402_300_800_000;
 
 /// The time until a new token expires.
-pub(super) fn life(asked: &api::Token, now: WallTime) -> Result<Option<Duration>, HttpError> {
+pub(super) fn life(request: &api::Token, now: WallTime) -> Result<Option<Duration>, HttpError> {
     let wrong = |reason: &str| HttpError::internal(format!("Invalid expiration of the token: {reason}"));
-    let written = Some(&*asked.expiration_time).filter(|time| *time != NEVER);
-    let life = match (&asked.expiration_ttl, written.unwrap_or_default()) {
+    let written = Some(&*request.expiration_time).filter(|time| *time != NEVER);
+    let life = match (&request.expiration_ttl, written.unwrap_or_default()) {
         (Some(ttl), "") => ttl.to_std().ok_or_else(|| wrong("ExpirationTTL must be above 0"))?,
         (None, "") => return Ok(None),
         (Some(_), _) => return Err(wrong("ExpirationTTL and ExpirationTime exclude each other")),
@@ -30,7 +30,7 @@ pub(super) fn life(asked: &api::Token, now: WallTime) -> Result<Option<Duration>
         }
     };
     match life {
-        Duration::ZERO if asked.expiration_ttl.is_some() => Ok(None),
+        Duration::ZERO if request.expiration_ttl.is_some() => Ok(None),
         life if life < limits::TOKEN_LIFE_MIN => Err(wrong("it must live for a minute at least")),
         life => Ok(Some(life)),
     }

@@ -288,13 +288,13 @@ async fn method(call: ServerCall) -> HandlerResult {
 
 async fn set_method(call: ServerCall, body: Body) -> HandlerResult {
     is_on(&call)?;
-    let asked: api::AuthMethod = read(&call, body).await?;
-    if asked.max_token_ttl.is_some_and(|ttl| {
+    let request: api::AuthMethod = read(&call, body).await?;
+    if request.max_token_ttl.is_some_and(|ttl| {
         ttl.to_std().is_none_or(|ttl| (Duration::from_nanos(1)..limits::TOKEN_LIFE_MIN).contains(&ttl))
     }) {
         return Err(invalid_method("MaxTokenTTL must be a minute at least".into()));
     }
-    let mut method = AuthMethod::from(asked);
+    let mut method = AuthMethod::from(request);
     match extract::rest(&call.head.uri, METHOD)? {
         path if path.is_empty() => {}
         path if resolve(&call, |acl| acl.auth_method(&path).is_none()).await? => {
@@ -388,8 +388,8 @@ async fn rule(call: ServerCall) -> HandlerResult {
 
 async fn set_rule(call: ServerCall, body: Body) -> HandlerResult {
     is_on(&call)?;
-    let asked: api::BindingRule = read(&call, body).await?;
-    let ((id, new), mut rule) = (id_to_set(&call, RULE, &asked.id).await?, BindingRule::from(asked));
+    let request: api::BindingRule = read(&call, body).await?;
+    let ((id, new), mut rule) = (id_to_set(&call, RULE, &request.id).await?, BindingRule::from(request));
     let find = |acl: &AclTables| {
         let old = acl.binding_rule(id).map(|row| &row.value.auth_method).filter(|_| rule.auth_method.is_empty());
         acl.auth_method(old.unwrap_or(&rule.auth_method)).cloned()

@@ -62,10 +62,10 @@ async fn one(call: HttpCall) -> HandlerResult {
 
 async fn preview(call: HttpCall, body: Body) -> HandlerResult {
     let bytes = read_bytes(&call, body).await?;
-    let asked: Option<api::Variables> =
+    let request: Option<api::Variables> =
         if bytes.is_empty() { None } else { body::json(&call, &bytes, Unknown::Refused)? };
     let template = named(&call, "/v1/acl/templated-policy/preview/")?;
-    let rules = template.render(&asked.unwrap_or_default().name).map_err(HttpError::bad_request)?;
+    let rules = template.render(&request.unwrap_or_default().name).map_err(HttpError::bad_request)?;
     let (name, description) = (template.name.into(), template.description.into());
     respond(&call, &acl::Policy { name, description, rules, ..acl::Policy::default() })
 }

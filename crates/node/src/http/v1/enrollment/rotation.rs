@@ -292,7 +292,7 @@ async fn begin(call: ServerCall, body: Body) -> Outcome {
     show(&call, &ReadOptions::default()).await
 }
 
-/// Whether the running rotation does all that the request asks for. Only one after a theft can take its place.
+/// Whether the running rotation does all that the request requests. Only one after a theft can take its place.
 fn is_under_way(row: &RotationRow, present: &CaRow, request: &RotationRequest) -> Result<bool, Failure> {
     if row.step == RotationStep::Done {
         return Ok(false);

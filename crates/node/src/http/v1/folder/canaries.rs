@@ -38,7 +38,8 @@ impl CanaryFilterCache {
         is_allowed && !text.is_empty() && self.compiled(text.to_owned()).is_some_and(|filter| filter.wants(host))
     }
 
-    /// Whether a filter asks for the host with a name. Reports have no metadata, so a filter that uses it asks for none.
+    /// Whether a filter requests the host with a name. Reports have no metadata, so a filter that uses it requests
+    /// none.
     pub(super) fn by_name(&self, text: &str) -> impl Fn(&str) -> bool + use<> {
         let text = text.strip_prefix(OPT_IN_FILTER).unwrap_or(text);
         let uses_names = !text.is_empty() && filter::paths(text).iter().all(|path| path == "Host");

@@ -173,7 +173,7 @@ fn keys_and_locks(script: &mut Script) {
         verb: KvVerb::Get,
     });
     script.given(session(B, |_| {}));
-    let waiter = Arc::new(LockWaiter { session: A, until: LogTime(1), asked: 1 });
+    let waiter = Arc::new(LockWaiter { session: A, until: LogTime(1), request_revision: 1 });
     for number in 0..MAX_WAITERS as u64 {
         script.state.queues.rows.insert(Key::from(&number.to_be_bytes()[..]), waiter.clone());
     }
@@ -510,7 +510,7 @@ fn bounds(script: &mut Script) {
     script.given(session(B, |_| {}));
     script.given(queue(&above(MAX_NAME), A, Duration::ZERO));
     let filler = Key::from(&*above(TRANSIENT_TABLE_BYTES as usize));
-    script.state.queues.rows.insert(filler, LockWaiter { session: A, until: LogTime(1), asked: 1 });
+    script.state.queues.rows.insert(filler, LockWaiter { session: A, until: LogTime(1), request_revision: 1 });
     script.refuses(queue(&above(MAX_NAME), B, MAX_LOCK_WAIT));
 }
 

@@ -75,7 +75,7 @@ pub fn memory_available() -> Option<u64> {
 pub fn reserve_heap(_adopt: fn(crate::world::real::heap::Heap) -> bool) {}
 
 pub fn memory_used(_limit: u64) -> Option<u64> {
-    ask(std::process::id(), ProcessRefreshKind::nothing().with_memory(), Process::memory).ok()
+    read_process(std::process::id(), ProcessRefreshKind::nothing().with_memory(), Process::memory).ok()
 }
 
 fn named<T, const N: usize>(pairs: [(&str, T); N]) -> BTreeMap<String, T> {
@@ -83,7 +83,7 @@ fn named<T, const N: usize>(pairs: [(&str, T); N]) -> BTreeMap<String, T> {
 }
 
 /// Reads something from one process.
-pub fn ask<T>(pid: u32, wanted: ProcessRefreshKind, read: impl FnOnce(&Process) -> T) -> io::Result<T> {
+pub fn read_process<T>(pid: u32, wanted: ProcessRefreshKind, read: impl FnOnce(&Process) -> T) -> io::Result<T> {
     let (mut system, id) = (System::new().map_err(io::Error::other)?, Pid::from_u32(pid));
     system.refresh_processes_specifics(ProcessesToUpdate::Some(&[id]), true, wanted.without_tasks());
     system.process(id).map(read).ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("no process {pid}")))
@@ -97,7 +97,7 @@ pub fn usage() -> Option<Usage> {
         open_files: process.open_files().unwrap_or_default() as u64,
         ..Usage::default()
     };
-    ask(std::process::id(), ProcessRefreshKind::nothing().with_cpu().with_memory(), read).ok()
+    read_process(std::process::id(), ProcessRefreshKind::nothing().with_cpu().with_memory(), read).ok()
 }
 
 /// The CPU time that a process has used.
@@ -105,7 +105,9 @@ pub fn usage() -> Option<Usage> {
 /// # Errors
 /// If there is no such process.
 pub fn cpu_of(pid: u32) -> io::Result<Duration> {
-    ask(pid, ProcessRefreshKind::nothing().with_cpu(), |process| Duration::from_millis(process.accumulated_cpu_time()))
+    read_process(pid, ProcessRefreshKind::nothing().with_cpu(), |process| {
+        Duration::from_millis(process.accumulated_cpu_time())
+    })
 }
 
 /// The network interface of the default route for IPv4.

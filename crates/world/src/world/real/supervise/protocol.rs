@@ -111,7 +111,7 @@ pub fn first_orders(lines: impl IntoIterator<Item = String>, margins: Margins, n
 pub fn obey(line: &str, watchdog: &mut Watchdog, now: Instant) {
     match until(line) {
         Some(until) => watchdog.extend(until),
-        None if line == STOP.trim_end() => watchdog.ask(now),
+        None if line == STOP.trim_end() => watchdog.request_stop(now),
         None => {}
     }
 }

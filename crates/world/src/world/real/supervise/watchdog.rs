@@ -10,8 +10,8 @@ use crate::world::Instant;
 pub struct Watchdog {
     margins: Margins,
     until: Instant,
-    /// When the owner asked for the end, or was gone.
-    asked: Option<Instant>,
+    /// When the owner requested the end, or was gone.
+    stop_requested: Option<Instant>,
     /// When SIGTERM was sent.
     termed: Option<Instant>,
     killed: bool,
@@ -28,7 +28,7 @@ pub enum Step {
 
 impl Watchdog {
     pub fn new(margins: Margins, until: Instant) -> Watchdog {
-        Watchdog { margins, until, asked: None, termed: None, killed: false }
+        Watchdog { margins, until, stop_requested: None, termed: None, killed: false }
     }
 
     /// If the job has not got SIGTERM yet, it continues.
@@ -36,8 +36,8 @@ impl Watchdog {
         self.until = until;
     }
 
-    pub fn ask(&mut self, now: Instant) {
-        self.asked.get_or_insert(now);
+    pub fn request_stop(&mut self, now: Instant) {
+        self.stop_requested.get_or_insert(now);
     }
 
     #[cfg_attr(windows, allow(dead_code, reason = "there, what a job leaves behind always ends with it"))]
@@ -57,7 +57,7 @@ impl Watchdog {
             self.termed.get_or_insert(now);
             return Step::Kill;
         }
-        let term = self.asked.unwrap_or(Instant(u64::MAX)).min(self.until - self.margins.term);
+        let term = self.stop_requested.unwrap_or(Instant(u64::MAX)).min(self.until - self.margins.term);
         match self.termed {
             None if now >= term => {
                 self.termed = Some(now);
@@ -120,11 +120,11 @@ mod tests {
     #[test]
     fn who_is_asked_to_stop_has_some_seconds_or_what_the_lease_leaves() {
         let mut dog = lease(60_000);
-        dog.ask(at(1_000));
+        dog.request_stop(at(1_000));
         assert_eq!(dog.step(at(1_000)), Step::Term);
         assert_eq!(dog.step(at(1_000)), Step::Wait(Some(at(6_000))));
         let mut dog = lease(3_000);
-        dog.ask(at(1_000));
+        dog.request_stop(at(1_000));
         assert_eq!(dog.step(at(1_000)), Step::Term);
         assert_eq!(dog.step(at(1_000)), Step::Wait(Some(at(2_700))), "the lease comes first");
     }

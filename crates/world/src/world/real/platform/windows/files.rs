@@ -23,8 +23,9 @@ fn private() -> io::Result<Access> {
         Some(account) => account,
         None => {
             let wanted = ProcessRefreshKind::nothing().with_user(UpdateKind::Always);
-            let found =
-                portable::ask(std::process::id(), wanted, |process| process.user_id().map(|id| (**id).to_string()))?;
+            let found = portable::read_process(std::process::id(), wanted, |process| {
+                process.user_id().map(|id| (**id).to_string())
+            })?;
             let found = found.ok_or_else(|| io::Error::other("Windows does not name the account of this process"))?;
             ACCOUNT.get_or_init(|| found)
         }

@@ -49,7 +49,7 @@ fn serve(_arguments: Vec<OsString>) {
     }
     // At once, because joining a cluster can take any time, and other services would wait.
     report(ServiceState::Running, ServiceExitCode::NO_ERROR);
-    // A server exits with 1 if it stops without leaving. That is no failure if the operator has asked for it.
+    // A server exits with 1 if it stops without leaving. That is no failure if the operator has requested it.
     let failed = with_large_stack(*main) != ExitCode::SUCCESS && !STOPPING.load(Ordering::SeqCst);
     report(ServiceState::Stopped, if failed { ServiceExitCode::ServiceSpecific(1) } else { ServiceExitCode::NO_ERROR });
 }

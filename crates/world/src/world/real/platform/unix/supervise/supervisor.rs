@@ -38,7 +38,8 @@ pub fn supervise(margins: Margins, program: &Program) -> io::Result<()> {
     let _ = writeln!(owner, "started {}", child.id());
     let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw).ok_or(io::ErrorKind::InvalidData)?;
     let waiter = os::Waiter::new(pid)?;
-    JobSupervisor { owner, words, listens: true, child, pid, waiter, watchdog, asked: vec![pid.as_raw_pid()] }.run()
+    JobSupervisor { owner, words, listens: true, child, pid, waiter, watchdog, stop_requested: vec![pid.as_raw_pid()] }
+        .run()
 }
 
 /// systemd sends SIGTERM to all processes at once. If the supervisor died from it, the kernel would kill the job
@@ -102,7 +103,7 @@ struct JobSupervisor {
     waiter: os::Waiter,
     watchdog: Watchdog,
     /// The groups that need no further SIGTERM.
-    asked: Vec<i32>,
+    stop_requested: Vec<i32>,
 }
 
 impl JobSupervisor {
@@ -144,11 +145,12 @@ impl JobSupervisor {
     fn sweep(&mut self) -> Vec<Pid> {
         os::reap_orphans_of(self.pid);
         let running = if self.watchdog.stops() { os::descendants() } else { Vec::new() };
-        let orphans =
-            Vec::from_iter(running.iter().filter(|process| process.is_child && !self.asked.contains(&process.group)));
+        let orphans = Vec::from_iter(
+            running.iter().filter(|process| process.is_child && !self.stop_requested.contains(&process.group)),
+        );
         for Descendant { pid, group, .. } in orphans {
             [Signal::TERM, Signal::CONT].into_iter().for_each(|signal| _ = kill_process(*pid, signal));
-            self.asked.push(*group);
+            self.stop_requested.push(*group);
         }
         running.into_iter().map(|process| process.pid).collect()
     }
@@ -187,7 +189,7 @@ impl JobSupervisor {
         if read == 0 {
             // The owner is gone, so nobody extends the deadline any more.
             self.listens = false;
-            self.watchdog.ask(now);
+            self.watchdog.request_stop(now);
         }
         self.words.hear(&bytes[..read]).for_each(|line| protocol::obey(&line, &mut self.watchdog, now));
     }
@@ -202,7 +204,7 @@ impl JobSupervisor {
     fn finish(mut self) -> io::Result<()> {
         if !self.watchdog.stops() && self.was_terminated() {
             // Its group has probably got that signal too, so only the time for SIGKILL begins.
-            self.watchdog.ask(RealClock.now());
+            self.watchdog.request_stop(RealClock.now());
             self.watchdog.step(RealClock.now());
         }
         if self.watchdog.stops() {

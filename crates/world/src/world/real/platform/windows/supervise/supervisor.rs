@@ -73,7 +73,7 @@ async fn watch(owner: &mut OwnerPipe, mut job: Box<dyn ChildWrapper>, mut watchd
                 // The owner is gone, so nobody extends the deadline any more.
                 None => {
                     listens = false;
-                    watchdog.ask(RealClock.now());
+                    watchdog.request_stop(RealClock.now());
                 }
             },
             () = tokio::time::sleep(tick(next)) => {}
