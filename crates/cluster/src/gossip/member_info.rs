@@ -9,7 +9,7 @@ use crate::limits;
 
 /// The data of a node. When a node changes its data, it announces a new generation of them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(into = "Packed", try_from = "Packed")]
+#[serde(into = "PackedMemberInfo", try_from = "PackedMemberInfo")]
 pub struct MemberInfo {
     /// Its id, which is as old as its data directory. Nodes keep one generation for each id.
     pub id: Uuid,

@@ -37,7 +37,7 @@ pub struct ZnodeAcl(Option<Arc<ZnodeAclEntries>>);
 
 /// Grants, with what each request for their node would have to compute.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "Vec<Grant>", into = "Vec<Grant>")]
+#[serde(from = "Vec<ZnodeAclEntry>", into = "Vec<ZnodeAclEntry>")]
 struct ZnodeAclEntries {
     hash: u64,
     bytes: usize,
