@@ -369,7 +369,8 @@ mod tests {
             let (persisted, states) = files.load().await.unwrap();
             assert_eq!(persisted[0], service("Web", 80));
             assert!(
-                matches!(&persisted[1], PersistedDefinition::Check(check) if check.id == "beat" && check.service_id == "web"),
+                matches!(&persisted[1], PersistedDefinition::Check(check)
+                    if check.id == "beat" && check.service_id == "web"),
                 "{persisted:?}"
             );
             assert_eq!(states["beat"], (CheckStatus::Passing, "fine".into()));

@@ -78,7 +78,7 @@ impl LeasedRow for etcd::EtcdLease {
     }
 
     fn status(state: &State, timer: Uuid) -> SessionStatus {
-        state.etcd_standing(timer)
+        state.etcd_lease_status(timer)
     }
 
     fn ids_after(state: &State, last: Option<Uuid>) -> impl Iterator<Item = Uuid> {

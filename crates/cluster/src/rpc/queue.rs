@@ -78,7 +78,7 @@ impl FrameSender {
     /// Waits for capacity, and sends a frame. If the future is dropped before, the frame is not sent.
     pub(super) async fn push(&self, frame: RpcFrame) -> Result<(), QueueClosed> {
         let permit = self.capacity.take(frame.body.len()).await;
-        self.put(QueuedFrame { frame, capacity }).await
+        self.put(QueuedFrame { frame, permit }).await
     }
 
     /// Sends a frame that already has its capacity.
@@ -88,7 +88,7 @@ impl FrameSender {
 
     /// Sends a frame without a body, unless the queue is full.
     pub(super) fn try_push(&self, frame: RpcFrame) {
-        let _ = self.frames.try_send(QueuedFrame { frame, capacity: Taken { _per_connection: None, _shared: None } });
+        let _ = self.frames.try_send(QueuedFrame { frame, permit: Taken { _per_connection: None, _shared: None } });
     }
 
     pub(super) fn is_gone(&self) -> bool {

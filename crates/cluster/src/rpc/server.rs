@@ -359,7 +359,7 @@ impl RpcServerContext {
     ) -> DisconnectReason {
         let mut choose = Some(choose);
         loop {
-            let QueuedFrame { frame, capacity } = match reader.next().await {
+            let QueuedFrame { frame, permit: frame_permit } = match reader.next().await {
                 Ok(_) if !self.welcome(permit.peer.cluster) => return DisconnectReason::Stranger,
                 Ok(queued) => queued,
                 Err(lost) => return lost,
@@ -390,7 +390,7 @@ impl RpcServerContext {
                 _ => return DisconnectReason::Protocol("a client sent what only servers send"),
             }
             // The running call has its own capacity now.
-            drop(permit);
+            drop(frame_permit);
         }
     }
 

@@ -165,10 +165,10 @@ pub(super) async fn check(world: &World, config: &Config) -> Result<()> {
 }
 
 /// Refuses a configured id that differs from the stored one.
-fn agrees(dir: &Path, persisted: Option<Uuid>, config: &Config) -> Result<()> {
-    match (persisted, config.node_id) {
-        (Some(persisted), Some(configured)) if persisted != configured => Err(Error::Operator(format!(
-            "node_id is configured as {configured}, but the data in {} belongs to node {persisted}: remove the setting, or \
+fn agrees(dir: &Path, stored: Option<Uuid>, config: &Config) -> Result<()> {
+    match (stored, config.node_id) {
+        (Some(stored), Some(configured)) if stored != configured => Err(Error::Operator(format!(
+            "node_id is configured as {configured}, but the data in {} belongs to node {stored}: remove the setting, or \
              start with an empty directory",
             dir.display()
         ))),

@@ -46,7 +46,7 @@ impl LeaseEnds {
                     && self.breaches.spare(state, id)
             }),
             WatchSubject::EtcdLease => {
-                matches!(state.etcd_standing(id), SessionStatus::Renewable(_))
+                matches!(state.etcd_lease_status(id), SessionStatus::Renewable(_))
                     && state.etcd.lease_of(id).is_some_and(|lease| !self.etcd.contains(&lease.id))
             }
             WatchSubject::ZooKeeperSession => {

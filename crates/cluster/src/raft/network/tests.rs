@@ -39,7 +39,8 @@ impl RpcService for Follower {
                     Ok(None) | Err(_) => break,
                 },
                 Some(index) = responses.recv() => {
-                    let response = AppendResponse { appended: AppendOutcome::of(&Ok(Some(log_id((1, index))))), clock: 0, defers_commit: false };
+                    let appended = AppendOutcome::of(&Ok(Some(log_id((1, index)))));
+                    let response = AppendResponse { appended, clock: 0, defers_commit: false };
                     outgoing.send(message::encode(&response).unwrap()).await.unwrap();
                 }
             }

@@ -99,7 +99,7 @@ impl MemoryReservation {
         true
     }
 
-    /// Appends to a buffer, if the share has capacity for its capacity.
+    /// Appends to a buffer, if the share can take its whole allocation.
     pub fn append(&mut self, buffer: &mut Vec<u8>, piece: &[u8]) -> bool {
         let length = buffer.len() + piece.len();
         if length > buffer.capacity() {

@@ -71,7 +71,7 @@ impl EtcdKeySpace {
 
 impl State {
     /// Whether the lease with this [timer](EtcdLease::timer) can be renewed.
-    pub fn etcd_standing(&self, timer: uuid::Uuid) -> SessionStatus {
+    pub fn etcd_lease_status(&self, timer: uuid::Uuid) -> SessionStatus {
         match self.etcd.lease_of(timer) {
             Some(lease) if self.is_suspended_lease(lease) => SessionStatus::Endless,
             Some(lease) if self.is_condemned_lease(lease) => SessionStatus::Condemned(lease.life()),

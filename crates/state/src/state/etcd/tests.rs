@@ -308,8 +308,10 @@ fn restored_locks(version: u8) -> State {
 }
 
 fn renewable(state: &State) -> Vec<i64> {
-    let leases =
-        state.etcd().leases().filter(|lease| matches!(state.etcd_standing(lease.timer()), SessionStatus::Renewable(_)));
+    let leases = state
+        .etcd()
+        .leases()
+        .filter(|lease| matches!(state.etcd_lease_status(lease.timer()), SessionStatus::Renewable(_)));
     leases.map(|lease| lease.id).collect()
 }
 

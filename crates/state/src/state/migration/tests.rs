@@ -90,13 +90,13 @@ fn the_latest_cutovers_are_recorded_and_do_not_count_as_imports() {
 fn a_lease_of_the_copy_runs_only_after_the_cutover() {
     let state = &mut following();
     let timer = |state: &State| state.etcd.lease(7).unwrap().timer();
-    assert_eq!(state.etcd_standing(timer(state)), SessionStatus::Endless);
+    assert_eq!(state.etcd_lease_status(timer(state)), SessionStatus::Endless);
     let ends = [etcd::EtcdChange::Revoke(7), etcd::EtcdChange::Expire { timer: timer(state), term: 1 }];
     for command in ends.map(|change| Command::Etcd(change.into())).into_iter().chain([put("b", 7)]) {
         assert_eq!(run(state, command), Err(Refusal::ReadOnlyImport { root: "a/".into() }));
     }
     assert_eq!(run(state, step(FIRST, MigrationAction::Cutover { writes: 10 })), Ok(true));
-    assert!(matches!(state.etcd_standing(timer(state)), SessionStatus::Renewable(_)));
+    assert!(matches!(state.etcd_lease_status(timer(state)), SessionStatus::Renewable(_)));
 }
 
 #[test]
