@@ -226,7 +226,7 @@ impl AccessControl {
             return Ok(self.everything.clone());
         }
         let otherwise = if state.acl_mode() == AclMode::Deny { AccessLevel::Deny } else { self.otherwise };
-        if let Some(TokenResolution { permissions_index: permissions, .. }) =
+        if let Some(TokenResolution { permissions, .. }) =
             self.resolver_for(state, secret).and_then(|it| it.cached(secret))
         {
             return permissions.map(|permissions| permissions.with_default(otherwise)).ok_or(UnknownToken);
