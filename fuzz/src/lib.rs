@@ -12,7 +12,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use quorate::config::{Config, FlagValue, Flags};
 use quorate::node;
-use quorate::state::{Command, Entry, LogTime, State};
+use quorate::state::{Command, CommandEntry, LogTime, State};
 use quorate::store::ReadOptions;
 use quorate::world::World;
 use quorate_testkit::machine::Site;
@@ -153,7 +153,7 @@ pub fn request(line: &str, body: &[u8]) -> Vec<u8> {
 pub fn state(commands: impl IntoIterator<Item = Command>) -> State {
     let mut state = State::default();
     for command in commands {
-        state.apply(1, &Entry::new(LogTime(1), command), &mut Vec::new());
+        state.apply(1, &CommandEntry::new(LogTime(1), command), &mut Vec::new());
     }
     state
 }

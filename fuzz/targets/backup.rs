@@ -8,8 +8,8 @@ use std::sync::LazyLock;
 use bytes::Bytes;
 use flate2::read::GzDecoder;
 use libfuzzer_sys::fuzz_target;
-use quorate::archive::{self, Capacity, Origin, Purpose};
-use quorate::import::Decoder;
+use quorate::archive::{self, BackupOrigin, BackupReadPurpose, RestoreCapacity};
+use quorate::import::BackupDecoder;
 use quorate::state::{Command, Key};
 use quorate_fuzz::{edit, packed, state, with_header};
 use uuid::Uuid;
@@ -24,7 +24,7 @@ static FILES: LazyLock<Vec<(String, Vec<u8>)>> = LazyLock::new(|| {
         |key: &str| Command::KvSet { key: Key::from(key), value: Bytes::from_static(b"value"), flags: 7, cas: None };
     let state = state([set("a"), set("b/c")]);
     let mut bytes = Vec::new();
-    let origin = Origin { cluster: Uuid::from_u128(7), index: 3, term: 1, servers: Vec::new() };
+    let origin = BackupOrigin { cluster: Uuid::from_u128(7), index: 3, term: 1, servers: Vec::new() };
     archive::write(&state, &origin, &mut bytes).expect("a backup");
     let mut tar = tar::Archive::new(GzDecoder::new(&bytes[..]));
     let files = tar.entries().expect("a tar").map(|file| {
@@ -60,7 +60,7 @@ fuzz_target!(|data: &[u8]| {
     };
     let whole = quorate::import::read(&mut &bytes[..], 0).ok();
     // The server reads pieces, and drops the rows of each part. What it accepts so, the restore must be able to load.
-    let mut decoder = Decoder::new(Purpose::Restore(Capacity::default()));
+    let mut decoder = BackupDecoder::new(BackupReadPurpose::Restore(RestoreCapacity::default()));
     let fed = bytes.chunks(rest.len() % 600 + 1).try_for_each(|mut piece| {
         while !piece.is_empty() {
             piece = &piece[decoder.feed(piece)?..];

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use quorate::codec::{self, Stored};
 use quorate::state::catalog::{Check, Node, Service};
-use quorate::state::{Command, Entry, Key, LogTime, Registration, State};
+use quorate::state::{CatalogRegistration, Command, CommandEntry, Key, LogTime, State};
 use quorate_fuzz::{edit, state, with_header};
 
 fn commands() -> Vec<Command> {
@@ -16,7 +16,8 @@ fn commands() -> Vec<Command> {
     let node = Node { name: "n".into(), address: "10.0.0.1".into(), ..Node::default() };
     let service = Service { id: "web".into(), name: "web".into(), port: 80, ..Service::default() };
     let check = Check { id: "c".into(), name: "c".into(), service_id: "web".into(), ..Check::default() };
-    let all = Registration { node, service: Some(service), checks: vec![check], ..Registration::default() };
+    let all =
+        CatalogRegistration { node, service: Some(service), checks: vec![check], ..CatalogRegistration::default() };
     vec![
         Command::Register(Box::new(all)),
         Command::KvSet { key: key("a/b"), value: Bytes::from_static(b"value"), flags: 7, cas: None },
@@ -30,7 +31,7 @@ fn commands() -> Vec<Command> {
 
 /// The state, and valid entries to change.
 static KNOWN: LazyLock<(State, Vec<Vec<u8>>)> = LazyLock::new(|| {
-    let encode = |command| codec::encode(&Entry::new(LogTime(2), command)).expect("it is small");
+    let encode = |command| codec::encode(&CommandEntry::new(LogTime(2), command)).expect("it is small");
     (state(commands().into_iter().take(3)), commands().into_iter().map(encode).collect())
 });
 
@@ -47,8 +48,8 @@ fuzz_target!(|data: &[u8]| {
         }
     };
     // An entry without a caller has version 4.
-    let decode = |version| codec::decode::<Entry>(&with_header(version, &body));
-    if let Ok(entry) = open(4).or_else(|_| open(Entry::VERSION)) {
+    let decode = |version| codec::decode::<CommandEntry>(&with_header(version, &body));
+    if let Ok(entry) = open(4).or_else(|_| open(CommandEntry::VERSION)) {
         let mut state = state.clone();
         state.apply(1, &entry, &mut Vec::new());
         // The resulting state must be fit for a checkpoint.

@@ -3,8 +3,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use quorate::archive::Purpose;
-use quorate::import::Decoder;
+use quorate::archive::BackupReadPurpose;
+use quorate::import::BackupDecoder;
 use quorate_fuzz::packed;
 use serde_json::json;
 
@@ -20,7 +20,7 @@ fuzz_target!(|records: &[u8]| {
     assert!(imported.is_ok() || !records.is_empty(), "the target does not reach the records");
 
     // Where the pieces end must not matter.
-    let mut decoder = Decoder::new(Purpose::Load);
+    let mut decoder = BackupDecoder::new(BackupReadPurpose::Load);
     let fed = archive.chunks(records.len() % 16 + 1).try_for_each(|mut piece| {
         while !piece.is_empty() {
             piece = &piece[decoder.feed(piece)?..];

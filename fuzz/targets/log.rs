@@ -9,7 +9,7 @@ use std::sync::{Arc, LazyLock};
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use quorate::storage::Wal;
-use quorate::storage::wal::{EntryKind, LogEntry, Position, Vote};
+use quorate::storage::wal::{EntryKind, LogEntry, LogPosition, WalVote};
 use quorate::world::{MemoryDisk, OpenMode, World};
 use quorate_fuzz::{edit, world};
 use tokio::runtime::Runtime;
@@ -33,16 +33,16 @@ static HOST: LazyLock<(Runtime, World, Vec<u8>)> = LazyLock::new(|| {
 async fn written(world: World) -> Vec<u8> {
     let wal = Wal::open(&world, Path::new(DIR), SEGMENT).await.expect("an empty log");
     let (done, result) = oneshot::channel();
-    wal.save_vote(Vote { term: 1, candidate: 7, committed: true }, Box::new(drop));
+    wal.save_vote(WalVote { term: 1, candidate: 7, committed: true }, Box::new(drop));
     let entry = |index| LogEntry {
-        at: Position { term: 1, index },
+        at: LogPosition { term: 1, index },
         kind: EntryKind::Command,
         bytes: Bytes::from_static(b"some command"),
     };
     wal.append((0..6).map(entry).collect(), Box::new(drop));
     wal.truncate_after(Some(4), Box::new(drop));
-    wal.save_committed(Some(Position { term: 1, index: 3 }));
-    wal.purge(Position { term: 1, index: 1 }, Box::new(move |result| drop(done.send(result))));
+    wal.save_committed(Some(LogPosition { term: 1, index: 3 }));
+    wal.purge(LogPosition { term: 1, index: 1 }, Box::new(move |result| drop(done.send(result))));
     result.await.expect("it answers").expect("memory does not fail");
     wal.close().await;
     let file = world.disk.open(Path::new(FILE), OpenMode::Read).await.expect("the first segment");

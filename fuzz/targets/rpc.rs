@@ -7,14 +7,14 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use libfuzzer_sys::fuzz_target;
-use quorate::rpc::{Client, Identity};
+use quorate::rpc::{RpcClient, RpcIdentity};
 use quorate_fuzz::{Node, RPC, at, with_header};
 use uuid::Uuid;
 
 thread_local! {
-    static HOST: RefCell<(Node, Client)> = RefCell::new({
+    static HOST: RefCell<(Node, RpcClient)> = RefCell::new({
         let node = Node::start();
-        let client = node.run(async |world| Client::new(&world, &Identity::new(Uuid::from_u128(7)), at(RPC), None));
+        let client = node.run(async |world| RpcClient::new(&world, &RpcIdentity::new(Uuid::from_u128(7)), at(RPC), None));
         (node, client)
     });
 }

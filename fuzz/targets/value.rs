@@ -6,12 +6,12 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
-use quorate::state::folder::{FileRule, FolderChange, Format, Rule, RuleExtension};
+use quorate::state::folder::{FileRule, FolderChange, FolderRule, RuleExtension, ValueFormat};
 use quorate::state::{ClusterChange, Command, Key, STATE_FORMAT, State};
 
 static STATE: LazyLock<State> = LazyLock::new(|| {
     let rule = |prefix: &str, schema: &str| {
-        let rule = Rule { format: Some(Format::Auto), schema: schema.into(), ..Rule::default() };
+        let rule = FolderRule { format: Some(ValueFormat::Auto), schema: schema.into(), ..FolderRule::default() };
         let files = vec![FileRule { pattern: "*.yml".into(), format: "yaml-1.1".into(), ..FileRule::default() }];
         let extension = RuleExtension { files, ..RuleExtension::default() };
         Command::from(FolderChange::SetExtendedRule { prefix: prefix.into(), rule, extension })

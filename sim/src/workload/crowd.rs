@@ -15,8 +15,8 @@ use base64::engine::general_purpose::STANDARD;
 use hyper::Method;
 use quorate::api::catalog::Check;
 use quorate::config::{Encrypt, Secret};
-use quorate::gossip::{Gossip, Keyring, Life, Settings};
-use quorate::identity::{Identity, VERSION};
+use quorate::gossip::{Gossip, GossipKeyring, GossipSettings, MemberStatus};
+use quorate::identity::{LocalNodeInfo, VERSION};
 use quorate::{limits, rpc};
 use uuid::Uuid;
 
@@ -190,7 +190,8 @@ impl CrowdWorkload {
         if seen.running.len() != running {
             return Err(format!("{} nodes of the crowd run, and not {running}", seen.running.len()));
         }
-        let alive = |gossip: &Gossip| gossip.members().iter().filter(|member| member.life == Life::Alive).count();
+        let alive =
+            |gossip: &Gossip| gossip.members().iter().filter(|member| member.life == MemberStatus::Alive).count();
         let wrong =
             seen.running.iter().map(|(player, gossip)| (player, alive(gossip))).find(|(_, alive)| *alive != all);
         wrong
@@ -226,9 +227,16 @@ impl CrowdWorkload {
 pub(super) async fn start(client: &WorkloadClient, name: String, id: Uuid) -> Option<Gossip> {
     let WorkloadClient { player, world, shared, .. } = client;
     let advertise = world.net.interfaces().ok()?.first()?.addr;
-    let own =
-        Identity { id, name, datacenter: "dc1".into(), server: false, advertise, server_port: 0, version: VERSION };
-    let settings = Settings {
+    let own = LocalNodeInfo {
+        id,
+        name,
+        datacenter: "dc1".into(),
+        server: false,
+        advertise,
+        server_port: 0,
+        version: VERSION,
+    };
+    let settings = GossipSettings {
         listen: SocketAddr::new(advertise, PORTS + player.nth as u16),
         advertise,
         join: shared.hosts.iter().map(|node| node.gossip_addr().to_string()).collect(),
@@ -242,8 +250,8 @@ pub(super) async fn start(client: &WorkloadClient, name: String, id: Uuid) -> Op
         coordinates: false,
     };
     let key = STANDARD.decode(KEY).ok().filter(|_| shared.setup.encrypted).map(Secret);
-    let (known_as, encrypt) = (rpc::Identity::new(id), Encrypt { key, ..Encrypt::default() });
-    let keyring = Keyring::open(world, vec![rpc::PeerAuthenticator::default()], &encrypt, None).await.ok()?;
+    let (known_as, encrypt) = (rpc::LocalNodeInfo::new(id), Encrypt { key, ..Encrypt::default() });
+    let keyring = GossipKeyring::open(world, vec![rpc::PeerAuthenticator::default()], &encrypt, None).await.ok()?;
     match Gossip::start(world, &own, &known_as, keyring, settings).await {
         Ok(gossip) => Some(gossip),
         Err(error) => {

@@ -19,7 +19,7 @@ use async_trait::async_trait;
 use hyper::Method;
 use quorate::api::catalog::{Check, ServiceEntry};
 use quorate::state::State;
-use quorate::state::catalog::Status;
+use quorate::state::catalog::CheckStatus;
 use serde_json::{Value, json};
 
 use self::ledger::{
@@ -165,9 +165,9 @@ struct Instance {
     check: u32,
     version: u32,
     /// As it was reported.
-    status: Status,
+    status: CheckStatus,
     /// As its check was when it was new: programs say that again whenever they register.
-    first: Status,
+    first: CheckStatus,
     maintained: bool,
     /// Whether the cluster has taken its last registration. If the agent could not ask in time, the cluster may refuse it later, and the
     /// responses to other changes do not say so.
@@ -181,7 +181,7 @@ enum Change {
     Register,
     /// Registers with another check in the place of the old one.
     Replace,
-    Report(Status),
+    Report(CheckStatus),
     /// Goes into maintenance, or comes back.
     Maintain(bool),
     Deregister,
@@ -196,7 +196,7 @@ impl Program<'_> {
         let port = PORTS + PORTS_EACH * (self.client.player.nth as u16 - 1) + self.lives % PORTS_EACH;
         self.lives += 1;
         let lively = rng.chance(300);
-        let status = if rng.chance(700) { Status::Passing } else { Status::Critical };
+        let status = if rng.chance(700) { CheckStatus::Passing } else { CheckStatus::Critical };
         let mut instance = Instance {
             service: format!("web{}", rng.below(self.of.services)),
             id: format!("web-{port}"),
@@ -214,7 +214,11 @@ impl Program<'_> {
         let max = if lively { 400 } else { 1_500 };
         for _ in 0..self.client.rng.between(1, 9) {
             let change = match self.client.rng.below(10) {
-                0..5 => Change::Report(*self.client.rng.pick(&[Status::Passing, Status::Warning, Status::Critical])),
+                0..5 => Change::Report(*self.client.rng.pick(&[
+                    CheckStatus::Passing,
+                    CheckStatus::Warning,
+                    CheckStatus::Critical,
+                ])),
                 5..7 => Change::Maintain(!instance.maintained),
                 // That would end its maintenance, too.
                 7 if !instance.maintained => Change::Replace,
@@ -318,14 +322,14 @@ impl Program<'_> {
 
 impl Instance {
     fn shape(&self) -> InstanceState {
-        let status = if self.maintained { Status::Critical } else { self.status };
+        let status = if self.maintained { CheckStatus::Critical } else { self.status };
         InstanceState { status, version: self.version }
     }
 
     /// The request for a change.
     fn request(&self, change: Change) -> (String, String) {
         let (id, service) = (&self.id, &self.service);
-        let register = |check: u32, status: Status| {
+        let register = |check: u32, status: CheckStatus| {
             let ttl = format!("{}ms", self.ttl.as_millis());
             let check = json!({"CheckID": format!("{id}-{check}"), "TTL": ttl, "Status": word(status)});
             let version = (self.version + 1).to_string();
@@ -339,9 +343,9 @@ impl Instance {
             }
             Change::Report(status) => {
                 let verb = match status {
-                    Status::Passing => "pass",
-                    Status::Warning => "warn",
-                    Status::Critical => "fail",
+                    CheckStatus::Passing => "pass",
+                    CheckStatus::Warning => "warn",
+                    CheckStatus::Critical => "fail",
                 };
                 (format!("/v1/agent/check/{verb}/{id}-{}", self.check), String::new())
             }
@@ -371,11 +375,11 @@ impl Instance {
     }
 }
 
-fn word(status: Status) -> &'static str {
+fn word(status: CheckStatus) -> &'static str {
     match status {
-        Status::Passing => "passing",
-        Status::Warning => "warning",
-        Status::Critical => "critical",
+        CheckStatus::Passing => "passing",
+        CheckStatus::Warning => "warning",
+        CheckStatus::Critical => "critical",
     }
 }
 
@@ -391,7 +395,7 @@ fn instances_in(reply: &Reply) -> Option<ObservedInstances> {
     let shape = |entry: &ServiceEntry| {
         let service_checks = entry.checks.iter().filter(|check| !check.service_id.is_empty());
         let status = |check: &Check| {
-            let all = [Status::Passing, Status::Warning, Status::Critical];
+            let all = [CheckStatus::Passing, CheckStatus::Warning, CheckStatus::Critical];
             all.into_iter().find(|status| word(*status) == check.status)
         };
         let version = entry.service.tags.first()?.parse().ok()?;
@@ -436,7 +440,7 @@ impl ServicesWorkload {
             let has = version.zip(worst.map(|(.., status)| status));
             let wanted = known.shape.map(|shape| {
                 let silent = trace::now() > known.until;
-                (shape.version.to_string(), word(if silent { Status::Critical } else { shape.status }))
+                (shape.version.to_string(), word(if silent { CheckStatus::Critical } else { shape.status }))
             });
             if has != wanted.as_ref().map(|(version, status)| (&**version, *status)) {
                 let has = display::listed(has.map(|(version, status)| format!("version {version}, {status}")));

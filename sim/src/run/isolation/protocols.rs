@@ -7,7 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures_util::future::try_join;
 use hyper::Method;
-use quorate::state::zookeeper::Acl;
+use quorate::state::zookeeper::ZnodeAcl;
 use quorate::zookeeper::client::ZooKeeperFrameClient as ZooKeeperClient;
 use quorate::zookeeper::wire::{ConnectHandshake, EVENT, JuteWriter, opcode};
 use quorate_model::text;
@@ -93,7 +93,7 @@ pub async fn zookeeper(Tenant { client, name, .. }: Tenant) -> Result<(), String
     let digest = format!("quorate:{}", client.http.token);
     let requests: [(&str, i32, Fields); 6] = [
         ("auth", opcode::AUTH, &|out| out.int(0).bytes("digest").bytes(&digest)),
-        ("create", opcode::CREATE, &|out| out.bytes(&path).data(None).acl(&Acl::default()).int(0)),
+        ("create", opcode::CREATE, &|out| out.bytes(&path).data(None).acl(&ZnodeAcl::default()).int(0)),
         ("getData", opcode::GET_DATA, &|out| out.bytes(&path).flag(true)),
         ("setData", opcode::SET_DATA, &|out| out.bytes(&path).data(None).int(-1)),
         ("delete", opcode::DELETE, &|out| out.bytes(&path).int(-1)),

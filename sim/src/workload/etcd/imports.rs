@@ -15,7 +15,7 @@ mod nodes;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
-use quorate::state::migration::Protocol;
+use quorate::state::migration::MigrationProtocol;
 
 use self::importer::{Ending, Importer};
 use super::{EtcdWorkload, SOON};
@@ -88,7 +88,7 @@ impl Workload for EtcdImportsWorkload {
     /// Every import that the storm has interrupted, or a restore has brought back, can be cancelled.
     async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         let mut client = calm.client();
-        for protocol in [Protocol::Etcd, Protocol::ZooKeeper] {
+        for protocol in [MigrationProtocol::Etcd, MigrationProtocol::ZooKeeper] {
             let retry = calm.retry(SOON * 2);
             while retry.again(cancel_all(&mut client, protocol).await).await? {}
         }
@@ -101,7 +101,7 @@ impl Workload for EtcdImportsWorkload {
     }
 }
 
-async fn cancel_all(client: &mut WorkloadClient, protocol: Protocol) -> Result<(), String> {
+async fn cancel_all(client: &mut WorkloadClient, protocol: MigrationProtocol) -> Result<(), String> {
     for migration in importer::under_way(client, protocol).await? {
         Importer::new(protocol, migration.scope.root).cancel(client).await?;
     }

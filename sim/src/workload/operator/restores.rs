@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::Method;
-use quorate::archive::{self, Archive, Origin};
-use quorate::state::Subject;
+use quorate::archive::{self, BackupArchive, BackupOrigin};
+use quorate::state::WatchSubject;
 use quorate::state::restore::KEEPS_ACCESS_SINCE;
 use uuid::Uuid;
 
@@ -29,7 +29,7 @@ const LATE: Duration = Duration::from_secs(15);
 /// A backup that the operator has.
 pub(super) struct Backup {
     bytes: Bytes,
-    archive: Archive,
+    archive: BackupArchive,
 }
 
 impl Operator {
@@ -73,7 +73,7 @@ impl Operator {
         for (name, read) in self.shared.registers.iter().zip(reads) {
             let found = content[name];
             let index = match RegisterKind::of(name) {
-                RegisterKind::Machine => Some(archive.state.index_of(Subject::NodeServices)),
+                RegisterKind::Machine => Some(archive.state.index_of(WatchSubject::NodeServices)),
                 // Of a key that is missing a backup tells no index.
                 RegisterKind::Key | RegisterKind::Pair => found.map(|row| row.modify_index),
             };
@@ -160,8 +160,8 @@ impl Operator {
 }
 
 /// The same backup, as if another cluster had made it.
-fn foreign_copy(archive: &Archive) -> Option<Bytes> {
-    let origin = Origin {
+fn foreign_copy(archive: &BackupArchive) -> Option<Bytes> {
+    let origin = BackupOrigin {
         cluster: Uuid::from_u128(!archive.meta.quorate.cluster.as_u128()),
         index: archive.meta.index,
         term: archive.meta.term,

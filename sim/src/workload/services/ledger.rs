@@ -11,13 +11,13 @@ use std::fmt;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use quorate::state::catalog::Status;
+use quorate::state::catalog::CheckStatus;
 
 /// An instance as it was registered and reported last.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InstanceState {
     /// The worst of its own checks.
-    pub status: Status,
+    pub status: CheckStatus,
     /// Which of its registrations it is.
     pub version: u32,
 }
@@ -176,10 +176,10 @@ fn fault(
         (None, Some(_)) => Some(("S1", "was taken back, and is found".into())),
         // By its node's checks it may be left out elsewhere.
         (Some(shape), None) if lookup_kind == LookupKind::All => Some(("S1", format!("is {shape}, and is not found"))),
-        (Some(shape), Some(_)) if lookup_kind == LookupKind::Names && shape.status == Status::Critical => {
+        (Some(shape), Some(_)) if lookup_kind == LookupKind::Names && shape.status == CheckStatus::Critical => {
             Some(("S2", "is critical, and is handed out".into()))
         }
-        (Some(shape), Some(_)) if lookup_kind == LookupKind::Passing && shape.status != Status::Passing => {
+        (Some(shape), Some(_)) if lookup_kind == LookupKind::Passing && shape.status != CheckStatus::Passing => {
             Some(("S2", format!("is {shape}, and is handed out")))
         }
         (Some(shape), Some(Some(other))) if shape != other => {
@@ -192,11 +192,11 @@ fn fault(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use Status::{Critical, Passing, Warning};
+    use CheckStatus::{Critical, Passing, Warning};
 
     const AGENT: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 
-    fn shape(status: Status, version: u32) -> Option<InstanceState> {
+    fn shape(status: CheckStatus, version: u32) -> Option<InstanceState> {
         Some(InstanceState { status, version })
     }
 

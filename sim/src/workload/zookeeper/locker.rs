@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use quorate::state::zookeeper::{Acl, Code};
+use quorate::state::zookeeper::{ZnodeAcl, ZooKeeperErrorCode};
 use quorate::zookeeper::wire::opcode;
 use quorate_base::probe;
 
@@ -43,7 +43,7 @@ async fn contend(
     let mut was_taken = false;
     while client.goes_on() {
         if !*holds {
-            connection.send(opcode::CREATE, |out| out.bytes(LOCK).data(None).acl(&Acl::default()).int(EPHEMERAL));
+            connection.send(opcode::CREATE, |out| out.bytes(LOCK).data(None).acl(&ZnodeAcl::default()).int(EPHEMERAL));
             connection.send(opcode::EXISTS, |out| out.bytes(LOCK).flag(false));
             let (created, found) =
                 (session.receive(client, connection).await?, session.receive(client, connection).await?);
@@ -51,7 +51,7 @@ async fn contend(
             if created.error == 0 && was_taken && hold(&run.belief).is_some() {
                 probe!("a ZooKeeper session expires with its lock");
             }
-            was_taken = created.error == Code::NodeExists as i32;
+            was_taken = created.error == ZooKeeperErrorCode::NodeExists as i32;
         } else if client.rng.chance(60) {
             *holds = false;
             hold(&run.belief).take_if(|(holder, _)| *holder == number);

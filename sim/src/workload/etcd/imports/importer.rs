@@ -6,7 +6,10 @@ use bytes::Bytes;
 use hyper::Method;
 use quorate::codec;
 use quorate::state::Key;
-use quorate::state::migration::{Action, Change, Migration, Page, Progress, Protocol, Record, Status, Transaction};
+use quorate::state::migration::{
+    Migration, MigrationAction, MigrationChange, MigrationPage, MigrationProgress, MigrationProtocol, MigrationRecord,
+    MigrationStatus, MigrationTransaction,
+};
 use uuid::Uuid;
 
 use crate::workload::WorkloadClient;
@@ -21,20 +24,20 @@ pub enum Ending {
 }
 
 pub struct Importer {
-    protocol: Protocol,
+    protocol: MigrationProtocol,
     root: String,
     /// The cluster's record, while every step has succeeded.
     known: Option<Migration>,
 }
 
-pub async fn under_way(client: &mut WorkloadClient, protocol: Protocol) -> Result<Vec<Migration>, String> {
-    Ok(client.get::<Status>(route(protocol)).await?.imports)
+pub async fn under_way(client: &mut WorkloadClient, protocol: MigrationProtocol) -> Result<Vec<Migration>, String> {
+    Ok(client.get::<MigrationStatus>(route(protocol)).await?.imports)
 }
 
-fn route(protocol: Protocol) -> &'static str {
+fn route(protocol: MigrationProtocol) -> &'static str {
     match protocol {
-        Protocol::Etcd => "/v1/etcd/imports",
-        Protocol::ZooKeeper => "/v1/zookeeper/imports",
+        MigrationProtocol::Etcd => "/v1/etcd/imports",
+        MigrationProtocol::ZooKeeper => "/v1/zookeeper/imports",
     }
 }
 
@@ -46,7 +49,7 @@ async fn send(client: &mut WorkloadClient, method: Method, path: &str, body: Byt
 }
 
 impl Importer {
-    pub fn new(protocol: Protocol, root: String) -> Importer {
+    pub fn new(protocol: MigrationProtocol, root: String) -> Importer {
         Importer { protocol, root, known: None }
     }
 
@@ -55,20 +58,28 @@ impl Importer {
         if self.find(client).await?.is_some() {
             return Ok(());
         }
-        let begin =
-            Action::Begin { source: "simulated".into(), excluded: Vec::new(), local: local.into(), leases: Vec::new() };
+        let begin = MigrationAction::Begin {
+            source: "simulated".into(),
+            excluded: Vec::new(),
+            local: local.into(),
+            leases: Vec::new(),
+        };
         let importer = client.world.entropy.uuid();
         self.step(client, importer, begin).await
     }
 
     /// Copies the changes that the copy lacks. Each has its position in the source as its revision.
-    pub async fn catch_up(&mut self, client: &mut WorkloadClient, changes: &[Transaction]) -> Result<(), String> {
+    pub async fn catch_up(
+        &mut self,
+        client: &mut WorkloadClient,
+        changes: &[MigrationTransaction],
+    ) -> Result<(), String> {
         let Some(mut migration) = self.acquire(client).await? else { return Ok(()) };
         let new = changes.iter().filter(|change| change.revision > migration.progress.position);
         let transactions = Vec::from_iter(new.cloned());
         if let Some(position) = transactions.last().map(|last| last.revision) {
-            let progress = Progress { position, writes: changes.len() as u64, ephemerals: 0 };
-            let apply = Action::Apply { batch: migration.batches, transactions, progress };
+            let progress = MigrationProgress { position, writes: changes.len() as u64, ephemerals: 0 };
+            let apply = MigrationAction::Apply { batch: migration.batches, transactions, progress };
             self.step(client, migration.importer, apply).await?;
             migration = Migration { batches: migration.batches + 1, progress, ..migration };
         }
@@ -78,10 +89,14 @@ impl Importer {
     }
 
     /// Ends the import, if it is still under way. The source has stopped after these changes.
-    pub async fn cut_over(&mut self, client: &mut WorkloadClient, changes: &[Transaction]) -> Result<(), String> {
+    pub async fn cut_over(
+        &mut self,
+        client: &mut WorkloadClient,
+        changes: &[MigrationTransaction],
+    ) -> Result<(), String> {
         self.catch_up(client, changes).await?;
         let Some(migration) = self.acquire(client).await? else { return Ok(()) };
-        self.step(client, migration.importer, Action::Cutover { writes: changes.len() as u64 }).await
+        self.step(client, migration.importer, MigrationAction::Cutover { writes: changes.len() as u64 }).await
     }
 
     /// Deletes the copy and ends the import, if it is still under way.
@@ -90,17 +105,17 @@ impl Importer {
         let Some(migration) = self.acquire(client).await? else { return Ok(()) };
         let names = self.records(client).await?.into_iter().rev().map(|(name, _)| name);
         let updates = names.filter(|name| migration.scope.covers(name.as_bytes())).map(|name| (name, None)).collect();
-        let transactions = vec![Transaction { revision: None, updates }];
-        let progress = Progress { position: None, ..migration.progress };
-        self.step(client, migration.importer, Action::Apply { batch: 0, transactions, progress }).await?;
-        self.step(client, migration.importer, Action::Cancel).await
+        let transactions = vec![MigrationTransaction { revision: None, updates }];
+        let progress = MigrationProgress { position: None, ..migration.progress };
+        self.step(client, migration.importer, MigrationAction::Apply { batch: 0, transactions, progress }).await?;
+        self.step(client, migration.importer, MigrationAction::Cancel).await
     }
 
     /// All that the cluster has under the root. It fits into one page.
-    pub async fn records(&self, client: &mut WorkloadClient) -> Result<Vec<(Key, Record)>, String> {
+    pub async fn records(&self, client: &mut WorkloadClient) -> Result<Vec<(Key, MigrationRecord)>, String> {
         let path = format!("{}/records?root={}", route(self.protocol), self.root);
         let body = send(client, Method::GET, &path, Bytes::new()).await?;
-        codec::decode::<Page>(&body).map(|page| page.0).map_err(|error| error.to_string())
+        codec::decode::<MigrationPage>(&body).map(|page| page.0).map_err(|error| error.to_string())
     }
 
     async fn find(&self, client: &mut WorkloadClient) -> Result<Option<Migration>, String> {
@@ -114,13 +129,13 @@ impl Importer {
         }
         let Some(current) = self.find(client).await? else { return Ok(None) };
         let importer = client.world.entropy.uuid();
-        self.step(client, current.importer, Action::TakeOver(importer)).await?;
+        self.step(client, current.importer, MigrationAction::TakeOver(importer)).await?;
         let own = self.find(client).await?.filter(|migration| migration.importer == importer);
         own.map(Some).ok_or_else(|| "another importer has taken over".into())
     }
 
-    async fn step(&self, client: &mut WorkloadClient, importer: Uuid, action: Action) -> Result<(), String> {
-        let change = Change { protocol: self.protocol, root: self.root.clone(), importer, action };
+    async fn step(&self, client: &mut WorkloadClient, importer: Uuid, action: MigrationAction) -> Result<(), String> {
+        let change = MigrationChange { protocol: self.protocol, root: self.root.clone(), importer, action };
         let body = codec::encode(&change).map_err(|error| error.to_string())?;
         let reply = send(client, Method::PUT, route(self.protocol), body.into()).await?;
         if reply.trim_ascii() == b"true" { Ok(()) } else { Err("the import has changed meanwhile".into()) }

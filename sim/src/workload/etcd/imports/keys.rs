@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate::state::Key;
-use quorate::state::etcd::KeyRow;
-use quorate::state::migration::{Protocol, Record, Transaction};
+use quorate::state::etcd::EtcdKeyRow;
+use quorate::state::migration::{MigrationProtocol, MigrationRecord, MigrationTransaction};
 use serde_json::json;
 
 use super::again;
@@ -36,7 +36,7 @@ struct Source {
     lock: Key,
     data: Key,
     revision: u64,
-    changes: Vec<Transaction>,
+    changes: Vec<MigrationTransaction>,
     /// The next lease.
     lease: u64,
     /// The lease that has the lock, and its end.
@@ -66,7 +66,7 @@ pub async fn import(client: &mut WorkloadClient, number: u64, ending: Ending) ->
         holder: None,
     };
     source.put(source.data.clone(), 0);
-    let importer = Importer::new(Protocol::Etcd, root);
+    let importer = Importer::new(MigrationProtocol::Etcd, root);
     while again(importer.begin(client, &[]).await, client).await? {}
     let run = Run { began, lock, source: source.into(), stage: Stage::Following.into(), belief: Mutex::default() };
     let contenders = (0..CONTENDERS).map(|_| run.contend(of_servers(client.beside("contender", &client.nodes))));
@@ -79,21 +79,21 @@ pub async fn import(client: &mut WorkloadClient, number: u64, ending: Ending) ->
 }
 
 impl Source {
-    fn commit(&mut self, key: Key, record: Option<Record>) {
+    fn commit(&mut self, key: Key, record: Option<MigrationRecord>) {
         self.revision += 1;
-        self.changes.push(Transaction { revision: Some(self.revision), updates: vec![(key, record)] });
+        self.changes.push(MigrationTransaction { revision: Some(self.revision), updates: vec![(key, record)] });
     }
 
     fn put(&mut self, key: Key, lease: u64) {
         let revision = self.revision + 1;
-        let row = KeyRow {
+        let row = EtcdKeyRow {
             value: revision.to_string().into(),
             create_revision: revision,
             mod_revision: revision,
             version: 1,
             lease: lease.cast_signed(),
         };
-        self.commit(key, Some(Record::Key { row, ttl: if lease == 0 { 0 } else { TTL.as_secs() } }));
+        self.commit(key, Some(MigrationRecord::Key { row, ttl: if lease == 0 { 0 } else { TTL.as_secs() } }));
     }
 
     fn expire(&mut self) {
@@ -102,7 +102,7 @@ impl Source {
         }
     }
 
-    fn changes(&mut self) -> Vec<Transaction> {
+    fn changes(&mut self) -> Vec<MigrationTransaction> {
         self.expire();
         self.changes.clone()
     }
@@ -160,7 +160,8 @@ impl Run {
     async fn check_keys(&self, client: &mut WorkloadClient, importer: &Importer, ending: Ending) {
         let Ok(records) = importer.records(client).await else { return };
         let data = hold(&self.source).data.clone();
-        let is_copied = |record: &Record| matches!(record, Record::Key { row, .. } if !row.value.is_empty());
+        let is_copied =
+            |record: &MigrationRecord| matches!(record, MigrationRecord::Key { row, .. } if !row.value.is_empty());
         let wrong = match ending {
             Ending::Cutover => records.iter().all(|(key, _)| *key != data).then_some("is cut over without its data"),
             Ending::Cancel => records.iter().any(|(_, it)| is_copied(it)).then_some("is cancelled, and its copy stays"),

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate::state::Key;
-use quorate::state::migration::{Protocol, Record, Transaction};
-use quorate::state::zookeeper::{Acl, Znode};
+use quorate::state::migration::{MigrationProtocol, MigrationRecord, MigrationTransaction};
+use quorate::state::zookeeper::{Znode, ZnodeAcl};
 use quorate::zookeeper::client;
 use quorate::zookeeper::wire::{ConnectHandshake, opcode};
 
@@ -28,7 +28,7 @@ pub async fn import(client: &mut WorkloadClient, number: u64, ending: Ending) ->
     for path in &local {
         create(client, path, false).await?;
     }
-    let mut importer = Importer::new(Protocol::ZooKeeper, root.clone());
+    let mut importer = Importer::new(MigrationProtocol::ZooKeeper, root.clone());
     let own = importer.records(client).await.ok()?;
     while again(importer.begin(client, &local).await, client).await? {}
 
@@ -69,17 +69,17 @@ pub async fn import(client: &mut WorkloadClient, number: u64, ending: Ending) ->
 }
 
 /// The source writes the root and a child, which it has created with the zxid `first`.
-fn change(root: &str, first: u64, zxid: u64) -> Transaction {
+fn change(root: &str, first: u64, zxid: u64) -> MigrationTransaction {
     let data = Some(Bytes::from(zxid.to_string()).into());
     let node = Znode { data, czxid: first, mzxid: zxid, version: (zxid - first) as i32, ..Znode::default() };
-    let update = |path: &str| (Key::from(path), Some(Record::Node(node.clone())));
-    Transaction { revision: Some(zxid), updates: vec![update(root), update(&format!("{root}/copy"))] }
+    let update = |path: &str| (Key::from(path), Some(MigrationRecord::Node(node.clone())));
+    MigrationTransaction { revision: Some(zxid), updates: vec![update(root), update(&format!("{root}/copy"))] }
 }
 
 /// The nodes but for one, without the counters that their children change.
-fn contents(records: Vec<(Key, Record)>, except: &str) -> Vec<(Key, Znode)> {
-    let content = |(path, record): (Key, Record)| match record {
-        Record::Node(node) if path != Key::from(except) => {
+fn contents(records: Vec<(Key, MigrationRecord)>, except: &str) -> Vec<(Key, Znode)> {
+    let content = |(path, record): (Key, MigrationRecord)| match record {
+        MigrationRecord::Node(node) if path != Key::from(except) => {
             Some((path, Znode { children: 0, created: 0, pzxid: 0, ..node }))
         }
         _ => None,
@@ -99,8 +99,9 @@ async fn create(client: &mut WorkloadClient, path: &str, is_ephemeral: bool) -> 
         };
         let (mut socket, _) =
             client::ZooKeeperFrameClient::connect(world.net.connect(server).await.ok()?, 0, &hello).await.ok()?;
-        socket
-            .queue(1, opcode::CREATE, |out| out.bytes(path).bytes("own").acl(&Acl::default()).int(is_ephemeral.into()));
+        socket.queue(1, opcode::CREATE, |out| {
+            out.bytes(path).bytes("own").acl(&ZnodeAcl::default()).int(is_ephemeral.into())
+        });
         socket.queue(2, opcode::CLOSE_SESSION, |out| out);
         socket.flush().await.ok()?;
         (socket.receive().await.ok()?.error == 0).then_some(())

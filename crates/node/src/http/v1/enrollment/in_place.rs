@@ -13,11 +13,11 @@ use crate::api::decode::Unknown;
 use crate::api::join_token::{EnrollmentRequest, EnrollmentStatus};
 use crate::api::json;
 use crate::http::parameters::FRESH;
-use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::body::{self, Limit};
-use crate::http::server::reply::{self, Failure};
+use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::body::{self, BodyLimit};
+use crate::http::server::reply::{self, HttpError};
 use crate::http::server_call::no_state;
-use crate::http::{Outcome, ServerCall};
+use crate::http::{HandlerResult, ServerCall};
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::enrollment::BookkeepingChange;
@@ -29,46 +29,46 @@ use crate::tls::cluster_ca;
 use crate::tls::enrollment::host::HostKey;
 use crate::wan::Wan;
 
-pub static ROUTES: &[Route] = &[
-    Route::summary(
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute::summary(
         "/v1/operator/enrollment",
         "Returns whether the cluster has join tokens, and which hosts have yet to move to them.",
         &[FRESH],
         &[Permission::Acl(AccessLevel::Read)],
         |call, _| boxed(async move { show(&call, &call.query.freshness()?).await }),
     ),
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/operator/enrollment",
         docs: "Gives a running cluster a CA and join tokens, or ends that move.",
         parameters: &[],
-        body: Content::Json("`Enforce`, which is optional."),
+        body: RequestBodyKind::Json("`Enforce`, which is optional."),
         needs: &[Permission::Acl(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, body| boxed(change(call, body))),
     },
-    Route {
+    HttpRoute {
         method: Method::DELETE,
         path: "/v1/operator/enrollment",
         docs: "Gives up a move to join tokens, unless a host has already joined with one.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: &[Permission::Acl(AccessLevel::Write)],
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(disable(call))),
     },
 ];
 
-async fn snapshot(call: &ServerCall, options: &ReadOptions) -> Result<State, Failure> {
+async fn snapshot(call: &ServerCall, options: &ReadOptions) -> Result<State, HttpError> {
     call.read_once(options, |state: &State, _: &Authorizer| Ok(state.clone())).await?.value.ok_or_else(no_state)
 }
 
-async fn show(call: &ServerCall, options: &ReadOptions) -> Outcome {
+async fn show(call: &ServerCall, options: &ReadOptions) -> HandlerResult {
     let status = describe(call, &snapshot(call, options).await?).await?;
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&status, call.style())))
 }
 
-async fn describe(call: &ServerCall, state: &State) -> Result<EnrollmentStatus, Failure> {
+async fn describe(call: &ServerCall, state: &State) -> Result<EnrollmentStatus, HttpError> {
     let mut status = EnrollmentStatus::default();
     status.enabled = state.cluster_ca().is_some();
     status.enforced = status.enabled && !EnrollmentView::of(state).is_moving();
@@ -86,12 +86,12 @@ async fn describe(call: &ServerCall, state: &State) -> Result<EnrollmentStatus, 
     Ok(status)
 }
 
-fn conflict(text: impl Into<String>) -> Failure {
-    Failure::new(StatusCode::CONFLICT, text.into())
+fn conflict(text: impl Into<String>) -> HttpError {
+    HttpError::new(StatusCode::CONFLICT, text.into())
 }
 
-async fn change(call: ServerCall, body: Body) -> Outcome {
-    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
+async fn change(call: ServerCall, body: Body) -> HandlerResult {
+    let limit = BodyLimit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
     let request: EnrollmentRequest =
         if body.is_empty() { Default::default() } else { body::json(&call, &body, Unknown::Refused)? };
@@ -108,7 +108,7 @@ async fn change(call: ServerCall, body: Body) -> Outcome {
     show(&call, &ReadOptions::default()).await
 }
 
-async fn disable(call: ServerCall) -> Outcome {
+async fn disable(call: ServerCall) -> HandlerResult {
     // The state machine decides, because a host may enroll at this moment.
     call.write(BookkeepingChange::CancelMove.into()).await?;
     let state = snapshot(&call, &ReadOptions::default()).await?;
@@ -126,7 +126,7 @@ async fn disable(call: ServerCall) -> Outcome {
 }
 
 /// The other datacenters know this one by the protection that the move ends.
-fn require_one_datacenter(call: &ServerCall, state: &State) -> Result<(), Failure> {
+fn require_one_datacenter(call: &ServerCall, state: &State) -> Result<(), HttpError> {
     let has_others = call.context.node.wan.as_ref().is_some_and(Wan::has_others);
     match has_others || call.context.access.is_secondary() || state.replicas().iter().next().is_some() {
         true => Err(conflict("A cluster that is joined with other datacenters cannot move to join tokens in place")),
@@ -134,7 +134,7 @@ fn require_one_datacenter(call: &ServerCall, state: &State) -> Result<(), Failur
     }
 }
 
-async fn enable(call: &ServerCall, state: &State) -> Result<RollChange, Failure> {
+async fn enable(call: &ServerCall, state: &State) -> Result<RollChange, HttpError> {
     require_one_datacenter(call, state)?;
     if state.acl_mode() == AclMode::Off {
         return Err(conflict("Join tokens need ACLs: first set acl.enabled on all agents"));
@@ -150,7 +150,7 @@ async fn enable(call: &ServerCall, state: &State) -> Result<RollChange, Failure>
     Ok(RollChange::BeginInPlace { certificate: ca.certificate, key: Secret(ca.key) })
 }
 
-async fn enforce(call: &ServerCall, state: &State) -> Result<RollChange, Failure> {
+async fn enforce(call: &ServerCall, state: &State) -> Result<RollChange, HttpError> {
     require_one_datacenter(call, state)?;
     let status = describe(call, state).await?;
     if status.missing_count > 0 {

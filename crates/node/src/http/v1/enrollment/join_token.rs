@@ -20,13 +20,15 @@ use crate::config::rules::datacenter_name;
 use crate::error::Error;
 use crate::http::middleware::datacenter::InSecondary;
 use crate::http::parameters::{FRESH, flag, text};
-use crate::http::routes::{AccessLevel, By, Content, Handler, Owner, Permission, Route, boxed};
-use crate::http::server::body::{self, Limit};
-use crate::http::server::document::Document;
-use crate::http::server::reply::{self, Failure};
-use crate::http::server_call::{Reuse, seen};
+use crate::http::routes::{
+    AccessLevel, Handler, HttpRoute, Permission, RegistrationOwner, RequestBodyKind, ServedBy, boxed,
+};
+use crate::http::server::body::{self, BodyLimit};
+use crate::http::server::document::LazyJson;
+use crate::http::server::reply::{self, HttpError};
+use crate::http::server_call::{BodyReuse, seen};
 use crate::http::v1::acl::primary;
-use crate::http::{Outcome, ServerCall, extract};
+use crate::http::{HandlerResult, ServerCall, extract};
 use crate::limits;
 use crate::raft::RaftServerInfo;
 use crate::secret::Secret;
@@ -47,8 +49,8 @@ const FOR_DATACENTER: &str = "for-datacenter";
 const READ: &[Permission] = &[Permission::Acl(AccessLevel::Read)];
 const WRITE: &[Permission] = &[Permission::Acl(AccessLevel::Write)];
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/operator/join-token",
         docs: "Creates a join token, whose secret appears only in this response.",
@@ -56,25 +58,25 @@ pub static ROUTES: &[Route] = &[
             FOR_DATACENTER,
             "The datacenter of the new servers. The first of them creates it if it is new.",
         )]],
-        body: Content::Json("`Server`, `TTL`, `Uses` and `Addresses`, all optional."),
+        body: RequestBodyKind::Json("`Server`, `TTL`, `Uses` and `Addresses`, all optional."),
         needs: WRITE,
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Primary(issuing_datacenter, |call, body| boxed(create(call, body))),
     },
-    Route::summary("/v1/operator/join-tokens", "Lists the valid join tokens.", &[FRESH], READ, |call, _| {
+    HttpRoute::summary("/v1/operator/join-tokens", "Lists the valid join tokens.", &[FRESH], READ, |call, _| {
         boxed(list_tokens(call))
     }),
-    Route {
+    HttpRoute {
         method: Method::DELETE,
         path: "/v1/operator/join-token/{*id}",
         docs: "Revokes a join token, and keeps the hosts that it has added.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: WRITE,
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(revoke_token(call))),
     },
-    Route::summary(
+    HttpRoute::summary(
         "/v1/operator/hosts",
         "Lists the hosts that have enrolled with a join token.",
         &[
@@ -87,67 +89,67 @@ pub static ROUTES: &[Route] = &[
         READ,
         |call, _| boxed(list_hosts(call)),
     ),
-    Route {
+    HttpRoute {
         method: Method::DELETE,
         path: "/v1/operator/host/{*node}",
         docs: "Revokes an enrolled host: ends its connections, its vote, its membership and its services.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: WRITE,
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, _| boxed(revoke_host(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::DELETE,
         path: "/v1/operator/datacenter/{*name}",
         docs: "Revokes a datacenter that has joined with a token: the other datacenters refuse all its servers.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: WRITE,
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Primary(primary::always, |call, _| boxed(revoke_datacenter(call))),
     },
 ];
 
 /// Only the primary datacenter admits others.
-fn issuing_datacenter(request: &InSecondary<'_>) -> Result<Owner, Failure> {
+fn issuing_datacenter(request: &InSecondary<'_>) -> Result<RegistrationOwner, HttpError> {
     let named = request.incoming.query.text(FOR_DATACENTER);
     let is_other = named.is_some_and(|name| !name.eq_ignore_ascii_case(&request.context.identity.datacenter));
-    Ok(if is_other { Owner::Primary { awaits_copy: false } } else { Owner::Local })
+    Ok(if is_other { RegistrationOwner::Primary { awaits_copy: false } } else { RegistrationOwner::Local })
 }
 
 /// The datacenter that a join token is for, unless it is this one.
-fn other_datacenter(call: &ServerCall, server: bool) -> Result<Option<String>, Failure> {
+fn other_datacenter(call: &ServerCall, server: bool) -> Result<Option<String>, HttpError> {
     let name = call.query.text(FOR_DATACENTER).map(|name| datacenter_name(&name)).transpose();
-    match name.map_err(Failure::bad_request)?.filter(|name| *name != call.context.identity.datacenter) {
-        Some(_) if !server => Err(Failure::bad_request("for-datacenter needs Server. For client agents, use dc")),
+    match name.map_err(HttpError::bad_request)?.filter(|name| *name != call.context.identity.datacenter) {
+        Some(_) if !server => Err(HttpError::bad_request("for-datacenter needs Server. For client agents, use dc")),
         Some(_) if call.store.unchecked().read_local(|state| EnrollmentView::of(state).roll().is_none()) => {
             let cure = "start all servers, and finish a move to join tokens";
-            Err(Failure::bad_request(format!("A further datacenter needs the keys of all servers: {cure}")))
+            Err(HttpError::bad_request(format!("A further datacenter needs the keys of all servers: {cure}")))
         }
         other => Ok(other),
     }
 }
 
-async fn create(call: ServerCall, body: Body) -> Outcome {
-    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
+async fn create(call: ServerCall, body: Body) -> HandlerResult {
+    let limit = BodyLimit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
     let CreateJoinTokenRequest { server, ttl, uses, addresses } =
         if body.is_empty() { Default::default() } else { body::json(&call, &body, Unknown::Refused)? };
     let longest = limits::MAX_JOIN_TOKEN_TTL;
     let ttl = ttl.map_or(Some(limits::JOIN_TOKEN_TTL), |ttl| ttl.to_std());
     let Some(ttl) = ttl.filter(|ttl| !ttl.is_zero() && *ttl <= longest) else {
-        return Err(Failure::bad_request(format!("TTL must be above 0s, and at most {}", GoDuration::from(longest))));
+        return Err(HttpError::bad_request(format!("TTL must be above 0s, and at most {}", GoDuration::from(longest))));
     };
     if uses == Some(0) {
-        return Err(Failure::bad_request("Uses must be at least 1. Leave it out for any number"));
+        return Err(HttpError::bad_request("Uses must be at least 1. Leave it out for any number"));
     }
     if let Some(invalid) = addresses.iter().find(|text| text.parse::<http::uri::Authority>().is_err()) {
-        return Err(Failure::bad_request(format!("The address {invalid:?} is not like HOST or HOST:8300")));
+        return Err(HttpError::bad_request(format!("The address {invalid:?} is not like HOST or HOST:8300")));
     }
     let ca = |state: &State, _: &Authorizer| Ok(state.cluster_ca().map(|ca| ca.certificate.clone()));
     let Some(ca) = call.read_once(&ReadOptions::default(), ca).await?.value.flatten() else {
-        return Err(Failure::bad_request(
+        return Err(HttpError::bad_request(
             "Only a cluster that was created with quorate agent -init has join tokens. Add hosts with -retry-join, or \
              move to join tokens with quorate join-token enable",
         ));
@@ -173,7 +175,7 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
         None => token,
     };
     let text =
-        token.encode().ok_or_else(|| Failure::bad_request("The join token is too long: name fewer addresses"))?;
+        token.encode().ok_or_else(|| HttpError::bad_request("The join token is too long: name fewer addresses"))?;
     let now = call.context.access.time();
     let hash = SecretHash::of(&token.secret);
     let row = JoinTokenRow { hash, server, expires: now + ttl.as_millis() as u64, uses_left: uses };
@@ -181,11 +183,11 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
     // Without the request id: no server could repeat the first secret, so a retry creates another join token.
     let command = Command::Enrollment(EnrollmentChange::CreateToken { token: row, now }.into());
     let written = call.store.writer(&call.caller).write(command).await;
-    written.map_err(|error| Failure::of_write(error, Failure::bad_request))?;
+    written.map_err(|error| HttpError::of_write(error, HttpError::bad_request))?;
     if let Some(datacenter) = datacenter {
         let label = BookkeepingChange::LabelJoinToken { id: hash.id(), datacenter };
         let written = call.store.writer(&call.caller).write(Command::from(label)).await;
-        written.map_err(|error| Failure::of_write(error, Failure::bad_request))?;
+        written.map_err(|error| HttpError::of_write(error, HttpError::bad_request))?;
     }
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&created, call.style())))
 }
@@ -204,7 +206,7 @@ fn wan_addresses(call: &ServerCall, servers: &[RaftServerInfo]) -> Vec<String> {
 
 /// Refuses to name this server's address if the server does not listen there. An address that the machine lacks can
 /// still lead to the server, by NAT.
-fn require_listener(call: &ServerCall) -> Result<(), Failure> {
+fn require_listener(call: &ServerCall) -> Result<(), HttpError> {
     let (Some(bind), advertised) = (call.context.config.bind_addr, call.context.identity.advertise) else {
         return Ok(());
     };
@@ -213,7 +215,7 @@ fn require_listener(call: &ServerCall) -> Result<(), Failure> {
     if listens || !call.context.world.net.interfaces().unwrap_or_default().iter().any(|one| one.addr == advertised) {
         return Ok(());
     }
-    Err(Failure::bad_request(format!(
+    Err(HttpError::bad_request(format!(
         "No host could join: this server advertises {advertised}, but listens on {bind}. Correct -bind or -advertise, or \
          name an address for the join token with -address"
     )))
@@ -231,21 +233,21 @@ fn describe(row: &JoinTokenRow) -> JoinTokenInfo {
     }
 }
 
-async fn list_tokens(call: ServerCall) -> Outcome {
+async fn list_tokens(call: ServerCall) -> HandlerResult {
     let now = call.context.access.time();
     list(&call, move |state, account| {
         let listed = |row: &JoinTokenRow| JoinTokenInfo {
             datacenter: datacenter_of_token(state, &row.hash.id()).map(String::from),
             ..describe(row)
         };
-        Document::built(account, state.join_tokens().filter(|token| now < token.expires).map(listed))
+        LazyJson::built(account, state.join_tokens().filter(|token| now < token.expires).map(listed))
     })
     .await
 }
 
-async fn list_hosts(call: ServerCall) -> Outcome {
+async fn list_hosts(call: ServerCall) -> HandlerResult {
     if call.query.has("revoked") {
-        return list(&call, |state, account| Document::built(account, revoked_hosts(state))).await;
+        return list(&call, |state, account| LazyJson::built(account, revoked_hosts(state))).await;
     }
     let describe = |row: &HostRow| EnrolledHost {
         node: row.name.clone(),
@@ -253,7 +255,7 @@ async fn list_hosts(call: ServerCall) -> Outcome {
         join_time: date(row.joined / 1000),
         accessor_id: row.accessor,
     };
-    list(&call, move |state, account| Document::built(account, state.enrolled_hosts().map(describe))).await
+    list(&call, move |state, account| LazyJson::built(account, state.enrolled_hosts().map(describe))).await
 }
 
 /// By name. They have neither a time of joining nor a token.
@@ -268,31 +270,31 @@ fn revoked_hosts(state: &State) -> Vec<EnrolledHost> {
 
 async fn list(
     call: &ServerCall,
-    rows: impl Fn(&State, &BudgetAccount) -> Result<Document, Failure> + Send + Sync + 'static,
-) -> Outcome {
+    rows: impl Fn(&State, &BudgetAccount) -> Result<LazyJson, HttpError> + Send + Sync + 'static,
+) -> HandlerResult {
     let response = call.read_once(&call.query.freshness()?, |state, authorizer| Ok(seen(state, authorizer))).await?;
     let account = call.account.clone();
-    call.show((response, HeaderMap::new()), true, Reuse::Never, move |state, _| rows(state, &account)).await
+    call.show((response, HeaderMap::new()), true, BodyReuse::Never, move |state, _| rows(state, &account)).await
 }
 
-async fn revoke_token(call: ServerCall) -> Outcome {
+async fn revoke_token(call: ServerCall) -> HandlerResult {
     let id = extract::rest(&call.head.uri, "/v1/operator/join-token/")?;
     match call.write(Command::Enrollment(EnrollmentChange::RevokeToken(id).into())).await? {
         CommandReply::Done(true) => Ok(reply::done(true)),
-        _ => Err(Failure::new(StatusCode::NOT_FOUND, "There is no such join-token")),
+        _ => Err(HttpError::new(StatusCode::NOT_FOUND, "There is no such join-token")),
     }
 }
 
-async fn revoke_datacenter(call: ServerCall) -> Outcome {
+async fn revoke_datacenter(call: ServerCall) -> HandlerResult {
     let name = extract::rest(&call.head.uri, "/v1/operator/datacenter/")?.to_ascii_lowercase();
     match call.write(DatacenterChange::Revoke(name).into()).await? {
         CommandReply::Done(true) => Ok(reply::done(true)),
-        _ => Err(Failure::new(StatusCode::NOT_FOUND, "No such secondary datacenter has joined with a token")),
+        _ => Err(HttpError::new(StatusCode::NOT_FOUND, "No such secondary datacenter has joined with a token")),
     }
 }
 
 /// Responds when the host is out. The leader finishes a revocation also if this request does not wait for it.
-async fn revoke_host(call: ServerCall) -> Outcome {
+async fn revoke_host(call: ServerCall) -> HandlerResult {
     let name = extract::rest(&call.head.uri, "/v1/operator/host/")?;
     let read = |state: &State, _: &Authorizer| {
         Ok((
@@ -304,7 +306,7 @@ async fn revoke_host(call: ServerCall) -> Outcome {
     let (id, roll, is_moving) = call.read_once(&ReadOptions::default(), read).await?.value.unwrap_or_default();
     if is_moving {
         let cure = "A revocation locks nobody out before the move is finished: first run quorate join-token enforce";
-        return Err(Failure::new(StatusCode::CONFLICT, cure));
+        return Err(HttpError::new(StatusCode::CONFLICT, cure));
     }
     let store = call.store.unchecked();
     let reply = match id.zip(roll.as_ref()).filter(|(id, roll)| roll.roll.servers.contains_key(id)) {
@@ -312,7 +314,7 @@ async fn revoke_host(call: ServerCall) -> Outcome {
             check_quorum_without(store, id, roll).await?;
             let reply = call.write(RollChange::RevokeServer { name, staying: roll.staying() }.into()).await?;
             if reply != CommandReply::Done(true) {
-                return Err(Failure::new(
+                return Err(HttpError::new(
                     StatusCode::CONFLICT,
                     "The servers have just changed, so nothing was done: try again",
                 ));
@@ -322,7 +324,7 @@ async fn revoke_host(call: ServerCall) -> Outcome {
         None => call.write(Command::Enrollment(EnrollmentChange::RevokeHost(name).into())).await?,
     };
     let Some(id) = id.filter(|_| reply == CommandReply::Done(true)) else {
-        return Err(Failure::new(StatusCode::NOT_FOUND, "There is no such host"));
+        return Err(HttpError::new(StatusCode::NOT_FOUND, "There is no such host"));
     };
     let mut response = reply::done(true);
     if roll.is_none() {
@@ -344,12 +346,12 @@ async fn revoke_host(call: ServerCall) -> Outcome {
     Ok(response)
 }
 
-async fn check_quorum_without(store: &Store, id: Uuid, roll: &RollRow) -> Result<(), Failure> {
+async fn check_quorum_without(store: &Store, id: Uuid, roll: &RollRow) -> Result<(), HttpError> {
     let servers = store.servers(false).await?;
     let stays = |server: &&RaftServerInfo| server.voter && server.id != id && !roll.leaving.contains_key(&server.id);
     let staying = Vec::from_iter(servers.iter().filter(stays));
     if staying.is_empty() {
-        return Err(Failure::bad_request("This is the last voting server: add another one before you revoke it"));
+        return Err(HttpError::bad_request("This is the last voting server: add another one before you revoke it"));
     }
     let local_id = store.identity().id;
     let others = Vec::from_iter(staying.iter().copied().filter(|server| server.id != local_id));
@@ -358,7 +360,7 @@ async fn check_quorum_without(store: &Store, id: Uuid, roll: &RollRow) -> Result
     let silent = Vec::from_iter(silent.map(|(server, _)| &*server.member.name));
     if silent.len() * 2 >= staying.len() {
         let names = silent.join(", ");
-        return Err(Failure::bad_request(format!(
+        return Err(HttpError::bad_request(format!(
             "Without this server the others would have no quorum: first start or revoke those that do not answer ({names})"
         )));
     }

@@ -16,12 +16,12 @@ use crate::api::json;
 use crate::api::rotation::{AdminToken, FormerCaStatus, RotatedSecret, RotationRequest, RotationStatus, RotationStep};
 use crate::api::time::date;
 use crate::http::parameters::FRESH;
-use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
-use crate::http::server::body::{self, Limit};
-use crate::http::server::reply::{self, Failure};
+use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
+use crate::http::server::body::{self, BodyLimit};
+use crate::http::server::reply::{self, HttpError};
 use crate::http::server_call::no_state;
 use crate::http::v1::acl::primary;
-use crate::http::{Outcome, ServerCall};
+use crate::http::{HandlerResult, ServerCall};
 use crate::leader::authority;
 use crate::lineage::lineage;
 use crate::secret::Secret;
@@ -42,51 +42,51 @@ const WRITE: &[Permission] = &[Permission::Acl(AccessLevel::Write)];
 
 const STOLEN_KEY: &str = "The cluster has this key already, so it was stolen too: give a CA with a new key";
 
-pub static ROUTES: &[Route] = &[
-    Route {
+pub static ROUTES: &[HttpRoute] = &[
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/operator/rotation",
         docs: "Begins to replace secrets of a cluster of `-init`, or joins the rotation that is under way.",
         parameters: &[],
-        body: Content::Json("`Secrets`, and how to replace them."),
+        body: RequestBodyKind::Json("`Secrets`, and how to replace them."),
         needs: WRITE,
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Server(|call, body| boxed(begin(call, body))),
     },
-    Route::summary(
+    HttpRoute::summary(
         "/v1/operator/rotation",
         "Returns the progress of the last rotation, and the CAs that clients must trust.",
         &[FRESH],
         &[Permission::Acl(AccessLevel::Read)],
         |call, _| boxed(async move { show(&call, &call.query.freshness()?).await }),
     ),
-    Route {
+    HttpRoute {
         method: Method::PUT,
         path: "/v1/operator/rotation/admin",
         docs: "Creates the next token of the administrator, beside the former ones.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: WRITE,
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Primary(primary::always, |call, _| boxed(create_admin(call))),
     },
-    Route {
+    HttpRoute {
         method: Method::DELETE,
         path: "/v1/operator/rotation/admin",
         docs: "Deletes all tokens of the administrator, except the one that sends this request.",
         parameters: &[],
-        body: Content::Nothing,
+        body: RequestBodyKind::Nothing,
         needs: WRITE,
-        by: By::Server,
+        by: ServedBy::Server,
         handler: Handler::Primary(primary::always, |call, _| boxed(delete_former_admins(call))),
     },
 ];
 
-async fn snapshot(call: &ServerCall, options: &ReadOptions) -> Result<State, Failure> {
+async fn snapshot(call: &ServerCall, options: &ReadOptions) -> Result<State, HttpError> {
     call.read_once(options, |state: &State, _: &Authorizer| Ok(state.clone())).await?.value.ok_or_else(no_state)
 }
 
-async fn show(call: &ServerCall, options: &ReadOptions) -> Outcome {
+async fn show(call: &ServerCall, options: &ReadOptions) -> HandlerResult {
     let mut status = describe(&snapshot(call, options).await?, call.context.access.time());
     status.primary = call.context.config.primary.clone().unwrap_or_default();
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&status, call.style())))
@@ -175,14 +175,14 @@ fn has_own_mesh_root(state: &State) -> bool {
     settings.root_cert.is_some() || settings.private_key.is_some()
 }
 
-fn conflict(text: impl Into<String>) -> Failure {
-    Failure::new(StatusCode::CONFLICT, text.into())
+fn conflict(text: impl Into<String>) -> HttpError {
+    HttpError::new(StatusCode::CONFLICT, text.into())
 }
 
 /// Returns the cluster's CA.
-fn require_roll(state: &State) -> Result<&CaRow, Failure> {
+fn require_roll(state: &State) -> Result<&CaRow, HttpError> {
     let ca = state.cluster_ca().ok_or_else(|| {
-        Failure::bad_request(
+        HttpError::bad_request(
             "This cluster was not created with -init, so you manage its certificates and tokens. Replace the certificate \
              files, which agents read again by themselves, and replace the ACL tokens with new ones. For the gossip key, \
              run quorate rotate gossip",
@@ -199,14 +199,14 @@ fn require_roll(state: &State) -> Result<&CaRow, Failure> {
 }
 
 /// A revoked server receives the log, and so every new secret, until Raft has removed it.
-fn require_no_leaving_server(state: &State) -> Result<(), Failure> {
+fn require_no_leaving_server(state: &State) -> Result<(), HttpError> {
     match EnrollmentView::of(state).roll().is_some_and(|row| !row.leaving.is_empty()) {
-        true => Err(Failure::internal("A revoked server is still being removed, so nothing was done: try again")),
+        true => Err(HttpError::internal("A revoked server is still being removed, so nothing was done: try again")),
         false => Ok(()),
     }
 }
 
-async fn create_admin(call: ServerCall) -> Outcome {
+async fn create_admin(call: ServerCall) -> HandlerResult {
     let state = snapshot(&call, &ReadOptions::default()).await?;
     require_roll(&state)?;
     require_no_leaving_server(&state)?;
@@ -223,11 +223,11 @@ async fn create_admin(call: ServerCall) -> Outcome {
     // Without the request id: no server could repeat the first secret, so a retry creates another token.
     let command = Command::from(RotationAction::AddAdmin { accessor: created.accessor_id, token });
     let written = call.store.writer(&call.caller).write(command).await;
-    written.map_err(|error| Failure::of_write(error, Failure::bad_request))?;
+    written.map_err(|error| HttpError::of_write(error, HttpError::bad_request))?;
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&created, call.style())))
 }
 
-async fn delete_former_admins(call: ServerCall) -> Outcome {
+async fn delete_former_admins(call: ServerCall) -> HandlerResult {
     let caller_accessor = |state: &State, authorizer: &Authorizer| require_roll(state).map(|_| authorizer.accessor());
     let caller_accessor = call.read_once(&ReadOptions::default(), caller_accessor).await?.value.flatten();
     if let Some(caller_accessor) = caller_accessor
@@ -235,18 +235,18 @@ async fn delete_former_admins(call: ServerCall) -> Outcome {
     {
         return Ok(reply::done(true));
     }
-    Err(Failure::bad_request("Send this request with the token that PUT /v1/operator/rotation/admin has returned"))
+    Err(HttpError::bad_request("Send this request with the token that PUT /v1/operator/rotation/admin has returned"))
 }
 
-async fn begin(call: ServerCall, body: Body) -> Outcome {
-    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
+async fn begin(call: ServerCall, body: Body) -> HandlerResult {
+    let limit = BodyLimit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let mut request: RotationRequest = body::json(&call, &call.read_body(body, &limit).await?, Unknown::Refused)?;
     request.secrets.sort_unstable();
     request.secrets.dedup();
     let is_about_ca = request.self_signed || request.overlap.is_some() || !request.certificate.is_empty();
     if request.secrets.is_empty() || (is_about_ca && !request.secrets.contains(&RotatedSecret::Ca)) {
         let cure = "Secrets must have some of gossip, ca, hosts and mesh, and ca for the fields about the CA";
-        return Err(Failure::bad_request(cure));
+        return Err(HttpError::bad_request(cure));
     }
     let state = snapshot(&call, &ReadOptions::default()).await?;
     let present = require_roll(&state)?;
@@ -254,7 +254,7 @@ async fn begin(call: ServerCall, body: Body) -> Outcome {
     if let Some(primary) =
         call.context.config.primary.as_ref().filter(|_| request.secrets.contains(&RotatedSecret::Gossip))
     {
-        return Err(Failure::bad_request(format!(
+        return Err(HttpError::bad_request(format!(
             "All datacenters share the gossip key, and only the primary one replaces it: ask for that with dc={primary}"
         )));
     }
@@ -286,14 +286,14 @@ async fn begin(call: ServerCall, body: Body) -> Outcome {
             mesh,
         };
         if !request.dry_run && call.write(action.into()).await? != CommandReply::Done(true) {
-            return Err(Failure::internal("Another change came in between, so nothing was done: try again"));
+            return Err(HttpError::internal("Another change came in between, so nothing was done: try again"));
         }
     }
     show(&call, &ReadOptions::default()).await
 }
 
 /// Whether the running rotation does all that the request requests. Only one after a theft can take its place.
-fn is_under_way(row: &RotationRow, present: &CaRow, request: &RotationRequest) -> Result<bool, Failure> {
+fn is_under_way(row: &RotationRow, present: &CaRow, request: &RotationRequest) -> Result<bool, HttpError> {
     if row.step == RotationStep::Done {
         return Ok(false);
     }
@@ -305,7 +305,7 @@ fn is_under_way(row: &RotationRow, present: &CaRow, request: &RotationRequest) -
         return Ok(true);
     }
     if request.compromised && succession::have_same_key(next, &request.certificate) {
-        return Err(Failure::bad_request(STOLEN_KEY));
+        return Err(HttpError::bad_request(STOLEN_KEY));
     }
     if request.compromised && covers(&request.secrets, &row.plan.secrets) {
         return Ok(false);
@@ -314,7 +314,7 @@ fn is_under_way(row: &RotationRow, present: &CaRow, request: &RotationRequest) -
 }
 
 /// What an operator's CA must be able to sign.
-async fn needed_names(call: &ServerCall) -> Result<Wanted, Failure> {
+async fn needed_names(call: &ServerCall) -> Result<Wanted, HttpError> {
     let (datacenter, domain) = (&call.context.identity.datacenter, call.context.domain.load_full());
     let domain = domain.trim_end_matches('.');
     let servers = call.store.unchecked().servers(true).await?;
@@ -336,23 +336,23 @@ fn next_ca(
     row: &RotationRow,
     request: &RotationRequest,
     needed: &Wanted,
-) -> Result<NextCa, Failure> {
+) -> Result<NextCa, HttpError> {
     let overlap = request.overlap.map_or(Some(limits::CA_OVERLAP), |overlap| overlap.to_std());
-    let overlap = overlap.ok_or_else(|| Failure::bad_request("Overlap must not be negative"))?;
+    let overlap = overlap.ok_or_else(|| HttpError::bad_request("Overlap must not be negative"))?;
     let was_intermediate = succession::is_intermediate(&present.certificate);
     let next = match (request.certificate.is_empty() && request.key.is_empty(), request.self_signed) {
         (true, false) if was_intermediate => {
-            return Err(Failure::bad_request(
+            return Err(HttpError::bad_request(
                 "The cluster's CA is your intermediate CA. Give the next one with -cert-file and -key-file, or let the \
                  cluster create a CA with -self-signed",
             ));
         }
         (true, _) => cluster_ca::create(world)?,
         (false, false) => succession::accept(world, (&request.certificate, &request.key), needed)?,
-        (false, true) => return Err(Failure::bad_request("Set either SelfSigned, or Certificate and Key")),
+        (false, true) => return Err(HttpError::bad_request("Set either SelfSigned, or Certificate and Key")),
     };
     if request.compromised && succession::have_same_key(&present.certificate, &next.certificate) {
-        return Err(Failure::bad_request(STOLEN_KEY));
+        return Err(HttpError::bad_request(STOLEN_KEY));
     }
     let next = if needs_isolation(present, row, request, &next) { succession::isolate(world, next)? } else { next };
     let mut present = FormerCa {
@@ -379,12 +379,12 @@ fn needs_isolation(present: &CaRow, row: &RotationRow, request: &RotationRequest
 }
 
 /// It is cross-signed also after a theft, so that proxies lose no connection. The last step drops the earlier roots.
-fn next_mesh_root(world: &World, state: &State) -> Result<Option<AuthorityChange>, Failure> {
+fn next_mesh_root(world: &World, state: &State) -> Result<Option<AuthorityChange>, HttpError> {
     if has_own_mesh_root(state) {
         return Ok(None);
     }
     match authority::rotate(world, state.authority(), false)? {
         Command::Authority(change) => Ok(Some(*change)),
-        _ => Err(Failure::internal("bug: a new root is a change of the authority")),
+        _ => Err(HttpError::internal("bug: a new root is a change of the authority")),
     }
 }
