@@ -35,23 +35,11 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("crates/world", &["limits", "world", "tls"]),
     ("crates/api", &["limits", "text", "steps", "pattern", "hcl", "api", "filter", "validate"]),
     ("crates/state", &["limits", "state", "archive", "convert", "prepared_query", "acl", "import"]),
-    (
-        "crates/cluster",
-        &[
-            "limits",
-            "busy",
-            "budget",
-            "fair_queue",
-            "storage",
-            "rpc",
-            "gossip",
-            "raft",
-            "leader",
-            "validation",
-            "store",
-            "backstop",
-        ],
-    ),
+    ("crates/budget", &["limits", "busy", "budget", "fair_queue"]),
+    ("crates/storage", &["limits", "storage"]),
+    ("crates/network", &["limits", "rpc", "gossip"]),
+    ("crates/cluster", &["limits", "raft", "leader"]),
+    ("crates/store", &["limits", "validation", "store", "backstop"]),
     (
         "crates/agent",
         &[
@@ -68,12 +56,16 @@ const LAYERS: &[(&str, &[&str])] = &[
             "replication",
         ],
     ),
-    ("crates/node", &["limits", "lineage", "serve", "dns", "http", "etcd", "zookeeper", "enrollment", "fork", "node"]),
+    ("crates/serve", &["limits", "lineage", "serve"]),
+    ("crates/consul", &["limits", "dns", "http"]),
+    ("crates/etcd", &["limits", "etcd"]),
+    ("crates/zookeeper", &["limits", "zookeeper"]),
+    ("crates/node", &["limits", "enrollment", "fork", "node"]),
     (".", &["allocator", "limits", "proxy", "cli", "main"]),
 ];
 
-/// The modules of `crates/node` that are no protocol.
-const AROUND_PROTOCOLS: &[&str] = &["limits", "lineage", "serve", "enrollment", "fork", "node"];
+/// The crates that serve clients.
+const PROTOCOLS: [&str; 3] = ["consul", "etcd", "zookeeper"];
 
 /// The folders with the sources of the product.
 const PRODUCT: [&str; 2] = ["src", "crates"];
@@ -83,7 +75,7 @@ const MAX_LINES: usize = 800;
 
 /// fjall opens files itself, so the code around it may do so, too.
 const OPENS_FILES: &[&str] =
-    &["crates/cluster/src/storage/checkpoint/fjall.rs", "crates/cluster/src/storage/checkpoint/verify.rs"];
+    &["crates/storage/src/storage/checkpoint/fjall.rs", "crates/storage/src/storage/checkpoint/verify.rs"];
 
 /// Files that may contain the forbidden words.
 const OUTSIDE_WORDS: &[&str] = &["tests/tidy.rs"];
@@ -163,16 +155,13 @@ fn imports_point_one_way() {
 
 #[test]
 fn no_protocol_imports_another() {
-    let (_, modules) = LAYERS.iter().find(|(folder, _)| *folder == "crates/node").unwrap();
-    let protocols: Vec<&str> = modules.iter().copied().filter(|name| !AROUND_PROTOCOLS.contains(name)).collect();
-    let mut wrong = Vec::new();
-    for protocol in &protocols {
-        let others: Vec<&str> = protocols.iter().copied().filter(|other| other != protocol).collect();
-        for (file, text) in files(&format!("crates/node/src/{protocol}"), ".rs") {
-            wrong.extend(imports(&text, &others).iter().map(|name| format!("{file}: imports `{name}`")));
+    for protocol in PROTOCOLS {
+        let manifest = fs::read_to_string(root().join(format!("crates/{protocol}/Cargo.toml"))).unwrap();
+        for other in PROTOCOLS {
+            let depends = manifest.contains(&format!("\nquorate-{other}"));
+            assert!(!depends, "{protocol} depends on {other}: move what they share to `serve` or `context`");
         }
     }
-    assert!(wrong.is_empty(), "move what they share to `serve` or `context`:\n{}", wrong.join("\n"));
 }
 
 #[test]
@@ -207,8 +196,10 @@ fn only_one_module_refuses_for_load() {
         let is_pattern = |rest: &str| rest.starts_with("_)") || rest.starts_with("text) =>");
         !file.contains("/tests") && !product.split("Error::Busy(").skip(1).all(is_pattern)
     };
-    let all = ["crates/agent", "crates/cluster", "crates/node"].into_iter().flat_map(|dir| files(dir, ".rs"));
-    assert_eq!(Vec::from_iter(all.filter(makes_one).map(|(file, _)| file)), ["crates/cluster/src/busy.rs"]);
+    let all =
+        ["budget", "storage", "network", "cluster", "store", "agent", "serve", "node"].into_iter().chain(PROTOCOLS);
+    let all = all.flat_map(|name| files(&format!("crates/{name}"), ".rs"));
+    assert_eq!(Vec::from_iter(all.filter(makes_one).map(|(file, _)| file)), ["crates/budget/src/busy.rs"]);
 }
 
 #[test]

@@ -2,8 +2,8 @@
 
 use criterion::{BatchSize, Criterion, Throughput, criterion_group};
 use quorate::world::real;
-use quorate_cluster::storage::CheckpointStore;
-use quorate_cluster::storage::checkpoint::{CheckpointRow, FjallCheckpoint};
+use quorate_storage::storage::CheckpointStore;
+use quorate_storage::storage::checkpoint::{CheckpointRow, FjallCheckpoint};
 
 const META: &[u8] = b"meta";
 

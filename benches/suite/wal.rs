@@ -8,8 +8,8 @@ use std::time::Instant;
 use bytes::Bytes;
 use criterion::{Criterion, Throughput, criterion_group};
 use quorate::world::real;
-use quorate_cluster::storage::Wal;
-use quorate_cluster::storage::wal::{EntryKind, LogEntry, LogPosition};
+use quorate_storage::storage::Wal;
+use quorate_storage::storage::wal::{EntryKind, LogEntry, LogPosition};
 use tokio::sync::oneshot;
 
 /// The size of an entry with a key and a value of 256 bytes.

@@ -26,6 +26,6 @@ fuzz_target!(|value: &[u8]| {
     let endings = ["json", "jsonc", "yaml", "yml", "toml", "properties", "csv", "xml"];
     for (prefix, ending) in ["plain", "schema"].into_iter().flat_map(|prefix| endings.map(|it| (prefix, it))) {
         let key = Key::from(format!("{prefix}.{ending}").as_str());
-        let _ = quorate_cluster::validation::check(STATE.rules(), &[(key, Bytes::copy_from_slice(value))]);
+        let _ = quorate_store::validation::check(STATE.rules(), &[(key, Bytes::copy_from_slice(value))]);
     }
 });

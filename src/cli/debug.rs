@@ -12,7 +12,7 @@ use flate2::write::GzEncoder;
 use hyper::{Method, StatusCode};
 use indicatif::ProgressBar;
 use quorate_agent::telemetry::log::timestamp;
-use quorate_cluster::storage::small;
+use quorate_storage::storage::small;
 use serde_json::json;
 
 use super::context::CliContext;

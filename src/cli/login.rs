@@ -8,7 +8,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
-use quorate_cluster::storage::small;
+use quorate_storage::storage::small;
 use serde_json::json;
 
 use super::context::CliContext;

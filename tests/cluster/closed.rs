@@ -10,7 +10,7 @@ use std::time::Duration;
 use base64::Engine;
 use bytes::Bytes;
 use quorate::world::{World, real};
-use quorate_cluster::rpc::{OperatorTls, RpcClient, RpcIdentity};
+use quorate_network::rpc::{OperatorTls, RpcClient, RpcIdentity};
 use quorate_world::tls::{Credential, Files};
 use uuid::Uuid;
 

@@ -6,9 +6,9 @@ use std::path::Path;
 use std::process::Command;
 
 use quorate::world::real;
-use quorate_cluster::storage::CheckpointStore;
-use quorate_cluster::storage::checkpoint::{CheckpointRow, FjallCheckpoint};
 use quorate_state::state::{Command as Write, CommandEntry, LogTime, State, StoredRow};
+use quorate_storage::storage::CheckpointStore;
+use quorate_storage::storage::checkpoint::{CheckpointRow, FjallCheckpoint};
 
 use crate::support::cluster::{get, put, stat};
 use crate::support::{Cluster, stderr, wait_until};

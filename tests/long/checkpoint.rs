@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex};
 
 use quorate::error::{Error, Result};
 use quorate::world::{World, real};
-use quorate_cluster::storage::CheckpointStore;
-use quorate_cluster::storage::checkpoint::{CheckpointRow, FjallCheckpoint};
+use quorate_storage::storage::CheckpointStore;
+use quorate_storage::storage::checkpoint::{CheckpointRow, FjallCheckpoint};
 
 use crate::Mounted;
 

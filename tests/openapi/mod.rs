@@ -138,7 +138,7 @@ fn strict(schema: &Value) -> Value {
 #[test]
 fn every_route_describes_its_request_and_its_success() {
     let operations = &crate::api::DOCUMENT.operations;
-    let generated = include_bytes!("../../crates/node/src/http/v1/openapi/bodies.json");
+    let generated = include_bytes!("../../crates/consul/src/http/v1/openapi/bodies.json");
     let generated: Value = serde_json::from_slice(generated).unwrap();
     let cure = "correct tests/system/openapi/operations.toml, and run tests/run openapi";
     for (name, operation) in operations {

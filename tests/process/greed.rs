@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use quorate::world::real;
-use quorate_cluster::rpc;
+use quorate_network::rpc;
 use serde_json::json;
 use uuid::Uuid;
 

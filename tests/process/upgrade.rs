@@ -85,7 +85,7 @@ fn unpack_into(dir: &Path, version: &str, ending: &str) {
 
 /// An upgrade keeps the directory in place. With its mark the server would notice the copy, and raise all indexes.
 fn keep_in_place(dir: &Path) {
-    let mark = quorate_cluster::storage::original::file(&dir.join("raft/wal"));
+    let mark = quorate_storage::storage::original::file(&dir.join("raft/wal"));
     if mark.exists() {
         fs::remove_file(mark).unwrap();
     }

@@ -20,7 +20,11 @@ pub mod wan;
 
 use quorate_api::{api, filter, hcl};
 use quorate_base::{backoff, codec, coordinate, error, identity, lru, meter, opaque, secret, sync};
+use quorate_budget::{budget, busy};
 use quorate_client as client;
-use quorate_cluster::{budget, busy, gossip, raft, rpc, storage, store};
+use quorate_cluster::raft;
+use quorate_network::{gossip, rpc};
 use quorate_state::{acl, archive, convert, import, prepared_query, state};
+use quorate_storage::storage;
+use quorate_store::store;
 use quorate_world::{tls, world};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 pub use quorate_client::limits::*;
-pub use quorate_cluster::limits::*;
+pub use quorate_store::limits::*;
 
 // --- Joining and leaving ---------------------------------------------------------------------------------------------
 

@@ -1,55 +1,13 @@
 //! The limits of this crate, with their reasons. The limits of the crates below it are re-exported.
 
-mod gossip;
-
 use std::time::Duration;
 
-pub use gossip::*;
-pub use quorate_state::limits::*;
-pub use quorate_world::limits::*;
+pub use quorate_network::limits::*;
 
 // --- Requests --------------------------------------------------------------------------------------------------------
 
-/// Pause after a failed accept. The usual reason is a lack of open files, which passes when connections end.
-pub const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How long a list of members waits for the leader. Short, because people need this list most when there is no leader.
 pub const MEMBERS_WAIT: Duration = Duration::from_secs(1);
-
-// --- DNS -------------------------------------------------------------------------------------------------------------
-
-/// Attempts to find a free port if the system chooses it. The port must be free for both UDP and TCP.
-pub const DNS_PORT_TRIES: usize = 16;
-
-// --- Access control --------------------------------------------------------------------------------------------------
-
-/// A write is authorized again at least this many times, if its caller's permissions change while it runs.
-pub const AUTHORIZATION_TRIES: usize = 4;
-/// How long a server tries to confirm a token's permissions with the leader, if it may fall back on its own copy.
-pub(crate) const TOKEN_CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often a server repeats the warning that an agent lacks a permission to sync with the catalog.
-pub const SYNC_WARNING_INTERVAL: Duration = Duration::from_secs(5 * 60);
-/// Distinct warnings about missing permissions that a server logs per [`SYNC_WARNING_INTERVAL`].
-pub(crate) const SYNC_WARNINGS: usize = 10_000;
-/// How many times a request waits for tokens while ACLs are being enabled. A secondary datacenter can get its own first
-/// tokens, and a moment later replace them with a copy that the primary datacenter must confirm.
-pub(crate) const TOKEN_WAITS: u8 = 2;
-/// How long a write is retried while its caller's permissions or its folder rules keep changing.
-pub(crate) const REAUTHORIZE_TIMEOUT: Duration = Duration::from_secs(10);
-
-// --- Blocking queries ------------------------------------------------------------------------------------------------
-
-/// User-facing: The `waits` budget: blocking queries, event streams and watches per 4 GiB of `limits.memory`. Each
-/// takes a few kilobytes. The open calls of etcd's API have a budget of the same size.
-pub const MAX_WAITS: usize = 100_000;
-/// Hard limit on waiting queries, even in a program that embeds the store without budgets. The `waits` budget is at
-/// most half as large, so clients never reach this limit.
-pub const MAX_STORE_WAITS: usize = 16_000_000;
-/// Recent changes that a server remembers, so that repeating a query of unchanged data costs one comparison.
-pub const WATCH_RECENT: usize = 16_384;
-/// Services whose last change a server remembers beyond [`WATCH_RECENT`]. Each takes about 100 bytes.
-pub(crate) const WATCH_SERVICES: usize = 65_536;
-/// Most recent changes that a read scans to avoid rebuilding its response. The scan blocks the state machine.
-pub const WATCH_SCAN: usize = 2_048;
 
 // --- Sessions and locks ----------------------------------------------------------------------------------------------
 
@@ -58,9 +16,6 @@ pub const WATCH_SCAN: usize = 2_048;
 pub const CLOCK_RATE_PPM: u32 = 10_000;
 /// A lease is shortened by this margin in addition to clock drift, because times are rounded to milliseconds.
 pub const LEASE_MARGIN: Duration = Duration::from_millis(10);
-/// User-facing: Shortest TTL of a session. `session_ttl_min` changes it. A session must survive an election, which
-/// takes a second.
-pub const SESSION_TTL_MIN: Duration = Duration::from_secs(1);
 /// Pause before the leader proposes a session's expiry again, if the last attempt was not committed.
 pub const EXPIRY_RETRY: Duration = Duration::from_millis(250);
 /// Session expiries that can be proposed but uncommitted. After an election, very many can be due at once.
@@ -108,8 +63,6 @@ pub(crate) const PROFILE_TTL: Duration = Duration::from_secs(60);
 pub(crate) const PROFILE_BYTES: usize = MIB;
 /// Clocks that differ by less count as equal, because a reading can be [`PROFILE_WAIT`] old when it arrives.
 pub(crate) const CLOCK_TOLERANCE: Duration = Duration::from_secs(3);
-/// A clock that differs from the cluster's time by more than this is reported as a problem.
-pub const CLOCK_WARNING: Duration = Duration::from_secs(30);
 
 // --- The service mesh ------------------------------------------------------------------------------------------------
 
@@ -133,11 +86,6 @@ pub const HEALTH_DOUBT: Duration = Duration::from_millis(1_750);
 
 // --- Reads and writes ------------------------------------------------------------------------------------------------
 
-/// Bytes of admitted commands that have no response yet. `segment` is the size of a log segment. All of these commands
-/// must fit into one segment after the disk has become full, so this is half a segment.
-pub const fn admitted_bytes(segment: usize) -> usize {
-    segment / 2
-}
 /// User-facing: Writes that can be in flight at once. Further writes wait for at most [`ADMISSION_WAIT`].
 pub const ADMITTED_COMMANDS: usize = 16_384;
 /// User-facing: How long a write waits for admission before it is refused with 503.
@@ -195,38 +143,12 @@ pub(crate) const RETIRED_STATE: Duration = Duration::from_secs(2);
 
 // --- Backups ---------------------------------------------------------------------------------------------------------
 
-/// Revisions that a restore reserves for concurrent writes, for each part of the backup after the first.
-pub(crate) const RESTORE_HEADROOM: u64 = 4_096;
-/// The deleted tokens that a restore names when it brings them back, and the characters of each description.
-pub(crate) const REVIVED_TOKENS: usize = 1_000;
-pub(crate) const REVIVED_DESCRIPTION: usize = 200;
-/// Pause before a failed step of a restore is retried.
-pub const RESTORE_RETRY: Duration = Duration::from_millis(100);
 /// How long each part of a restore waits for checkpoints before it is proposed, in addition to [`LOG_ROOM_WAIT`]. Far below
 /// [`RESTORE_PATIENCE`].
 pub(crate) const BULK_WRITE_DELAY: Duration = Duration::from_secs(2);
-/// How often a server checks whether the cluster still waits for a restore.
-pub(crate) const RESTORE_WAIT_POLL: Duration = Duration::from_secs(1);
 
 // --- The Raft log ----------------------------------------------------------------------------------------------------
 
-/// Size of a log segment on disk. `raft_logstore.wal.segment_size_mb` changes it. Half of Consul's default, because an
-/// empty log already has two segments, and two more are kept for reuse.
-pub const SEGMENT_BYTES: usize = 32 * MIB;
-/// Largest segment that is read. It limits how much memory a damaged file can make a server allocate.
-pub const MAX_SEGMENT_BYTES: usize = 8 * SEGMENT_BYTES;
-/// Largest record in a log with small segments. A record that exceeds a segment gets a segment of its own.
-pub(crate) const MAX_LOG_RECORD: usize = crate::codec::MAX_ENCODED + KIB;
-/// A new segment is filled with zeros and synced in steps of this size. A concurrent write waits for only one step.
-pub const PREPARE_STEP_BYTES: usize = 256 * KIB;
-/// Largest batch of entries for one fsync. A larger entry is a batch by itself.
-pub const BATCH_BYTES: usize = 4 * MIB;
-/// Read size for log entries that are no longer in memory. A larger batch is read whole.
-pub(crate) const LOG_EXTENT_BYTES: u64 = 256 * KIB as u64;
-/// Segment files that are kept for reuse after the log is compacted. The others are removed.
-pub const SPARE_SEGMENTS: usize = 2;
-/// Pause before the next attempt to write to a full disk.
-pub const FULL_DISK_RETRY: Duration = Duration::from_millis(500);
 /// Bytes of log that stay in memory after a checkpoint, for followers that lag. `raft_trailing_logs` can reduce it.
 pub const TRAILING_LOG_BYTES: u64 = 8 * MIB as u64;
 /// Bytes of log that the leader retains for a responsive follower, even if the follower makes no progress.
@@ -239,15 +161,9 @@ pub(crate) const RETAINED_LOG_FACTOR: u64 = 4;
 pub(crate) const RETAINED_LOG_BYTES: u64 = 1024 * MIB as u64;
 /// A follower counts as catching up for this long after its last progress. Long enough to survive a reconnect.
 pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
-/// Longest log since the last checkpoint, with 2 GiB of `limits.memory` or more. A follower accepts twice as much.
-pub const MAX_LOG_BYTES: u64 = 256 * MIB as u64;
 /// The log since the last checkpoint is also limited to `limits.memory` divided by this, because the rows that it has replaced
 /// stay in memory. [`CHECKPOINT_LOG_BYTES`] and [`TRAILING_LOG_BYTES`] shrink with it.
 pub(crate) const LOG_LENGTH_DIVISOR: u64 = 8;
-/// Log entries take at most `limits.memory` divided by this, and at most [`MAX_LOG_BYTES`].
-pub(crate) const LOG_MEMORY_DIVISOR: u64 = 16;
-/// Applied entries may take that memory divided by this. Older ones are read from the disk when they are needed.
-pub(crate) const LOADED_LOG_DIVISOR: u64 = 4;
 /// A write of at least this size waits for a checkpoint once the log is three quarters full. A smaller one waits at seven eighths,
 /// and a deletion only when the log is full.
 pub(crate) const MEDIUM_WRITE_BYTES: usize = KIB;
@@ -264,26 +180,6 @@ pub(crate) const LOG_CAPACITY_POLL: Duration = Duration::from_millis(10);
 pub const CHECKPOINT_LOG_BYTES: u64 = 32 * MIB as u64;
 /// A checkpoint begins this long after the last one if there were writes since. `raft_snapshot_interval` changes it.
 pub const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(30);
-/// Cache of the checkpoint's database, in bytes. A checkpoint is read once, from start to end, so more would not help.
-pub const CHECKPOINT_CACHE_BYTES: u64 = MIB as u64;
-/// Files that the checkpoint's database keeps open. It opens further ones for each read.
-pub const CHECKPOINT_OPEN_FILES: usize = 64;
-/// Each checkpoint adds a run of sorted files, and this many runs are merged. A merge delays its checkpoint, so it is
-/// rare: a server under full load has written as much as the default quota by then.
-pub(crate) const CHECKPOINT_MERGE_RUNS: usize = 64;
-/// A failed merge is retried after this many checkpoints, because each attempt can fill the disk for a moment.
-pub(crate) const CHECKPOINT_MERGE_RETRY_RUNS: usize = 8;
-/// With this many sorted runs, a checkpoint fails unless they can be merged. The storage engine, fjall, allows 255
-/// runs, and a merge opens a file of each run.
-pub(crate) const CHECKPOINT_MAX_RUNS: usize = 128;
-/// Size of the files that a merge of all runs writes, in bytes. fjall's size for all other files.
-pub(crate) const CHECKPOINT_TABLE_BYTES: u64 = 64 * MIB as u64;
-/// Retries to lock the checkpoint's database, whose previous user may be about to close it.
-pub(crate) const CHECKPOINT_LOCK_RETRIES: usize = 3;
-/// Pause between attempts to lock the checkpoint's database.
-pub(crate) const CHECKPOINT_LOCK_PAUSE: Duration = Duration::from_millis(100);
-/// Block size of the checkpoint's files, in bytes. Large, because loading reads all blocks in order.
-pub const CHECKPOINT_BLOCK_BYTES: u32 = 32 * KIB as u32;
 /// How often the server compares the length of the log with [`CHECKPOINT_LOG_BYTES`].
 pub const CHECKPOINT_POLL: Duration = Duration::from_millis(200);
 /// Pause after a failed checkpoint.
@@ -296,12 +192,6 @@ pub(crate) const MEMORY_GRACE: Duration = Duration::from_secs(10);
 pub(crate) const HISTORY_TRIM_DELAY: Duration = Duration::from_secs(5);
 /// What each history keeps then, for the watches that are running.
 pub(crate) const TRIMMED_HISTORY_BYTES: u64 = MIB as u64;
-/// Runs are merged early once their largest rows add up to this, because a merge and a start hold a row of each run.
-pub(crate) const CHECKPOINT_MERGE_MEMORY: u64 = 16 * MIB as u64;
-/// A compaction in place copies this much in one step, or the checkpoint divided by [`COMPACTION_PIECES`] if that is more.
-pub(crate) const COMPACTION_PIECE_BYTES: u64 = 8 * MIB as u64;
-/// Each piece is a file, and costs several syncs.
-pub(crate) const COMPACTION_PIECES: u64 = 256;
 /// A compaction for lack of room must gain at least this much. After a failure, so much new room makes it try again.
 pub(crate) const COMPACTION_GAIN: u64 = 4 * MIB as u64;
 /// Pause after a failed compaction, unless there is new room. Each attempt can fill the disk for a moment.
@@ -311,8 +201,6 @@ pub(crate) const COMPACTION_RETRY: Duration = Duration::from_secs(60);
 pub(crate) const DISK_POLL: Duration = Duration::from_secs(1);
 /// Free disk space in bytes that a server needs for its Raft log, in addition to the space for another checkpoint.
 pub(crate) const DISK_HEADROOM: u64 = 256 * MIB as u64;
-/// Free space that growth leaves for deletions, besides a log segment and the old values that deletions add to the histories.
-pub(crate) const DELETION_RESERVE: u64 = 16 * MIB as u64;
 /// Free space that a byte of log can take until it is compacted: itself, its row and the row's old value in the checkpoint, and
 /// a copy of both during the compaction.
 pub(crate) const LOG_DISK_FACTOR: u64 = 5;
@@ -361,17 +249,10 @@ pub(crate) const LAG: Duration = Duration::from_secs(2);
 pub(crate) const FITNESS_POLL: Duration = Duration::from_millis(250);
 /// A server is not fit to lead if a write of its log takes this long.
 pub(crate) const SLOW_SYNC: Duration = Duration::from_secs(2);
-/// How long one slow log write makes a server unfit to lead, if no other write follows.
-pub(crate) const SLOW_SYNC_MEMORY: Duration = Duration::from_secs(10);
 /// A leader transfers leadership only if its disk stays slow for this long. A busy disk has isolated slow writes.
 pub(crate) const SLOW_SYNC_GRACE: Duration = Duration::from_secs(2);
 /// A slow leader transfers leadership only to a server whose slowest recent log write was this many times faster.
 pub(crate) const SUCCESSOR_SPEEDUP: u32 = 4;
-/// A faster log write never disqualifies a server as the next leader: [`SLOW_SYNC`] divided by [`SUCCESSOR_SPEEDUP`].
-pub(crate) const BUSY_SYNC: Duration = Duration::from_millis(500);
-/// How long a log write slower than [`BUSY_SYNC`] can disqualify a server as the next leader. Above
-/// [`SLOW_SYNC_MEMORY`], so that the leader is the first to forget a stall of all disks.
-pub(crate) const BUSY_SYNC_MEMORY: Duration = Duration::from_secs(12);
 /// Leadership is not transferred to a server whose log write has been pending this long. Below [`SLOW_SYNC`], because a
 /// follower begins a write later than the leader: if all disks stall together, the leader must stay.
 pub(crate) const SUCCESSOR_STALL: Duration = Duration::from_secs(1);
@@ -395,8 +276,6 @@ pub(crate) const FITNESS_SURVEY: Duration = Duration::from_secs(2);
 pub(crate) const RESIGNATION_PAUSE: Duration = Duration::from_secs(60);
 /// Consul's range for `performance.raft_multiplier`.
 pub const RAFT_MULTIPLIER: std::ops::RangeInclusive<u32> = 1..=10;
-/// User-facing: Most servers in one cluster. This also bounds the memory for a received list of servers.
-pub const MAX_SERVERS: usize = 64;
 /// Longest name and longest address of a server in a message from another server, in bytes.
 pub const MEMBER_TEXT: usize = 256;
 /// Entries in one append message.
@@ -470,21 +349,6 @@ pub const MEMBERSHIP_WAIT: Duration = Duration::from_secs(15);
 pub const LEAVE_TRIES: Duration = Duration::from_secs(10);
 /// After a failed leave, a server that is stopping has this long before it would join again.
 pub(crate) const REJOIN_PAUSE: Duration = Duration::from_secs(30);
-/// Nodes that a node joins at once, and addresses that it stores for its next start.
-pub const JOINED_AT_ONCE: usize = 32;
-/// Pause between a change of the members and storing their addresses.
-pub const KNOWN_PAUSE: Duration = Duration::from_secs(5);
-/// How many hosts a server names that remember a later point of the history. Further ones are refused all the same.
-pub(crate) const MAX_DISSENTERS: usize = 1000;
-/// For how long a server names such a host after its last request. The host asks twice a second.
-pub(crate) const DISSENT_TTL: Duration = Duration::from_secs(15);
-/// First pause after a failed attempt to join. It doubles up to `retry_interval`.
-pub(crate) const JOIN_RETRY: Duration = Duration::from_millis(500);
-/// User-facing: Timeout of a command that prints the addresses to join, and its largest output in bytes.
-pub(crate) const JOIN_COMMAND_TIME: Duration = Duration::from_secs(60);
-pub(crate) const JOIN_COMMAND_OUTPUT: u64 = 1 << 20;
-/// After a failed join, the timeout of the probe that detects whether the other node runs Consul.
-pub(crate) const CONSUL_PROBE: Duration = Duration::from_millis(500);
 
 // --- Recovery from a lost quorum -------------------------------------------------------------------------------------
 
@@ -494,190 +358,8 @@ pub(crate) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// not listen until its normal start.
 pub(crate) const RECOVERY_RECHECK: Duration = Duration::from_secs(2);
 
-// --- RPC between nodes -----------------------------------------------------------------------------------------------
-
-/// Largest body of one frame, in bytes: an encoded entry with its envelope. A snapshot takes many frames.
-pub const RPC_BODY: usize = 16 * MIB;
-/// A frame body up to this size is copied next to its header. A larger body is sent without a copy.
-pub const RPC_COPIED_BODY: usize = KIB;
-/// Bytes that each connection reads at once while frames are small.
-pub const RPC_READ_BUFFER: usize = 16 * KIB;
-/// Timeout for receiving a frame's body, once memory is available for it. No caller waits longer for a response.
-pub const RPC_FRAME: Duration = Duration::from_secs(20);
-/// Queued frames in each direction of a connection. One write can send all of them.
-pub const RPC_QUEUE_FRAMES: usize = 256;
-/// Queued bytes in each direction of a connection. Two of the largest frames, so that one waits while one is written.
-pub const RPC_QUEUE_BYTES: usize = 2 * RPC_BODY;
-/// Calls in flight on one connection. Further calls wait at the client. Forwarded blocking queries count, too.
-pub const RPC_IN_FLIGHT: usize = 16_384;
-/// Calls from the cluster's other servers that a node handles at once. Further callers are told to retry.
-pub const RPC_CALLS: usize = 65_536;
-/// Total size of the calls in flight from the cluster's other servers. Further callers are told to retry.
-pub const RPC_CALL_BYTES: usize = 256 * MIB;
-/// Concurrent calls from peers that are not servers of the cluster. Further callers are told to retry.
-pub const RPC_STRANGER_CALLS: usize = 32_768;
-/// Memory shared by peers that are not servers of the cluster: this much each for incoming frames, running calls and
-/// outgoing responses.
-pub const RPC_STRANGER_BYTES: usize = 64 * MIB;
-/// Longest error message between nodes, in bytes.
-pub const RPC_ERROR_TEXT: usize = 4 * KIB;
-/// Connections from peers that are not servers of the cluster. A node with enough memory accepts more.
-pub const RPC_CONNECTIONS: usize = 8_192;
-/// User-facing: Connections from one address. Many clients can share an address, but no address may take all
-/// connections.
-pub const RPC_CONNECTIONS_PER_ADDRESS: usize = 1_024;
-/// Connections of one peer: calls and a few streams. Doubled, because it takes [`RPC_SILENCE`] to notice a lost one.
-pub const RPC_CONNECTIONS_PER_PEER: usize = 32;
-/// Connections with an unfinished handshake. If there are more, the oldest is closed.
-pub const RPC_HANDSHAKES: usize = 256;
-/// How long a client tries to connect, including the handshake. A lost SYN is resent after one second.
-pub const RPC_CONNECT: Duration = Duration::from_secs(3);
-/// How long a server waits for the handshake of a new connection.
-pub const RPC_HANDSHAKE: Duration = Duration::from_secs(3);
-/// The waits of a busy connection share one timer for this long, so their timeouts can be shorter by this time.
-pub(crate) const TIMER_REUSE: Duration = Duration::from_millis(100);
-/// A side that has sent nothing for this long sends a ping.
-pub const RPC_PING: Duration = Duration::from_secs(2);
-/// A peer that has sent nothing for this long is disconnected. It has missed three pings.
-pub const RPC_SILENCE: Duration = Duration::from_secs(7);
-/// A peer that accepts no data for this long is disconnected. Longer than a disk can pause.
-pub const RPC_STALL: Duration = Duration::from_secs(20);
-/// First pause after a failed connection. Each further failure doubles it, up to [`RPC_BACKOFF_CAP`].
-pub const RPC_BACKOFF_FIRST: Duration = Duration::from_millis(50);
-/// Longest pause between attempts to connect. A node that returns is noticed within this time.
-pub const RPC_BACKOFF_CAP: Duration = Duration::from_secs(1);
-/// How long a finished stream waits until the peer has read its end, and a lost stream until its handler has noticed.
-pub const RPC_LINGER: Duration = Duration::from_secs(2);
-/// Pause after a failed accept. The usual reason is a lack of open files.
-pub const RPC_ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// How long a connection stays open after its encryption key is removed. Above a request's [`FORWARD_WAIT`].
-pub const OLD_KEY_GRACE: Duration = Duration::from_secs(20);
-/// User-facing: The generations of servers that a host can miss while it is off. After more, it needs a new join token.
-pub(crate) const ENDORSEMENTS: usize = 32;
-/// How long a host has to enroll again after the leader's notice. Then the leader repeats the notice.
-pub(crate) const NOTICE_WAIT: Duration = Duration::from_secs(5);
-/// Peers in a connection pool. The least recently used peer is evicted.
-pub const RPC_POOL: usize = 4_096;
-/// The port for servers. Consul uses the same.
-pub const SERVER_PORT: u16 = 8300;
-
-// --- The process -----------------------------------------------------------------------------------------------------
-
-/// Largest metadata file in the data directory. The biggest holds the status and output of all checks of an agent.
-pub const SMALL_FILE: usize = 64 * MIB;
-/// Eighths of the unreserved file descriptors that the server port and the gossip port may each use.
-pub const RPC_FILES: usize = 1;
-
-// --- Problem reports -------------------------------------------------------------------------------------------------
-
-/// Members that a node requests their problems at once, for all its clients together.
-pub(crate) const DIAGNOSIS_CALLS: usize = 64;
-/// Timeout for collecting the problems of all members. The command line waits 30 s.
-pub(crate) const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(20);
-/// Largest problem report of one member: about 2,000 problems, which is more than a node records.
-pub(crate) const DIAGNOSIS_BYTES: usize = MIB;
-/// The problems of all members that are listed. Further ones are only counted.
-pub(crate) const DIAGNOSIS_PROBLEMS: usize = 20_000;
-/// The certificates and the backups that the details of one member list.
-pub(crate) const DETAIL_CERTIFICATES: usize = 8;
-pub const DETAIL_BACKUPS: usize = 10;
-/// The hosts that the details name as holding up a rotation.
-pub(crate) const DETAIL_HOSTS: usize = 3;
-/// Bytes of each text in these details. A longer path is cut.
-pub(crate) const DETAIL_TEXT: usize = 512;
-
-// --- etcd's API ------------------------------------------------------------------------------------------------------
-
-/// Snapshots of past revisions that a server caches, so that each page of a long list need not rebuild its revision.
-pub(crate) const ETCD_SNAPSHOTS: usize = 16;
-/// An unused snapshot of a past revision is evicted after this time, because it keeps old rows in memory.
-pub(crate) const ETCD_SNAPSHOT_IDLE: Duration = Duration::from_secs(30);
-/// A read at most this many revisions in the past is served directly on the request's thread.
-pub(crate) const ETCD_NEAR_PAST: usize = 256;
-/// Expensive reads that run at once, one for each client. A read waits for at most [`LEADER_WAIT`] behind those of its own
-/// client.
-pub(crate) const ETCD_LONG_READS: usize = 2;
-/// A transaction that only reads is expensive if its comparisons cover more keys.
-pub(crate) const ETCD_INLINE_COMPARED: usize = 1_000;
-/// Memory charged while an expensive read collects and sorts a row, and while a transaction whose results were too large
-/// for the log repeats a change on a copy of the earlier keys.
-pub(crate) const ETCD_COLLECTED_ROW: usize = 80;
-pub(crate) const ETCD_REPEATED_CHANGE: usize = 384;
-/// Changes that a watch scans per batch, and the bytes that it collects. A batch never splits a revision. A revision
-/// that exceeds these bounds by itself is sent in chunks.
-pub(crate) const ETCD_WATCH_SCAN: usize = 1_000;
-pub(crate) const ETCD_WATCH_BYTES: usize = MIB;
-/// How soon a call that waits for a lock or observes an election notices a revoked permission.
-pub(crate) const ETCD_PERMISSIONS_CHECK: Duration = Duration::from_secs(5);
-/// While a server checks the permissions for a list of all leases, it yields to other tasks after this many.
-pub(crate) const ETCD_AUTHORIZED_LEASES: usize = 256;
-/// User-facing: A shorter lease TTL is raised to this many seconds, so that a lease survives an election. As in etcd.
-pub(crate) const MIN_ETCD_TTL: u64 = 2;
-
-// --- Resource budgets ------------------------------------------------------------------------------------------------
-
-/// The budgets in this section, [`MAX_WAITS`] and [`WATCH_BYTES`] are given for a node with this much memory. They
-/// scale with `limits.memory`.
-pub(crate) const REFERENCE_MEMORY: u64 = 4096 * MIB as u64;
-/// User-facing: Smallest `limits.memory`. A node with less memory gets the budgets of this size.
-pub const MIN_MEMORY: u64 = 256 * MIB as u64;
-/// Connections of client agents to one port. Each agent has one or two.
-pub(crate) const AGENT_CONNECTIONS: usize = 40_000;
-/// The `request_bytes` budget: incoming request bodies.
-pub(crate) const REQUEST_BYTES: usize = 128 * MIB;
-/// The `decoded_bytes` budget: decoded requests, and events that are not encoded yet.
-pub(crate) const DECODED_BYTES: usize = 192 * MIB;
-/// The `answer_bytes` budget: responses that clients have not read yet.
-pub const RESPONSE_BYTES: usize = 256 * MIB;
-/// A larger request body is read only after the request's ACL token has been checked.
-pub const SMALL_REQUEST: usize = 16 * KIB;
-/// An allocation up to this size is not charged to a budget.
-pub const UNCOUNTED_BYTES: usize = 4 * KIB;
-/// Each connection's allowance beyond its client's share: bytes per memory budget, streams, and waiting requests.
-pub const CONNECTION_ALLOWANCE_BYTES: usize = 64 * KIB;
-pub(crate) const ALLOWED_STREAMS: usize = 16;
-pub(crate) const ALLOWED_WAITS: usize = 4;
-/// User-facing: A port accepts one connection of clients for this much of `limits.memory`.
-pub(crate) const CONNECTION_MEMORY: u64 = 64 * KIB as u64;
-/// What a piece of a response takes besides its bytes, while it waits in the queue of an HTTP/2 stream.
-pub(crate) const UNSENT_OVERHEAD: usize = 256;
-/// Small events are charged while their connection has more unsent bytes than this.
-pub(crate) const EVENT_BACKLOG: usize = 64 * KIB;
-/// User-facing: A connection that has read nothing of its responses for this time is closed as soon as another connection
-/// waits for a budget that it holds.
-pub(crate) const STALL_TIME: Duration = Duration::from_secs(5);
-/// Those who wait for one budget look for such connections at most at this interval.
-pub(crate) const STALL_SEARCH: Duration = Duration::from_millis(500);
-/// Requests per connection that can wait for a budget with unread bodies. Further requests are refused, so that unread
-/// bodies do not fill the connection's flow-control window.
-pub const CONNECTION_QUEUE: usize = 48;
-/// User-facing: How long a request waits for capacity in its client's share of a budget. Then the request gets status
-/// 503.
-pub const BUDGET_WAIT: Duration = Duration::from_secs(10);
-/// When capacity is released, at most this many waiting requests that still do not fit are examined.
-pub(crate) const BUDGET_SCAN: usize = 32;
-/// A waiting request also polls for capacity, at an interval that doubles from the first value to the second.
-pub(crate) const BUDGET_RETRY: Duration = Duration::from_millis(20);
-pub(crate) const MAX_BUDGET_RETRY: Duration = Duration::from_secs(1);
-/// Each memory budget divided by this number is available however full the memory is.
-pub(crate) const BUDGET_FLOOR_DIVISOR: usize = 16;
-
 // --- Memory pressure -------------------------------------------------------------------------------------------------
 
-/// At this percentage of `limits.memory`, a node drops its caches and writes a checkpoint.
-pub(crate) const DROP_CACHES_PERCENT: u64 = 80;
-/// At this percentage, a node closes connections of the client that holds most memory.
-pub(crate) const EVICT_CLIENTS_PERCENT: u64 = 85;
-/// At this percentage, a node keeps no new connection, and admits no more waits and no local registration.
-pub(crate) const REFUSE_WORK_PERCENT: u64 = 88;
-/// User-facing: While a node is nearly out of memory, each port accepts one further connection for this much of `limits.memory`.
-pub(crate) const LATE_CONNECTION_MEMORY: u64 = 2 * MIB as u64;
-/// At this percentage, a leader refuses writes that can enlarge the data, and large requests and responses wait. A restore
-/// at the default quota stays below it.
-pub(crate) const REFUSE_GROWTH_PERCENT: u64 = 92;
-/// At this percentage, a server gives up a snapshot or a restore, and a leader also refuses the writes of up to
-/// [`SPARED_ENTRY`] that can enlarge the data.
-pub(crate) const END_PROCEDURES_PERCENT: u64 = 96;
 /// A validation begins only if [`VALIDATION_MEMORY`] is free below [`REFUSE_GROWTH_PERCENT`], or the memory divided by this
 /// number.
 pub(crate) const VALIDATION_MEMORY_DIVISOR: u64 = 8;
@@ -685,115 +367,33 @@ pub(crate) const VALIDATION_MEMORY_DIVISOR: u64 = 8;
 pub(crate) const SPARED_ENTRY: usize = LOCK_VALUE_ABOVE_QUOTA + KIB;
 /// A node reads its use of memory before this many bytes per second could take it to [`DROP_CACHES_PERCENT`], and at an
 /// interval within the given range.
-pub(crate) const FASTEST_GROWTH: u64 = 2048 * MIB as u64;
-pub(crate) const BACKSTOP_POLL: std::ops::RangeInclusive<Duration> = Duration::from_millis(20)..=Duration::from_secs(1);
-/// The allocator returns freed memory within this time. Caches are not dropped again meanwhile, and no further client is
-/// evicted unless the use rises.
-pub(crate) const BACKSTOP_PAUSE: Duration = Duration::from_secs(1);
-/// Other programs in its container never lower a node's limit below this. So little could not save the container.
-pub(crate) const LEAST_AVAILABLE_MEMORY: u64 = 128 * MIB as u64;
-/// Idle threads return their free memory at this interval, while so much is neither state nor charged to a client.
-pub(crate) const TRIM_PAUSE: Duration = Duration::from_secs(5);
-pub(crate) const WORTH_TRIMMING: u64 = 32 * MIB as u64;
+pub const FASTEST_GROWTH: u64 = 2048 * MIB as u64;
+pub const BACKSTOP_POLL: std::ops::RangeInclusive<Duration> = Duration::from_millis(20)..=Duration::from_secs(1);
 /// A server that has given up a snapshot for lack of memory begins the next one after this time, or when it has more room.
 pub(crate) const UNFIT_SNAPSHOT_PAUSE: Duration = Duration::from_secs(60);
-/// A client that holds less memory is never evicted.
-pub(crate) const NEGLIGIBLE_HOLDING: usize = 256 * KIB;
-/// Clients are evicted only if they hold the memory divided by this number together, because less would not help.
-pub(crate) const WORTHWHILE_DIVISOR: u64 = 64;
-/// From [`REFUSE_GROWTH_PERCENT`], the backstop closes all connections whose responses have not moved for this time.
-pub(crate) const CRITICAL_STALL_TIME: Duration = Duration::from_secs(1);
-/// There it also closes a part of the other connections with each percent by which the use rises: the first time the
-/// connections divided by this number, and then twice as many each time.
-pub(crate) const FIRST_CLOSED_DIVISOR: usize = 8;
-/// Connections read the use of memory themselves before they can have used up what is free, if each of their steps takes this much.
-pub(crate) const STEP_MEMORY: u64 = MIB as u64;
-/// From [`REFUSE_GROWTH_PERCENT`], they pause when the use has risen by the memory divided by this number since the backstop's
-/// last reading, and wait for the next one at most for this time.
-pub(crate) const PACE_DIVISOR: u64 = 200;
-pub(crate) const PACE_WAIT: Duration = Duration::from_secs(1);
-/// A server moves its values when the memory divided by this number is neither state nor charged to a client.
-pub(crate) const UNEXPLAINED_DIVISOR: u64 = 3;
-/// It does so again only after rows with the memory divided by this number were freed, and with half of the state.
-pub(crate) const FREED_DIVISOR: u64 = 16;
 /// It moves this many bytes between two entries of the log, and then pauses.
 pub(crate) const RELOCATION_STEP: usize = 256 * KIB;
 pub(crate) const RELOCATION_PAUSE: Duration = Duration::from_millis(1);
 /// The values that exist twice meanwhile take at most the memory divided by this number.
 pub(crate) const RELOCATED_DIVISOR: u64 = 128;
-/// A relocation that has ended early begins again after this time.
-pub(crate) const RELOCATION_RETRY: Duration = Duration::from_secs(30);
-/// The memory that an eviction assumes for a waiting request, a watch or a stream.
-pub(crate) const WAIT_MEMORY: u64 = 8 * KIB as u64;
-/// The memory that an eviction assumes at most for a request that waits with an unread body: the window of an HTTP/2 stream.
-pub(crate) const UNREAD_BODY: usize = 256 * KIB;
-
-// --- ZooKeeper's protocol --------------------------------------------------------------------------------------------
-
-/// Watched paths that a monitoring command reads each time it locks the table of watches.
-pub(crate) const WATCHED_PATHS_PAGE: usize = 1_024;
-/// The `watch_bytes` budget: ZooKeeper watches on one server, and their events. About two million watches fit.
-pub(crate) const WATCH_BYTES: usize = 1024 * MIB;
-/// Bytes charged for the first watch of a path, in addition to the path, and for each further watch of that path.
-pub(crate) const ZOOKEEPER_WATCH_OVERHEAD: usize = 400;
-pub(crate) const ZOOKEEPER_SHARED_WATCH: usize = 128;
-/// A connection's watches are charged to the budget in increments of this size.
-pub(crate) const ZOOKEEPER_WATCH_STEP: usize = 16 * KIB;
-/// User-facing: Session handshakes from one address that have not presented an ACL token. Further handshakes are
-/// refused. ZooKeeper allows an address 60 connections.
-pub(crate) const ZOOKEEPER_ANONYMOUS_HANDSHAKES: usize = 64;
-/// When its address is at the limit, a session can still reconnect while it has fewer anonymous handshakes than this.
-pub(crate) const ZOOKEEPER_ANONYMOUS_RESUMES: usize = 2;
-/// Shortest time for which an anonymous handshake counts against its address, and the most addresses tracked.
-pub(crate) const ZOOKEEPER_ANONYMOUS_WINDOW: Duration = Duration::from_secs(10);
-pub(crate) const ZOOKEEPER_ANONYMOUS_ADDRESSES: usize = 4096;
-/// Watch events that a connection dequeues before it checks whether its client is reading.
-pub(crate) const ZOOKEEPER_EVENTS_AT_ONCE: usize = 64;
-/// Events that the table of watches examines, plus the watches that they fire, before other tasks run.
-pub(crate) const ZOOKEEPER_FIRED_AT_ONCE: usize = 1_000;
-/// Session renewals in one request to the leader, and how long a pending request delays the next request.
-pub(crate) const ZOOKEEPER_RENEWALS: usize = 4096;
-pub(crate) const ZOOKEEPER_RENEWAL_PAUSE: Duration = Duration::from_millis(50);
-/// Bytes that expanding a client's identities may add to the znode ACLs of one log entry.
-pub(crate) const ZOOKEEPER_ACL_GROWTH: usize = MIB;
 
 // --- Folders ---------------------------------------------------------------------------------------------------------
 
-/// Bytes of keys and values in one log entry of a folder push. A larger push is staged in parts of this size.
-pub(crate) const PUSH_PART: usize = MIB;
-/// Values up to this size are validated on the request's thread, unless they have a schema or YAML aliases.
-pub(crate) const INLINE_VALIDATION: usize = 4 * KIB;
-/// Background validations that run at once, at most one per client. Further validations wait.
-pub(crate) const VALIDATIONS: usize = 2;
-/// User-facing: A validation gets status 503 after waiting this long behind validations of the same client.
-pub(crate) const VALIDATION_WAIT: Duration = Duration::from_secs(10);
-/// How long the search for the smallest difference of two texts may take.
-pub(crate) const DIFF_TIME: Duration = Duration::from_secs(1);
 /// Memory that one validation may use, and the additional bytes for each byte of the value.
-pub(crate) const VALIDATION_MEMORY: usize = 128 * MIB;
-pub(crate) const VALIDATION_MEMORY_PER_BYTE: usize = 64;
-/// The compiled schemas that a server caches. No schema may be larger.
-pub(crate) const SCHEMA_CACHE_BYTES: usize = 64 * MIB;
-/// User-facing: Largest compiled regular expression in a schema. It is enough for `.{1,300000}`.
-pub(crate) const MAX_SCHEMA_PATTERN: usize = 16 * MIB;
-/// User-facing: The subschemas of one schema.
-pub(crate) const MAX_SUBSCHEMAS: usize = 16_384;
-/// User-facing: How deep a validated value may be nested. The parser of JSON has the same bound.
-pub(crate) const MAX_DOCUMENT_DEPTH: usize = 128;
-/// User-facing: Largest value after parsing, with YAML aliases expanded. Before parsing, the bound is
-/// [`MAX_VALUE_CEILING`].
-pub(crate) const MAX_DOCUMENT: usize = 128 * MIB;
-/// Largest YAML mapping key that is itself a list or a map, measured as JSON.
-pub(crate) const MAX_COMPOUND_NAME: usize = 4 * KIB;
-/// User-facing: Work steps for expanding one value's YAML aliases and checking its schema. A value that needs more is
-/// refused.
-pub(crate) const VALIDATION_STEPS: usize = 2_000_000;
-/// All values of a write share [`VALIDATION_STEPS`], and each byte of a value adds this many steps.
-pub(crate) const STEPS_PER_BYTE: usize = 16;
-/// Deepest nesting of subschemas during a validation, including references. Each level takes stack space.
-pub(crate) const MAX_SCHEMA_NESTING: usize = 400;
-/// User-facing: Deepest nesting of a schema document. Compiling applies five subschemas of the meta-schema to each
-/// level.
-pub(crate) const MAX_SCHEMA_DEPTH: usize = 64;
-/// Longest explanation in a validation error, in characters.
-pub(crate) const MAX_CAUSE: usize = 500;
+pub const VALIDATION_MEMORY: usize = 128 * MIB;
+pub const VALIDATION_MEMORY_PER_BYTE: usize = 64;
+
+// --- Network coordinates ---------------------------------------------------------------------------------------------
+
+/// How long the leader collects coordinates before it writes them.
+pub const COORDINATES_PERIOD: Duration = Duration::from_secs(3);
+/// Coordinates in one log entry. So the leader can write more than `COORDINATES_PER_SECOND` in a second.
+pub const COORDINATES_AT_ONCE: usize = 256;
+/// Coordinates that wait to be written. Further ones are dropped, and their agents send them again later.
+pub const COORDINATES_WAITING: usize = 20_000;
+
+/// Bytes of admitted commands that have no response yet. `segment` is the size of a log segment. All of these commands
+/// must fit into one segment after the disk has become full, so this is half a segment.
+pub const fn admitted_bytes(segment: usize) -> usize {
+    segment / 2
+}

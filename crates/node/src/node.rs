@@ -29,7 +29,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, join_all};
-use quorate_cluster::backstop;
+use quorate_store::backstop;
 use tokio::sync::{Mutex, mpsc, watch};
 use uuid::Uuid;
 

@@ -23,7 +23,21 @@ const SEEDS: u64 = 500;
 /// The name of the copy of the sources, and of the directory with the results.
 const COPY: &str = "coverage";
 /// The crates that count their lines. The engine is among them because it links the code that writes the counts.
-const COUNTED: [&str; 5] = ["quorate_agent", "quorate_node", "quorate_cluster", "quorate_state", "quorate_sim_turmoil"];
+const COUNTED: [&str; 13] = [
+    "quorate_state",
+    "quorate_budget",
+    "quorate_storage",
+    "quorate_network",
+    "quorate_cluster",
+    "quorate_store",
+    "quorate_agent",
+    "quorate_serve",
+    "quorate_consul",
+    "quorate_etcd",
+    "quorate_zookeeper",
+    "quorate_node",
+    "quorate_sim_turmoil",
+];
 
 /// Runs the sweep and prints the report; returns whether all seeds passed. Other arguments go to the engine.
 ///

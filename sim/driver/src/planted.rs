@@ -36,13 +36,21 @@ pub const NO_BUG: &str = "(none)";
 pub const SWITCH: &str = "SIM_PLANTED";
 /// The switch is a module of the lowest crate, and `crate::planted` in all others.
 const IMPORT: &str = "pub use quorate_base::planted;\n";
-const CRATES: [&str; 8] = [
+const CRATES: [&str; 16] = [
     "crates/world",
     "crates/api",
     "crates/client",
     "crates/state",
+    "crates/budget",
+    "crates/storage",
+    "crates/network",
     "crates/cluster",
+    "crates/store",
     "crates/agent",
+    "crates/serve",
+    "crates/consul",
+    "crates/etcd",
+    "crates/zookeeper",
     "crates/node",
     ".",
 ];

@@ -5,6 +5,7 @@
 //! The recorded seeds of the simulator depend on the order in which this crate draws random numbers. So a new kind of
 //! fault must draw no number while it is turned off.
 
+pub mod clock;
 pub mod disk;
 pub mod machine;
 pub mod memory;

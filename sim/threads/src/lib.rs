@@ -38,11 +38,11 @@ mod cluster {
     pub mod limits;
 }
 
-#[path = "../../../crates/cluster/src/busy.rs"]
+#[path = "../../../crates/budget/src/busy.rs"]
 mod busy;
-#[path = "../../../crates/cluster/src/store/intervals.rs"]
+#[path = "../../../crates/store/src/store/intervals.rs"]
 mod intervals;
-#[path = "../../../crates/cluster/src/store/watch.rs"]
+#[path = "../../../crates/store/src/store/watch.rs"]
 mod watch;
 
 pub mod wal;

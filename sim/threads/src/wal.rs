@@ -11,13 +11,13 @@ use self::record::WalRecord;
 use self::shared::SharedWalState;
 use self::tail::InMemoryLog;
 
-pub use quorate_cluster::storage::wal::{DurableLogState, EntryKind, LogEntry, LogPosition, WalVote, WalWriteCallback};
+pub use quorate_storage::storage::wal::{DurableLogState, EntryKind, LogEntry, LogPosition, WalVote, WalWriteCallback};
 
-#[path = "../../../crates/cluster/src/storage/wal/record.rs"]
+#[path = "../../../crates/storage/src/storage/wal/record.rs"]
 pub mod record;
-#[path = "../../../crates/cluster/src/storage/wal/shared.rs"]
+#[path = "../../../crates/storage/src/storage/wal/shared.rs"]
 pub mod shared;
-#[path = "../../../crates/cluster/src/storage/wal/tail.rs"]
+#[path = "../../../crates/storage/src/storage/wal/tail.rs"]
 pub mod tail;
 
 /// The hand-off only stores the index of the entries on disk, and these tests have no disk.

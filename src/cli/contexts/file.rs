@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
-use quorate_cluster::storage::small;
+use quorate_storage::storage::small;
 use quorate_world::tls;
 use quorate_world::tls::{Certificates, Credential};
 use serde::{Deserialize, Serialize};

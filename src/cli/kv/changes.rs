@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::sync::Arc;
 
 use clap::Args;
-use quorate_cluster::validation::{diff_lines, display_text};
+use quorate_store::validation::{diff_lines, display_text};
 use serde::Serialize;
 use similar::ChangeTag;
 

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use quorate::world::real;
-use quorate_cluster::storage::checkpoint::{CheckpointRow, CheckpointStore, FjallCheckpoint};
 use quorate_state::state::{STATE_FORMAT, State, StoredRow};
+use quorate_storage::storage::checkpoint::{CheckpointRow, CheckpointStore, FjallCheckpoint};
 
 use super::{CHECKPOINT, unpack, versions_from};
 

@@ -16,7 +16,7 @@ from source import Source
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[2]
-OUTPUT = "crates/node/src/http/v1/openapi/bodies.json"
+OUTPUT = "crates/consul/src/http/v1/openapi/bodies.json"
 LINE_WIDTH = 200
 ERROR = {"description": "An error message.", "content": {"text/plain": {"schema": STRING}}}
 

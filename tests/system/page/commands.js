@@ -75,7 +75,7 @@ function hold(words, agent) {
 }
 
 test('quick: the page has no command that these tests do not run', () => {
-  const folder = new URL('../../../crates/node/src/http/ui/page/', import.meta.url);
+  const folder = new URL('../../../crates/consul/src/http/ui/page/', import.meta.url);
   const found = readdirSync(folder)
     .filter((name) => name.endsWith('.js'))
     .flatMap((name) => {

@@ -7,7 +7,7 @@ use std::path::Path;
 const AREAS: &[(&str, &[&str])] = &[
     ("raft", &["crates/cluster/src/raft"]),
     ("leader", &["crates/cluster/src/leader"]),
-    ("gossip", &["crates/cluster/src/gossip"]),
+    ("gossip", &["crates/network/src/gossip"]),
     ("forwarding", &["crates/agent/src/forward"]),
     (
         "anti-entropy",
@@ -23,13 +23,13 @@ const AREAS: &[(&str, &[&str])] = &[
             "crates/agent/src/agent/anti_entropy.rs",
         ],
     ),
-    ("store", &["crates/cluster/src/store"]),
+    ("store", &["crates/store/src/store"]),
     (
         "ACL",
         &[
             "crates/state/src/acl",
             "crates/state/src/state/acl.rs",
-            "crates/node/src/http/authorize.rs",
+            "crates/consul/src/http/authorize.rs",
             "crates/agent/src/context",
         ],
     ),

@@ -42,8 +42,8 @@ Examples:
 const NOT_SIMULATED: [&str; 4] = [
     "src/",
     "crates/world/src/world/real/",
-    "crates/cluster/src/storage/checkpoint/fjall",
-    "crates/cluster/src/storage/checkpoint/verify",
+    "crates/storage/src/storage/checkpoint/fjall",
+    "crates/storage/src/storage/checkpoint/verify",
 ];
 /// It is no part of a server, so only `--since` and `--in` draw from it.
 const CLIENT: &str = "crates/client/";

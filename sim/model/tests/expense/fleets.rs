@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use quorate_cluster::budget::charged::charged_bytes;
+use quorate_budget::budget::charged::charged_bytes;
 use quorate_model::script::notation::protobuf;
 use quorate_node::world::BoxStream;
 use quorate_node::zookeeper::wire::{ConnectHandshake, JuteWriter, opcode};

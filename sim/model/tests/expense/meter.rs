@@ -10,7 +10,7 @@ use std::future::poll_fn;
 use std::io;
 use std::sync::{Arc, Mutex};
 
-use quorate_cluster::budget::charged::charged_bytes;
+use quorate_budget::budget::charged::charged_bytes;
 use quorate_node::raft::{StateView, StateViewObserver};
 use quorate_node::state::{Command, CommandEntry, CommandResponse, State, TouchedRow};
 use quorate_node::visits;

@@ -75,7 +75,7 @@ fn declared() -> BTreeMap<&'static str, Vec<Path>> {
 
 /// etcd's messages have no `Deserialize`, so this reads their declarations. A transaction is nested once.
 fn of_message(message: &str, parent: &[&'static str]) -> Vec<Path> {
-    let source = include_str!("../../../../crates/node/src/etcd/messages.rs");
+    let source = include_str!("../../../../crates/etcd/src/etcd/messages.rs");
     let (_, rest) = source.split_once(&format!("    {message} {{\n")).unwrap();
     let mut paths = Vec::new();
     for line in rest.lines().take_while(|line| line.trim() != "}").filter(|line| !line.contains("//")) {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, anyhow, bail};
 use clap::Args;
 use quorate_agent::config::enrollment::init_file::InitFile;
-use quorate_cluster::storage::small;
+use quorate_storage::storage::small;
 use serde_json::json;
 
 use super::JsonAndText;

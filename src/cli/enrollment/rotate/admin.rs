@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, ensure};
 use clap::Args;
 use hyper::Method;
-use quorate_cluster::storage::small;
+use quorate_storage::storage::small;
 use serde_json::json;
 use uuid::Uuid;
 

@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
-use quorate_cluster::storage::small;
+use quorate_storage::storage::small;
 use uuid::Uuid;
 
 use crate::limits;

@@ -11,14 +11,14 @@ use bytes::Bytes;
 use quorate_agent::backup::AsyncBackupDecoder;
 use quorate_api::api::cluster::{ClusterStatus, WithAgreement};
 use quorate_api::api::restore::{RestoreLockDelay, RevivedToken};
-use quorate_cluster::rpc::supersedes;
-use quorate_cluster::store::restore::is_own_backup;
+use quorate_network::rpc::supersedes;
 use quorate_state::archive::{BackupArchive, BackupReadPurpose, RestoreCapacity};
 use quorate_state::state::acl::ANONYMOUS;
 use quorate_state::state::enrollment::view::EnrollmentView;
 use quorate_state::state::fork::BackupPosition;
 use quorate_state::state::restore::{KEEPS_ACCESS_SINCE, unpack};
 use quorate_state::state::{Key, RestoreDelay, RowMismatch, State};
+use quorate_store::store::restore::is_own_backup;
 use serde::Serialize;
 use uuid::Uuid;
 

@@ -79,7 +79,7 @@ def evaluate(name: str, scope: dict[str, str]) -> str:
 
 
 def page(root: Path) -> Iterator[str]:
-    files = [*sorted(root.glob("crates/*/src/limits.rs")), *sorted(root.glob("crates/*/src/limits/*.rs")), root / "src/limits.rs"]
+    files = [*sorted(root.glob("crates/*/src/limits.rs")), root / "src/limits.rs"]
     sources = [file.read_text("utf-8") for file in files]
     shared = constants("".join([(root / "crates/base/src/codec.rs").read_text("utf-8"), *sources]))
     rows = defaultdict(list)
