@@ -10,7 +10,7 @@
 //! | `rivals` | every server | lets a declared successor and its original agree on which of them grants locks |
 //!
 //! Each decision is a pure function with a table of tests, and the code around it only gathers and acts. Who may connect is
-//! decided in `rpc/enrollment` of the crate `cluster`. Start with [`HostEnrollment::open`].
+//! decided in `rpc/enrollment` of the crate `network`. Start with [`HostEnrollment::open`].
 
 mod attestation;
 mod authenticators;

@@ -2,7 +2,7 @@
 //!
 //! The worst procedure holds two states at once: a restore, or a snapshot that a follower receives. `ceiling.rs` keeps
 //! each of them within its part. While no procedure runs, clients and caches may borrow whatever is free, and the backstop
-//! of the crate `cluster` takes it back.
+//! of the crate `store` takes it back.
 
 use crate::limits::{
     MAX_DEFAULT_QUOTA, MEMORY_FOR_CLIENTS, MEMORY_FOR_LOG, MEMORY_FOR_PROCESS, MEMORY_FOR_STATE, MEMORY_PARTS,
