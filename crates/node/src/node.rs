@@ -24,7 +24,7 @@ mod settings;
 mod unsafe_settings;
 mod wan;
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -68,6 +68,9 @@ pub use crate::http::Ask;
 pub use preflight::preflight;
 #[doc(hidden)]
 pub use recovery::OfflineDataDirectory;
+
+/// The `server_port` of a client agent.
+const NO_SERVER_PORT: u16 = 0;
 
 /// Opens the checkpoint store in a directory. A [`World`] cannot do this, because fjall opens files and starts threads
 /// itself.
@@ -166,11 +169,25 @@ pub fn start_observed(
     Box::pin(launch(world.with_problems(), config, open_checkpoint, observers))
 }
 
+/// What servers and client agents both need before they open their data.
+struct LaunchSetup {
+    /// The world without the bound of `limits.memory`.
+    process: World,
+    /// The world with the disk of the machine, even if the node's data is in memory.
+    machine: World,
+    ui: Option<UiAssets>,
+    audit: Option<AuditLogger>,
+    dir: PathBuf,
+    advertise: IpAddr,
+    workers: World,
+}
+
+/// Prepares what every node needs, and then starts a server or a client agent.
 async fn launch(
     mut world: World,
-    mut config: Config,
+    config: Config,
     open_checkpoint: OpenCheckpoint,
-    mut observers: Vec<Arc<dyn StateViewObserver>>,
+    observers: Vec<Arc<dyn StateViewObserver>>,
 ) -> Result<Node> {
     // Reports mistakes in watches before anything is started.
     watches::read(&config.watches)?;
@@ -180,6 +197,7 @@ async fn launch(
     for (key, risk) in unsafe_settings::find(&config) {
         world.problems().report(ProblemKind::UnsafeSetting, key, risk);
     }
+
     // The backstop measures the whole process. In a program that embeds the node, `limits.memory` is only a part of that.
     let process = world.clone();
     if let Some(configured) = config.memory {
@@ -189,7 +207,8 @@ async fn launch(
         }
         world = world.with_memory_limit(configured);
     }
-    // With the disk of the machine, even if the node's data is in memory.
+
+    // The web UI and the audit log use the machine's disk, even if the node's data is in memory.
     let machine = world.clone();
     let ui = config.ui.clone().map(|ui| UiAssets::new(&ui.content_path, ui.dir, machine.disk.clone()));
     let audit = match config.audit.clone() {
@@ -199,9 +218,127 @@ async fn launch(
     if config.data_dir.is_none() {
         world.disk = Arc::new(MemoryDisk::default());
     }
+
     let dir = config.data_dir.clone().unwrap_or_default();
     let advertise = address::choose(&world, &config).await?;
-    let identity_of = |config: &Config, id, server_port| LocalNodeInfo {
+    let workers = pool(&world, &config, Pool::Workers)?;
+    let setup = LaunchSetup { process, machine, ui, audit, dir, advertise, workers };
+    if config.server {
+        Box::pin(launch_server(&world, config, setup, open_checkpoint, observers)).await
+    } else {
+        Box::pin(launch_client(&world, config, setup)).await
+    }
+}
+
+/// Starts a client agent, which forwards requests to the servers that it finds by gossip.
+async fn launch_client(world: &World, mut config: Config, setup: LaunchSetup) -> Result<Node> {
+    let LaunchSetup { process, machine, ui, audit, dir, advertise, workers } = setup;
+    require_gossip(&config)?;
+
+    // Lock the data directory, and enroll if this host has a join token.
+    let (mut id, lock) = data::open_client(world, &dir, &config).await?;
+    let host = HostEnrollment::open(world, &mut config, &mut id, advertise).await?;
+    if let Some(host) = &host {
+        config.join.retry_join.extend(host.known_servers());
+    }
+    address::store(world, &config, advertise).await;
+
+    // Load the keys and certificates before any port opens.
+    let identity = local_node_info(&config, id, advertise, NO_SERVER_PORT);
+    let rpc_identity = rpc::RpcIdentity::new(id);
+    let (protection, keyring) =
+        NodeSecurity::begin((world, &machine), &config, &dir, &rpc_identity.authenticator).await?;
+    if let Some(host) = &host {
+        host.protect_ports(&rpc_identity.authenticator, &keyring)?;
+    }
+
+    // Find the servers, and then serve clients.
+    let gossip = start_gossip(world, &config, &identity, &rpc_identity, keyring).await?;
+    let gossip = gossip.ok_or_else(|| Error::Bug("the port for gossip is on".into()))?;
+    let witness = RollbackWitness::open(world, config.data_dir.clone()).await?;
+    let forwarder = Forwarder::new(&workers, &rpc_identity, &identity.name, &gossip, witness);
+    let (data, gossip) = (DataLocation::Remote(forwarder), Some(gossip));
+    let joined =
+        JoinedNode { machine, identity, data, server: None, gossip, wan: None, ui, audit, protection, host, lock };
+    serve_on(&process, workers, config, joined).await
+}
+
+/// Starts a server: first its data, then gossip and Raft, and last the protocols.
+async fn launch_server(
+    world: &World,
+    mut config: Config,
+    setup: LaunchSetup,
+    open_checkpoint: OpenCheckpoint,
+    mut observers: Vec<Arc<dyn StateViewObserver>>,
+) -> Result<Node> {
+    let LaunchSetup { process, machine, ui, audit, dir, advertise, workers } = setup;
+
+    // Lock the data directory, and enroll if this host has a join token.
+    let mut data = data::open(world, &dir, &config).await?;
+    let mut host = HostEnrollment::open(world, &mut config, &mut data.id, advertise).await?;
+    if let Some(host) = &mut host {
+        if recovery::is_pending(world, &dir, &data).await {
+            host.forget_servers().await?;
+        }
+        config.join.retry_join.extend(host.known_servers());
+    }
+    address::store(world, &config, advertise).await;
+
+    // Recover the cluster if there is a `peers.json`, and fork it if the directory is a copy.
+    let address = SocketAddr::new(advertise, config.ports.server.unwrap_or(0)).to_string();
+    let member = RaftNodeInfo { name: config.node_name.clone(), address };
+    let open_checkpoint =
+        Box::pin(recovery::apply(world, &config, &dir, member.clone(), &mut data, open_checkpoint)).await?;
+    let (open_checkpoint, is_copy) =
+        Box::pin(recovery::fork_copy(world, &dir, member, &mut data, open_checkpoint)).await?;
+    recovery::rejoin(world, &mut config, &dir, &data).await?;
+
+    // A server that replaces an earlier cluster expects a restore.
+    let data::DataDirectory { id, wal, copied, lock } = data;
+    let cluster = ClusterIdStore::open(world, &dir, id).await?.supporting(config.supported_version);
+    let is_beside_backups = cluster.id().is_none() && backup::dir_with_backups(world, &config).await.is_some();
+    let replaces_cluster = config.await_restore || is_beside_backups || consul::has_run_in(world, &dir).await;
+    let cluster = cluster.expecting_restore(replaces_cluster);
+
+    // Load the keys and certificates before any port opens.
+    let authenticator = &cluster.identity().authenticator;
+    let (protection, keyring) = NodeSecurity::begin((world, &machine), &config, &dir, authenticator).await?;
+    if let Some(host) = &host {
+        host.protect_ports(authenticator, &keyring)?;
+        host.protect_wan_port(&protection.wan)?;
+        observers.push(host.observer());
+    }
+
+    // Bind the port for servers first, because gossip announces it. Then start Raft.
+    let bound = server::bind(world, &workers, &config, cluster).await?;
+    let identity = local_node_info(&config, id, advertise, bound.port());
+    let gossip = start_gossip(world, &config, &identity, bound.cluster.identity(), keyring.clone()).await?;
+    let wan_identity = rpc::RpcIdentity { authenticator: protection.wan.clone(), ..bound.cluster.identity().clone() };
+    if let Some(gossip) = &gossip {
+        bound.set_gossip_port(gossip.address().port());
+    }
+    let nodes =
+        gossip.as_ref().map(|gossip| DatacenterMembers { members: gossip.follow(), dismissals: gossip.dismissals() });
+    let data = (&*dir, wal, copied);
+    let server = Box::pin(bound.start(world, &config, &identity, nodes, data, (open_checkpoint, observers))).await?;
+    if let Some(host) = &host {
+        // Raft publishes only the views after its first.
+        host.observer().published(&server.raft.view(), None);
+    }
+
+    // A copy serves nobody until it has waited for a call from its original.
+    if is_copy {
+        recovery::listen(world, &dir, &server.raft).await?;
+    }
+    let data = DataLocation::Local(server.store.clone());
+    let wan = wan::start(&config, &identity, &server, (wan_identity, keyring, gossip.clone())).await?;
+    let (server, wan) = (Some(server), Some(wan));
+    let joined = JoinedNode { machine, identity, data, server, gossip, wan, ui, audit, protection, host, lock };
+    serve_on(&process, workers, config, joined).await
+}
+
+fn local_node_info(config: &Config, id: Uuid, advertise: IpAddr, server_port: u16) -> LocalNodeInfo {
+    LocalNodeInfo {
         id,
         name: config.node_name.clone(),
         datacenter: config.datacenter.clone(),
@@ -209,72 +346,7 @@ async fn launch(
         advertise,
         server_port,
         version: VERSION,
-    };
-    let workers = pool(&world, &config, Pool::Workers)?;
-    if !config.server {
-        require_gossip(&config)?;
-        let (mut id, lock) = data::open_client(&world, &dir, &config).await?;
-        let host = HostEnrollment::open(&world, &mut config, &mut id, advertise).await?;
-        config.join.retry_join.extend(host.iter().flat_map(|host| host.known_servers()));
-        address::store(&world, &config, advertise).await;
-        let (identity, known_as) = (identity_of(&config, id, 0), rpc::RpcIdentity::new(id));
-        let (protection, keyring) =
-            NodeSecurity::begin((&world, &machine), &config, &dir, &known_as.authenticator).await?;
-        host.iter().try_for_each(|host| host.protect_ports(&known_as.authenticator, &keyring))?;
-        let gossip = gossip(&world, &config, &identity, (&known_as, keyring)).await?;
-        let gossip = gossip.ok_or_else(|| Error::Bug("the port for gossip is on".into()))?;
-        let witness = RollbackWitness::open(&world, config.data_dir.clone()).await?;
-        let carrier = Forwarder::new(&workers, &known_as, &identity.name, &gossip, witness);
-        let (data, gossip) = (DataLocation::Remote(carrier), Some(gossip));
-        let joined =
-            JoinedNode { machine, identity, data, server: None, gossip, wan: None, ui, audit, protection, host, lock };
-        return serve_on(&process, workers, config, joined).await;
     }
-    let mut data = data::open(&world, &dir, &config).await?;
-    let mut host = HostEnrollment::open(&world, &mut config, &mut data.id, advertise).await?;
-    if let Some(host) = &mut host {
-        if recovery::is_pending(&world, &dir, &data).await {
-            host.forget_servers().await?;
-        }
-        config.join.retry_join.extend(host.known_servers());
-    }
-    address::store(&world, &config, advertise).await;
-    let address = SocketAddr::new(advertise, config.ports.server.unwrap_or(0)).to_string();
-    let member = RaftNodeInfo { name: config.node_name.clone(), address };
-    let open_checkpoint =
-        Box::pin(recovery::apply(&world, &config, &dir, member.clone(), &mut data, open_checkpoint)).await?;
-    let (open_checkpoint, is_copy) =
-        Box::pin(recovery::fork_copy(&world, &dir, member, &mut data, open_checkpoint)).await?;
-    recovery::rejoin(&world, &mut config, &dir, &data).await?;
-    let data::DataDirectory { id, wal, copied, lock } = data;
-    let cluster = ClusterIdStore::open(&world, &dir, id).await?.supporting(config.supported_version);
-    let is_beside_backups = cluster.id().is_none() && backup::dir_with_backups(&world, &config).await.is_some();
-    let replaces_cluster = config.await_restore || is_beside_backups || consul::has_run_in(&world, &dir).await;
-    let cluster = cluster.expecting_restore(replaces_cluster);
-    let authenticator = &cluster.identity().authenticator;
-    let (protection, keyring) = NodeSecurity::begin((&world, &machine), &config, &dir, authenticator).await?;
-    host.iter().try_for_each(|host| host.protect_ports(authenticator, &keyring))?;
-    host.iter().try_for_each(|host| host.protect_wan_port(&protection.wan))?;
-    observers.extend(host.as_deref().map(HostEnrollment::observer));
-    let bound = server::bind(&world, &workers, &config, cluster).await?;
-    let identity = identity_of(&config, id, bound.port());
-    let gossip = gossip(&world, &config, &identity, (bound.cluster.identity(), keyring.clone())).await?;
-    let in_wan = rpc::RpcIdentity { authenticator: protection.wan.clone(), ..bound.cluster.identity().clone() };
-    gossip.iter().for_each(|gossip| bound.set_gossip_port(gossip.address().port()));
-    let nodes =
-        gossip.as_ref().map(|gossip| DatacenterMembers { members: gossip.follow(), dismissals: gossip.dismissals() });
-    let data = (&*dir, wal, copied);
-    let server = Box::pin(bound.start(&world, &config, &identity, nodes, data, (open_checkpoint, observers))).await?;
-    // Raft publishes only the views after its first.
-    host.iter().for_each(|host| host.observer().published(&server.raft.view(), None));
-    if is_copy {
-        recovery::listen(&world, &dir, &server.raft).await?;
-    }
-    let data = DataLocation::Local(server.store.clone());
-    let wan = wan::start(&config, &identity, &server, (in_wan, keyring, gossip.clone())).await?;
-    let (server, wan) = (Some(server), Some(wan));
-    let joined = JoinedNode { machine, identity, data, server, gossip, wan, ui, audit, protection, host, lock };
-    serve_on(&process, workers, config, joined).await
 }
 
 fn require_gossip(config: &Config) -> Result<()> {
@@ -314,11 +386,12 @@ async fn serve_on(world: &World, workers: World, config: Config, joined: JoinedN
 }
 
 /// Starts gossip, unless its port is off.
-async fn gossip(
+async fn start_gossip(
     world: &World,
     config: &Config,
     identity: &LocalNodeInfo,
-    (known_as, keyring): (&rpc::RpcIdentity, GossipKeyring),
+    rpc_identity: &rpc::RpcIdentity,
+    keyring: GossipKeyring,
 ) -> Result<Option<Gossip>> {
     let Some(port) = config.ports.serf_lan else { return Ok(None) };
     let join = &config.join;
@@ -335,7 +408,7 @@ async fn gossip(
         from: join.from.clone(),
         coordinates: config.coordinates,
     };
-    Gossip::start_with(world, identity, known_as, keyring, settings, config.gossip_lan).await.map(Some)
+    Gossip::start_with(world, identity, rpc_identity, keyring, settings, config.gossip_lan).await.map(Some)
 }
 
 /// Checks the services, checks, watches and ports of a configuration.

@@ -93,6 +93,9 @@ fn admit_roots(store: &Store, authenticator: &PeerAuthenticator) -> crate::error
         .admit_agents(store.world(), roots.map(|root| issue::parse(&root.certificate)).collect::<Result<_, _>>()?)
 }
 
+/// A `renew_at` that has always passed.
+const RENEW_AT_ONCE: u64 = 0;
+
 /// What an agent stores.
 #[derive(Serialize, Deserialize)]
 struct StoredCertificate {
@@ -117,43 +120,65 @@ pub(super) struct AutoEncryptClient {
 }
 
 impl AutoEncryptClient {
+    /// Installs the stored certificate, and requests a new one whenever that is needed. Runs until it is dropped.
     pub async fn run(self) {
         let (world, clock) = (&self.world, &self.world.clock);
-        let stored = small::read(world, &self.file).await.ok().flatten();
-        let stored = stored.and_then(|bytes| serde_json::from_slice::<StoredCertificate>(&bytes).ok());
-        let is_valid = |stored: &StoredCertificate| stored.settings == self.settings && self.install(stored).is_ok();
-        let (mut renew_at, mut chain) =
-            stored.filter(is_valid).map(|stored| (stored.renew_at, stored.chain)).unwrap_or_default();
+        let (mut renew_at, mut chain) = match self.install_stored().await {
+            Some(stored) => (stored.renew_at, stored.chain),
+            None => (RENEW_AT_ONCE, String::new()),
+        };
         let mut backoff = Backoff::new(limits::ENROLLMENT_RETRY, limits::ENROLLMENT_PAUSE);
-        let mut compared = clock.now();
+        let mut root_checked_at = clock.now();
         loop {
-            if clock.now().since(compared) >= limits::ENROLLMENT_PAUSE {
+            // A certificate is due at once if the servers sign with another root now.
+            if clock.now().since(root_checked_at) >= limits::ENROLLMENT_PAUSE {
                 let root = world.timeout(limits::ENROLLMENT_PAUSE, self.active_root()).await.flatten();
                 if root.is_some_and(|root| !chain.ends_with(&root)) {
-                    renew_at = 0;
+                    renew_at = RENEW_AT_ONCE;
                 }
-                compared = clock.now();
+                root_checked_at = clock.now();
             }
-            // The servers may refuse this certificate because a restore has changed their root.
+
+            // An agent that is cut off renews early: a restore may have changed the root, so that servers refuse it.
             let is_due = clock.wall().0 >= renew_at;
             let servers = Vec::from_iter(self.gossip.members().iter().filter_map(|member| member.server()));
-            if !servers.is_empty() && (is_due || self.forwarder.is_cut_off()) {
+            let should_renew = !servers.is_empty() && (is_due || self.forwarder.is_cut_off());
+            if should_renew {
                 let server = servers[world.entropy.below(servers.len() as u64) as usize];
-                match self.enroll(server).await {
-                    Ok(new) => {
-                        (renew_at, chain) = (new.renew_at, new.chain);
-                        world.problems().resolve(ProblemKind::RenewalFailed, "auto_encrypt");
-                    }
-                    Err(error) if is_due => {
-                        let cause = format!("this agent gets no certificate from {server}: {error}");
-                        world.problems().report(ProblemKind::RenewalFailed, "auto_encrypt", cause);
-                    }
-                    Err(_) => {}
+                if let Some(renewed) = self.renew(server, is_due).await {
+                    (renew_at, chain) = (renewed.renew_at, renewed.chain);
                 }
             } else {
                 backoff.reset();
             }
             world.sleep(backoff.advance()).await;
+        }
+    }
+
+    /// Installs the certificate of the last run. `None` if there is no usable one for the current settings.
+    async fn install_stored(&self) -> Option<StoredCertificate> {
+        let bytes = small::read(&self.world, &self.file).await.ok().flatten()?;
+        let stored: StoredCertificate = serde_json::from_slice(&bytes).ok()?;
+        if stored.settings != self.settings {
+            return None;
+        }
+        self.install(&stored).ok()?;
+        Some(stored)
+    }
+
+    /// Gets a new certificate from a server. A failure is reported as a problem only if the renewal is due.
+    async fn renew(&self, server: std::net::SocketAddr, is_due: bool) -> Option<StoredCertificate> {
+        match self.enroll(server).await {
+            Ok(renewed) => {
+                self.world.problems().resolve(ProblemKind::RenewalFailed, "auto_encrypt");
+                Some(renewed)
+            }
+            Err(error) if is_due => {
+                let cause = format!("this agent gets no certificate from {server}: {error}");
+                self.world.problems().report(ProblemKind::RenewalFailed, "auto_encrypt", cause);
+                None
+            }
+            Err(_) => None,
         }
     }
 

@@ -86,23 +86,28 @@ impl ProblemMonitor {
         }
     }
 
+    /// Checks the node at each interval, and updates the register of problems.
     async fn watch_node(&self) {
         let world = &self.context.world;
         let mut usage = None;
         let mut rollouts = FailedRollouts::default();
         let mut importers = ImporterActivity::default();
         let mut rule_gaps = RuleGaps::default();
-        let mut measured = world.clock.now();
+        let mut measured_at = world.clock.now();
         loop {
             if self.hosts.as_ref().is_some_and(|hosts| hosts.roll().is_some()) {
                 world.problems().note_join_tokens();
             }
             world.sleep(limits::MONITOR_INTERVAL).await;
-            if world.spawn.memory_limit().is_some() && world.clock.now().since(measured) >= limits::MEMORY_INTERVAL {
+
+            // Memory is measured at an interval of its own.
+            if world.spawn.memory_limit().is_some() && world.clock.now().since(measured_at) >= limits::MEMORY_INTERVAL {
                 let process = world.spawn.clone();
                 usage = world.blocking(move || process.usage()).await.ok().flatten();
-                measured = world.clock.now();
+                measured_at = world.clock.now();
             }
+
+            // The checks of every node.
             match self.context.backend.store() {
                 Some(store) => problems::check_clock(world, store.raft().time(), Duration::ZERO),
                 None => world.problems().replace(ProblemKind::NoServer, self.missing_server()),
@@ -110,31 +115,13 @@ impl ProblemMonitor {
             world.problems().replace(ProblemKind::HistoryLost, self.dissenters());
             world.problems().replace(ProblemKind::LimitNear, self.near_limits(usage.as_ref()));
             world.problems().replace(ProblemKind::HostOutdated, self.outdated_hosts());
+
+            // The checks of the replicated state, which only a server has.
             if let Some(store) = self.context.backend.store() {
                 rollouts.refresh(world, store.read_local(State::clone).into()).await;
                 world.problems().replace(ProblemKind::RolloutFailed, rollouts.causes.clone());
-                let missing = store.raft().leads_in().map(|_| store.read_local(|state| self.missing_hosts(state)));
-                world.problems().replace(ProblemKind::HostMissing, missing.unwrap_or_default());
-                let unfinished =
-                    store.raft().leads_in().and_then(|_| self.unfinished_move(&store.read_local(State::clone)));
-                world.problems().replace(ProblemKind::MoveUnfinished, unfinished);
-                let lost = store.raft().leads_in().and_then(|_| store.read_local(lost_secrets));
-                world.problems().replace(ProblemKind::SecretsLost, lost);
-                let gaps = store.raft().leads_in().map(|_| store.read_local(|state| rule_gaps.of(state)));
-                world.problems().replace(ProblemKind::RuleGap, gaps.unwrap_or_default());
-                let drill = store.raft().leads_in().and_then(|_| store.read_local(|state| self.drill(state)));
-                world.problems().replace(ProblemKind::Drill, drill);
-                let changes = store
-                    .raft()
-                    .leads_in()
-                    .map(|_| store.read_local(|state| former::changes_of_datacenters(world, state)));
-                world.problems().replace(ProblemKind::ClusterChanged, changes.unwrap_or_default());
-                let delayed = store.log_now().map(|now| store.read_local(|state| delayed_locks(state, now)));
-                world.problems().replace(ProblemKind::LocksDelayed, delayed.unwrap_or_default());
-                // Each server keeps count, so that the problem outlasts an election.
-                let stalled = store.read_local(|state| importers.stalled(state, world.clock.now()));
-                let stalled = store.raft().leads_in().map(|_| stalled);
-                world.problems().replace(ProblemKind::ImportStalled, stalled.unwrap_or_default());
+                self.check_as_leader(store, &mut rule_gaps);
+                self.check_locks_and_imports(store, &mut importers);
             }
             if let Some((port, store)) = self.etcd.as_ref().zip(self.context.backend.store()) {
                 let outcome = port.check(store.read_local(|state| state.users().is_enabled()));
@@ -142,6 +129,34 @@ impl ProblemMonitor {
             }
             world.problems().sweep();
         }
+    }
+
+    /// Reports the problems of the whole cluster. A server that does not lead clears them.
+    fn check_as_leader(&self, store: &Store, rule_gaps: &mut RuleGaps) {
+        let world = &self.context.world;
+        let missing = read_if_leader(store, |state| self.missing_hosts(state));
+        world.problems().replace(ProblemKind::HostMissing, missing);
+        let unfinished = if is_leader(store) { self.unfinished_move(&store.read_local(State::clone)) } else { None };
+        world.problems().replace(ProblemKind::MoveUnfinished, unfinished);
+        let lost = read_if_leader(store, lost_secrets);
+        world.problems().replace(ProblemKind::SecretsLost, lost);
+        let gaps = read_if_leader(store, |state| rule_gaps.of(state));
+        world.problems().replace(ProblemKind::RuleGap, gaps);
+        let drill = read_if_leader(store, |state| self.drill(state));
+        world.problems().replace(ProblemKind::Drill, drill);
+        let changes = read_if_leader(store, |state| former::changes_of_datacenters(world, state));
+        world.problems().replace(ProblemKind::ClusterChanged, changes);
+    }
+
+    /// Reports delayed locks and stalled imports.
+    fn check_locks_and_imports(&self, store: &Store, importers: &mut ImporterActivity) {
+        let world = &self.context.world;
+        let delayed = store.log_now().map(|now| store.read_local(|state| delayed_locks(state, now)));
+        world.problems().replace(ProblemKind::LocksDelayed, delayed.unwrap_or_default());
+        // Only the leader reports it, but each server keeps count, so that the problem outlasts an election.
+        let stalled = store.read_local(|state| importers.stalled(state, world.clock.now()));
+        let stalled = if is_leader(store) { stalled } else { Vec::new() };
+        world.problems().replace(ProblemKind::ImportStalled, stalled);
     }
 
     /// The hosts that have seen what the cluster lacks. Both sides report that, because gossip may not connect them.
@@ -286,4 +301,13 @@ impl ProblemMonitor {
             world.sleep(limits::MONITOR_INTERVAL).await;
         }
     }
+}
+
+fn is_leader(store: &Store) -> bool {
+    store.raft().leads_in().is_some()
+}
+
+/// Reads the local state on the leader. Any other server gets the empty value.
+fn read_if_leader<T: Default>(store: &Store, read: impl FnOnce(&State) -> T) -> T {
+    if is_leader(store) { store.read_local(read) } else { T::default() }
 }

@@ -1,5 +1,6 @@
 //! Starts the parts of a node that serve clients: first what they share, then the agent, then the protocols.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
@@ -14,6 +15,7 @@ use super::server::{self, RunningServer};
 use super::service::AgentRequestHandlers;
 use super::unsafe_settings::ExposedPort;
 use super::{Node, TaskStopper, access_control, defined, details, mesh, pool, settings, worker_threads};
+use crate::acl::AccessControl;
 use crate::agent::watches::{self, AgentWatches};
 use crate::agent::{self, Agent, CatalogClient, RemoteCatalog, SyncService, exec};
 use crate::config::Config;
@@ -28,6 +30,7 @@ use crate::meter::LatencyMeter;
 use crate::replication::WanReplication;
 use crate::serve::{PortPlanner, ProtocolServer};
 use crate::state::catalog;
+use crate::store::Store;
 use crate::telemetry::audit::AuditLogger;
 use crate::telemetry::metrics;
 use crate::tokens::{AgentTokenStore, TOKENS};
@@ -51,6 +54,7 @@ pub(super) struct JoinedNode {
     pub lock: Box<dyn Lock>,
 }
 
+/// Starts everything that serves clients, and returns the running node.
 /// No connection is accepted until the sender of `opened` is dropped.
 pub(super) async fn start(
     world: World,
@@ -60,10 +64,11 @@ pub(super) async fn start(
 ) -> Result<Node> {
     let JoinedNode { machine, identity, data, server, gossip, wan, ui, audit, protection, mut host, lock } = joined;
     let hosts = host.as_ref().map(|host| host.hosts());
-    let (world, config, store) = (&world, &config, server.as_ref().map(|server| &server.store));
-    let spawn = |task: BoxFuture<'static, ()>| TaskStopper(world.spawn(task));
-    let file = config.data_dir.as_ref().filter(|_| config.acl.persist).map(|dir| dir.join(TOKENS));
-    let tokens = AgentTokenStore::open(world, config.acl.tokens.clone(), file).await?;
+    let (world, config) = (&world, &config);
+    let store = server.as_ref().map(|server| &server.store);
+
+    // Load the agent's tokens. An enrolled server also commits what it has prepared, and begins to enroll others.
+    let tokens = AgentTokenStore::open(world, config.acl.tokens.clone(), token_file(config)).await?;
     if let Some(host) = &mut host {
         if host.is_in_place() {
             tokens.prefer_own();
@@ -75,13 +80,14 @@ pub(super) async fn start(
             host.start_server(config, &server.store, (gossip, wan, &protection.keyring));
         }
     }
+
+    // Start what all protocols share: access control, replication, and the context of requests.
     let access = Arc::new(access_control(config));
-    let secondary = config.other_primary.as_ref().map(|_| tokens.clone());
-    let follow = |store| settings::follow(store, access.clone(), server::initial_acl(config, world), secondary);
-    let _settings = store.map(|store| spawn(follow(store).boxed()));
-    let replication = store
-        .zip(wan.clone())
-        .map(|(store, wan)| WanReplication::start(store.clone(), wan, &access, tokens.clone(), config));
+    let _settings = store.map(|store| follow_settings(world, config, store, &access, &tokens));
+    let replication = match (store, wan.clone()) {
+        (Some(store), Some(wan)) => Some(WanReplication::start(store.clone(), wan, &access, tokens.clone(), config)),
+        _ => None,
+    };
     let (context, stop) = ProtocolContext::start(context::ContextSetup {
         world: world.clone(),
         machine,
@@ -96,6 +102,8 @@ pub(super) async fn start(
         down_policy: config.acl.down_policy,
     })
     .await;
+
+    // Start the agent and the background tasks.
     let (servers, sync): (Arc<dyn CatalogClient>, _) = match &context.backend {
         DataBackend::Client(forwarder) => (Arc::new(RemoteCatalog::new(forwarder.clone())), None),
         DataBackend::Server(store) => {
@@ -105,8 +113,9 @@ pub(super) async fn start(
         }
     };
     let agent = start_agent(&context, config, &protection, servers, gossip.clone()).await?;
-    let auto_encrypt = auto_encrypt_task(&context, config, &protection, server.as_ref(), gossip.clone()).map(spawn);
-    let _mesh = store.and_then(|store| mesh::task(store, config)).map(spawn);
+    let auto_encrypt = auto_encrypt_task(&context, config, &protection, server.as_ref(), gossip.clone())
+        .map(|task| spawn(world, task));
+    let _mesh = store.and_then(|store| mesh::task(store, config)).map(|task| spawn(world, task));
     let (scheduled, backups) = schedule_backups(&context, config)?.unzip();
     let details = details::source(config, &protection, context.backend.store().cloned(), scheduled);
     if let Some(gossip) = &gossip {
@@ -114,16 +123,17 @@ pub(super) async fn start(
     }
     register_metrics(&context, &protection, server.as_ref());
 
+    // Open the ports of the protocols.
     let ports = &mut PortPlanner::new(context.clone(), limits::HTTP_FILES + limits::DNS_FILES, Some(opened));
-    let answered = Arc::<LatencyMeter>::default();
-    let dns = dns::start(ports, dns::DnsServerSetup::of(config, wan.clone(), answered.clone())).await?;
+    let dns_latency = Arc::<LatencyMeter>::default();
+    let dns = dns::start(ports, dns::DnsServerSetup::of(config, wan.clone(), dns_latency.clone())).await?;
     let dns_addrs = dns.addrs("dns").into();
     let mut protocols: Vec<Box<dyn ProtocolServer>> = vec![Box::new(dns)];
     protocols.extend(Box::pin(etcd::start(ports, config)).await?);
     protocols.extend(Box::pin(zookeeper::start(ports, config, worker_threads(world, config))).await?);
     // The HTTP API comes last, because it takes the open files that are left. The node itself is one of its clients.
     let (request_sender, requests) = mpsc::channel(1);
-    let background = config.server.then(|| pool(world, config, Pool::Background)).transpose()?;
+    let background = if config.server { Some(pool(world, config, Pool::Background)?) } else { None };
     let parts = http::NodeParts {
         agent: agent.clone(),
         gossip: gossip.clone(),
@@ -131,38 +141,50 @@ pub(super) async fn start(
         replication,
         original: host.as_deref().zip(store).map(|(host, store)| host.original_check(store)),
         requests: request_sender,
-        dns: answered,
+        dns: dns_latency,
         details: Some(details),
         background: background.map(|pool| (pool, worker_threads(world, config))),
     };
     let secure = protection.https(config.https_addrs());
     let bind_addr = Some(super::server::listen(config));
-    let http = http::start(
-        ports,
-        parts,
-        http::HttpSettings { ui, secure, dns_addrs, bind_addr, ..http::HttpSettings::of(config) },
-    )
-    .await?;
-    if let Some((server, (store, sync))) = server.as_ref().zip(sync) {
+    let http_settings = http::HttpSettings { ui, secure, dns_addrs, bind_addr, ..http::HttpSettings::of(config) };
+    let http = http::start(ports, parts, http_settings).await?;
+
+    // With HTTP running, a server can take the requests of client agents, and `-init` can finish.
+    if let Some(server) = &server
+        && let Some((store, sync)) = sync
+    {
         server.service.open(AgentRequestHandlers { context: context.clone(), store, http: http.forwarded(), sync });
         server.admit_by_memory(&context.budgets);
     }
     if let Some(host) = &mut host {
         Box::pin(host.finish_init(config, http.addrs("http"), http.addrs("https"))).await?;
     }
-    let successor = store.cloned().zip(gossip.clone()).zip(wan.clone()).map(|((store, gossip), wan)| {
-        spawn(fork::successor::run(store, gossip, wan, host.as_deref().map(HostEnrollment::inviter)).boxed())
-    });
+
+    // Start the tasks that call the hosts of a fork's original cluster, and that renew this host's credentials.
+    let successor = match (store.cloned(), gossip.clone(), wan.clone()) {
+        (Some(store), Some(gossip), Some(wan)) => {
+            let inviter = host.as_deref().map(HostEnrollment::inviter);
+            Some(spawn(world, fork::successor::run(store, gossip, wan, inviter).boxed()))
+        }
+        _ => None,
+    };
     let renewal = host
         .zip(gossip.clone())
-        .map(|(host, it)| spawn(host.run(it, protection.keyring.clone(), context.clone()).boxed()));
-    let (inside, server_end) = http.in_process(world);
+        .map(|(host, gossip)| spawn(world, host.run(gossip, protection.keyring.clone(), context.clone()).boxed()));
+
+    // Watches and remote commands use the HTTP API within the process.
+    let (local_client, server_end) = http.in_process(world);
     protocols.push(Box::new(http));
-    let watches = AgentWatches::through(world, Some((inside.clone(), server_end.clone())));
+    let watches = AgentWatches::through(world, Some((local_client.clone(), server_end.clone())));
     watches.run(watches::read(&config.watches)?);
-    let exec = config
-        .remote_exec
-        .then(|| exec::serve(&inside, &config.node_name, server_end, context.tokens.clone(), agent.events()));
+    let exec = if config.remote_exec {
+        Some(exec::serve(&local_client, &config.node_name, server_end, context.tokens.clone(), agent.events()))
+    } else {
+        None
+    };
+
+    // One task looks for problems, and for changed certificate files.
     let monitor = ProblemMonitor {
         context: context.clone(),
         members: gossip.as_ref().map(Gossip::follow),
@@ -181,7 +203,7 @@ pub(super) async fn start(
     };
     Ok(Node {
         config: files.config.clone(),
-        monitor: spawn(join(monitor.run(), files.watch()).map(drop).boxed()),
+        monitor: spawn(world, join(monitor.run(), files.watch()).map(drop).boxed()),
         backstop: None,
         context,
         stop,
@@ -202,6 +224,30 @@ pub(super) async fn start(
         requests,
         _lock: lock,
     })
+}
+
+fn spawn(world: &World, task: BoxFuture<'static, ()>) -> TaskStopper {
+    TaskStopper(world.spawn(task))
+}
+
+/// The file with the agent's tokens. `None` if they are not persisted.
+fn token_file(config: &Config) -> Option<PathBuf> {
+    if !config.acl.persist {
+        return None;
+    }
+    Some(config.data_dir.as_ref()?.join(TOKENS))
+}
+
+/// Starts the task with which a server follows the cluster's settings.
+fn follow_settings(
+    world: &World,
+    config: &Config,
+    store: &Store,
+    access: &Arc<AccessControl>,
+    tokens: &Arc<AgentTokenStore>,
+) -> TaskStopper {
+    let secondary_tokens = if config.other_primary.is_some() { Some(tokens.clone()) } else { None };
+    spawn(world, settings::follow(store, access.clone(), server::initial_acl(config, world), secondary_tokens).boxed())
 }
 
 async fn start_agent(

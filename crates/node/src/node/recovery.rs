@@ -93,19 +93,25 @@ pub(super) async fn apply(
 ) -> Result<OpenCheckpoint> {
     let path = dir.join(PEERS);
     let Some(peers) = read_peers(world, &path, data.id).await? else {
-        return remove_note(world, dir, JOINING).await.map(|()| open_checkpoint);
+        remove_note(world, dir, JOINING).await?;
+        return Ok(open_checkpoint);
     };
+
+    // A server without data can only continue a recovery in which it has set its data aside.
     let (Some(cluster), Some(last)) = (ClusterIdStore::open(world, dir, data.id).await?.id(), data.wal.last()) else {
         if let Some(recovered) = raft::read_id(world, dir, JOINING).await? {
             probe!("a survivor resumes joining a recovered cluster after a crash");
             enter_cluster(world, dir, recovered).await?;
-            return finish(world, dir, data).await.map(|()| open_checkpoint);
+            finish(world, dir, data).await?;
+            return Ok(open_checkpoint);
         }
         return Err(Error::Operator(format!(
             "this server has no data to recover: remove {}, and it joins as a new server",
             path.display()
         )));
     };
+
+    // The survivors elect the one whose data the cluster continues with.
     tracing::warn!(term = last.term, index = last.index, "found peers.json; recovering the cluster");
     let identity = rpc::RpcIdentity::new(data.id);
     let _protection = NodeSecurity::begin((world, world), config, dir, &identity.authenticator).await?;
@@ -120,40 +126,67 @@ pub(super) async fn apply(
             let mut survivor = SurvivingServerData::load(world, &data.wal, store.clone()).await?;
             election.check_lost(&survivor).await?;
             probe!("a survivor is chosen, and has stored nothing yet");
-            let cause = ForkCause::Recovery(peers.iter().map(|peer| peer.id).collect());
-            fork(&mut survivor, world, dir, plan(world, dir, cause, cluster, (data.id, member)).await?).await?;
-            debug_assert!(
-                survivor.members().map(|(id, _)| id).eq([data.id]),
-                "the other survivors join as new servers"
-            );
-            probe!("a minority recovers the cluster");
-            tracing::warn!(
-                index = survivor.state().revision(),
-                lock_delay = ?survivor.state().lock_delay(),
-                "recovered the cluster with this server's data. All sessions have ended, and all locks are delayed"
-            );
+            fork_as_recovered_cluster(world, dir, &mut survivor, &peers, cluster, data.id, member).await?;
+            // The checkpoint is open already, so Raft gets the same store.
             open_checkpoint = Box::new(|_, _| Box::pin(async { Ok(store) }));
         }
         RecoveryElectionOutcome::Join(recovered) => {
-            debug_assert!(rpc::supersedes(recovered, cluster), "data is set aside only for a successor");
-            let noted = small::replace(world, &dir.join(JOINING), |_| format!("{recovered}\n").into_bytes()).await;
-            noted.map_err(|error| Error::io(format!("cannot write {}", dir.join(JOINING).display()), &error))?;
-            probe!("a survivor is about to set its data aside");
-            data.wal.close().await;
-            let old = set_aside(world, dir, cluster).await?;
-            probe!("a survivor has set its data aside, and has the old cluster id");
-            enter_cluster(world, dir, recovered).await?;
-            data.wal = Wal::open(world, &data::wal(dir), config.log_segment_bytes).await?;
-            debug_assert!(data.wal.last().is_none(), "no entry of the lost cluster enters the recovered one");
-            probe!("a survivor joins a recovered cluster");
-            tracing::warn!(old_data = %old.display(), "another server has recovered the cluster; joining it");
+            join_recovered_cluster(world, config, dir, data, cluster, recovered).await?;
         }
     }
+
     finish(world, dir, data).await?;
     if let Some(listener) = listener {
         listener.shutdown().await;
     }
     Ok(open_checkpoint)
+}
+
+/// Makes the data of the chosen survivor a new cluster, in which it is the only server.
+async fn fork_as_recovered_cluster(
+    world: &World,
+    dir: &Path,
+    survivor: &mut SurvivingServerData,
+    peers: &PeersFile,
+    cluster: Uuid,
+    local_id: Uuid,
+    member: RaftNodeInfo,
+) -> Result<()> {
+    let cause = ForkCause::Recovery(peers.iter().map(|peer| peer.id).collect());
+    fork(survivor, world, dir, plan(world, dir, cause, cluster, (local_id, member)).await?).await?;
+    debug_assert!(survivor.members().map(|(id, _)| id).eq([local_id]), "the other survivors join as new servers");
+    probe!("a minority recovers the cluster");
+    tracing::warn!(
+        index = survivor.state().revision(),
+        lock_delay = ?survivor.state().lock_delay(),
+        "recovered the cluster with this server's data. All sessions have ended, and all locks are delayed"
+    );
+    Ok(())
+}
+
+/// Sets the data of the lost `cluster` aside, and enters the `recovered` one with an empty log.
+async fn join_recovered_cluster(
+    world: &World,
+    config: &Config,
+    dir: &Path,
+    data: &mut DataDirectory,
+    cluster: Uuid,
+    recovered: Uuid,
+) -> Result<()> {
+    debug_assert!(rpc::supersedes(recovered, cluster), "data is set aside only for a successor");
+    // Note the new id first, so that a start after a crash can continue.
+    let noted = small::replace(world, &dir.join(JOINING), |_| format!("{recovered}\n").into_bytes()).await;
+    noted.map_err(|error| Error::io(format!("cannot write {}", dir.join(JOINING).display()), &error))?;
+    probe!("a survivor is about to set its data aside");
+    data.wal.close().await;
+    let old = set_aside(world, dir, cluster).await?;
+    probe!("a survivor has set its data aside, and has the old cluster id");
+    enter_cluster(world, dir, recovered).await?;
+    data.wal = Wal::open(world, &data::wal(dir), config.log_segment_bytes).await?;
+    debug_assert!(data.wal.last().is_none(), "no entry of the lost cluster enters the recovered one");
+    probe!("a survivor joins a recovered cluster");
+    tracing::warn!(old_data = %old.display(), "another server has recovered the cluster; joining it");
+    Ok(())
 }
 
 /// Whether this start may make the server part of a fork.
