@@ -68,18 +68,23 @@ impl HostEnrollment {
     pub(super) async fn enroll(&mut self, keyring: &GossipKeyring, via: EnrollmentRoute) -> Result<u64, EnrollError> {
         let (EnrollmentSecrets { secret, key }, response) = Box::pin(self.authenticate(via)).await?;
         let roll = response.roll.clone().map(|roll| roll.0);
-        // Before any write, because a full disk must not keep a revoked server trusted.
+
+        // Trust the new roll before any write, because a full disk must not keep a revoked server trusted.
         if let Some(roll) = &roll {
             self.authenticators.hosts.set_issued(roll.clone());
             self.authenticators.hosts.set_cluster(response.cluster);
         }
-        if let Some(new) = response.cluster
-            && self.credentials.cluster.is_some_and(|local| local != new)
+
+        // A client agent that changes its cluster keeps a copy of its former credentials.
+        if let Some(new_cluster) = response.cluster
+            && self.credentials.cluster.is_some_and(|cluster| cluster != new_cluster)
             && !self.credentials.identity.server
-            && !FormerCluster::is(&self.world, &self.settings.dir, new).await
+            && !FormerCluster::is(&self.world, &self.settings.dir, new_cluster).await
         {
             self.credentials.save_as_former(&self.world, &self.settings.dir).await?;
         }
+
+        // Store the gossip keys, and the certificate of a client agent if it needs a new one.
         match response.grant {
             Grant::Client { .. } if roll.is_some() => adopt_keys(keyring, &response.keyring).await?,
             _ => keyring.merge(&response.keyring).await?,
@@ -93,24 +98,40 @@ impl HostEnrollment {
             self.save_certificate(certificate, (&response.ca, &response.other_cas), &key.pem()).await?;
         }
         probe!("an enrolled host has its keys, but has not stored its credentials");
-        let (address, token, pinned) = (self.advertise, self.join_token_hash(), self.pinned_ca());
+
+        self.store_credentials(secret, &key, response).await?;
+        self.renew_presented().await?;
+        debug_assert!(
+            self.authenticators.presented().key.public() == key.public(),
+            "a host shows the key that it has enrolled"
+        );
+        Ok(roll.map_or(0, |roll| roll.version))
+    }
+
+    /// Stores the accepted secret and key, and what the servers have granted, in one write.
+    async fn store_credentials(&mut self, secret: Secret, key: &HostKey, response: EnrollResponse) -> Result<()> {
+        let address = self.advertise;
+        let join_token = self.join_token_hash();
+        let pinned_ca = self.pinned_ca();
         let token_addresses = self.token_addresses().to_vec();
-        let local = &self.authenticators.presented().endorsements;
-        let is_endorsed = local.are_for(&key.public()) && local.subject() == Some(self.id);
+        let endorsements = &self.authenticators.presented().endorsements;
+        let is_endorsed = endorsements.are_for(&key.public()) && endorsements.subject() == Some(self.id);
         let stored = self.update(|credentials| {
             (credentials.secret, credentials.next_secret) = (secret, None);
             (credentials.key, credentials.next_key) = (Some(Secret(key.pem())), None);
-            credentials.set_cas(response.ca, response.other_cas, pinned);
+            credentials.set_cas(response.ca, response.other_cas, pinned_ca);
             credentials.agent_token = response.agent_token;
-            credentials.used_join_token = token.or(credentials.used_join_token);
+            credentials.used_join_token = join_token.or(credentials.used_join_token);
             credentials.token_addresses = token_addresses;
             credentials.primary = response.primary.or(credentials.primary.take());
-            credentials.cluster = response.cluster.filter(|_| response.roll.is_some()).or(credentials.cluster);
+            if response.roll.is_some() {
+                credentials.cluster = response.cluster.or(credentials.cluster);
+            }
             // Each server has another signature, and a new one for the same roll is worth no write.
             if response.roll.is_some() && (response.roll != credentials.roll || credentials.attestation.is_none()) {
                 (credentials.roll, credentials.attestation) = (response.roll, response.attestation);
             }
-            // The first ones lead back furthest.
+            // Keep the first endorsements of this key, because their chain reaches back furthest.
             if !is_endorsed {
                 credentials.endorsements = response.endorsements;
             }
@@ -123,13 +144,7 @@ impl HostEnrollment {
                 Grant::Server { ca_key } => credentials.ca_key = Some(ca_key),
             }
         });
-        stored.await?;
-        self.renew_presented().await?;
-        debug_assert!(
-            self.authenticators.presented().key.public() == key.public(),
-            "a host shows the key that it has enrolled"
-        );
-        Ok(roll.map_or(0, |roll| roll.version))
+        stored.await
     }
 
     fn join_token_hash(&self) -> Option<SecretHash> {

@@ -88,27 +88,18 @@ impl HostEnrollment {
     ) -> BoxFuture<'a, Result<Option<Box<HostEnrollment>>>> {
         Box::pin(async move {
             let Some(mut settings) = config.managed.as_deref().cloned() else { return Ok(None) };
+
+            // Load or create what this host has without a server: its credentials, its key and its roll.
             let mut credentials = open_credentials(world, config, &settings, id).await?;
-            // The first server has no use for the join token of its init file.
-            settings.join_token.take_if(|_| credentials.admin.is_some());
+            if credentials.admin.is_some() {
+                // The first server has no use for the join token of its init file.
+                settings.join_token = None;
+            }
             let chain = certificate::read(world, &settings.dir).await;
             if credentials.key.is_none() {
-                // With the key of its certificate, a host whose file has no key keeps its connections when the roll begins.
-                let key = HostKey::from_pem(&chain).unwrap_or_else(|| HostKey::generate(world));
-                credentials.key = Some(Secret(key.pem()));
-                // On a full disk, the next start finds the same key in the certificate.
-                if let Err(error) = credentials.save(world, &settings.dir).await {
-                    HostKey::from_pem(&chain).ok_or(error)?;
-                }
+                add_host_key(world, &settings.dir, &mut credentials, &chain).await?;
             }
-            let hosts = if config.server { HostTrustStore::of_server() } else { HostTrustStore::default() };
-            credentials.roll.iter().for_each(|roll| hosts.set_issued(roll.0.clone()));
-            if credentials.roll.is_some() && !config.server {
-                // Gossip reports a file that cannot be read.
-                let last = raft::read_id(world, &settings.dir, "last-cluster-id").await.unwrap_or_default();
-                // An agent that named no cluster would enroll with a recovered copy at once.
-                hosts.set_cluster(last.or(credentials.cluster));
-            }
+            let hosts = open_trust_store(world, &settings.dir, &credentials, config.server).await;
             let mut host = Box::new(HostEnrollment {
                 world: world.clone(),
                 authenticators: PortAuthenticators::new(world, hosts, certificate::presented(&credentials, &chain)?)
@@ -122,27 +113,41 @@ impl HostEnrollment {
                 domain: config.dns.domain.trim_end_matches('.').into(),
                 retry_join: [&config.join.retry_join[..], &config.join.start_join].concat(),
             });
+
+            // Create the cluster, or join it.
             Box::pin(host.check_join_token()).await?;
             if host.credentials.admin.is_some() {
                 host.prepare_init(config).await?;
-            } else if !host.is_in_place()
-                && (host.credentials.ca.is_none() || (!config.server && host.validity().await.is_none()))
-            {
+            } else if host.must_join_before_start(config.server).await {
                 host.join(&config.join).await?;
             }
             host.configure_datacenter(config);
-            // Its addresses may have changed. A full disk does not stop a server that has a certificate.
+
+            // A server signs its certificate anew, because its addresses may have changed. A full disk does not stop one
+            // that has a certificate.
             if let Err(error) = host.sign_own_certificate().await {
-                host.validity().await.ok_or_else(|| error.clone())?;
+                if host.validity().await.is_none() {
+                    return Err(error);
+                }
                 tracing::warn!(%error, "this server keeps its last certificate");
             }
             host.renew_presented().await?;
-            // Any other directory may be a missing mount, which the operator must see.
+
+            // Create only the default directory for backups. Any other may be a missing mount, which the operator must see.
             if config.backup.as_ref().is_some_and(|backup| backup.dir == host.path(Managed::BACKUPS)) {
                 host.create_dir(Managed::BACKUPS).await?;
             }
             Ok(Some(host))
         })
+    }
+
+    /// Whether this host has never enrolled, or is a client agent without a certificate. A host that moves to join
+    /// tokens in place enrolls while it runs.
+    async fn must_join_before_start(&self, is_server: bool) -> bool {
+        if self.is_in_place() {
+            return false;
+        }
+        self.credentials.ca.is_none() || (!is_server && self.validity().await.is_none())
     }
 
     /// The other servers as last seen, and the DNS names of the join token, which still lead to them after all have moved.
@@ -247,6 +252,32 @@ impl HostEnrollment {
         }
         Ok(())
     }
+}
+
+/// Gives credentials without a key the key of the certificate `chain`, or else a new one, and stores them.
+async fn add_host_key(world: &World, dir: &Path, credentials: &mut HostCredentials, chain: &str) -> Result<()> {
+    // With the key of its certificate, a host whose file has no key keeps its connections when the roll begins.
+    let key = HostKey::from_pem(chain).unwrap_or_else(|| HostKey::generate(world));
+    credentials.key = Some(Secret(key.pem()));
+    match credentials.save(world, dir).await {
+        // On a full disk, the next start finds the same key in the certificate.
+        Err(_) if HostKey::from_pem(chain).is_some() => Ok(()),
+        saved => saved,
+    }
+}
+
+/// Creates the trust store from the stored roll. That of a client agent also gets the id of its last cluster.
+async fn open_trust_store(world: &World, dir: &Path, credentials: &HostCredentials, is_server: bool) -> HostTrustStore {
+    let hosts = if is_server { HostTrustStore::of_server() } else { HostTrustStore::default() };
+    let Some(roll) = &credentials.roll else { return hosts };
+    hosts.set_issued(roll.0.clone());
+    if !is_server {
+        // Gossip reports a file that cannot be read.
+        let last_cluster = raft::read_id(world, dir, "last-cluster-id").await.unwrap_or_default();
+        // An agent that named no cluster would enroll with a recovered copy at once.
+        hosts.set_cluster(last_cluster.or(credentials.cluster));
+    }
+    hosts
 }
 
 async fn open_credentials(

@@ -24,12 +24,12 @@ impl HostEnrollment {
     ) {
         let (world, mut notices) = (self.world.clone(), self.authenticators.hosts.notices());
         notices.mark_changed();
-        // Until when it counts that other servers have recognized this host.
-        let mut confirmed = None;
+        // Until then, this host need not enroll with other servers again.
+        let mut confirmed_until = None;
         loop {
             let notice = notices.has_changed().unwrap_or_default().then(|| *notices.borrow_and_update()).flatten();
             let token = self.agent_token();
-            let outcome = self.renew_once(&gossip, &keyring, notice, &mut confirmed).await;
+            let outcome = self.renew_once(&gossip, &keyring, notice, &mut confirmed_until).await;
             if self.agent_token() != token {
                 tokens.set_issued(&self.agent_token());
             }
@@ -46,80 +46,104 @@ impl HostEnrollment {
         }
     }
 
-    /// Returns the version of the roll, if it has enrolled.
+    /// Renews whatever is due. Returns the version of the roll, if it has enrolled.
     async fn renew_once(
         &mut self,
         gossip: &Gossip,
         keyring: &GossipKeyring,
         notice: Option<Notice>,
-        confirmed: &mut Option<Instant>,
+        confirmed_until: &mut Option<Instant>,
     ) -> Result<Option<u64>, EnrollError> {
         let is_server = self.credentials.identity.server;
         let members = gossip.members();
         let is_isolated = !members.iter().any(|member| member.id != self.id && member.server().is_some());
-        // The last server forgets those that have left. A client agent keeps them, because new ones may come there.
-        let has_left = |member: &GossipMember| member.server_port.is_some() && member.life == MemberStatus::Left;
-        if !is_isolated || (is_server && members.iter().any(has_left)) {
+
+        // Store the list of servers. The last server forgets those that have left. An isolated client agent keeps them,
+        // because new ones may come at their addresses.
+        if !is_isolated || (is_server && members.iter().any(is_server_that_left)) {
             let servers = other_servers(&members, self.id);
             // A full disk must not keep this host from hearing of a revocation.
-            if let Err(error) = self.update(|credentials| credentials.servers = servers).await {
-                notice.ok_or(error)?;
+            if let Err(error) = self.update(|credentials| credentials.servers = servers).await
+                && notice.is_none()
+            {
+                return Err(error.into());
             }
         }
-        // An isolated host may have missed a rotation of the gossip key.
+
+        // Decide where to enroll. An isolated host may have missed a rotation of the gossip key.
         let now = self.world.clock.now();
-        confirmed.take_if(|until| is_isolated || *until <= now);
+        if is_isolated || confirmed_until.is_some_and(|until| until <= now) {
+            *confirmed_until = None;
+        }
         let is_due = !is_server && self.is_certificate_due().await;
-        let is_pending = self.credentials.ca.is_none();
-        let has_others = is_pending || !self.credentials.servers.is_empty();
-        let asks_others = has_others && (confirmed.is_none() || is_due || (notice.is_some() && !is_server));
-        let asks_state =
-            self.issuer.as_ref().is_some_and(|issuer| is_pending || notice.is_some() || issuer.is_incomplete(self.id));
-        let vias = [
-            asks_state.then_some(EnrollmentRoute::State),
-            asks_others.then_some(EnrollmentRoute::Servers(notice.map(|it| it.sender))),
-        ];
+        let is_first_enrollment = self.credentials.ca.is_none();
+        let has_others = is_first_enrollment || !self.credentials.servers.is_empty();
+        let calls_others = has_others && (confirmed_until.is_none() || is_due || (notice.is_some() && !is_server));
+        let uses_local_state = match &self.issuer {
+            Some(issuer) => is_first_enrollment || notice.is_some() || issuer.is_incomplete(self.id),
+            None => false,
+        };
+
+        // A server enrolls from its own state first.
         let mut outcome = Ok(None);
-        for via in vias.into_iter().flatten() {
-            // The servers that have not moved would report each attempt as that of a stranger.
-            let is_current = self.credentials.ca.is_some() && (is_pending || !is_isolated);
-            let needs_no_others = is_server && self.is_moving() && is_current;
-            if needs_no_others && matches!(via, EnrollmentRoute::Servers(_)) {
-                continue;
+        if uses_local_state {
+            match self.enroll(keyring, EnrollmentRoute::State).await {
+                Ok(version) => outcome = Ok(Some(version)),
+                // Unreachable servers are a problem of their own.
+                Err(EnrollError::Unavailable(_)) if !is_due => {}
+                Err(error) => outcome = Err(self.explain_revocation(error)),
             }
-            match (self.enroll(keyring, via).await, via) {
-                (Ok(version), EnrollmentRoute::State) => outcome = Ok(Some(version)),
-                (Ok(version), EnrollmentRoute::Servers(_)) => {
+        }
+
+        // Then enroll with the other servers. During a move to join tokens, a server that is current does not: those
+        // that have not moved would report each attempt as that of a stranger.
+        let is_current = self.credentials.ca.is_some() && (is_first_enrollment || !is_isolated);
+        let needs_no_others = is_server && self.is_moving() && is_current;
+        if calls_others && !needs_no_others {
+            match self.enroll(keyring, EnrollmentRoute::Servers(notice.map(|notice| notice.sender))).await {
+                Ok(version) => {
                     probe!(is_isolated, "a host without a live server enrolls again");
                     let jitter = limits::HOST_REFRESH / 100 * self.world.entropy.below(50) as u32;
-                    (outcome, *confirmed) = (Ok(Some(version)), Some(now + (limits::HOST_REFRESH - jitter)));
+                    *confirmed_until = Some(now + (limits::HOST_REFRESH - jitter));
+                    outcome = Ok(Some(version));
                 }
-                // Unreachable servers are a problem of their own.
-                (Err(EnrollError::Unavailable(_)), _) if !is_due => {}
-                (Err(EnrollError::Revoked | EnrollError::NotEnrolled), _)
-                    if is_server && self.credentials.primary.is_some() =>
-                {
-                    outcome = Err(EnrollError::Rejected(
-                        "this server was revoked: stop it, or restart it with a new join token that you have created on a \
-                         host of its own datacenter"
-                            .into(),
-                    ));
-                }
-                (Err(error), _) => outcome = Err(error),
+                Err(EnrollError::Unavailable(_)) if !is_due => {}
+                Err(error) => outcome = Err(self.explain_revocation(error)),
             }
         }
+
+        // A server signs its own certificate.
         if is_server && self.is_certificate_due().await {
             probe!("a running server renews its own certificate");
             self.sign_own_certificate().await?;
             self.renew_presented().await?;
         }
+
+        // An isolated host that has just enrolled has the current gossip keys, so it can join again.
         let servers = Vec::from_iter(self.credentials.servers.iter().map(ToString::to_string));
         if is_isolated
-            && confirmed.is_some()
+            && confirmed_until.is_some()
             && let Err(error) = Box::pin(gossip.join(&servers)).await
         {
             tracing::debug!(%error, "cannot join the servers by gossip");
         }
         outcome
     }
+
+    /// Tells a revoked server of a secondary datacenter what to do. Any other error stays as it is.
+    fn explain_revocation(&self, error: EnrollError) -> EnrollError {
+        let is_revoked = matches!(error, EnrollError::Revoked | EnrollError::NotEnrolled);
+        if is_revoked && self.credentials.identity.server && self.credentials.primary.is_some() {
+            return EnrollError::Rejected(
+                "this server was revoked: stop it, or restart it with a new join token that you have created on a \
+                 host of its own datacenter"
+                    .into(),
+            );
+        }
+        error
+    }
+}
+
+fn is_server_that_left(member: &GossipMember) -> bool {
+    member.server_port.is_some() && member.life == MemberStatus::Left
 }

@@ -46,7 +46,7 @@ impl HostEnrollment {
             for server in &servers {
                 let is_dialed = invitation.is_named || dialed.contains(server);
                 let Some(response) =
-                    self.call((*server, is_dialed), (&presented, &request), wanted, &mut round).await?
+                    self.call_server(*server, is_dialed, &presented, &request, wanted, &mut round).await?
                 else {
                     continue;
                 };
@@ -77,11 +77,13 @@ impl HostEnrollment {
         self.issuer.as_ref().and_then(|issuer| issuer.cluster()).or(self.authenticators.hosts.cluster())
     }
 
-    /// `None` if this server does not decide. The round then has the reason.
-    async fn call(
+    /// Sends the request to one server. `None` if that does not decide. The round then has the reason.
+    async fn call_server(
         &self,
-        (server, is_dialed): (SocketAddr, bool),
-        (presented, request): (&HostCertificate, &EnrollRequest),
+        server: SocketAddr,
+        is_dialed: bool,
+        presented: &HostCertificate,
+        request: &EnrollRequest,
         wanted: AcceptedCluster,
         round: &mut EnrollmentRound,
     ) -> Result<Option<EnrollResponse>, EnrollError> {
@@ -89,40 +91,30 @@ impl HostEnrollment {
         let pin = (self.pinned_ca(), &*server_name(&self.credentials.identity.datacenter));
         // A revoked server can invite this host to any address, so there a new join token does not make the CA count.
         let trusts_ca = is_dialed && self.has_new_join_token();
-        let vouched = OnceLock::new();
-        let check = |proof: &Proof| {
-            let found = voucher(
-                self.authenticators.hosts.roll().as_deref(),
-                proof,
-                self.credentials.identity.server,
-                trusts_ca,
-            )?;
-            match (vouched.get_or_init(|| found), wanted) {
+
+        // The handshake checks the server's proof, and notes why this host trusts it.
+        let anchor = OnceLock::new();
+        let check_proof = |proof: &Proof| {
+            let is_server = self.credentials.identity.server;
+            let found = voucher(self.authenticators.hosts.roll().as_deref(), proof, is_server, trusts_ca)?;
+            match (anchor.get_or_init(|| found), wanted) {
                 (TrustAnchor::RebuildKey, AcceptedCluster::Original) => {
                     Err("it belongs to a rebuilt cluster".to_owned())
                 }
                 _ => Ok(()),
             }
         };
-        let response = enroll_host(&self.world, (presented, pin), (server, &check), &request).await;
-        // A server that is starting responds in the format of `auto_encrypt`.
-        let decode =
-            |bytes: Vec<u8>| serde_json::from_slice::<EnrollResult>(&bytes).map_err(|_| "it is not ready".to_owned());
-        let error = match response.and_then(decode) {
+        let response = enroll_host(&self.world, (presented, pin), (server, &check_proof), &request).await;
+
+        // A grant or a rejection ends the search. After anything else, the caller tries the next server.
+        let error = match response.and_then(|bytes| decode_response(&bytes)) {
             Ok(Ok(response)) if self.is_from_lost_cluster(&response) => EnrollError::OtherCluster,
+            Ok(Ok(response)) => return Ok(Some(response)),
             Ok(Err(error @ (EnrollError::Unavailable(_) | EnrollError::OtherCluster))) => error,
-            Ok(decided) => return decided.map(Some),
+            Ok(Err(rejection)) => return Err(rejection),
             Err(reason) => EnrollError::Unavailable(reason),
         };
-        match (vouched.get(), &error) {
-            (Some(TrustAnchor::Roll), EnrollError::OtherCluster) => round.recovered.push(server),
-            (Some(TrustAnchor::Roll), _) => round.has_original = true,
-            (Some(TrustAnchor::RebuildKey), _) | (Some(TrustAnchor::Ca), EnrollError::OtherCluster) => {
-                round.rebuilt.push(server)
-            }
-            (Some(TrustAnchor::Ca) | None, _) => {}
-        }
-        round.failures.push(format!("{server}: {error}"));
+        record_failure(round, server, anchor.get(), &error);
         Ok(None)
     }
 
@@ -149,4 +141,22 @@ impl HostEnrollment {
         servers.retain(|server| seen.insert(*server));
         servers
     }
+}
+
+/// A server that is starting responds in the format of `auto_encrypt`, which does not decode.
+fn decode_response(bytes: &[u8]) -> Result<EnrollResult, String> {
+    serde_json::from_slice(bytes).map_err(|_| "it is not ready".to_owned())
+}
+
+/// Notes why a server has not decided, and whether it belongs to the original cluster, a recovered or a rebuilt one.
+fn record_failure(round: &mut EnrollmentRound, server: SocketAddr, anchor: Option<&TrustAnchor>, error: &EnrollError) {
+    match (anchor, error) {
+        (Some(TrustAnchor::Roll), EnrollError::OtherCluster) => round.recovered.push(server),
+        (Some(TrustAnchor::Roll), _) => round.has_original = true,
+        (Some(TrustAnchor::RebuildKey), _) | (Some(TrustAnchor::Ca), EnrollError::OtherCluster) => {
+            round.rebuilt.push(server)
+        }
+        (Some(TrustAnchor::Ca) | None, _) => {}
+    }
+    round.failures.push(format!("{server}: {error}"));
 }
