@@ -55,43 +55,27 @@ pub fn choose_address(config: &Config, facts: AddressFacts<'_>) -> AddressChoice
     }
 
     // The host keeps its address while the machine has it, whatever else has appeared.
-    let listens_on = |one: &&Interface| one.addr.is_ipv4() || config.bind_addr == Some(Ipv6Addr::UNSPECIFIED.into());
-    let previous = facts.previous.filter(listens_on);
+    let previous = facts.previous.filter(|previous| listens_on(config, previous));
     if let Some(previous) = previous
         && facts.interfaces.iter().any(|one| one.addr == previous.addr)
     {
         return AddressChoice::Use(previous.addr);
     }
 
-    // A lost address is replaced only by its like on the same interface, as after a new lease of DHCP. Any other one
-    // may belong to a bridge for containers, which is up before the real network.
-    let usable = Vec::from_iter(facts.interfaces.iter().filter(listens_on).filter(|one| scope(one.addr).is_some()));
-    let preferred = usable.iter().filter_map(|one| scope(one.addr)).min();
-    let is_candidate = |one: &&Interface| match previous {
-        Some(previous) => one.name == previous.name && scope(one.addr) == scope(previous.addr),
-        None => scope(one.addr) == preferred,
-    };
-    let candidates = Vec::from_iter(usable.iter().copied().filter(is_candidate));
-    match candidates[..] {
-        [only] => return AddressChoice::Use(only.addr),
-        [_, _, ..] => {
-            return AddressChoice::Refuse(format!(
-                "this machine has several addresses: {}; {CURE} to one",
-                list(&candidates)
-            ));
-        }
-        [] => {}
+    // Otherwise it takes the only candidate, and never guesses between several.
+    let usable =
+        Vec::from_iter(facts.interfaces.iter().filter(|one| listens_on(config, one) && scope(one.addr).is_some()));
+    let candidates = find_candidates(&usable, previous);
+    if let [only] = candidates[..] {
+        return AddressChoice::Use(only.addr);
+    }
+    if !candidates.is_empty() {
+        let several = list(&candidates);
+        return AddressChoice::Refuse(format!("this machine has several addresses: {several}; {CURE} to one"));
     }
 
-    let reason = match previous {
-        Some(Interface { name, addr }) => {
-            let others = if usable.is_empty() { "no other one".into() } else { list(&usable) };
-            format!(
-                "this host has advertised {addr} ({name}), but the machine has lost that address, and has {others}; {CURE}"
-            )
-        }
-        None => format!("this machine has no address at which other hosts can reach it; {CURE}"),
-    };
+    // There is no candidate.
+    let reason = explain_missing_address(&usable, previous);
     if facts.has_remote_peers {
         AddressChoice::Wait(reason)
     } else if usable.is_empty() {
@@ -99,6 +83,34 @@ pub fn choose_address(config: &Config, facts: AddressFacts<'_>) -> AddressChoice
         AddressChoice::Use(Ipv4Addr::LOCALHOST.into())
     } else {
         AddressChoice::Refuse(reason)
+    }
+}
+
+/// A host listens on IPv6 only if it is bound to `::`.
+fn listens_on(config: &Config, interface: &Interface) -> bool {
+    interface.addr.is_ipv4() || config.bind_addr == Some(Ipv6Addr::UNSPECIFIED.into())
+}
+
+/// The usable addresses that can replace the `previous` one. At a first start, those of the preferred scope.
+fn find_candidates<'a>(usable: &[&'a Interface], previous: Option<&Interface>) -> Vec<&'a Interface> {
+    let Some(previous) = previous else {
+        let preferred = usable.iter().filter_map(|one| scope(one.addr)).min();
+        return usable.iter().copied().filter(|one| scope(one.addr) == preferred).collect();
+    };
+    // A lost address is replaced only by one of the same scope on the same interface, as after a new lease of DHCP. Any
+    // other one may belong to a bridge for containers, which is up before the real network.
+    usable.iter().copied().filter(|one| one.name == previous.name && scope(one.addr) == scope(previous.addr)).collect()
+}
+
+fn explain_missing_address(usable: &[&Interface], previous: Option<&Interface>) -> String {
+    match previous {
+        Some(Interface { name, addr }) => {
+            let others = if usable.is_empty() { "no other one".into() } else { list(usable) };
+            format!(
+                "this host has advertised {addr} ({name}), but the machine has lost that address, and has {others}; {CURE}"
+            )
+        }
+        None => format!("this machine has no address at which other hosts can reach it; {CURE}"),
     }
 }
 

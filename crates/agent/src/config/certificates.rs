@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::rules::SettingReader;
 use super::{address, keys};
-use crate::error::Result;
+use crate::error::{Error, Result};
 
 /// The certificates of one kind of connection.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -79,54 +79,78 @@ pub(super) fn extra_names(read: &SettingReader) -> Result<AutoEncrypt> {
     Ok(AutoEncrypt { names: read.texts("auto_encrypt.dns_san"), addresses })
 }
 
+/// Reads the certificates of one kind of connection, such as `https`, and checks that its keys fit together.
 pub(super) fn kind(read: &SettingReader, kind: &str) -> Result<Certificates> {
-    // The key that has the value: that of this kind, or the default.
-    let key_path = |name: &str| {
-        let specific = format!("tls.{kind}.{name}");
-        let said =
-            keys::find(&specific).is_some() && read.value(&specific).is_some_and(|value| value.as_str() != Some(""));
-        if said { specific } else { format!("tls.defaults.{name}") }
-    };
-    let file = |name: &str| read.text(&key_path(name)).filter(|path| !path.is_empty()).map(PathBuf::from);
-    let flag = |name: &str| read.flag(&key_path(name), false);
+    let section = TlsSection { read, kind };
     let certificates = Certificates {
-        ca_file: file("ca_file"),
-        ca_path: file("ca_path"),
-        cert_file: file("cert_file"),
-        key_file: file("key_file"),
-        verify_incoming: flag("verify_incoming"),
-        verify_outgoing: flag("verify_outgoing"),
-        verify_server_hostname: flag("verify_server_hostname"),
-        newest: read.parsed(&key_path("tls_min_version"), newest)?.unwrap_or(false),
+        ca_file: section.file("ca_file"),
+        ca_path: section.file("ca_path"),
+        cert_file: section.file("cert_file"),
+        key_file: section.file("key_file"),
+        verify_incoming: section.flag("verify_incoming"),
+        verify_outgoing: section.flag("verify_outgoing"),
+        verify_server_hostname: section.flag("verify_server_hostname"),
+        newest: read.parsed(&section.key_path("tls_min_version"), requires_tls_1_3)?.unwrap_or(false),
     };
-    let Certificates { ca_file, ca_path, cert_file, key_file, verify_incoming, verify_outgoing, .. } = &certificates;
-    let believes = ca_file.is_some() || ca_path.is_some();
-    match (cert_file, key_file) {
-        (Some(_), None) => {
-            return Err(read.wrong(&key_path("cert_file"), "a certificate needs its key: set key_file too"));
-        }
-        (None, Some(_)) => {
-            return Err(read.wrong(&key_path("key_file"), "a key needs its certificate: set cert_file too"));
-        }
-        _ => {}
+
+    // A certificate and its key come together.
+    let has_certificate = certificates.cert_file.is_some();
+    let has_key = certificates.key_file.is_some();
+    if has_certificate && !has_key {
+        return Err(section.wrong("cert_file", "a certificate needs its key: set key_file too"));
     }
-    let checks =
-        |name| Err(read.wrong(&key_path(name), "say whose certificates to believe: set ca_file or ca_path too"));
-    match (believes, cert_file) {
-        (false, _) if *verify_incoming => checks("verify_incoming"),
-        (false, _) if *verify_outgoing => checks("verify_outgoing"),
-        (_, None) if *verify_incoming && (read.flag("server", false) || !read.flag("auto_encrypt.tls", false)) => {
-            Err(read.wrong(
-                &key_path("verify_incoming"),
-                "this node must show a certificate too: set cert_file and key_file",
-            ))
-        }
-        _ => Ok(certificates),
+    if has_key && !has_certificate {
+        return Err(section.wrong("key_file", "a key needs its certificate: set cert_file too"));
+    }
+
+    // Verifying a peer needs a CA.
+    let has_ca = certificates.ca_file.is_some() || certificates.ca_path.is_some();
+    if !has_ca && (certificates.verify_incoming || certificates.verify_outgoing) {
+        let name = if certificates.verify_incoming { "verify_incoming" } else { "verify_outgoing" };
+        return Err(section.wrong(name, "say whose certificates to believe: set ca_file or ca_path too"));
+    }
+
+    // A node that verifies its clients needs a certificate. Only a client agent can get that by `auto_encrypt`.
+    if certificates.verify_incoming
+        && !has_certificate
+        && (read.flag("server", false) || !read.flag("auto_encrypt.tls", false))
+    {
+        let reason = "this node must show a certificate too: set cert_file and key_file";
+        return Err(section.wrong("verify_incoming", reason));
+    }
+    Ok(certificates)
+}
+
+/// Reads the keys of `tls.KIND`, and falls back to those of `tls.defaults`.
+struct TlsSection<'a> {
+    read: &'a SettingReader<'a>,
+    kind: &'a str,
+}
+
+impl TlsSection<'_> {
+    /// The key that has the value: that of this kind if it is set and not empty, or else the default.
+    fn key_path(&self, name: &str) -> String {
+        let specific = format!("tls.{}.{name}", self.kind);
+        let is_set = keys::find(&specific).is_some()
+            && self.read.value(&specific).is_some_and(|value| value.as_str() != Some(""));
+        if is_set { specific } else { format!("tls.defaults.{name}") }
+    }
+
+    fn file(&self, name: &str) -> Option<PathBuf> {
+        self.read.text(&self.key_path(name)).filter(|path| !path.is_empty()).map(PathBuf::from)
+    }
+
+    fn flag(&self, name: &str) -> bool {
+        self.read.flag(&self.key_path(name), false)
+    }
+
+    fn wrong(&self, name: &str, reason: &str) -> Error {
+        self.read.wrong(&self.key_path(name), reason)
     }
 }
 
 /// Whether the oldest allowed version is 1.3.
-fn newest(text: &str) -> Result<bool, String> {
+fn requires_tls_1_3(text: &str) -> Result<bool, String> {
     match text.to_ascii_lowercase().as_str() {
         // TLS 1.0 and 1.1 are never used, even if they are allowed.
         "tls_auto" | "tlsv1_0" | "tlsv1_1" | "tlsv1_2" | "tls10" | "tls11" | "tls12" => Ok(false),

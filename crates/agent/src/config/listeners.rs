@@ -28,33 +28,50 @@ struct UnixSocketsSection {
     mode: String,
 }
 
-/// Reads `addresses` and `unix_sockets`. As in Consul, a port that is off turns its sockets off, too.
+/// The value of `addresses.http` or `addresses.https`.
+struct ListenTargets {
+    addresses: Vec<IpAddr>,
+    sockets: Vec<PathBuf>,
+}
+
+/// Reads `addresses` and `unix_sockets`.
 pub(super) fn read(read: &SettingReader, ports: &Ports) -> Result<(Addresses, Sockets)> {
-    let split = |key: &str, port: Option<u16>| -> Result<(Vec<IpAddr>, Vec<PathBuf>)> {
-        let words = read.parsed(key, |text| address::words(text, read.net))?.unwrap_or_default();
-        let addresses = words.iter().filter(|word| !word.starts_with("unix://")).map(|word| address::plain(word));
-        let paths = words.iter().filter_map(|word| word.strip_prefix("unix://").filter(|_| port.is_some()));
-        Ok((
-            addresses.collect::<Result<_, _>>().map_err(|reason| read.wrong(key, reason))?,
-            paths.map(PathBuf::from).collect(),
-        ))
-    };
-    let (http, https) = (split("addresses.http", ports.http)?, split("addresses.https", ports.https)?);
-    let mut owner = SocketOwner::default();
-    if !http.1.is_empty() || !https.1.is_empty() {
-        let wrong = |reason: String| read.wrong("unix_sockets", reason);
-        let written = read.value("unix_sockets").cloned().unwrap_or_default();
-        let written: Option<UnixSocketsSection> =
-            decode::from_value(written, Unknown::Refused).map_err(|reason| wrong(reason.to_string()))?;
-        let UnixSocketsSection { user, group, mode } = written.unwrap_or_default();
-        let [user, group, mode] = [user, group, mode].map(|text| Some(text).filter(|text| !text.is_empty()));
-        let octal = |mode: String| {
-            u32::from_str_radix(&mode, 8).map_err(|_| wrong(format!("mode {mode:?} is not like \"0660\"")))
-        };
-        owner = SocketOwner { user, group, mode: mode.map(octal).transpose()? };
+    let http = read_targets(read, "addresses.http", ports.http)?;
+    let https = read_targets(read, "addresses.https", ports.https)?;
+    let has_sockets = !http.sockets.is_empty() || !https.sockets.is_empty();
+    let owner = if has_sockets { read_socket_owner(read)? } else { SocketOwner::default() };
+    let addresses = Addresses { http: http.addresses, https: https.addresses, dns: read.addrs("addresses.dns")? };
+    Ok((addresses, Sockets { http: http.sockets, https: https.sockets, owner }))
+}
+
+/// Splits a key into IP addresses and Unix sockets. As in Consul, a port that is off turns its sockets off, too.
+fn read_targets(read: &SettingReader, key: &str, port: Option<u16>) -> Result<ListenTargets> {
+    let words = read.parsed(key, |text| address::words(text, read.net))?.unwrap_or_default();
+    let mut targets = ListenTargets { addresses: Vec::new(), sockets: Vec::new() };
+    for word in &words {
+        match word.strip_prefix("unix://") {
+            Some(path) if port.is_some() => targets.sockets.push(PathBuf::from(path)),
+            Some(_) => {}
+            None => targets.addresses.push(address::plain(word).map_err(|reason| read.wrong(key, reason))?),
+        }
     }
-    let addresses = Addresses { http: http.0, https: https.0, dns: read.addrs("addresses.dns")? };
-    Ok((addresses, Sockets { http: http.1, https: https.1, owner }))
+    Ok(targets)
+}
+
+/// Reads `unix_sockets`. An empty value counts as unset.
+fn read_socket_owner(read: &SettingReader) -> Result<SocketOwner> {
+    const KEY: &str = "unix_sockets";
+    let written = read.value(KEY).cloned().unwrap_or_default();
+    let section: Option<UnixSocketsSection> =
+        decode::from_value(written, Unknown::Refused).map_err(|reason| read.wrong(KEY, reason))?;
+    let UnixSocketsSection { user, group, mode } = section.unwrap_or_default();
+    let mode = match u32::from_str_radix(&mode, 8) {
+        Ok(bits) => Some(bits),
+        Err(_) if mode.is_empty() => None,
+        Err(_) => return Err(read.wrong(KEY, format!("mode {mode:?} is not like \"0660\""))),
+    };
+    let [user, group] = [user, group].map(|name| if name.is_empty() { None } else { Some(name) });
+    Ok(SocketOwner { user, group, mode })
 }
 
 impl Config {
@@ -62,32 +79,59 @@ impl Config {
     /// Two listeners need the same port.
     #[doc(hidden)]
     pub fn check_ports(&self) -> Result<()> {
-        let (ports, bind) = (&self.ports, self.bind_addr.unwrap_or(Ipv4Addr::UNSPECIFIED.into()));
-        let at = |address, port: Option<u16>| Vec::from_iter(port.map(|port| SocketAddr::new(address, port)));
-        let listeners = [
+        let listeners = self.listeners();
+        for (position, &(name, addr)) in listeners.iter().enumerate() {
+            let earlier = &listeners[..position];
+            if let Some((other_name, other_addr)) = earlier.iter().find(|(_, other)| collides(addr, *other)) {
+                return Err(Error::Operator(format!(
+                    "ports.{name} at {addr} collides with ports.{other_name} at {other_addr}: change one"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Each address that the node listens on at its start, with its name in `ports`.
+    fn listeners(&self) -> Vec<(&'static str, SocketAddr)> {
+        let for_clients = [
             ("http", self.http_addrs()),
             ("https", self.https_addrs()),
             ("dns", self.dns_addrs()),
             ("etcd", self.etcd_addrs()),
             ("zookeeper", self.zookeeper_addrs()),
             ("zookeeper_tls", self.zookeeper_tls_addrs()),
-            ("server", at(bind, ports.server.filter(|_| self.server))),
-            ("serf_lan", at(bind, ports.serf_lan)),
-            ("serf_wan", at(self.wan.bind.unwrap_or(bind), ports.serf_wan.filter(|_| self.server && self.wan.open))),
         ];
-        let all = Vec::from_iter(listeners.iter().flat_map(|(name, addrs)| addrs.iter().map(move |addr| (name, addr))));
-        // `::` takes the addresses of IPv4, too.
-        let covers = |a: IpAddr, b: IpAddr| a == b || (a.is_unspecified() && (a.is_ipv6() || b.is_ipv4()));
-        for (position, (name, addr)) in all.iter().enumerate().filter(|(_, (_, addr))| addr.port() != 0) {
-            let overlaps = |other: &SocketAddr| covers(addr.ip(), other.ip()) || covers(other.ip(), addr.ip());
-            if let Some((other, at)) =
-                all[..position].iter().find(|(_, other)| other.port() == addr.port() && overlaps(other))
-            {
-                return Err(Error::Operator(format!(
-                    "ports.{name} at {addr} collides with ports.{other} at {at}: change one"
-                )));
-            }
+        let mut listeners = Vec::new();
+        for (name, addrs) in for_clients {
+            listeners.extend(addrs.into_iter().map(|addr| (name, addr)));
         }
-        Ok(())
+
+        // The ports for other nodes.
+        let bind = self.bind_addr.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+        if self.server
+            && let Some(port) = self.ports.server
+        {
+            listeners.push(("server", SocketAddr::new(bind, port)));
+        }
+        if let Some(port) = self.ports.serf_lan {
+            listeners.push(("serf_lan", SocketAddr::new(bind, port)));
+        }
+        if self.server
+            && self.wan.open
+            && let Some(port) = self.ports.serf_wan
+        {
+            listeners.push(("serf_wan", SocketAddr::new(self.wan.bind.unwrap_or(bind), port)));
+        }
+        listeners
     }
+}
+
+/// Port 0 collides with nothing, because the system chooses a free one.
+fn collides(a: SocketAddr, b: SocketAddr) -> bool {
+    a.port() != 0 && a.port() == b.port() && (covers(a.ip(), b.ip()) || covers(b.ip(), a.ip()))
+}
+
+/// Whether a listener on `bound` takes the address `other`. `::` takes the addresses of IPv4, too.
+fn covers(bound: IpAddr, other: IpAddr) -> bool {
+    bound == other || (bound.is_unspecified() && (bound.is_ipv6() || other.is_ipv4()))
 }

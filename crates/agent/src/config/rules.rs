@@ -39,33 +39,27 @@ const FEW: u32 = 3;
 /// The longest node name, as in Consul.
 const MAX_NODE_NAME: usize = 128;
 
-/// Creates the configuration.
+/// Creates the configuration. Keys are read in a fixed order, which decides the first error and the order of warnings.
 pub fn config(merged: &MergedLayers, dev: bool, net: &dyn Network, mut warnings: Vec<String>) -> Result<Config> {
     let read = SettingReader::new(merged, net);
-    durations(&read)?;
+    check_durations(&read)?;
+
+    // Read the keys that others depend on.
     let server = read.flag("server", false);
     let read_replica = read.flag("read_replica", false);
-    let (bootstrap, bootstrap_expect) = bootstrap(&read, dev, (server, read_replica), &mut warnings)?;
+    let BootstrapSettings { bootstrap, bootstrap_expect } =
+        read_bootstrap(&read, dev, server, read_replica, &mut warnings)?;
     let max_query_time = read.duration("max_query_time", limits::MAX_QUERY_TIME)?;
     let default_query_time = read.duration("default_query_time", limits::DEFAULT_QUERY_TIME.min(max_query_time))?;
     if default_query_time > max_query_time {
         return Err(read.wrong("default_query_time", "is longer than max_query_time"));
     }
-    if !server {
-        warnings.extend(super::server_only::warnings(&read));
-    }
-    if read.text("acl.default_policy") == Some("") {
-        let source = read.source_of("acl.default_policy");
-        warnings.push(format!("{source}: is empty, so everything is allowed: write \"deny\" or \"allow\""));
-    }
-    // Only a warning, because 0.5.0 starts with it.
-    if let Err(reason) = check_meta_keys(&read.labels("node_meta")) {
-        warnings.push(format!("{}: {reason}, or Consul refuses it", read.source_of("node_meta")));
-    }
+    warn_of_doubtful_keys(&read, server, &mut warnings);
     let client_addr = read.addrs("client_addr")?;
     let ports = ports(&read, &mut warnings)?;
     let data_dir = data_dir(&read, dev)?;
     let (addresses, sockets) = listeners::read(&read, &ports)?;
+
     Ok(Config {
         dev,
         node_name: node_name(&read, &mut warnings)?,
@@ -118,29 +112,13 @@ pub fn config(merged: &MergedLayers, dev: bool, net: &dyn Network, mut warnings:
         performance: Performance { raft_multiplier: raft_multiplier(&read)? },
         log_segment_bytes: log_segment_bytes(&read)?,
         history: history(&read)?,
-        checkpoints: Checkpoints {
-            interval: read.duration_or_default("raft_snapshot_interval", limits::CHECKPOINT_INTERVAL)?,
-            trailing: read.number("raft_trailing_logs", i64::MAX, 1, i64::MAX)?.unsigned_abs(),
-        },
+        checkpoints: read_checkpoints(&read)?,
         pretty_json: dev,
         ui: ui(&read)?,
         pid_file: read.text("pid_file").filter(|path| !path.is_empty()).map(PathBuf::from),
-        join: Join {
-            retry_join: read.nodes_to_join("retry_join")?,
-            retry_interval: read.duration("retry_interval", RETRY_INTERVAL)?,
-            retry_max: read.limit("retry_max", 0, i64::from(u32::MAX))?.unsigned_abs() as u32,
-            start_join: read.nodes_to_join("start_join")?,
-            rejoin_after_leave: read.flag("rejoin_after_leave", false),
-            reconnect: read.duration_or_default("reconnect_timeout", limits::RECONNECT)?,
-            from: networks(&read, "serf_lan_allowed_cidrs")?,
-        },
+        join: read_join(&read)?,
         gossip_lan: super::gossip::read(&read, "gossip_lan", GossipLan::default())?,
-        encrypt: Encrypt {
-            key: read.parsed("encrypt", cluster_key)?,
-            accepts_plain: !read.flag("encrypt_verify_incoming", true),
-            connects_plain: !read.flag("encrypt_verify_outgoing", true),
-            keyring_file: !read.flag("disable_keyring_file", false),
-        },
+        encrypt: read_encrypt(&read)?,
         require_auth: read.flag("require_auth", false),
         accepts_open_server_port: !read.flag("require_auth", true),
         leave_on_terminate: read.flag("leave_on_terminate", !server),
@@ -156,6 +134,49 @@ pub fn config(merged: &MergedLayers, dev: bool, net: &dyn Network, mut warnings:
         advertise: read.parsed("advertise_addr", |text| address::one(text, net))?,
         // Last, because it needs all defaults.
         written: read.deviations(),
+    })
+}
+
+/// Warns of keys that are accepted, but may not do what the operator expects.
+fn warn_of_doubtful_keys(read: &SettingReader, server: bool, warnings: &mut Vec<String>) {
+    if !server {
+        warnings.extend(super::server_only::warnings(read));
+    }
+    if read.text("acl.default_policy") == Some("") {
+        let source = read.source_of("acl.default_policy");
+        warnings.push(format!("{source}: is empty, so everything is allowed: write \"deny\" or \"allow\""));
+    }
+    // Only a warning, because 0.5.0 starts with it.
+    if let Err(reason) = check_meta_keys(&read.labels("node_meta")) {
+        warnings.push(format!("{}: {reason}, or Consul refuses it", read.source_of("node_meta")));
+    }
+}
+
+fn read_checkpoints(read: &SettingReader) -> Result<Checkpoints> {
+    Ok(Checkpoints {
+        interval: read.duration_or_default("raft_snapshot_interval", limits::CHECKPOINT_INTERVAL)?,
+        trailing: read.number("raft_trailing_logs", i64::MAX, 1, i64::MAX)?.unsigned_abs(),
+    })
+}
+
+fn read_join(read: &SettingReader) -> Result<Join> {
+    Ok(Join {
+        retry_join: read.nodes_to_join("retry_join")?,
+        retry_interval: read.duration("retry_interval", RETRY_INTERVAL)?,
+        retry_max: read.limit("retry_max", 0, i64::from(u32::MAX))?.unsigned_abs() as u32,
+        start_join: read.nodes_to_join("start_join")?,
+        rejoin_after_leave: read.flag("rejoin_after_leave", false),
+        reconnect: read.duration_or_default("reconnect_timeout", limits::RECONNECT)?,
+        from: networks(read, "serf_lan_allowed_cidrs")?,
+    })
+}
+
+fn read_encrypt(read: &SettingReader) -> Result<Encrypt> {
+    Ok(Encrypt {
+        key: read.parsed("encrypt", cluster_key)?,
+        accepts_plain: !read.flag("encrypt_verify_incoming", true),
+        connects_plain: !read.flag("encrypt_verify_outgoing", true),
+        keyring_file: !read.flag("disable_keyring_file", false),
     })
 }
 
@@ -217,7 +238,7 @@ fn check_rules(read: &SettingReader) -> Result<CheckRules> {
 }
 
 /// Checks all durations, also those of keys without effect.
-fn durations(read: &SettingReader) -> Result<()> {
+fn check_durations(read: &SettingReader) -> Result<()> {
     for (key, MergedSetting { value, .. }) in read.merged.settings() {
         let texts: Vec<&Value> = match (key.kind, value) {
             (Kind::Duration, text) => vec![text],
@@ -283,58 +304,70 @@ fn data_dir(read: &SettingReader, dev: bool) -> Result<Option<PathBuf>> {
     }
 }
 
+struct BootstrapSettings {
+    /// Whether this server starts a cluster alone.
+    bootstrap: bool,
+    bootstrap_expect: u32,
+}
+
 /// Reads `bootstrap` and `bootstrap_expect`, which both decide how a cluster is bootstrapped.
-fn bootstrap(
+fn read_bootstrap(
     read: &SettingReader,
     dev: bool,
-    (server, read_replica): (bool, bool),
+    server: bool,
+    read_replica: bool,
     warnings: &mut Vec<String>,
-) -> Result<(bool, u32)> {
-    let written = read.flag("bootstrap", false);
+) -> Result<BootstrapSettings> {
+    let has_flag = read.flag("bootstrap", false);
     let expect = read.number("bootstrap_expect", 0, 0, i64::from(u32::MAX))?.unsigned_abs() as u32;
+
+    // A read replica only joins.
     if read_replica {
         if !server {
             return Err(read.wrong("read_replica", "only a server can be one: set server too (-server)"));
         }
-        if written || dev {
+        if has_flag || dev {
             return Err(read.wrong("read_replica", "a cluster cannot begin with a server that has no vote"));
         }
         if expect > 0 {
-            warnings
-                .push(format!("{} has no effect: a read replica joins a cluster", read.source_of("bootstrap_expect")));
+            let source = read.source_of("bootstrap_expect");
+            warnings.push(format!("{source} has no effect: a read replica joins a cluster"));
         }
-        return Ok((false, 0));
+        return Ok(BootstrapSettings { bootstrap: false, bootstrap_expect: 0 });
     }
-    if expect > 0 && written {
-        return Err(read.wrong(
-            "bootstrap_expect",
-            "cannot be set together with bootstrap: the first waits for others, \
-             the second does not",
-        ));
+
+    // A server can have one of the two keys, and a client agent none.
+    if has_flag && expect > 0 {
+        let reason = "cannot be set together with bootstrap: the first waits for others, the second does not";
+        return Err(read.wrong("bootstrap_expect", reason));
     }
-    if !server {
-        for (key, set) in [("bootstrap", written), ("bootstrap_expect", expect > 0)] {
-            if set {
-                return Err(read.wrong(key, "only a server can start a cluster: set server as well (-server)"));
-            }
-        }
+    if !server && (has_flag || expect > 0) {
+        let key = if has_flag { "bootstrap" } else { "bootstrap_expect" };
+        return Err(read.wrong(key, "only a server can start a cluster: set server as well (-server)"));
     }
-    match expect {
-        0 => {}
-        1 => warnings.push("bootstrap_expect is 1: this server starts a cluster alone, as with bootstrap".into()),
-        2 => warnings.push("bootstrap_expect is 2: if one of two servers fails, there are no writes; use 3".into()),
-        even if even % 2 == 0 => warnings.push(format!(
-            "bootstrap_expect is {even}: an even number tolerates no more failures than {} servers",
-            even - 1
-        )),
-        _ => {}
-    }
-    if written && !dev {
+
+    warnings.extend(cluster_size_warning(expect));
+    if has_flag && !dev {
         warnings
             .push("bootstrap is set: only one server of a cluster may ever have it; bootstrap_expect is safer".into());
     }
     // With `-dev`, the server bootstraps a cluster alone. Other servers without data wait until they can join one.
-    Ok((written || expect == 1 || (dev && server && expect == 0), expect))
+    let bootstrap = has_flag || expect == 1 || (dev && server && expect == 0);
+    Ok(BootstrapSettings { bootstrap, bootstrap_expect: expect })
+}
+
+/// The warning for a `bootstrap_expect` that is 1 or even.
+fn cluster_size_warning(expect: u32) -> Option<String> {
+    match expect {
+        0 => None,
+        1 => Some("bootstrap_expect is 1: this server starts a cluster alone, as with bootstrap".into()),
+        2 => Some("bootstrap_expect is 2: if one of two servers fails, there are no writes; use 3".into()),
+        even if even % 2 == 0 => Some(format!(
+            "bootstrap_expect is {even}: an even number tolerates no more failures than {} servers",
+            even - 1
+        )),
+        _ => None,
+    }
 }
 
 fn ports(read: &SettingReader, warnings: &mut Vec<String>) -> Result<Ports> {

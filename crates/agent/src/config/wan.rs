@@ -45,38 +45,15 @@ pub struct Replication {
     pub overwrite: bool,
 }
 
+/// Reads the settings of the WAN pool. Only a server with `ports.serf_wan` `takes_part` in it.
 pub(super) fn read(read: &SettingReader, takes_part: bool, warnings: &mut Vec<String>) -> Result<Wan> {
-    let mut address = |key: &str, fits: fn(&IpAddr) -> bool| {
-        let parsed = read.parsed(key, |text| {
-            let address = address::one(text, read.net)?;
-            if fits(&address) {
-                Ok(address)
-            } else {
-                Err(format!("other datacenters cannot reach {address} by this key"))
-            }
-        });
-        // Only a warning, because a configuration that 0.5.0 starts with must keep starting.
-        parsed.unwrap_or_else(|error| {
-            warnings.push(format!("{error}. Other datacenters get the address that this one uses"));
-            None
-        })
-    };
-    let (bind, mut advertise) = (address("serf_wan", |_| true), BTreeMap::new());
-    if let Some(wan) =
-        address("advertise_addr_wan", |ip| !ip.is_unspecified()).or(bind.filter(|ip| !ip.is_unspecified()))
-    {
-        advertise.extend([("wan", wan), (if wan.is_ipv4() { "wan_ipv4" } else { "wan_ipv6" }, wan)]);
-    }
-    advertise.extend(
-        address("advertise_addr_wan_ipv4", |ip| ip.is_ipv4() && !ip.is_unspecified()).map(|ip| ("wan_ipv4", ip)),
-    );
-    advertise.extend(
-        address("advertise_addr_wan_ipv6", |ip| ip.is_ipv6() && !ip.is_unspecified()).map(|ip| ("wan_ipv6", ip)),
-    );
-    for key in ["retry_join_wan", "start_join_wan"].into_iter().filter(|key| !takes_part && !read.texts(key).is_empty())
-    {
-        warnings
-            .push(format!("{} has no effect: only servers with ports.serf_wan join datacenters", read.source_of(key)));
+    let bind = read_address(read, "serf_wan", |_| true, warnings);
+    let advertise = read_advertised(read, bind, warnings);
+    for key in ["retry_join_wan", "start_join_wan"] {
+        if !takes_part && !read.texts(key).is_empty() {
+            let source = read.source_of(key);
+            warnings.push(format!("{source} has no effect: only servers with ports.serf_wan join datacenters"));
+        }
     }
     Ok(Wan {
         open: OPENING.iter().any(|key| read.value(key).is_some()),
@@ -89,6 +66,53 @@ pub(super) fn read(read: &SettingReader, takes_part: bool, warnings: &mut Vec<St
         allowed: networks(read, "serf_wan_allowed_cidrs")?,
         timing: gossip::read(read, "gossip_wan", GossipLan::WAN)?,
         translate: read.flag("translate_wan_addrs", false),
+    })
+}
+
+/// The addresses for other datacenters, by their tags in the catalog.
+fn read_advertised(
+    read: &SettingReader,
+    bind: Option<IpAddr>,
+    warnings: &mut Vec<String>,
+) -> BTreeMap<&'static str, IpAddr> {
+    let mut by_tag = BTreeMap::new();
+
+    // The main address defaults to the bound one, and also stands for its IP version.
+    let configured = read_address(read, "advertise_addr_wan", |ip| !ip.is_unspecified(), warnings);
+    if let Some(ip) = configured.or(bind.filter(|ip| !ip.is_unspecified())) {
+        by_tag.insert("wan", ip);
+        by_tag.insert(if ip.is_ipv4() { "wan_ipv4" } else { "wan_ipv6" }, ip);
+    }
+
+    // The key of an IP version overrides that.
+    if let Some(ip) = read_address(read, "advertise_addr_wan_ipv4", |ip| ip.is_ipv4() && !ip.is_unspecified(), warnings)
+    {
+        by_tag.insert("wan_ipv4", ip);
+    }
+    if let Some(ip) = read_address(read, "advertise_addr_wan_ipv6", |ip| ip.is_ipv6() && !ip.is_unspecified(), warnings)
+    {
+        by_tag.insert("wan_ipv6", ip);
+    }
+    by_tag
+}
+
+/// Reads one address. A wrong one is only a warning, because a configuration that 0.5.0 starts with must keep starting.
+fn read_address(
+    read: &SettingReader,
+    key: &str,
+    is_allowed: fn(&IpAddr) -> bool,
+    warnings: &mut Vec<String>,
+) -> Option<IpAddr> {
+    let parsed = read.parsed(key, |text| {
+        let address = address::one(text, read.net)?;
+        if !is_allowed(&address) {
+            return Err(format!("other datacenters cannot reach {address} by this key"));
+        }
+        Ok(address)
+    });
+    parsed.unwrap_or_else(|error| {
+        warnings.push(format!("{error}. Other datacenters get the address that this one uses"));
+        None
     })
 }
 

@@ -80,6 +80,15 @@ struct StoredIdentity {
 
 type ImpliedSettings = Vec<(&'static str, Value)>;
 
+/// How the configuration tells a host to get its cluster. At most one of `init` and `has_token_key` is true.
+struct EnrollmentMode {
+    init: bool,
+    init_from: Option<PathBuf>,
+    init_identity: Option<PathBuf>,
+    /// Whether `join_token` or `join_token_file` is set.
+    has_token_key: bool,
+}
+
 /// Adds the keys of a managed host. `None` for any other host.
 pub(super) async fn expand(
     world: &World,
@@ -88,44 +97,30 @@ pub(super) async fn expand(
     warnings: &mut Vec<String>,
 ) -> Result<Option<Managed>> {
     let read = SettingReader::new(merged, &*world.net);
-    let path = |key| read.text(key).filter(|text| !text.is_empty()).map(PathBuf::from);
-    let init_from = path("init_from");
-    if init_from.is_some() && path(INIT_FILE).is_some() {
-        return Err(read.wrong(INIT_FILE, "cannot be set together with init_from"));
-    }
-    let init_identity = path("init_identity");
-    if init_identity.is_some() && init_from.is_none() {
-        return Err(read.wrong("init_identity", "needs init_from, the backup that it decrypts"));
-    }
-    let init = read.flag("init", false) || init_from.is_some() || path(INIT_FILE).is_some();
-    let token_keys = ["join_token", "join_token_file"].into_iter().filter(|key| path(key).is_some());
-    let modes = Vec::from_iter(init.then_some("init").into_iter().chain(token_keys));
-    match modes[..] {
-        [first, second, ..] => return Err(read.wrong(second, format!("cannot be set together with {first}"))),
-        [key] if dev => return Err(read.wrong(key, "-dev stores nothing: use -data-dir DIR instead")),
-        _ => {}
-    }
+
+    // A host is managed if its configuration says so, or if it has credentials from an earlier start.
+    let EnrollmentMode { init, init_from, init_identity, has_token_key } = read_mode(&read, dev)?;
     let absent_host_ttl = read.optional_duration("absent_host_ttl")?;
-    let unmanaged = match absent_host_ttl {
-        Some(_) => Err(read.wrong("absent_host_ttl", "needs init or a join token, and data_dir")),
-        None => Ok(()),
+    let dir = match read_path(&read, "data_dir") {
+        Some(dir) if !dev => dir,
+        _ => return accept_unmanaged(&read, absent_host_ttl),
     };
-    let Some(dir) = path("data_dir").filter(|_| !dev) else { return unmanaged.map(|()| None) };
     // `validate` may lack the permission to read the file. The start of the node reports every error.
     let stored = small::read(world, &dir.join(Managed::CREDENTIALS)).await.ok().flatten();
-    let stage = InPlaceStage::of(world, &dir, stored.as_deref(), !init && !modes.is_empty()).await;
-    if modes.is_empty() && (stored.is_none() || stage == InPlaceStage::Abandoned) {
-        return unmanaged.map(|()| None);
+    let stage = InPlaceStage::of(world, &dir, stored.as_deref(), has_token_key).await;
+    if !init && !has_token_key && (stored.is_none() || stage == InPlaceStage::Abandoned) {
+        return accept_unmanaged(&read, absent_host_ttl);
     }
+
+    // Read the secrets with which it joins. A host that has joined can do without them.
     let stored = stored.and_then(|bytes| serde_json::from_slice::<StoredIdentity>(&bytes).ok());
     let joined = stored.filter(|stored| stored.ca.is_some());
-    let init_file: Option<InitFile> = match joined {
-        Some(_) => None,
-        None => secret_file(world, &read, INIT_FILE, false).await?,
-    };
-    let join_token = match read_join_token(world, &read, joined.is_some()).await {
+    let has_joined = joined.is_some();
+    let init_file: Option<InitFile> =
+        if has_joined { None } else { secret_file(world, &read, INIT_FILE, false).await? };
+    let join_token = match read_join_token(world, &read, has_joined).await {
         // People overwrite a secret that has done its job.
-        Err(error) if joined.is_some() => {
+        Err(error) if has_joined => {
             warnings.push(format!("{error}. This host has joined, so it starts without the token"));
             None
         }
@@ -133,7 +128,7 @@ pub(super) async fn expand(
     };
     let join_token = join_token.or_else(|| init_file.as_ref().map(|file| file.for_servers.clone()));
     let extra_names = certificates::extra_names(&read)?;
-    let (in_place, has_joined) = (stage.is_in_place(), joined.is_some());
+    let in_place = stage.is_in_place();
     let has_implied_deny = !in_place && read.text("acl.default_policy").is_none_or(str::is_empty);
     let managed = Managed {
         dir,
@@ -146,39 +141,89 @@ pub(super) async fn expand(
         init_file,
         in_place,
         has_implied_deny,
-        has_token_file: path("join_token_file").is_some(),
+        has_token_file: read_path(&read, "join_token_file").is_some(),
     };
 
-    let bootstraps = managed.init && joined.is_none();
+    // Some keys are required: the configuration may repeat them, but not contradict them.
     let identity = identity(&read, &managed, joined)?;
-    let required = match in_place {
-        true => in_place::required(world, &read, (&managed.dir, stage), &identity, has_joined).await?,
-        false => required(&managed.dir, &identity),
+    let required = if in_place {
+        in_place::required(world, &read, (&managed.dir, stage), &identity, has_joined).await?
+    } else {
+        required(&managed.dir, &identity)
     };
-    for (key, value) in &required {
-        if read.value(key).is_some_and(|configured| {
-            configured != "" && !configured.to_string().eq_ignore_ascii_case(&value.to_string())
-        }) {
-            // Under the stored name, a copy of a host would collide with its original.
-            let cure = match *key {
-                "node_name" => {
-                    "for a new or copied host, start with an empty directory and a join token, or else remove"
-                }
-                _ => "remove",
-            };
-            return Err(read.wrong(key, format!("init or the join token makes this {value}: {cure} the setting")));
-        }
+    check_no_contradiction(&read, &required)?;
+
+    // Others are only defaults. A host that moves in place gets none, and keeps the settings that it has.
+    let mut unset_defaults = ImpliedSettings::new();
+    if !in_place {
+        let bootstraps = init && !has_joined;
+        check_unsupported(&read, &identity, bootstraps)?;
+        unset_defaults = defaults(&read, &managed.dir, identity.server)?;
+        unset_defaults.retain(|(key, _)| is_unset(&read, key));
     }
-    let defaults = match in_place {
-        true => ImpliedSettings::new(),
-        false => check_unsupported(&read, &identity, bootstraps)
-            .and_then(|()| defaults(&read, &managed.dir, identity.server))?,
-    };
-    // An empty variable in a template must not turn a protection off. Only backups are turned off in that way.
-    let is_unset = |key: &str| read.value(key).is_none_or(|value| value == "" && key != "backup.dir");
-    let defaults = Vec::from_iter(defaults.into_iter().filter(|(key, _)| is_unset(key)));
-    required.into_iter().chain(defaults).for_each(|(key, value)| merged.set(SOURCE, key, value));
+
+    for (key, value) in required.into_iter().chain(unset_defaults) {
+        merged.set(SOURCE, key, value);
+    }
     Ok(Some(managed))
+}
+
+/// Reads the keys of `init` and the join token, and refuses those that exclude each other.
+fn read_mode(read: &SettingReader, dev: bool) -> Result<EnrollmentMode> {
+    let init_from = read_path(read, "init_from");
+    let has_init_file = read_path(read, INIT_FILE).is_some();
+    if init_from.is_some() && has_init_file {
+        return Err(read.wrong(INIT_FILE, "cannot be set together with init_from"));
+    }
+    let init_identity = read_path(read, "init_identity");
+    if init_identity.is_some() && init_from.is_none() {
+        return Err(read.wrong("init_identity", "needs init_from, the backup that it decrypts"));
+    }
+    let init = read.flag("init", false) || init_from.is_some() || has_init_file;
+
+    let mut set_keys = if init { vec!["init"] } else { Vec::new() };
+    set_keys.extend(["join_token", "join_token_file"].into_iter().filter(|key| read_path(read, key).is_some()));
+    match set_keys[..] {
+        [first, second, ..] => Err(read.wrong(second, format!("cannot be set together with {first}"))),
+        [key] if dev => Err(read.wrong(key, "-dev stores nothing: use -data-dir DIR instead")),
+        _ => Ok(EnrollmentMode { init, init_from, init_identity, has_token_key: !init && !set_keys.is_empty() }),
+    }
+}
+
+/// `None` if the key is unset or empty.
+fn read_path(read: &SettingReader, key: &str) -> Option<PathBuf> {
+    read.text(key).filter(|text| !text.is_empty()).map(PathBuf::from)
+}
+
+/// The result of [`expand`] for a host that is not managed, and so must not have `absent_host_ttl`.
+fn accept_unmanaged(read: &SettingReader, absent_host_ttl: Option<Duration>) -> Result<Option<Managed>> {
+    if absent_host_ttl.is_some() {
+        return Err(read.wrong("absent_host_ttl", "needs init or a join token, and data_dir"));
+    }
+    Ok(None)
+}
+
+/// Refuses a configuration that gives a required key another value.
+fn check_no_contradiction(read: &SettingReader, required: &[(&'static str, Value)]) -> Result<()> {
+    for (key, value) in required {
+        let Some(configured) = read.value(key) else { continue };
+        if configured == "" || configured.to_string().eq_ignore_ascii_case(&value.to_string()) {
+            continue;
+        }
+        // Under the stored name, a copy of a host would collide with its original.
+        let cure = match *key {
+            "node_name" => "for a new or copied host, start with an empty directory and a join token, or else remove",
+            _ => "remove",
+        };
+        return Err(read.wrong(key, format!("init or the join token makes this {value}: {cure} the setting")));
+    }
+    Ok(())
+}
+
+/// An empty value counts as unset, so that an empty variable in a template turns no protection off. Only backups are
+/// turned off in that way.
+fn is_unset(read: &SettingReader, key: &str) -> bool {
+    read.value(key).is_none_or(|value| value == "" && key != "backup.dir")
 }
 
 async fn read_join_token(world: &World, read: &SettingReader<'_>, has_joined: bool) -> Result<Option<JoinToken>> {
