@@ -26,6 +26,9 @@ use crate::world::real::supervise::{self, Exit, Job, Margins};
 use child_monitor::{ChildMonitor, ChildStopReason};
 use held::{HeldLockOrSlot, LockOrSemaphore};
 
+/// The exit code if the child fails, with `-child-exit-code`.
+const CHILD_FAILED: u8 = 2;
+
 /// Runs a program while holding a distributed lock
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
@@ -85,6 +88,7 @@ pub struct LockArgs {
 
 /// Takes the lock, runs the child, and releases the lock.
 pub async fn run(cx: &mut CliContext, lock: LockArgs) -> anyhow::Result<ExitCode> {
+    // Check the arguments.
     let prefix = lock.prefix.trim_matches('/');
     if prefix.is_empty() || lock.child.is_empty() {
         bail!("PREFIX and CHILD are missing: name the lock, and the program to run");
@@ -93,23 +97,58 @@ pub async fn run(cx: &mut CliContext, lock: LockArgs) -> anyhow::Result<ExitCode
         bail!("-n must be at least 1");
     }
     let ttl = lock.ttl.to_std().filter(|ttl| !ttl.is_zero()).context("-ttl must be above 0s")?;
-    let max_wait = lock.timeout.map(|timeout| timeout.to_std().context("-timeout must not be negative"));
-    let max_wait = max_wait.transpose()?.filter(|max_wait| !max_wait.is_zero());
+    let max_wait = max_wait(&lock)?;
     let client = lock.http.client(cx).await?;
     let name = lock.name.clone().unwrap_or_else(|| format!("quorate lock {prefix}"));
     let wanted = LockOrSemaphore::new(&client, prefix, lock.n, &name, ttl);
     let mut signals = Signals::new().context("cannot listen for signals")?;
 
+    // Wait for the lock, until a signal or the timeout.
     say(cx, &lock, format_args!("Waiting for the lock at {prefix}"))?;
     let mut signal = None;
-    let called_off = async { signal = Some(signals.next().await) };
-    let Some(held) = wanted.acquire(max_wait, called_off).await? else {
-        match (signal, max_wait) {
-            (Some(_), _) => bail!("Stopped while waiting for the lock at {prefix}"),
-            (None, max_wait) => bail!("Did not get the lock at {prefix} within {:?}", max_wait.unwrap_or_default()),
+    let interrupted = async { signal = Some(signals.next().await) };
+    let Some(held) = wanted.acquire(max_wait, interrupted).await? else {
+        if signal.is_some() {
+            bail!("Stopped while waiting for the lock at {prefix}");
         }
+        bail!("Did not get the lock at {prefix} within {:?}", max_wait.unwrap_or_default());
     };
     say(cx, &lock, format_args!("Holds {}{}", held.key(), fence(&held)))?;
+    warn_of_weak_guarantees(cx, &held)?;
+
+    // Run the child until it ends, or must be stopped.
+    let job = job(cx, &lock, &held, ttl)?;
+    let (exit, reason) = {
+        let (err, verbose) = (&cx.err, lock.verbose);
+        // If standard error is closed, the message is lost.
+        let mut log = |what: String| {
+            if verbose {
+                let _ = writeln!(err, "{what}");
+            }
+        };
+        match ChildMonitor::begin(cx.world.clone(), &held, job, &mut log) {
+            Ok(monitor) => monitor.attend(&mut signals).await,
+            Err(reason) => (None, Some(reason)),
+        }
+    };
+
+    // Release the lock. If it is lost already, that is the error to report, and not a failed release.
+    let was_held = match give_up(cx, &lock, &wanted, held, reason.as_ref()).await {
+        Err(_) if matches!(reason, Some(ChildStopReason::Lost(_))) => false,
+        outcome => outcome?,
+    };
+    exit_code(&lock, prefix, reason, exit, was_held)
+}
+
+/// How long to wait for the lock. `None` is forever, and so is a `-timeout` of zero.
+fn max_wait(lock: &LockArgs) -> anyhow::Result<Option<Duration>> {
+    let Some(timeout) = lock.timeout else { return Ok(None) };
+    let timeout = timeout.to_std().context("-timeout must not be negative")?;
+    Ok(if timeout.is_zero() { None } else { Some(timeout) })
+}
+
+/// Warns if the agent or this platform cannot ensure that the child runs only while the lock is held.
+fn warn_of_weak_guarantees(cx: &mut CliContext, held: &HeldLockOrSlot) -> std::io::Result<()> {
     if !held.keeper().leased() {
         writeln!(
             cx.err,
@@ -120,20 +159,17 @@ pub async fn run(cx: &mut CliContext, lock: LockArgs) -> anyhow::Result<ExitCode
     if let Some(caveat) = supervise::CAVEAT {
         writeln!(cx.err, "Warning: {caveat}")?;
     }
-    let job = job(cx, &lock, &held, ttl)?;
-    let (exit, reason) = {
-        let (err, verbose) = (&cx.err, lock.verbose);
-        // If standard error is closed, the message is lost.
-        let mut log = |what: String| drop(verbose.then(|| writeln!(err, "{what}")));
-        match ChildMonitor::begin(cx.world.clone(), &held, job, &mut log) {
-            Ok(attendance) => attendance.attend(&mut signals).await,
-            Err(reason) => (None, Some(reason)),
-        }
-    };
-    let was_held = match give_up(cx, &lock, &wanted, held, reason.as_ref()).await {
-        Err(_) if matches!(reason, Some(ChildStopReason::Lost(_))) => false,
-        outcome => outcome?,
-    };
+    Ok(())
+}
+
+/// Decides how the command ends. Trouble with the lock or the supervisor counts before the child's own exit.
+fn exit_code(
+    lock: &LockArgs,
+    prefix: &str,
+    reason: Option<ChildStopReason>,
+    exit: Option<Exit>,
+    was_held: bool,
+) -> anyhow::Result<ExitCode> {
     match (reason, exit) {
         (Some(ChildStopReason::Lost(loss)), _) => bail!("Lost the lock at {prefix}: {loss}. CHILD was stopped"),
         (Some(ChildStopReason::Late(cause)), _) => {
@@ -146,7 +182,7 @@ pub async fn run(cx: &mut CliContext, lock: LockArgs) -> anyhow::Result<ExitCode
         (_, Some(Exit::Code(supervise::CANNOT_RUN))) if !lock.shell => bail!("CHILD was not run"),
         _ if !was_held => bail!("Lost the lock at {prefix} before CHILD ended: somebody has deleted or released it"),
         (_, Some(Exit::Code(0))) => Ok(ExitCode::SUCCESS),
-        (_, Some(_)) if lock.child_exit_code => Ok(ExitCode::from(2)),
+        (_, Some(_)) if lock.child_exit_code => Ok(ExitCode::from(CHILD_FAILED)),
         _ => Ok(ExitCode::SUCCESS),
     }
 }

@@ -76,6 +76,17 @@ struct DirectoryGeneration {
     manifest: GenerationManifest,
 }
 
+impl DirectoryGeneration {
+    /// Whether it has a private file that is missing or public in the `files` of an older manifest.
+    fn has_secret_not_in(&self, files: &BTreeMap<String, bool>) -> bool {
+        self.manifest.files.iter().any(|(name, is_private)| *is_private && files.get(name) != Some(&true))
+    }
+
+    fn has_public_file(&self, name: &str) -> bool {
+        self.manifest.files.get(name).is_some_and(|is_private| !is_private)
+    }
+}
+
 /// A generation whose files are on the disk.
 pub struct StagedGeneration {
     name: String,
@@ -370,6 +381,7 @@ impl AtomicDirectory {
         unchanged
     }
 
+    /// Writes the files as a new generation, and syncs it to the disk. The visible files do not change yet.
     async fn write_generation(
         &self,
         current: Option<&DirectoryGeneration>,
@@ -377,15 +389,10 @@ impl AtomicDirectory {
         files: &SyncedFiles<'_>,
         unchanged: &BTreeSet<String>,
     ) -> anyhow::Result<StagedGeneration> {
-        if let Some(now) = current {
-            let (entries, _) = self.walk(&self.root.join(&now.name)).await?;
-            let mut foreign = entries.iter().filter(|name| !now.manifest.files.contains_key(*name));
-            if let Some(name) = foreign.find(|name| names::collides(name, files)) {
-                let path = self.root.join(name);
-                bail!("{} was not written by kv sync, and a key needs its name: move it away", path.display());
-            }
+        if let Some(current) = current {
+            self.check_no_foreign_collision(current, files).await?;
         }
-        let disk = &self.world.disk;
+
         let name = format!("{GENERATION}{revision}-{:08x}", self.world.entropy.u64() >> 32);
         let former = current.into_iter().flat_map(|now| now.manifest.files.keys());
         let changed =
@@ -403,24 +410,60 @@ impl AtomicDirectory {
         self.write(&self.root.join(format!("{name}{MANIFEST}")), &manifest).await?;
         self.sync_dir(&self.root).await?;
 
-        let new = if self.only_current { &self.annex } else { &self.root }.join(&name);
-        let old = current.map(|now| self.root.join(&now.name));
-        let parents = files.keys().flat_map(|name| names::parents(name)).chain([""]).collect::<BTreeSet<_>>();
-        for dir in parents.iter().map(|parent| new.join(parent)) {
-            disk.create_shared_dir_all(&dir).await.with_context(|| failed("create", &dir))?;
+        let new_dir = if self.only_current { &self.annex } else { &self.root }.join(&name);
+        let old_dir = current.map(|now| self.root.join(&now.name));
+        self.write_files(&new_dir, old_dir.as_deref(), files, unchanged).await?;
+        Ok(StagedGeneration { name, path: new_dir, is_new: true, changed })
+    }
+
+    /// Fails if a key needs the name of a file that somebody else has put into the current generation.
+    async fn check_no_foreign_collision(
+        &self,
+        current: &DirectoryGeneration,
+        files: &SyncedFiles<'_>,
+    ) -> anyhow::Result<()> {
+        let (entries, _) = self.walk(&self.root.join(&current.name)).await?;
+        for name in &entries {
+            let is_foreign = !current.manifest.files.contains_key(name);
+            if is_foreign && names::collides(name, files) {
+                let path = self.root.join(name);
+                bail!("{} was not written by kv sync, and a key needs its name: move it away", path.display());
+            }
         }
+        Ok(())
+    }
+
+    /// Fills the directory of a new generation. The `unchanged` files become hard links to those in `old_dir`.
+    async fn write_files(
+        &self,
+        new_dir: &Path,
+        old_dir: Option<&Path>,
+        files: &SyncedFiles<'_>,
+        unchanged: &BTreeSet<String>,
+    ) -> anyhow::Result<()> {
+        // Create the directories. The empty name is `new_dir` itself.
+        let parents = files.keys().flat_map(|name| names::parents(name)).chain([""]).collect::<BTreeSet<_>>();
+        for parent in &parents {
+            let dir = new_dir.join(parent);
+            self.world.disk.create_shared_dir_all(&dir).await.with_context(|| failed("create", &dir))?;
+        }
+
+        // Write the files. All writes end before an error is returned, so that none follows the removal of the generation.
         let mut writes = Vec::with_capacity(files.len());
         for (name, file) in files {
-            let same = old.as_ref().filter(|_| unchanged.contains(name)).map(|old| old.join(name));
-            writes.push(self.link_or_write(same, new.join(name), file));
+            let same = match old_dir {
+                Some(old_dir) if unchanged.contains(name) => Some(old_dir.join(name)),
+                _ => None,
+            };
+            writes.push(self.link_or_write(same, new_dir.join(name), file));
         }
-        // All writes end before an error is returned, so that none follows the removal of the generation.
         let written: Vec<_> = stream::iter(writes).buffer_unordered(limits::SYNC_WRITES).collect().await;
         written.into_iter().collect::<anyhow::Result<()>>()?;
-        let syncs: Vec<_> = parents.iter().map(|parent| self.sync_dir(new.join(parent))).collect();
-        stream::iter(syncs).buffer_unordered(limits::SYNC_WRITES).try_collect::<()>().await?;
 
-        Ok(StagedGeneration { name, path: new, is_new: true, changed })
+        // Sync the directories, so that the new names survive a crash.
+        let syncs: Vec<_> = parents.iter().map(|parent| self.sync_dir(new_dir.join(parent))).collect();
+        stream::iter(syncs).buffer_unordered(limits::SYNC_WRITES).try_collect::<()>().await?;
+        Ok(())
     }
 
     async fn switch(&self, name: &str, changed: &BTreeSet<String>) -> anyhow::Result<()> {
@@ -472,43 +515,60 @@ impl AtomicDirectory {
 
     /// Moves the foreign files of a generation to the current one. Then removes it, unless it is the previous one.
     async fn retire(&self, name: &str, current: Option<&DirectoryGeneration>) -> anyhow::Result<()> {
-        let (disk, old) = (&self.world.disk, self.locate(name).await);
+        let old = self.locate(name).await;
         let written = self.manifest(name).await?.map(|manifest| manifest.files).unwrap_or_default();
-        let stays = current.is_some_and(|now| now.manifest.previous.as_deref() == Some(name));
+        let is_previous = current.is_some_and(|now| now.manifest.previous.as_deref() == Some(name));
         let (entries, dirs) = self.walk(&old).await?;
+
         // A foreign directory moves as a whole, and so keeps its mode and its owner.
-        let own_dirs = BTreeSet::from_iter(written.keys().flat_map(|name| names::parents(name)).chain([""]));
-        for dir in dirs.iter().map(|dir| dir.trim_end_matches('/')).filter(|dir| !own_dirs.contains(dir)) {
-            if let Some(now) = current {
-                drop(self.adopt(&old.join(dir), &self.root.join(&now.name).join(dir)).await);
-            }
-        }
-        let is_new_secret = |(name, private): (&String, &bool)| *private && written.get(name) != Some(&true);
-        let has_new_secret = current.is_some_and(|now| now.manifest.files.iter().any(is_new_secret));
-        for entry in &entries {
-            match (written.contains_key(entry), current) {
-                (true, _) if !stays => self.remove(&old.join(entry)).await?,
-                // The value may be the same that has become a secret now, under this name or another.
-                (true, Some(now)) if has_new_secret && now.manifest.files.get(entry) != Some(&false) => {
-                    self.hide(&old.join(entry)).await?;
+        if let Some(now) = current {
+            let written_dirs = BTreeSet::from_iter(written.keys().flat_map(|name| names::parents(name)).chain([""]));
+            for dir in &dirs {
+                let dir = dir.trim_end_matches('/');
+                if !written_dirs.contains(dir) {
+                    self.move_foreign(&old, dir, now).await;
                 }
-                // If the name is taken, the file stays where it is.
-                (false, Some(now)) => drop(self.adopt(&old.join(entry), &self.root.join(&now.name).join(entry)).await),
-                _ => {}
             }
         }
-        if stays {
-            let moves = self.only_current && self.file_type(&old).await?.is_some();
-            return if moves { self.rename(&old, &self.annex.join(name)).await } else { Ok(()) };
+
+        // Foreign files move, too. Ours are removed, unless this is the previous generation.
+        let has_new_secret = current.is_some_and(|now| now.has_secret_not_in(&written));
+        for entry in &entries {
+            let is_foreign = !written.contains_key(entry);
+            if is_foreign {
+                if let Some(now) = current {
+                    self.move_foreign(&old, entry, now).await;
+                }
+            } else if !is_previous {
+                self.remove(&old.join(entry)).await?;
+            } else if has_new_secret && current.is_some_and(|now| !now.has_public_file(entry)) {
+                // The value may be the same that has become a secret now, under this name or another.
+                self.hide(&old.join(entry)).await?;
+            }
         }
+
+        // The previous generation stays, with `-only-current` in the annex.
+        if is_previous {
+            if self.only_current && self.file_type(&old).await?.is_some() {
+                self.rename(&old, &self.annex.join(name)).await?;
+            }
+            return Ok(());
+        }
+
+        // Any other loses its directories, and last its manifest.
         for dir in dirs.iter().rev() {
             // Fails if a foreign file is left.
-            let _ = disk.remove_dir(&old.join(dir)).await;
+            let _ = self.world.disk.remove_dir(&old.join(dir)).await;
         }
         if self.file_type(&old).await?.is_none() {
             self.remove(&self.root.join(format!("{name}{MANIFEST}"))).await?;
         }
         Ok(())
+    }
+
+    /// Moves a foreign file or directory from `old_dir` to the current generation. If its name is taken, it stays.
+    async fn move_foreign(&self, old_dir: &Path, name: &str, current: &DirectoryGeneration) {
+        let _ = self.adopt(&old_dir.join(name), &self.root.join(&current.name).join(name)).await;
     }
 
     /// Makes a file private, or removes it if an edit has left a link or a file of another owner.

@@ -156,6 +156,16 @@ struct FolderSyncer {
     is_first_draft: bool,
 }
 
+/// What [`FolderSyncer::follow`] remembers between its rounds.
+#[derive(Default)]
+struct SyncProgress {
+    /// When to apply the folder again, even without a change.
+    due: Instant,
+    last_report: Option<Report>,
+    /// Whether the last round has succeeded, so that the cluster has `last_report`.
+    is_reported: bool,
+}
+
 impl FolderSyncer {
     async fn once(&mut self, cx: &mut CliContext) -> anyhow::Result<ExitCode> {
         match (self.follower.next(Duration::ZERO).await, self.directory.revision().await?) {
@@ -177,43 +187,49 @@ impl FolderSyncer {
         Ok(ExitCode::SUCCESS)
     }
 
-    /// Never returns. A closed output does not end it, because the files matter more than the log.
+    /// Syncs after each change, and never returns. A closed output does not end it, because the files matter more than
+    /// the log.
     async fn follow(&mut self, cx: &mut CliContext) {
         let mut backoff = Backoff::new(limits::SYNC_RETRY, limits::SYNC_RETRY_CAP);
-        let (mut due, mut last) = (Instant::default(), None::<Report>);
-        let mut reported = false;
+        let mut progress = SyncProgress::default();
         loop {
-            let wait = if reported { due.since(cx.world.clock.now()) } else { Duration::ZERO };
-            let step = async {
-                // Without a change, this repairs edited files, repeats a failed command, and renews the report.
-                if self.follower.next(wait).await? || cx.world.clock.now() >= due {
-                    let report = self.apply(cx).await;
-                    if last.as_ref() != Some(&report) {
-                        let _ = cx.print_line(&json!(report), |out| writeln!(out, "{}", outcome(&report)));
-                    }
-                    (due, last, reported) = (cx.world.clock.now() + limits::SYNC_INTERVAL, Some(report), false);
-                }
-                if let Some(report) = last.as_ref().filter(|_| !reported) {
-                    self.report(report).await.context("cannot report")?;
-                }
-                anyhow::Ok(())
-            };
-            let outcome = step.await;
-            reported = outcome.is_ok();
+            let outcome = self.sync_next_change(cx, &mut progress).await;
+            progress.is_reported = outcome.is_ok();
             let Err(error) = outcome else {
                 backoff.reset();
                 continue;
             };
-            // Hosts that have lost their cluster together must not return together.
-            let max = u64::try_from(backoff.advance().as_millis()).unwrap_or(u64::MAX);
-            let pause = Duration::from_millis(max - cx.world.entropy.below(max / 2));
-            let _ = writeln!(
-                cx.err,
-                "Warning: {}; the files stay, next try in {pause:?}",
-                printable(&format!("{error:#}"))
-            );
+            // The pause is random, so that hosts that have lost their cluster together do not return together.
+            let max_millis = u64::try_from(backoff.advance().as_millis()).unwrap_or(u64::MAX);
+            let pause = Duration::from_millis(max_millis - cx.world.entropy.below(max_millis / 2));
+            let cause = format!("{error:#}");
+            let _ = writeln!(cx.err, "Warning: {}; the files stay, next try in {pause:?}", printable(&cause));
             cx.world.sleep(pause).await;
         }
+    }
+
+    /// Waits until the folder changes or a sync is due, applies the folder, and reports the result to the cluster.
+    async fn sync_next_change(&mut self, cx: &mut CliContext, progress: &mut SyncProgress) -> anyhow::Result<()> {
+        // The first round does not wait, nor does one after a failure.
+        let wait = if progress.is_reported { progress.due.since(cx.world.clock.now()) } else { Duration::ZERO };
+        let has_changed = self.follower.next(wait).await?;
+
+        // Without a change, this repairs edited files, repeats a failed command, and renews the report.
+        if has_changed || cx.world.clock.now() >= progress.due {
+            let report = self.apply(cx).await;
+            if progress.last_report.as_ref() != Some(&report) {
+                let _ = cx.print_line(&json!(report), |out| writeln!(out, "{}", outcome(&report)));
+            }
+            let due = cx.world.clock.now() + limits::SYNC_INTERVAL;
+            *progress = SyncProgress { due, last_report: Some(report), is_reported: false };
+        }
+
+        if !progress.is_reported
+            && let Some(report) = &progress.last_report
+        {
+            self.report(report).await.context("cannot report")?;
+        }
+        Ok(())
     }
 
     async fn report(&mut self, report: &Report) -> crate::error::Result<()> {
