@@ -9,7 +9,7 @@ use futures_util::future;
 use quorate_base::probe;
 
 use super::AgentInner;
-use super::local::{Credential, LocalState, NODE_MAINTENANCE, RegistrationId};
+use super::local::{Credential, LocalCheck, LocalState, NODE_MAINTENANCE, RegistrationId};
 use super::servers::{CatalogSnapshot, NodeView, SyncError};
 use crate::backoff::Backoff;
 use crate::convert::to_api;
@@ -32,56 +32,90 @@ pub(super) fn commands(
     node: &Node,
     items: Vec<RegistrationId>,
 ) -> Vec<(Vec<RegistrationId>, Command)> {
-    let deregister = |service: Option<&String>, check: Option<&String>| Command::Deregister {
-        node: node.name.clone(),
-        service: service.cloned(),
-        check: check.cloned(),
-    };
-    let mut gone = Vec::new();
-    // A service is registered together with its checks, so that nobody sees it without them.
-    let mut registered: BTreeMap<(String, &str), (Vec<RegistrationId>, CatalogRegistration)> = BTreeMap::new();
-    let services: BTreeSet<RegistrationId> =
+    let synced_services: BTreeSet<RegistrationId> =
         items.iter().filter(|item| matches!(item, RegistrationId::Service(_))).cloned().collect();
+    let mut registrations = PendingRegistrations::new();
+    let mut deregistrations = Vec::new();
+    // An item that the agent still has joins a registration. Any other gets a deregistration of its own.
     for item in items {
-        let (key, service, check) = match &item {
-            RegistrationId::Node => ((String::new(), ""), None, None),
-            RegistrationId::Service(id) => match local.service(id) {
-                Some(entry) => ((id.clone(), ""), Some(entry.service.clone()), None),
-                None => {
-                    let command = deregister(Some(id), None);
-                    gone.push((vec![item], command));
+        match &item {
+            RegistrationId::Node => {
+                join_registration(&mut registrations, CommandKey::default(), node, item);
+            }
+            RegistrationId::Service(id) => {
+                let Some(entry) = local.service(id) else {
+                    let command =
+                        Command::Deregister { node: node.name.clone(), service: Some(id.clone()), check: None };
+                    deregistrations.push((vec![item], command));
                     continue;
-                }
-            },
-            RegistrationId::Check(id) => match local.check(id) {
-                Some(entry) => {
-                    // Other checks share a command only if they are allowed or denied together.
-                    let service = entry.check.service_id.to_ascii_lowercase();
-                    let group = match service.as_str() {
-                        "" => entry.check.id.as_str(),
-                        id if services.contains(&RegistrationId::Service(id.into())) => "",
-                        _ => entry.definition.token.as_str(),
-                    };
-                    // The catalog copies the tags of the service itself, and many copies would not fit into a command.
-                    ((service, group), None, Some(Check { service_tags: Vec::new(), ..entry.check.clone() }))
-                }
-                None => {
-                    let command = deregister(None, Some(id));
-                    gone.push((vec![item], command));
+                };
+                let key = CommandKey { service: id.clone(), group: "" };
+                let registration = join_registration(&mut registrations, key, node, item);
+                registration.service.get_or_insert_with(|| entry.service.clone());
+            }
+            RegistrationId::Check(id) => {
+                let Some(entry) = local.check(id) else {
+                    let command =
+                        Command::Deregister { node: node.name.clone(), service: None, check: Some(id.clone()) };
+                    deregistrations.push((vec![item], command));
                     continue;
-                }
-            },
-        };
-        let (covered, registration) = registered.entry(key).or_insert_with(|| {
-            (Vec::new(), CatalogRegistration { node: node.clone(), skip_node: false, ..CatalogRegistration::default() })
-        });
-        covered.push(item);
-        registration.service = registration.service.take().or(service);
-        registration.checks.extend(check);
+                };
+                let key = CommandKey::for_check(entry, &synced_services);
+                let registration = join_registration(&mut registrations, key, node, item);
+                // The catalog copies the tags of the service itself, and many copies would not fit into a command.
+                registration.checks.push(Check { service_tags: Vec::new(), ..entry.check.clone() });
+            }
+        }
     }
-    let registered = registered.into_values().map(|(covered, all)| (covered, Command::Register(Box::new(all))));
     // Registrations come first. Otherwise a service whose only check is replaced would pass for a moment.
-    registered.chain(gone).collect()
+    registrations
+        .into_values()
+        .map(|(covered, registration)| (covered, Command::Register(Box::new(registration))))
+        .chain(deregistrations)
+        .collect()
+}
+
+/// The registrations that are being built, each with the items that it covers.
+type PendingRegistrations<'a> = BTreeMap<CommandKey<'a>, (Vec<RegistrationId>, CatalogRegistration)>;
+
+/// Items with the same key share one registration. The node has the default key.
+#[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
+struct CommandKey<'a> {
+    /// The id of the service in lower case. Empty for the node and its own checks.
+    service: String,
+    /// Separates checks that may not be allowed or denied together.
+    group: &'a str,
+}
+
+impl<'a> CommandKey<'a> {
+    fn for_check(entry: &'a LocalCheck, synced_services: &BTreeSet<RegistrationId>) -> CommandKey<'a> {
+        let service = entry.check.service_id.to_ascii_lowercase();
+        let group = if service.is_empty() {
+            // A check of the node goes alone.
+            entry.check.id.as_str()
+        } else if synced_services.contains(&RegistrationId::Service(service.clone())) {
+            // A service is registered together with its checks, so that nobody sees it without them.
+            ""
+        } else {
+            // Other checks of one service share a command if they have the same token.
+            entry.definition.token.as_str()
+        };
+        CommandKey { service, group }
+    }
+}
+
+/// Notes that the registration with this key covers `item`, and returns it. Creates it if it is missing.
+fn join_registration<'a, 'key>(
+    registrations: &'a mut PendingRegistrations<'key>,
+    key: CommandKey<'key>,
+    node: &Node,
+    item: RegistrationId,
+) -> &'a mut CatalogRegistration {
+    let (covered, registration) = registrations.entry(key).or_insert_with(|| {
+        (Vec::new(), CatalogRegistration { node: node.clone(), skip_node: false, ..CatalogRegistration::default() })
+    });
+    covered.push(item);
+    registration
 }
 
 /// What a comparison with the catalog covers.
@@ -115,62 +149,130 @@ impl SyncScope<'_> {
     }
 }
 
+/// An item in which the catalog differs from the agent.
+struct Difference {
+    item: RegistrationId,
+    send_at: Instant,
+}
+
+/// The tags that others have given to a service with `EnableTagOverride`.
+struct OverriddenTags {
+    service: String,
+    tags: Vec<String>,
+}
+
 /// Finds differences between the catalog and the agent, and marks them to be sent.
-fn compare(local: &mut LocalState, node: &Node, server: bool, catalog: &Catalog, extent: SyncScope<'_>, now: Instant) {
-    let [services, mut checks] = extent.ids(local, catalog, &node.name);
-    let mut differ = Vec::new();
+fn compare(
+    local: &mut LocalState,
+    node: &Node,
+    is_server: bool,
+    catalog: &Catalog,
+    scope: SyncScope<'_>,
+    now: Instant,
+) {
+    let [service_ids, mut check_ids] = scope.ids(local, catalog, &node.name);
+    let mut differences = Vec::new();
     if catalog.node(&node.name).is_none_or(|row| row.node != *node) {
-        differ.push((RegistrationId::Node, now));
+        differences.push(Difference { item: RegistrationId::Node, send_at: now });
     }
-    let node = node.name.as_str();
-    let mut retagged = Vec::new();
-    for entry in services.iter().filter_map(|id| local.service(id)) {
+
+    // The agent adopts overridden tags. A check has a copy of its service's tags, which the catalog updates only when it
+    // gets the check again, so those checks are compared too.
+    let overridden = compare_services(local, &node.name, catalog, &service_ids, now, &mut differences);
+    for OverriddenTags { service, tags } in overridden {
+        local.retag(&service, &tags);
+        for item in local.items_of(&service) {
+            if let RegistrationId::Check(id) = item {
+                check_ids.insert(id);
+            }
+        }
+    }
+    compare_checks(local, &node.name, catalog, &check_ids, now, &mut differences);
+    if matches!(scope, SyncScope::LocalAndForeign) {
+        find_foreign_items(local, &node.name, is_server, catalog, now, &mut differences);
+    }
+
+    for Difference { item, send_at } in differences {
+        local.schedule_sync(item, send_at);
+    }
+    local.send_deferred(now);
+}
+
+/// Adds the services that the catalog lacks or has in another form. Returns the tags that the agent must adopt.
+fn compare_services(
+    local: &LocalState,
+    node: &str,
+    catalog: &Catalog,
+    ids: &BTreeSet<String>,
+    now: Instant,
+    differences: &mut Vec<Difference>,
+) -> Vec<OverriddenTags> {
+    let mut overridden = Vec::new();
+    for entry in ids.iter().filter_map(|id| local.service(id)) {
         let id = entry.service.id.to_ascii_lowercase();
         let Some(row) = catalog.service(node, &id) else {
-            differ.push((RegistrationId::Service(id), now));
+            differences.push(Difference { item: RegistrationId::Service(id), send_at: now });
             continue;
         };
+        let mut in_catalog = row.service.clone();
+        // Overridden tags do not count as a difference.
         if entry.service.enable_tag_override && entry.service.tags != row.service.tags {
-            retagged.push((id.clone(), row.service.tags.clone()));
+            overridden.push(OverriddenTags { service: id.clone(), tags: row.service.tags.clone() });
+            in_catalog.tags.clone_from(&entry.service.tags);
         }
-        let mut service = row.service.clone();
-        if entry.service.enable_tag_override {
-            service.tags.clone_from(&entry.service.tags);
-        }
-        if service != entry.service {
-            differ.push((RegistrationId::Service(id), now));
+        if in_catalog != entry.service {
+            differences.push(Difference { item: RegistrationId::Service(id), send_at: now });
         }
     }
-    // A check has a copy of its service's tags, which the catalog updates only when it gets the check again.
-    for (id, tags) in retagged {
-        local.retag(&id, &tags);
-        checks.extend(
-            local.items_of(&id).filter_map(|item| if let RegistrationId::Check(id) = item { Some(id) } else { None }),
-        );
-    }
-    for entry in checks.iter().filter_map(|id| local.check(id)) {
+    overridden
+}
+
+/// Adds the checks that the catalog lacks or has in another form.
+fn compare_checks(
+    local: &LocalState,
+    node: &str,
+    catalog: &Catalog,
+    ids: &BTreeSet<String>,
+    now: Instant,
+    differences: &mut Vec<Difference>,
+) {
+    for entry in ids.iter().filter_map(|id| local.check(id)) {
         let id = entry.check.id.to_ascii_lowercase();
         let row = catalog.check(node, &id).map(|row| &row.check);
         if row == Some(&entry.check) {
             continue;
         }
-        let output_alone =
+        // A new output alone can wait.
+        let only_output_differs =
             row.is_some_and(|row| Check { output: entry.check.output.clone(), ..row.clone() } == entry.check);
-        differ.push((RegistrationId::Check(id), if output_alone { now + local.rules().output_interval } else { now }));
+        let send_at = if only_output_differs { now + local.rules().output_interval } else { now };
+        differences.push(Difference { item: RegistrationId::Check(id), send_at });
     }
-    if matches!(extent, SyncScope::LocalAndForeign) {
-        // The leader registers these. It is the first to know whether a node is alive, and which nodes are servers.
-        let services = catalog.services_on(node).map(|row| &row.service.id).filter(|id| !server || *id != CONSUL);
-        let services = services
-            .filter(|id| local.service(id).is_none())
-            .map(|id| RegistrationId::Service(id.to_ascii_lowercase()));
-        let checks = catalog.checks_on(node).map(|row| &row.check);
-        let checks = checks.filter(|check| check.id != SERF_HEALTH && local.check(&check.id).is_none());
-        let checks = checks.map(|check| RegistrationId::Check(check.id.to_ascii_lowercase()));
-        differ.extend(services.chain(checks).map(|item| (item, now)));
+}
+
+/// Adds what the catalog has on this node and the agent does not, except what the leader registers. The leader is the
+/// first to know which nodes are servers, and whether a node is alive.
+fn find_foreign_items(
+    local: &LocalState,
+    node: &str,
+    is_server: bool,
+    catalog: &Catalog,
+    now: Instant,
+    differences: &mut Vec<Difference>,
+) {
+    for row in catalog.services_on(node) {
+        let id = &row.service.id;
+        let is_from_leader = is_server && id == CONSUL;
+        if !is_from_leader && local.service(id).is_none() {
+            differences.push(Difference { item: RegistrationId::Service(id.to_ascii_lowercase()), send_at: now });
+        }
     }
-    differ.into_iter().for_each(|(item, when)| local.schedule_sync(item, when));
-    local.send_deferred(now);
+    for row in catalog.checks_on(node) {
+        let check = &row.check;
+        if check.id != SERF_HEALTH && local.check(&check.id).is_none() {
+            differences.push(Difference { item: RegistrationId::Check(check.id.to_ascii_lowercase()), send_at: now });
+        }
+    }
 }
 
 /// The services of these checks that are not among the items, with their other checks.
@@ -280,6 +382,31 @@ impl SyncBatch {
     }
 }
 
+/// What the agent sends at the same time.
+struct SyncRound {
+    batches: Vec<SyncBatch>,
+    /// See [`LocalState::unsent_failures`]. If there are any, the round sends nothing else.
+    failures: Vec<RegistrationId>,
+    /// The count of local changes that this round covers. `None` if some are due and have to wait for the next round.
+    covered_changes: Option<u64>,
+}
+
+/// Takes the items that are due, and builds their commands.
+fn plan_round(agent: &AgentInner, now: Instant) -> SyncRound {
+    let mut local = agent.local();
+    let max_items = agent.world.entropy.portion(limits::SYNC_CONCURRENCY);
+    let failures = local.unsent_failures(now, max_items);
+    let items = if failures.is_empty() { local.unsent(now, max_items) } else { failures.clone() };
+    for item in &items {
+        local.verify_later(item);
+    }
+    let more_are_due = local.next_unsent().is_some_and(|next| next <= now);
+    let covered_changes = if more_are_due { None } else { Some(local.changes()) };
+    let batches: Vec<SyncBatch> =
+        commands(&local, &agent.node, items).into_iter().map(|batch| SyncBatch::new(&local, batch)).collect();
+    SyncRound { batches, failures, covered_changes }
+}
+
 /// Sends all changes to the cluster at once, and repeats what fails.
 pub(super) async fn sync_changes(agent: Opaque<AgentInner>) {
     let (mut changes, mut tokens) = (agent.changes.subscribe(), agent.tokens.subscribe());
@@ -287,48 +414,44 @@ pub(super) async fn sync_changes(agent: Opaque<AgentInner>) {
     let mut owed = BTreeSet::new();
     loop {
         changes.borrow_and_update();
-        let now = agent.world.clock.now();
-        let (batches, failures, upto) = {
-            let mut local = agent.local();
-            let max = agent.world.entropy.portion(limits::SYNC_CONCURRENCY);
-            let failures = local.unsent_failures(now, max);
-            let items = if failures.is_empty() { local.unsent(now, max) } else { failures.clone() };
-            items.iter().for_each(|item| local.verify_later(item));
-            // All changes up to now are being sent, unless some have to wait for the next round.
-            let upto = local.next_unsent().is_none_or(|next| next > now).then(|| local.changes());
-            let batches = commands(&local, &agent.node, items).into_iter().map(|batch| SyncBatch::new(&local, batch));
-            (batches.collect::<Vec<_>>(), failures, upto)
-        };
+        let SyncRound { batches, failures, covered_changes } = plan_round(&agent, agent.world.clock.now());
         debug_assert!(batches.iter().all(|batch| !batch.items.is_empty()), "a command syncs nothing");
         debug_assert!(
             batches.is_sorted_by_key(|batch| matches!(batch.command, Command::Deregister { .. })),
             "a deregistration precedes a registration"
         );
+
+        // Send all batches, and note what the cluster did not get.
         let outcomes = future::join_all(batches.iter().map(|batch| batch.send(&agent))).await;
         for (batch, outcome) in batches.into_iter().zip(outcomes) {
             settle(&agent, batch, outcome, &mut owed);
         }
         owed.retain(|item| agent.local().is_unsent(item));
-        // The services wait for the next attempt, in which these come first again.
+
+        // If the cluster did not get a failure, the services wait for the next attempt, in which the failures come first.
         if failures.iter().any(|item| owed.contains(item)) {
             agent.world.sleep(limits::SYNC_RETRY).await;
-            failures.into_iter().for_each(|item| agent.local().schedule_sync(item, Instant(0)));
+            for item in failures {
+                agent.local().schedule_sync(item, Instant(0));
+            }
             continue;
         }
-        if let Some(upto) = upto.filter(|_| owed.is_empty()) {
-            agent.synced.send_replace(upto);
+        // If more items are due, the next round follows at once.
+        let Some(covered_changes) = covered_changes else { continue };
+        if owed.is_empty() {
+            agent.synced.send_replace(covered_changes);
         }
-        if upto.is_some() {
-            let next = agent.local().next_unsent();
-            let next = next.map_or(limits::FULL_SYNC_INTERVAL, |next| next.since(agent.world.clock.now()));
-            tokio::select! {
-                biased;
-                Ok(()) = tokens.changed() => {
-                    let refused = agent.refused().items();
-                    agent.change(|local, now| refused.into_iter().for_each(|item| local.schedule_sync(item, now)));
-                }
-                _ = agent.world.timeout(next, changes.changed()) => {}
+
+        // Wait for a change, for the next item that is due, or for a new token, which may allow what was refused.
+        let next_due = agent.local().next_unsent();
+        let wait = next_due.map_or(limits::FULL_SYNC_INTERVAL, |due| due.since(agent.world.clock.now()));
+        tokio::select! {
+            biased;
+            Ok(()) = tokens.changed() => {
+                let refused = agent.refused().items();
+                agent.change(|local, now| refused.into_iter().for_each(|item| local.schedule_sync(item, now)));
             }
+            _ = agent.world.timeout(wait, changes.changed()) => {}
         }
     }
 }
@@ -427,72 +550,102 @@ async fn next_restore(agent: &AgentInner, token: &Secret, mut index: u64, epoch:
 
 /// Keeps a copy of this node's rows in the catalog. Compares each change of them with the agent, and all once a minute.
 pub(super) async fn watch_catalog(agent: Opaque<AgentInner>) {
-    let mut copy: Option<CatalogSnapshot> = None;
-    let mut cleaning = CleanupSchedule::default();
-    let mut backoff = Backoff::new(limits::COMPARISON_PAUSE, limits::FULL_SYNC_INTERVAL);
+    let mut watcher = CatalogWatcher {
+        copy: None,
+        cleanup: CleanupSchedule::default(),
+        backoff: Backoff::new(limits::COMPARISON_PAUSE, limits::FULL_SYNC_INTERVAL),
+    };
     let mut tokens = agent.tokens.subscribe();
     loop {
         let token = Credential::AGENT.resolve(&agent.tokens);
-        let round = async {
-            let view = match &copy {
-                Some(copy) => agent.servers.refresh_node(&agent.node.name, copy, false, &token).await,
-                None => agent.servers.watch_node(&agent.node.name, 0, &token).await,
-            };
-            let view = agent.world.fault_point(FaultPoint::SyncComparison).await.map_err(SyncError::from).and(view);
-            if matches!(view, Err(SyncError::Denied(_) | SyncError::Refused(_) | SyncError::Failed(Error::Bug(_)))) {
-                agent.change(LocalState::send_deferred);
-            }
-            let pause = match view {
-                Ok(NodeView { seen, filtered }) => {
-                    backoff.reset();
-                    let CatalogSnapshot { index: newest, epoch, ref catalog } = seen;
-                    probe!(
-                        copy.as_ref().is_some_and(|older| older.epoch != epoch),
-                        "anti-entropy finds a restored catalog"
-                    );
-                    let extent = match &copy {
-                        _ if cleaning.is_due(&agent.node, catalog, epoch, agent.world.clock.now()) => {
-                            SyncScope::LocalAndForeign
-                        }
-                        Some(older) if older.epoch == epoch => SyncScope::ChangedSince(&older.catalog),
-                        _ => SyncScope::Local,
-                    };
-                    agent.change(|local, now| compare(local, &agent.node, agent.server, catalog, extent, now));
-                    // What the token may not read seems to be missing, and is synced again after each comparison.
-                    copy = (!filtered).then_some(seen);
-                    if filtered {
-                        let restore = next_restore(&agent, &token, newest, epoch);
-                        let _ = agent.world.timeout(limits::FULL_SYNC_INTERVAL, restore).await;
-                    }
-                    limits::COMPARISON_PAUSE
-                }
-                Err(SyncError::Denied(_)) => {
-                    // The sync of the node has the same token, and logs the refusal.
-                    agent.change(|local, now| local.schedule_sync(RegistrationId::Node, now));
-                    copy = None;
-                    limits::REFUSED_AGAIN
-                }
-                Err(SyncError::Failed(Error::Bug(bug))) => {
-                    tracing::error!(%bug, "the agent cannot read the catalog");
-                    limits::COMPARISON_PAUSE
-                }
-                Err(SyncError::Refused(reason)) => {
-                    tracing::warn!(why = %reason, "the agent cannot compare its registrations with the catalog");
-                    backoff.advance()
-                }
-                Err(SyncError::Failed(error)) => {
-                    tracing::debug!(%error, "cannot read this node in the catalog: the agent tries again");
-                    limits::COMPARISON_PAUSE
-                }
-            };
-            agent.world.sleep(pause).await;
-        };
-        let replaced =
+        let token_replaced =
             async { while tokens.changed().await.is_ok() && Credential::AGENT.resolve(&agent.tokens) == token {} };
+        // Another token may see other rows, so it ends the round and discards the copy.
         tokio::select! {
             biased;
-            () = replaced => copy = None,
-            () = round => {}
+            () = token_replaced => watcher.copy = None,
+            () = watcher.run_round(&agent, &token) => {}
+        }
+    }
+}
+
+/// What [`watch_catalog`] remembers between its rounds.
+struct CatalogWatcher {
+    /// This node's rows at the last comparison. `None` if the next read must fetch all of them.
+    copy: Option<CatalogSnapshot>,
+    cleanup: CleanupSchedule,
+    /// The pauses after refused reads.
+    backoff: Backoff,
+}
+
+impl CatalogWatcher {
+    /// Reads this node's rows, compares them with the agent, and pauses.
+    async fn run_round(&mut self, agent: &AgentInner, token: &Secret) {
+        // With a copy, the read waits for a change.
+        let view = match &self.copy {
+            Some(copy) => agent.servers.refresh_node(&agent.node.name, copy, false, token).await,
+            None => agent.servers.watch_node(&agent.node.name, 0, token).await,
+        };
+        let view = agent.world.fault_point(FaultPoint::SyncComparison).await.map_err(SyncError::from).and(view);
+        let pause = match view {
+            Ok(view) => {
+                self.backoff.reset();
+                self.compare_view(agent, token, view).await;
+                limits::COMPARISON_PAUSE
+            }
+            Err(error) => self.handle_failed_read(agent, error),
+        };
+        agent.world.sleep(pause).await;
+    }
+
+    /// Compares the rows with the agent, and keeps them as the copy if they are complete.
+    async fn compare_view(&mut self, agent: &AgentInner, token: &Secret, view: NodeView) {
+        let NodeView { seen, filtered } = view;
+        let (index, epoch) = (seen.index, seen.epoch);
+        probe!(self.copy.as_ref().is_some_and(|older| older.epoch != epoch), "anti-entropy finds a restored catalog");
+        let is_cleanup_due = self.cleanup.is_due(&agent.node, &seen.catalog, epoch, agent.world.clock.now());
+        let scope = match &self.copy {
+            _ if is_cleanup_due => SyncScope::LocalAndForeign,
+            Some(older) if older.epoch == epoch => SyncScope::ChangedSince(&older.catalog),
+            _ => SyncScope::Local,
+        };
+        agent.change(|local, now| compare(local, &agent.node, agent.server, &seen.catalog, scope, now));
+        if !filtered {
+            self.copy = Some(seen);
+            return;
+        }
+        // What the token may not read seems to be missing, and is synced again after each comparison. So the next one
+        // waits for the full interval, or for a restore.
+        drop(seen);
+        self.copy = None;
+        let _ = agent.world.timeout(limits::FULL_SYNC_INTERVAL, next_restore(agent, token, index, epoch)).await;
+    }
+
+    /// Reacts to a read that has failed, and returns the pause before the next one.
+    fn handle_failed_read(&mut self, agent: &AgentInner, error: SyncError) -> Duration {
+        // These errors may last, so what waits for a comparison is sent without one.
+        if matches!(error, SyncError::Denied(_) | SyncError::Refused(_) | SyncError::Failed(Error::Bug(_))) {
+            agent.change(LocalState::send_deferred);
+        }
+        match error {
+            SyncError::Denied(_) => {
+                // The sync of the node has the same token, and logs the refusal.
+                agent.change(|local, now| local.schedule_sync(RegistrationId::Node, now));
+                self.copy = None;
+                limits::REFUSED_AGAIN
+            }
+            SyncError::Failed(Error::Bug(bug)) => {
+                tracing::error!(%bug, "the agent cannot read the catalog");
+                limits::COMPARISON_PAUSE
+            }
+            SyncError::Refused(reason) => {
+                tracing::warn!(why = %reason, "the agent cannot compare its registrations with the catalog");
+                self.backoff.advance()
+            }
+            SyncError::Failed(error) => {
+                tracing::debug!(%error, "cannot read this node in the catalog: the agent tries again");
+                limits::COMPARISON_PAUSE
+            }
         }
     }
 }

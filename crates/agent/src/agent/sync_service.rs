@@ -424,54 +424,71 @@ fn encoded_size(value: &impl Stored) -> usize {
 }
 
 /// A delta counts all rows of the node and names the removed ones, so it needs the permission to read every service.
-fn delta(catalog: &Catalog, sees: &Authorizer, node: &str, since: u64) -> Option<NodeDelta> {
-    reads_all(catalog, sees, node).then(|| catalog.node_delta(node, since, limits::NODE_PAGE))?
+fn delta(catalog: &Catalog, authorizer: &Authorizer, node: &str, since: u64) -> Option<NodeDelta> {
+    reads_all(catalog, authorizer, node).then(|| catalog.node_delta(node, since, limits::NODE_PAGE))?
 }
 
-fn reads_all(catalog: &Catalog, sees: &Authorizer, node: &str) -> bool {
-    catalog.node(node).is_some_and(|row| sees.node(&row.node.name))
-        && sees.permissions().allows_all(AclResource::Service, "", AccessLevel::Read)
+fn reads_all(catalog: &Catalog, authorizer: &Authorizer, node: &str) -> bool {
+    catalog.node(node).is_some_and(|row| authorizer.node(&row.node.name))
+        && authorizer.permissions().allows_all(AclResource::Service, "", AccessLevel::Read)
 }
 
-/// The rows of a node after a cursor. With a size, the page ends with the row that fills it.
+/// The rows of a node after a cursor that the token may read. With a size, the page ends with the row that fills it.
 fn page(
     catalog: &Catalog,
-    sees: &Authorizer,
+    authorizer: &Authorizer,
     node: &str,
     after: Option<&Cursor>,
     size: Option<usize>,
 ) -> ReadNodeResponse {
-    let Some(node_row) = catalog.node(node).filter(|row| sees.node(&row.node.name)) else {
-        return ReadNodeResponse::default();
-    };
-    let mut page =
-        ReadNodeResponse { node: after.is_none().then(|| (**node_row).clone()), ..ReadNodeResponse::default() };
-    let (mut filled, mut last) = (0, None);
-    // Returns the end of the page if this row does not belong to it any more.
-    let mut end_before = |cursor: Cursor, row_size: &dyn Fn() -> usize| {
-        let full = filled >= size?;
-        filled = row_size().saturating_add(filled);
-        last.replace(cursor).filter(|_| full)
-    };
+    let mut page = ReadNodeResponse::default();
+    let Some(node_row) = catalog.node(node).filter(|row| authorizer.node(&row.node.name)) else { return page };
+    // Only the first page has the node.
+    if after.is_none() {
+        page.node = Some((**node_row).clone());
+    }
+    // The services come first, and then the checks. Every cursor is greater than `None`.
+    let mut budget = PageBudget { max_bytes: size, used_bytes: 0, last_row: None };
     for row in catalog.services_on(node) {
         let cursor = Cursor::Service(row.service.id.to_ascii_lowercase());
-        if Some(&cursor) > after && sees.service(&row.service.name) {
-            page.next = end_before(cursor, &|| encoded_size(&**row));
-            if page.next.is_some() {
-                return page;
-            }
-            page.services.push((**row).clone());
+        if Some(&cursor) <= after || !authorizer.service(&row.service.name) {
+            continue;
         }
+        if let Some(end) = budget.charge_row(cursor, &**row) {
+            page.next = Some(end);
+            return page;
+        }
+        page.services.push((**row).clone());
     }
     for row in catalog.checks_on(node) {
         let cursor = Cursor::Check(row.check.id.to_ascii_lowercase());
-        if Some(&cursor) > after && sees.check(row) {
-            page.next = end_before(cursor, &|| encoded_size(&**row));
-            if page.next.is_some() {
-                return page;
-            }
-            page.checks.push((**row).clone());
+        if Some(&cursor) <= after || !authorizer.check(row) {
+            continue;
         }
+        if let Some(end) = budget.charge_row(cursor, &**row) {
+            page.next = Some(end);
+            return page;
+        }
+        page.checks.push((**row).clone());
     }
     page
+}
+
+/// Counts the bytes of a page, to find where it ends.
+struct PageBudget {
+    /// `None` if the page has no limit.
+    max_bytes: Option<usize>,
+    used_bytes: usize,
+    last_row: Option<Cursor>,
+}
+
+impl PageBudget {
+    /// Counts a row. If the page was full before it, returns the cursor of the previous row, with which the page ends.
+    fn charge_row(&mut self, cursor: Cursor, row: &impl Stored) -> Option<Cursor> {
+        let max_bytes = self.max_bytes?;
+        let was_full = self.used_bytes >= max_bytes;
+        self.used_bytes = self.used_bytes.saturating_add(encoded_size(row));
+        let previous_row = self.last_row.replace(cursor);
+        if was_full { previous_row } else { None }
+    }
 }
