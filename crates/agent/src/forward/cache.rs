@@ -31,7 +31,7 @@ use crate::world::{FaultPoint, Instant, Task};
 const X_CACHE: HeaderName = HeaderName::from_static("x-cache");
 
 /// Parameters that do not change what is asked.
-const ASIDE: [&str; 3] = ["cached", "index", "wait"];
+const NOT_IN_KEY: [&str; 3] = ["cached", "index", "wait"];
 
 /// The cached responses of this host.
 pub struct ResponseCache {
@@ -83,13 +83,41 @@ enum CacheEntryState {
     TooLarge,
 }
 
+impl CacheEntryState {
+    /// Whether this state ends the wait of a client that has seen `index`. `first_body` remembers the first body of the
+    /// wait, because other permissions change a response without raising its index.
+    fn ends_wait(&self, index: u64, first_body: &mut Option<Bytes>) -> bool {
+        match self {
+            CacheEntryState::Nothing => false,
+            CacheEntryState::Cached(response, _) => {
+                index == 0
+                    || response.index > index
+                    || *first_body.get_or_insert_with(|| response.body.clone()) != response.body
+            }
+            CacheEntryState::Failed(_) | CacheEntryState::TooLarge => true,
+        }
+    }
+}
+
+/// The response that was in the cache when a request arrived.
+struct CacheHit {
+    response: Arc<CachedResponse>,
+    unconfirmed_since: Option<Instant>,
+}
+
+impl CacheHit {
+    fn age(&self, forwarder: &Forwarder) -> Duration {
+        self.response.age(self.unconfirmed_since, forwarder)
+    }
+}
+
 struct CachedResponse {
     head: response::Parts,
     body: Bytes,
     index: u64,
     /// When its request was sent.
     requested_at: Instant,
-    /// The share of [`ResponseCacheInner::room`]. A refusal has none, because it is not cached.
+    /// The share of [`ResponseCacheInner::capacity`]. A refusal has none, because it is not cached.
     _permits: Vec<OwnedSemaphorePermit>,
 }
 
@@ -159,7 +187,7 @@ impl ResponseCache {
             tokio::select! {
                 biased;
                 () = forwarder.generation_ended(generation) => {}
-                response = self.respond(forwarder, &head, age, (index, wait)) => return response,
+                response = self.respond(forwarder, &head, age, index, wait) => return response,
             }
             probe!("the servers' data is replaced during a cached query");
             // The client's index is one of the replaced data, so any response is newer.
@@ -168,58 +196,73 @@ impl ResponseCache {
         }
     }
 
+    /// One attempt of [`Self::serve`], within one generation of the servers' data.
     async fn respond(
         &self,
         forwarder: &Forwarder,
         head: &Parts,
-        age: CacheAgeLimits,
-        (index, wait): (u64, Duration),
+        age_limits: CacheAgeLimits,
+        index: u64,
+        wait: Duration,
     ) -> Result<Response<Body>> {
-        let until = forwarder.now() + wait;
+        let deadline = forwarder.now() + wait;
         let mut known = self.inner.follow(forwarder, head);
-        let there = match &*known.borrow() {
-            CacheEntryState::Cached(response, lost) => Some((response.clone(), *lost)),
+        let hit = match &*known.borrow() {
+            CacheEntryState::Cached(response, since) => {
+                Some(CacheHit { response: response.clone(), unconfirmed_since: *since })
+            }
             _ => None,
         };
-        let old = || there.as_ref().map(|(response, lost)| response.age(*lost, forwarder));
-        if age.max.is_some_and(|max| max.is_zero() || old().is_some_and(|old| old > max)) {
-            let fresh = forwarder.send(head.clone(), ForwardedBody::nothing()).await;
-            let failed = fresh.as_ref().map_or(true, |fresh| fresh.status().is_server_error());
-            let good = old().filter(|old| failed && age.without_server.is_some_and(|max| *old <= max));
-            probe!(good.is_some(), "stale-if-error answers from the cache");
-            return match (&there, good) {
-                (Some((response, _)), Some(age)) => Ok(response.to_response(Some(age))),
-                _ => fresh.map(missed),
-            };
+
+        // A server must respond if the client says so, or if the cached response is too old for it.
+        if let Some(max_age) = age_limits.max
+            && (max_age.is_zero() || hit.as_ref().is_some_and(|hit| hit.age(forwarder) > max_age))
+        {
+            return revalidate(forwarder, head, age_limits, hit.as_ref()).await;
         }
-        // Other permissions change a response without raising its index.
-        let mut first = None;
-        let newer = |known: &CacheEntryState| match known {
-            CacheEntryState::Nothing => false,
-            CacheEntryState::Cached(response, _) => {
-                index == 0
-                    || response.index > index
-                    || *first.get_or_insert_with(|| response.body.clone()) != response.body
-            }
-            CacheEntryState::Failed(_) | CacheEntryState::TooLarge => true,
-        };
+
+        // Wait for a response that is new to the client. The wait fails if the entry is evicted.
+        let mut first_body = None;
+        let waiting = async { known.wait_for(|state| state.ends_wait(index, &mut first_body)).await.is_err() };
+        let is_evicted = forwarder.world().timeout(deadline.since(forwarder.now()), waiting).await == Some(true);
+        if is_evicted {
+            // A server takes the rest of the wait. An unchanged response would make the client ask again at once, and
+            // evict the entry of the next one.
+            let remaining_ms = deadline.since(forwarder.now()).as_millis().max(1);
+            let request = with(head, &format!("wait={remaining_ms}ms")).unwrap_or_else(|| head.clone());
+            return forwarder.send(request, ForwardedBody::nothing()).await.map(missed);
+        }
+
         // After the wait, the newest response counts, even if it has not changed.
-        let waiting = async { known.wait_for(newer).await.is_err() };
-        // An unchanged response would make the client ask again at once, and evict the entry of the next one.
-        if forwarder.world().timeout(until.since(forwarder.now()), waiting).await == Some(true) {
-            let rest = with(head, &format!("wait={}ms", until.since(forwarder.now()).as_millis().max(1)));
-            return forwarder.send(rest.unwrap_or_else(|| head.clone()), ForwardedBody::nothing()).await.map(missed);
-        }
-        let cached = known.borrow().clone();
-        match cached {
-            CacheEntryState::Cached(response, lost) => {
-                Ok(response.to_response(there.is_some().then(|| response.age(lost, forwarder))))
+        let newest = known.borrow().clone();
+        match newest {
+            CacheEntryState::Cached(response, unconfirmed_since) => {
+                let age = if hit.is_some() { Some(response.age(unconfirmed_since, forwarder)) } else { None };
+                Ok(response.to_response(age))
             }
             CacheEntryState::Failed(refusal) => refusal.map(|refusal| refusal.to_response(None)),
             CacheEntryState::Nothing | CacheEntryState::TooLarge => {
                 forwarder.send(head.clone(), ForwardedBody::nothing()).await.map(missed)
             }
         }
+    }
+}
+
+/// Sends the request to a server. If that fails, the cached response serves as far as `stale-if-error` allows.
+async fn revalidate(
+    forwarder: &Forwarder,
+    head: &Parts,
+    age_limits: CacheAgeLimits,
+    hit: Option<&CacheHit>,
+) -> Result<Response<Body>> {
+    let fresh = forwarder.send(head.clone(), ForwardedBody::nothing()).await;
+    let has_failed = fresh.as_ref().map_or(true, |fresh| fresh.status().is_server_error());
+    let age = hit.map(|hit| hit.age(forwarder));
+    let serves_stale = has_failed && age.zip(age_limits.without_server).is_some_and(|(age, max_age)| age <= max_age);
+    probe!(serves_stale, "stale-if-error answers from the cache");
+    match hit {
+        Some(hit) if serves_stale => Ok(hit.response.to_response(age)),
+        _ => fresh.map(missed),
     }
 }
 
@@ -230,7 +273,7 @@ impl ResponseCacheInner {
 
     /// What the cache knows about a read. If the read is new, a task begins to keep its response up to date.
     fn follow(self: &Arc<Self>, forwarder: &Forwarder, head: &Parts) -> watch::Receiver<CacheEntryState> {
-        let key = read_key(head, &ASIDE);
+        let key = read_key(head, &NOT_IN_KEY);
         let mut entries = self.entries();
         let (weak, generation) = (Opaque::downgrade(&forwarder.inner), forwarder.generation());
         if let Some(entry) = entries.get(&key).filter(|entry| entry.is_from(forwarder, generation)) {
@@ -294,58 +337,89 @@ async fn refresh(
 ) {
     // After a failure or an outage the query does not wait, to notice soon when a server responds again.
     let mut index = 0;
-    while let Some(alive) = inner.upgrade() {
-        let lost = matches!(&*known.borrow(), CacheEntryState::Cached(_, Some(_)));
-        if !lost && !alive.is_wanted(key, forwarder.now()) {
+    while let Some(cache) = inner.upgrade() {
+        // A response that nobody requests is given up, but not while the servers fail.
+        let is_unconfirmed = matches!(&*known.borrow(), CacheEntryState::Cached(_, Some(_)));
+        if !is_unconfirmed && !cache.is_wanted(key, forwarder.now()) {
             break;
         }
-        let capacity = alive.capacity.clone();
-        drop(alive);
+        // This task must not keep the cache alive while it waits.
+        let capacity = cache.capacity.clone();
+        drop(cache);
+
+        // Send a blocking query. The end of an outage cancels it.
         let wait = limits::CACHE_BLOCKING_WAIT.as_secs();
         let Some(request) = with(head, &format!("index={index}&wait={wait}s")) else { break };
         let before = known.borrow().clone();
-        let outdated = async {
-            match &before {
-                CacheEntryState::Cached(response, _) if index > 0 => {
-                    forwarder.inner.health.recovered_since(response.requested_at).await
-                }
-                _ => std::future::pending().await,
-            }
-        };
-        let next = tokio::select! {
+        let result = tokio::select! {
             biased;
-            () = outdated => {
+            () = wait_for_recovery(forwarder, &before, index) => {
                 probe!("a cached answer is read again after an outage");
                 index = 0;
                 continue;
             }
-            next = read(forwarder, &capacity, request) => next,
+            result = read(forwarder, &capacity, request) => result,
         };
-        let pause = match (next, before) {
-            (CacheEntryState::Cached(response, lost), _) => {
-                // An index of 1 means that a query cannot wait for this response.
-                index = if response.index > 1 { response.index } else { 0 };
-                known.send_replace(CacheEntryState::Cached(response, lost));
-                if index == 0 { limits::CACHE_POLL } else { Duration::ZERO }
-            }
-            (CacheEntryState::Failed(reason), CacheEntryState::Cached(response, lost))
-                if reason.as_ref().map_or(true, |reason| reason.is_passing()) =>
-            {
-                probe!("a cached answer outlasts a failed refresh");
-                known.send_replace(CacheEntryState::Cached(response, lost.or(Some(forwarder.now()))));
-                index = 0;
-                limits::SYNC_RETRY
-            }
-            (CacheEntryState::TooLarge, _) => {
-                known.send_replace(CacheEntryState::TooLarge);
-                limits::CACHE_IDLE_TTL
-            }
-            (failed, _) => {
-                known.send_replace(failed);
-                break;
-            }
-        };
-        forwarder.world().sleep(pause).await;
+
+        let Some(next) = publish_result(forwarder, known, result, before, index) else { break };
+        index = next.index;
+        forwarder.world().sleep(next.pause).await;
+    }
+}
+
+/// Returns when an outage has ended since the cached response was requested. Never returns for a query that does not wait.
+async fn wait_for_recovery(forwarder: &Forwarder, state: &CacheEntryState, index: u64) {
+    match state {
+        CacheEntryState::Cached(response, _) if index > 0 => {
+            forwarder.inner.health.recovered_since(response.requested_at).await
+        }
+        _ => std::future::pending().await,
+    }
+}
+
+/// The next query of [`refresh`].
+struct NextQuery {
+    /// Zero if the query must not wait.
+    index: u64,
+    /// The pause before it.
+    pause: Duration,
+}
+
+/// Gives the clients the result of the query that had `index`. Returns `None` if the refreshing ends.
+fn publish_result(
+    forwarder: &Forwarder,
+    known: &watch::Sender<CacheEntryState>,
+    result: CacheEntryState,
+    before: CacheEntryState,
+    index: u64,
+) -> Option<NextQuery> {
+    match (result, before) {
+        (CacheEntryState::Cached(response, unconfirmed_since), _) => {
+            // An index of 1 means that a query cannot wait for this response, so it is polled.
+            let next = if response.index > 1 {
+                NextQuery { index: response.index, pause: Duration::ZERO }
+            } else {
+                NextQuery { index: 0, pause: limits::CACHE_POLL }
+            };
+            known.send_replace(CacheEntryState::Cached(response, unconfirmed_since));
+            Some(next)
+        }
+        // After a failure of the connection or of a server, the old response stays, and begins to age.
+        (CacheEntryState::Failed(failure), CacheEntryState::Cached(response, unconfirmed_since))
+            if failure.as_ref().map_or(true, |refusal| refusal.is_transient()) =>
+        {
+            probe!("a cached answer outlasts a failed refresh");
+            known.send_replace(CacheEntryState::Cached(response, unconfirmed_since.or(Some(forwarder.now()))));
+            Some(NextQuery { index: 0, pause: limits::SYNC_RETRY })
+        }
+        (CacheEntryState::TooLarge, _) => {
+            known.send_replace(CacheEntryState::TooLarge);
+            Some(NextQuery { index, pause: limits::CACHE_IDLE_TTL })
+        }
+        (failed, _) => {
+            known.send_replace(failed);
+            None
+        }
     }
 }
 
@@ -391,18 +465,18 @@ async fn read(forwarder: &Forwarder, capacity: &Arc<Semaphore>, request: Parts) 
 
 impl CachedResponse {
     /// Whether another server or a later attempt may give a better response.
-    fn is_passing(&self) -> bool {
+    fn is_transient(&self) -> bool {
         self.head.status.is_server_error()
     }
 
     /// How long ago the response was certainly the newest. A query fails only long after its server was cut off from
     /// the leader: the probes show that sooner. And after an outage, a probe can be served before the query is.
-    fn age(&self, lost: Option<Instant>, forwarder: &Forwarder) -> Duration {
+    fn age(&self, unconfirmed_since: Option<Instant>, forwarder: &Forwarder) -> Duration {
         let (now, health) = (forwarder.now(), &forwarder.inner.health);
         // In this order, because the outage can end in between.
         let leaderless = health.leaderless_since(now);
         let unwatched = (self.index <= 1 || health.has_recovered_since(self.requested_at)).then_some(self.requested_at);
-        let since = [lost, unwatched, leaderless].into_iter().flatten().min();
+        let since = [unconfirmed_since, unwatched, leaderless].into_iter().flatten().min();
         since.map_or(Duration::ZERO, |since| now.since(since))
     }
 
