@@ -33,6 +33,20 @@ struct FollowProgress {
     exceeded: Option<u64>,
 }
 
+/// What a subscription needs to know about the copy in this datacenter.
+struct StoredCopy {
+    cursor: ReplicaCursor,
+    /// See [`SubscribeRequest::protections`].
+    protections: u128,
+}
+
+/// What the last message of a batch says about it.
+struct BatchEnd {
+    position: ReplicaPosition,
+    /// Whether the batch is a complete copy of the dataset.
+    complete: bool,
+}
+
 /// The pauses between attempts. Most failures cost nothing, and their cure must take effect soon. But an attempt that
 /// fetches much and fails would do the same again.
 struct FollowBackoff(Backoff);
@@ -102,22 +116,16 @@ impl DatasetReplica {
         )))
     }
 
-    /// Begins behind the position of the copy if it `resumes`, and otherwise with a complete copy.
+    /// Subscribes at the source, and writes its batches to the log until something fails. Begins behind the position of
+    /// the copy if it `resumes`, and otherwise with a complete copy.
     async fn follow_stream(&self, attempt: &mut FollowProgress, resumes: bool) -> Result<Infallible> {
-        let state = self.newest().await?;
-        let row = state.replicas().get(&self.dataset).filter(|row| row.source == self.source);
-        let mut cursor = row.ok_or_else(outdated)?.cursor;
-        let protections = match &self.dataset {
-            ReplicatedDataset::Prefix(prefix) => {
-                ReplicatedKeyProtection::digest(state.rules().stored_protections(prefix))
-            }
-            ReplicatedDataset::Acl | ReplicatedDataset::Config => 0,
-        };
-        drop(state);
+        // Check that the source may replace the data here, and subscribe.
+        let StoredCopy { mut cursor, protections } = self.read_stored_copy().await?;
         let mut offer = self.accept(self.source_position().await??)?;
         let (outgoing, mut incoming) = self.link().await?.open_stream(StreamType::Replica).await?;
-        let subscription = self.subscription(cursor.position.filter(|_| resumes));
+        let subscription = self.subscription(if resumes { cursor.position } else { None });
         send(&outgoing, &SubscribeRequest { protections, ..subscription }).await?;
+
         // Batches do not wait for each other, so that a replica can take as many writes as its source.
         let mut proposed = FuturesOrdered::new();
         let mut batch = Vec::new();
@@ -126,22 +134,27 @@ impl DatasetReplica {
                 biased;
                 Some(applied) = proposed.next() => {
                     applied?;
-                    self.advanced(attempt);
+                    self.record_progress(attempt);
                     continue;
                 }
                 message = receive(&mut incoming), if proposed.len() < limits::REPLICA_PIPELINE => message?,
             };
+
+            // Collect the parts of a batch until its last message.
             let (updates, end) = match message {
                 SubscribeResponse::Part(updates) => (updates, None),
-                SubscribeResponse::Batch { updates, position, complete } => (updates, Some((position, complete))),
+                SubscribeResponse::Batch { updates, position, complete } => {
+                    (updates, Some(BatchEnd { position, complete }))
+                }
                 SubscribeResponse::Failed(reason) => return Err(Error::Operator(reason)),
             };
             attempt.fetched += updates.iter().map(|update| update.size() as u64).sum::<u64>();
             self.check_size(attempt)?;
             batch.extend(updates);
-            let Some((position, complete)) = end else { continue };
+            let Some(BatchEnd { position, complete }) = end else { continue };
             self.node.store.world().fault_point(FaultPoint::ReplicaBatch).await?;
-            // The source can have been restored or replaced since it was asked.
+
+            // Check where the batch comes from. The source can have been restored or replaced since it was asked.
             if complete {
                 offer = self.accept(self.source_position().await??)?;
             }
@@ -153,23 +166,45 @@ impl DatasetReplica {
                 cursor.position.is_some_and(|stored| stored.cluster != position.cluster),
                 "a replica follows another cluster of its source"
             );
+
+            // Write the batch. A complete copy or a batch of several log entries goes alone, after all earlier ones.
             debug_assert!(proposed.len() < limits::REPLICA_PIPELINE, "too many batches are proposed at once");
             self.keep_secrets(&offer, &mut batch);
-            let (updates, large) = (std::mem::take(&mut batch), attempt.fetched > self.part_size as u64);
-            if complete || large {
-                while proposed.next().await.transpose()?.is_some() {}
-                debug_assert!(proposed.is_empty(), "D3: a large batch overtakes earlier ones");
-                let updates = if complete { self.differences(updates).await? } else { updates };
-                self.apply(cursor, position, updates).await?;
-                if complete {
-                    self.store_lineage(&offer).await?;
+            let updates = std::mem::take(&mut batch);
+            let is_large = attempt.fetched > self.part_size as u64;
+            if complete || is_large {
+                while let Some(applied) = proposed.next().await {
+                    applied?;
                 }
-                self.advanced(attempt);
+                debug_assert!(proposed.is_empty(), "D3: a large batch overtakes earlier ones");
+                if complete {
+                    let differences = self.differences(updates).await?;
+                    self.apply(cursor, position, differences).await?;
+                    self.store_lineage(&offer).await?;
+                } else {
+                    self.apply(cursor, position, updates).await?;
+                }
+                self.record_progress(attempt);
             } else {
                 proposed.push_back(self.apply(cursor, position, updates));
             }
-            (cursor.position, attempt.fetched) = (Some(position), 0);
+            cursor.position = Some(position);
+            attempt.fetched = 0;
         }
+    }
+
+    /// Reads from the newest state how far the copy has come. Fails if the replica has ended or has another source.
+    async fn read_stored_copy(&self) -> Result<StoredCopy> {
+        let state = self.newest().await?;
+        let row = state.replicas().get(&self.dataset).filter(|row| row.source == self.source);
+        let cursor = row.ok_or_else(outdated)?.cursor;
+        let protections = match &self.dataset {
+            ReplicatedDataset::Prefix(prefix) => {
+                ReplicatedKeyProtection::digest(state.rules().stored_protections(prefix))
+            }
+            ReplicatedDataset::Acl | ReplicatedDataset::Config => 0,
+        };
+        Ok(StoredCopy { cursor, protections })
     }
 
     /// A digest replaces a secret only if the operator wants digests, and the source has the secret.
@@ -180,7 +215,8 @@ impl DatasetReplica {
         }
     }
 
-    fn advanced(&self, attempt: &mut FollowProgress) {
+    /// Notes that a batch was applied, so nothing blocks the replica any more.
+    fn record_progress(&self, attempt: &mut FollowProgress) {
         if !std::mem::replace(&mut attempt.advanced, true) {
             self.monitor.set_obstacle(None);
         }

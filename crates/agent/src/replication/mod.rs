@@ -134,11 +134,11 @@ impl WanReplication {
                 health: replica.monitor.health(),
             }
         };
-        hold(&self.replicas).values().map(status).collect()
+        lock_replicas(&self.replicas).values().map(status).collect()
     }
 }
 
-fn hold(replicas: &ReplicasByDataset) -> MutexGuard<'_, BTreeMap<ReplicatedDataset, Arc<DatasetReplica>>> {
+fn lock_replicas(replicas: &ReplicasByDataset) -> MutexGuard<'_, BTreeMap<ReplicatedDataset, Arc<DatasetReplica>>> {
     replicas.locked()
 }
 
@@ -184,6 +184,12 @@ impl DatasetReplica {
         let name = &self.source.datacenter;
         let unknown = |_| Error::Operator(format!("this server knows no datacenter {name}: join it (retry_join_wan)"));
         self.node.wan.link(name).await.map_err(unknown)
+    }
+
+    /// The generation of this replica's row. `None` if the state has no row with this source.
+    fn stored_generation(&self) -> Option<u64> {
+        let row = self.node.row(&self.dataset)?;
+        if row.source == self.source { Some(row.cursor.generation) } else { None }
     }
 
     fn subscription(&self, position: Option<ReplicaPosition>) -> SubscribeRequest {
@@ -279,8 +285,38 @@ struct ReplicaSupervisor {
 struct RunningReplica {
     replica: Arc<DatasetReplica>,
     _confirming: CancelOnDrop,
-    /// On the leader, with the generation of the row.
-    following: Option<(u64, CancelOnDrop)>,
+    /// Only on the leader.
+    following: Option<FollowTask>,
+}
+
+/// The task that follows the source for one generation of a replica's row.
+struct FollowTask {
+    generation: u64,
+    _task: CancelOnDrop,
+}
+
+impl RunningReplica {
+    /// Creates a replica, and starts the task that confirms how old its copy is.
+    fn start(
+        node: &Arc<ReplicationContext>,
+        dataset: &ReplicatedDataset,
+        source: replica::ReplicaSource,
+        token_monitor: &Arc<StalenessMonitor>,
+    ) -> RunningReplica {
+        let world = node.store.world();
+        let monitor = match dataset {
+            ReplicatedDataset::Acl => token_monitor.clone(),
+            ReplicatedDataset::Prefix(_) | ReplicatedDataset::Config => {
+                Arc::new(StalenessMonitor::new(world, Duration::ZERO))
+            }
+        };
+        let part_size = world.entropy.portion(limits::REPLICA_PART);
+        let replica =
+            Arc::new(DatasetReplica { node: node.clone(), dataset: dataset.clone(), source, monitor, part_size });
+        let for_task = replica.clone();
+        let confirming = CancelOnDrop(world.spawn(async move { match for_task.confirm_forever().await {} }));
+        RunningReplica { replica, _confirming: confirming, following: None }
+    }
 }
 
 impl ReplicaSupervisor {
@@ -307,52 +343,50 @@ impl ReplicaSupervisor {
             });
             for (dataset, source) in wanted {
                 match source {
-                    Some(source) => self.tend(dataset, source).await,
+                    Some(source) => self.supervise_replica(dataset, source).await,
                     None => self.node.promote(&dataset).await,
                 }
             }
             if self.node.row(&ReplicatedDataset::Acl).is_none() {
                 self.tokens.cancel_waits();
             }
-            *hold(&self.replicas) =
+            *lock_replicas(&self.replicas) =
                 self.running.iter().map(|(dataset, running)| (dataset.clone(), running.replica.clone())).collect();
             store.world().sleep(limits::REPLICA_UPKEEP).await;
         }
     }
 
-    async fn tend(&mut self, dataset: ReplicatedDataset, source: replica::ReplicaSource) {
-        let (node, world) = (self.node.clone(), self.node.store.world().clone());
+    /// Keeps the replica of a dataset running. On the leader, also begins its copy and follows its source.
+    async fn supervise_replica(&mut self, dataset: ReplicatedDataset, source: replica::ReplicaSource) {
         let running = self.running.entry(dataset.clone()).or_insert_with(|| {
             if !self.configured.contains_key(&dataset) {
                 let cure = dataset.how_to_end();
                 tracing::warn!(source = source.datacenter, "{dataset} are still replicated: to end that, {cure}");
             }
-            let monitor = match dataset {
-                ReplicatedDataset::Acl => self.tokens.clone(),
-                ReplicatedDataset::Prefix(_) | ReplicatedDataset::Config => {
-                    Arc::new(StalenessMonitor::new(&world, Duration::ZERO))
-                }
-            };
-            let part_size = world.entropy.portion(limits::REPLICA_PART);
-            let replica =
-                Arc::new(DatasetReplica { node: node.clone(), dataset: dataset.clone(), source, monitor, part_size });
-            let for_task = replica.clone();
-            let confirming = CancelOnDrop(world.spawn(async move { match for_task.confirm_forever().await {} }));
-            RunningReplica { replica, _confirming: confirming, following: None }
+            RunningReplica::start(&self.node, &dataset, source, &self.tokens)
         });
-        let (replica, leads) = (running.replica.clone(), node.store.metrics().raft.leads);
-        let generation =
-            || node.row(&dataset).filter(|row| row.source == replica.source).map(|row| row.cursor.generation);
-        if leads
-            && generation().is_none()
+        let replica = running.replica.clone();
+        let is_leader = self.node.store.metrics().raft.leads;
+
+        // The leader writes the replica's row, if the state has none for this source.
+        if is_leader
+            && replica.stored_generation().is_none()
             && let Err(error) = replica.begin().await
         {
             replica.monitor.fail(&replica, &error);
         }
-        let generation = generation().filter(|_| leads);
-        if running.following.as_ref().map(|(followed, _)| *followed) != generation {
-            let follow = || CancelOnDrop(world.spawn(async move { match replica.follow().await {} }));
-            running.following = generation.map(|generation| (generation, follow()));
+
+        // Only the leader follows the source, with a new task for each generation of the row.
+        match replica.stored_generation() {
+            Some(generation) if is_leader => {
+                if running.following.as_ref().is_some_and(|task| task.generation == generation) {
+                    return;
+                }
+                let world = self.node.store.world();
+                let task = CancelOnDrop(world.spawn(async move { match replica.follow().await {} }));
+                running.following = Some(FollowTask { generation, _task: task });
+            }
+            _ => running.following = None,
         }
     }
 }
