@@ -42,51 +42,50 @@ impl CheckMethod {
     /// # Errors
     /// A sentence that says what is wrong with the definition.
     pub fn of(check: &CheckDefinition, rules: &CheckRules) -> Result<CheckMethod, String> {
-        let time = |name: &str, time: GoDuration| time.to_std().ok_or_else(|| format!("{name} must not be negative"));
-        let (ttl, interval) = (time("TTL", check.ttl)?, time("Interval", check.interval)?);
-        let timeout = time("Timeout", check.timeout)?;
-        time("DeregisterCriticalServiceAfter", check.deregister_critical_service_after)?;
+        // These fields must be valid for every kind of check.
+        let ttl = read_duration("TTL", check.ttl)?;
+        let interval = read_duration("Interval", check.interval)?;
+        let timeout = read_duration("Timeout", check.timeout)?;
+        read_duration("DeregisterCriticalServiceAfter", check.deregister_critical_service_after)?;
         if check.failures_before_warning > check.failures_before_critical && check.failures_before_critical > 0 {
             return Err("FailuresBeforeWarning must not be higher than FailuresBeforeCritical".into());
         }
-        let named = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
-        let follows = check.alias_node.as_str() != "" || check.alias_service.as_str() != "";
+        let is_alias = !check.alias_node.is_empty() || !check.alias_service.is_empty();
         let targets = targets(check);
-        match (targets.as_slice(), follows, !ttl.is_zero()) {
-            ([], false, false) => {
-                Err("a check needs a TTL, or something that the agent looks at: HTTP, TCP, UDP, GRPC, H2PING, Args, \
-                 DockerContainerID, OSService or AliasService"
-                    .into())
+
+        // A check has exactly one of these: a TTL, an alias, or the target of a probe.
+        if !ttl.is_zero() {
+            if is_alias || !targets.is_empty() || !interval.is_zero() {
+                return Err(
+                    "a check with a TTL is reported by a program: it has neither an Interval nor anything to look at"
+                        .into(),
+                );
             }
-            ([], false, true) if interval.is_zero() => Ok(CheckMethod::Report { within: ttl }),
-            ([], true, false) => {
-                Ok(CheckMethod::Follow { node: named(&check.alias_node), service: named(&check.alias_service) })
-            }
-            ([_], false, false) if interval.is_zero() => {
-                Err("a check that the agent runs needs an Interval, such as \"10s\"".into())
-            }
-            ([target], false, false) => {
-                let default = match target {
-                    ProbeTarget::Command { .. } | ProbeTarget::Docker { .. } => limits::COMMAND_TIMEOUT,
-                    _ => limits::PROBE_TIMEOUT,
-                };
-                Ok(CheckMethod::Probe(CheckProbe {
-                    target: target.clone(),
-                    interval: interval.max(limits::PROBE_INTERVAL_MIN),
-                    timeout: if timeout.is_zero() { default } else { timeout },
-                    output: output_limit(check, rules),
-                }))
-            }
-            (_, _, true) => {
-                Err("a check with a TTL is reported by a program: it has neither an Interval nor anything to look at"
-                    .into())
-            }
-            (_, true, _) => Err("a check that follows others has nothing to look at by itself".into()),
-            (several, _, _) => {
-                let kinds: Vec<&str> = several.iter().map(ProbeTarget::kind).collect();
-                Err(format!("a check is of one kind, and this one is of {}: {}", kinds.len(), kinds.join(", ")))
-            }
+            return Ok(CheckMethod::Report { within: ttl });
         }
+        if is_alias {
+            if !targets.is_empty() {
+                return Err("a check that follows others has nothing to look at by itself".into());
+            }
+            return Ok(CheckMethod::Follow {
+                node: non_empty(&check.alias_node),
+                service: non_empty(&check.alias_service),
+            });
+        }
+        let target = only_target(&targets)?;
+        if interval.is_zero() {
+            return Err("a check that the agent runs needs an Interval, such as \"10s\"".into());
+        }
+        let default_timeout = match target {
+            ProbeTarget::Command { .. } | ProbeTarget::Docker { .. } => limits::COMMAND_TIMEOUT,
+            _ => limits::PROBE_TIMEOUT,
+        };
+        Ok(CheckMethod::Probe(CheckProbe {
+            target: target.clone(),
+            interval: interval.max(limits::PROBE_INTERVAL_MIN),
+            timeout: if timeout.is_zero() { default_timeout } else { timeout },
+            output: output_limit(check, rules),
+        }))
     }
 
     /// The kind as the API calls it.
@@ -99,7 +98,7 @@ impl CheckMethod {
         }
     }
 
-    /// Whether this is an alias of checks on the agent's own node, whose name is `own`.
+    /// Whether this is an alias of checks on the agent's own node, whose name is `local_node`.
     pub fn follows_on(&self, local_node: &str) -> bool {
         matches!(self, CheckMethod::Follow { node, .. } if node.as_ref().is_none_or(|node| node.eq_ignore_ascii_case(local_node)))
     }
@@ -110,6 +109,29 @@ impl CheckMethod {
             self,
             CheckMethod::Probe(CheckProbe { target: ProbeTarget::Command { .. } | ProbeTarget::Docker { .. }, .. })
         )
+    }
+}
+
+/// Converts the duration in the field `name`, and refuses a negative one.
+fn read_duration(name: &str, duration: GoDuration) -> Result<Duration, String> {
+    duration.to_std().ok_or_else(|| format!("{name} must not be negative"))
+}
+
+fn non_empty(text: &str) -> Option<String> {
+    if text.is_empty() { None } else { Some(text.to_owned()) }
+}
+
+/// The target of a probe. Refuses a definition with several or none.
+fn only_target(targets: &[ProbeTarget]) -> Result<&ProbeTarget, String> {
+    match targets {
+        [target] => Ok(target),
+        [] => Err("a check needs a TTL, or something that the agent looks at: HTTP, TCP, UDP, GRPC, H2PING, Args, \
+                   DockerContainerID, OSService or AliasService"
+            .into()),
+        several => {
+            let kinds: Vec<&str> = several.iter().map(ProbeTarget::kind).collect();
+            Err(format!("a check is of one kind, and this one is of {}: {}", kinds.len(), kinds.join(", ")))
+        }
     }
 }
 

@@ -26,7 +26,7 @@ pub type CheckStates = BTreeMap<String, (CheckStatus, String)>;
 const LIST: &str = "registrations";
 const STATES: &str = "states.json";
 /// A stored directory can also have one file for each service and each check. They are read once, and become the list.
-const ONE_EACH: [&str; 2] = ["service-", "check-"];
+const SINGLE_FILE_PREFIXES: [&str; 2] = ["service-", "check-"];
 
 /// The files of an agent.
 pub struct RegistrationFiles {
@@ -68,38 +68,59 @@ impl RegistrationFiles {
     /// # Errors
     /// [`Error::Operator`] if the disk refuses.
     pub async fn load(&mut self) -> Result<(Vec<PersistedDefinition>, CheckStates)> {
-        let dir = self.dir.clone();
-        let failed = |e: &io::Error| Error::io(format!("cannot read or write {}", dir.display()), e);
-        let text = small::read(&self.world, &self.dir.join(STATES)).await.map_err(|e| failed(&e))?;
-        let states = text.map_or(Ok(CheckStates::new()), |text| serde_json::from_slice(&text));
-        let states = states.unwrap_or_else(|error| {
-            tracing::error!(%error, "cannot read the stored status of the checks: they begin as critical");
-            CheckStates::new()
-        });
+        let loaded = self.read_all().await;
+        loaded.map_err(|error| Error::io(format!("cannot read or write {}", self.dir.display()), &error))
+    }
 
+    async fn read_all(&mut self) -> io::Result<(Vec<PersistedDefinition>, CheckStates)> {
+        let states = self.read_states().await?;
         let mut persisted = BTreeMap::new();
-        self.list = self.read_list(&mut persisted).await.map_err(|e| failed(&e))?;
-        let names = self.world.disk.list(&self.dir).await.map_err(|e| failed(&e))?;
-        let old = |name: &String| name.ends_with(".json") && ONE_EACH.iter().any(|what| name.starts_with(what));
-        let old: Vec<PathBuf> = names.iter().filter(|name| old(name)).map(|name| self.dir.join(name)).collect();
-        for path in &old {
-            let text = small::read(&self.world, path).await.map_err(|e| failed(&e))?.unwrap_or_default();
+        self.list = self.read_list(&mut persisted).await?;
+        self.migrate_single_files(&mut persisted).await?;
+        Ok((persisted.into_values().collect(), states))
+    }
+
+    /// Reads the status of the checks. A missing or damaged file counts as empty.
+    async fn read_states(&self) -> io::Result<CheckStates> {
+        let Some(text) = small::read(&self.world, &self.dir.join(STATES)).await? else { return Ok(CheckStates::new()) };
+        match serde_json::from_slice::<CheckStates>(&text) {
+            Ok(states) => Ok(states),
+            Err(error) => {
+                tracing::error!(%error, "cannot read the stored status of the checks: they begin as critical");
+                Ok(CheckStates::new())
+            }
+        }
+    }
+
+    /// Moves the registrations that have a file of their own into `persisted` and into the list.
+    async fn migrate_single_files(
+        &mut self,
+        persisted: &mut BTreeMap<RegistrationId, PersistedDefinition>,
+    ) -> io::Result<()> {
+        let names = self.world.disk.list(&self.dir).await?;
+        let paths: Vec<PathBuf> =
+            names.iter().filter(|name| is_single_file(name)).map(|name| self.dir.join(name)).collect();
+        if paths.is_empty() {
+            return Ok(());
+        }
+        for path in &paths {
+            let text = small::read(&self.world, path).await?.unwrap_or_default();
             match serde_json::from_slice::<PersistedDefinition>(&text) {
-                Ok(one) => drop(persisted.insert(one.item(), one)),
+                Ok(definition) => {
+                    persisted.insert(definition.item(), definition);
+                }
                 Err(error) => {
                     let path = path.display();
                     tracing::error!(%error, %path, "cannot read a stored registration: register it again");
                 }
             }
         }
-        if !old.is_empty() {
-            self.rewrite(persisted.clone().into_iter()).await.map_err(|e| failed(&e))?;
-            for path in &old {
-                self.world.disk.remove(path).await.map_err(|e| failed(&e))?;
-            }
-            self.world.disk.sync_dir(&self.dir).await.map_err(|e| failed(&e))?;
+        // The list is written before the files are removed, so that a crash loses nothing.
+        self.rewrite(persisted.clone().into_iter()).await?;
+        for path in &paths {
+            self.world.disk.remove(path).await?;
         }
-        Ok((persisted.into_values().collect(), states))
+        self.world.disk.sync_dir(&self.dir).await
     }
 
     /// Reads the list. Returns `None` if it does not end with a whole line, because then it must be written again.
@@ -215,6 +236,11 @@ pub async fn import(
         imported.into_iter().chain(saved).map(|persisted| (persisted.item(), persisted)).collect();
     let written = async { files.rewrite(all.into_iter()).await.and(files.persist_states(&states).await) }.await;
     written.map_err(|error| Error::io(format!("cannot write in {}", files.dir.display()), &error))
+}
+
+/// Whether the file with this name holds one service or one check.
+fn is_single_file(name: &str) -> bool {
+    name.ends_with(".json") && SINGLE_FILE_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// A change as a line: a checksum of eight digits, a space, and JSON.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quorate_base::connection_limiter::affordable;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::local::{CheckAction, DueCheck, LocalState, RegistrationId};
 use super::{AgentInner, aliased_nodes, probe, status};
@@ -11,54 +11,75 @@ use crate::budget::NodeMemory;
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::state::catalog::CheckStatus;
+use crate::world::Instant;
 
 /// Runs each check when it is due, in its own task, so that a slow check does not delay others. The number of commands
 /// at the same time has its own limit, because each needs a process.
 pub(super) async fn run(agent: Opaque<AgentInner>) {
-    // Each running check needs an open file. The listeners may use all files that they are allowed, and the log must
-    // still be able to open its next one.
-    let nodes =
-        affordable(agent.world.disk.open_files(), NodeMemory::of(&agent.world).connections(), limits::RPC_FILES);
-    let ports = limits::HTTP_CONNECTIONS + limits::DNS_CONNECTIONS + 2 * nodes;
-    let files = agent.world.disk.open_files().saturating_sub(ports + limits::RESERVED_FILES);
-    let max = limits::PROBES.min(files).max(limits::COMMANDS);
-    let (permits, commands) = (Arc::new(Semaphore::new(max)), Arc::new(Semaphore::new(limits::COMMANDS)));
-    let mut swept = agent.world.clock.now();
+    let check_permits = Arc::new(Semaphore::new(max_running_checks(&agent)));
+    let command_permits = Arc::new(Semaphore::new(limits::COMMANDS));
+    let mut last_expiry = agent.world.clock.now();
     loop {
-        // Waits until one more check can run. A TTL needs no permit.
-        while permits.available_permits() == 0 {
-            let _ = agent.world.timeout(limits::LATE_MIN / 4, permits.acquire()).await;
-            let now = agent.world.clock.now();
-            if now.since(swept) >= limits::LATE_MIN / 4 {
-                swept = now;
-                agent.change(LocalState::expire_reports);
-            }
+        wait_for_permit(&agent, &check_permits, &mut last_expiry).await;
+
+        // Start as many of the due checks as there are permits.
+        let due_checks = agent.change(|local, now| local.due(now, check_permits.available_permits()));
+        for check in due_checks {
+            let permit = check_permits.clone().try_acquire_owned().ok();
+            agent.world.spawn(run_check(agent.clone(), check, permit, command_permits.clone()));
         }
-        let due = agent.change(|local, now| local.due(now, permits.available_permits()));
-        for due in due {
-            let permit = permits.clone().try_acquire_owned();
-            let (runner, commands) = (agent.clone(), commands.clone());
-            agent.world.spawn(async move {
-                let DueCheck { id, run, what } = due;
-                let result = match what {
-                    CheckAction::Probe(probe) => {
-                        let _permit = if probe.target.runs_program() { commands.acquire().await.ok() } else { None };
-                        probe::run_probe(&runner.world, &probe, &runner.certificates.load_full()).await
-                    }
-                    CheckAction::Follow { node, service } => follow(&runner, &id, &node, service.as_deref()).await,
-                };
-                drop(permit);
-                runner.change(|local, now| local.record_result(&id, run, result, now));
-            });
-        }
-        let next = agent.local().next_due();
-        let wait = next.map_or(limits::REAP_INTERVAL, |next| next.since(agent.world.clock.now()));
+
+        // Sleep until the next check is due, or until an earlier one is planned.
+        let next_due = agent.local().next_due();
+        let wait = next_due.map_or(limits::REAP_INTERVAL, |due| due.since(agent.world.clock.now()));
         let _ = agent.world.timeout(wait, agent.planned.notified()).await;
     }
 }
 
+/// How many checks may run at the same time. Each needs an open file. The listeners may use all files that they are
+/// allowed, and the log must still be able to open its next one.
+fn max_running_checks(agent: &AgentInner) -> usize {
+    let node_connections =
+        affordable(agent.world.disk.open_files(), NodeMemory::of(&agent.world).connections(), limits::RPC_FILES);
+    let listener_files = limits::HTTP_CONNECTIONS + limits::DNS_CONNECTIONS + 2 * node_connections;
+    let spare_files = agent.world.disk.open_files().saturating_sub(listener_files + limits::RESERVED_FILES);
+    limits::PROBES.min(spare_files).max(limits::COMMANDS)
+}
+
+/// Waits until one more check can run. Meanwhile it lets TTLs expire, which needs no permit.
+async fn wait_for_permit(agent: &AgentInner, permits: &Semaphore, last_expiry: &mut Instant) {
+    let expiry_interval = limits::LATE_MIN / 4;
+    while permits.available_permits() == 0 {
+        let _ = agent.world.timeout(expiry_interval, permits.acquire()).await;
+        let now = agent.world.clock.now();
+        if now.since(*last_expiry) >= expiry_interval {
+            *last_expiry = now;
+            agent.change(LocalState::expire_reports);
+        }
+    }
+}
+
+/// Runs a check once, returns its permit, and records its result.
+async fn run_check(
+    agent: Opaque<AgentInner>,
+    check: DueCheck,
+    permit: Option<OwnedSemaphorePermit>,
+    command_permits: Arc<Semaphore>,
+) {
+    let DueCheck { id, run, what } = check;
+    let result = match what {
+        CheckAction::Probe(probe) => {
+            let _command_permit = if probe.target.runs_program() { command_permits.acquire().await.ok() } else { None };
+            probe::run_probe(&agent.world, &probe, &agent.certificates.load_full()).await
+        }
+        CheckAction::Follow { node, service } => read_aliased_status(&agent, &id, &node, service.as_deref()).await,
+    };
+    drop(permit);
+    agent.change(|local, now| local.record_result(&id, run, result, now));
+}
+
 /// The status of the checks on another node, as far as the token of the alias check `id` may read them.
-async fn follow(agent: &AgentInner, id: &str, node: &str, service: Option<&str>) -> probe::ProbeResult {
+async fn read_aliased_status(agent: &AgentInner, id: &str, node: &str, service: Option<&str>) -> probe::ProbeResult {
     let token = agent.local().credential(&RegistrationId::Check(id.into())).resolve(&agent.tokens);
     let view = match aliased_nodes::read(agent, node, &token).await {
         Ok(view) => view,
@@ -68,16 +89,16 @@ async fn follow(agent: &AgentInner, id: &str, node: &str, service: Option<&str>)
         }
     };
     let catalog = &view.seen.catalog;
-    let there = match service {
+    let is_registered = match service {
         None => catalog.node(node).is_some(),
         Some(service) => catalog.service(node, service).is_some(),
     };
-    if view.filtered && !there {
+    if view.filtered && !is_registered {
         let output = "What this check follows is not registered, or its token lacks node:read or service:read for it.";
         return probe::ProbeResult { status: CheckStatus::Critical, output: output.into() };
     }
     let checks = catalog.checks_of(node, service.unwrap_or_default()).map(|row| &row.check);
-    status::together(there, checks.filter(|check| status::is_aliased(check, service)))
+    status::together(is_registered, checks.filter(|check| status::is_aliased(check, service)))
 }
 
 /// Removes services that have been critical for longer than their checks allow.

@@ -56,6 +56,7 @@ impl LocalState {
         self.admit_check(definition, DefinitionOrigin::New(source), now)
     }
 
+    /// Like [`Self::register`], also for a definition that was stored before a restart.
     pub(super) fn admit(
         &mut self,
         mut definition: ServiceDefinition,
@@ -63,23 +64,18 @@ impl LocalState {
         replace_checks: bool,
         now: Instant,
     ) -> Result<()> {
+        // Build the service and its checks, and refuse them if one is invalid or exceeds a limit.
         let source = origin.source();
         self.assign_port(&mut definition)?;
         let checks = take_checks(&mut definition);
-        if matches!(origin, DefinitionOrigin::New(DefinitionSource::Program))
-            && checks.len() > limits::REGISTERED_CHECKS
-        {
-            let max = limits::REGISTERED_CHECKS;
-            return Err(RegistrationError::Invalid(format!(
-                "a request has at most {max} checks: register the others one by one"
-            )));
-        }
+        limit_check_count(origin, checks.len())?;
         let mut service = convert::service(&definition).map_err(RegistrationError::Invalid)?;
         let id = service.id.to_ascii_lowercase();
         // A reload keeps the tags that others have set, unless the file has new ones.
         if source == DefinitionSource::Configuration
             && service.enable_tag_override
-            && let Some(old) = self.services.get(&id).filter(|old| old.definition.tags == definition.tags)
+            && let Some(old) = self.services.get(&id)
+            && old.definition.tags == definition.tags
         {
             service.tags.clone_from(&old.service.tags);
         }
@@ -90,9 +86,9 @@ impl LocalState {
         sizes.extend(checks.iter().map(|(id, entry)| (RegistrationId::Check(id.clone()), self.check_size(entry))));
         self.check_quota(origin, &sizes)?;
 
+        // Nothing fails from here on. Mark what differs from the old registration, for the catalog and for the disk.
         if replace_checks {
-            let gone = self.ids_under(&id).into_iter().filter(|id| !checks.iter().any(|(new, _)| new == id));
-            gone.for_each(|id| self.drop_check(&id, now));
+            self.drop_replaced_checks(&id, &checks, now);
         }
         if self.services.get(&id).is_none_or(|old| old.service != service || old.definition.token != definition.token) {
             self.schedule_sync(RegistrationId::Service(id.clone()), now);
@@ -100,30 +96,54 @@ impl LocalState {
         if self.services.get(&id).is_some_and(|old| old.service.tags != service.tags) {
             self.new_tags.insert(id.clone());
         }
-        // The checks that stay must have the service's new name and tags.
-        for check in self.ids_under(&id) {
-            let entry = self.checks.get_mut(&check).expect("it was found a moment ago");
-            if (&entry.check.service_name, &entry.check.service_tags) != (&service.name, &service.tags) {
-                (entry.check.service_name, entry.check.service_tags) = (service.name.clone(), service.tags.clone());
-                self.schedule_sync(RegistrationId::Check(check), now);
-            }
-        }
-        let entry = LocalService { service, definition, source };
-        if self.services.get(&id).is_none_or(|old| (&old.definition, old.source) != (&entry.definition, source)) {
+        self.copy_service_into_checks(&id, &service, now);
+        if self.services.get(&id).is_none_or(|old| old.definition != definition || old.source != source) {
             self.mark_unpersisted(RegistrationId::Service(id.clone()));
         }
-        self.list_service(&id, entry);
-        checks.into_iter().for_each(|(id, entry)| self.put_check(id, entry, now));
-        self.quota.take(source, sizes);
-        for check in self.orphans.remove(&id).into_iter().flatten() {
-            if !self.checks.contains_key(&check) {
-                let credential = self.credential(&RegistrationId::Service(id.clone()));
-                self.removed.insert(RegistrationId::Check(check.clone()), credential);
-                self.schedule_sync(RegistrationId::Check(check), now);
-            }
+
+        // Store the new registration.
+        self.list_service(&id, LocalService { service, definition, source });
+        for (check_id, entry) in checks {
+            self.put_check(check_id, entry, now);
         }
+        self.quota.take(source, sizes);
+        self.deregister_orphans(&id, now);
         self.follow(now);
         Ok(())
+    }
+
+    /// Removes the checks of a service that are not among its new ones.
+    fn drop_replaced_checks(&mut self, service_id: &str, new_checks: &[(String, LocalCheck)], now: Instant) {
+        for old_id in self.ids_under(service_id) {
+            if !new_checks.iter().any(|(new_id, _)| *new_id == old_id) {
+                self.drop_check(&old_id, now);
+            }
+        }
+    }
+
+    /// Gives the checks that stay the new name and tags of their service.
+    fn copy_service_into_checks(&mut self, service_id: &str, service: &Service, now: Instant) {
+        for check_id in self.ids_under(service_id) {
+            let entry = self.checks.get_mut(&check_id).expect("it was found a moment ago");
+            if entry.check.service_name != service.name || entry.check.service_tags != service.tags {
+                entry.check.service_name = service.name.clone();
+                entry.check.service_tags = service.tags.clone();
+                self.schedule_sync(RegistrationId::Check(check_id), now);
+            }
+        }
+    }
+
+    /// Deregisters the checks that were removed with an earlier service of this id, and have not come back. The new
+    /// service replaces the deregistration that would have taken them out of the catalog.
+    fn deregister_orphans(&mut self, service_id: &str, now: Instant) {
+        let Some(orphans) = self.orphans.remove(service_id) else { return };
+        for check_id in orphans {
+            if !self.checks.contains_key(&check_id) {
+                let credential = self.credential(&RegistrationId::Service(service_id.to_owned()));
+                self.removed.insert(RegistrationId::Check(check_id.clone()), credential);
+                self.schedule_sync(RegistrationId::Check(check_id), now);
+            }
+        }
     }
 
     pub(super) fn admit_check(
@@ -222,6 +242,17 @@ impl LocalState {
             limits::COPIED_TAG_BYTES / limits::MIB
         )))
     }
+}
+
+/// Refuses a program's request with too many checks.
+fn limit_check_count(origin: DefinitionOrigin, count: usize) -> Result<()> {
+    let max = limits::REGISTERED_CHECKS;
+    if matches!(origin, DefinitionOrigin::New(DefinitionSource::Program)) && count > max {
+        return Err(RegistrationError::Invalid(format!(
+            "a request has at most {max} checks: register the others one by one"
+        )));
+    }
+    Ok(())
 }
 
 /// Whether so many checks may have a copy of these tags.

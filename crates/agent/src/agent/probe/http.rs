@@ -26,7 +26,7 @@ use super::{ProbeResult, critical, dial, late, reason};
 use crate::limits;
 use crate::state::catalog::CheckStatus;
 use crate::tls;
-use crate::world::World;
+use crate::world::{BoxStream, World};
 
 /// The request of a check.
 pub struct ProbeRequest<'a> {
@@ -53,9 +53,17 @@ struct HttpResponseHead {
     challenge: String,
 }
 
+impl HttpResponseHead {
+    fn of(response: &Response<Incoming>) -> HttpResponseHead {
+        let challenge = response.headers().get(WWW_AUTHENTICATE).and_then(|value| value.to_str().ok());
+        let challenge = challenge.unwrap_or_default().to_owned();
+        HttpResponseHead { status: response.status(), phrase: phrase(response), challenge }
+    }
+}
+
 /// A response with any status.
 pub(crate) struct FetchedResponse {
-    /// Such as `GET https://example.com: 404 Not ProbeResult`.
+    /// Such as `GET https://example.com: 404 Not Found`.
     pub summary: String,
     pub status: StatusCode,
     /// The header `WWW-Authenticate`, or empty.
@@ -167,61 +175,92 @@ impl RedirectPolicy {
     }
 }
 
-/// Sends requests until the response is not a redirect. Stores its status before it reads the body.
+/// How one request has ended.
+enum ExchangeEnd {
+    Responded,
+    Redirected,
+}
+
+/// Sends requests until the response is not a redirect. Stores its head before it reads the body, so the caller has the
+/// head even if it cancels this.
 async fn send_request(
     world: &World,
     probe_request: &ProbeRequest<'_>,
-    reach: RedirectPolicy,
+    redirect_policy: RedirectPolicy,
     timeout: Duration,
-    status: &mut Option<HttpResponseHead>,
+    head: &mut Option<HttpResponseHead>,
     output: BodySink<'_>,
 ) -> io::Result<()> {
     let mut message = OutgoingRequest::new(probe_request)?;
     for _ in 0..=limits::PROBE_REDIRECTS {
-        let tls = match message.uri.scheme_str() {
-            Some("http") => None,
-            Some("https") => Some(probe_request.tls),
-            _ => return Err(io::Error::other(format!("{} does not begin with http:// or https://", message.uri))),
-        };
-        let port = port(&message.uri)?;
-        let address = format!("{}:{port}", message.uri.host().unwrap_or_default());
-        let proxy = HttpProxy::for_url(world, &message.uri)?;
-        let stream = match (&proxy, tls) {
-            (None, _) => dial::connect(world, &address, tls, None, timeout).await?,
-            (Some(proxy), None) => proxy.connect(world, timeout).await?,
-            (Some(proxy), Some(tls)) => proxy.tunnel(world, &address, tls, timeout).await?,
-        };
-        let request = message.request(proxy.filter(|_| tls.is_none()))?;
+        // Open a connection for this request alone.
+        let ProbeConnection { stream, proxy } =
+            open_connection(world, &message.uri, probe_request.tls, timeout).await?;
+        let request = message.request(proxy)?;
         let stream = HeaderCaseStream::new(stream, probe_request.headers.iter().map(|(name, _)| name.as_str()));
-        let mut client = http1::Builder::new();
-        // Go's client takes all this, so servers get away with it.
-        client.allow_obsolete_multiline_headers_in_responses(true).allow_spaces_after_header_name_in_responses(true);
-        client.ignore_invalid_headers_in_responses(true).max_headers(limits::PROBE_HEADERS).title_case_headers(true);
-        let opened = client.max_buf_size(limits::PROBE_HEAD).handshake(TokioIo::new(stream)).await;
-        let (mut sender, connection) = opened.map_err(io::Error::other)?;
+        let client = build_lenient_client();
+        let (mut sender, connection) = client.handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+
+        // Send the request. A redirect changes `message` for the next round, and any other response is read.
         let exchange = async {
             let response = sender.send_request(request).await.map_err(io::Error::other)?;
             let from = message.uri.clone();
             if probe_request.redirects && message.follow(&response)? {
-                return reach.check(&from, &message.uri).map(|()| false);
+                return redirect_policy.check(&from, &message.uri).map(|()| ExchangeEnd::Redirected);
             }
-            let challenge = response.headers().get(WWW_AUTHENTICATE).and_then(|value| value.to_str().ok());
-            let challenge = challenge.unwrap_or_default().to_owned();
-            *status = Some(HttpResponseHead { status: response.status(), phrase: phrase(&response), challenge });
+            *head = Some(HttpResponseHead::of(&response));
             read(response, output).await;
-            Ok(true)
+            Ok(ExchangeEnd::Responded)
         };
-        // The exchange notices by itself when the connection ends.
+        // hyper moves bytes only while the connection is polled. The exchange notices by itself when that ends.
         let drive = async {
             let _ = connection.await;
             std::future::pending::<Infallible>().await
         };
-        let done: io::Result<bool> = tokio::select! { done = exchange => done, never = drive => match never {} };
-        if done? {
+        let end: io::Result<ExchangeEnd> = tokio::select! { end = exchange => end, never = drive => match never {} };
+        if matches!(end?, ExchangeEnd::Responded) {
             return Ok(());
         }
     }
     Err(io::Error::other(format!("it redirects more than {} times", limits::PROBE_REDIRECTS)))
+}
+
+struct ProbeConnection {
+    stream: BoxStream,
+    /// The proxy that reads the request. `None` also for a tunnel, whose proxy sees only TLS.
+    proxy: Option<HttpProxy>,
+}
+
+/// Connects to the host of a URL, or to the proxy for it.
+async fn open_connection(
+    world: &World,
+    uri: &Uri,
+    tls_client: &tls::Client,
+    timeout: Duration,
+) -> io::Result<ProbeConnection> {
+    let tls = match uri.scheme_str() {
+        Some("http") => None,
+        Some("https") => Some(tls_client),
+        _ => return Err(io::Error::other(format!("{uri} does not begin with http:// or https://"))),
+    };
+    let port = port(uri)?;
+    let address = format!("{}:{port}", uri.host().unwrap_or_default());
+    let proxy = HttpProxy::for_url(world, uri)?;
+    let stream = match (&proxy, tls) {
+        (None, _) => dial::connect(world, &address, tls, None, timeout).await?,
+        (Some(proxy), None) => proxy.connect(world, timeout).await?,
+        (Some(proxy), Some(tls)) => proxy.tunnel(world, &address, tls, timeout).await?,
+    };
+    Ok(ProbeConnection { stream, proxy: if tls.is_none() { proxy } else { None } })
+}
+
+/// A client that accepts the malformed headers that Go's client accepts, because some servers send them.
+fn build_lenient_client() -> http1::Builder {
+    let mut client = http1::Builder::new();
+    client.allow_obsolete_multiline_headers_in_responses(true).allow_spaces_after_header_name_in_responses(true);
+    client.ignore_invalid_headers_in_responses(true).max_headers(limits::PROBE_HEADERS).title_case_headers(true);
+    client.max_buf_size(limits::PROBE_HEAD);
+    client
 }
 
 /// The status with the server's own text, such as `200 OK`.

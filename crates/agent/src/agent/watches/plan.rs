@@ -1,7 +1,7 @@
 //! The query of each type of watch, and its flags. The configuration keys of a watch have the same names, without the
 //! dash.
 
-use anyhow::bail;
+use anyhow::{anyhow, bail};
 use clap::{Args, ValueEnum};
 
 use crate::api::definition::WatchDefinition;
@@ -101,6 +101,11 @@ impl WatchType {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 
+    /// The error for a missing flag that this type needs. `what` says what the flag is for.
+    fn missing_flag(self, dash: &str, name: &str, what: &str) -> anyhow::Error {
+        anyhow!("{dash}type={} needs {dash}{name}: {what}", self.name())
+    }
+
     /// The flags that have an effect.
     fn flags(self) -> &'static [&'static str] {
         match self {
@@ -122,60 +127,76 @@ impl WatchTargetFlags {
     /// If a flag is missing, or has no effect with this type.
     pub fn plan(&self, kind: WatchType, datacenter: Option<&str>, dash: &str) -> anyhow::Result<WatchPlan> {
         self.check(kind, dash)?;
-        let needed = |name: &str, what: &str, given: &Option<String>| match given {
-            Some(given) if !given.is_empty() || name == "prefix" => Ok(given.clone()),
-            _ => bail!("{dash}type={} needs {dash}{name}: {what}", kind.name()),
-        };
-        let path = match kind {
-            WatchType::Key => {
-                let key = needed("key", "the key to watch", &self.key)?;
-                if typed(&key).is_empty() {
-                    bail!(
-                        "{dash}key is empty: name the key to watch, or every key with {dash}type=keyprefix {dash}prefix="
-                    );
-                }
-                return Ok(WatchPlan::Query(WatchRequest { path: Path::new(key_path(typed(&key))), kind }));
-            }
-            WatchType::KeyPrefix => {
-                let prefix = needed("prefix", "the prefix of the keys", &self.prefix)?;
-                Path::new(key_path(typed(&prefix))).with("recurse", None)
-            }
+        let mut path = match kind {
+            WatchType::Key => self.build_key_path(dash)?,
+            WatchType::KeyPrefix => self.build_prefix_path(dash)?,
             WatchType::Services => Path::new("/v1/catalog/services".into()),
             WatchType::Nodes => Path::new("/v1/catalog/nodes".into()),
-            WatchType::Service => {
-                let name = needed("service", "the service to watch", &self.service)?;
-                let path = Path::named("/v1/health/service/", &name);
-                let path = self.tag.iter().fold(path, |path, tag| path.with("tag", Some(tag)));
-                if self.passingonly { path.with("passing", None) } else { path }
+            WatchType::Service => self.build_service_path(dash)?,
+            WatchType::Checks => self.build_checks_path(dash)?,
+            WatchType::Event => {
+                let path = Path::new("/v1/event/list".into());
+                if self.name.is_some() { path.with("name", self.name.as_deref()) } else { path }
             }
-            WatchType::Checks => match (&self.service, &self.state) {
-                (Some(_), Some(_)) => {
-                    bail!("use {dash}service or {dash}state, not both")
-                }
-                (Some(name), None) => Path::named("/v1/health/checks/", name),
-                (None, state) => {
-                    let state = state.as_deref().unwrap_or("any");
-                    if !["any", "passing", "warning", "critical"].contains(&state) {
-                        bail!("{dash}state={state}: a check is passing, warning or critical, and any stands for all");
-                    }
-                    Path::named("/v1/health/state/", state)
-                }
-            },
+            // This type alone reads a stream, and repeats no query.
             WatchType::Events => {
                 let prefix = self.prefix.as_deref().map_or("", typed).into();
                 let datacenter = datacenter.map(str::to_owned);
                 return Ok(WatchPlan::Events(WatchOptions { prefix, since: self.since, prev: self.prev, datacenter }));
             }
-            WatchType::Event => {
-                let path = Path::new("/v1/event/list".into());
-                if self.name.is_some() { path.with("name", self.name.as_deref()) } else { path }
-            }
         };
-        let path = match &self.filter {
-            Some(filter) => path.with("filter", Some(filter)),
-            None => path,
-        };
+        // `check` has refused a filter for the types that take none.
+        if let Some(filter) = &self.filter {
+            path = path.with("filter", Some(filter));
+        }
         Ok(WatchPlan::Query(WatchRequest { path, kind }))
+    }
+
+    fn build_key_path(&self, dash: &str) -> anyhow::Result<Path> {
+        let Some(key) = self.key.as_deref().filter(|key| !key.is_empty()) else {
+            return Err(WatchType::Key.missing_flag(dash, "key", "the key to watch"));
+        };
+        if typed(key).is_empty() {
+            bail!("{dash}key is empty: name the key to watch, or every key with {dash}type=keyprefix {dash}prefix=");
+        }
+        Ok(Path::new(key_path(typed(key))))
+    }
+
+    /// An empty prefix is allowed, and selects every key.
+    fn build_prefix_path(&self, dash: &str) -> anyhow::Result<Path> {
+        let Some(prefix) = self.prefix.as_deref() else {
+            return Err(WatchType::KeyPrefix.missing_flag(dash, "prefix", "the prefix of the keys"));
+        };
+        Ok(Path::new(key_path(typed(prefix))).with("recurse", None))
+    }
+
+    fn build_service_path(&self, dash: &str) -> anyhow::Result<Path> {
+        let Some(name) = self.service.as_deref().filter(|name| !name.is_empty()) else {
+            return Err(WatchType::Service.missing_flag(dash, "service", "the service to watch"));
+        };
+        let mut path = Path::named("/v1/health/service/", name);
+        for tag in &self.tag {
+            path = path.with("tag", Some(tag));
+        }
+        if self.passingonly {
+            path = path.with("passing", None);
+        }
+        Ok(path)
+    }
+
+    /// Checks are selected either by their service or by their state.
+    fn build_checks_path(&self, dash: &str) -> anyhow::Result<Path> {
+        if let Some(name) = &self.service {
+            if self.state.is_some() {
+                bail!("use {dash}service or {dash}state, not both");
+            }
+            return Ok(Path::named("/v1/health/checks/", name));
+        }
+        let state = self.state.as_deref().unwrap_or("any");
+        if !["any", "passing", "warning", "critical"].contains(&state) {
+            bail!("{dash}state={state}: a check is passing, warning or critical, and any stands for all");
+        }
+        Ok(Path::named("/v1/health/state/", state))
     }
 
     /// Refuses flags without effect.
