@@ -489,31 +489,8 @@ impl State {
     /// Executes a change.
     pub(super) fn change_acl(&mut self, change: &AclChange, step: &mut CommandExecution<'_>) -> Result<bool> {
         match change {
-            AclChange::Initialize { policies, tokens } => {
-                for (id, policy) in policies {
-                    if self.acl.policy(*id).is_none() {
-                        self.set_policy(*id, true, policy, step)?;
-                    }
-                }
-                for (accessor, token) in tokens {
-                    if self.acl.token(*accessor).is_none() && self.acl.by_secret(&token.secret.0).is_none() {
-                        self.set_token(*accessor, true, token, None, step)?;
-                        if token.grants.policies.contains(&MANAGEMENT) {
-                            step.touch(WatchSubject::Bootstrap, key_of(*accessor));
-                        }
-                    }
-                }
-                Ok(step.changed)
-            }
-            AclChange::Bootstrap { accessor, token, reset } => {
-                let last = self.bootstrapped();
-                if last > 0 && *reset != Some(last) {
-                    return Ok(false);
-                }
-                self.set_token(*accessor, true, token, None, step)?;
-                step.touch(WatchSubject::Bootstrap, key_of(*accessor));
-                Ok(true)
-            }
+            AclChange::Initialize { policies, tokens } => self.initialize_acl(policies, tokens, step),
+            AclChange::Bootstrap { accessor, token, reset } => self.bootstrap_acl(*accessor, token, *reset, step),
             AclChange::SetToken { accessor, new, token, life } => {
                 self.extend_token(*accessor, *new, &AclExtension::default())?;
                 self.set_token(*accessor, *new, token, *life, step)
@@ -542,6 +519,48 @@ impl State {
             AclChange::DropPolicy(id) => Ok(self.acl.remove_policy(*id) && revoke(*id, step)),
             AclChange::DropRole(id) => Ok(self.acl.drop_role(*id) && revoke(*id, step)),
         }
+    }
+
+    /// Creates those of these policies and tokens that are missing. Returns whether anything has changed.
+    fn initialize_acl(
+        &mut self,
+        policies: &[(Uuid, AclPolicy)],
+        tokens: &[(Uuid, AclToken)],
+        step: &mut CommandExecution<'_>,
+    ) -> Result<bool> {
+        for (id, policy) in policies {
+            if self.acl.policy(*id).is_none() {
+                self.set_policy(*id, true, policy, step)?;
+            }
+        }
+        for (accessor, token) in tokens {
+            if self.acl.token(*accessor).is_some() || self.acl.by_secret(&token.secret.0).is_some() {
+                continue;
+            }
+            self.set_token(*accessor, true, token, None, step)?;
+            // A management token counts as the bootstrap.
+            if token.grants.policies.contains(&MANAGEMENT) {
+                step.touch(WatchSubject::Bootstrap, key_of(*accessor));
+            }
+        }
+        Ok(step.changed)
+    }
+
+    /// Creates the first management token. To do that again, `reset` must be the revision of the last bootstrap.
+    fn bootstrap_acl(
+        &mut self,
+        accessor: Uuid,
+        token: &AclToken,
+        reset: Option<u64>,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<bool> {
+        let last = self.bootstrapped();
+        if last > 0 && reset != Some(last) {
+            return Ok(false);
+        }
+        self.set_token(accessor, true, token, None, step)?;
+        step.touch(WatchSubject::Bootstrap, key_of(accessor));
+        Ok(true)
     }
 
     /// Deletes up to [`DUE_TOKENS`] expired tokens. The leader proposes this again while more are due.

@@ -95,24 +95,25 @@ impl State {
     pub(super) fn copied_bytes(&self, command: &Command) -> u64 {
         match command {
             Command::Register(registration) => self.copied_by_registration(registration),
-            Command::Txn(operations) => {
-                let writes = || operations.iter().filter(|it| !it.only_reads() && !it.deletes());
-                let services = || {
-                    writes().filter_map(|it| {
-                        if let TxnOperation::Service { service, .. } = it { Some(service) } else { None }
-                    })
-                };
-                let copied = |operation: &TxnOperation| match operation {
-                    // The result has the row, too.
-                    TxnOperation::Check { node, check, .. } => 2 * self.copied_by_check(node, check, services()),
-                    TxnOperation::Node { node, .. } => self.copied_by_node(node),
-                    TxnOperation::Service { service, .. } => copied_by_service(service),
-                    _ => 0,
-                };
-                writes().map(copied).sum()
-            }
+            Command::Txn(operations) => self.copied_by_txn(operations),
             _ => 0,
         }
+    }
+
+    fn copied_by_txn(&self, operations: &[TxnOperation]) -> u64 {
+        let mut bytes = 0;
+        for operation in operations.iter().filter(|operation| is_put(operation)) {
+            bytes += match operation {
+                // A check counts twice, because the result has the row, too.
+                TxnOperation::Check { node, check, .. } => {
+                    2 * self.copied_by_check(node, check, written_services(operations))
+                }
+                TxnOperation::Node { node, .. } => self.copied_by_node(node),
+                TxnOperation::Service { service, .. } => copied_by_service(service),
+                _ => 0,
+            };
+        }
+        bytes
     }
 
     fn copied_by_registration(
@@ -160,6 +161,19 @@ impl State {
     fn visits_of_instances(&self, node: &str) -> u64 {
         REGISTRATION_VISIT * self.catalog.services.count(inner_key(node, "").as_bytes()) as u64
     }
+}
+
+/// Whether an operation creates or replaces a row.
+fn is_put(operation: &TxnOperation) -> bool {
+    !operation.only_reads() && !operation.deletes()
+}
+
+/// The services that a transaction registers.
+fn written_services(operations: &[TxnOperation]) -> impl Iterator<Item = &Service> {
+    operations.iter().filter_map(|operation| match operation {
+        TxnOperation::Service { service, .. } if is_put(operation) => Some(service),
+        _ => None,
+    })
 }
 
 /// The index of tags copies the name of the service for each.

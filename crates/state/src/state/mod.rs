@@ -350,11 +350,13 @@ impl State {
         dispatched.map_err(|refusal| if step.changed { Refusal::PartlyApplied } else { refusal })
     }
 
+    /// Hands a command to the code that executes it.
     fn dispatch(&mut self, command: &Command, step: &mut CommandExecution<'_>) -> Result<CommandReply> {
         if step.revision >= MAX_REVISION {
             return Err(Refusal::RevisionsExhausted);
         }
         self.check_writable(command)?;
+        // Most commands only report whether they were done. Those with a reply of their own return it directly.
         let done = match command {
             Command::KvSet { key, value, flags, cas } => self.set_key(key, value, *flags, *cas, step)?,
             Command::KvDelete { key, cas } => self.kv.delete(key, *cas, step)?,
@@ -424,10 +426,7 @@ impl State {
             Command::QuerySet { id, new, query } => return self.store_query(*id, *new, query, step),
             Command::QueryDelete { id } => self.delete_query(*id, step),
             Command::Acl(change) => {
-                let change = |state: &mut State, step: &mut CommandExecution<'_>| {
-                    state.change_acl(change, step).map(CommandReply::Done)
-                };
-                return self.all_or_nothing(step, change);
+                return self.all_or_nothing(step, |state, step| state.change_acl(change, step).map(CommandReply::Done));
             }
             Command::AutopilotSet { config, cas } => self.autopilot.set(*config, *cas, step),
             Command::Coordinates(coordinates) => self.update_coordinates(coordinates, step),

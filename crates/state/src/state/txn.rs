@@ -327,6 +327,7 @@ impl State {
         if failures.is_empty() { Ok(results) } else { Err(failures) }
     }
 
+    /// Executes one operation, and adds what it returns to `results`.
     fn operate(
         &mut self,
         operation: &TxnOperation,
@@ -341,56 +342,102 @@ impl State {
                 Ok(())
             }
             TxnOperation::SessionDelete(id) => self.destroy_session(*id, step).map(drop),
-            TxnOperation::Node { node, verb } => {
-                let name = match node.id.and_then(|id| self.catalog.node_by_id(id)) {
-                    Some(row) if !matches!(verb, CatalogVerb::Set | CatalogVerb::Cas(_)) => row.node.name.clone(),
-                    _ => node.name.clone(),
-                };
-                let lookup = |state: &State| {
-                    state.catalog.node(&name).map(|row| (row.modify_index, OperationResult::Node(NodeRow::clone(row))))
-                };
-                self.operate_catalog(*verb, (Entity::Node, &name), results, lookup, |state, write| match write {
-                    TxnWriteKind::Put => state.put_node(node, step),
-                    TxnWriteKind::Remove => {
-                        state.remove_node(&name, step);
-                        Ok(())
-                    }
-                })
-            }
-            TxnOperation::Service { node, service, verb } => {
-                let lookup = |state: &State| {
-                    state
-                        .catalog
-                        .service(node, &service.id)
-                        .map(|row| (row.modify_index, OperationResult::Service(ServiceRow::clone(row))))
-                };
-                self.operate_catalog(*verb, (Entity::Service, &service.id), results, lookup, |state, write| match write
-                {
-                    TxnWriteKind::Put => state.put_service(node, service, step),
-                    TxnWriteKind::Remove => {
-                        state.remove_service(node, &service.id, step);
-                        Ok(())
-                    }
-                })
-            }
-            TxnOperation::Check { node, check, verb } => {
-                let lookup = |state: &State| {
-                    state
-                        .catalog
-                        .check(node, &check.id)
-                        .map(|row| (row.modify_index, OperationResult::Check(CheckRow::clone(row))))
-                };
-                self.operate_catalog(*verb, (Entity::Check, &check.id), results, lookup, |state, write| match write {
-                    TxnWriteKind::Put => state.put_check(node, check, step),
-                    TxnWriteKind::Remove => {
-                        state.remove_check(node, &check.id, step);
-                        Ok(())
-                    }
-                })
-            }
+            TxnOperation::Node { node, verb } => self.operate_node(node, *verb, results, step),
+            TxnOperation::Service { node, service, verb } => self.operate_service(node, service, *verb, results, step),
+            TxnOperation::Check { node, check, verb } => self.operate_check(node, check, *verb, results, step),
         }
     }
 
+    fn operate_node(
+        &mut self,
+        node: &Node,
+        verb: CatalogVerb,
+        results: &mut TxnResultCollector,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<()> {
+        // A read or a deletion finds the node by its id, if that is known. A write uses the name in the request.
+        let name = match node.id.and_then(|id| self.catalog.node_by_id(id)) {
+            Some(row) if !matches!(verb, CatalogVerb::Set | CatalogVerb::Cas(_)) => row.node.name.clone(),
+            _ => node.name.clone(),
+        };
+        self.operate_catalog(
+            verb,
+            (Entity::Node, &name),
+            results,
+            |state| state.node_result(&name),
+            |state, write| match write {
+                TxnWriteKind::Put => state.put_node(node, step),
+                TxnWriteKind::Remove => {
+                    state.remove_node(&name, step);
+                    Ok(())
+                }
+            },
+        )
+    }
+
+    fn operate_service(
+        &mut self,
+        node: &str,
+        service: &Service,
+        verb: CatalogVerb,
+        results: &mut TxnResultCollector,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<()> {
+        self.operate_catalog(
+            verb,
+            (Entity::Service, &service.id),
+            results,
+            |state| state.service_result(node, &service.id),
+            |state, write| match write {
+                TxnWriteKind::Put => state.put_service(node, service, step),
+                TxnWriteKind::Remove => {
+                    state.remove_service(node, &service.id, step);
+                    Ok(())
+                }
+            },
+        )
+    }
+
+    fn operate_check(
+        &mut self,
+        node: &str,
+        check: &Check,
+        verb: CatalogVerb,
+        results: &mut TxnResultCollector,
+        step: &mut CommandExecution<'_>,
+    ) -> Result<()> {
+        self.operate_catalog(
+            verb,
+            (Entity::Check, &check.id),
+            results,
+            |state| state.check_result(node, &check.id),
+            |state, write| match write {
+                TxnWriteKind::Put => state.put_check(node, check, step),
+                TxnWriteKind::Remove => {
+                    state.remove_check(node, &check.id, step);
+                    Ok(())
+                }
+            },
+        )
+    }
+
+    fn node_result(&self, name: &str) -> Option<CatalogLookup> {
+        let row = self.catalog.node(name)?;
+        Some(CatalogLookup { modify_index: row.modify_index, result: OperationResult::Node(NodeRow::clone(row)) })
+    }
+
+    fn service_result(&self, node: &str, id: &str) -> Option<CatalogLookup> {
+        let row = self.catalog.service(node, id)?;
+        Some(CatalogLookup { modify_index: row.modify_index, result: OperationResult::Service(ServiceRow::clone(row)) })
+    }
+
+    fn check_result(&self, node: &str, id: &str) -> Option<CatalogLookup> {
+        let row = self.catalog.check(node, id)?;
+        Some(CatalogLookup { modify_index: row.modify_index, result: OperationResult::Check(CheckRow::clone(row)) })
+    }
+
+    /// Executes a verb on a key. Reads return rows with their values. Writes and checks return the row without its
+    /// value, and deletions return nothing.
     fn operate_key(
         &mut self,
         key: &Key,
@@ -401,25 +448,23 @@ impl State {
         let row = self.kv.get(key.as_bytes());
         match verb {
             KvVerb::Set { .. } | KvVerb::Cas { .. } => {
-                holds(self.write_key(key, verb, step)?, || Refusal::StaleSet { key: key.clone() })?;
+                if !self.write_key(key, verb, step)? {
+                    return Err(Refusal::StaleSet { key: key.clone() });
+                }
                 results.extend(self.without_value(key));
             }
             KvVerb::Lock { value, flags, session } => {
-                if self.sessions.get(*session).is_none() {
-                    return Err(Refusal::LockSessionNotFound { key: key.clone(), session: *session });
+                let is_held = row.is_some_and(|row| row.holder.is_some());
+                self.check_lock_request(key, *session, is_held, step)?;
+                if !matches!(self.acquire(key, value, *flags, *session, step)?, CommandReply::Granted { .. }) {
+                    return Err(Refusal::LockHeld { key: key.clone() });
                 }
-                let held = row.is_some_and(|row| row.holder.is_some());
-                if !held && self.delays.holds(key, step.time) {
-                    return Err(Refusal::LockDelayed { key: key.clone() });
-                }
-                let granted = matches!(self.acquire(key, value, *flags, *session, step)?, CommandReply::Granted { .. });
-                holds(granted, || Refusal::LockHeld { key: key.clone() })?;
                 results.extend(self.without_value(key));
             }
             KvVerb::Unlock { value, flags, session, fence } => {
-                holds(self.kv.release(key, value, *flags, (*session, *fence), step)?, || Refusal::LockNotHeld {
-                    key: key.clone(),
-                })?;
+                if !self.kv.release(key, value, *flags, (*session, *fence), step)? {
+                    return Err(Refusal::LockNotHeld { key: key.clone() });
+                }
                 results.extend(self.without_value(key));
             }
             KvVerb::Get => {
@@ -427,18 +472,18 @@ impl State {
                 results.push(OperationResult::Kv(key.clone(), KvRow::clone(row)));
             }
             KvVerb::GetOrEmpty => {
-                results
-                    .push(OperationResult::Kv(key.clone(), row.map_or_else(KvRow::default, |row| KvRow::clone(row))));
+                let row = row.map_or_else(KvRow::default, |row| KvRow::clone(row));
+                results.push(OperationResult::Kv(key.clone(), row));
             }
             KvVerb::GetTree => {
-                let rows = self
-                    .kv
-                    .prefix(key.as_bytes())
-                    .map(|(key, row)| OperationResult::Kv(key.clone(), KvRow::clone(row)));
-                results.extend(rows);
+                for (key, row) in self.kv.prefix(key.as_bytes()) {
+                    results.push(OperationResult::Kv(key.clone(), KvRow::clone(row)));
+                }
             }
             KvVerb::Delete | KvVerb::DeleteCas(_) | KvVerb::DeleteTree => {
-                holds(self.write_key(key, verb, step)?, || Refusal::StaleDelete { key: key.clone() })?;
+                if !self.write_key(key, verb, step)? {
+                    return Err(Refusal::StaleDelete { key: key.clone() });
+                }
             }
             KvVerb::CheckSession(..) | KvVerb::CheckIndex(_) | KvVerb::CheckNotExists | KvVerb::CheckFence(_) => {
                 check_key(key, row.map(|row| &**row), verb)?;
@@ -446,6 +491,17 @@ impl State {
                     results.extend(self.without_value(key));
                 }
             }
+        }
+        Ok(())
+    }
+
+    /// Refuses a lock for an unknown session, and a free lock during its lock-delay.
+    fn check_lock_request(&self, key: &Key, session: Uuid, is_held: bool, step: &CommandExecution<'_>) -> Result<()> {
+        if self.sessions.get(session).is_none() {
+            return Err(Refusal::LockSessionNotFound { key: key.clone(), session });
+        }
+        if !is_held && self.delays.holds(key, step.time) {
+            return Err(Refusal::LockDelayed { key: key.clone() });
         }
         Ok(())
     }
@@ -462,28 +518,34 @@ impl State {
         verb: CatalogVerb,
         (kind, name): (Entity, &str),
         results: &mut TxnResultCollector,
-        lookup: impl Fn(&State) -> Option<(u64, OperationResult)>,
+        lookup: impl Fn(&State) -> Option<CatalogLookup>,
         write: impl FnOnce(&mut State, TxnWriteKind) -> Result<()>,
     ) -> Result<()> {
-        let there = lookup(self);
-        let index = there.as_ref().map_or(0, |(index, _)| *index);
+        let existing = lookup(self);
+        let index = existing.as_ref().map_or(0, |found| found.modify_index);
         let stale_delete = || Err(Refusal::StaleCatalogDelete { kind, name: name.into() });
         match verb {
             CatalogVerb::Cas(expected) if expected != index => {
                 return Err(Refusal::StaleCatalogSet { kind, name: name.into() });
             }
-            CatalogVerb::DeleteCas(expected) if there.is_some() && expected != index => return stale_delete(),
-            CatalogVerb::DeleteAt(expected) if there.is_none() || expected != index => return stale_delete(),
+            CatalogVerb::DeleteCas(expected) if existing.is_some() && expected != index => return stale_delete(),
+            CatalogVerb::DeleteAt(expected) if existing.is_none() || expected != index => return stale_delete(),
             CatalogVerb::Set | CatalogVerb::Cas(_) => write(self, TxnWriteKind::Put)?,
             CatalogVerb::Delete | CatalogVerb::DeleteCas(_) | CatalogVerb::DeleteAt(_) => {
                 return write(self, TxnWriteKind::Remove);
             }
             CatalogVerb::Get => {}
         }
-        let (_, row) = lookup(self).ok_or_else(|| Refusal::CatalogRowNotFound { kind, name: name.into() })?;
-        results.push(row);
+        let found = lookup(self).ok_or_else(|| Refusal::CatalogRowNotFound { kind, name: name.into() })?;
+        results.push(found.result);
         Ok(())
     }
+}
+
+/// A row of the catalog that an operation has found.
+struct CatalogLookup {
+    modify_index: u64,
+    result: OperationResult,
 }
 
 enum TxnWriteKind {
@@ -521,10 +583,6 @@ fn check_key(key: &Key, row: Option<&KvRow>, verb: &KvVerb) -> Result<()> {
         },
         _ => Ok(()),
     }
-}
-
-fn holds(condition: bool, reason: impl FnOnce() -> Refusal) -> Result<()> {
-    if condition { Ok(()) } else { Err(reason()) }
 }
 
 /// The approximate size of a result.

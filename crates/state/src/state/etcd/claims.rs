@@ -150,45 +150,80 @@ impl State {
         if !self.semantics().protects_etcd_holders() {
             return;
         }
-        let current = &at.current.etcd;
+        // Condemn each restored lease whose holder may believe in other keys than it has now.
         let backup = &at.backup.etcd;
-        let knows_all_recipes = self.semantics().knows_all_lock_recipes();
+        for lease in backup.leases() {
+            if !self.is_lease_intact(lease.id, at, is_foreign) {
+                self.condemn_restored_lease(lease, at, is_foreign);
+            }
+        }
+        // Keep rivals out while a holder from before the restore may still rely on its lock.
+        self.delay_claims_of(at.current, at, is_foreign);
+        if is_foreign {
+            self.delay_claims_of(at.backup, at, is_foreign);
+            // The other cluster's later locks are unknown, so all claims wait.
+            if backup.lease_count() > 0 {
+                self.delays.set(DELAY.into(), at.now + backup.reliance());
+            }
+        }
+    }
+
+    /// Whether a restore leaves a lease and its keys as they were.
+    fn is_lease_intact(&self, id: i64, at: &RestoreContext<'_>, is_foreign: bool) -> bool {
+        let (current, backup) = (&at.current.etcd, &at.backup.etcd);
+        let (Some(lease), Some(saved)) = (current.lease(id), backup.lease(id)) else { return false };
+        if is_foreign {
+            return false;
+        }
         // A backup from before a cutover gives the lease back to its import, which can delete the keys at any time.
-        let is_copied_again = |lease: EtcdLease| {
-            knows_all_recipes && at.backup.is_suspended_lease(lease) && !at.current.is_suspended_lease(lease)
-        };
-        let is_intact = |id| {
-            let leases =
-                current.lease(id).zip(backup.lease(id)).filter(|(lease, _)| !is_foreign && !is_copied_again(*lease));
-            leases.is_some_and(|(lease, saved)| lease.ttl == saved.ttl && !at.current.is_condemned_lease(lease))
-                && current.holds(id).eq(backup.holds(id))
-        };
-        for lease in backup.leases().filter(|lease| !is_intact(lease.id)) {
-            self.etcd.leases.insert(Key::from(&lease.id.to_be_bytes()[..]), lease.granted_at(at.revision - 1));
+        let is_copied_again = self.semantics().knows_all_lock_recipes()
+            && at.backup.is_suspended_lease(lease)
+            && !at.current.is_suspended_lease(lease);
+        !is_copied_again
+            && lease.ttl == saved.ttl
+            && !at.current.is_condemned_lease(lease)
+            && current.holds(id).eq(backup.holds(id))
+    }
+
+    /// Condemns a lease of the backup, and removes it from the queues that it may have left since.
+    fn condemn_restored_lease(&mut self, lease: EtcdLease, at: &RestoreContext<'_>, is_foreign: bool) {
+        let (current, backup) = (&at.current.etcd, &at.backup.etcd);
+        // A lease that was granted before the restore's revision counts as condemned.
+        self.etcd.leases.insert(Key::from(&lease.id.to_be_bytes()[..]), lease.granted_at(at.revision - 1));
+        for key in backup.queue_keys(lease.id) {
             // With such a key, a former holder would lead again, and its fenced writes would succeed.
-            let has_left = |key: &&Key| is_foreign || current.create_revision(key) != backup.create_revision(key);
-            for key in backup.queue_keys(lease.id).filter(has_left) {
+            let has_left = is_foreign || current.create_revision(key) != backup.create_revision(key);
+            if has_left {
                 let row = self.etcd.rows.remove(key.as_bytes());
                 self.etcd.attach(key, row.as_deref(), None);
             }
         }
-        for from in [at.current].into_iter().chain(is_foreign.then_some(at.backup)) {
-            for lease in from.etcd.leases().filter(|lease| !is_intact(lease.id)) {
-                let until = at.now + lease.life().min(MAX_RECOVERY_DELAY);
-                let was_live = knows_all_recipes && !from.is_suspended_lease(lease);
-                // Then the keys that it still has keep every rival out until it ends.
-                let lasts =
-                    self.etcd.lease(lease.id).is_some_and(|it| it.ttl >= lease.ttl && !self.is_suspended_lease(it));
-                for key in from.etcd.keys_of(lease.id) {
-                    self.delays.set(delay_key(key), until);
-                    if was_live && !(lasts && self.etcd.get(key).is_some_and(|row| row.lease == lease.id)) {
-                        self.delays.set(taken_key(key), until);
-                    }
+    }
+
+    /// Delays claims near the keys of each lease of `source` that is not intact, for the life of that lease.
+    fn delay_claims_of(&mut self, source: &State, at: &RestoreContext<'_>, is_foreign: bool) {
+        let knows_all_recipes = self.semantics().knows_all_lock_recipes();
+        for lease in source.etcd.leases() {
+            if self.is_lease_intact(lease.id, at, is_foreign) {
+                continue;
+            }
+            let until = at.now + lease.life().min(MAX_RECOVERY_DELAY);
+            let was_live = knows_all_recipes && !source.is_suspended_lease(lease);
+            // If the restored lease lasts as long, the keys that it still has keep every rival out until it ends.
+            let lasts = self
+                .etcd
+                .lease(lease.id)
+                .is_some_and(|restored| restored.ttl >= lease.ttl && !self.is_suspended_lease(restored));
+            for key in source.etcd.keys_of(lease.id) {
+                self.delays.set(delay_key(key), until);
+                if !was_live {
+                    continue;
+                }
+                let is_still_held = lasts && self.etcd.get(key).is_some_and(|row| row.lease == lease.id);
+                if !is_still_held {
+                    self.delays.set(taken_key(key), until);
                 }
             }
-        }
-        if is_foreign && backup.lease_count() > 0 {
-            self.delays.set(DELAY.into(), at.now + backup.reliance());
         }
     }
 }

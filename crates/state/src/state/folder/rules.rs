@@ -329,18 +329,80 @@ impl FolderRuleTable {
     }
 }
 
+/// A rule below an inherited rule that is being changed.
+struct HeirRule {
+    prefix: Key,
+    /// The number of versions that its keys kept before the change.
+    versions_before: u32,
+}
+
+/// Since when the keys of a prefix have versions. The fields are as in [`RuleRow`].
+struct VersionCoverage {
+    since: u64,
+    gaps: Vec<(Key, u64)>,
+}
+
+impl FolderRuleTable {
+    /// The rules with longer prefixes, if the rule of this prefix is inherited.
+    fn find_heirs(&self, prefix: &Key, is_inherited: bool) -> Vec<HeirRule> {
+        let mut heirs = Vec::new();
+        for (inner, _) in self.under(prefix.as_bytes()) {
+            if !is_inherited {
+                break;
+            }
+            if inner != prefix {
+                heirs.push(HeirRule { prefix: inner.clone(), versions_before: self.versions_of(inner.as_bytes()) });
+            }
+        }
+        heirs
+    }
+
+    /// If the keys of the prefix keep no versions yet, their coverage begins at `revision`.
+    fn version_coverage(&self, prefix: &[u8], revision: u64) -> VersionCoverage {
+        match self.row_of(prefix) {
+            Some((_, row)) if self.versions_of(prefix) > 0 => {
+                VersionCoverage { since: row.since, gaps: Vec::from_iter(row.gaps_of(prefix).cloned()) }
+            }
+            _ => VersionCoverage { since: revision, gaps: Vec::new() },
+        }
+    }
+
+    /// The keys of a removed rule follow the next outer one, which must remember since when they have versions.
+    fn add_gaps_to_outer_rule(&mut self, removed: &Key, coverage: VersionCoverage) {
+        let Some((outer, row)) = self.row_of(removed.as_bytes()) else { return };
+        let inner_gaps = coverage.gaps.into_iter().chain([(removed.clone(), coverage.since)]);
+        let gaps = row.gaps.iter().cloned().chain(inner_gaps.filter(|gap| !row.gaps.contains(gap)));
+        let new_row = RuleRow::new(AppliedRule::of((outer, row)), row.since, gaps);
+        let outer = outer.clone();
+        self.load(outer, new_row);
+    }
+
+    /// If the keys of an heir begin to keep versions, notes that they have them from this revision on.
+    fn note_first_versions(&mut self, heir: &HeirRule, revision: u64) {
+        let begins_versions = heir.versions_before == 0 && self.versions_of(heir.prefix.as_bytes()) > 0;
+        if let Some(applied) = self.at(&heir.prefix)
+            && begins_versions
+        {
+            let row = RuleRow::new(applied, revision, []);
+            self.load(heir.prefix.clone(), row);
+        }
+    }
+}
+
 impl State {
     /// See [`FolderRuleTable::add_protections`].
     pub(in crate::state) fn add_protections(&mut self, other: &FolderRuleTable) {
         self.tracking_mut().rules.add_protections(other);
     }
 
+    /// Sets or removes the rule of a prefix, and adapts the versions of its keys.
     pub(super) fn set_rule(
         &mut self,
         prefix: &Key,
         rule: Option<(&FolderRule, &RuleExtension)>,
         step: &mut CommandExecution<'_>,
     ) -> Result<()> {
+        // Check the request. Setting the same rule again changes nothing.
         check_length(prefix)?;
         let (bytes, rules) = (prefix.as_bytes(), self.rules());
         let old = rules.at(prefix);
@@ -352,47 +414,37 @@ impl State {
             return Err(Refusal::TooManyRules);
         }
         if let Some((rule, extension)) = rule {
-            extension.check(rule)?;
-            if !extension.publisher.is_empty() && self.acl.role_named(&extension.publisher).is_none() {
-                return Err(Refusal::UnknownPublisher { role: extension.publisher.chars().take(MAX_NAME).collect() });
-            }
+            self.check_rule_settings(rule, extension)?;
         }
+
+        // Note what holds under the old rules.
         let old_settings = old.map(rule_log::settings).unwrap_or_default();
         let is_inherited = old.is_some_and(|old| old.extension.inherit) || rule.is_some_and(|(_, new)| new.inherit);
-        let heirs = rules.under(bytes).take_while(|_| is_inherited).filter(|(inner, _)| *inner != prefix);
-        let heirs = Vec::from_iter(heirs.map(|(inner, _)| (inner.clone(), rules.versions_of(inner.as_bytes()))));
-        let versioned = rules.row_of(bytes).filter(|_| rules.versions_of(bytes) > 0);
-        let since = versioned.map_or(step.revision, |(_, row)| row.since);
-        let gaps = Vec::from_iter(versioned.into_iter().flat_map(|(_, row)| row.gaps_of(bytes)).cloned());
-        let before = rules.versions_of(bytes);
+        let heirs = rules.find_heirs(prefix, is_inherited);
+        let coverage = rules.version_coverage(bytes, step.revision);
+        let versions_before = rules.versions_of(bytes);
+
+        // Replace the row.
         let knows_all_endings = self.semantics().rules_know_all_endings();
         let rules = &mut self.tracking_mut().rules;
         rules.rows.remove(bytes);
         rules.sorted.remove(bytes);
-        match (rule, rules.row_of(bytes)) {
-            (Some((rule, extension)), _) => rules.load(
-                prefix.clone(),
-                RuleRow::new(AppliedRule { prefix, rule, extension, knows_all_endings, adds_up }, since, gaps),
-            ),
-            (None, Some((outer, row))) => {
-                let inner = gaps.into_iter().chain([(prefix.clone(), since)]).filter(|gap| !row.gaps.contains(gap));
-                rules.load(
-                    outer.clone(),
-                    RuleRow::new(AppliedRule::of((outer, row)), row.since, row.gaps.iter().cloned().chain(inner)),
-                );
+        match rule {
+            Some((rule, extension)) => {
+                let applied = AppliedRule { prefix, rule, extension, knows_all_endings, adds_up };
+                rules.load(prefix.clone(), RuleRow::new(applied, coverage.since, coverage.gaps));
             }
-            (None, None) => {}
+            None => rules.add_gaps_to_outer_rule(prefix, coverage),
         }
+
+        // Make or drop versions, first under the rules that inherit from this one.
         let mut work = 0;
-        for (heir, before) in heirs {
-            let rules = &mut self.tracking_mut().rules;
-            let begins_versions = before == 0 && rules.versions_of(heir.as_bytes()) > 0;
-            if let Some(heir_rule) = rules.at(&heir).filter(|_| begins_versions) {
-                rules.load(heir.clone(), RuleRow::new(heir_rule, step.revision, []));
-            }
-            self.adapt_versions(&heir, before, &mut work, step)?;
+        for heir in heirs {
+            self.tracking_mut().rules.note_first_versions(&heir, step.revision);
+            self.adapt_versions(&heir.prefix, heir.versions_before, &mut work, step)?;
         }
-        self.adapt_versions(prefix, before, &mut work, step)?;
+        self.adapt_versions(prefix, versions_before, &mut work, step)?;
+
         if rule.is_some_and(|(rule, _)| rule.secret) {
             self.take_over_secrecy(prefix);
         }
@@ -404,6 +456,15 @@ impl State {
         self.folders_mut().uploads.drop_under(bytes);
         step.touch(WatchSubject::Revoked, rule_key(bytes));
         step.touch(WatchSubject::Folder, prefix.clone());
+        Ok(())
+    }
+
+    /// Refuses settings that exceed their limits, or that name an unknown role as the publisher.
+    fn check_rule_settings(&self, rule: &FolderRule, extension: &RuleExtension) -> Result<()> {
+        extension.check(rule)?;
+        if !extension.publisher.is_empty() && self.acl.role_named(&extension.publisher).is_none() {
+            return Err(Refusal::UnknownPublisher { role: extension.publisher.chars().take(MAX_NAME).collect() });
+        }
         Ok(())
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{AuthorStamp, KeyChangeTracking, count, escaped, number_of, row_key, split};
+use super::{AuthorStamp, FolderRuleTable, KeyChangeTracking, count, escaped, number_of, row_key, split};
 use crate::codec::stored;
 use crate::limits::VERSIONS_AT_ONCE;
 use crate::state::digest::RowHash;
@@ -210,6 +210,56 @@ impl KeyVersionTable {
     }
 }
 
+/// The prefix of the rule of a key, if it is longer than `prefix`. Such a key does not follow the rule of `prefix`.
+fn inner_rule_prefix<'a>(rules: &'a FolderRuleTable, key: &Key, prefix: &[u8]) -> Option<&'a [u8]> {
+    let (innermost, _) = rules.of(key.as_bytes())?;
+    let innermost = innermost.as_bytes();
+    if innermost.len() > prefix.len() { Some(innermost) } else { None }
+}
+
+/// The keys that follow the rule of a prefix. Stops once it has more than [`VERSIONS_AT_ONCE`].
+fn find_keys_of_rule(rows: &Table<KvRow>, rules: &FolderRuleTable, prefix: &[u8]) -> Vec<Key> {
+    let mut keys = Vec::new();
+    let mut cursor = rows.prefix(prefix, None);
+    while let Some((key, _)) = cursor.next()
+        && keys.len() <= VERSIONS_AT_ONCE
+    {
+        match inner_rule_prefix(rules, key, prefix) {
+            Some(inner) => cursor.skip_alike(inner.len()),
+            None => keys.push(key.clone()),
+        }
+    }
+    keys
+}
+
+/// The keys with versions that follow the rule of a prefix. Adds to `work` the versions that each has beyond `max`, and
+/// at least one. Stops once `work` exceeds [`VERSIONS_AT_ONCE`].
+fn find_keys_to_trim(
+    versions: &KeyVersionTable,
+    rules: &FolderRuleTable,
+    prefix: &[u8],
+    max: u32,
+    work: &mut usize,
+) -> Vec<Key> {
+    let mut keys = Vec::new();
+    let mut cursor = versions.rows.prefix(&escaped(prefix), None);
+    while let Some((row, _)) = cursor.next()
+        && *work <= VERSIONS_AT_ONCE
+    {
+        let (key, _) = split(row);
+        if let Some(inner) = inner_rule_prefix(rules, &key, prefix) {
+            cursor.skip_alike(escaped(inner).len());
+            continue;
+        }
+        // Skip the other versions of this key, and only count them.
+        let rows_of_key = row_key(key.as_bytes(), b"");
+        cursor.skip_alike(rows_of_key.as_bytes().len());
+        *work += count(&versions.rows, rows_of_key.as_bytes()).saturating_sub(max as usize).max(1);
+        keys.push(key);
+    }
+    keys
+}
+
 impl State {
     /// Makes the versions agree with a changed rule. The keys that follow it kept `before` versions until now. A key
     /// without versions gets its value as the first. `work` counts the versions that this entry has made or dropped.
@@ -220,39 +270,23 @@ impl State {
         work: &mut usize,
         step: &mut CommandExecution<'_>,
     ) -> Result<()> {
-        let (rows, bytes) = (&self.kv.rows, prefix.as_bytes());
+        let rows = &self.kv.rows;
         let KeyChangeTracking { rules, versions, trims, .. } = Arc::make_mut(&mut self.kv.tracking);
-        let max = rules.versions_of(bytes);
-        // The keys under a longer prefix with a rule stay as they are.
-        let inner = |key: &Key| Some(rules.of(key.as_bytes())?.0.as_bytes()).filter(|own| own.len() > bytes.len());
-        let mut keys = Vec::new();
+        let max = rules.versions_of(prefix.as_bytes());
         if before == 0 && max > 0 {
+            // The keys begin to keep versions. All first versions must fit into this entry.
             super::trims::check_finished(trims, prefix)?;
-            let mut all = rows.prefix(bytes, None);
-            while let Some((key, _)) = all.next().filter(|_| keys.len() <= VERSIONS_AT_ONCE) {
-                match inner(key) {
-                    Some(own) => all.skip_alike(own.len()),
-                    None => keys.push(key.clone()),
-                }
-            }
+            let keys = find_keys_of_rule(rows, rules, prefix.as_bytes());
             *work += keys.len();
             if *work > VERSIONS_AT_ONCE {
                 return Err(Refusal::TooManyFirstVersions { prefix: prefix.clone() });
             }
-            keys.iter().for_each(|key| versions.record(key, rows.get(key.as_bytes()).map(|row| &**row), max, step));
-        } else if max < before {
-            let mut all = versions.rows.prefix(&escaped(bytes), None);
-            while let Some((key, _)) = all.next().filter(|_| *work <= VERSIONS_AT_ONCE) {
-                let key = split(key).0;
-                if let Some(own) = inner(&key) {
-                    all.skip_alike(escaped(own).len());
-                    continue;
-                }
-                let own = row_key(key.as_bytes(), b"");
-                all.skip_alike(own.as_bytes().len());
-                *work += count(&versions.rows, own.as_bytes()).saturating_sub(max as usize).max(1);
-                keys.push(key);
+            for key in &keys {
+                versions.record(key, rows.get(key.as_bytes()).map(|row| &**row), max, step);
             }
+        } else if max < before {
+            // The keys keep fewer versions. If there are too many to drop now, later entries drop them in steps.
+            let keys = find_keys_to_trim(versions, rules, prefix.as_bytes(), max, work);
             if *work > VERSIONS_AT_ONCE {
                 if !self.semantics().trims_versions_in_steps() {
                     return Err(Refusal::TooManyTrimmedVersions { prefix: prefix.clone() });
@@ -261,7 +295,9 @@ impl State {
                 self.wake_timekeeper(step);
                 return Ok(());
             }
-            keys.iter().for_each(|key| drop(versions.trim(key, max, is_versioned(rows, key, step))));
+            for key in &keys {
+                versions.trim(key, max, is_versioned(rows, key, step));
+            }
         }
         Ok(())
     }

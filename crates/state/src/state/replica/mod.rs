@@ -321,6 +321,7 @@ impl State {
         self.replicas.of_key(key, false).map_or(Ok(()), |row| Err(row.refusal()))
     }
 
+    /// Executes a change. Returns `false` if it does not follow the current state of the replica.
     pub(super) fn change_replica(
         &mut self,
         dataset: &ReplicatedDataset,
@@ -328,69 +329,115 @@ impl State {
         step: &mut CommandExecution<'_>,
     ) -> Result<bool> {
         match (change, self.replicas.get(dataset).cloned()) {
+            // The replica already copies from this source.
             (ReplicaChange::Start { source, .. }, Some(row)) if row.source == *source => {}
-            (ReplicaChange::Start { source, overwrite }, _) => {
-                self.admit_replica(dataset, *overwrite)?;
-                self.replicas.take_parts(dataset);
-                let cursor = ReplicaCursor { generation: self.entries, position: None };
-                self.replicas.set(ReplicaRow {
-                    dataset: dataset.clone(),
-                    source: source.clone(),
-                    cursor,
-                    staged: None,
-                });
-            }
+            (ReplicaChange::Start { source, overwrite }, _) => self.start_replica(dataset, source, *overwrite)?,
             (ReplicaChange::Stop, _) => self.replicas.stop(dataset),
-            (ReplicaChange::Promote(owner), _) => {
-                probe!("a replica is promoted");
-                if let Some(DatasetLineage(ancestors)) = self.replicas.lineage(dataset).cloned() {
-                    self.replicas.set_lineage(dataset, &[ancestors, vec![owner.clone()]].concat())?;
-                }
-                self.replicas.stop(dataset);
-            }
+            (ReplicaChange::Promote(owner), _) => self.promote_replica(dataset, owner)?,
             (ReplicaChange::SetLineage { cluster, lineage }, Some(row))
                 if row.cursor.position.is_some_and(|position| position.cluster == *cluster) =>
             {
                 self.replicas.set_lineage(dataset, &lineage.0)?;
             }
+            // A part must begin a batch, or follow the last staged part.
             (ReplicaChange::Stage { staged, updates }, Some(row))
                 if staged.parts == 0 || row.staged == Some(*staged) =>
             {
-                if staged.parts == 0 {
-                    self.replicas.take_parts(dataset);
-                }
-                let key = [&dataset.staging_key()[..], &staged.parts.to_be_bytes()].concat();
-                self.replicas.parts.insert(Key::from(&key[..]), ReplicaBatchPart(updates.clone()));
-                let staged = Some(StagedReplicaBatch { parts: staged.parts.saturating_add(1), ..*staged });
-                self.replicas.set(ReplicaRow { staged, ..row });
+                self.stage_replica_part(dataset, row, *staged, updates);
             }
+            // A batch must follow the cursor, and all its parts must be staged.
             (ReplicaChange::Apply { after, position, staged, updates }, Some(row))
-                if row.cursor == *after && staged.is_none_or(|_| row.staged == *staged) =>
+                if row.cursor == *after && (staged.is_none() || row.staged == *staged) =>
             {
-                probe!(staged.is_some(), "a replicated batch is applied from staged parts");
-                let mut parts = self.replicas.take_parts(dataset);
-                parts.retain(|_| staged.is_some());
-                self.apply_updates(dataset, parts.iter().chain(updates), step)?;
-                // Otherwise anybody could create a first token when this datacenter becomes the primary one.
-                if *dataset == ReplicatedDataset::Acl && self.bootstrapped() == 0 {
-                    step.touch(WatchSubject::Bootstrap, Key::from(""));
-                }
-                // A copy ends when its source says so, also after a later promotion.
-                if let (ReplicatedDataset::Prefix(prefix), None) = (dataset, after.position) {
-                    self.keep_keys(prefix);
-                }
-                // A proxy denies until the first copy is there, so it must hear of one that changes nothing.
-                if *dataset == ReplicatedDataset::Config && after.position.is_none() {
-                    step.touch(WatchSubject::Config, super::config::key(SERVICE_INTENTIONS, ""));
-                }
-                let cursor = ReplicaCursor { position: Some(*position), ..*after };
-                self.replicas.set(ReplicaRow { cursor, staged: None, ..row });
+                self.apply_replica_batch(dataset, staged.is_some(), updates, step)?;
+                self.finish_replica_batch(dataset, row, *position, step);
             }
             (ReplicaChange::Stage { .. } | ReplicaChange::Apply { .. } | ReplicaChange::SetLineage { .. }, _) => {
                 return Ok(false);
             }
         }
         Ok(true)
+    }
+
+    /// Begins a new generation of a replica, which has no position and no staged parts.
+    fn start_replica(&mut self, dataset: &ReplicatedDataset, source: &ReplicaSource, overwrite: bool) -> Result<()> {
+        self.admit_replica(dataset, overwrite)?;
+        self.replicas.take_parts(dataset);
+        let cursor = ReplicaCursor { generation: self.entries, position: None };
+        self.replicas.set(ReplicaRow { dataset: dataset.clone(), source: source.clone(), cursor, staged: None });
+        Ok(())
+    }
+
+    /// Stops a replica, and adds its new owner to the lineage, if it has one.
+    fn promote_replica(&mut self, dataset: &ReplicatedDataset, owner: &DatasetAncestor) -> Result<()> {
+        probe!("a replica is promoted");
+        if let Some(DatasetLineage(ancestors)) = self.replicas.lineage(dataset).cloned() {
+            self.replicas.set_lineage(dataset, &[ancestors, vec![owner.clone()]].concat())?;
+        }
+        self.replicas.stop(dataset);
+        Ok(())
+    }
+
+    fn stage_replica_part(
+        &mut self,
+        dataset: &ReplicatedDataset,
+        row: ReplicaRow,
+        staged: StagedReplicaBatch,
+        updates: &[ReplicaUpdate],
+    ) {
+        // The first part of a batch drops those of another.
+        if staged.parts == 0 {
+            self.replicas.take_parts(dataset);
+        }
+        let key = [&dataset.staging_key()[..], &staged.parts.to_be_bytes()].concat();
+        self.replicas.parts.insert(Key::from(&key[..]), ReplicaBatchPart(updates.to_vec()));
+        let staged = Some(StagedReplicaBatch { parts: staged.parts.saturating_add(1), ..staged });
+        self.replicas.set(ReplicaRow { staged, ..row });
+    }
+
+    /// Applies the staged parts and then `updates`. If the batch has no parts, those of another batch are dropped.
+    fn apply_replica_batch(
+        &mut self,
+        dataset: &ReplicatedDataset,
+        has_parts: bool,
+        updates: &[ReplicaUpdate],
+        step: &mut CommandExecution<'_>,
+    ) -> Result<()> {
+        probe!(has_parts, "a replicated batch is applied from staged parts");
+        let mut parts = self.replicas.take_parts(dataset);
+        if !has_parts {
+            parts.clear();
+        }
+        self.apply_updates(dataset, parts.iter().chain(updates), step)?;
+        Ok(())
+    }
+
+    /// Does what a complete copy of this dataset needs besides its rows, and moves the cursor to `position`.
+    fn finish_replica_batch(
+        &mut self,
+        dataset: &ReplicatedDataset,
+        row: ReplicaRow,
+        position: ReplicaPosition,
+        step: &mut CommandExecution<'_>,
+    ) {
+        let is_first_copy = row.cursor.position.is_none();
+        match dataset {
+            // Otherwise anybody could create a first token when this datacenter becomes the primary one.
+            ReplicatedDataset::Acl if self.bootstrapped() == 0 => {
+                step.touch(WatchSubject::Bootstrap, Key::from(""));
+            }
+            // A copied key ends when its source says so, also after a later promotion.
+            ReplicatedDataset::Prefix(prefix) if is_first_copy => {
+                self.keep_keys(prefix);
+            }
+            // A proxy denies until the first copy is there, so it must hear of one that changes nothing.
+            ReplicatedDataset::Config if is_first_copy => {
+                step.touch(WatchSubject::Config, super::config::key(SERVICE_INTENTIONS, ""));
+            }
+            _ => {}
+        }
+        let cursor = ReplicaCursor { position: Some(position), ..row.cursor };
+        self.replicas.set(ReplicaRow { cursor, staged: None, ..row });
     }
 }
 
