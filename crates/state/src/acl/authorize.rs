@@ -205,15 +205,6 @@ fn on_folder(
     permissions: &CommandAuthorizer<'_>,
     change: &FolderChange,
 ) -> Result<(), PermissionDenied> {
-    let on_edit = |edit: &KeyEdit| permissions.demand(AclResource::Key, edit.key.as_bytes(), Write);
-    // A draft belongs to those who may write all its keys.
-    let on_draft = |prefix: &Key, name: &str| {
-        let mut edits = state.draft(prefix, name).into_iter().flat_map(|draft| state.edits_of(draft)).peekable();
-        match edits.peek() {
-            Some(_) => edits.try_for_each(on_edit),
-            None => permissions.demand(AclResource::Key, prefix.as_bytes(), Write),
-        }
-    };
     match change {
         FolderChange::SetRule { prefix, .. }
         | FolderChange::SetExtendedRule { prefix, .. }
@@ -230,24 +221,12 @@ fn on_folder(
             let mut keys = keys.iter().chain(bases.iter().map(|(key, _)| key));
             keys.try_for_each(|key| permissions.demand(AclResource::Key, key.as_bytes(), Write))
         }
-        FolderChange::Merge { name, merged, .. } => on_draft(&merged.prefix, name),
-        FolderChange::Stage { edits, .. } => edits.iter().try_for_each(on_edit),
-        FolderChange::Commit(FolderCommit { prefix, edits, draft, .. }) => {
-            if edits.is_empty() {
-                permissions.demand(AclResource::Key, prefix.as_bytes(), Write)?;
-            }
-            edits.iter().try_for_each(on_edit)?;
-            // A filter can select every host, and so would replace the review.
-            let is_limited = |filter: &str| filter.is_empty() || filter.starts_with(OPT_IN_FILTER);
-            let (rules, folder) = (state.rules(), prefix.as_bytes());
-            let mut rules = rules.protecting(folder).map(|it| (it.prefix, it.rule)).chain(rules.under(folder));
-            if draft.as_ref().is_some_and(|new| !is_limited(&new.canary)) && rules.any(|(_, rule)| rule.review) {
-                permissions.demand(AclResource::Operator, "", Write)?;
-            }
-            let replaced = draft.as_ref().filter(|new| state.draft(prefix, &new.name).is_some());
-            replaced.map_or(Ok(()), |new| on_draft(prefix, &new.name))
+        FolderChange::Merge { name, merged, .. } => on_draft(state, permissions, &merged.prefix, name),
+        FolderChange::Stage { edits, .. } => edits.iter().try_for_each(|edit| on_edit(permissions, edit)),
+        FolderChange::Commit(commit) => on_commit(state, permissions, commit),
+        FolderChange::Publish { prefix, name, .. } | FolderChange::Discard { prefix, name } => {
+            on_draft(state, permissions, prefix, name)
         }
-        FolderChange::Publish { prefix, name, .. } | FolderChange::Discard { prefix, name } => on_draft(prefix, name),
         // Hosts must not be able to change the folder that they follow, so `read` is the permission to report.
         FolderChange::Report { prefix, .. }
         | FolderChange::InstanceReport { prefix, .. }
@@ -257,6 +236,51 @@ fn on_folder(
         // Only the server that has staged the parts proposes this.
         FolderChange::Abandon { .. } => permissions.demand(AclResource::Acl, "", Write),
     }
+}
+
+/// A commit needs the permission for each of its keys, or for the folder if it has no edits.
+fn on_commit(
+    state: &State,
+    permissions: &CommandAuthorizer<'_>,
+    commit: &FolderCommit,
+) -> Result<(), PermissionDenied> {
+    let FolderCommit { prefix, edits, draft, .. } = commit;
+    if edits.is_empty() {
+        permissions.demand(AclResource::Key, prefix.as_bytes(), Write)?;
+    }
+    edits.iter().try_for_each(|edit| on_edit(permissions, edit))?;
+
+    let (rules, folder) = (state.rules(), prefix.as_bytes());
+    let mut rules = rules.protecting(folder).map(|applied| (applied.prefix, applied.rule)).chain(rules.under(folder));
+    let Some(draft) = draft else { return Ok(()) };
+    // A canary filter can select every host, and so would replace the review. Only an operator may set such a filter.
+    let is_limited = draft.canary.is_empty() || draft.canary.starts_with(OPT_IN_FILTER);
+    if !is_limited && rules.any(|(_, rule)| rule.review) {
+        permissions.demand(AclResource::Operator, "", Write)?;
+    }
+    // The new draft replaces a stored one of the same name.
+    if state.draft(prefix, &draft.name).is_some() {
+        on_draft(state, permissions, prefix, &draft.name)?;
+    }
+    Ok(())
+}
+
+/// A stored draft needs the permission for all its keys. A missing or empty one needs that for its folder.
+fn on_draft(
+    state: &State,
+    permissions: &CommandAuthorizer<'_>,
+    prefix: &Key,
+    name: &str,
+) -> Result<(), PermissionDenied> {
+    let mut edits = state.draft(prefix, name).into_iter().flat_map(|draft| state.edits_of(draft)).peekable();
+    if edits.peek().is_none() {
+        return permissions.demand(AclResource::Key, prefix.as_bytes(), Write);
+    }
+    edits.try_for_each(|edit| on_edit(permissions, edit))
+}
+
+fn on_edit(permissions: &CommandAuthorizer<'_>, edit: &KeyEdit) -> Result<(), PermissionDenied> {
+    permissions.demand(AclResource::Key, edit.key.as_bytes(), Write)
 }
 
 /// Ending a session that does not exist needs no permission.

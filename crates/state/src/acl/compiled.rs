@@ -44,11 +44,17 @@ pub(super) struct CompiledRulesCache(Mutex<RulesCacheState>);
 
 #[derive(Debug, Default)]
 struct RulesCacheState {
-    /// With the sizes of the rules that no other entry counts.
-    rules: BTreeMap<Vec<RuleSource>, (RuleLayers, usize)>,
+    rules: BTreeMap<Vec<RuleSource>, CachedRules>,
     bytes: usize,
     /// Only the simulator counts them.
     lookups: u64,
+}
+
+#[derive(Debug, Clone)]
+struct CachedRules {
+    layers: RuleLayers,
+    /// The size of the rules that no other entry counts.
+    bytes: usize,
 }
 
 impl CompiledRulesCache {
@@ -58,12 +64,12 @@ impl CompiledRulesCache {
         gather(acl, AclExtensionOwner::Token(accessor), grants, datacenter, &mut sources);
         sources.sort_unstable();
         sources.dedup();
-        let (rules, _) = self.of(acl, &sources);
+        let rules = self.get_or_compile(acl, &sources).layers;
         expensive_check(|| {
             self.lock().lookups += 1;
             if self.lock().lookups.is_multiple_of(CHECKED_EVERY) {
                 debug_assert!(
-                    rules == CompiledRulesCache::default().of(acl, &sources).0,
+                    rules == CompiledRulesCache::default().get_or_compile(acl, &sources).layers,
                     "A1: the cached rules are outdated"
                 );
             }
@@ -83,7 +89,7 @@ impl CompiledRulesCache {
         // The entries that only refer to a policy are freed first.
         let policies = Vec::from_iter(dropped.rules.into_iter().filter(|(sources, _)| sources.len() == 1));
         for (sources, entry) in policies {
-            if entry.0.0.iter().any(|rules| Arc::strong_count(rules) > 1) {
+            if entry.layers.0.iter().any(|rules| Arc::strong_count(rules) > 1) {
                 self.lock().insert(&sources, entry);
             }
         }
@@ -93,49 +99,56 @@ impl CompiledRulesCache {
         self.0.locked()
     }
 
-    /// Compiles without the lock, because a large policy takes long.
-    fn of(&self, acl: &AclTables, sources: &[RuleSource]) -> (RuleLayers, usize) {
+    /// The rules of these sorted sources. Compiles without the lock, because a large policy takes long.
+    fn get_or_compile(&self, acl: &AclTables, sources: &[RuleSource]) -> CachedRules {
         if let Some(cached) = self.lock().rules.get(sources) {
             return cached.clone();
         }
-        let is_shared = |sources: &[RuleSource]| text_length(acl, sources) >= limits::SHARED_RULES;
-        let (mut layers, mut copied) = (Vec::new(), sources.to_vec());
-        // Each large policy is a layer.
+        let mut layers: Vec<Arc<AclRules>> = Vec::new();
+        let mut remaining = sources.to_vec();
+        // Each large policy is a shared layer.
         if sources.len() > 1 {
-            for large in copied.extract_if(.., |source| is_shared(slice::from_ref(source))) {
-                layers.extend_from_slice(&self.of(acl, &[large]).0.0);
+            for large in remaining.extract_if(.., |source| is_worth_sharing(acl, slice::from_ref(source))) {
+                layers.extend_from_slice(&self.get_or_compile(acl, &[large]).layers.0);
             }
         }
         // So are many small policies together, because the tokens of a role differ mostly in their identities.
-        let policies = copied.partition_point(|source| matches!(source, RuleSource::Policy { .. }));
-        if policies < sources.len() && is_shared(&copied[..policies]) {
-            layers.extend_from_slice(&self.of(acl, copied.drain(..policies).as_slice()).0.0);
+        let policies = remaining.partition_point(|source| matches!(source, RuleSource::Policy { .. }));
+        if policies < sources.len() && is_worth_sharing(acl, &remaining[..policies]) {
+            layers.extend_from_slice(&self.get_or_compile(acl, remaining.drain(..policies).as_slice()).layers.0);
         }
         // The last layer has a copy of the rest.
-        let (mut unshared, mut size) = (AclRules::default(), OVERHEAD);
-        for source in &copied {
+        let (mut unshared, mut bytes) = (AclRules::default(), OVERHEAD);
+        for source in &remaining {
             // A manager may write where no rule matches, and these rules would match everywhere.
             if *source == RuleSource::ReadOtherProtocols
                 && is_manager(layers.iter().map(Arc::as_ref).chain([&unshared]))
             {
                 continue;
             }
-            match source {
-                RuleSource::Policy { .. } if sources.len() > 1 => {
-                    let (policy, bytes) = self.of(acl, slice::from_ref(source));
-                    policy.0.iter().for_each(|rules| unshared.join(rules));
-                    size += bytes;
-                }
-                _ => {
-                    let (rules, bytes) = compile(acl, source);
-                    unshared.join(&rules);
-                    size += bytes;
-                }
-            }
+            bytes += self.copy_rules(acl, source, sources.len() == 1, &mut unshared);
         }
         layers.push(unshared.into());
-        self.lock().insert(sources, (RuleLayers(layers.into()), size))
+        self.lock().insert(sources, CachedRules { layers: RuleLayers(layers.into()), bytes })
     }
+
+    /// Adds the rules of a source to `target`, and returns their size. A policy comes from its own entry of the cache,
+    /// unless it is the only source: then that entry is being made.
+    fn copy_rules(&self, acl: &AclTables, source: &RuleSource, is_only_source: bool, target: &mut AclRules) -> usize {
+        if matches!(source, RuleSource::Policy { .. }) && !is_only_source {
+            let policy = self.get_or_compile(acl, slice::from_ref(source));
+            policy.layers.0.iter().for_each(|rules| target.join(rules));
+            return policy.bytes;
+        }
+        let (rules, bytes) = compile(acl, source);
+        target.join(&rules);
+        bytes
+    }
+}
+
+/// Whether the policies among these sources are so large that tokens should share them, and not copy them.
+fn is_worth_sharing(acl: &AclTables, sources: &[RuleSource]) -> bool {
+    text_length(acl, sources) >= limits::SHARED_RULES
 }
 
 fn text_length(acl: &AclTables, sources: &[RuleSource]) -> usize {
@@ -152,22 +165,22 @@ fn is_manager<'a>(layers: impl Iterator<Item = &'a AclRules>) -> bool {
 }
 
 impl RulesCacheState {
-    fn insert(&mut self, sources: &[RuleSource], new: (RuleLayers, usize)) -> (RuleLayers, usize) {
+    fn insert(&mut self, sources: &[RuleSource], new: CachedRules) -> CachedRules {
         expensive_check(|| {
             debug_assert_eq!(
                 self.bytes,
-                self.rules.values().map(|(_, size)| size).sum::<usize>(),
+                self.rules.values().map(|entry| entry.bytes).sum::<usize>(),
                 "the cached rules are miscounted"
             );
         });
-        while self.bytes + new.1 > limits::COMPILED_RULES_BYTES {
+        while self.bytes + new.bytes > limits::COMPILED_RULES_BYTES {
             // The neighbour is as good as a random choice, so a cache that is a little too small still serves most.
             let next = self.rules.range(sources.to_vec()..).next().or(self.rules.first_key_value());
             let Some(evicted) = next.map(|(key, _)| key.clone()) else { break };
-            self.bytes -= self.rules.remove(&evicted).map_or(0, |(_, size)| size);
+            self.bytes -= self.rules.remove(&evicted).map_or(0, |entry| entry.bytes);
         }
         let add = || {
-            self.bytes += new.1;
+            self.bytes += new.bytes;
             new
         };
         self.rules.entry(sources.to_vec()).or_insert_with(add).clone()
@@ -288,7 +301,10 @@ mod tests {
     fn the_cache_keeps_its_bound() {
         let mut cache = RulesCacheState::default();
         for name in ["b", "c", "a", "d", "d"] {
-            cache.insert(&[RuleSource::Node(name.into())], (RuleLayers::default(), limits::COMPILED_RULES_BYTES / 3));
+            cache.insert(
+                &[RuleSource::Node(name.into())],
+                CachedRules { layers: RuleLayers::default(), bytes: limits::COMPILED_RULES_BYTES / 3 },
+            );
         }
         assert!(cache.rules.len() <= 3 && cache.bytes == cache.rules.len() * (limits::COMPILED_RULES_BYTES / 3));
     }
