@@ -46,12 +46,13 @@ impl AuthorizedStore {
         scope: &WatchScope,
         evaluate: AuthorizedReadFn<'_, ReadResult<ErasedReadResult>, E>,
     ) -> Result<ReadResponse<ErasedReadResult>, E> {
-        // Access control is turned on a moment before the first tokens exist.
-        let is_early = AtomicBool::new(false);
+        // Whether the last evaluation could not look up the token yet. For example, access control is turned on a moment
+        // before the first tokens exist.
+        let awaits_token = AtomicBool::new(false);
         let authorized = |state: &State| {
             caller.filtered().set(false);
             let authorizer = self.authorizer(caller, state);
-            is_early.store(matches!(authorizer, Err(AccessError::Failed(_))), Ordering::Relaxed);
+            awaits_token.store(matches!(authorizer, Err(AccessError::Failed(_))), Ordering::Relaxed);
             match authorizer.map_err(E::from).and_then(|authorizer| evaluate(state, &authorizer)) {
                 Ok(ReadResult { value, index }) => ReadResult { value: value.map(Ok), index },
                 // A refusal is sent at once, also by a blocking query.
@@ -59,34 +60,49 @@ impl AuthorizedStore {
             }
         };
         let store = &self.0.store;
+
+        // A blocking query waits until its data or the caller's permissions change.
         if options.index > 0 {
-            let allowed = |state: &State, authorizer: &Authorizer| {
-                evaluate(state, authorizer).map(|_| self.0.access.permissions(state, caller.token()))
-            };
-            let permissions = match self.0.access.may_be_on() {
-                // A refusal does not wait for a change.
-                true => self.decide(caller, false, &allowed).await?,
-                false => store.read_local(|state| self.0.access.permissions(state, caller.token())),
-            };
+            let permissions = self.authorize_before_wait(caller, evaluate).await?;
             let changed = pin!(self.permissions_changed(caller, permissions));
             let reading = pin!(store.read(options, scope.clone(), &authorized));
             tokio::select! {
                 biased;
-                response = until_stopped(self.0.stopping.clone(), reading) => if !is_early.load(Ordering::Relaxed) {
-                    return settled(response);
+                response = until_stopped(self.0.stopping.clone(), reading) => if !awaits_token.load(Ordering::Relaxed) {
+                    return refusal_to_error(response);
                 },
                 () = changed => {}
             }
         }
+
+        // Read without blocking. If the token cannot be looked up yet, wait for it a few times.
         let at_once = ReadOptions { index: 0, ..options.clone() };
-        let mut waits = 0..limits::TOKEN_WAITS;
+        let mut waits_left = limits::TOKEN_WAITS;
         loop {
             let response = store.read(&at_once, scope.clone(), &authorized).await;
-            if !is_early.load(Ordering::Relaxed) || waits.next().is_none() {
-                return settled(response);
+            if !awaits_token.load(Ordering::Relaxed) || waits_left == 0 {
+                return refusal_to_error(response);
             }
+            waits_left -= 1;
             Box::pin(self.wait_for_token(caller)).await.map_err(AccessError::from)?;
         }
+    }
+
+    /// Evaluates a blocking query once, so that a refusal does not wait for a change. Returns the permissions with which
+    /// its wait begins.
+    async fn authorize_before_wait<E: From<AccessError> + Send>(
+        &self,
+        caller: &Caller,
+        evaluate: AuthorizedReadFn<'_, ReadResult<ErasedReadResult>, E>,
+    ) -> Result<Result<Permissions, UnknownToken>, E> {
+        let access = &self.0.access;
+        if !access.may_be_on() {
+            return Ok(self.0.store.read_local(|state| access.permissions(state, caller.token())));
+        }
+        let permissions_if_allowed = |state: &State, authorizer: &Authorizer| {
+            evaluate(state, authorizer).map(|_| access.permissions(state, caller.token()))
+        };
+        self.decide(caller, false, &permissions_if_allowed).await
     }
 
     /// Waits until the permissions of the caller's token differ from these.
@@ -172,7 +188,7 @@ impl Store {
 }
 
 /// Turns a refusal inside of a response into an error.
-fn settled<E: From<AccessError>>(
+fn refusal_to_error<E: From<AccessError>>(
     response: Result<ReadResponse<Result<ErasedReadResult, E>>, Error>,
 ) -> Result<ReadResponse<ErasedReadResult>, E> {
     let mut refused = None;

@@ -137,23 +137,12 @@ impl AuthorizedStore {
         Box::pin(self.check_values(caller, &state, command)).await
     }
 
+    /// Checks the values that a command writes against the rules in `state`, or the schemas of a rule that it sets.
     async fn check_values(&self, caller: &Caller, state: &State, command: &Command) -> Result<(), Error> {
-        let (rules, mut values) = (state.rules(), Vec::<(Key, Bytes)>::new());
-        let mut add = |key: &Key, value: &Bytes| {
-            if validation::is_checked(rules, key, value) {
-                values.push((key.clone(), value.clone()));
-            }
-        };
-        command.key_writes(&mut |write| match write {
-            KeyWrite::Set(key, value) => add(key, value),
-            KeyWrite::Lock(key, _) if matches!(command, Command::LockQueue { .. }) => {
-                if state.kv().get(key.as_bytes()).is_none() {
-                    add(key, &Bytes::new());
-                }
-            }
-            KeyWrite::Lock(..) | KeyWrite::Delete(_) | KeyWrite::DeleteTree(_) => {}
-        });
+        let rules = state.rules();
+        let mut values = written_values(state, command);
         match command.folder_change() {
+            // A new rule has no values, but its schemas must compile.
             Some(change)
                 if let Some((rule, files)) = change.new_rule()
                     && !(rule.schema.is_empty() && files.is_empty()) =>
@@ -166,20 +155,10 @@ impl AuthorizedStore {
             Some(
                 FolderChange::Publish { prefix, name, .. }
                 | FolderChange::Merge { merged: FolderCommit { prefix, .. }, name, .. },
-            ) => {
-                let mut merged = BTreeSet::new();
-                command.key_writes(&mut |write| {
-                    if let KeyWrite::Set(key, _) = write {
-                        merged.insert(key);
-                    }
-                });
-                let edits = state.draft(prefix, name).into_iter().flat_map(|draft| state.edits_of(draft));
-                for edit in edits.filter(|edit| !merged.contains(&edit.key)) {
-                    edit.value.iter().for_each(|value| add(&edit.key, &value.bytes));
-                }
-            }
+            ) => add_draft_values(state, command, prefix, name, &mut values),
             _ => {}
         }
+        // A quick check runs here. Any other waits for the caller's turn, and runs on another thread.
         if validation::is_quick(rules, &values) {
             return validation::check(rules, &values);
         }
@@ -238,5 +217,45 @@ impl AuthorizedStore {
             (None, None) => caller.agent().into(),
         };
         AuthorStamp { time: self.0.store.world().clock.wall().0, author, accessor, message: message.into() }
+    }
+}
+
+/// The values in a command that a rule checks, with their keys.
+fn written_values(state: &State, command: &Command) -> Vec<(Key, Bytes)> {
+    let mut values = Vec::new();
+    command.key_writes(&mut |write| match write {
+        KeyWrite::Set(key, value) => add_if_checked(state, key, value, &mut values),
+        // Queueing for a lock creates a missing key with an empty value.
+        KeyWrite::Lock(key, _) if matches!(command, Command::LockQueue { .. }) => {
+            if state.kv().get(key.as_bytes()).is_none() {
+                add_if_checked(state, key, &Bytes::new(), &mut values);
+            }
+        }
+        KeyWrite::Lock(..) | KeyWrite::Delete(_) | KeyWrite::DeleteTree(_) => {}
+    });
+    values
+}
+
+/// Adds the values of a stored draft that a rule checks, except for the keys that the command sets itself.
+fn add_draft_values(state: &State, command: &Command, prefix: &Key, name: &str, values: &mut Vec<(Key, Bytes)>) {
+    let mut replaced = BTreeSet::new();
+    command.key_writes(&mut |write| {
+        if let KeyWrite::Set(key, _) = write {
+            replaced.insert(key);
+        }
+    });
+    let Some(draft) = state.draft(prefix, name) else { return };
+    for edit in state.edits_of(draft) {
+        if !replaced.contains(&edit.key)
+            && let Some(value) = &edit.value
+        {
+            add_if_checked(state, &edit.key, &value.bytes, values);
+        }
+    }
+}
+
+fn add_if_checked(state: &State, key: &Key, value: &Bytes, values: &mut Vec<(Key, Bytes)>) {
+    if validation::is_checked(state.rules(), key, value) {
+        values.push((key.clone(), value.clone()));
     }
 }

@@ -154,9 +154,11 @@ impl<'a> AuthorizedWriter<'a> {
         newest: bool,
         submit: impl Fn(WriteAttempt) -> F,
     ) -> Result<T, WriteError> {
-        let AuthorizedWriter { store, caller, options, .. } = *self;
+        let AuthorizedWriter { store, caller, .. } = *self;
+        // Such a command already contains its fence.
         let fence = if matches!(command, Command::KvFenced { .. }) { None } else { self.fence };
         for _ in store.attempts() {
+            // Check the caller's permissions.
             let PermittedCommand { token, permissions_index, mut unlogged } =
                 store.permit(caller, command, newest).await?;
             // The reply tells of the lock, so a caller that exercises no permission to write must be able to read it.
@@ -164,29 +166,18 @@ impl<'a> AuthorizedWriter<'a> {
                 let authorizer = store.authorizer(caller, state)?;
                 authorizer.demand(AclResource::Key, lock.as_bytes(), AccessLevel::Read).map_err(AccessError::from)?;
             }
-            let validated = async {
-                let mut validated = store.validate(caller, command, options, fence, newest).await?;
-                if let Some(etag) = &options.etag {
-                    debug_assert!(fence.is_none(), "G3: a conditional write would drop its fence");
-                    validated.annotated =
-                        Some(Box::pin(store.require_etag(caller, command, (etag, &options.message))).await?);
-                }
-                Ok::<_, WriteError>(validated)
-            };
-            let ValidatedCommand { annotated, index } = match validated.await {
+
+            // Check the rules of the keys, and the ETag.
+            let ValidatedCommand { annotated, index } = match self.validate_command(command, fence, newest).await {
                 Ok(validated) => validated,
                 // A retry gets the first response, also if a newer rule would refuse its values (R3).
                 Err(invalid) => {
-                    let is_retry = |state: &State| self.request.is_some_and(|key| state.remembers(&key.id));
-                    unlogged = Some(
-                        store
-                            .unchecked()
-                            .read_local(|state| is_retry(state).then(|| state.clone().into()))
-                            .ok_or(invalid)?,
-                    );
+                    unlogged = Some(self.state_with_first_response().ok_or(invalid)?);
                     ValidatedCommand { annotated: None, index: None }
                 }
             };
+
+            // Submit with the older index of the two checks. The state refuses the entry if either is out of date.
             let permissions_index = permissions_index.into_iter().chain(index).min();
             let origin = WriteOrigin::new(self.request, token, permissions_index);
             store.unchecked().world().stall_point(FaultPoint::AuthorizedWrite).await;
@@ -194,9 +185,34 @@ impl<'a> AuthorizedWriter<'a> {
                 Err(WriteError::PermissionsChanged(revision)) => revision,
                 done => return done.map_err(WriteError::widen),
             };
+            // Catch up with the change, so that the next attempt sees it.
             Box::pin(store.unchecked().raft().reach(revision)).await?;
         }
         Err(attempts_exhausted(store.unchecked().world()).into())
+    }
+
+    /// Checks a command against the rules of its keys, and makes it depend on the ETag of the options, if there is one.
+    async fn validate_command(
+        &self,
+        command: &Command,
+        fence: Option<&LockFence>,
+        newest: bool,
+    ) -> Result<ValidatedCommand, WriteError> {
+        let AuthorizedWriter { store, caller, options, .. } = *self;
+        let mut validated = store.validate(caller, command, options, fence, newest).await?;
+        if let Some(etag) = &options.etag {
+            debug_assert!(fence.is_none(), "G3: a conditional write would drop its fence");
+            validated.annotated = Some(Box::pin(store.require_etag(caller, command, (etag, &options.message))).await?);
+        }
+        Ok(validated)
+    }
+
+    /// This server's state, if it has already applied a write with this request id.
+    fn state_with_first_response(&self) -> Option<Box<State>> {
+        self.store.unchecked().read_local(|state| {
+            let is_retry = self.request.is_some_and(|key| state.remembers(&key.id));
+            if is_retry { Some(Box::new(state.clone())) } else { None }
+        })
     }
 }
 
@@ -211,61 +227,64 @@ impl AuthorizedStore {
         })
     }
 
-    /// Authorizes a command.
+    /// Authorizes a command. It uses this server's state where that is safe, and otherwise the newest one, as it always
+    /// does if `newest` is set.
     pub(super) async fn permit(
         &self,
         caller: &Caller,
         command: &Command,
         newest: bool,
     ) -> Result<PermittedCommand, AccessError> {
-        // With this index, the state refuses a write that has missed `auth enable`.
-        let by_users = |state: &State| (caller.must_authenticate(state), Some(state.index_of(WatchSubject::Revoked)));
-        let (must_authenticate, permissions_index) =
-            if caller.may_be_user { self.0.store.read_local(by_users) } else { (false, None) };
+        // Without access control and etcd's authentication, everything is allowed. With the index, the state refuses
+        // a write that has missed `auth enable`.
+        let (must_authenticate, permissions_index) = if caller.may_be_user {
+            self.0
+                .store
+                .read_local(|state| (caller.must_authenticate(state), Some(state.index_of(WatchSubject::Revoked))))
+        } else {
+            (false, None)
+        };
         if !(must_authenticate || self.0.access.may_be_on()) {
             return Ok(PermittedCommand { permissions_index, ..PermittedCommand::default() });
         }
+
+        // The log does not check again what some commands replace or delete, so for those this server must not be behind.
         let is_on = must_authenticate || self.0.access.is_on();
-        // The log does not check again what these commands replace or delete, so this server must not be behind.
-        let newest = newest || !is_on || self.0.store.read_local(|state| needs_newest(state, command));
-        let newest = newest || self.depends_on_leased_keys(caller, command);
+        let newest = newest
+            || !is_on
+            || self.0.store.read_local(|state| needs_newest(state, command))
+            || self.depends_on_leased_keys(caller, command);
         let changes_catalog = changes_catalog(command);
-        let permitted = |state: &State, authorizer: &Authorizer| {
-            let authorization = CommandAuthorization::of(state, authorizer.permissions(), command).or_else(|denied| {
-                match own_sync_as_removal(state, caller, command) {
-                    Some(removal) => {
-                        CommandAuthorization::of(state, authorizer.permissions(), &removal).or(Err(denied))
-                    }
-                    None => Err(denied),
-                }
-            });
-            let unlogged = (!authorization?.may_propose).then(|| state.clone().into());
-            Ok::<_, AccessError>(PermittedCommand {
-                token: authorizer.accessor(),
-                permissions_index: Some(state.index_of(WatchSubject::Revoked)),
-                unlogged,
-            })
-        };
-        // No row of the catalog can deny a caller that may write all of it, so this caller needs no read index.
-        let unconditional = |state: &State| {
-            let authorizer = self.authorizer(caller, state).ok().filter(|it| may_write_catalog(it.permissions()))?;
-            permitted(state, &authorizer).ok().filter(|found| found.unlogged.is_none())
-        };
         if changes_catalog
             && !newest
-            && let Some(found) = self.0.store.read_local(unconditional)
+            && let Some(permitted) = self.0.store.read_local(|state| self.permit_catalog_writer(state, caller, command))
         {
-            return Ok(found);
+            return Ok(permitted);
         }
         let newest = newest || changes_catalog;
-        let found = self.decide(caller, newest, &permitted).await?;
+
+        let evaluate = |state: &State, authorizer: &Authorizer| permit_in_state(state, authorizer, caller, command);
+        let permitted = self.decide(caller, newest, &evaluate).await?;
         let is_linearizable = newest && caller.confirm == ConfirmWithLeader::Always;
-        if is_linearizable || found.unlogged.is_none() {
-            return Ok(found);
+        if is_linearizable || permitted.unlogged.is_none() {
+            return Ok(permitted);
         }
-        // The response depends on this state, or on a permission that another server may have just added.
+
+        // The command stays out of the log, so decide again in a fresh state. The response depends on that state, or on
+        // a permission that another server may have just added.
         let view = Box::pin(self.fresh_view(caller, &ReadOptions::default())).await?.view;
-        permitted(&view.state, &self.authorizer(caller, &view.state)?)
+        permit_in_state(&view.state, &self.authorizer(caller, &view.state)?, caller, command)
+    }
+
+    /// Authorizes a command for the log if the caller may write the whole catalog. No row can deny such a caller, so it
+    /// needs no read index.
+    fn permit_catalog_writer(&self, state: &State, caller: &Caller, command: &Command) -> Option<PermittedCommand> {
+        let authorizer = self.authorizer(caller, state).ok()?;
+        if !may_write_catalog(authorizer.permissions()) {
+            return None;
+        }
+        let permitted = permit_in_state(state, &authorizer, caller, command).ok()?;
+        if permitted.unlogged.is_none() { Some(permitted) } else { None }
     }
 
     /// Whether a command attaches a key to a lease whose other keys can deny this caller. No key denies a caller that may
@@ -332,6 +351,29 @@ impl AuthorizedStore {
         let token = if self.enforces(caller, state) { self.authorizer(caller, state)?.accessor() } else { None };
         Ok(AuthorizationStamp { token, permissions_index: state.index_of(WatchSubject::Revoked) })
     }
+}
+
+/// Authorizes a command in one state.
+fn permit_in_state(
+    state: &State,
+    authorizer: &Authorizer,
+    caller: &Caller,
+    command: &Command,
+) -> Result<PermittedCommand, AccessError> {
+    let authorization = match CommandAuthorization::of(state, authorizer.permissions(), command) {
+        Ok(authorization) => authorization,
+        // Some syncs of an agent's own node are also allowed to whoever may remove that node.
+        Err(denied) => match own_sync_as_removal(state, caller, command) {
+            Some(removal) => CommandAuthorization::of(state, authorizer.permissions(), &removal).or(Err(denied))?,
+            None => return Err(denied.into()),
+        },
+    };
+    let unlogged = if authorization.may_propose { None } else { Some(Box::new(state.clone())) };
+    Ok(PermittedCommand {
+        token: authorizer.accessor(),
+        permissions_index: Some(state.index_of(WatchSubject::Revoked)),
+        unlogged,
+    })
 }
 
 /// The error after the last of [`AuthorizedStore::attempts`].
