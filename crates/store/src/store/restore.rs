@@ -61,6 +61,12 @@ struct Preserved {
     access: bool,
 }
 
+/// The tokens and etcd users of one state.
+struct CredentialTables {
+    acl: AclTables,
+    users: EtcdAuthTables,
+}
+
 /// [`Store::restore`] for a caller. Also returns what has happened to the tokens and the locks.
 pub fn restore_as(
     store: &Store,
@@ -68,7 +74,7 @@ pub fn restore_as(
     restorer: RestoreCaller,
 ) -> BoxFuture<'static, Result<(u64, RestoreReport)>> {
     let for_task = store.clone();
-    let restoring = store.inner.world.spawn(async move { Box::pin(for_task.bring_in(archive, restorer)).await });
+    let restoring = store.inner.world.spawn(async move { Box::pin(for_task.run_restore(archive, restorer)).await });
     Box::pin(async { restoring.await.unwrap_or_else(|_| Err(Error::Unknown("this server has stopped".into()))) })
 }
 
@@ -118,7 +124,8 @@ impl Store {
         restore_as(self, archive, RestoreCaller::default()).await.map(|(revision, _)| revision)
     }
 
-    async fn bring_in(self, archive: BackupArchive, restorer: RestoreCaller) -> Result<(u64, RestoreReport)> {
+    /// Checks a backup, stages it in the log, switches to it, and reports what that has changed.
+    async fn run_restore(self, archive: BackupArchive, restorer: RestoreCaller) -> Result<(u64, RestoreReport)> {
         let BackupArchive { meta, chunks, state } = archive;
         let position = BackupPosition { cluster: meta.quorate.cluster, revision: meta.quorate.revision };
         if self.awaits_newer_backup(position).await? {
@@ -128,6 +135,8 @@ impl Store {
                     .into(),
             ));
         }
+
+        // Take what is needed from the decoded backup.
         let world = &self.inner.world;
         let version = state.cluster_version();
         let first_cluster = state.first_cluster().unwrap_or(meta.quorate.cluster);
@@ -137,10 +146,14 @@ impl Store {
         let plan = RestorePlan::new(id, &state, 1 + chunks.len().saturating_sub(1) as u64 * limits::RESTORE_HEADROOM);
         // The log makes its own copy, so free this one. That takes too long for a thread that serves requests.
         let _ = world.blocking(move || drop(state)).await;
+
+        // Decide whether the restore may run, and what it keeps.
         self.inner.raft.require_version(version).await?;
         let cluster = meta.quorate.cluster;
-        let preserved = self.decide(restorer, caller, position).await?;
+        let preserved = self.decide_preserved(restorer, caller, position).await?;
         let foreign = self.inner.raft.cluster() != Some(cluster);
+
+        // Stage the rows. Clients still see the old content.
         self.inner.raft.prepare_restore(id, Some(cluster)).await.map_err(unchanged)?;
         self.step(id, RestoreStage::Begin { foreign }).await.map_err(unchanged)?;
         probe!("a restore has begun, and has no part yet");
@@ -151,38 +164,51 @@ impl Store {
             return Err(unchanged(reason));
         }
         probe!("a restore is sealed, and has not switched yet");
-        // A cluster has deleted no token of a stranger. After a recovery or a rebuild, it has a new id.
+
+        // Note what the report needs of the old content.
+        // Only a related cluster can have deleted tokens of the backup. After a recovery or a rebuild, it has a new id.
         let is_fork = self.inner.raft.cluster().is_some_and(|local_cluster| is_fork_of(local_cluster, cluster));
         let is_related = !foreign || is_fork || self.read_local(State::first_cluster) == Some(first_cluster);
         // A cluster that was created for this restore expects the backup of another one.
         let was_in_use = !self.awaits_restore();
-        // The anonymous token cannot be deleted, so a cluster without tokens has never had any.
-        let has_logins = |state: &State| state.acl().all_tokens().next().is_some() || state.users().is_enabled();
-        let before = if self.read_local(has_logins) { Some(self.newest_credentials().await) } else { None };
-        let has_guards = |state: &State| {
-            state.config().intentions().next().is_some() || state.rules().under(b"").any(|(_, rule)| rule.protects())
-        };
-        let access_kept = preserved.access && (before.is_some() || self.read_local(has_guards));
+        let had_credentials = self.read_local(has_credentials);
+        let before = if had_credentials { self.newest_credentials().await } else { None };
+        let access_kept = preserved.access && (had_credentials || self.read_local(has_intentions_or_protections));
+
+        // Switch to the new content.
         let revision = self.advance(id, RestoreStage::Switch).await?;
         tracing::warn!(revision, from = %cluster, "a backup was restored: all content is what it was then");
         probe!("a backup is restored");
+
+        // Report what has happened to locks and credentials.
         let other_cluster = was_in_use && !is_related;
         let lock_delay = if foreign { self.log_lock_delay(revision).await } else { None };
-        let Some(before) = before else {
-            return Ok((
-                revision,
-                RestoreReport { other_cluster, lock_delay, access_kept, ..RestoreReport::default() },
-            ));
+        let report = if had_credentials {
+            self.report_credentials(before, caller, is_related).await
+        } else {
+            RestoreReport::default()
         };
+        Ok((revision, RestoreReport { other_cluster, lock_delay, access_kept, ..report }))
+    }
+
+    /// Compares the credentials from before a restore with the newest ones, and logs those that are valid again. The
+    /// report says `unknown` if either could not be read.
+    async fn report_credentials(
+        &self,
+        before: Option<CredentialTables>,
+        caller: Option<Uuid>,
+        is_related: bool,
+    ) -> RestoreReport {
+        let world = &self.inner.world;
         let now = world.clock.wall().0;
-        let compared = match before.zip(self.newest_credentials().await) {
+        let after = self.newest_credentials().await;
+        let compared = match before.zip(after) {
             Some((before, after)) => {
                 world.blocking(move || compare(&before, &after, caller, is_related, now)).await.ok()
             }
             None => None,
         };
-        let mut report = compared.unwrap_or(RestoreReport { unknown: true, ..RestoreReport::default() });
-        (report.other_cluster, report.lock_delay, report.access_kept) = (other_cluster, lock_delay, access_kept);
+        let report = compared.unwrap_or(RestoreReport { unknown: true, ..RestoreReport::default() });
         if report.revived_count > 0 {
             let accessors = Vec::from_iter(report.revived.iter().map(|token| token.accessor_id));
             tracing::warn!(count = report.revived_count, ?accessors, "the restore has brought back deleted tokens");
@@ -190,7 +216,7 @@ impl Store {
         if !report.revived_users.is_empty() {
             tracing::warn!(users = ?report.revived_users, "the restore has brought back earlier passwords");
         }
-        Ok((revision, report))
+        report
     }
 
     /// Logs the delay of all locks that the restore of another cluster's backup has begun at this revision. `None` if
@@ -215,7 +241,12 @@ impl Store {
     }
 
     /// Refuses to erase data with the backup of another cluster, or else says what the restore keeps.
-    async fn decide(&self, restorer: RestoreCaller, caller: Option<Uuid>, backup: BackupPosition) -> Result<Preserved> {
+    async fn decide_preserved(
+        &self,
+        restorer: RestoreCaller,
+        caller: Option<Uuid>,
+        backup: BackupPosition,
+    ) -> Result<Preserved> {
         // This server may lag, so the leader confirms the state that decides.
         let state = &Box::pin(self.inner.raft.linearizable()).await.map_err(unchanged)?.state;
         let cluster = self.inner.raft.cluster().filter(|_| !self.awaits_restore());
@@ -237,9 +268,9 @@ impl Store {
     }
 
     /// `None` if no leader responds.
-    async fn newest_credentials(&self) -> Option<(AclTables, EtcdAuthTables)> {
+    async fn newest_credentials(&self) -> Option<CredentialTables> {
         let view = Box::pin(self.inner.raft.linearizable()).await.ok()?;
-        Some((view.state.acl().clone(), view.state.users().clone()))
+        Some(CredentialTables { acl: view.state.acl().clone(), users: view.state.users().clone() })
     }
 
     async fn stage(&self, id: Uuid, plan: RestorePlan, preserved: Preserved, mut chunks: Vec<Bytes>) -> Result<()> {
@@ -287,10 +318,19 @@ impl Store {
     }
 }
 
+/// The anonymous token cannot be deleted, so a cluster without tokens has never had any.
+fn has_credentials(state: &State) -> bool {
+    state.acl().all_tokens().next().is_some() || state.users().is_enabled()
+}
+
+fn has_intentions_or_protections(state: &State) -> bool {
+    state.config().intentions().next().is_some() || state.rules().under(b"").any(|(_, rule)| rule.protects())
+}
+
 /// Compares the tokens and passwords before and after a restore. A token with an expiry that has passed opens nothing, and is not named.
 fn compare(
-    (before, users_before): &(AclTables, EtcdAuthTables),
-    (after, users_after): &(AclTables, EtcdAuthTables),
+    CredentialTables { acl: before, users: users_before }: &CredentialTables,
+    CredentialTables { acl: after, users: users_after }: &CredentialTables,
     caller: Option<Uuid>,
     is_related: bool,
     now: u64,

@@ -230,29 +230,22 @@ impl KeyChangeStream {
         if self.over {
             return None;
         }
+        // Skip the revisions that are known to have no change under the prefix.
         let delivered = self.position;
         self.position = self.wait.quiet_after(self.position);
         let inner = &self.store.inner;
         let view = inner.raft.view();
         let table = view.state.kv();
-        expensive_check(|| {
-            let mut skipped = table.history().after(delivered).take_while(|change| change.revision <= self.position);
-            assert!(
-                !skipped.any(|change| change.key.as_bytes().starts_with(self.prefix.as_bytes())),
-                "R5: a stream skips a change"
-            );
-        });
+        expensive_check(|| self.assert_nothing_skipped(table.history(), delivered));
+
+        // The stream ends if the history no longer reaches back to its position.
         let oldest = table.history().floor();
         if self.position < oldest {
             self.over = true;
-            let (after, forgotten, epoch) = (self.position, HistoryCompacted { oldest }, view.state.epoch());
-            probe!(epoch == self.epoch, "the history overtakes an open event stream");
-            probe!(epoch != self.epoch, "a restore ends an event stream");
-            return Some(HistoryScanResult::Event(match epoch == self.epoch {
-                true => KeyStreamEvent::Gone { after, forgotten },
-                false => KeyStreamEvent::Restored { after, forgotten, epoch },
-            }));
+            return Some(HistoryScanResult::Event(self.last_event(oldest, view.state.epoch())));
         }
+
+        // Find the next revision with changes under the prefix.
         let mut rest = table.history().after(self.position).peekable();
         while let Some(revision) = rest.peek().map(|change| change.revision) {
             if budget.left == 0 {
@@ -260,12 +253,13 @@ impl KeyChangeStream {
             }
             debug_assert!(revision > self.position, "R5: a stream repeats a revision");
             self.position = revision;
-            let mut count = 0;
-            let all = iter::from_fn(|| rest.next_if(|change| change.revision == revision));
-            let all = all.take(budget.max.saturating_add(1)).inspect(|_| count += 1);
-            let changes = history::net(all.filter(|change| change.key.as_bytes().starts_with(self.prefix.as_bytes())));
-            budget.left = budget.left.saturating_sub(count);
-            if count > budget.max {
+            // One change beyond the budget shows that the revision is too long for one step.
+            let mut examined = 0;
+            let of_revision = iter::from_fn(|| rest.next_if(|change| change.revision == revision));
+            let bounded = of_revision.take(budget.max.saturating_add(1)).inspect(|_| examined += 1);
+            let changes = history::net(bounded.filter(|change| self.is_under_prefix(change)));
+            budget.left = budget.left.saturating_sub(examined);
+            if examined > budget.max {
                 let (history, prefix, authorizer) = (table.history().clone(), self.prefix.clone(), Authorizer::open());
                 return Some(HistoryScanResult::Long(LongChanges { revision, history, prefix, authorizer }.into()));
             }
@@ -273,12 +267,36 @@ impl KeyChangeStream {
                 return Some(HistoryScanResult::Event(KeyStreamEvent::Changes { revision, changes }));
             }
         }
+
+        // The reader has all changes. Send a bookmark if one is due.
         self.position = self.position.max(view.state.revision());
         if inner.world.clock.now() < self.bookmark {
             return None;
         }
-        self.rest();
+        self.schedule_bookmark();
         Some(HistoryScanResult::Event(KeyStreamEvent::Bookmark(self.position)))
+    }
+
+    fn is_under_prefix(&self, change: &KeyChange) -> bool {
+        change.key.as_bytes().starts_with(self.prefix.as_bytes())
+    }
+
+    /// Asserts that no change under the prefix lies between `delivered` and the position.
+    fn assert_nothing_skipped(&self, history: &KeyHistory, delivered: u64) {
+        let mut skipped = history.after(delivered).take_while(|change| change.revision <= self.position);
+        assert!(!skipped.any(|change| self.is_under_prefix(change)), "R5: a stream skips a change");
+    }
+
+    /// The event that tells why the history begins only at `oldest`. `epoch` is that of the current state.
+    fn last_event(&self, oldest: u64, epoch: u64) -> KeyStreamEvent {
+        let (after, forgotten) = (self.position, HistoryCompacted { oldest });
+        probe!(epoch == self.epoch, "the history overtakes an open event stream");
+        probe!(epoch != self.epoch, "a restore ends an event stream");
+        if epoch == self.epoch {
+            KeyStreamEvent::Gone { after, forgotten }
+        } else {
+            KeyStreamEvent::Restored { after, forgotten, epoch }
+        }
     }
 
     /// Waits until there may be an event.
@@ -297,11 +315,11 @@ impl KeyChangeStream {
     /// A stream that delivers changes needs no bookmark, unless one is due already.
     pub(super) fn postpone_bookmark(&mut self) {
         if self.store.inner.world.clock.now() < self.bookmark {
-            self.rest();
+            self.schedule_bookmark();
         }
     }
 
-    fn rest(&mut self) {
+    fn schedule_bookmark(&mut self) {
         self.bookmark = self.store.inner.world.clock.now() + limits::BOOKMARK_INTERVAL;
     }
 }

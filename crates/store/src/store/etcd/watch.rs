@@ -67,6 +67,19 @@ impl LongRevision {
     }
 }
 
+/// How far a batch had come at some point of its scan.
+#[derive(Default)]
+struct BatchProgress {
+    /// The changes examined, also those outside the range.
+    seen: usize,
+    bytes: usize,
+    events: usize,
+}
+
+fn is_batch_full(seen: usize, bytes: usize, max_seen: usize) -> bool {
+    seen >= max_seen || bytes >= limits::ETCD_WATCH_BYTES
+}
+
 /// As in etcd, the row before the compacted revision is gone. Kubernetes relies on that.
 fn visible(event: &Arc<EtcdEvent>, compacted: u64) -> Arc<EtcdEvent> {
     if event.revision == compacted { Arc::new(EtcdEvent::clone(event).without_before()) } else { event.clone() }
@@ -131,8 +144,9 @@ impl EtcdWatch {
     /// Stops at the end of the revision in which it has seen `scan` changes, or before a revision that has more of them.
     fn advance(&mut self, keys: &EtcdKeySpace, scan: usize) -> EtcdWatchChanges {
         // Only a new watch notices a compaction of what the history still has.
-        let compacted = if std::mem::replace(&mut self.has_started, true) { 0 } else { keys.compacted() };
-        // So a compaction does not end a watch that has missed nothing.
+        let compacted = if self.has_started { 0 } else { keys.compacted() };
+        self.has_started = true;
+        // Skip the revisions without a change in the range, so that a compaction does not end a watch that has missed nothing.
         self.position = self.wait.quiet_after(self.position);
         if self.start < compacted || self.position < keys.history().floor() {
             probe!("an etcd watch needs a revision that is compacted");
@@ -141,23 +155,20 @@ impl EtcdWatch {
         if self.position >= keys.revision() {
             return EtcdWatchChanges::Batch(EtcdWatchBatch::Events { events: Vec::new(), is_complete: true });
         }
-        // A watch that has waited for its turn must not pay for the changes of all others meanwhile.
-        let (woken, published) = self.wait.quiet_etcd_span();
-        let announced = keys.history().after(self.position).take_while(|event| event.revision <= woken);
-        let unannounced = Some(published.max(self.position)).filter(|after| *after < keys.revision());
-        let unannounced = unannounced.into_iter().flat_map(|after| keys.history().after(after));
+
+        // Collect whole revisions until the batch is full.
         let (mut events, mut bytes) = (Vec::new(), 0);
-        let is_full = |seen, bytes| seen >= scan || bytes >= limits::ETCD_WATCH_BYTES;
-        // The numbers at the start of the current revision.
-        let (mut seen_before, mut bytes_before, mut events_before) = (0, 0, 0);
-        for (seen, event) in announced.chain(unannounced).enumerate() {
+        let mut revision_start = BatchProgress::default();
+        for (seen, event) in self.changes_to_scan(keys).enumerate() {
             if event.revision > self.position {
-                if is_full(seen, bytes) {
+                // A batch can end only here, between two revisions.
+                if is_batch_full(seen, bytes, scan) {
                     return self.pause(events);
                 }
-                (seen_before, bytes_before, events_before) = (seen, bytes, events.len());
-            } else if is_full(seen - seen_before, bytes - bytes_before) {
-                events.truncate(events_before);
+                revision_start = BatchProgress { seen, bytes, events: events.len() };
+            } else if is_batch_full(seen - revision_start.seen, bytes - revision_start.bytes, scan) {
+                // This revision alone fills a batch, so take its events out again.
+                events.truncate(revision_start.events);
                 return self.leave_long_revision(events, keys, compacted);
             }
             self.position = event.revision;
@@ -169,6 +180,17 @@ impl EtcdWatch {
         }
         self.position = self.position.max(keys.revision());
         EtcdWatchChanges::Batch(EtcdWatchBatch::Events { events, is_complete: true })
+    }
+
+    /// The changes after the position that can be in the range. A watch that has waited for its turn must not pay for the
+    /// changes of all others meanwhile, so this leaves out those that the index has seen since it last woke the watch.
+    fn changes_to_scan<'a>(&self, keys: &'a EtcdKeySpace) -> impl Iterator<Item = &'a Arc<EtcdEvent>> + use<'a> {
+        let (woken, published) = self.wait.quiet_etcd_span();
+        let announced = keys.history().after(self.position).take_while(move |event| event.revision <= woken);
+        // The state can be ahead of the index.
+        let indexed = published.max(self.position);
+        let unannounced_after = if indexed < keys.revision() { Some(indexed) } else { None };
+        announced.chain(unannounced_after.into_iter().flat_map(move |after| keys.history().after(after)))
     }
 
     /// Whatever a step has skipped, it returns what a plain scan of the history finds.

@@ -61,45 +61,49 @@ pub(super) struct ZnodeReader<'a> {
 }
 
 impl ZnodeReader<'_> {
-    pub fn read(&self, ZnodeRead { query, path, watch }: &ZnodeRead) -> Result<ZnodeReadResult, ZooKeeperErrorCode> {
-        let find = |permissions: &[ZnodePermission]| {
-            if let Err(denied) = self.permissions.demand(path.as_bytes(), AccessLevel::Read) {
-                // Such a client would wait for an event that it may not get.
-                let awaits_creation = *watch && *query == ZnodeReadKind::Exists;
-                return Err(if !awaits_creation && self.sees_absence(path) {
-                    ZooKeeperErrorCode::NoNode
-                } else {
-                    denied
-                });
+    /// Serves one read, if the caller's token and the node's access list allow it.
+    pub fn read(&self, read: &ZnodeRead) -> Result<ZnodeReadResult, ZooKeeperErrorCode> {
+        const READ: &[ZnodePermission] = &[ZnodePermission::Read];
+        let path = &read.path;
+        Ok(match read.query {
+            ZnodeReadKind::Exists => ZnodeReadResult::Stat(self.find_node(read, READ)?.stat()),
+            ZnodeReadKind::Data => ZnodeReadResult::Data(self.find_node(read, READ)?.clone()),
+            ZnodeReadKind::Children => {
+                ZnodeReadResult::Children(self.namespace.children(path), self.find_node(read, READ)?.stat())
             }
-            let node = self.namespace.get(path).ok_or(ZooKeeperErrorCode::NoNode)?;
-            if permissions.iter().any(|wanted| self.is_listed(&node.acl, *wanted)) {
-                Ok(node)
-            } else {
-                Err(ZooKeeperErrorCode::NoAuth)
-            }
-        };
-        let readable = || find(&[ZnodePermission::Read]);
-        Ok(match query {
-            ZnodeReadKind::Exists => ZnodeReadResult::Stat(readable()?.stat()),
-            ZnodeReadKind::Data => ZnodeReadResult::Data(readable()?.clone()),
-            ZnodeReadKind::Children => ZnodeReadResult::Children(self.namespace.children(path), readable()?.stat()),
             ZnodeReadKind::Descendants => {
-                readable().map(|_| ZnodeReadResult::Count(self.namespace.descendants(path)))?
+                self.find_node(read, READ)?;
+                ZnodeReadResult::Count(self.namespace.descendants(path))
             }
-            ZnodeReadKind::Acl => match find(&[ZnodePermission::Read, ZnodePermission::Admin])? {
-                node if self.is_listed(&node.acl, ZnodePermission::Admin) => {
-                    ZnodeReadResult::Acl(node.acl.clone(), node.stat())
-                }
-                node => ZnodeReadResult::Acl(node.acl.redacted(), node.stat()),
-            },
-            ZnodeReadKind::Ephemerals => ZnodeReadResult::Paths(
-                self.namespace
-                    .ephemerals(self.session)
-                    .filter(|ephemeral| ephemeral.starts_with(path.trim()))
-                    .collect(),
-            ),
+            ZnodeReadKind::Acl => {
+                let node = self.find_node(read, &[ZnodePermission::Read, ZnodePermission::Admin])?;
+                let is_admin = self.is_listed(&node.acl, ZnodePermission::Admin);
+                let acl = if is_admin { node.acl.clone() } else { node.acl.redacted() };
+                ZnodeReadResult::Acl(acl, node.stat())
+            }
+            ZnodeReadKind::Ephemerals => {
+                let owned = self.namespace.ephemerals(self.session);
+                ZnodeReadResult::Paths(owned.filter(|ephemeral| ephemeral.starts_with(path.trim())).collect())
+            }
         })
+    }
+
+    /// The node of a read, if the token may read its path, and its access list grants one of the permissions.
+    fn find_node(&self, read: &ZnodeRead, any_of: &[ZnodePermission]) -> Result<&Arc<Znode>, ZooKeeperErrorCode> {
+        let path = &read.path;
+        if let Err(denied) = self.permissions.demand(path.as_bytes(), AccessLevel::Read) {
+            // After "no node", such a client would wait for an event that it may not get.
+            let awaits_creation = read.watch && read.query == ZnodeReadKind::Exists;
+            if !awaits_creation && self.sees_absence(path) {
+                return Err(ZooKeeperErrorCode::NoNode);
+            }
+            return Err(denied);
+        }
+        let node = self.namespace.get(path).ok_or(ZooKeeperErrorCode::NoNode)?;
+        if !any_of.iter().any(|wanted| self.is_listed(&node.acl, *wanted)) {
+            return Err(ZooKeeperErrorCode::NoAuth);
+        }
+        Ok(node)
     }
 
     /// Whether a node is missing, and the client may list the last node on the way to it. Then "no node" tells it nothing
@@ -175,23 +179,50 @@ impl ResumedWatches {
         &'a self,
         namespace: &'a ZooKeeperTree,
     ) -> impl Iterator<Item = (&'a str, ZnodeWatchKinds, Option<ZnodeEvent>)> {
-        let each = move |paths: &'a [String], watches, missed: fn(Option<&Znode>, u64) -> Option<ZnodeEventKind>| {
-            paths.iter().map(move |path| {
-                let node = namespace.get(path).map(Arc::as_ref);
-                let acl = || node.map(|node| node.acl.clone()).unwrap_or_default();
-                let event = |kind| ZnodeEvent { zxid: 0, kind, path: path.as_str().into(), acl: acl() };
-                (path.as_str(), watches, missed(node, self.zxid).map(event))
-            })
+        let lists = [
+            (&self.data, ResumedList::Data),
+            (&self.missing, ResumedList::Missing),
+            (&self.children, ResumedList::Children),
+            (&self.persistent, ResumedList::Persistent),
+            (&self.recursive, ResumedList::Recursive),
+        ];
+        lists.into_iter().flat_map(move |(paths, list)| {
+            paths.iter().map(move |path| (path.as_str(), list.kinds(), self.missed_event(namespace, list, path)))
+        })
+    }
+
+    /// The event that one watch has missed, judged by its node as it is now.
+    fn missed_event(&self, namespace: &ZooKeeperTree, list: ResumedList, path: &str) -> Option<ZnodeEvent> {
+        let node = namespace.get(path);
+        let kind = match (list, node) {
+            (ResumedList::Data | ResumedList::Children, None) => ZnodeEventKind::Deleted,
+            (ResumedList::Data, Some(node)) if node.mzxid > self.zxid => ZnodeEventKind::Changed,
+            (ResumedList::Children, Some(node)) if node.pzxid > self.zxid => ZnodeEventKind::Children,
+            (ResumedList::Missing, Some(_)) => ZnodeEventKind::Created,
+            _ => return None,
         };
-        let data = each(&self.data, ZnodeWatchKinds::DATA, |node, seen| {
-            node.map_or(Some(ZnodeEventKind::Deleted), |node| (node.mzxid > seen).then_some(ZnodeEventKind::Changed))
-        });
-        let children = each(&self.children, ZnodeWatchKinds::CHILDREN, |node, seen| {
-            node.map_or(Some(ZnodeEventKind::Deleted), |node| (node.pzxid > seen).then_some(ZnodeEventKind::Children))
-        });
-        data.chain(each(&self.missing, ZnodeWatchKinds::DATA, |node, _| node.map(|_| ZnodeEventKind::Created)))
-            .chain(children)
-            .chain(each(&self.persistent, ZnodeWatchKinds::PERSISTENT, |_, _| None))
-            .chain(each(&self.recursive, ZnodeWatchKinds::RECURSIVE, |_, _| None))
+        let acl = node.map(|node| node.acl.clone()).unwrap_or_default();
+        Some(ZnodeEvent { zxid: 0, kind, path: path.into(), acl })
+    }
+}
+
+/// The list of [`ResumedWatches`] that a watch is in.
+#[derive(Clone, Copy)]
+enum ResumedList {
+    Data,
+    Missing,
+    Children,
+    Persistent,
+    Recursive,
+}
+
+impl ResumedList {
+    fn kinds(self) -> ZnodeWatchKinds {
+        match self {
+            ResumedList::Data | ResumedList::Missing => ZnodeWatchKinds::DATA,
+            ResumedList::Children => ZnodeWatchKinds::CHILDREN,
+            ResumedList::Persistent => ZnodeWatchKinds::PERSISTENT,
+            ResumedList::Recursive => ZnodeWatchKinds::RECURSIVE,
+        }
     }
 }

@@ -92,12 +92,14 @@ impl ZooKeeperSession {
         Ok(written)
     }
 
+    /// Authorizes requests and proposes them as one entry. Starts again if the permissions change in between.
     async fn execute(&mut self, requests: &[ZnodeWriteRequest]) -> Result<Vec<ZnodeWriteResult>> {
         let (store, ZooKeeperCaller { caller, credentials, .. }) = (self.store.store(), &self.client);
         let access = self.store.authorized.access();
         self.wait_for_token(caller).await?;
         let mut is_newest = false;
         for _ in self.store.authorized.attempts() {
+            // Check the token's permissions. One that this server cannot resolve has none, until the server has caught up.
             let (permissions, index) = store
                 .read_local(|state| (self.store.permissions(caller, state), state.index_of(WatchSubject::Revoked)));
             let permissions = match permissions {
@@ -105,23 +107,19 @@ impl ZooKeeperSession {
                 permissions => permissions?,
             };
             let mut permitted = requests.to_vec();
-            let is_refused = ops(&mut permitted)
-                .filter_map(|op| permissions.permit(op).err().map(|code| *op = ZnodeOp::Refused(code)))
-                .count()
-                > 0;
+            let is_refused = mark_refused_ops(&mut permitted, &permissions);
             // Another server may have just added the permission, or turned access control on.
             if !is_newest && (is_refused || access.may_be_on() != access.is_on()) {
-                is_newest = Box::pin(self.refresh()).await.map(|()| true)?;
+                Box::pin(self.refresh()).await?;
+                is_newest = true;
                 continue;
             }
             // A client without any permission must not fill the log.
             if is_newest && let Some(failures) = permitted.iter().map(refusal).collect::<Option<Vec<FailedZnodeOp>>>() {
-                let zxid = store.read_local(|state| self.reader(state).map(|reader| reader.namespace.zxid()))?;
-                return Ok(failures
-                    .into_iter()
-                    .map(|failure| ZnodeWriteResult { zxid, result: Err(failure) })
-                    .collect());
+                return self.fail_without_entry(failures);
             }
+
+            // Propose the batch. The state checks the access lists of the nodes.
             let is_superuser = credentials.is_superuser || permissions.is_superuser();
             let credentials = ZooKeeperCredentials { is_superuser, ..credentials.clone() };
             let batch = ZnodeWriteBatch {
@@ -134,10 +132,17 @@ impl ZooKeeperSession {
             match self.store.propose_batch(self.client.caller.host(), origin, batch).await? {
                 Some(ZooKeeperOutcome::Written(written)) => return Ok(written),
                 Some(_) => return Err(ended()),
+                // The permissions have changed since they were checked.
                 None => is_newest = true,
             }
         }
         Err(busy::overload(self.store.store().world(), "changes of permissions", "rights change too often"))
+    }
+
+    /// The results of requests that are all refused, with the zxid of this server's state.
+    fn fail_without_entry(&self, failures: Vec<FailedZnodeOp>) -> Result<Vec<ZnodeWriteResult>> {
+        let zxid = self.store.store().read_local(|state| self.reader(state).map(|reader| reader.namespace.zxid()))?;
+        Ok(failures.into_iter().map(|failure| ZnodeWriteResult { zxid, result: Err(failure) }).collect())
     }
 
     /// Serves reads from the newest state of this server, and returns its zxid.
@@ -292,6 +297,18 @@ impl ZooKeeperSession {
 
 fn ended() -> Error {
     Error::Retry("the session has ended, or has another connection".into())
+}
+
+/// Replaces each operation that the permissions deny with its refusal. Returns whether there was one.
+fn mark_refused_ops(requests: &mut [ZnodeWriteRequest], permissions: &Permissions) -> bool {
+    let mut is_refused = false;
+    for op in ops(requests) {
+        if let Err(code) = permissions.permit(op) {
+            *op = ZnodeOp::Refused(code);
+            is_refused = true;
+        }
+    }
+    is_refused
 }
 
 /// The result of a request whose first operation is refused, whatever the nodes are.
