@@ -295,48 +295,98 @@ impl ServerRegistrar {
         raft: &Raft,
         (term, contact): (u64, &QuorumContact),
     ) {
+        // Take the members of gossip, and choose the batch of hosts for this poll.
         let members = members.map(|members| match &self.gossip {
             Some(gossip) => gossip.with_pruned(members, |id| raft.view().state.catalog().node_by_id(id).is_some()),
             None => members,
         });
         let listed = members.as_deref().map(Vec::as_slice).unwrap_or_default();
-        let batch = members.as_ref().map_or_else(ReconcileBatch::default, |members| {
-            let now = contact.gaps().clock(world.clock.now());
-            self.hosts.next_batch(members, changed.take(), raft.view().state.catalog(), now)
-        });
-        let unconfirmed = self.unconfirmed_recoveries(&batch.hosts, raft).await;
-        let failure = has_new_failure(&batch.hosts, raft.view().state.catalog());
+        let batch = match &members {
+            Some(members) => {
+                let now = contact.gaps().clock(world.clock.now());
+                self.hosts.next_batch(members, changed.take(), raft.view().state.catalog(), now)
+            }
+            None => ReconcileBatch::default(),
+        };
+
+        // Verify what gossip says about these hosts, and find out how the servers are.
+        let unconfirmed_recoveries = self.unconfirmed_recoveries(&batch.hosts, raft).await;
+        let has_failure = has_new_failure(&batch.hosts, raft.view().state.catalog());
         // Fast gossip can fail all hosts before this server has missed its majority.
-        let connected = !failure || raft.confirmed().await.is_ok();
-        probe!(!connected, "a leader that is cut off doubts the failure of a host");
+        let is_connected = !has_failure || raft.confirmed().await.is_ok();
+        probe!(!is_connected, "a leader that is cut off doubts the failure of a host");
         let servers = raft.servers(true).await.unwrap_or_default();
         let (now, alive) = (world.clock.now(), raft.alive());
         self.versions.poll(raft, &servers, &alive, now).await;
-        let left = self.confirm_leaves(&batch.hosts, raft).await;
+        let confirmed_leaves = self.confirm_leaves(&batch.hosts, raft).await;
+
+        // Decide the commands for the servers, and a list of commands for each host, all from one view.
         let (view, gaps) = (raft.view(), contact.gaps());
         let now = gaps.clock(now);
-        let catalog = (view.state.catalog(), index(&view.state));
-        let mut commands = self.reconcile(local, &servers, (&alive, listed), catalog, now);
-        let mut hosts = Vec::new();
+        let (catalog, catalog_index) = (view.state.catalog(), index(&view.state));
+        let mut server_commands = self.reconcile(local, &servers, (&alive, listed), (catalog, catalog_index), now);
+        let mut host_commands = Vec::new();
         if let Some(members) = members {
-            commands.retain(|command| !registers_host(command, local, &members));
-            commands.iter_mut().for_each(|command| spare_host(command, &members));
-            let confirmed = |&gossip::GossipMember { id, life, ref name, .. }: &gossip::GossipMember| match life {
-                MemberStatus::Alive => !unconfirmed.contains(&id) && is_enrolled(&view.state, id, name),
-                MemberStatus::Left => left.contains(&id),
-                // While this server was cut off, also before its election, all hosts seemed to fail.
-                _ => connected && self.gossip.as_ref().is_none_or(|gossip| gossip.confirm_failure(id, gaps.last)),
+            // A former server that runs as a client agent now counts as a host.
+            server_commands.retain(|command| !registers_host(command, local, &members));
+            for command in &mut server_commands {
+                spare_host(command, &members);
+            }
+            let evidence = HostEvidence {
+                state: &view.state,
+                gossip: self.gossip.as_ref(),
+                unconfirmed_recoveries: &unconfirmed_recoveries,
+                confirmed_leaves: &confirmed_leaves,
+                is_connected,
+                last_cut_off: gaps.last,
             };
-            hosts = self.hosts.reconcile(local, (batch, confirmed), catalog.0, now);
-            hosts.iter_mut().for_each(|commands| commands.retain(|command| !self.was_refused(command)));
+            host_commands = self.hosts.reconcile(
+                local,
+                (batch, |host: &gossip::GossipMember| evidence.confirms(host)),
+                catalog,
+                now,
+            );
+            for commands in &mut host_commands {
+                commands.retain(|command| !self.was_refused(command));
+            }
         }
-        let index = catalog.1;
-        // It must not outlast a heavy entry, or this thread would free its rows.
+        // The view must not outlast a heavy entry, or this thread would free its rows.
         drop(view);
-        let of_servers = propose(raft, term, commands).await;
-        let of_hosts = join_all(hosts.into_iter().map(|commands| propose(raft, term, commands))).await;
-        of_servers.into_iter().chain(of_hosts.into_iter().flatten()).for_each(|refused| self.learn(refused, index));
+
+        // Propose them, those of different hosts concurrently. Remember the refused ones, so as not to repeat them.
+        let refused_of_servers = propose(raft, term, server_commands).await;
+        let refused_of_hosts = join_all(host_commands.into_iter().map(|commands| propose(raft, term, commands))).await;
+        for refused in refused_of_servers.into_iter().chain(refused_of_hosts.into_iter().flatten()) {
+            self.learn(refused, catalog_index);
+        }
         Box::pin(self.probe_unknown(world, raft, contact)).await;
+    }
+}
+
+/// What the leader knows about hosts, besides their status in gossip.
+struct HostEvidence<'a> {
+    state: &'a State,
+    gossip: Option<&'a ForceLeaveHandle>,
+    unconfirmed_recoveries: &'a BTreeSet<Uuid>,
+    confirmed_leaves: &'a BTreeSet<Uuid>,
+    /// False if this leader could not confirm its majority after it saw a new failure.
+    is_connected: bool,
+    /// When this server was last cut off from its majority.
+    last_cut_off: Instant,
+}
+
+impl HostEvidence<'_> {
+    /// Whether the catalog may take over the status that gossip lists for a host.
+    fn confirms(&self, host: &gossip::GossipMember) -> bool {
+        let id = host.id;
+        match host.life {
+            MemberStatus::Alive => {
+                !self.unconfirmed_recoveries.contains(&id) && is_enrolled(self.state, id, &host.name)
+            }
+            MemberStatus::Left => self.confirmed_leaves.contains(&id),
+            // While this server was cut off, also before its election, all hosts seemed to fail.
+            _ => self.is_connected && self.gossip.is_none_or(|gossip| gossip.confirm_failure(id, self.last_cut_off)),
+        }
     }
 }
 

@@ -44,59 +44,35 @@ pub enum AutopilotStep {
 
 /// The next step. `None` if nothing has to change.
 pub fn next(config: &AutopilotConfig, servers: &[ServerStatus]) -> Option<AutopilotStep> {
-    let some = |which: &dyn Fn(&ServerStatus) -> bool| -> BTreeSet<Uuid> {
-        servers.iter().filter(|server| which(server)).map(|server| server.id).collect()
-    };
-    let healthy = some(&|server| server.healthy.is_some());
-    let works = |voters: &BTreeSet<Uuid>| voters.intersection(&healthy).count() > voters.len() / 2;
-    let without = |voters: &BTreeSet<Uuid>, id: Uuid| voters - &BTreeSet::from([id]);
-
-    let voters = some(&|server| server.voter);
-    if !works(&voters) {
+    // Without a healthy majority, no change can be committed.
+    let healthy = select_ids(servers, |server| server.healthy.is_some());
+    let voters = select_ids(servers, |server| server.voter);
+    if !has_healthy_majority(&voters, &healthy) {
         return None;
     }
-    // A voter that was restarted as a read replica.
+
+    // A voter that was restarted as a read replica is removed first, if the others work without it.
     let replica = servers.iter().find(|server| server.replica == Some(true) && (server.voter || server.leader));
-    if let Some(replica) = replica.filter(|replica| works(&without(&voters, replica.id))) {
-        let remove = BTreeSet::from([replica.id]);
-        return Some(if replica.leader {
-            AutopilotStep::HandOver
-        } else {
-            AutopilotStep::Change { promote: BTreeSet::new(), remove }
-        });
-    }
-
-    let stable = |time: Option<Duration>| time.is_some_and(|time| time >= config.server_stabilization_time);
-    let dead = |server: &ServerStatus| config.cleanup_dead_servers && !server.leader && stable(server.dead);
-    // A stored membership can have a leader without a vote.
-    let mut next =
-        some(&|server| server.voter || server.leader || (server.replica == Some(false) && stable(server.healthy)));
-    let mut newcomers: Vec<&ServerStatus> = servers.iter().filter(|server| !next.contains(&server.id)).collect();
-    newcomers.retain(|server| server.replica == Some(false) && server.healthy.is_some());
-    newcomers.sort_by_key(|server| server.healthy);
-
-    let mut graves: Vec<&ServerStatus> = servers.iter().filter(|server| server.voter && dead(server)).collect();
-    graves.sort_by_key(|server| Reverse(server.dead));
-    for server in graves {
-        let rest = without(&next, server.id);
-        if works(&rest) && rest.len() as u64 >= config.min_quorum {
-            next = rest;
-        } else if let Some(successor) = newcomers.pop() {
-            next = rest;
-            next.insert(successor.id);
+    if let Some(replica) = replica
+        && has_healthy_majority(&without(&voters, replica.id), &healthy)
+    {
+        if replica.leader {
+            return Some(AutopilotStep::HandOver);
         }
-    }
-    if next.len() % 2 == 0 {
-        next.extend(newcomers.pop().map(|server| server.id));
+        return Some(AutopilotStep::Change { promote: BTreeSet::new(), remove: BTreeSet::from([replica.id]) });
     }
 
-    let promote: BTreeSet<Uuid> = next.difference(&voters).copied().collect();
-    let lost = some(&|server| !server.voter && dead(server));
-    let remove: BTreeSet<Uuid> = voters.difference(&next).copied().chain(lost).collect();
-    debug_assert!(works(&next), "the next voters have no healthy majority");
-    debug_assert!(next.len() as u64 >= config.min_quorum.min(voters.len() as u64), "fewer voters than min_quorum");
+    // The step is the difference between the voters of now and the next ones. Dead servers without a vote go too.
+    let next_voters = choose_voters(config, servers, &healthy);
+    let promote: BTreeSet<Uuid> = next_voters.difference(&voters).copied().collect();
+    let dead_learners = select_ids(servers, |server| !server.voter && is_removable(config, server));
+    let remove: BTreeSet<Uuid> = voters.difference(&next_voters).copied().chain(dead_learners).collect();
     debug_assert!(
-        servers.iter().all(|server| !remove.contains(&server.id) || dead(server)),
+        next_voters.len() as u64 >= config.min_quorum.min(voters.len() as u64),
+        "fewer voters than min_quorum"
+    );
+    debug_assert!(
+        servers.iter().all(|server| !remove.contains(&server.id) || is_removable(config, server)),
         "a live server is removed"
     );
     debug_assert!(
@@ -106,12 +82,73 @@ pub fn next(config: &AutopilotConfig, servers: &[ServerStatus]) -> Option<Autopi
             .all(|server| server.healthy.is_some() && server.replica == Some(false)),
         "an unhealthy server or a read replica gets a vote"
     );
+    if promote.is_empty() && remove.is_empty() {
+        return None;
+    }
+    Some(AutopilotStep::Change { promote, remove })
+}
+
+/// Returns the servers that should vote after the next step.
+fn choose_voters(config: &AutopilotConfig, servers: &[ServerStatus], healthy: &BTreeSet<Uuid>) -> BTreeSet<Uuid> {
+    // Begin with the voters and the stable learners. A stored membership can have a leader without a vote.
+    let mut voters = select_ids(servers, |server| {
+        server.voter || server.leader || (server.replica == Some(false) && is_stable(config, server.healthy))
+    });
+
+    // The other healthy learners get a vote only where one is needed. `pop` takes the longest healthy.
+    let mut newcomers: Vec<&ServerStatus> = servers.iter().filter(|server| !voters.contains(&server.id)).collect();
+    newcomers.retain(|server| server.replica == Some(false) && server.healthy.is_some());
+    newcomers.sort_by_key(|server| server.healthy);
+
+    // Remove the dead voters, the longest dead first. One that the cluster still needs goes only for a successor.
+    let mut dead_voters: Vec<&ServerStatus> =
+        servers.iter().filter(|server| server.voter && is_removable(config, server)).collect();
+    dead_voters.sort_by_key(|server| Reverse(server.dead));
+    for server in dead_voters {
+        let remaining = without(&voters, server.id);
+        if has_healthy_majority(&remaining, healthy) && remaining.len() as u64 >= config.min_quorum {
+            voters = remaining;
+        } else if let Some(successor) = newcomers.pop() {
+            voters = remaining;
+            voters.insert(successor.id);
+        }
+    }
+
+    // A voter that makes the number odd does not raise the quorum.
+    if voters.len().is_multiple_of(2)
+        && let Some(newcomer) = newcomers.pop()
+    {
+        voters.insert(newcomer.id);
+    }
+    debug_assert!(has_healthy_majority(&voters, healthy), "the next voters have no healthy majority");
     debug_assert!(
-        servers.iter().all(|server| !server.leader || next.contains(&server.id)),
+        servers.iter().all(|server| !server.leader || voters.contains(&server.id)),
         "the leader loses its vote"
     );
-    debug_assert!(next.len() % 2 == 1 || newcomers.is_empty(), "the number of voters stays even without need");
-    (!promote.is_empty() || !remove.is_empty()).then_some(AutopilotStep::Change { promote, remove })
+    debug_assert!(voters.len() % 2 == 1 || newcomers.is_empty(), "the number of voters stays even without need");
+    voters
+}
+
+fn select_ids(servers: &[ServerStatus], condition: impl Fn(&ServerStatus) -> bool) -> BTreeSet<Uuid> {
+    servers.iter().filter(|server| condition(server)).map(|server| server.id).collect()
+}
+
+fn has_healthy_majority(voters: &BTreeSet<Uuid>, healthy: &BTreeSet<Uuid>) -> bool {
+    voters.intersection(healthy).count() > voters.len() / 2
+}
+
+fn without(voters: &BTreeSet<Uuid>, id: Uuid) -> BTreeSet<Uuid> {
+    voters - &BTreeSet::from([id])
+}
+
+/// Whether a server has been in its condition for the stabilization time.
+fn is_stable(config: &AutopilotConfig, lasted: Option<Duration>) -> bool {
+    lasted.is_some_and(|lasted| lasted >= config.server_stabilization_time)
+}
+
+/// Whether a server has been dead for so long that the settings allow its removal.
+fn is_removable(config: &AutopilotConfig, server: &ServerStatus) -> bool {
+    config.cleanup_dead_servers && !server.leader && is_stable(config, server.dead)
 }
 
 #[cfg(test)]
