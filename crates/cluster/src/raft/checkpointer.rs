@@ -20,11 +20,11 @@ use openraft::async_runtime::WatchReceiver;
 use quorate_base::probe;
 use tokio::sync::Mutex;
 
-use super::Raft;
 use super::compaction::CheckpointCompactor;
 use super::retention::LogTrimmer;
 use super::types::{SnapshotMeta, decode_kept, encode_kept};
 use super::view::StateView;
+use super::{Raft, RaftInner};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::meter::LatencyMeter;
@@ -226,48 +226,47 @@ fn is_obsolete(stored: &State, newer: &State) -> bool {
 ///
 /// The sizes come from the log and the newest checkpoint, not from a counter. A counter would start again with each
 /// restart. A server that restarts often would then never write a checkpoint.
-pub(super) async fn run(server: Raft, checkpointer: Weak<Checkpointer>, due: Checkpoints) {
+pub(super) async fn run(server: Raft, checkpointer: Weak<Checkpointer>, settings: Checkpoints) {
     let inner = &*server.inner;
-    let super::RaftInner { world, raft, backpressure, .. } = inner;
+    let RaftInner { world, raft, backpressure, .. } = inner;
     let mut requested_at = world.clock.now();
     let mut epoch = server.view().state.epoch();
-    let mut trimmer = LogTrimmer::new(&server, due.trailing);
+    let mut trimmer = LogTrimmer::new(&server, settings.trailing);
     let mut compactor = CheckpointCompactor::default();
     // The newest checkpoint, and since when the log has been long with it.
-    let mut long_since = (None, requested_at);
+    let mut last_checkpoint = None;
+    let mut log_long_since = requested_at;
     loop {
         backpressure.pause(world).await;
         let Some(checkpointer) = checkpointer.upgrade() else { return };
-        let snapshot = raft.data_metrics().borrow_watched().snapshot;
+
+        // Trim the log before the newest checkpoint, which openraft calls its snapshot.
+        let newest_checkpoint = raft.data_metrics().borrow_watched().snapshot;
         debug_assert!(
-            snapshot <= checkpointer.stored().applied,
+            newest_checkpoint <= checkpointer.stored().applied,
             "the log is trimmed for a checkpoint that is not on disk"
         );
-        if let Some(checkpoint) = snapshot
+        if let Some(checkpoint) = newest_checkpoint
             && !trimmer.trim(checkpoint).await
         {
             return;
         }
+
+        // Tell backpressure whether checkpoints are stuck: they fail, or the log stays long without a new one.
         let now = world.clock.now();
-        if long_since.0 != snapshot || !inner.has_long_log() {
-            long_since = (snapshot, now);
+        if last_checkpoint != newest_checkpoint || !inner.has_long_log() {
+            last_checkpoint = newest_checkpoint;
+            log_long_since = now;
         }
         let is_failing = checkpointer.is_failing.load(Relaxed);
-        inner.check_log(is_failing || now.since(long_since.1) >= limits::CHECKPOINT_STALL);
+        inner.check_log(is_failing || now.since(log_long_since) >= limits::CHECKPOINT_STALL);
 
+        // Compact the store if it needs that. While a checkpoint is being written, the round ends here.
         let Ok(guard) = checkpointer.write_lock.try_lock() else { continue };
-        // A compaction holds up checkpoints, and can take long.
-        let stalling = async {
-            world.sleep(limits::CHECKPOINT_STALL).await;
-            loop {
-                inner.check_log(true);
-                world.sleep(limits::DISK_POLL).await;
-            }
-        };
         tokio::select! {
             biased;
             () = compactor.run(inner, &checkpointer, is_failing) => {}
-            () = stalling => {}
+            () = report_long_compaction(inner) => {}
         }
         drop(guard);
 
@@ -277,18 +276,29 @@ pub(super) async fn run(server: Raft, checkpointer: Weak<Checkpointer>, due: Che
             epoch = server.view().state.epoch();
             server.request_checkpoint();
         }
-        // So do deleted rows.
+
+        // Begin a checkpoint if one is due. Deleted rows are a reason too, because they also stay in memory until then.
         let (stored, view) = (checkpointer.stored(), server.view());
         let has_shrunk = is_obsolete(&stored.state, &view.state);
         let waited = world.clock.now().since(requested_at);
         let is_needed = inner.needs_checkpoint(stored.applied_index(), waited);
-        if view.applied > stored.applied && (is_needed || waited >= due.interval || has_shrunk || is_failing) {
+        let is_due = is_needed || waited >= settings.interval || has_shrunk || is_failing;
+        if view.applied > stored.applied && is_due {
             requested_at = world.clock.now();
             // openraft ignores this while it writes a checkpoint.
             if raft.trigger().snapshot().await.is_err() {
                 return;
             }
         }
+    }
+}
+
+/// Tells backpressure that checkpoints are stuck, once a compaction has held them up for too long. Never returns.
+async fn report_long_compaction(inner: &RaftInner) {
+    inner.world.sleep(limits::CHECKPOINT_STALL).await;
+    loop {
+        inner.check_log(true);
+        inner.world.sleep(limits::DISK_POLL).await;
     }
 }
 

@@ -333,7 +333,13 @@ struct NetworkMonitor {
 }
 
 impl NetworkMonitor {
-    /// Until the followers have forgotten the writes that stall now.
+    /// Forgets how long entries have waited to be committed and applied.
+    fn forget_waits(&mut self) {
+        self.commits = CommitStallDetector::default();
+        self.applies = CommitStallDetector::default();
+    }
+
+    /// Postpones the next survey until the followers have forgotten the writes that stall now.
     fn postpone_survey(&mut self, now: Instant) {
         self.next_survey = now + limits::FORWARD_STALL + limits::FORWARD_STALL_MEMORY;
     }
@@ -374,55 +380,62 @@ impl NetworkMonitor {
     }
 }
 
-/// Runs until the node stops.
+/// Polls this server's disk, memory and network, and hands over the lead if one has a fault. Runs until the node stops.
 pub(super) async fn run(raft: Raft) {
     let inner = &*raft.inner;
-    let (mut network, mut resigned_in) = (NetworkMonitor::default(), None);
-    let (mut disk_was_fit, mut memory_was_fit) = (inner.started, inner.started);
+    let mut network = NetworkMonitor::default();
+    let mut resigned_in_term = None;
+    let mut disk_fit_at = inner.started;
+    let mut memory_fit_at = inner.started;
     loop {
-        let slept = inner.world.clock.now();
+        let sleep_began = inner.world.clock.now();
         inner.world.sleep(limits::FITNESS_POLL).await;
-        let (disk, now) = (inner.disk_fault(), inner.world.clock.now());
-        if disk.is_none() {
-            disk_was_fit = now;
+
+        // Look at the disk and the memory. A slow disk and a full memory count only when they last.
+        let disk_fault = inner.disk_fault();
+        let now = inner.world.clock.now();
+        if disk_fault.is_none() {
+            disk_fit_at = now;
         }
         if !inner.is_short_of_memory() {
-            memory_was_fit = now;
+            memory_fit_at = now;
         }
-        let lacks_memory = now.since(memory_was_fit) >= limits::MEMORY_GRACE && now >= network.paused;
+        let lacks_memory = now.since(memory_fit_at) >= limits::MEMORY_GRACE && now >= network.paused;
         // The time that this thread has spent on other work says nothing about the network.
-        if now.since(slept) >= limits::FORWARD_STALL / 2 {
+        if now.since(sleep_began) >= limits::FORWARD_STALL / 2 {
             network.commits = CommitStallDetector::default();
             network.postpone_survey(now);
         }
-        let leaderless = inner.links.contact.heard().unwrap_or_else(|| now.since(inner.started));
-        // If all servers have a full disk, one of them must still lead, for the reads.
-        inner.set_timers(disk.is_none() || leaderless >= limits::LOST);
 
-        let term = raft.elected_in().filter(|term| resigned_in != Some(*term));
-        let fault = match term {
-            Some(_) if disk.is_none() && lacks_memory => Some(UnfitToLead::Memory),
-            Some(_) if disk.is_none() => network.check(&raft, now).await,
-            _ => {
-                (network.commits, network.applies) = Default::default();
-                // A slow disk delays forwarded writes too.
-                if disk.is_some() {
-                    network.postpone_survey(now);
-                }
-                disk.filter(|fault| {
-                    !matches!(fault, UnfitToLead::SlowDisk(_)) || now.since(disk_was_fit) >= limits::SLOW_SYNC_GRACE
-                })
-            }
+        // A server with a disk fault campaigns late. If all have a full disk, one must still lead, for the reads.
+        let leaderless_for = inner.links.contact.heard().unwrap_or_else(|| now.since(inner.started));
+        inner.set_timers(disk_fault.is_none() || leaderless_for >= limits::LOST);
+
+        // Find a reason to resign: the disk, else the memory, else the network. A leader resigns once in a term.
+        let leader_term = raft.elected_in().filter(|term| resigned_in_term != Some(*term));
+        let reason = if let Some(disk_fault) = disk_fault {
+            network.forget_waits();
+            // A slow disk delays forwarded writes too.
+            network.postpone_survey(now);
+            let is_slow = matches!(disk_fault, UnfitToLead::SlowDisk(_));
+            if is_slow && now.since(disk_fit_at) < limits::SLOW_SYNC_GRACE { None } else { Some(disk_fault) }
+        } else if leader_term.is_none() {
+            network.forget_waits();
+            None
+        } else if lacks_memory {
+            Some(UnfitToLead::Memory)
+        } else {
+            network.check(&raft, now).await
         };
-        match term.zip(fault) {
-            Some((term, reason)) => {
-                debug_assert!(resigned_in < Some(term), "a leader resigns twice in one term");
-                if raft.resign(term, &reason).await {
-                    resigned_in = Some(term);
-                    network.paused = now + limits::RESIGNATION_PAUSE;
-                }
-            }
-            None => inner.fitness.stays.store(false, Relaxed),
+        let (Some(term), Some(reason)) = (leader_term, reason) else {
+            inner.fitness.stays.store(false, Relaxed);
+            continue;
+        };
+
+        debug_assert!(resigned_in_term < Some(term), "a leader resigns twice in one term");
+        if raft.resign(term, &reason).await {
+            resigned_in_term = Some(term);
+            network.paused = now + limits::RESIGNATION_PAUSE;
         }
     }
 }

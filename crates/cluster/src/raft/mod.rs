@@ -221,6 +221,7 @@ impl Raft {
         store: Arc<dyn CheckpointStore>,
         observers: Vec<Arc<dyn StateViewObserver>>,
     ) -> Result<Raft> {
+        // Load the checkpoint. Refuse a copied data directory, and a log that does not continue the checkpoint.
         let checkpointer = Arc::new(Checkpointer::open(world, store, wal.clone()).await?);
         let stored = StateView::clone(&checkpointer.stored());
         let id = options.cluster.identity().node;
@@ -229,6 +230,8 @@ impl Raft {
         }
         check_contiguous(&wal, &stored)?;
         let has_run = wal.vote().is_some();
+
+        // Build the three parts that openraft needs: the state machine, the log and the network.
         let published = Arc::new(ViewPublisher::new(stored, observers));
         let unreadable = UnreadableEntrySlot::default();
         let digests = Arc::<RecentDigests>::default();
@@ -254,7 +257,8 @@ impl Raft {
             data_loss_check: data_loss_check.clone(),
             multiplier: options.multiplier,
         };
-        // Boxed, because the future contains the state machine several times.
+
+        // Start openraft. The future is boxed, because it contains the state machine several times.
         let raft = Box::pin(OpenRaft::new(id, config, network, log, state_machine)).await;
         let raft = raft.map_err(|error| match error {
             RaftError::Fatal(fatal) => unreadable.error().unwrap_or_else(|| stopped(&wal, &fatal)),
@@ -262,15 +266,11 @@ impl Raft {
         })?;
         links.contact.watch(raft.metrics());
         // A sole voter elects itself at once, and may already have reached an entry that it cannot read.
-        first_leader(&raft, &options, &wal).await.map_err(|error| unreadable.error().unwrap_or(error))?;
-        let membership = raft.server_metrics().borrow_watched().membership_config.clone();
-        if let Err(refusal) = links.check_start(&published.view().state, membership.membership()).await {
-            let _ = raft.shutdown().await;
-            wal.close().await;
-            return Err(refusal);
-        }
+        elect_sole_voter(&raft, &options, &wal).await.map_err(|error| unreadable.error().unwrap_or(error))?;
+        stop_unless_supported(&raft, &links, &published, &wal).await?;
 
-        let (reads, waiting) = ReadIndexQueue::new(world, published.clone());
+        // Build the server around openraft, and start its background tasks.
+        let (reads, waiting_reads) = ReadIndexQueue::new(world, published.clone());
         let activity = Arc::<RaftActivityCounters>::default();
         let changes = changes::watch(world, &raft);
         let leadership = leadership::follow(
@@ -320,11 +320,16 @@ impl Raft {
             tasks: OnceLock::new(),
         };
         let raft = Raft { inner: Opaque::new(inner) };
-        raft.run(Arc::downgrade(&checkpointer), options.checkpoints, waiting);
+        raft.spawn_tasks(Arc::downgrade(&checkpointer), options.checkpoints, waiting_reads);
         Ok(raft)
     }
 
-    fn run(&self, checkpointer: Weak<Checkpointer>, checkpoints: Checkpoints, waiting: reads::ReadIndexReceiver) {
+    fn spawn_tasks(
+        &self,
+        checkpointer: Weak<Checkpointer>,
+        checkpoints: Checkpoints,
+        waiting: reads::ReadIndexReceiver,
+    ) {
         let world = &self.inner.world;
         let tasks = vec![
             world.spawn(checkpointer::run(self.clone(), checkpointer, checkpoints)),
@@ -610,7 +615,7 @@ fn config(multiplier: u32) -> Result<Config> {
 
 /// Bootstraps a cluster of one server. The only voter of a cluster leads at once, without waiting for an election
 /// timeout.
-async fn first_leader(raft: &OpenRaft, options: &RaftOptions, wal: &Wal) -> Result<()> {
+async fn elect_sole_voter(raft: &OpenRaft, options: &RaftOptions, wal: &Wal) -> Result<()> {
     let initialized = raft.is_initialized().await.map_err(|fatal| stopped(wal, &fatal))?;
     let id = options.cluster.identity().node;
     if !initialized && options.bootstrap {
@@ -626,6 +631,22 @@ async fn first_leader(raft: &OpenRaft, options: &RaftOptions, wal: &Wal) -> Resu
         // The oldest data of a single server has no cluster id, and its first version is unknown.
         options.cluster.bootstrap(0, false).await?;
         raft.trigger().elect(false).await.map_err(|fatal| stopped(wal, &fatal))?;
+    }
+    Ok(())
+}
+
+/// Shuts down a server that has just started, if its release cannot run in this cluster.
+async fn stop_unless_supported(
+    raft: &OpenRaft,
+    links: &PeerConnections,
+    published: &ViewPublisher,
+    wal: &Wal,
+) -> Result<()> {
+    let membership = raft.server_metrics().borrow_watched().membership_config.clone();
+    if let Err(refusal) = links.check_start(&published.view().state, membership.membership()).await {
+        let _ = raft.shutdown().await;
+        wal.close().await;
+        return Err(refusal);
     }
     Ok(())
 }

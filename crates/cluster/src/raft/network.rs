@@ -38,7 +38,7 @@ use super::spare::{FollowerHeartbeats, PendingMessageGuard};
 use super::types::{LogId, RaftNodeInfo, TypeConfig};
 use super::{campaign, snapshot};
 use crate::limits;
-use crate::rpc::{ReusableTimeout, RpcError, StreamReceiver, StreamSender, StreamType, TypedCall};
+use crate::rpc::{ReusableTimeout, StreamReceiver, StreamSender, StreamType, TypedCall};
 use crate::state::State;
 use crate::world::{Instant, World};
 
@@ -333,6 +333,15 @@ async fn first_calls<F: Future<Output = Result<AppendResult<TypeConfig>, RaftRpc
     Ok(None)
 }
 
+/// A request on a stream that has no response yet.
+struct InFlightAppend {
+    /// The entry before those of the request.
+    prev: Option<LogId>,
+    /// Its last entry, or `prev` if it has none.
+    last: Option<LogId>,
+    sent: PendingMessageGuard,
+}
+
 /// Sends requests on a stream and returns their responses, in order, until one side ends the stream.
 async fn pipeline(
     world: &World,
@@ -343,45 +352,51 @@ async fn pipeline(
     input: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin,
     responses: mpsc::Sender<AppendResult<TypeConfig>>,
 ) -> Result<(), RaftRpcError> {
-    let (open, mut pending) = mpsc::channel(world.entropy.portion(limits::APPENDS_IN_FLIGHT));
-    let (follower_clock, race) = (&AtomicU64::default(), &AppendStreamRace::default());
+    // The sending half queues each request for the receiving half. The size of the queue limits those in flight.
+    let (in_flight, mut awaited) = mpsc::channel::<InFlightAppend>(world.entropy.portion(limits::APPENDS_IN_FLIGHT));
+    let follower_clock = &AtomicU64::default();
+    let race = &AppendStreamRace::default();
     let mut input = AppendRequestBatcher::new(world, input, defers_commit.subscribe(), race);
+
+    // Send each request without waiting for its response.
     let sending = async move {
         while let Some((request, was_held)) = input.next().await {
-            let between = range(&request);
+            let (prev, last) = range(&request);
             let progress = contact.leader_progress(follower_clock.load(Ordering::Relaxed), request.leader_commit);
             let body = message::encode(&AppendRequest::of(request, progress).map_err(fault)?).map_err(fault)?;
-            if open.send((between, PendingMessageGuard { at: world.clock.now(), was_held })).await.is_err() {
+            let sent = PendingMessageGuard { at: world.clock.now(), was_held };
+            if in_flight.send(InFlightAppend { prev, last, sent }).await.is_err() {
                 return Ok(());
             }
-            let gone = |error: RpcError| fault(error);
             let queued = world.timeout(limits::APPEND_WAIT, sender.send(body)).await;
-            queued.ok_or_else(|| fault("the server takes no more entries"))?.map_err(gone)?;
+            queued.ok_or_else(|| fault("the server takes no more entries"))?.map_err(fault)?;
         }
         sender.end().await.map_err(fault)
     };
+
+    // The follower responds in order, so each response belongs to the oldest request in flight.
     let receiving = async move {
-        let mut silence = ReusableTimeout::new(limits::APPEND_WAIT);
-        loop {
-            let Some(((prev, last), sent)) = pending.recv().await else { return Ok(()) };
-            let response = silence.guard(world, receiver.receive()).await;
-            probe!(response.is_none(), "a follower does not answer a stream of entries in time");
-            let response = response.ok_or_else(|| fault("the server does not answer"))?.map_err(fault)?;
-            let response = response.ok_or_else(|| fault("the server ended the stream"))?;
-            let response: AppendResponse = message::decode(&response).map_err(fault)?;
+        let mut timeout = ReusableTimeout::new(limits::APPEND_WAIT);
+        while let Some(InFlightAppend { prev, last, sent }) = awaited.recv().await {
+            let response = receive_response(world, &mut timeout, &mut receiver).await?;
+            // Note what the follower says about itself, for the next requests.
             follower_clock.store(response.clock, Ordering::Relaxed);
             defers_commit
                 .send_if_modified(|old| std::mem::replace(old, response.defers_commit) != response.defers_commit);
-            let response = response.appended.check(prev, last).map_err(fault)?;
-            let over = response.is_err();
-            if prev != last {
+            // Pass the result to openraft. A conflict or a higher vote ends the stream.
+            let result = response.appended.check(prev, last).map_err(fault)?;
+            let is_rejected = result.is_err();
+            let had_entries = prev != last;
+            if had_entries {
                 race.note_response(sent, last, world.clock.now());
             }
-            if responses.send(response).await.is_err() || over {
-                return Ok(());
+            if responses.send(result).await.is_err() || is_rejected {
+                break;
             }
         }
+        Ok::<(), RaftRpcError>(())
     };
+
     let mut sending = std::pin::pin!(sending.fuse());
     let mut receiving = std::pin::pin!(receiving);
     tokio::select! {
@@ -390,7 +405,20 @@ async fn pipeline(
         sent = &mut sending => match sent {
             // Everything is sent. The remaining responses are on their way.
             Ok(()) => receiving.await,
-            Err(fault) => Err(fault),
+            Err(error) => Err(error),
         },
     }
+}
+
+/// Waits for the next response on a stream of entries. Fails if it is late, or if the stream ends.
+async fn receive_response(
+    world: &World,
+    timeout: &mut ReusableTimeout,
+    receiver: &mut StreamReceiver,
+) -> Result<AppendResponse, RaftRpcError> {
+    let received = timeout.guard(world, receiver.receive()).await;
+    probe!(received.is_none(), "a follower does not answer a stream of entries in time");
+    let body = received.ok_or_else(|| fault("the server does not answer"))?.map_err(fault)?;
+    let body = body.ok_or_else(|| fault("the server ended the stream"))?;
+    message::decode::<AppendResponse>(&body).map_err(fault)
 }

@@ -106,6 +106,27 @@ impl AppendStreamRace {
     }
 }
 
+/// The oldest held entry that has no majority yet.
+#[derive(Clone, Copy)]
+struct AwaitedCommit {
+    entry: Option<LogId>,
+    /// If it is not committed by then, the spare follower is needed.
+    late_at: Instant,
+}
+
+impl AwaitedCommit {
+    /// Keeps the `current` entry until it is committed, and then takes the last one of `held`, unless that is too.
+    fn advance(current: Option<AwaitedCommit>, held: &Request, late_at: Instant) -> Option<AwaitedCommit> {
+        if let Some(current) = current
+            && held.leader_commit < current.entry
+        {
+            return Some(current);
+        }
+        let entry = held.last_log_id();
+        if held.leader_commit < entry { Some(AwaitedCommit { entry, late_at }) } else { None }
+    }
+}
+
 /// The leader's requests for one follower. Those that can wait are joined with the following ones.
 pub(super) struct AppendRequestBatcher<'a, S> {
     world: &'a World,
@@ -140,48 +161,61 @@ impl<'a, S: Stream<Item = Request> + Unpin> AppendRequestBatcher<'a, S> {
             Some(request) => request,
             None => self.input.next().await.inspect(|request| self.note(request))?,
         };
-        let due = self.world.clock.now() + limits::COMMIT_DELAY;
-        // The oldest held entry that has no majority yet, and the time at which that is late.
-        let mut awaited: Option<(Option<LogId>, Instant)> = None;
+        let deadline = self.world.clock.now() + limits::COMMIT_DELAY;
+        let mut awaited: Option<AwaitedCommit> = None;
         let mut was_held = false;
+        // Hold the request only while more writes are likely, and no client waits at the follower.
         while self.pace.is_flowing && *self.defers_commit.borrow() {
             let now = self.world.clock.now();
-            if request.entries.is_empty() {
-                probe!("a commit waits for the next entries to carry it");
-            } else {
-                let Some(hedge) = self.race.spare.hedge().filter(|_| is_small(&request)) else { break };
-                let is_open = |(last, _): &(Option<LogId>, Instant)| request.leader_commit < *last;
-                awaited = awaited.filter(is_open).or(Some((request.last_log_id(), now + hedge)).filter(is_open));
-                if awaited.is_some_and(|(_, late)| late <= now) {
-                    probe!("a late commit calls up a spare follower");
-                    self.race.spare.call_up();
-                    break;
-                }
+            if !self.may_hold(&request, &mut awaited, now) {
+                break;
             }
-            if due <= now {
+            if deadline <= now {
                 probe!(request.entries.len() > 1, "a spare follower gets the entries of several writes at once");
                 break;
             }
             was_held |= !request.entries.is_empty();
-            let wait = awaited.map_or(due, |(_, late)| late.min(due)).since(now);
-            let later = tokio::select! {
+
+            // Wait for the next request, until the deadline or until the awaited commit is late.
+            let wake_at = awaited.map_or(deadline, |awaited| awaited.late_at.min(deadline));
+            let wait = wake_at.since(now);
+            let received = tokio::select! {
                 biased;
-                later = self.world.timeout(wait, self.input.next()) => later,
+                received = self.world.timeout(wait, self.input.next()) => received,
                 _ = self.defers_commit.wait_for(|defers_commit| !defers_commit) => break,
             };
-            match later {
-                Some(Some(later)) => {
-                    self.note(&later);
-                    self.carried = join(&mut request, later);
-                    if self.carried.is_some() {
-                        break;
-                    }
-                }
-                Some(None) => break,
-                None => {}
+            // After a timeout, the checks above decide. At the end of the input, nothing is left to wait for.
+            let Some(next_input) = received else { continue };
+            let Some(later) = next_input else { break };
+
+            // Join the two. A request that does not fit begins the next message.
+            self.note(&later);
+            self.carried = join(&mut request, later);
+            if self.carried.is_some() {
+                break;
             }
         }
         Some((request, was_held))
+    }
+
+    /// Whether a request can wait. A notice always can. Entries can if they are small, the follower is a spare, and the
+    /// others commit them in time. If they do not, this calls up the spare.
+    fn may_hold(&self, request: &Request, awaited: &mut Option<AwaitedCommit>, now: Instant) -> bool {
+        if request.entries.is_empty() {
+            probe!("a commit waits for the next entries to carry it");
+            return true;
+        }
+        let Some(hedge) = self.race.spare.hedge() else { return false };
+        if !is_small(request) {
+            return false;
+        }
+        *awaited = AwaitedCommit::advance(*awaited, request, now + hedge);
+        if awaited.is_some_and(|awaited| awaited.late_at <= now) {
+            probe!("a late commit calls up a spare follower");
+            self.race.spare.call_up();
+            return false;
+        }
+        true
     }
 
     fn note(&mut self, request: &Request) {

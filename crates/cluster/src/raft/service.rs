@@ -54,7 +54,7 @@ impl RaftRpcService {
 
     /// Returns the server for messages from members. The peer must belong to the same cluster. A server without a
     /// cluster joins that of the first member that sends it a message, because this member had to know its id.
-    async fn among_members(&self, peer: &RpcPeer) -> Result<&Raft> {
+    async fn raft_for_member(&self, peer: &RpcPeer) -> Result<&Raft> {
         let raft = self.raft()?;
         let cluster = peer.cluster.ok_or_else(|| Error::Request("only members of the cluster can send this".into()))?;
         raft.inner.links.cluster.adopt(cluster).await?;
@@ -62,8 +62,8 @@ impl RaftRpcService {
     }
 
     /// Returns the server for messages of raft. First, the peer must have told this server what it knows of it.
-    async fn in_agreement(&self, peer: &RpcPeer) -> Result<&Raft> {
-        let raft = self.among_members(peer).await?;
+    async fn raft_for_consensus(&self, peer: &RpcPeer) -> Result<&Raft> {
+        let raft = self.raft_for_member(peer).await?;
         if raft.inner.is_halted() {
             probe!("a server whose disk stands still takes no part in Raft");
             return Err(stopped("its disk stands still"));
@@ -72,6 +72,64 @@ impl RaftRpcService {
         let heard = raft.inner.data_loss_check.hear(peer.node, &RaftNodeInfo::default()).await;
         heard.map_err(|error| Error::Retry(format!("this server first needs what you know about it: {error}")))?;
         Ok(raft)
+    }
+
+    /// Responds to a candidate. While this server counts on its leader, only a named successor can get the vote.
+    async fn handle_vote(&self, peer: &RpcPeer, body: &[u8]) -> Result<Bytes> {
+        let inner = &self.raft_for_consensus(peer).await?.inner;
+        let request = call::Vote::decode_request(body)?.check(peer.node, inner.wal.vote().map(to_vote))?;
+        inner.links.terms.believe(&request.vote)?;
+        let _voting = inner.failover.voting.read().await;
+        // Raft has one thread, so openraft gets votes and messages with leases in the order of these checks.
+        if request.leadership_transfer_from.is_none() && inner.protects_leader() {
+            probe!("a server refuses a vote because it counts on its leader");
+            return Err(stopped("it still counts on its leader"));
+        }
+        let response = inner.raft.vote(request).await.map_err(stopped)?;
+        call::Vote::encode_response(&VoteResponse::of(&response))
+    }
+
+    /// Tells a server whether it would get this server's vote.
+    async fn handle_pre_vote(&self, peer: &RpcPeer, body: &[u8]) -> Result<Bytes> {
+        let inner = &self.raft_for_consensus(peer).await?.inner;
+        let request = call::PreVote::decode_request(body)?.check(peer.node, None)?;
+        inner.links.terms.believe(&request.vote)?;
+        // If two servers campaign at once, only one of them may go on. Otherwise they would split the vote.
+        let is_outranked = inner.links.campaign.outranks(&request, inner.world.clock.now());
+        probe!(is_outranked, "the pre-votes of two servers cross");
+        let mut response = inner.raft.pre_vote(request).await.map_err(stopped)?;
+        response.vote_granted &= !is_outranked && !inner.protects_leader();
+        call::PreVote::encode_response(&VoteResponse::of(&response))
+    }
+
+    /// Responds to a leader that announces its successor.
+    async fn handle_transfer(&self, peer: &RpcPeer, body: &[u8]) -> Result<Bytes> {
+        let inner = &self.raft_for_consensus(peer).await?.inner;
+        let request = call::Transfer::decode_request(body)?.check(peer.node)?;
+        inner.links.terms.believe(request.from_leader())?;
+        inner.links.campaign.note_transfer(*request.from_leader(), inner.world.clock.now());
+        let result = inner.raft.handle_transfer_leader(request).await.map_err(stopped)?;
+        call::Transfer::encode_response(&TransferResponse::of(&result))
+    }
+
+    /// Proposes a write that a follower has forwarded, and responds with its result.
+    async fn handle_write(&self, peer: &RpcPeer, body: &[u8]) -> Result<Bytes> {
+        let WriteRequest { request, command, permissions_index, caller, host } = call::Write::decode_request(body)?;
+        upgrade::check_forwarded(&command)?;
+        let raft = self.leader_for(peer)?;
+        let client = ProposalClient::of(caller, host, Some(peer.node));
+        let origin = WriteOrigin { request, permissions_index, caller };
+        let response = raft.propose_as_leader(client, origin, &command).await?;
+        call::Write::encode_response(&response.encode())
+            .map_err(|error| Error::Unknown(format!("the write is done, but its answer cannot be sent: {error}")))
+    }
+
+    /// Adds a server to the cluster, and responds with the id of the cluster.
+    async fn handle_join(&self, body: &[u8]) -> Result<Bytes> {
+        let raft = self.raft()?;
+        raft.join(call::Join::decode_request(body)?).await?;
+        let cluster = raft.inner.links.cluster.id().ok_or_else(|| stopped("it has no cluster"))?;
+        call::Join::encode_response(&JoinResponse { cluster })
     }
 }
 
@@ -93,69 +151,23 @@ impl rpc::RpcService for RaftRpcService {
 
     async fn call(&self, peer: RpcPeer, kind: u8, body: Bytes) -> Result<Bytes> {
         match CallType::from_number(kind) {
-            Some(CallType::Append) => self.in_agreement(&peer).await?.handle_append(peer.node, &body).await,
-            Some(CallType::Vote) => {
-                let inner = &self.in_agreement(&peer).await?.inner;
-                let request = call::Vote::decode_request(&body)?.check(peer.node, inner.wal.vote().map(to_vote))?;
-                inner.links.terms.believe(&request.vote)?;
-                let _voting = inner.failover.voting.read().await;
-                // Raft has one thread, so openraft gets votes and messages with leases in the order of these checks.
-                if request.leadership_transfer_from.is_none() && inner.protects_leader() {
-                    probe!("a server refuses a vote because it counts on its leader");
-                    return Err(stopped("it still counts on its leader"));
-                }
-                call::Vote::encode_response(&VoteResponse::of(&inner.raft.vote(request).await.map_err(stopped)?))
-            }
-            Some(CallType::PreVote) => {
-                let inner = &self.in_agreement(&peer).await?.inner;
-                let request = call::PreVote::decode_request(&body)?.check(peer.node, None)?;
-                inner.links.terms.believe(&request.vote)?;
-                let is_outranked = inner.links.campaign.outranks(&request, inner.world.clock.now());
-                probe!(is_outranked, "the pre-votes of two servers cross");
-                let mut response = inner.raft.pre_vote(request).await.map_err(stopped)?;
-                response.vote_granted &= !is_outranked && !inner.protects_leader();
-                call::PreVote::encode_response(&VoteResponse::of(&response))
-            }
-            Some(CallType::Transfer) => {
-                let inner = &self.in_agreement(&peer).await?.inner;
-                let request = call::Transfer::decode_request(&body)?.check(peer.node)?;
-                inner.links.terms.believe(request.from_leader())?;
-                inner.links.campaign.note_transfer(*request.from_leader(), inner.world.clock.now());
-                let result = inner.raft.handle_transfer_leader(request).await.map_err(stopped)?;
-                call::Transfer::encode_response(&TransferResponse::of(&result))
-            }
+            Some(CallType::Append) => self.raft_for_consensus(&peer).await?.handle_append(peer.node, &body).await,
+            Some(CallType::Vote) => self.handle_vote(&peer, &body).await,
+            Some(CallType::PreVote) => self.handle_pre_vote(&peer, &body).await,
+            Some(CallType::Transfer) => self.handle_transfer(&peer, &body).await,
             Some(CallType::DataLossCheck) => {
-                let raft = self.among_members(&peer).await?;
+                let raft = self.raft_for_member(&peer).await?;
                 raft.handle_data_loss_check(peer.node, &body)
                     .map_err(|error| raft.check_forgotten_member(peer.node, error))
             }
-            Some(CallType::Write) => {
-                let WriteRequest { request, command, permissions_index, caller, host } =
-                    call::Write::decode_request(&body)?;
-                upgrade::check_forwarded(&command)?;
-                let raft = self.leader_for(&peer)?;
-                let (client, origin) = (
-                    ProposalClient::of(caller, host, Some(peer.node)),
-                    WriteOrigin { request, permissions_index, caller },
-                );
-                let response = raft.propose_as_leader(client, origin, &command).await?;
-                let done = |error| Error::Unknown(format!("the write is done, but its answer cannot be sent: {error}"));
-                call::Write::encode_response(&response.encode()).map_err(done)
-            }
+            Some(CallType::Write) => self.handle_write(&peer, &body).await,
             Some(CallType::Read) => {
                 call::Read::encode_response(&ReadIndexResponse(self.leader_for(&peer)?.inner.reads.index().await?))
             }
             Some(CallType::Hello) => {
                 call::Hello::encode_response(&self.raft()?.handle_hello(call::Hello::decode_request(&body)?)?)
             }
-            Some(CallType::Join) => {
-                let raft = self.raft()?;
-                raft.join(call::Join::decode_request(&body)?).await?;
-                let cluster = raft.inner.links.cluster.id();
-                call::Join::encode_response(&JoinResponse {
-                    cluster: cluster.ok_or_else(|| stopped("it has no cluster"))?,
-                })
-            }
+            Some(CallType::Join) => self.handle_join(&body).await,
             Some(CallType::Remove) => {
                 let TargetServer(id) = call::Remove::decode_request(&body)?;
                 let id = id.ok_or_else(|| Error::Request("remove which server?".into()))?;
@@ -172,22 +184,22 @@ impl rpc::RpcService for RaftRpcService {
             }
             Some(CallType::LeaderRequest) => {
                 let LeaderPayload(payload) = call::LeaderRequest::decode_request(&body)?;
-                call::LeaderRequest::encode_response(&LeaderPayload(
-                    self.raft()?.lead()?.handle_leader_request(payload).await?,
-                ))
+                let response = self.raft()?.lead()?.handle_leader_request(payload).await?;
+                call::LeaderRequest::encode_response(&LeaderPayload(response))
             }
             Some(CallType::Version) => {
-                let wanted = call::Version::decode_request(&body)?.profile;
-                let profile = if wanted { Some(self.raft()?.profile()) } else { None };
+                let wants_profile = call::Version::decode_request(&body)?.profile;
+                let profile = if wants_profile { Some(self.raft()?.profile()) } else { None };
                 call::Version::encode_response(&VersionResponse { text: VERSION.into(), profile })
             }
             Some(CallType::Role) => {
                 let request = call::Role::decode_request(&body)?;
                 call::Role::encode_response(&self.raft()?.role(request).await)
             }
-            Some(CallType::ClusterVersion) => call::ClusterVersion::encode_response(&ClusterVersionResponse(
-                self.raft()?.inner.links.cluster.supported_version(),
-            )),
+            Some(CallType::ClusterVersion) => {
+                let version = self.raft()?.inner.links.cluster.supported_version();
+                call::ClusterVersion::encode_response(&ClusterVersionResponse(version))
+            }
             Some(CallType::StateVersion) => {
                 let version = self.raft()?.view().state.cluster_version();
                 call::StateVersion::encode_response(&ClusterVersionResponse(version))
@@ -200,7 +212,7 @@ impl rpc::RpcService for RaftRpcService {
 
     async fn stream(&self, peer: RpcPeer, kind: u8, incoming: StreamReceiver, outgoing: StreamSender) {
         let served = async {
-            let raft = self.in_agreement(&peer).await?;
+            let raft = self.raft_for_consensus(&peer).await?;
             match StreamType::from_number(kind) {
                 Some(StreamType::Append) => raft.follow(peer.node, incoming, outgoing).await,
                 Some(StreamType::Snapshot) => snapshot::receive(&raft.inner, peer.node, incoming, outgoing).await,

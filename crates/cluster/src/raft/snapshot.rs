@@ -15,7 +15,8 @@ use uuid::Uuid;
 use super::RaftInner;
 use super::message::{self, SnapshotHead, SnapshotResponse, SnapshotRows, WireVote};
 use super::offload::DropInBackground;
-use super::types::{TypeConfig, Vote};
+use super::pressure::SnapshotAttempt;
+use super::types::{SnapshotMeta, TypeConfig, Vote};
 use crate::budget::NodeMemory;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -42,31 +43,11 @@ pub(super) async fn send(
     let _state = DropInBackground::new(world, snapshot.snapshot.clone());
     let Snapshot { meta, snapshot: state } = snapshot;
     let head = SnapshotHead::of(&vote, &meta).map_err(|e| Error::Bug(e.to_string()))?;
-    let put = async |body: Bytes| {
-        world.timeout(limits::SNAPSHOT_WAIT, sender.send(body)).await.ok_or_else(late)?.map_err(Error::from)
-    };
+
+    // Send the head and the rows, and listen for the response meanwhile.
     let sending = async {
-        put(message::encode(&head)?).await?;
-        let mut done = None;
-        loop {
-            // A window limits the memory.
-            let state = state.clone();
-            let planned = MemoryPlan::of(NodeMemory::of(world).bytes()).log / 4;
-            let window_bytes = planned.min(limits::SNAPSHOT_WINDOW as u64) as usize;
-            let [chunk_bytes, window_bytes] =
-                [limits::SNAPSHOT_CHUNK, window_bytes].map(|max| world.entropy.portion(max));
-            let filling = SnapshotWindowBuilder { chunk_bytes, window_bytes, ..SnapshotWindowBuilder::default() };
-            let window = world.blocking(move || window(&state, done, filling)).await;
-            let window = window.map_err(|e| Error::Retry(e.to_string()))??;
-            for chunk in window.chunks {
-                put(chunk).await?;
-            }
-            probe!(window.end.is_some(), "a leader has sent a part of a snapshot");
-            match window.end {
-                None => return Ok::<(), Error>(()),
-                end => done = end,
-            }
-        }
+        send_message(world, &sender, message::encode(&head)?).await?;
+        send_rows(world, &sender, &state).await
     };
     let receiving = async {
         let response = receiver.receive().await?.ok_or_else(late)?;
@@ -79,8 +60,37 @@ pub(super) async fn send(
         response = &mut receiving => return response,
         sent = sending => sent?,
     }
+
+    // All rows are sent. The receiver responds when it has installed them.
     world.timeout(limits::SNAPSHOT_WAIT, sender.end()).await.ok_or_else(late)??;
     world.timeout(limits::SNAPSHOT_INSTALL, receiving).await.ok_or_else(late)?
+}
+
+/// Sends all rows of a state. It encodes one window of them at a time, which limits the memory.
+async fn send_rows(world: &World, sender: &StreamSender, state: &Arc<State>) -> Result<()> {
+    let mut last_sent = None;
+    loop {
+        let state = state.clone();
+        let planned_bytes = MemoryPlan::of(NodeMemory::of(world).bytes()).log / 4;
+        let max_window_bytes = planned_bytes.min(limits::SNAPSHOT_WINDOW as u64) as usize;
+        let chunk_bytes = world.entropy.portion(limits::SNAPSHOT_CHUNK);
+        let window_bytes = world.entropy.portion(max_window_bytes);
+        let builder = SnapshotWindowBuilder { chunk_bytes, window_bytes, ..SnapshotWindowBuilder::default() };
+        let window = world.blocking(move || encode_window(&state, last_sent, builder)).await;
+        let window = window.map_err(|e| Error::Retry(e.to_string()))??;
+        for chunk in window.chunks {
+            send_message(world, sender, chunk).await?;
+        }
+        probe!(window.end.is_some(), "a leader has sent a part of a snapshot");
+        if window.end.is_none() {
+            return Ok(());
+        }
+        last_sent = window.end;
+    }
+}
+
+async fn send_message(world: &World, sender: &StreamSender, body: Bytes) -> Result<()> {
+    world.timeout(limits::SNAPSHOT_WAIT, sender.send(body)).await.ok_or_else(late)?.map_err(Error::from)
 }
 
 /// Some rows of a state, encoded.
@@ -93,8 +103,12 @@ struct SnapshotWindow {
 /// The table and the key of a row.
 type RowPosition = (u8, Vec<u8>);
 
-/// The next rows, up to [`limits::SNAPSHOT_WINDOW`].
-fn window(state: &State, after: Option<RowPosition>, mut filling: SnapshotWindowBuilder) -> Result<SnapshotWindow> {
+/// Encodes the next rows, up to [`limits::SNAPSHOT_WINDOW`].
+fn encode_window(
+    state: &State,
+    after: Option<RowPosition>,
+    mut filling: SnapshotWindowBuilder,
+) -> Result<SnapshotWindow> {
     let mut end = None;
     for row in state.rows_after(after.as_ref().map(|(table, key)| (*table, &key[..]))) {
         let size = row.key.len() + row.row.as_ref().map_or(0, Vec::len);
@@ -163,43 +177,79 @@ pub(super) async fn receive(
     mut incoming: StreamReceiver,
     outgoing: StreamSender,
 ) -> Result<()> {
-    let (RaftInner { world, raft, wal, installing, .. }, terms) = (server, &server.links.terms);
+    let RaftInner { world, raft, wal, installing, links, .. } = server;
     // A disk that is full or stuck can take days. Meanwhile no further state must pile up in memory.
     while installing.try_lock().is_err() || wal.stall() >= limits::DISK_STALL {
         probe!("a snapshot waits for an earlier one, or for the disk");
         world.sleep(limits::FULL_DISK_RETRY).await;
     }
-    let next = async |incoming: &mut StreamReceiver| {
-        let item = world.timeout(limits::SNAPSHOT_WAIT, incoming.receive()).await;
-        item.ok_or_else(|| Error::Retry("the leader stopped sending its snapshot".into()))?.map_err(Error::from)
-    };
-    let head = next(&mut incoming).await?.ok_or_else(|| Error::Request("an empty snapshot".into()))?;
+
+    // Check the head before any row is read.
+    let head = receive_message(world, &mut incoming).await?;
+    let head = head.ok_or_else(|| Error::Request("an empty snapshot".into()))?;
     let head: SnapshotHead = message::decode(&head)?;
     let committed = raft.data_metrics().borrow_watched().local_committed;
     let (vote, meta) = head.check(peer, committed)?;
-    terms.believe(&vote)?;
+    links.terms.believe(&vote)?;
     let attempt = server.begin_snapshot()?;
     tracing::info!(from = %peer, at = ?meta.last_log_id, "receiving a snapshot");
     probe!("a server catches up by a snapshot");
+
+    // Build the new state next to the old one.
+    let state = receive_state(server, attempt, &mut incoming).await?;
+    probe!("a snapshot has arrived, and is not installed yet");
+    world.fault_point(FaultPoint::SnapshotInstall).await?;
+
+    // Install it, and respond with this server's vote.
+    let local_vote = install_state(server, vote, meta, state).await?;
+    probe!("a snapshot is installed, and the leader does not know that yet");
+    world.fault_point(FaultPoint::SnapshotResult).await?;
+    outgoing.send(message::encode(&SnapshotResponse { vote: WireVote::of(&local_vote) })?).await?;
+    Ok(outgoing.end().await?)
+}
+
+/// Returns the leader's next message, or `None` after the last one.
+async fn receive_message(world: &World, incoming: &mut StreamReceiver) -> Result<Option<Bytes>> {
+    let received = world.timeout(limits::SNAPSHOT_WAIT, incoming.receive()).await;
+    received.ok_or_else(|| Error::Retry("the leader stopped sending its snapshot".into()))?.map_err(Error::from)
+}
+
+/// Builds a state from the chunks of a snapshot, and checks its digest. The work runs on blocking threads.
+async fn receive_state(
+    server: &RaftInner,
+    attempt: SnapshotAttempt,
+    incoming: &mut StreamReceiver,
+) -> Result<DropInBackground<State>> {
+    let world = &server.world;
     let mut loading = DropInBackground::new(world, State::loader());
-    while let Some(chunk) = next(&mut incoming).await? {
+    while let Some(chunk) = receive_message(world, incoming).await? {
         server.admit_snapshot_rows(attempt)?;
-        let owner = world.clone();
-        let load = move || {
+        let task_world = world.clone();
+        let loaded = world.blocking(move || {
             let mut loader = loading.into_inner();
             for (table, key, row) in message::decode::<SnapshotRows>(&chunk)?.rows {
                 loader.row(StoredRow { table, key: key.into(), row: Some(row.into()) })?;
             }
-            Ok::<_, Error>(DropInBackground::new(&owner, loader))
-        };
-        loading = world.blocking(load).await.map_err(|e| Error::Retry(e.to_string()))??;
+            Ok::<_, Error>(DropInBackground::new(&task_world, loader))
+        });
+        loading = loaded.await.map_err(|e| Error::Retry(e.to_string()))??;
     }
-    let owner = world.clone();
-    let finish = move || loading.into_inner().finish().map(|state| DropInBackground::new(&owner, state));
-    let state = world.blocking(finish).await.map_err(|e| Error::Retry(e.to_string()))??;
-    probe!("a snapshot has arrived, and is not installed yet");
-    world.fault_point(FaultPoint::SnapshotInstall).await?;
-    let (guard, raft) = (installing.clone().lock_owned().await, raft.clone());
+    let task_world = world.clone();
+    let finished =
+        world.blocking(move || loading.into_inner().finish().map(|state| DropInBackground::new(&task_world, state)));
+    let state = finished.await.map_err(|e| Error::Retry(e.to_string()))??;
+    Ok(state)
+}
+
+/// Passes a complete state to openraft. Returns this server's vote after openraft has installed or refused it.
+async fn install_state(
+    server: &RaftInner,
+    vote: Vote,
+    meta: SnapshotMeta,
+    state: DropInBackground<State>,
+) -> Result<Vote> {
+    let world = &server.world;
+    let (guard, raft) = (server.installing.clone().lock_owned().await, server.raft.clone());
     // The leader counts the response like that to any message, and a snapshot does not say whether it wants a lease.
     server.admit_message(&vote, true)?;
     // A snapshot has its own queue, and must not overtake a vote that was admitted before.
@@ -214,8 +264,5 @@ pub(super) async fn receive(
     });
     let response = installed.await.map_err(|e| Error::Retry(e.to_string()))?;
     let response = response.map_err(|e| Error::Retry(e.to_string()))?;
-    probe!("a snapshot is installed, and the leader does not know that yet");
-    world.fault_point(FaultPoint::SnapshotResult).await?;
-    outgoing.send(message::encode(&SnapshotResponse { vote: WireVote::of(&response.vote) })?).await?;
-    Ok(outgoing.end().await?)
+    Ok(response.vote)
 }

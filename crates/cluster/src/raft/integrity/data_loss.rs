@@ -34,11 +34,11 @@ use super::meeting::{ForeignClusterMeeting, ForeignClusterReaction};
 use crate::codec::{self, stored};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::raft::Raft;
 use crate::raft::links::PeerConnections;
 use crate::raft::message::WireVote;
 use crate::raft::types::{LogId, RaftNodeInfo, Vote, to_vote};
 use crate::raft::view::ViewPublisher;
+use crate::raft::{Raft, RaftServerInfo};
 use crate::rpc::{CallError, CallType, ConnectionRefusal, RpcError, TypedCall};
 use crate::state::fork::{ForkView, is_unused};
 use crate::storage::{CURE, Wal, small};
@@ -196,7 +196,7 @@ impl DataLossCheck {
         }
     }
 
-    /// Adds what another server knows. `calls` says whether this server has requested it.
+    /// Adds what another server knows. `is_request` says whether this server has requested it.
     ///
     /// Anybody who reaches the server port can send such a message. So only a response from a member, at its address in
     /// the membership, can stop this server, or is passed on to others. A server without entries does not know the members,
@@ -391,42 +391,57 @@ impl Raft {
 /// Exchanges this knowledge with the other servers again and again, until this server stops.
 pub(crate) async fn run(raft: Raft) {
     let data_loss_check = &raft.inner.data_loss_check;
-    let (mut persisted, mut persisted_at) = (hold(&data_loss_check.known).clone(), raft.inner.world.clock.now());
+    let world = &raft.inner.world;
+    let mut persisted = hold(&data_loss_check.known).clone();
+    let mut persisted_at = world.clock.now();
     loop {
         raft.notice_followers();
+        // A server of another cluster may have connected since the last round.
         if let Some((cluster, at)) = data_loss_check.links.cluster.identity().authenticator.take_original() {
             // The reason to stop reaches `refused`.
             let _ = data_loss_check.meet(cluster, at, false).await;
         }
+
+        // Forget former members, and call the current ones.
         let servers = raft.local_servers();
         hold(&data_loss_check.known).retain(|id, _| servers.iter().any(|server| server.id == *id));
         let local = data_loss_check.digests.chosen(&data_loss_check.published.view());
         let others = servers.iter().filter(|server| server.id != data_loss_check.id());
-        let calls = others.map(async |server| {
-            let state = data_loss_check
-                .call(server.id, &server.member, Some(local), limits::DATA_LOSS_CHECK_TIMEOUT)
-                .await
-                .ok()
-                .flatten();
-            state.filter(|_| server.voter).map(|state| (server.id, state))
-        });
+        let calls = others.map(|server| exchange_progress(data_loss_check, server, local));
         let states: Vec<_> = join_all(calls).await.into_iter().flatten().collect();
+
+        // Stop if a majority of the voters has another state. Report the differences that no majority decides.
         let voters = servers.iter().filter(|server| server.voter).count();
         if let Some(reason) = data_loss_check.digests.find_divergence(&local, &states, voters) {
             data_loss_check.refuse(&reason);
         }
-        let differs = |server: Uuid| (server.to_string(), "one of the two gives wrong answers".into());
-        raft.inner
-            .world
-            .problems()
-            .replace(ProblemKind::DataDiffers, data_loss_check.digests.undecided().into_iter().map(differs));
-        let (known, now) = (hold(&data_loss_check.known).clone(), raft.inner.world.clock.now());
+        let undecided = data_loss_check.digests.undecided();
+        world.problems().replace(
+            ProblemKind::DataDiffers,
+            undecided.into_iter().map(|server| (server.to_string(), "one of the two gives wrong answers".into())),
+        );
+
+        // Store the progress of the others from time to time, if it has changed.
+        let known = hold(&data_loss_check.known).clone();
+        let now = world.clock.now();
         if known != persisted && now.since(persisted_at) >= limits::DATA_LOSS_SAVE_INTERVAL {
             data_loss_check.persist().await;
             (persisted, persisted_at) = (known, now);
         }
-        raft.inner.world.sleep(limits::DATA_LOSS_CHECK_INTERVAL).await;
+        world.sleep(limits::DATA_LOSS_CHECK_INTERVAL).await;
     }
+}
+
+/// Exchanges the progress of all members with one server. If it is a voter, returns its id and the fingerprint of its
+/// state after the same entry as `local`.
+async fn exchange_progress(
+    data_loss_check: &DataLossCheck,
+    server: &RaftServerInfo,
+    local: StateFingerprint,
+) -> Option<(Uuid, StateFingerprint)> {
+    let response = data_loss_check.call(server.id, &server.member, Some(local), limits::DATA_LOSS_CHECK_TIMEOUT).await;
+    let fingerprint = response.ok().flatten()?;
+    if server.voter { Some((server.id, fingerprint)) } else { None }
 }
 
 #[cfg(test)]

@@ -287,7 +287,7 @@ impl Raft {
     }
 
     /// A request to join with the current address of this server.
-    fn wish(&self, lost: bool) -> JoinRequest {
+    fn join_request(&self, lost: bool) -> JoinRequest {
         let JoiningServer { id, member, .. } = &self.inner.joining;
         let is_member = self.view().membership.membership().get_node(id).is_some();
         JoinRequest {
@@ -308,11 +308,11 @@ impl Raft {
     }
 
     /// Asks a member of a cluster to add this server.
-    async fn request_join(&self, at: SocketAddr, wish: &JoinRequest) -> Result<()> {
+    async fn request_join(&self, at: SocketAddr, request: &JoinRequest) -> Result<()> {
         let joined: JoinResponse = self
             .inner
             .links
-            .call_at::<call::Join>(at, wish, limits::MEMBERSHIP_WAIT)
+            .call_at::<call::Join>(at, request, limits::MEMBERSHIP_WAIT)
             .await
             .map_err(|failed| failed.error)?;
         probe!("a server is admitted, and has not stored that yet");
@@ -321,10 +321,10 @@ impl Raft {
     }
 
     /// Asks several members, one after the other. A server that has left or was removed cannot help.
-    async fn request_join_from_any(&self, members: &[SocketAddr], wish: &JoinRequest) -> Result<(), JoinError> {
+    async fn request_join_from_any(&self, members: &[SocketAddr], request: &JoinRequest) -> Result<(), JoinError> {
         let mut outcome = Ok(());
         for address in members {
-            outcome = self.request_join(*address, wish).await.map_err(JoinError::from);
+            outcome = self.request_join(*address, request).await.map_err(JoinError::from);
             if matches!(outcome, Ok(()) | Err(JoinError::NameTaken(_))) {
                 break;
             }
@@ -408,7 +408,7 @@ fn check_bootstrap_count(local: &BootstrapHello, hellos: &[(SocketAddr, Bootstra
     )))
 }
 
-/// The members of the new cluster, if the server `own` has to bootstrap it. There must be exactly as many as expected.
+/// The members of the new cluster, if this server has to bootstrap it. There must be exactly as many as expected.
 /// Each of them must see exactly these, have no cluster, and expect the same number. Servers that only join do not
 /// count.
 fn initial_members(
@@ -433,8 +433,69 @@ fn initial_members(
 /// the node stops or leaves.
 pub(crate) async fn run(raft: Raft) {
     let (world, joining) = (&raft.inner.world, &raft.inner.joining);
-    let has_left = || raft.inner.links.cluster.has_left();
-    if has_left() && joining.discovery.addresses.is_empty() && !joining.discovery.rejoin {
+    wait_until_may_join(&raft).await;
+    let started = world.clock.now();
+    let mut last_response = started;
+    loop {
+        // A member with a leader and with the right address has nothing to do.
+        let is_lost = raft.is_lost(started);
+        let must_join = raft.inner.links.cluster.has_left() || !raft.is_member(joining.id, &joining.member);
+        if !must_join && !is_lost {
+            joining.set_responsive(&[]);
+            last_response = world.clock.now();
+            world.sleep(limits::HELLO_INTERVAL).await;
+            continue;
+        }
+
+        // A server that is leaving does not ask to join. The lock keeps it from leaving during this round.
+        let leader_term = raft.leads_in();
+        let leaving_until = joining.leaving.lock().await;
+        if world.clock.now() < *leaving_until {
+            drop(leaving_until);
+            world.sleep(limits::HELLO_INTERVAL).await;
+            continue;
+        }
+
+        // Find out who responds, and try once.
+        probe!(is_lost && !must_join, "a member without a leader asks to join again");
+        let hellos = raft.send_hellos().await;
+        joining.set_responsive(&hellos);
+        let outcome = join_or_bootstrap(&raft, &hellos, is_lost).await;
+
+        // Give up if the name is taken, or if nobody has responded for too long. A member never gives up for silence.
+        if let Err(JoinError::NameTaken(error)) = &outcome {
+            joining.gave_up.send_replace(Some(Error::Operator(format!("cannot join the cluster: {error}"))));
+            return;
+        }
+        world.problems().observe(ProblemKind::NotAdmitted, "raft", &outcome);
+        if !hellos.is_empty() || !must_join {
+            last_response = world.clock.now();
+        }
+        if joining.gives_up(world.clock.now().since(last_response)) {
+            return;
+        }
+        drop(leaving_until);
+
+        let pause = if !must_join {
+            limits::LOST
+        } else if hellos.is_empty() && joining.discovery.expect < 2 {
+            joining.discovery.interval.max(limits::HELLO_INTERVAL)
+        } else {
+            // Servers that bootstrap a cluster must see each other at the same time, so they pause only briefly.
+            limits::HELLO_INTERVAL
+        };
+        tokio::select! {
+            () = world.sleep(pause) => {}
+            // If this server becomes the leader, it can record its new address itself. Maybe no other server can.
+            () = raft.leads_no_more_in(leader_term) => {}
+        }
+    }
+}
+
+/// Waits for an operator if this server has left its cluster, and its configuration does not make it join again.
+async fn wait_until_may_join(raft: &Raft) {
+    let joining = &raft.inner.joining;
+    if raft.inner.links.cluster.has_left() && joining.discovery.addresses.is_empty() && !joining.discovery.rejoin {
         tracing::warn!(
             "this server has left its cluster and does not join again by itself: run quorate join, or set \
              rejoin_after_leave or retry_join"
@@ -442,62 +503,27 @@ pub(crate) async fn run(raft: Raft) {
         // `joining` has the sender.
         let _ = joining.may_rejoin.subscribe().wait_for(|may| *may).await;
     }
-    let started = world.clock.now();
-    let mut last_response = started;
-    loop {
-        let lost = raft.is_lost(started);
-        let searches = has_left() || !raft.is_member(joining.id, &joining.member);
-        if !searches && !lost {
-            joining.set_responsive(&[]);
-            last_response = world.clock.now();
-            world.sleep(limits::HELLO_INTERVAL).await;
-            continue;
-        }
-        let lead = raft.leads_in();
-        let leaving = joining.leaving.lock().await;
-        if world.clock.now() < *leaving {
-            drop(leaving);
-            world.sleep(limits::HELLO_INTERVAL).await;
-            continue;
-        }
-        probe!(lost && !searches, "a member without a leader asks to join again");
-        let hellos = raft.send_hellos().await;
-        joining.set_responsive(&hellos);
-        let members: Vec<_> = hellos.iter().filter(|(_, hello)| hello.initialized).map(|(at, _)| *at).collect();
-        let tried = match members.is_empty() {
-            // The leader itself has a new address.
-            _ if raft.lead().is_ok() => raft.join(raft.wish(lost)).await.map_err(JoinError::from),
-            false => raft.request_join_from_any(&members, &raft.wish(lost)).await,
-            true if !raft.initialized() => raft.bootstrap(&hellos).await.map_err(JoinError::from),
-            true => Ok(()),
-        };
-        if let Err(JoinError::NameTaken(error)) = &tried {
-            joining.gave_up.send_replace(Some(Error::Operator(format!("cannot join the cluster: {error}"))));
-            return;
-        }
-        world.problems().observe(ProblemKind::NotAdmitted, "raft", &tried);
-        // A member never gives up.
-        if !hellos.is_empty() || !searches {
-            last_response = world.clock.now();
-        }
-        if joining.gives_up(world.clock.now().since(last_response)) {
-            return;
-        }
-        drop(leaving);
-        // Servers that bootstrap a cluster must see each other at the same time. So a server that waits for others
-        // pauses only briefly.
-        let alone = hellos.is_empty() && joining.discovery.expect < 2;
-        let pause = match searches {
-            true if alone => joining.discovery.interval.max(limits::HELLO_INTERVAL),
-            true => limits::HELLO_INTERVAL,
-            false => limits::LOST,
-        };
-        tokio::select! {
-            () = world.sleep(pause) => {}
-            // If this server becomes the leader, it can record its new address itself. Maybe no other server can.
-            () = raft.leads_no_more_in(lead) => {}
-        }
+}
+
+/// Makes one attempt to join the cluster of the servers that have responded, or to bootstrap one with them.
+async fn join_or_bootstrap(
+    raft: &Raft,
+    hellos: &[(SocketAddr, BootstrapHello)],
+    is_lost: bool,
+) -> Result<(), JoinError> {
+    // The leader itself has a new address.
+    if raft.lead().is_ok() {
+        return raft.join(raft.join_request(is_lost)).await.map_err(JoinError::from);
     }
+    let members: Vec<SocketAddr> = hellos.iter().filter(|(_, hello)| hello.initialized).map(|(at, _)| *at).collect();
+    if !members.is_empty() {
+        return raft.request_join_from_any(&members, &raft.join_request(is_lost)).await;
+    }
+    // No member of a cluster has responded. A server that already has a cluster must not bootstrap another.
+    if raft.initialized() {
+        return Ok(());
+    }
+    raft.bootstrap(hellos).await.map_err(JoinError::from)
 }
 
 #[cfg(test)]
