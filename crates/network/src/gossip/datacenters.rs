@@ -48,9 +48,11 @@ pub(super) struct DatacenterDirectory(Mutex<KnownDatacenters>);
 #[derive(Default)]
 struct KnownDatacenters {
     datacenters: BTreeMap<String, DatacenterEntry>,
-    /// The last response of each live server, and the time that it took.
-    described: BTreeMap<Uuid, (DescribeResponse, Duration)>,
+    described: ServerDescriptions,
 }
+
+/// The last response of each live server, and the time that it took.
+type ServerDescriptions = BTreeMap<Uuid, (DescribeResponse, Duration)>;
 
 struct DatacenterEntry {
     servers: watch::Sender<GossipMembers>,
@@ -108,7 +110,7 @@ impl DatacenterDirectory {
         Some((original, entry.servers.borrow().iter().map(|server| server.address).collect()))
     }
 
-    /// With a roll, only the clusters that the state has accepted describe themselves, and an operator can go back to an original.
+    /// Records the responses of a survey, and chooses the cluster of each datacenter anew.
     fn note(&self, responses: Vec<(Uuid, DescribeResponse, Duration)>, has_roll: bool) {
         let KnownDatacenters { datacenters, described } = &mut *self.known();
         for (id, description, took) in responses {
@@ -117,31 +119,61 @@ impl DatacenterDirectory {
             described.insert(id, (description, took));
         }
         for (name, entry) in datacenters {
-            let servers = entry.servers.borrow().clone();
-            let (current, cluster) = (entry.identity.cluster(), |id: &Uuid| described.get(id)?.0.cluster);
-            let live: BTreeSet<Uuid> = servers.iter().filter_map(|server| cluster(&server.id)).collect();
-            // A failed server may return, so it counts until it has left.
-            entry.chosen.retain(|id| servers.iter().any(|server| server.id == *id));
-            let may_return = entry.chosen.iter().any(|id| cluster(id).is_none());
-            let present = live.iter().copied().chain(current.filter(|_| may_return)).collect();
-            let accepted = if has_roll && live.len() == 1 { live.first().copied() } else { None };
-            let Some(chosen) = accepted.or(choose(current, &present)) else { continue };
-            let stays = |id: &Uuid| {
-                cluster(id).map_or(current == Some(chosen) && entry.chosen.contains(id), |previous| previous == chosen)
-            };
-            entry.chosen = servers.iter().map(|server| server.id).filter(stays).collect();
-            if entry.identity.cluster() != Some(chosen) {
-                entry.identity.follow(chosen);
-            }
-            for other in live.iter().filter(|other| **other != chosen && !entry.reported.contains(other)) {
-                tracing::error!(
-                    datacenter = %name, used = %chosen, ignored = %other,
-                    "two clusters have the name of one datacenter: rename one, or stop its servers and use force-leave -wan"
-                );
-            }
-            entry.reported = live;
+            entry.update_cluster(name, described, has_roll);
         }
     }
+}
+
+impl DatacenterEntry {
+    /// Chooses the cluster that stands for this datacenter, and logs the other clusters with its name.
+    fn update_cluster(&mut self, name: &str, described: &ServerDescriptions, has_roll: bool) {
+        // The candidates are the clusters with a live server. A failed server of the current cluster may return, so it
+        // counts until it has left.
+        let servers = self.servers.borrow().clone();
+        let current = self.identity.cluster();
+        let live: BTreeSet<Uuid> = servers.iter().filter_map(|server| cluster_of(described, server.id)).collect();
+        self.chosen.retain(|id| servers.iter().any(|server| server.id == *id));
+        let mut candidates = live.clone();
+        if self.chosen.iter().any(|id| cluster_of(described, *id).is_none()) {
+            candidates.extend(current);
+        }
+
+        // With a roll, only the clusters that the state has accepted describe themselves. So a single live one wins,
+        // which lets an operator go back to an original.
+        let chosen = if has_roll && live.len() == 1 { live.first().copied() } else { choose(current, &candidates) };
+        let Some(chosen) = chosen else { return };
+
+        // Remember its servers. A silent one stays among them while the choice is the same.
+        let mut chosen_servers = BTreeSet::new();
+        for server in servers.iter() {
+            let belongs = match cluster_of(described, server.id) {
+                Some(cluster) => cluster == chosen,
+                None => current == Some(chosen) && self.chosen.contains(&server.id),
+            };
+            if belongs {
+                chosen_servers.insert(server.id);
+            }
+        }
+        self.chosen = chosen_servers;
+        if self.identity.cluster() != Some(chosen) {
+            self.identity.follow(chosen);
+        }
+
+        // Log each other cluster once.
+        for other in live.iter().filter(|other| **other != chosen && !self.reported.contains(other)) {
+            tracing::error!(
+                datacenter = %name, used = %chosen, ignored = %other,
+                "two clusters have the name of one datacenter: rename one, or stop its servers and use force-leave -wan"
+            );
+        }
+        self.reported = live;
+    }
+}
+
+/// The cluster that a live server has named in its last response.
+fn cluster_of(described: &ServerDescriptions, server: Uuid) -> Option<Uuid> {
+    let (description, _) = described.get(&server)?;
+    description.cluster
 }
 
 /// The cluster that stands for a datacenter. It stays while it has a server, unless a fork of it was let into the pool.

@@ -139,7 +139,8 @@ impl SwimCore {
         self.swim.handle_data(&datagram.encode(), output)
     }
 
-    /// What foca may see of a peer's update. `age` says for how long the peer has listed the member as down.
+    /// Returns what foca may see of a peer's update, or `None` if it must not see it. `age` says for how long the peer
+    /// has listed the member as down.
     pub(super) fn screen(
         &mut self,
         update: SwimMember,
@@ -148,6 +149,7 @@ impl SwimCore {
         output: &mut SwimOutput,
     ) -> Option<SwimMember> {
         let (info, local) = (update.id(), self.swim.identity());
+        // foca itself refutes what peers say about this node.
         if info == local {
             return Some(update);
         }
@@ -166,34 +168,47 @@ impl SwimCore {
             // foca ignores an outdated generation, and tells its sender to announce a new one.
             return Some(update);
         }
+
+        // A peer's claim that a member has failed counts only as a suspicion.
         let accused = update.state() == State::Down && info.gone == LeaveStatus::No;
         let suspect = SwimMember::new(info.clone(), update.incarnation(), State::Suspect);
+        // A live member has this id at another address. A probe decides which of the two keeps it.
         if self.incumbent(info).is_some() {
             self.challenge(if accused { suspect } else { update });
             return None;
         }
+
         match held {
+            // The member is live here. Start the suspicion timer, unless it runs or the member has refuted already.
             Some(held) if held.state() != State::Down => {
                 if !accused && update.state() != State::Suspect {
                     return Some(update);
                 }
-                let refuted = held.id() == info && held.incarnation() > update.incarnation();
-                if !refuted && (accused || held != suspect) {
+                let is_refuted = held.id() == info && held.incarnation() > update.incarnation();
+                if !is_refuted && (accused || held != suspect) {
                     self.suspect(suspect.clone(), Duration::ZERO, false, now);
                 }
                 Some(suspect)
             }
+            // The same generation of the member is down here.
             Some(held) if held.id() == info => {
-                if update.state() == State::Alive && info.gone == LeaveStatus::No {
-                    match update.incarnation() > held.incarnation() {
-                        // Only the member itself raises its incarnation, so this is a late refutation.
-                        true => self.revive(update.clone(), output),
-                        false => self.suspect(held, Duration::ZERO, false, now),
-                    }
-                }
+                self.reconsider_failure(held, &update, now, output);
                 Some(update)
             }
             _ => self.screen_new(update, age, now, output),
+        }
+    }
+
+    /// Revives a failed member, or has it probed again, if a peer's update says that it is alive.
+    fn reconsider_failure(&mut self, held: SwimMember, update: &SwimMember, now: Instant, output: &mut SwimOutput) {
+        if update.state() != State::Alive || update.id().gone != LeaveStatus::No {
+            return;
+        }
+        if update.incarnation() > held.incarnation() {
+            // Only the member itself raises its incarnation, so this is a late refutation.
+            self.revive(update.clone(), output);
+        } else {
+            self.suspect(held, Duration::ZERO, false, now);
         }
     }
 

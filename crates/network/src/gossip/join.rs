@@ -52,58 +52,64 @@ pub(super) async fn run(inner: Opaque<GossipInner>) {
 
 /// Tries to join other nodes until one of the configured addresses responds. The nodes that this node knew before its
 /// restart are not enough, because after a power failure all of them may still be looking for the others.
-async fn first_join(inner: &GossipInner, mut known: &[SocketAddr]) -> Result<()> {
+async fn first_join(inner: &GossipInner, mut remembered: &[SocketAddr]) -> Result<()> {
     let settings = &inner.settings;
-    let (mut rounds, mut alone) = (0, true);
+    let mut rounds = 0;
+    let mut has_joined_remembered = false;
     // Hosts often start together, so the first attempts come sooner. For `retry_max`, one in each interval counts.
     let mut backoff = Backoff::new(limits::JOIN_RETRY, settings.interval);
     let mut next_round = inner.world.clock.now();
     loop {
-        let (joined, mut failed) = inner.join_configured().await;
-        // If all servers have new addresses, their client agents can only learn it from them.
+        // Try the configured addresses, and then the nodes from before the restart. A server always tries both: if all
+        // servers have new addresses, their client agents can only learn it from them.
+        let (joined, mut errors) = inner.join_configured().await;
         if joined == 0 || inner.server {
-            let (joined, lost) = inner.join_at(known, false).await;
-            failed.extend(lost);
-            if joined > 0 {
-                tracing::info!(nodes = joined, "joined nodes that this node knew before its restart");
+            let (rejoined, more_errors) = inner.join_at(remembered, false).await;
+            errors.extend(more_errors);
+            if rejoined > 0 {
+                tracing::info!(nodes = rejoined, "joined nodes that this node knew before its restart");
                 probe!("a restarted node joins the members that it remembers");
-                (alone, known) = (false, &[]);
+                has_joined_remembered = true;
+                remembered = &[];
             }
         }
+        // The first attempt shows whether this node may start in the cluster.
         if inner.joining.load(Ordering::Relaxed) {
             inner.check_start().await?;
         }
         inner.joining.store(false, Ordering::Relaxed);
+
+        // The join is done when a configured address has responded, or when no address is left to try.
         if joined > 0 {
             tracing::info!(nodes = joined, "joined other nodes");
         }
-        if joined > 0 || (settings.join.is_empty() && known.is_empty()) {
+        if joined > 0 || (settings.join.is_empty() && remembered.is_empty()) {
             inner.resolve_join();
             return Ok(());
         }
-        if failed.is_empty() {
+        if errors.is_empty() {
             // All addresses belong to this node, until a name resolves to another one.
             inner.world.sleep(backoff.advance()).await;
             continue;
         }
+
+        // Give up after `retry_max` rounds, unless this node has found nodes that it knew before its restart.
         let now = inner.world.clock.now();
         if now >= next_round {
             rounds += 1;
             next_round = now + settings.interval;
         }
-        let failed = failed.join("; ");
-        // A restarted node does not give up if it found nodes that it knew before.
-        if settings.max_attempts > 0 && rounds > settings.max_attempts && !settings.join.is_empty() && alone {
-            let (area, suffix) = (inner.area.name(), if inner.area.is_wan() { "_wan" } else { "" });
+        let failed = errors.join("; ");
+        let is_out_of_rounds = settings.max_attempts > 0 && rounds > settings.max_attempts;
+        if is_out_of_rounds && !settings.join.is_empty() && !has_joined_remembered {
+            let area = inner.area.name();
+            let suffix = if inner.area.is_wan() { "_wan" } else { "" };
             return Err(Error::Operator(format!(
                 "no node to join has answered in {rounds} rounds (retry_max{suffix}, retry_interval{suffix}): {failed}. Look whether they run, and \
                  whether their gossip port (serf_{area}) is reached from here by TCP and UDP"
             )));
         }
-        // The only server of a cluster does not need the client agents that it remembers. With join tokens, the leader
-        // reports the datacenters that it cannot reach, and knows which of them are revoked.
-        let misses_datacenters = inner.area.is_wan() && !inner.world.problems().has_join_tokens();
-        if !settings.join.is_empty() || !inner.server || misses_datacenters {
+        if inner.needs_to_join() {
             inner.report_join(&failed);
         }
         inner.world.sleep(backoff.advance().min(next_round.since(now))).await;
@@ -192,6 +198,14 @@ impl GossipInner {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Whether the operator should hear that the first join fails.
+    fn needs_to_join(&self) -> bool {
+        // With join tokens, the leader reports the datacenters that it cannot reach, and knows which are revoked.
+        let misses_datacenters = self.area.is_wan() && !self.world.problems().has_join_tokens();
+        // The only server of a cluster does not need the client agents that it remembers.
+        !self.settings.join.is_empty() || !self.server || misses_datacenters
     }
 
     /// A failed attempt is a problem only while no other way has led to the servers.

@@ -1,6 +1,7 @@
 //! The background tasks of gossip: datagrams, timers, and regular exchanges.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use uuid::Uuid;
@@ -16,37 +17,51 @@ use crate::world::retry::Retry;
 pub(super) async fn receive(inner: Opaque<GossipInner>) {
     // The buffer has one more byte than a datagram may have, to notice longer ones.
     let mut buffer = vec![0; limits::GOSSIP_DATAGRAM + 1];
-    let capacity = NodeMemory::of(&inner.world).members();
+    let max_members = NodeMemory::of(&inner.world).members();
     let mut retry = Retry::new(&inner.world, "reception of gossip", limits::ACCEPT_PAUSE);
     loop {
-        match inner.socket.recv_from(&mut buffer).await {
-            Ok((len, from)) => {
-                retry.succeed();
-                // Datagrams with ever more names must not fill the memory. Exchanges have their own bound.
-                let full = inner.members.borrow().len() >= capacity;
-                let known = || inner.members.borrow().iter().any(|member| member.address == from);
-                if len > limits::GOSSIP_DATAGRAM || !inner.hears(from.ip()) || (full && !known()) {
-                    continue;
-                }
-                let Some(datagram) = inner.decrypt(&buffer[..len]) else {
-                    tracing::trace!(%from, "ignored a datagram that was not encrypted with our key, or is a repeat");
-                    continue;
-                };
-                if let Some(message) = datagram.strip_prefix(&digest::MARK) {
-                    inner.hear_digest(message, from).await;
-                } else if let Some((&distance::MARK, word)) = datagram.split_first() {
-                    inner.hear_distance(word, from).await;
-                } else if let Err(error) = inner.update(|core, now, output| core.receive(&datagram, now, output)).await
-                {
-                    tracing::trace!(%from, %error, "ignored an invalid datagram");
-                }
-                if inner.members.borrow().len() > limits::GOSSIP_STEP {
-                    tokio::task::yield_now().await;
-                }
+        let (len, from) = match inner.socket.recv_from(&mut buffer).await {
+            Ok(received) => received,
+            Err(error) => {
+                retry.fail(error).await;
+                continue;
             }
-            Err(error) => retry.fail(error).await,
+        };
+        retry.succeed();
+
+        // Drop a datagram that is too long, comes from an unwanted sender, or cannot be decrypted.
+        if len > limits::GOSSIP_DATAGRAM || !accepts_sender(&inner, from, max_members) {
+            continue;
+        }
+        let Some(datagram) = inner.decrypt(&buffer[..len]) else {
+            tracing::trace!(%from, "ignored a datagram that was not encrypted with our key, or is a repeat");
+            continue;
+        };
+
+        // Its first bytes say whether it is a digest or a measurement of distance. All others are SWIM's.
+        if let Some(message) = datagram.strip_prefix(&digest::MARK) {
+            inner.hear_digest(message, from).await;
+        } else if let Some((&distance::MARK, message)) = datagram.split_first() {
+            inner.hear_distance(message, from).await;
+        } else if let Err(error) = inner.update(|core, now, output| core.receive(&datagram, now, output)).await {
+            tracing::trace!(%from, %error, "ignored an invalid datagram");
+        }
+
+        // In a large pool each datagram takes long, so let other tasks run.
+        if inner.members.borrow().len() > limits::GOSSIP_STEP {
+            tokio::task::yield_now().await;
         }
     }
+}
+
+/// Whether this node reads datagrams from an address. Once it has `max_members`, it reads only those of known members,
+/// so that datagrams with ever more names cannot fill the memory. Exchanges have their own bound.
+fn accepts_sender(inner: &GossipInner, from: SocketAddr, max_members: usize) -> bool {
+    let is_full = inner.members.borrow().len() >= max_members;
+    if !inner.hears(from.ip()) {
+        return false;
+    }
+    !is_full || inner.members.borrow().iter().any(|member| member.address == from)
 }
 
 /// Calls the protocol when its timers are due.
