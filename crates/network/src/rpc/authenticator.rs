@@ -181,6 +181,46 @@ impl HandshakePolicy {
     fn of(made: Option<&PeerTlsConfig>) -> HandshakePolicy {
         made.map(|made| made.policy.clone()).unwrap_or_default()
     }
+
+    fn from_rules(rules: &PeerSecurityRules, is_enrolled_host: bool) -> HandshakePolicy {
+        let operator_tls = rules.operator_tls.as_ref();
+        let verify_incoming = operator_tls.is_some_and(|tls| tls.verify_incoming);
+        let verify_outgoing = operator_tls.is_some_and(|tls| tls.verify_outgoing);
+        let has_key = !rules.keys.is_empty();
+        HandshakePolicy {
+            refuses_plain: verify_incoming || (has_key && !rules.accepts_plain),
+            encrypts: verify_outgoing || (has_key && !rules.connects_plain),
+            verify_incoming,
+            verify_outgoing,
+            server_name: operator_tls.and_then(|tls| tls.server_name.clone()),
+            authorizes_hosts: is_enrolled_host,
+        }
+    }
+}
+
+/// What a connection relied on at its handshake.
+struct ConnectionTrust {
+    /// The peer's certificate, if it is derived from a shared key.
+    key: Option<CertificateDer<'static>>,
+    /// Whether the peer has presented any other certificate.
+    has_certificate: bool,
+    policy: HandshakePolicy,
+}
+
+impl ConnectionTrust {
+    /// Whether a handshake under this configuration might refuse the peer.
+    fn is_outdated(&self, config: Option<&PeerTlsConfig>) -> bool {
+        let policy = HandshakePolicy::of(config);
+        if policy.authorizes_hosts != self.policy.authorizes_hosts {
+            return true;
+        }
+        // A peer with a certificate meets every policy, unless the name of servers changes.
+        if self.has_certificate {
+            return policy.server_name != self.policy.server_name;
+        }
+        let is_key_removed = self.key.as_ref().is_some_and(|key| !config.is_some_and(|config| config.knows(key)));
+        policy != self.policy || is_key_removed
+    }
 }
 
 /// An accepted connection.
@@ -391,20 +431,18 @@ impl PeerAuthenticator {
         presented: Option<CertificateDer<'static>>,
     ) -> BoxStream {
         let key = presented.clone().filter(|presented| made.is_some_and(|made| made.knows(presented)));
-        let (policy, has_certificate) = (HandshakePolicy::of(made), presented.is_some() && key.is_none());
-        let (world, mut made) = (world.clone(), self.0.made.subscribe());
+        let has_certificate = presented.is_some() && key.is_none();
+        let trust = ConnectionTrust { key, has_certificate, policy: HandshakePolicy::of(made) };
+        let world = world.clone();
+        let mut configs = self.0.made.subscribe();
         let ended = async move {
-            let is_outdated = |made: &Option<Arc<PeerTlsConfig>>| {
-                let is_removed = |key| !made.as_ref().is_some_and(|made| made.knows(key));
-                let now = HandshakePolicy::of(made.as_deref());
-                let is_doubtful = if has_certificate { now.server_name != policy.server_name } else { now != policy };
-                is_doubtful || now.authorizes_hosts != policy.authorizes_hosts || key.as_ref().is_some_and(is_removed)
-            };
-            if made.wait_for(is_outdated).await.is_err() {
-                // This node has stopped. Only a connection with a key depends on it.
-                return if key.is_none() {
-                    std::future::pending().await
-                };
+            let has_node_stopped = configs.wait_for(|config| trust.is_outdated(config.as_deref())).await.is_err();
+            if has_node_stopped {
+                // Only a connection with a key ends with the node.
+                if trust.key.is_none() {
+                    std::future::pending::<()>().await;
+                }
+                return;
             }
             // In this time, peers with another key open new connections and get their last responses on the old ones.
             world.sleep(limits::OLD_KEY_GRACE).await;
@@ -435,80 +473,100 @@ impl fmt::Debug for PeerAuthenticator {
     }
 }
 
+fn cannot_encrypt(error: impl fmt::Display) -> Error {
+    Error::Operator(format!("cannot encrypt connections between nodes: {error}"))
+}
+
+/// Collects the authorities that one side trusts: the operator's, these keys, and the CA of [`InPlace`].
+fn collect_authorities(
+    certificates: &Certificates,
+    keys: &[Credential],
+    in_place: Option<&InPlace>,
+) -> Result<RootCertStore> {
+    let mut authorities = certificates.authorities.as_deref().cloned().unwrap_or_else(RootCertStore::empty);
+    let cluster_ca = in_place.and_then(|in_place| in_place.ca.as_ref());
+    for authority in keys.iter().map(Credential::certificate).chain(cluster_ca) {
+        authorities.add(authority.clone()).map_err(cannot_encrypt)?;
+    }
+    Ok(authorities)
+}
+
+/// Builds the server's and the client's side of TLS. An enrolled host also gets verifiers for its peers' proofs.
+fn configure_sides(
+    world: &World,
+    as_host: Option<(HostTrustStore, HostCertificate)>,
+    incoming: Side,
+    outgoing: Side,
+    is_certificate_optional: bool,
+    server_name: Option<Name>,
+) -> Result<(ServerConfig, Arc<ClientConfig>, Option<HostTlsConfig>), rustls::Error> {
+    let Some((hosts, certificate)) = as_host else {
+        let server = Arc::unwrap_or_clone(mutual::server(world, incoming, is_certificate_optional)?);
+        return Ok((server, mutual::client_of(world, outgoing, server_name)?, None));
+    };
+    let (server, of_clients) = host::server(world, &certificate, incoming, is_certificate_optional)?;
+    let (client, of_servers) = host::client(world, &certificate, outgoing, server_name)?;
+    Ok((server, client.into(), Some(HostTlsConfig { hosts, certificate, of_clients, of_servers })))
+}
+
 impl PeerTlsConfig {
     fn new(
         world: &World,
         rules: &PeerSecurityRules,
-        agents: Vec<CertificateDer<'static>>,
+        mut agents: Vec<CertificateDer<'static>>,
         as_host: Option<(HostTrustStore, HostCertificate)>,
         in_place: Option<InPlace>,
     ) -> Result<PeerTlsConfig> {
-        let failed =
-            |error: &dyn fmt::Display| Error::Operator(format!("cannot encrypt connections between nodes: {error}"));
-        let PeerSecurityRules { keys, accepts_plain, connects_plain, operator_tls } = rules;
-        let certificates =
-            operator_tls.as_ref().map(|operator_tls| operator_tls.certificates.clone()).unwrap_or_default();
-        let (only_in, only_out) = operator_tls
-            .as_ref()
-            .map_or((false, false), |operator_tls| (operator_tls.verify_incoming, operator_tls.verify_outgoing));
-        let believes = |certificates_alone: bool| -> Result<Arc<RootCertStore>> {
-            let mut all = certificates.authorities.as_deref().cloned().unwrap_or_else(RootCertStore::empty);
-            let of_keys = keys.iter().filter(|_| !certificates_alone).map(Credential::certificate);
-            for authority in of_keys.chain(in_place.iter().flat_map(|it| &it.ca)) {
-                all.add(authority.clone()).map_err(|error| failed(&error))?;
-            }
-            Ok(Arc::new(all))
-        };
-        let shows: Vec<Credential> = certificates.credential.iter().chain(keys).cloned().collect();
-        let accepts_plain = !only_in && (keys.is_empty() || *accepts_plain);
-        let keyed_clients = operator_tls.as_ref().is_some_and(|operator_tls| operator_tls.keyed_clients);
-        let name = operator_tls.as_ref().and_then(|operator_tls| operator_tls.server_name.clone());
-        let name = name.as_deref().map(Name::parse).transpose().map_err(|error| failed(&error))?;
-        let mut clients = Arc::unwrap_or_clone(believes(only_in && !keyed_clients)?);
-        // An operator can give the mesh the same root that the servers have.
-        let is_own = |root: &CertificateDer<'_>| mutual::is_among(root, &clients);
-        let agents = Vec::from_iter(agents.into_iter().filter(|root| keyed_clients && !is_own(root)));
-        clients.add_parsable_certificates(agents.clone());
+        // Read the rules. This node presents the operator's certificate first, and then those of its keys.
+        let PeerSecurityRules { keys, operator_tls, .. } = rules;
+        let policy = HandshakePolicy::from_rules(rules, as_host.is_some());
+        let certificates = operator_tls.as_ref().map(|tls| tls.certificates.clone()).unwrap_or_default();
+        let keyed_clients = operator_tls.as_ref().is_some_and(|tls| tls.keyed_clients);
+        let credentials: Vec<Credential> = certificates.credential.iter().chain(keys).cloned().collect();
+        let server_name = policy.server_name.as_deref().map(Name::parse).transpose().map_err(cannot_encrypt)?;
+
+        // Incoming connections. Verification ends the trust in the keys, unless client agents may still use them.
+        let client_keys: &[Credential] = if policy.verify_incoming && !keyed_clients { &[] } else { keys };
+        let mut client_authorities = collect_authorities(&certificates, client_keys, in_place.as_ref())?;
+        // An operator can give the mesh the same root that the servers have. That root is not only for client agents.
+        agents.retain(|root| keyed_clients && !mutual::is_among(root, &client_authorities));
+        client_authorities.add_parsable_certificates(agents.clone());
+        let incoming = Side { shows: credentials.clone(), believes: Arc::new(client_authorities) };
+
+        // Outgoing connections. Verification always ends the trust in the keys.
+        let server_keys: &[Credential] = if policy.verify_outgoing { &[] } else { keys };
+        let server_authorities = Arc::new(collect_authorities(&certificates, server_keys, in_place.as_ref())?);
+        let outgoing = Side { shows: credentials.clone(), believes: server_authorities.clone() };
+
         // A certificate is optional if unencrypted connections are allowed, and for an enrollment.
-        let anybody = accepts_plain || keyed_clients;
-        let incoming = Side { shows: shows.clone(), believes: clients.into() };
-        let outgoing = Side { shows: shows.clone(), believes: believes(only_out)? };
-        let configure = || -> Result<_, rustls::Error> {
-            let Some((hosts, certificate)) = as_host else {
-                let server = Arc::unwrap_or_clone(mutual::server(world, incoming, anybody)?);
-                return Ok((server, mutual::client_of(world, outgoing, name.clone())?, None));
-            };
-            let (server, of_clients) = host::server(world, &certificate, incoming, anybody)?;
-            let (client, of_servers) = host::client(world, &certificate, outgoing, name.clone())?;
-            Ok((server, client.into(), Some(HostTlsConfig { hosts, certificate, of_clients, of_servers })))
-        };
-        let (mut server, client, host) = configure().map_err(|error| failed(&error))?;
-        let enrolls = keyed_clients
+        let is_certificate_optional = !policy.refuses_plain || keyed_clients;
+        let (mut server, client, host) =
+            configure_sides(world, as_host, incoming, outgoing, is_certificate_optional, server_name.clone())
+                .map_err(cannot_encrypt)?;
+
+        // An enrollment has its own protocol (ALPN). The agent that requests one presents only its keys.
+        let accepts_enrollments = keyed_clients
             || host.as_ref().is_some_and(|host| host.hosts.is_for_wan() || host.hosts.is_of_client())
-            || in_place.as_ref().is_some_and(|it| it.expects_servers);
-        server.alpn_protocols.extend(enrolls.then(|| ENROLLMENT.to_vec()));
-        let enrolling =
-            mutual::client_of(world, Side { shows: keys.clone(), believes: believes(only_out)? }, name.clone());
-        let mut enrolling = Arc::unwrap_or_clone(enrolling.map_err(|error| failed(&error))?);
+            || in_place.as_ref().is_some_and(|in_place| in_place.expects_servers);
+        if accepts_enrollments {
+            server.alpn_protocols.push(ENROLLMENT.to_vec());
+        }
+        let enrolling_side = Side { shows: keys.clone(), believes: server_authorities };
+        let enrolling = mutual::client_of(world, enrolling_side, server_name.clone()).map_err(cannot_encrypt)?;
+        let mut enrolling = Arc::unwrap_or_clone(enrolling);
         enrolling.alpn_protocols.push(ENROLLMENT.to_vec());
+
         Ok(PeerTlsConfig {
             keys: keys.clone(),
-            policy: HandshakePolicy {
-                refuses_plain: !accepts_plain,
-                encrypts: only_out || !(keys.is_empty() || *connects_plain),
-                verify_incoming: only_in,
-                verify_outgoing: only_out,
-                server_name: operator_tls.as_ref().and_then(|operator_tls| operator_tls.server_name.clone()),
-                authorizes_hosts: host.is_some(),
-            },
+            policy,
             server: server.into(),
             enrolling: enrolling.into(),
             agents,
             client,
             host,
             in_place,
-            server_name: name,
-            certificate: shows.first().map(|first| first.certificate().clone()),
+            server_name,
+            certificate: credentials.first().map(|first| first.certificate().clone()),
             credentials_version: 0,
         })
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
+use super::authenticator::PendingProof;
 use super::error::{DisconnectReason, RpcError};
 use super::handshake::{ConnectionPurpose, Hello, handshake};
 use super::{PeerAuthenticator, RpcIdentity, hold};
@@ -65,29 +66,17 @@ impl PeerDialer {
     /// Connects and does the handshake, within [`limits::RPC_CONNECT`].
     pub(super) async fn dial(&self, hello: &Hello) -> Result<BoxStream, RpcError> {
         let mut is_refused = false;
-        let connected = self.world.timeout(limits::RPC_CONNECT, async {
-            let stream = self.world.net.connect(self.peer).await;
-            is_refused = stream.as_ref().is_err_and(|error| error.kind() == std::io::ErrorKind::ConnectionRefused);
-            let stream = stream.map_err(|e| self.not_sent(e.to_string()))?;
-            let known = self.identity.authenticator.connect(&self.world, stream).await;
-            let (stream, pending_proof) = known.map_err(|lost| self.not_sent(lost.to_string()))?;
-            let admit = |stream, node| match PeerAuthenticator::admit(stream, pending_proof, node, true) {
-                Ok((_, false)) if self.identity.authenticator.expects_servers() => {
-                    Err(DisconnectReason::Protocol("it is no server"))
-                }
-                Ok((stream, _)) => Ok(stream),
-                Err(exclusion) => Err(DisconnectReason::Io(exclusion.to_string())),
-            };
-            handshake(stream, hello, (self.peer, self.identity.admission()), admit).await
-        });
-        let late = || Err(self.not_sent(format!("no connection within {:?}", limits::RPC_CONNECT)));
-        let connected = connected.await;
-        hold(&self.failures).is_absent = is_refused || connected.is_none();
-        let connected = connected.unwrap_or_else(late);
+        let attempt = self.world.timeout(limits::RPC_CONNECT, self.connect(hello, &mut is_refused)).await;
+        hold(&self.failures).is_absent = is_refused || attempt.is_none();
+        let connected =
+            attempt.unwrap_or_else(|| Err(self.not_sent(format!("no connection within {:?}", limits::RPC_CONNECT))));
+
+        // A success ends the backoff, and a failure begins the next pause.
         match &connected {
             Ok(_) => *hold(&self.failures) = DialFailures::default(),
             Err(error) => self.failed(error.clone()),
         }
+        // Tell the operator about a server that this node needs and cannot reach.
         if self.is_needed {
             let outcome = connected.as_ref().map_err(|error| match error {
                 RpcError::NotSent { reason, .. } => reason.clone(),
@@ -96,6 +85,32 @@ impl PeerDialer {
             self.world.problems().observe(ProblemKind::ServerUnreachable, self.peer, &outcome);
         }
         connected
+    }
+
+    /// Opens a TCP connection, and does the TLS handshake and then ours. Sets `is_refused` if nothing listens there.
+    async fn connect(&self, hello: &Hello, is_refused: &mut bool) -> Result<BoxStream, RpcError> {
+        let stream = self.world.net.connect(self.peer).await;
+        *is_refused = stream.as_ref().is_err_and(|error| error.kind() == std::io::ErrorKind::ConnectionRefused);
+        let stream = stream.map_err(|e| self.not_sent(e.to_string()))?;
+        let secured = self.identity.authenticator.connect(&self.world, stream).await;
+        let (stream, pending_proof) = secured.map_err(|lost| self.not_sent(lost.to_string()))?;
+        let expected = (self.peer, self.identity.admission());
+        handshake(stream, hello, expected, |stream, node| self.authorize_peer(stream, pending_proof, node)).await
+    }
+
+    /// Authorizes the peer, once its response to the hello has named its node id.
+    fn authorize_peer(
+        &self,
+        stream: BoxStream,
+        pending_proof: PendingProof,
+        node: Uuid,
+    ) -> Result<BoxStream, DisconnectReason> {
+        let (stream, is_server) = PeerAuthenticator::admit(stream, pending_proof, node, true)
+            .map_err(|exclusion| DisconnectReason::Io(exclusion.to_string()))?;
+        if !is_server && self.identity.authenticator.expects_servers() {
+            return Err(DisconnectReason::Protocol("it is no server"));
+        }
+        Ok(stream)
     }
 
     /// The current first message to the peer.

@@ -212,13 +212,16 @@ impl RpcServerContext {
         address: SocketAddr,
         is_enrollment: &mut bool,
     ) -> Result<Option<(ConnectionPurpose, Arc<PeerPermit>, BoxStream)>, DisconnectReason> {
-        let entrance = self.identity.authenticator.accept(&self.world, stream).await?;
-        let AcceptedConnection { mut stream, welcome, server, enrolls, pending_proof } = entrance;
+        // Do the TLS handshake. An agent that only requests a certificate gets its response, and no more.
+        let accepted = self.identity.authenticator.accept(&self.world, stream).await?;
+        let AcceptedConnection { mut stream, welcome, server, enrolls, pending_proof } = accepted;
         if enrolls {
             *is_enrollment = true;
             Box::pin(super::enrollment::exchange::serve(&*self.service, address, pending_proof, stream)).await?;
             return Ok(None);
         }
+
+        // Read the hello, and refuse a peer that must encrypt and does not.
         let hello = hear(&mut stream).await?;
         if !welcome {
             // The peer learns what is missing, but not which node and cluster this is.
@@ -226,45 +229,73 @@ impl RpcServerContext {
                 .await?;
             return Err(DisconnectReason::Protocol("it does not encrypt"));
         }
+
+        // Authorize the peer. A lost server fails that, but first it is told that its cluster was recovered.
         self.notice_original(&pending_proof, &hello, server, address);
         if let Some(refusal) = self.refusal_of_lost_server(&pending_proof, &hello) {
             respond_to_hello(&mut stream, &hello, &self.identity, &Err(refusal)).await?;
         }
-        let name = pending_proof.as_ref().and_then(|(hosts, _)| hosts.revoked_name(hello.node));
-        let (mut stream, server) = match PeerAuthenticator::admit(stream, pending_proof, hello.node, server) {
-            Ok(admitted) => admitted,
-            // This server may only be behind a host that has just joined.
-            Err(exclusion @ Exclusion::Unknown) => {
-                tracing::debug!(%address, node = %hello.node, %exclusion, "refused a connection");
-                return Ok(None);
-            }
-            Err(exclusion) => {
-                let cause = name.map_or_else(|| exclusion.to_string(), |name| format!("it is {name}, and {exclusion}"));
-                self.world.problems().report(ProblemKind::PeerRefused, self.subject(address), cause);
-                return Ok(None);
-            }
+        let Some((mut stream, peer)) = self.authorize_peer(stream, pending_proof, &hello, server, address) else {
+            return Ok(None);
         };
-        let peer = RpcPeer { node: hello.node, cluster: hello.cluster, address, server };
-        if peer.cluster.zip(self.identity.cluster()).is_some_and(|(theirs, ours)| is_fork_of(theirs, ours)) {
+        if let (Some(theirs), Some(ours)) = (peer.cluster, self.identity.cluster())
+            && is_fork_of(theirs, ours)
+        {
             self.service.superseded(&peer);
         }
-        let permit = hello.check(&self.identity).and_then(|()| PeerPermit::take(&self.shares, peer));
-        match &permit {
-            // Members look for a replaced node at its old address for days.
-            Err(refusal @ ConnectionRefusal::WrongNode { .. }) => {
-                tracing::debug!(%address, %refusal, "refused a connection")
-            }
-            permit => {
-                let outcome = permit.as_ref().map_err(|refusal| format!("this node has responded that {refusal}"));
-                self.world.problems().observe(ProblemKind::PeerRefused, self.subject(address), &outcome);
-            }
-        }
+
+        // Check the hello and the limits, and tell the peer the verdict.
+        let permit = self.take_permit(&hello, peer);
         let verdict = permit.as_ref().map(|_| ()).map_err(ConnectionRefusal::clone);
         // An unknown lane is an error of the peer, not a reason to refuse, because the peer knows the version.
         let lane = hello.lane();
         respond_to_hello(&mut stream, &hello, &self.identity, &verdict).await?;
         let Ok(permit) = permit else { return Ok(None) };
         Ok(Some((lane?, permit, stream)))
+    }
+
+    /// Authorizes the node that a hello names. If it is excluded, this reports why, and closes its stream.
+    fn authorize_peer(
+        &self,
+        stream: BoxStream,
+        pending_proof: PendingProof,
+        hello: &Hello,
+        has_server_certificate: bool,
+        address: SocketAddr,
+    ) -> Option<(BoxStream, RpcPeer)> {
+        let revoked_name = pending_proof.as_ref().and_then(|(hosts, _)| hosts.revoked_name(hello.node));
+        match PeerAuthenticator::admit(stream, pending_proof, hello.node, has_server_certificate) {
+            Ok((stream, server)) => {
+                Some((stream, RpcPeer { node: hello.node, cluster: hello.cluster, address, server }))
+            }
+            // This server may only be behind a host that has just joined.
+            Err(exclusion @ Exclusion::Unknown) => {
+                tracing::debug!(%address, node = %hello.node, %exclusion, "refused a connection");
+                None
+            }
+            Err(exclusion) => {
+                let cause = match revoked_name {
+                    Some(name) => format!("it is {name}, and {exclusion}"),
+                    None => exclusion.to_string(),
+                };
+                self.world.problems().report(ProblemKind::PeerRefused, self.subject(address), cause);
+                None
+            }
+        }
+    }
+
+    /// Takes a permit for a peer whose hello fits this node, and notes the outcome in the register of problems.
+    fn take_permit(&self, hello: &Hello, peer: RpcPeer) -> Result<Arc<PeerPermit>, ConnectionRefusal> {
+        let address = peer.address;
+        let permit = hello.check(&self.identity).and_then(|()| PeerPermit::take(&self.shares, peer));
+        if let Err(refusal @ ConnectionRefusal::WrongNode { .. }) = &permit {
+            // That is no problem, because members look for a replaced node at its old address for days.
+            tracing::debug!(%address, %refusal, "refused a connection");
+        } else {
+            let outcome = permit.as_ref().map_err(|refusal| format!("this node has responded that {refusal}"));
+            self.world.problems().observe(ProblemKind::PeerRefused, self.subject(address), &outcome);
+        }
+        permit
     }
 
     /// Notes a server of a cluster from which this one may have been copied, or which expects one of its own servers here. It comes
