@@ -1,5 +1,7 @@
 //! `/v1/kv`: reads, writes and deletes keys.
 
+use std::sync::Arc;
+
 use axum::body::Body;
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use hyper::body::Body as _;
@@ -91,14 +93,18 @@ pub async fn get(call: ServerCall) -> HandlerResult {
     let key = extract::key(&call.head.uri)?;
     if query.has("keys") {
         let separator = query.bytes("separator").or_else(|| query.bytes("seperator")).unwrap_or_default();
-        return Box::pin(list(&call, KeyLookupName::new(key), KeyListFormat::Names { separator: separator.to_vec() }))
-            .await;
+        return Box::pin(list_keys(
+            &call,
+            KeyLookupName::new(key),
+            KeyListFormat::Names { separator: separator.to_vec() },
+        ))
+        .await;
     }
     if query.has("recurse") {
-        return Box::pin(list(&call, KeyLookupName::new(key), KeyListFormat::Entries)).await;
+        return Box::pin(list_keys(&call, KeyLookupName::new(key), KeyListFormat::Entries)).await;
     }
     check_named(&key)?;
-    one(&call, KeyLookupName::new(key)).await
+    read_key(&call, KeyLookupName::new(key)).await
 }
 
 /// The name in a read. Consul redirects `a//b` and `/a/b` to `a/b`, and templates that join paths rely on it. So a read
@@ -135,35 +141,41 @@ impl KeyLookupName {
 }
 
 /// Reads one key.
-async fn one(call: &ServerCall, name: KeyLookupName) -> HandlerResult {
+async fn read_key(call: &ServerCall, name: KeyLookupName) -> HandlerResult {
     let options = call.query.read_options()?;
-    let find = |table: &KvTable, authorizer: &Authorizer| {
-        name.find(|key| {
-            authorizer.demand(AclResource::Key, key.as_bytes(), AccessLevel::Read)?;
-            Ok(table.get(key.as_bytes()).map(|row| (key.clone(), row.clone())))
-        })
-    };
+    // With two names to try, the read covers all keys with their common prefix.
     let prefix = name.prefix();
-    let (changed, is_exact) = (prefix.clone(), name.cleaned.is_none());
-    let undo = move |now: &KvTable, at, _: &Authorizer| {
-        let next = is_exact.then(|| [changed.as_bytes(), b"\0"].concat());
-        now.as_of_between(at, changed.as_bytes(), b"", next.as_deref())
+    let has_one_name = name.cleaned.is_none();
+
+    // Read the row as it was at `?at=`, or else from the current state, which may block.
+    let undo_changes = {
+        let first = prefix.clone();
+        move |now: &KvTable, at, _: &Authorizer| {
+            let end = if has_one_name { Some([first.as_bytes(), b"\0"].concat()) } else { None };
+            now.as_of_between(at, first.as_bytes(), b"", end.as_deref())
+        }
     };
-    let response = if let Some((then, authorizer)) = past(call, (&prefix, !is_exact), undo).await? {
-        let entry = find(then.value.as_ref().unwrap_or(&KvTable::default()), &authorizer)?;
-        then.map(|_| entry)
+    let response = if let Some((past, authorizer)) = read_past(call, &prefix, !has_one_name, undo_changes).await? {
+        let entry = find_row(&name, past.value.as_ref().unwrap_or(&KvTable::default()), &authorizer)?;
+        past.map(|_| entry)
     } else {
-        let scope = if name.cleaned.is_some() { WatchScope::Prefix } else { WatchScope::Key };
+        let scope = if has_one_name { WatchScope::Key } else { WatchScope::Prefix };
         let reading = call.read(&options, scope(WatchSubject::Kv, prefix.clone()), |state, authorizer| {
-            let value = find(state.kv(), authorizer)?;
-            let index = match value.as_ref().map_or(name.cleaned.is_none(), |(key, _)| *key == name.exact) {
-                true => state.kv().key_index(name.exact.as_bytes()),
-                false => state.kv().prefix_index(prefix.as_bytes()),
+            let table = state.kv();
+            let value = find_row(&name, table, authorizer)?;
+            // Unless the exact name alone decides the result, a change under either name must raise the index.
+            let is_exact = match &value {
+                Some((key, _)) => *key == name.exact,
+                None => has_one_name,
             };
+            let index =
+                if is_exact { table.key_index(name.exact.as_bytes()) } else { table.prefix_index(prefix.as_bytes()) };
             Ok(ReadResult { value, index })
         });
         reading.await?
     };
+
+    // Respond. A large value is charged to the client's budget.
     let mut headers = reply::indexed(&response);
     let Some((key, row)) = response.value else { return Ok(reply::empty(StatusCode::NOT_FOUND, headers)) };
     if let Some(holder) = row.holder {
@@ -173,6 +185,18 @@ async fn one(call: &ServerCall, name: KeyLookupName) -> HandlerResult {
         return Box::pin(charging::make(&call.account, || key_response(call, headers.clone(), &key, &row))).await;
     }
     Ok(key_response(call, headers, &key, &row))
+}
+
+/// The row under one of the two names, with the name that it has.
+fn find_row(
+    name: &KeyLookupName,
+    table: &KvTable,
+    authorizer: &Authorizer,
+) -> Result<Option<(Key, Arc<KvRow>)>, HttpError> {
+    name.find(|key| {
+        authorizer.demand(AclResource::Key, key.as_bytes(), AccessLevel::Read)?;
+        Ok(table.get(key.as_bytes()).map(|row| (key.clone(), row.clone())))
+    })
 }
 
 fn key_response(call: &ServerCall, headers: HeaderMap, key: &Key, row: &KvRow) -> reply::Response {
@@ -189,73 +213,95 @@ fn key_response(call: &ServerCall, headers: HeaderMap, key: &Key, row: &KvRow) -
 
 /// Lists the keys with a prefix. A blocking query waits for the index of the prefix. The body is written only once, at
 /// the end, from the snapshot in the response.
-async fn list(call: &ServerCall, name: KeyLookupName, shape: KeyListFormat) -> HandlerResult {
+async fn list_keys(call: &ServerCall, name: KeyLookupName, shape: KeyListFormat) -> HandlerResult {
     let (query, prefix) = (&call.query, name.prefix());
     let options = query.read_options()?;
     let limit = page_limit(query)?;
-    let start_after = query.bytes("start_after").map(<[u8]>::to_vec);
-    // Consul responds to `?keys` on an empty store with an empty list, and all other listings without a result with
-    // 404.
-    let never_missing = matches!(shape, KeyListFormat::Names { .. }) && name.exact.as_bytes().is_empty();
-    let selected = |table: &KvTable, authorizer: &Authorizer| {
-        name.find(|prefix| {
-            call.context.access.authorize_listing(authorizer, prefix.as_bytes())?;
-            let (prefix, shape, start_after) = (prefix.clone(), shape.clone(), start_after.clone());
-            let selection = KeyListQuery { prefix, shape, start_after, authorizer: authorizer.clone() };
-            Ok((!selection.is_empty(table)).then(|| (table.clone(), selection)))
-        })
+    let start_after = query.bytes("start_after");
+
+    // Select the keys as they were at `?at=`, or else from the current state, which may block.
+    let undo_changes = {
+        let (prefix, shape, start_after) = (prefix.clone(), shape.clone(), start_after.map(<[u8]>::to_vec));
+        // With two names to try, the page can be anywhere under their common prefix.
+        let limit = if name.cleaned.is_none() { limit } else { None };
+        move |now: &KvTable, at, authorizer: &Authorizer| {
+            KeyListQuery { prefix, shape, start_after, authorizer: authorizer.clone() }.as_of(now, at, limit)
+        }
     };
-    let page = (prefix.clone(), shape.clone(), start_after.clone(), limit.filter(|_| name.cleaned.is_none()));
-    let undo = move |now: &KvTable, at, authorizer: &Authorizer| {
-        let (prefix, shape, start_after, limit) = page;
-        KeyListQuery { prefix, shape, start_after, authorizer: authorizer.clone() }.as_of(now, at, limit)
-    };
-    let reply = if let Some((then, authorizer)) = past(call, (&prefix, true), undo).await? {
-        let listed = then.value.as_ref().map_or(Ok(None), |table| selected(table, &authorizer))?;
-        then.map(|_| listed)
+    let read = if let Some((past, authorizer)) = read_past(call, &prefix, true, undo_changes).await? {
+        let selected = match &past.value {
+            Some(table) => select_keys(call, &name, &shape, start_after, table, &authorizer)?,
+            None => None,
+        };
+        past.map(|_| selected)
     } else {
         let reading = call.read(&options, WatchScope::Prefix(WatchSubject::Kv, prefix.clone()), |state, authorizer| {
             let table = state.kv();
-            let value = selected(table, authorizer)?;
+            let value = select_keys(call, &name, &shape, start_after, table, authorizer)?;
             let is_exact = value.as_ref().is_some_and(|(_, selection)| selection.prefix == name.exact);
-            Ok(ReadResult { value, index: table.prefix_index(if is_exact { &name.exact } else { &prefix }.as_bytes()) })
+            let indexed_prefix = if is_exact { &name.exact } else { &prefix };
+            Ok(ReadResult { value, index: table.prefix_index(indexed_prefix.as_bytes()) })
         });
         reading.await?
     };
-    let mut headers = reply::indexed(&reply);
-    let sharing = reply
-        .value
-        .as_ref()
-        .and_then(|(_, selection)| call.sharing_at((reply.epoch, reply.index), &selection.authorizer));
-    let (table, selection) = match reply.value {
-        Some(listed) => listed,
-        None if never_missing => {
+    let mut headers = reply::indexed(&read);
+    let Some((table, selection)) = read.value else {
+        // Consul responds to `?keys` on an empty store with an empty list, and to all other empty listings with 404.
+        if matches!(shape, KeyListFormat::Names { .. }) && name.exact.as_bytes().is_empty() {
             return Ok(reply::json(&call.head.headers, headers, json::to_vec(&[(); 0], call.style())));
         }
-        None => return Ok(reply::empty(StatusCode::NOT_FOUND, headers)),
+        return Ok(reply::empty(StatusCode::NOT_FOUND, headers));
     };
+    let sharing = call.sharing_at((read.epoch, read.index), &selection.authorizer);
+
+    // Find where the page ends, in the background if that visits many keys.
     let is_long = selection.visits(&table, limit) > call.context.world.entropy.portion(limits::INLINE_KEYS);
-    let cut = move || KeyListPage { end: limit.and_then(|limit| selection.page_end(&table, limit)), selection, table };
-    let page = Box::pin(async { call.offload().run_if(is_long && limit.is_some(), cut).await }).await?;
+    let cut_page =
+        move || KeyListPage { end: limit.and_then(|limit| selection.page_end(&table, limit)), selection, table };
+    let page = Box::pin(async { call.offload().run_if(is_long && limit.is_some(), cut_page).await }).await?;
     if let Some(end) = &page.end {
         let next = HeaderValue::try_from(percent_encode(end, ESCAPED).to_string());
         headers.insert(reply::NEXT, next.expect("percent-encoding is ASCII"));
     }
+
     let page_copy = page.clone();
     let response = call.respond(headers, is_long, sharing, move || Ok(page_copy.clone())).await?;
-    // The chunks would tell only after the headers that a key is hidden.
-    if response.body().size_hint().exact().is_none() && !call.caller.filtered().get() && page.selection.may_hide() {
+    // A header says whether a key is hidden. A streamed body would find that out too late, so check its keys now.
+    let is_streamed = response.body().size_hint().exact().is_none();
+    if is_streamed && !call.caller.filtered().get() && page.selection.may_hide() {
         Box::pin(call.offload().run(move || page.authorize())).await?;
     }
     Ok(response)
 }
 
-/// The keys as they were at `?at=`, and what the client may see of them now. `None` without `?at=`. `undo` gets the
-/// keys of now and the revision, and takes back the changes that matter. Beyond the history, the versions
-/// of the key respond, or with `recurse` those under the prefix.
-async fn past(
+/// The table, and the query that lists its keys under one of the two names. `None` if neither name has any.
+fn select_keys(
     call: &ServerCall,
-    (prefix, recurse): (&Key, bool),
+    name: &KeyLookupName,
+    shape: &KeyListFormat,
+    start_after: Option<&[u8]>,
+    table: &KvTable,
+    authorizer: &Authorizer,
+) -> Result<Option<(KvTable, KeyListQuery)>, HttpError> {
+    name.find(|prefix| {
+        call.context.access.authorize_listing(authorizer, prefix.as_bytes())?;
+        let selection = KeyListQuery {
+            prefix: prefix.clone(),
+            shape: shape.clone(),
+            start_after: start_after.map(<[u8]>::to_vec),
+            authorizer: authorizer.clone(),
+        };
+        if selection.is_empty(table) { Ok(None) } else { Ok(Some((table.clone(), selection))) }
+    })
+}
+
+/// The keys as they were at `?at=`, and what the client may see of them now. `None` without `?at=`. `undo` gets the
+/// current keys and the revision, and takes back the changes that matter. For a revision older than the history, it
+/// reads the stored versions of the key, or with `recurse` those of all keys under the prefix.
+async fn read_past(
+    call: &ServerCall,
+    prefix: &Key,
+    recurse: bool,
     undo: impl FnOnce(&KvTable, u64, &Authorizer) -> KvTable + Send + 'static,
 ) -> Result<Option<(ReadResponse<KvTable>, Authorizer)>, HttpError> {
     let query = &call.query;

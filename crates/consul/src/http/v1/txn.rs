@@ -57,7 +57,9 @@ pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
         let text = format!("Transaction contains too many operations ({} > {MAX_TXN_OPERATIONS})", requested.len());
         return Err(HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
     }
-    let operations = match translated(&call, requested)? {
+
+    // An operation that is invalid, or that the caller may not execute, fails the whole transaction.
+    let operations = match convert_operations(&call, requested)? {
         Ok(operations) => operations,
         Err(failures) => return Ok(respond(&call, Err(failures))),
     };
@@ -68,61 +70,81 @@ pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
         report_denial(&call, operations);
         return Ok(respond(&call, Err(refused)));
     }
+
     if only_reads {
-        let evaluate = |state: &State, authorizer: &Authorizer| {
-            // The response tells of the lock, and the caller has exercised no permission to write.
-            if let Some(fence) = call.caller.fence() {
-                authorizer.demand(acl::AclResource::Key, fence.lock.as_bytes(), AccessLevel::Read)?;
-            }
-            fence::check(&call.caller, state)?;
-            Ok((seen(state, authorizer), plan(&call, state, authorizer, &operations)))
-        };
-        let read = call.read_once(&options, evaluate).await?;
-        let mut headers = reply::indexed(&read);
-        // Consul does not send this header here.
-        headers.remove(reply::INDEX);
-        let (seen, plan) = read.value.ok_or_else(no_state)?;
-        let plan = measure(&call, Some(seen.clone()), plan).await?;
-        let (filtered, is_on) = (call.caller.filtered().clone(), call.context.access.is_on());
-        let is_long = plan.is_long();
-        let has_failed = Arc::new(AtomicBool::new(false));
-        let failed = has_failed.clone();
-        let select = move || {
-            let results = results(&seen, &plan.operations);
-            let filtered = is_on.then(|| filtered.get());
-            failed.store(results.is_err(), Relaxed);
-            Ok(match results {
-                Ok(results) => committed(results, filtered),
-                Err(failures) => LazyJson::value(&rolled_back(failures, filtered)),
-            })
-        };
-        let mut response = call.respond(headers, is_long, None, select).await?;
-        // The body says it, so the header is not needed.
-        call.caller.filtered().set(false);
-        if has_failed.load(Relaxed) {
-            *response.status_mut() = StatusCode::CONFLICT;
-        }
-        return Ok(response);
+        execute_reads(&call, &options, &operations).await
+    } else {
+        execute_writes(&call, &options, &operations).await
     }
-    let stale = ReadOptions { consistency: ReadConsistency::Stale, ..ReadOptions::default() };
-    let evaluate = |state: &State, authorizer: &Authorizer| {
-        let plan = plan(&call, state, authorizer, &operations);
-        Ok((plan.is_long().then(|| seen(state, authorizer)), plan))
+}
+
+/// Serves a transaction that only reads from one snapshot of the state, without a log entry.
+async fn execute_reads(call: &ServerCall, options: &ReadOptions, operations: &[TxnOperation]) -> HandlerResult {
+    // Take the snapshot, and find out how much the operations return.
+    let reading = call.read_once(options, |state: &State, authorizer: &Authorizer| {
+        // The response tells of the lock, and the caller has exercised no permission to write.
+        if let Some(fence) = call.caller.fence() {
+            authorizer.demand(acl::AclResource::Key, fence.lock.as_bytes(), AccessLevel::Read)?;
+        }
+        fence::check(&call.caller, state)?;
+        Ok((seen(state, authorizer), make_plan(call, state, authorizer, operations)))
+    });
+    let read = reading.await?;
+    let mut headers = reply::indexed(&read);
+    // Consul does not send this header here.
+    headers.remove(reply::INDEX);
+    let (snapshot, plan) = read.value.ok_or_else(no_state)?;
+    let plan = measure(call, Some(snapshot.clone()), plan).await?;
+
+    // Execute the operations while the body is built. That can be on another thread, so a flag reports a failure.
+    let filtered_flag = call.caller.filtered().clone();
+    let is_acl_on = call.context.access.is_on();
+    let is_long = plan.is_long();
+    let has_failed = Arc::new(AtomicBool::new(false));
+    let failure_flag = has_failed.clone();
+    let build_body = move || {
+        let results = read_results(&snapshot, &plan.operations);
+        let filtered = if is_acl_on { Some(filtered_flag.get()) } else { None };
+        failure_flag.store(results.is_err(), Relaxed);
+        Ok(match results {
+            Ok(results) => committed(results, filtered),
+            Err(failures) => LazyJson::value(&rolled_back(failures, filtered)),
+        })
     };
-    let (seen, plan) = call.read_once(&stale, evaluate).await?.value.ok_or_else(no_state)?;
-    let size = measure(&call, seen, plan).await?.size;
-    // The response is owed once the transaction is done, so its room comes first.
+    let mut response = call.respond(headers, is_long, None, build_body).await?;
+
+    // The body says whether results were filtered, so the header is not needed.
+    call.caller.filtered().set(false);
+    if has_failed.load(Relaxed) {
+        *response.status_mut() = StatusCode::CONFLICT;
+    }
+    Ok(response)
+}
+
+/// Commits a transaction with at least one write through the log.
+async fn execute_writes(call: &ServerCall, options: &ReadOptions, operations: &[TxnOperation]) -> HandlerResult {
+    // A committed transaction must get its response. So estimate its size from the local state, and reserve it first.
+    let stale = ReadOptions { consistency: ReadConsistency::Stale, ..ReadOptions::default() };
+    let reading = call.read_once(&stale, |state: &State, authorizer: &Authorizer| {
+        let plan = make_plan(call, state, authorizer, operations);
+        let snapshot = if plan.is_long() { Some(seen(state, authorizer)) } else { None };
+        Ok((snapshot, plan))
+    });
+    let (snapshot, plan) = reading.await?.value.ok_or_else(no_state)?;
+    let size = measure(call, snapshot, plan).await?.size;
     let memory = size.min(limits::MAX_TXN_RESULTS) * limits::TXN_RESULT_COPIES;
     let _reserved = call.account.acquire(BudgetResource::Responses, memory).await?;
-    let command = Command::Txn(operations.clone());
+
+    // Write, and turn the outcome into a response.
+    let command = Command::Txn(operations.to_vec());
     match call.writer()?.with_options(&call.write_options()?).write(command).await {
         // The write has seen a newer state, in which a permission is gone.
         Err(WriteError::Failed(denied @ (AccessError::Denied(_) | AccessError::UnknownToken(_)))) => {
-            let refused = Box::pin(call.store.refused_parts(&call.caller, &options, &operations)).await?;
-            if refused.is_empty() { Err(denied.into()) } else { Ok(respond(&call, Err(refused))) }
+            let refused = Box::pin(call.store.refused_parts(&call.caller, options, operations)).await?;
+            if refused.is_empty() { Err(denied.into()) } else { Ok(respond(call, Err(refused))) }
         }
         Err(WriteError::Refused(Refusal::RolledBack(failed))) => {
-            Ok(respond(&call, Err(failed.iter().map(worded).collect())))
+            Ok(respond(call, Err(failed.iter().map(describe_failure).collect())))
         }
         // The transaction is done. An error because other clients read slowly would be wrong.
         Ok(CommandReply::Committed(mut operation_results)) => {
@@ -131,7 +153,7 @@ pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
                 // The token was deleted since. Its owner may see nothing, but must learn that the transaction is done.
                 Err(_) => operation_results.clear(),
             }
-            Ok(respond(&call, Ok(operation_results)))
+            Ok(respond(call, Ok(operation_results)))
         }
         reply => super::kv::done(reply?),
     }
@@ -159,7 +181,7 @@ impl TxnPlan {
     }
 }
 
-fn plan(call: &HttpCall, state: &State, authorizer: &Authorizer, operations: &[TxnOperation]) -> TxnPlan {
+fn make_plan(call: &HttpCall, state: &State, authorizer: &Authorizer, operations: &[TxnOperation]) -> TxnPlan {
     let restricted = acl::restricted_reads(authorizer.permissions(), operations);
     call.caller.filtered().set(restricted.is_some());
     let operations = restricted.unwrap_or_else(|| operations.to_vec());
@@ -183,7 +205,7 @@ async fn measure(call: &HttpCall, seen: Option<AuthorizedState>, plan: TxnPlan) 
     Ok(TxnPlan { operations, size })
 }
 
-fn worded(failed: &FailedOperation) -> txn::TxnFailure {
+fn describe_failure(failed: &FailedOperation) -> txn::TxnFailure {
     match failed.refusal {
         // Go programs compare the whole text.
         Refusal::LockSessionNotFound { session, .. } if session.is_nil() => {
@@ -217,59 +239,84 @@ fn committed(results: LazyJson, filtered: Option<bool>) -> LazyJson {
 /// Some consecutive results of a transaction that only reads.
 enum TxnResultBatch {
     Results(LazyJson),
-    /// The first key, and the number of keys.
-    Keys(Key, usize),
+    /// Consecutive keys, whose rows are not read yet.
+    Keys {
+        first: Key,
+        count: usize,
+    },
 }
 
-/// Reading a tree cannot fail, so its keys are read only when they are sent.
-fn results(seen: &AuthorizedState, operations: &[TxnOperation]) -> Result<LazyJson, Vec<txn::TxnFailure>> {
-    let (state, authorizer) = &**seen;
-    let (mut batches, mut failures, mut memory, mut position) = (Vec::new(), Vec::new(), 0, 0);
-    for run in operations.chunk_by(|one, other| tree(one).is_none() && tree(other).is_none()) {
-        if let Some(ranges) = tree(&run[0]) {
+/// Executes operations that only read. Reading a tree cannot fail, so its rows are read only when they are sent.
+fn read_results(snapshot: &AuthorizedState, operations: &[TxnOperation]) -> Result<LazyJson, Vec<txn::TxnFailure>> {
+    let (state, authorizer) = &**snapshot;
+    let mut batches = Vec::new();
+    let mut failures = Vec::new();
+    let mut memory = 0;
+    let mut next_position = 0;
+    // A group is one read of a tree, or all operations between two such reads.
+    for group in operations.chunk_by(|one, other| tree_ranges(one).is_none() && tree_ranges(other).is_none()) {
+        let position = next_position;
+        next_position += group.len() as u32;
+        if let Some(ranges) = tree_ranges(&group[0]) {
             for range in ranges {
-                let keys = keys_from(state.kv(), &range.from).take_while(|(key, _)| range.contains(key.as_bytes()));
-                for (number, (key, _)) in keys.enumerate() {
-                    match batches.last_mut() {
-                        Some(TxnResultBatch::Keys(_, count)) if number % limits::INLINE_ROWS > 0 => *count += 1,
-                        _ => batches.push(TxnResultBatch::Keys(key.clone(), 1)),
-                    }
-                }
+                push_key_batches(&mut batches, state.kv(), &range);
             }
-        } else {
-            match state.read_transaction(run) {
-                Ok(mut operation_results) => {
-                    operation_results.retain(|result| authorizer.shows_result(result));
-                    // Values are shared with the state, and the rows of the catalog are copies.
-                    let copies =
-                        Vec::from_iter(run.iter().filter(|it| !matches!(it, TxnOperation::Kv { .. })).cloned());
-                    let list = LazyJson::list(operation_results, result);
-                    memory += list.memory() + state.returned_bytes(&copies, limits::MAX_TXN_ANSWER);
-                    batches.push(TxnResultBatch::Results(list));
+            continue;
+        }
+        match state.read_transaction(group) {
+            Ok(mut operation_results) => {
+                operation_results.retain(|result| authorizer.shows_result(result));
+                let list = LazyJson::list(operation_results, result);
+                memory += list.memory() + count_copied_bytes(state, group);
+                batches.push(TxnResultBatch::Results(list));
+            }
+            Err(group_failures) => {
+                // The client counts operations from the start of the transaction.
+                for failure in group_failures {
+                    failures.push(txn::TxnFailure { operation: position + failure.operation, ..failure });
                 }
-                Err(failed) => failures
-                    .extend(failed.into_iter().map(|it| txn::TxnFailure { operation: position + it.operation, ..it })),
             }
         }
-        position += run.len() as u32;
     }
     if !failures.is_empty() {
         return Err(failures);
     }
     let (table, authorizer) = (state.kv().clone(), authorizer.clone());
-    let list = move |batch: &TxnResultBatch| match batch {
+    let results = LazyJson::concat(batches, move |batch: &TxnResultBatch| render_batch(batch, &table, &authorizer));
+    Ok(results.holding(memory))
+}
+
+/// Divides the keys of a range into batches of at most [`limits::INLINE_ROWS`].
+fn push_key_batches(batches: &mut Vec<TxnResultBatch>, table: &KvTable, range: &KeyRange) {
+    let keys = keys_from(table, &range.from).take_while(|(key, _)| range.contains(key.as_bytes()));
+    for (number, (key, _)) in keys.enumerate() {
+        match batches.last_mut() {
+            Some(TxnResultBatch::Keys { count, .. }) if number % limits::INLINE_ROWS > 0 => *count += 1,
+            _ => batches.push(TxnResultBatch::Keys { first: key.clone(), count: 1 }),
+        }
+    }
+}
+
+/// The bytes that the results copy. Values are shared with the state, and the rows of the catalog are copies.
+fn count_copied_bytes(state: &State, operations: &[TxnOperation]) -> usize {
+    let copying = operations.iter().filter(|operation| !matches!(operation, TxnOperation::Kv { .. }));
+    state.returned_bytes(&Vec::from_iter(copying.cloned()), limits::MAX_TXN_ANSWER)
+}
+
+/// The results of a batch, without the keys that the caller may not read.
+fn render_batch(batch: &TxnResultBatch, table: &KvTable, authorizer: &Authorizer) -> LazyJson {
+    match batch {
         TxnResultBatch::Results(list) => list.clone(),
-        TxnResultBatch::Keys(first, count) => {
-            let rows = keys_from(&table, first).take(*count).filter(|(key, _)| authorizer.key(key.as_bytes()));
+        TxnResultBatch::Keys { first, count } => {
+            let rows = keys_from(table, first).take(*count).filter(|(key, _)| authorizer.key(key.as_bytes()));
             let rows = rows.map(|(key, row)| (key.clone(), row.clone()));
             LazyJson::list(rows, |(key, row)| TxnResult::Kv(entry(key, row)))
         }
-    };
-    Ok(LazyJson::concat(batches, list).holding(memory))
+    }
 }
 
 /// The keys that an operation reads, if they can be many.
-fn tree(operation: &TxnOperation) -> Option<Vec<KeyRange>> {
+fn tree_ranges(operation: &TxnOperation) -> Option<Vec<KeyRange>> {
     match operation {
         TxnOperation::Kv { key, verb: KvVerb::GetTree } => Some(vec![KeyRange::prefix(key.as_bytes())]),
         TxnOperation::GetRanges(ranges) => Some(ranges.clone()),
@@ -304,7 +351,7 @@ fn entry(key: &Key, row: &KvRow) -> KvEntry {
 }
 
 /// Converts the operations for the state, or says for each invalid one what is wrong with it.
-fn translated(
+fn convert_operations(
     call: &HttpCall,
     requested: Vec<api::Operation>,
 ) -> Result<Result<Vec<TxnOperation>, Vec<txn::TxnFailure>>, HttpError> {
