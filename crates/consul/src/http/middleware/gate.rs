@@ -243,38 +243,24 @@ pub(in crate::http) async fn carry(
     mut incoming: RoutedRequest,
     body: Body,
 ) -> Response {
-    let RoutedRequest { head, source, .. } = &mut incoming;
-    add_default_token(context, head);
-    if let Some(peer) = source.peer
-        && let Ok(address) = HeaderValue::try_from(peer.to_canonical().to_string())
-    {
-        head.headers.insert(forward::CLIENT, address.clone());
-        // Otherwise the server would take this agent for the client.
-        head.headers.entry(FORWARDED_FOR).or_insert(address);
-    }
-    if let Err(refused) = super::forwarded::apply_settings(&context.config, &mut incoming) {
-        return refused.into_response();
-    }
-    let is_marked = match fence::mark(&mut incoming) {
-        Ok(is_marked) => is_marked,
+    let ForwardingPlan { is_fence_marked, sharing } = match prepare_forwarding(context, &mut incoming) {
+        Ok(plan) => plan,
         Err(refused) => return refused.into_response(),
     };
-    let sharing = match sharing(context, &incoming) {
-        Ok(sharing) => sharing,
-        Err(refused) => return refused.into_response(),
-    };
-    // Keeps a small body, so that the request can be repeated at another server.
-    let small = body.size_hint().exact().is_some_and(|size| size <= limits::CARRIED_BODY as u64);
-    let (content, _permits) = match small {
-        false => (ForwardedBody::Once(body), None),
-        true => {
-            let limit = BodyLimit::new("Request body", limits::CARRIED_BODY, "limits.txn_max_req_len");
-            match Box::pin(context.read_in_transit(&incoming, body, &limit)).await {
-                Ok((body, permits)) => (ForwardedBody::Whole(body), Some(permits)),
-                Err(refused) => return refused.into_response(),
-            }
+
+    // Keep a small body, so that the request can be repeated at another server.
+    let is_small = body.size_hint().exact().is_some_and(|size| size <= limits::CARRIED_BODY as u64);
+    let (content, _permits) = if is_small {
+        let limit = BodyLimit::new("Request body", limits::CARRIED_BODY, "limits.txn_max_req_len");
+        match Box::pin(context.read_in_transit(&incoming, body, &limit)).await {
+            Ok((body, permits)) => (ForwardedBody::Whole(body), Some(permits)),
+            Err(refused) => return refused.into_response(),
         }
+    } else {
+        (ForwardedBody::Once(body), None)
     };
+
+    // Take what is needed from the request, and free the rest, because the request may wait for long.
     let transit = RequestInTransit::new(context, &incoming);
     // Only a server has queues for other datacenters.
     if context.identity.server {
@@ -282,30 +268,31 @@ pub(in crate::http) async fn carry(
     }
     let view = ViewRequest::of(context, &incoming);
     let RoutedRequest { route, head, query, .. } = incoming;
-    // A request that waits should not hold it.
     drop(query);
     let head = if matches!(sharing, SharingMode::Nothing) { head } else { on_its_own(head) };
-    let send = async |head, content| match sharing {
-        SharingMode::Nothing => carrier.send(head, content).await,
-        SharingMode::Wait(wait) => context.shared_queries.serve(carrier, head, wait).await,
-        SharingMode::Cached(age, newer) => context.cache.serve(carrier, head, age, newer).await,
-    };
-    let again = (route.method == Method::GET).then(|| {
+
+    // A read can be sent again, if the client's budget has no capacity for its first response.
+    let second_attempt = if route.method == Method::GET {
         let head = head.clone();
-        async { Box::pin(send(head, ForwardedBody::nothing())).await }
-    });
-    let first = async {
+        Some(async { Box::pin(send(context, carrier, &sharing, head, ForwardedBody::nothing())).await })
+    } else {
+        None
+    };
+    // The first attempt uses a materialized view, if one can serve the request.
+    let first_attempt = async {
         let mut head = head;
-        let Some(request) = view else { return send(head, content).await };
+        let Some(request) = view else { return send(context, carrier, &sharing, head, content).await };
         let uri = head.uri.clone();
         match MaterializedViews::respond(context, carrier, &request, &mut head, transit.account()).await {
             Some(response) => Ok(response),
-            None if head.uri == uri => send(head, content).await,
-            // It has less time left than the queries that it would be combined with.
+            None if head.uri == uri => send(context, carrier, &sharing, head, content).await,
+            // The view has used up a part of the wait. So it has less time left than the queries that it would join.
             None => carrier.send(head, content).await,
         }
     };
-    let reply = transit.respond(Box::pin(first), again);
+    let reply = transit.respond(Box::pin(first_attempt), second_attempt);
+
+    // Wait for the response, or until this agent stops.
     // A write runs to its end, because a server may have it already (R3). A wait for a lock is safe to repeat.
     let repeatable = route.method.is_safe() || route.declares("wait");
     let reply = tokio::select! {
@@ -315,7 +302,44 @@ pub(in crate::http) async fn carry(
         }
     };
     let reply = reply.unwrap_or_else(|error| HttpError::from(error).into_response());
-    if is_marked { Box::pin(fence::explained(reply)).await } else { reply }
+    if is_fence_marked { Box::pin(fence::explained(reply)).await } else { reply }
+}
+
+/// How a request is forwarded.
+struct ForwardingPlan {
+    /// Whether [`fence::mark`] has marked it.
+    is_fence_marked: bool,
+    sharing: SharingMode,
+}
+
+/// Adds to a request what only this agent knows: its default token, the client's address and its settings.
+fn prepare_forwarding(context: &HttpContext, incoming: &mut RoutedRequest) -> Result<ForwardingPlan, HttpError> {
+    add_default_token(context, &mut incoming.head);
+    if let Some(peer) = incoming.source.peer
+        && let Ok(address) = HeaderValue::try_from(peer.to_canonical().to_string())
+    {
+        incoming.head.headers.insert(forward::CLIENT, address.clone());
+        // Otherwise the server would take this agent for the client.
+        incoming.head.headers.entry(FORWARDED_FOR).or_insert(address);
+    }
+    super::forwarded::apply_settings(&context.config, incoming)?;
+    let is_fence_marked = fence::mark(incoming)?;
+    Ok(ForwardingPlan { is_fence_marked, sharing: sharing(context, incoming)? })
+}
+
+/// Gets the response to a request: alone, together with the same blocking queries, or through the cache.
+async fn send(
+    context: &HttpContext,
+    carrier: &Forwarder,
+    sharing: &SharingMode,
+    head: Parts,
+    content: ForwardedBody,
+) -> Result<Response, Error> {
+    match *sharing {
+        SharingMode::Nothing => carrier.send(head, content).await,
+        SharingMode::Wait(wait) => context.shared_queries.serve(carrier, head, wait).await,
+        SharingMode::Cached(age, newer) => context.cache.serve(carrier, head, age, newer).await,
+    }
 }
 
 #[cfg(test)]

@@ -44,31 +44,59 @@ pub async fn response(
     let (mut head, body) = response.into_parts();
     head.headers.remove(CONTENT_LENGTH);
     let translator = WanAddressTranslator::new(CatalogJsonShape::of(route.path), &context.identity.datacenter);
-    let mut chunks = TranslatedBody { world: context.world.clone(), body, unread: Bytes::new(), translator };
-    let (first, is_last) = chunks.read().await?;
+    let mut source = TranslatedBody { world: context.world.clone(), body, unread: Bytes::new(), translator };
+
+    // A response of one chunk is translated at once.
+    let (first, is_last) = source.read().await?;
     if is_last {
-        return Ok(reply::json(request_headers, head.headers, chunks.translator.push(&first)?));
+        return Ok(reply::json(request_headers, head.headers, source.translator.push(&first)?));
     }
+
+    // A longer one is translated chunk by chunk, as the client reads it.
     let gzip = reply::accepts_gzip(request_headers);
-    let start = Some((chunks, gzip.then(GzipCompressor::new), Some(first)));
-    let chunks = stream::try_unfold(start, |open| async move {
-        let Some((mut chunks, mut compressor, first)) = open else { return Ok::<_, Error>(None) };
-        let (chunk, is_last) = match first {
-            Some(first) => (first, false),
-            None => chunks.read().await?,
-        };
-        let world = chunks.world.clone();
-        let rewrite = move || {
-            let mut piece = chunks.translator.push(&chunk)?;
-            if let Some(compressor) = &mut compressor {
-                piece = compressor.push(Some(&piece));
-                piece.extend(if is_last { compressor.push(None) } else { Vec::new() });
-            }
-            Ok(Some((piece, (!is_last).then_some((chunks, compressor, None)))))
-        };
-        world.blocking(rewrite).await.map_err(failed)?
+    let compressor = if gzip { Some(GzipCompressor::new()) } else { None };
+    let translation = StreamedTranslation { source, compressor, first: Some(first) };
+    let pieces = stream::try_unfold(Some(translation), translate_next_chunk);
+    Ok(reply::json_stream(gzip, head.headers, Body::from_stream(pieces)))
+}
+
+/// The rest of a long response.
+struct StreamedTranslation {
+    source: TranslatedBody,
+    compressor: Option<GzipCompressor>,
+    /// The first chunk, which has been read already.
+    first: Option<Vec<u8>>,
+}
+
+impl StreamedTranslation {
+    /// Translates a chunk, and compresses it if the client accepts that.
+    fn rewrite_chunk(&mut self, chunk: &[u8], is_last: bool) -> Result<Vec<u8>, Error> {
+        let translated = self.source.translator.push(chunk)?;
+        let Some(compressor) = &mut self.compressor else { return Ok(translated) };
+        let mut compressed = compressor.push(Some(&translated));
+        if is_last {
+            compressed.extend(compressor.push(None));
+        }
+        Ok(compressed)
+    }
+}
+
+/// One step of the stream. Returns the bytes to send, and the rest of the response unless they are the last.
+async fn translate_next_chunk(
+    rest: Option<StreamedTranslation>,
+) -> Result<Option<(Vec<u8>, Option<StreamedTranslation>)>, Error> {
+    let Some(mut rest) = rest else { return Ok(None) };
+    let (chunk, is_last) = match rest.first.take() {
+        Some(first) => (first, false),
+        None => rest.source.read().await?,
+    };
+    let world = rest.source.world.clone();
+    let rewriting = world.blocking(move || {
+        let piece = rest.rewrite_chunk(&chunk, is_last)?;
+        let rest = if is_last { None } else { Some(rest) };
+        Ok::<_, Error>(Some((piece, rest)))
     });
-    Ok(reply::json_stream(gzip, head.headers, Body::from_stream(chunks)))
+    rewriting.await.map_err(failed)?
 }
 
 fn failed(reason: impl std::fmt::Display) -> Error {
