@@ -281,18 +281,22 @@ impl CachedList {
         debug_assert_eq!(position.is_filtered, filtered.get(), "a list is wrong about its hidden rows");
     }
 
+    /// Encodes the rows that have changed since the position of the list, and returns its new position.
     async fn apply_changes(
         &mut self,
         call: &ServerCall,
         query: &Arc<ListQuery>,
         permissions: &Permissions,
     ) -> Result<Position, ListUnavailable> {
+        // Find the keys that have changed. `None` if the list is new, or the store has forgotten them.
         let store = call.store.unchecked();
         let view = store.raft().view();
         let scope = query.table.scope();
         let index = view.state.index_of(scope.subject());
         let revision = view.state.revision();
         let changes = self.position.and_then(|old| store.changes_between(&scope, old.index, index));
+
+        // Without a change, only the position moves.
         if let Some(position) = &mut self.position
             && changes.as_ref().is_some_and(Vec::is_empty)
         {
@@ -300,30 +304,45 @@ impl CachedList {
             self.revision = revision;
             return Ok(*position);
         }
+
+        // Choose the rows to encode: those that have changed, or all if the changes are unknown.
         let epoch = view.state.epoch();
         let last_change = store.last_change(&scope, index);
-        let prefix = query.table.prefix().as_bytes().len();
+        let prefix_len = query.table.prefix().as_bytes().len();
         let is_rebuilt = changes.is_none();
         probe!(is_rebuilt && self.position.is_some(), "a list is rebuilt because its changes are forgotten");
         let keys: BTreeSet<Key> = match changes {
-            Some(changes) => changes.iter().map(|(key, _)| Key::from(&key.as_bytes()[prefix..])).collect(),
+            Some(changes) => changes.iter().map(|(key, _)| Key::from(&key.as_bytes()[prefix_len..])).collect(),
             None => {
                 // The keys that the table has now are added in the background.
                 self.rows.keys().chain(&self.hidden).cloned().collect()
             }
         };
-        let is_long = call.is_long(keys.len() + if is_rebuilt { query.table.count(view.state.catalog()) } else { 0 });
+
+        // Encode them, in the background if they are many. The reservation lasts until they are in the list.
+        let added_keys = if is_rebuilt { query.table.count(view.state.catalog()) } else { 0 };
+        let is_long = call.is_long(keys.len() + added_keys);
         let query = query.clone();
         let permissions = permissions.clone();
         let (style, max_bytes) = (call.style(), call.context.max_whole_body);
         let mut reservation = MemoryReservation::new(&call.account, BudgetResource::Responses);
         let encode = move || {
             let mut keys = keys;
-            keys.extend(if is_rebuilt { query.table.keys(view.state.catalog()) } else { Vec::new() });
+            if is_rebuilt {
+                keys.extend(query.table.keys(view.state.catalog()));
+            }
             let rows = query.encode_rows((&view.state, permissions, style), keys, (&mut reservation, max_bytes));
             rows.map(|rows| (rows, reservation))
         };
         let (rows, _reservation) = call.offload().run_if(is_long, encode).await??;
+
+        self.store_rows(call, rows).await?;
+        self.revision = revision;
+        Ok(*self.position.insert(Position { index, last_change, epoch, is_filtered: !self.hidden.is_empty() }))
+    }
+
+    /// Puts newly encoded rows into the list, and records the difference as a delta for the agents that follow it.
+    async fn store_rows(&mut self, call: &ServerCall, rows: Vec<EncodedRow>) -> Result<(), ListUnavailable> {
         let edits = Vec::from_iter(rows.iter().filter_map(|row| self.rows.edit(row.key.clone(), &row.bytes)));
         if self.position.is_some() && !edits.is_empty() {
             let delta = Delta::encode(&call.offload(), edits.clone()).await?;
@@ -332,10 +351,11 @@ impl CachedList {
         self.rows.apply(edits).map_err(|error| HttpError::from(Error::Bug(error.to_string())))?;
         for row in rows {
             self.hidden.remove(&row.key);
-            self.hidden.extend(row.is_hidden.then_some(row.key));
+            if row.is_hidden {
+                self.hidden.insert(row.key);
+            }
         }
-        self.revision = revision;
-        Ok(*self.position.insert(Position { index, last_change, epoch, is_filtered: !self.hidden.is_empty() }))
+        Ok(())
     }
 
     /// Adds the delta that is applied next. Drops old ones that together cost more than a snapshot would.

@@ -340,29 +340,26 @@ impl ViewPoller {
         Ok((head.headers, postcard::from_bytes(&body).map_err(|_| InvalidDelta)?))
     }
 
+    /// Brings the rows of each class up to date with the response to a poll.
     async fn apply(&mut self, response: &mut PollResponse) -> Result<(), PollError> {
-        let mut old = std::mem::take(&mut self.classes);
+        let mut old_classes = std::mem::take(&mut self.classes);
         for (class, update) in &mut response.updates {
-            let mut rows = old.remove(class).filter(|_| !update.is_snapshot).unwrap_or_default();
-            let deltas = std::mem::take(&mut update.deltas);
-            let count = if update.is_snapshot { &self.views.snapshots } else { &self.views.deltas };
-            if !deltas.is_empty() && count.fetch_add(deltas.len() as u64, Relaxed) == 0 && !update.is_snapshot {
-                tracing::info!("this agent receives the deltas of watched lists");
-            }
-            probe!(!update.is_snapshot && !deltas.is_empty(), "a client agent applies a delta to its view");
-            let bytes = deltas.iter().map(Delta::size).sum::<usize>() * limits::LIST_COMPRESSION;
-            let max = self.views.max_list;
-            let apply = move || {
-                for delta in deltas {
-                    rows.apply(delta.decode(max)?.ok_or(PollError::Overloaded)?)?;
-                    if rows.bytes() > max {
-                        return Err(PollError::Overloaded);
-                    }
-                }
-                Ok(rows)
+            // A snapshot is a series of deltas that begins with an empty list.
+            let rows = match old_classes.remove(class) {
+                Some(rows) if !update.is_snapshot => rows,
+                _ => EncodedRows::default(),
             };
-            let rows = self.offload.run_if(bytes > limits::INLINE_LIST_BYTES, apply).await;
-            let rows = rows.map_err(|_| PollError::Overloaded)??;
+            let deltas = std::mem::take(&mut update.deltas);
+            self.count_deltas(&deltas, update.is_snapshot);
+
+            // Apply the deltas, in the background if they are large.
+            let unpacked_bytes = deltas.iter().map(Delta::size).sum::<usize>() * limits::LIST_COMPRESSION;
+            let is_long = unpacked_bytes > limits::INLINE_LIST_BYTES;
+            let max_bytes = self.views.max_list;
+            let applied = self.offload.run_if(is_long, move || apply_deltas(rows, deltas, max_bytes)).await;
+            let rows = applied.map_err(|_| PollError::Overloaded)??;
+
+            // Keep the rows only if they equal the server's, and fit into the memory of the views.
             // A real agent recovers by forwarding, which would hide the fault from the simulator.
             expensive_check(|| {
                 debug_assert_eq!(rows.digest(), update.digest, "a view differs from the list of its server");
@@ -378,10 +375,22 @@ impl ViewPoller {
         if response.new_subscription.is_some() {
             // The members join again with the next poll, and the server can then continue from their rows.
             let remaining = limits::VIEW_CLASSES.saturating_sub(self.classes.len());
-            self.classes.extend(old.into_iter().take(remaining));
+            self.classes.extend(old_classes.into_iter().take(remaining));
         }
         self.view.rows.store(self.classes.values().map(EncodedRows::count).max().unwrap_or(0), Relaxed);
         Ok(())
+    }
+
+    /// Counts received deltas in the metrics, and logs the first that is not part of a snapshot.
+    fn count_deltas(&self, deltas: &[Delta], is_snapshot: bool) {
+        if !deltas.is_empty() {
+            let counter = if is_snapshot { &self.views.snapshots } else { &self.views.deltas };
+            let earlier = counter.fetch_add(deltas.len() as u64, Relaxed);
+            if earlier == 0 && !is_snapshot {
+                tracing::info!("this agent receives the deltas of watched lists");
+            }
+        }
+        probe!(!is_snapshot && !deltas.is_empty(), "a client agent applies a delta to its view");
     }
 
     async fn apply_response(&mut self, poll: &ListPoll, headers: &HeaderMap, response: &PollResponse) {
@@ -447,4 +456,16 @@ impl ViewPoller {
         self.classes.clear();
         self.charge();
     }
+}
+
+/// Fails as soon as a delta or the rows have more than `max_bytes`.
+fn apply_deltas(mut rows: EncodedRows, deltas: Vec<Delta>, max_bytes: usize) -> Result<EncodedRows, PollError> {
+    for delta in deltas {
+        let edits = delta.decode(max_bytes)?.ok_or(PollError::Overloaded)?;
+        rows.apply(edits)?;
+        if rows.bytes() > max_bytes {
+            return Err(PollError::Overloaded);
+        }
+    }
+    Ok(rows)
 }
