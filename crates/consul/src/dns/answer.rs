@@ -25,6 +25,9 @@ use crate::prepared_query::{self, near};
 use crate::state::catalog::{CheckStatus, Node, ServiceRow};
 use crate::state::{Catalog, State};
 
+/// All instances have the same priority, so clients choose by weight.
+const SRV_PRIORITY: u16 = 1;
+
 /// What other name servers know about aliases outside our zones.
 pub type ExternalAliases = BTreeMap<DomainName, Vec<DnsRecord>>;
 
@@ -252,7 +255,7 @@ impl<'a> RecordSearch<'a> {
         instances.peek()?;
         let mut answer = ours(OptRcode::NOERROR);
         match kind {
-            Rtype::SRV => self.targets(name, zone, ttl, instances, &mut answer),
+            Rtype::SRV => self.add_srv_records(name, zone, ttl, instances, &mut answer),
             Rtype::A | Rtype::AAAA | Rtype::ANY | Rtype::TXT | Rtype::CNAME => {
                 answer.records =
                     self.addresses(name, kind, ttl, instances).into_iter().map(AnswerRecord::from).collect();
@@ -296,8 +299,8 @@ impl<'a> RecordSearch<'a> {
         }
     }
 
-    /// `SRV` records, with the addresses of their targets.
-    fn targets(
+    /// Adds an `SRV` record for each instance, with the addresses of its target.
+    fn add_srv_records(
         &mut self,
         name: &DomainName,
         zone: &DomainName,
@@ -306,39 +309,46 @@ impl<'a> RecordSearch<'a> {
         answer: &mut Answer,
     ) {
         let datacenter = &self.context.settings.datacenter;
-        let (mut seen, mut extra_bytes) = (BTreeSet::new(), 0);
-        for WeightedInstance { row, node, weight } in instances {
-            let service = &row.service;
-            let wan = service.tagged_addresses.get("wan").filter(|_| self.context.translate);
-            let port = wan.map(|wan| wan.port).filter(|port| *port > 0).unwrap_or(service.port);
-            let has_address = own_address(row, name, Rtype::SRV, self.context.translate).is_some();
-            let host = names::within(zone.as_slice(), &[&node.name, "node", datacenter]);
-            let endpoint =
-                endpoint_of(&WeightedInstance { row, node, weight }, name, Rtype::SRV, self.context.translate);
+        let translate = self.context.translate;
+        let mut seen = BTreeSet::new();
+        let mut metadata_bytes: usize = 0;
+        for instance in instances {
+            let WeightedInstance { row, node, weight } = instance;
+            let node_name = names::within(zone.as_slice(), &[&node.name, "node", datacenter]);
+
+            // Choose the target. Its node's name serves if that is valid in DNS, and leads to the right address.
+            let Some(endpoint) = endpoint_of(&instance, name, Rtype::SRV, translate) else { continue };
+            let uses_node_address = own_address(row, name, Rtype::SRV, translate).is_none();
             let target = match &endpoint {
-                // If the node's name is invalid in DNS, its address becomes the name.
-                Some(HostAddress::At(address)) => host
-                    .clone()
-                    .filter(|_| !has_address)
-                    .or_else(|| names::within(zone.as_slice(), &[&names::hexadecimal(*address), "addr", datacenter])),
-                Some(HostAddress::Alias(to)) => Some(to.clone()),
-                None => None,
-            };
-            let Some(target) = target.filter(|target| seen.insert((target.clone(), port))) else { continue };
-            let addresses = match endpoint {
-                Some(HostAddress::At(address)) => {
-                    address_record(&target, Rtype::ANY, address, ttl).into_iter().collect()
+                HostAddress::Alias(to) => Some(to.clone()),
+                HostAddress::At(_) if uses_node_address && node_name.is_some() => node_name.clone(),
+                HostAddress::At(address) => {
+                    names::within(zone.as_slice(), &[&names::hexadecimal(*address), "addr", datacenter])
                 }
-                _ => self.follow(&target),
+            };
+            let Some(target) = target else { continue };
+            let port = port_of(row, translate);
+            if !seen.insert((target.clone(), port)) {
+                continue;
+            }
+
+            // Add the record, with the addresses that save the client a second question.
+            let addresses = match endpoint {
+                HostAddress::At(address) => address_record(&target, Rtype::ANY, address, ttl).into_iter().collect(),
+                HostAddress::Alias(_) => self.follow(&target),
             };
             let weight = u16::try_from(weight).unwrap_or(u16::MAX);
-            let record = record(name, ttl, Srv::new(1, weight, port, target).into());
+            let record = record(name, ttl, Srv::new(SRV_PRIORITY, weight, port, target).into());
             answer.records.push(AnswerRecord { record, addresses });
+
             // Each instance repeats the metadata of its node. Once they fit into no message, all of them are dropped.
-            if let Some(host) = host.filter(|_| extra_bytes <= usize::from(u16::MAX)) {
-                let notes = self.notes(&host, node, ttl);
-                let length = |note: &DnsRecord| note.data().rdlen(false).map_or(0, usize::from);
-                extra_bytes += notes.iter().map(length).sum::<usize>();
+            if metadata_bytes <= usize::from(u16::MAX)
+                && let Some(node_name) = node_name
+            {
+                let notes = self.notes(&node_name, node, ttl);
+                for note in &notes {
+                    metadata_bytes += note.data().rdlen(false).map_or(0, usize::from);
+                }
                 answer.extra.extend(notes);
             }
             if answer.records.len() == self.max_records {
@@ -488,6 +498,14 @@ fn instance<'a>(catalog: &'a Catalog, row: &'a ServiceRow, worst: CheckStatus) -
     let weight = if status == CheckStatus::Passing { weights.passing } else { weights.warning };
     let node = &catalog.node(&row.node_name)?.node;
     (status <= worst).then_some(WeightedInstance { row, node, weight })
+}
+
+/// The port of an instance. With `wan`, that of its WAN address, if it has one.
+fn port_of(row: &ServiceRow, wan: bool) -> u16 {
+    match row.service.tagged_addresses.get("wan") {
+        Some(address) if wan && address.port > 0 => address.port,
+        _ => row.service.port,
+    }
 }
 
 /// The address of an instance, or else of its node.

@@ -69,37 +69,58 @@ pub(super) fn query(Question { name, kind, .. }: &Question, settings: &DnsSettin
 
 /// Reads the labels before the zone. `None` if no name can have this form.
 pub fn read(labels: &[&str], kind: Rtype, datacenter: &str) -> Option<NameTarget> {
-    let is = |label: &str, word: &str| label.eq_ignore_ascii_case(word);
-    // In a question for `SRV` records, `_web._tcp` is a service even without `.service`.
-    let short = |label: &str| kind == Rtype::SRV && label.starts_with('_');
-    let at = labels.iter().rposition(|label| short(label) || KINDS.iter().any(|kind| is(label, kind)))?;
-    let (what, before, after) = match short(labels[at]) {
-        true => ("service", &labels[..=at], &labels[at + 1..]),
-        false => (labels[at], &labels[..at], &labels[at + 1..]),
-    };
-    if is(what, "addr") {
-        return if let [text] = before { address(text) } else { None };
+    // The last keyword, such as `service`, splits the name into its subject and its datacenter.
+    let at = labels.iter().rposition(|label| implies_service(label, kind) || is_keyword(label))?;
+    let (keyword, subject) =
+        if implies_service(labels[at], kind) { ("service", &labels[..=at]) } else { (labels[at], &labels[..at]) };
+
+    // An address is the same in all datacenters.
+    if keyword.eq_ignore_ascii_case("addr") {
+        return if let [text] = subject { address(text) } else { None };
     }
-    match after {
-        [] => {}
-        [name] if is(name, datacenter) => {}
-        [name, marked] if is(name, datacenter) && is(marked, "dc") => {}
-        _ => return None,
+    if !is_in_datacenter(&labels[at + 1..], datacenter) {
+        return None;
     }
-    let (last, others) = before.split_last()?;
-    if is(what, "node") {
-        return Some(NameTarget::Node(before.join(".")));
+    let (last, others) = subject.split_last()?;
+    if keyword.eq_ignore_ascii_case("node") {
+        return Some(NameTarget::Node(subject.join(".")));
     }
-    let (name, tag) = match before {
-        // RFC 2782 puts the protocol here, which is always TCP for us. Anything else is a tag.
+
+    // The subject is `_NAME._TAG`, the name of a query, or `TAG.NAME` with an optional tag.
+    let is_query = keyword.eq_ignore_ascii_case("query");
+    let (name, tag) = match subject {
         [name, tag] if name.starts_with('_') && tag.starts_with('_') => {
-            (name[1..].to_owned(), Some(&tag[1..]).filter(|tag| !is(tag, "tcp")).map(str::to_owned))
+            // RFC 2782 puts the protocol here, which is always TCP for us. Anything else is a tag.
+            let tag = if tag.eq_ignore_ascii_case("_tcp") { None } else { Some(tag[1..].to_owned()) };
+            (name[1..].to_owned(), tag)
         }
-        _ if is(what, "query") => (before.join("."), None),
+        _ if is_query => (subject.join("."), None),
         _ => ((*last).to_owned(), Some(others.join(".")).filter(|tag| !tag.is_empty())),
     };
-    let name = if is(what, "connect") { in_mesh(&name) } else { name };
-    Some(if is(what, "query") { NameTarget::Query(name) } else { NameTarget::Service { name, tag } })
+    if is_query {
+        return Some(NameTarget::Query(name));
+    }
+    let name = if keyword.eq_ignore_ascii_case("connect") { in_mesh(&name) } else { name };
+    Some(NameTarget::Service { name, tag })
+}
+
+fn is_keyword(label: &str) -> bool {
+    KINDS.iter().any(|keyword| label.eq_ignore_ascii_case(keyword))
+}
+
+/// In a question for `SRV` records, `_web._tcp` is a service even without `.service`.
+fn implies_service(label: &str, kind: Rtype) -> bool {
+    kind == Rtype::SRV && label.starts_with('_')
+}
+
+/// Whether the labels after the keyword name this datacenter, as `NAME` or `NAME.dc`, or none at all.
+fn is_in_datacenter(labels: &[&str], datacenter: &str) -> bool {
+    match labels {
+        [] => true,
+        [name] => name.eq_ignore_ascii_case(datacenter),
+        [name, marker] => name.eq_ignore_ascii_case(datacenter) && marker.eq_ignore_ascii_case("dc"),
+        _ => false,
+    }
 }
 
 fn address(text: &str) -> Option<NameTarget> {

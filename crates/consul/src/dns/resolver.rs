@@ -27,6 +27,9 @@ use crate::{limits, prepared_query};
 /// Stands for the token of an enrolled host, which is valid only in its own datacenter. The server that answers uses its own.
 pub(super) const HOST_TOKEN: &str = "\0host";
 
+/// The length of the header of a DNS message.
+const HEADER_BYTES: usize = 12;
+
 /// A question, with everything but the state that its answer depends on.
 #[derive(Clone, Copy)]
 pub struct ResolverInput<'a> {
@@ -56,23 +59,30 @@ impl<'a> DnsResolver<'a> {
         DnsResolver { store: store.unchecked(), access: store.access(), wan }
     }
 
+    /// Answers a question from the state of this server, or gets the answer from another datacenter.
     pub(super) async fn resolve(&self, request: ResolverInput<'_>, caller: &Caller) -> Result<LocalReply> {
         let ResolverInput { question, settings, agent: (node, origin), client, seed, now, aliases, query, .. } =
             request;
         let is_from_this_datacenter = origin == settings.datacenter;
-        if let Some(wan) = self.wan.filter(|wan| is_from_this_datacenter && query.is_none() && wan.has_others())
+
+        // A name in another datacenter is answered there. A question that was forwarded once goes no further.
+        if is_from_this_datacenter
+            && query.is_none()
+            && let Some(wan) = self.wan
+            && wan.has_others()
             && let Some(link) = names::datacenter(question, settings).and_then(|name| wan.known_link(&name))
         {
             return Box::pin(self.query_remote(wan, &link, request)).await;
         }
+
+        // A prepared query can have its own token, which only the primary datacenter may know.
         self.store.require_data().await?;
-        let (node, translate) = if is_from_this_datacenter { (node, false) } else { ("", settings.translate) };
         let access = self.access;
-        let token = |state: &State| match query {
-            Some(query) => Some(query.token.clone()),
-            None => Some(prepared_query::resolve(state, &names::query(question, settings)?).ok()??.token),
-        };
-        resolve_token((self.store, access), &token).await?;
+        resolve_token((self.store, access), &|state: &State| find_query_token(state, &request)).await?;
+
+        // Answer from the state. An agent of another datacenter is no node here, and may want WAN addresses.
+        let node = if is_from_this_datacenter { node } else { "" };
+        let translate = !is_from_this_datacenter && settings.translate;
         let read = |state: &State, authorizer: &Authorizer| {
             let context = AnswerContext {
                 settings,
@@ -90,25 +100,29 @@ impl<'a> DnsResolver<'a> {
             answer(question, &context)
         };
         match self.store.read_once_as(access, caller, &freshness(settings), read).await? {
+            // The prepared query has no instance here. If no other datacenter has one, the local answer stands.
             LocalReply { alone, better: UpstreamNeed::Failover(query) } => {
                 let remote = Box::pin(self.fail_over(*query, request)).await;
                 Ok(remote.unwrap_or(LocalReply { alone, better: UpstreamNeed::Nothing }))
             }
             reply => {
-                let is_empty =
-                    || reply.alone.len() >= 12 && HeaderCounts::for_message_slice(&reply.alone).ancount() == 0;
-                if caller.filtered().get() && is_empty() {
-                    let token = if caller.token().is_empty() { "the anonymous token" } else { "its token" };
-                    let cause = format!("{token} may not read {}", question.name);
-                    self.store.world().problems().report(
-                        ProblemKind::DnsDenied,
-                        format!("agent {}", caller.agent()),
-                        cause,
-                    );
-                }
+                self.report_hidden_records(question, caller, &reply);
                 Ok(reply)
             }
         }
+    }
+
+    /// Tells the operator if an answer is empty and the token has hidden records. DNS cannot tell that to the client.
+    fn report_hidden_records(&self, question: &Question, caller: &Caller, reply: &LocalReply) {
+        if !caller.filtered().get() {
+            return;
+        }
+        if reply.alone.len() < HEADER_BYTES || HeaderCounts::for_message_slice(&reply.alone).ancount() > 0 {
+            return;
+        }
+        let token = if caller.token().is_empty() { "the anonymous token" } else { "its token" };
+        let cause = format!("{token} may not read {}", question.name);
+        self.store.world().problems().report(ProblemKind::DnsDenied, format!("agent {}", caller.agent()), cause);
     }
 
     async fn query_remote(&self, wan: &Wan, link: &Forwarder, request: ResolverInput<'_>) -> Result<LocalReply> {
@@ -135,7 +149,7 @@ impl<'a> DnsResolver<'a> {
         for (_, link) in wan.failover(&query.service.failover) {
             let pending = self.query_remote(wan, &link, ResolverInput { query: Some(&query), ..request });
             let is_found = |reply: &LocalReply| {
-                reply.alone.len() >= 12 && Header::for_message_slice(&reply.alone).rcode() == Rcode::NOERROR
+                reply.alone.len() >= HEADER_BYTES && Header::for_message_slice(&reply.alone).rcode() == Rcode::NOERROR
             };
             match self.store.world().timeout(limits::WAN_FAILOVER, pending).await {
                 Some(Ok(reply)) if is_found(&reply) => return Some(reply),
@@ -150,6 +164,16 @@ impl ResolverInput<'_> {
     pub(super) fn caller(&self) -> Caller {
         Caller::client(Secret(self.token.into()), self.client, self.agent.0.into(), self.agent.1.into())
     }
+}
+
+/// The token of the prepared query that a question executes. `None` if it executes none.
+fn find_query_token(state: &State, request: &ResolverInput<'_>) -> Option<String> {
+    if let Some(query) = request.query {
+        return Some(query.token.clone());
+    }
+    let name = names::query(request.question, request.settings)?;
+    let query = prepared_query::resolve(state, &name).ok().flatten()?;
+    Some(query.token)
 }
 
 /// The freshness that the operator has configured.
