@@ -134,7 +134,7 @@ async fn run_connection<R: RequestHandler>(
     accepted: StreamExecutor,
     late: Option<ConnectionPermit>,
 ) {
-    // Each open request holds a reference.
+    // Each request sets the flag, and holds a reference to it until its response is sent.
     let was_used = Arc::new(AtomicBool::new(false));
     let service = service_fn(|request: Request<Incoming>| {
         let (router, client, open) = (router.clone(), client.clone(), was_used.clone());
@@ -142,14 +142,36 @@ async fn run_connection<R: RequestHandler>(
         async move {
             let (is_head, connection) = (request.method() == http::Method::HEAD, client.connection.clone());
             let response = router.handle(as_http1(request, R::IGNORES_AUTHORITY), client).await;
-            // hyper leaves it out only in HTTP/1.
-            let response = holding(if is_head { response.map(|_| Body::empty()) } else { response }, open);
-            // The socket cannot tell whether the client reads, because pings go on while flow control holds all
-            // responses back.
-            let unsent = move |frame: Frame<Bytes>| frame.map_data(|bytes| UnsentChunk::new(&connection, bytes));
-            Ok::<_, Infallible>(response.map(|body| body.map_frame(unsent)))
+            // hyper leaves out the body of a response to HEAD only in HTTP/1.
+            let response = if is_head { response.map(|_| Body::empty()) } else { response };
+            let response = holding(response, open);
+            // Track each chunk until it is sent. The socket cannot tell whether the client reads, because pings go on
+            // while flow control holds all responses back.
+            let track_unsent = move |frame: Frame<Bytes>| frame.map_data(|bytes| UnsentChunk::new(&connection, bytes));
+            Ok::<_, Infallible>(response.map(|body| body.map_frame(track_unsent)))
         }
     });
+    let builder = configure_http2(&*router, accepted);
+    let stream = tokio::io::join(AuthorityRewriter::new(stream.clone(), R::IGNORES_AUTHORITY), stream);
+    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
+
+    // Serve until the connection ends by itself, or there is a reason to end it.
+    let idle = wait_until_idle(&world, &client.connection, &was_used, late);
+    tokio::select! {
+        biased;
+        _ = stopping.wait_for(|stopping| *stopping) => {}
+        _ = connection.as_mut() => return,
+        () = idle => {}
+    }
+
+    // Send GOAWAY, and give the open requests some time to finish.
+    connection.as_mut().graceful_shutdown();
+    // The timer comes first, because a client that never pauses uses up each turn.
+    select(world.sleep(limits::SHUTDOWN_GRACE), connection).await;
+}
+
+/// Sets the limits and the flow control windows of a connection.
+fn configure_http2<R: RequestHandler>(router: &R, accepted: StreamExecutor) -> http2::Builder<StreamExecutor> {
     let mut builder = http2::Builder::new(accepted);
     builder
         .auto_date_header(false)
@@ -161,36 +183,40 @@ async fn run_connection<R: RequestHandler>(
         .max_send_buf_size(limits::HTTP2_SEND_BUFFER)
         .max_frame_size(limits::HTTP2_FRAME as u32)
         .max_header_list_size(limits::MAX_HEAD as u32);
-    let stream = tokio::io::join(AuthorityRewriter::new(stream.clone(), R::IGNORES_AUTHORITY), stream);
-    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
-    let idle = async {
-        // A late connection stays only for a request that is open, such as the stream that keeps a lease alive.
-        if let Some(_permit) = late {
-            while is_still_late(&client.connection) {
-                world.sleep(limits::LATE_CONNECTION_TIME).await;
-                if Arc::strong_count(&was_used) == 1 && is_still_late(&client.connection) {
-                    return;
-                }
+    builder
+}
+
+/// Returns when the client has sent no request for long, or has stopped reading its responses.
+async fn wait_until_idle(
+    world: &World,
+    budget: &BudgetConnection,
+    was_used: &Arc<AtomicBool>,
+    late: Option<ConnectionPermit>,
+) {
+    // A late connection stays only for a request that is open, such as the stream that keeps a lease alive.
+    if let Some(_permit) = late {
+        while is_still_late(budget) {
+            world.sleep(limits::LATE_CONNECTION_TIME).await;
+            if !has_open_request(was_used) && is_still_late(budget) {
+                return;
             }
         }
-        // The checks in a row that have found no request.
-        let (mut unused, mut stalled) = (0, None);
-        while unused < limits::HTTP2_IDLE_CHECKS && stalled < Some(limits::IDLE_TIMEOUT) {
-            world.sleep(limits::IDLE_TIMEOUT / limits::HTTP2_IDLE_CHECKS).await;
-            stalled = stalled_for(&client.connection);
-            let is_used = was_used.swap(false, Relaxed) || Arc::strong_count(&was_used) > 1 || stalled.is_some();
-            unused = if is_used { 0 } else { unused + 1 };
-        }
-    };
-    tokio::select! {
-        biased;
-        _ = stopping.wait_for(|stopping| *stopping) => {}
-        _ = connection.as_mut() => return,
-        () = idle => {}
     }
-    connection.as_mut().graceful_shutdown();
-    // The timer comes first, because a client that never pauses uses up each turn.
-    select(world.sleep(limits::SHUTDOWN_GRACE), connection).await;
+    let mut idle_checks = 0;
+    while idle_checks < limits::HTTP2_IDLE_CHECKS {
+        world.sleep(limits::IDLE_TIMEOUT / limits::HTTP2_IDLE_CHECKS).await;
+        let stalled = stalled_for(budget);
+        let is_used = was_used.swap(false, Relaxed) || has_open_request(was_used) || stalled.is_some();
+        if stalled.is_some_and(|time| time >= limits::IDLE_TIMEOUT) {
+            return;
+        }
+        idle_checks = if is_used { 0 } else { idle_checks + 1 };
+    }
+}
+
+/// The connection holds one reference to the flag, and each open request another.
+fn has_open_request(was_used: &Arc<AtomicBool>) -> bool {
+    Arc::strong_count(was_used) > 1
 }
 
 /// Moves the host from the target into its header, where all other code looks for it.

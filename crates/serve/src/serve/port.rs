@@ -157,13 +157,19 @@ impl ProtocolPort {
     ) where
         F: Future<Output = ()> + Send + 'static,
     {
-        let (world, protocol, limiter) = (self.world.clone(), self.protocol, self.limiter.clone());
-        let (opened, mut stopping) = (self.opened.clone(), self.stopping());
-        let rejections = self.rejections.clone();
-        let (budgets, late, reserve) = (self.budgets.clone(), self.late.clone(), self.reserve.clone());
+        let (protocol, opened, mut stopping) = (self.protocol, self.opened.clone(), self.stopping());
+        let dispatcher = ConnectionDispatcher {
+            world: self.world.clone(),
+            budgets: self.budgets.clone(),
+            limiter: self.limiter.clone(),
+            late: self.late.clone(),
+            reserve: self.reserve.clone(),
+            rejections: self.rejections.clone(),
+            refusal,
+        };
         self.world.spawn(async move {
             if let Some(mut opened) = opened {
-                // Nothing is ever sent.
+                // Nothing is ever sent: the port opens when the sender is dropped.
                 let _ = opened.changed().await;
             }
             loop {
@@ -172,56 +178,12 @@ impl ProtocolPort {
                     _ = stopping.wait_for(|stopping| *stopping) => return,
                     accepted = listener.accept() => accepted,
                 };
-                let (stream, client, client_port) = match accepted {
-                    Ok((stream, peer)) => (stream, peer.ip(), peer.port()),
+                match accepted {
+                    Ok((stream, peer)) => dispatcher.dispatch(stream, peer, &stopping, &serve),
                     Err(error) => {
-                        world.problems().report(ProblemKind::ConnectionRejected, protocol, error);
-                        world.sleep(limits::ACCEPT_PAUSE).await;
-                        continue;
+                        dispatcher.world.problems().report(ProblemKind::ConnectionRejected, protocol, error);
+                        dispatcher.world.sleep(limits::ACCEPT_PAUSE).await;
                     }
-                };
-                let accept = |stream, permit, probes_only, late: Option<ConnectionPermit>| {
-                    let (connection, stopping) = (budgets.connection(), stopping.clone());
-                    if late.is_some() {
-                        mark_late(&connection);
-                    }
-                    serve(IncomingConnection {
-                        stream,
-                        client,
-                        client_port,
-                        probes_only,
-                        late,
-                        connection,
-                        stopping,
-                        permit,
-                    })
-                };
-                let (limit, permit) = match limiter.admit(client) {
-                    ConnectionAdmission::Granted(permit) => {
-                        match is_nearly_full(&budgets).then(|| late.admit(client)) {
-                            None => {
-                                world.spawn(accept(stream, permit, false, None));
-                                continue;
-                            }
-                            Some(ConnectionAdmission::Granted(late)) => {
-                                probe!("a node that is nearly full accepts a connection for a short time");
-                                world.spawn(accept(stream, permit, false, Some(late)));
-                                continue;
-                            }
-                            Some(_) => (ExceededLimit::Memory, Some(permit)),
-                        }
-                    }
-                    ConnectionAdmission::ClientFull(permit) => (ExceededLimit::Client, Some(permit)),
-                    // A full port may have no file descriptors left for a refusal.
-                    ConnectionAdmission::Full => (ExceededLimit::Port, None),
-                };
-                rejections.record(limit, client, &world);
-                if let ConnectionAdmission::Granted(permit) = reserve.admit(client) {
-                    let probing = Box::pin(accept(stream, permit, true, None));
-                    let timer = world.clone();
-                    world.spawn(async move { _ = timer.timeout(limits::PROBE_CONNECTION_TIME, probing).await });
-                } else if let Some((refusal, permit)) = refusal.zip(permit) {
-                    world.spawn(refuse(world.clone(), stream, refusal(limit), permit));
                 }
             }
         });
@@ -231,6 +193,104 @@ impl ProtocolPort {
     pub async fn shutdown(self) {
         self.stop.send_replace(true);
         self.stop.closed().await;
+    }
+}
+
+/// Decides what becomes of each connection of one listener. See [`ProtocolPort`] for the fields.
+struct ConnectionDispatcher {
+    world: World,
+    budgets: Arc<ClientBudgets>,
+    limiter: Arc<ConnectionLimiter>,
+    late: Arc<ConnectionLimiter>,
+    reserve: Arc<ConnectionLimiter>,
+    rejections: Arc<ConnectionRejections>,
+    refusal: Option<fn(ExceededLimit) -> Bytes>,
+}
+
+/// Whether a connection is within the limits of its port.
+enum PortAdmission {
+    /// It has a `late` permit too if the node is nearly out of memory.
+    Granted { permit: ConnectionPermit, late: Option<ConnectionPermit> },
+    /// It can be told so only if it has a permit.
+    Exceeded { limit: ExceededLimit, permit: Option<ConnectionPermit> },
+}
+
+impl ConnectionDispatcher {
+    /// Starts a task that serves or refuses a connection, or closes it at once.
+    fn dispatch<F>(
+        &self,
+        stream: BoxStream,
+        peer: SocketAddr,
+        stopping: &watch::Receiver<bool>,
+        serve: &impl Fn(IncomingConnection) -> F,
+    ) where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        // A connection within the limits is served.
+        let (limit, refusal_permit) = match self.admit(peer.ip()) {
+            PortAdmission::Granted { permit, late } => {
+                self.world.spawn(serve(self.open_connection(stream, peer, stopping, permit, late)));
+                return;
+            }
+            PortAdmission::Exceeded { limit, permit } => (limit, permit),
+        };
+        self.rejections.record(limit, peer.ip(), &self.world);
+
+        // Any other may be a health probe. It gets a short time if the reserve has a permit, and else the refusal.
+        if let ConnectionAdmission::Granted(permit) = self.reserve.admit(peer.ip()) {
+            let mut incoming = self.open_connection(stream, peer, stopping, permit, None);
+            incoming.probes_only = true;
+            let probing = Box::pin(serve(incoming));
+            let world = self.world.clone();
+            self.world.spawn(async move { _ = world.timeout(limits::PROBE_CONNECTION_TIME, probing).await });
+        } else if let Some((refusal, permit)) = self.refusal.zip(refusal_permit) {
+            self.world.spawn(refuse(self.world.clone(), stream, refusal(limit), permit));
+        }
+    }
+
+    /// Checks the limits of the port, of the client's address and of the memory.
+    fn admit(&self, client: IpAddr) -> PortAdmission {
+        let permit = match self.limiter.admit(client) {
+            ConnectionAdmission::Granted(permit) => permit,
+            ConnectionAdmission::ClientFull(permit) => {
+                return PortAdmission::Exceeded { limit: ExceededLimit::Client, permit: Some(permit) };
+            }
+            // A full port may have no file descriptors left for a refusal.
+            ConnectionAdmission::Full => return PortAdmission::Exceeded { limit: ExceededLimit::Port, permit: None },
+        };
+        if !is_nearly_full(&self.budgets) {
+            return PortAdmission::Granted { permit, late: None };
+        }
+        let ConnectionAdmission::Granted(late) = self.late.admit(client) else {
+            return PortAdmission::Exceeded { limit: ExceededLimit::Memory, permit: Some(permit) };
+        };
+        probe!("a node that is nearly full accepts a connection for a short time");
+        PortAdmission::Granted { permit, late: Some(late) }
+    }
+
+    /// Gives an admitted connection its budget.
+    fn open_connection(
+        &self,
+        stream: BoxStream,
+        peer: SocketAddr,
+        stopping: &watch::Receiver<bool>,
+        permit: ConnectionPermit,
+        late: Option<ConnectionPermit>,
+    ) -> IncomingConnection {
+        let connection = self.budgets.connection();
+        if late.is_some() {
+            mark_late(&connection);
+        }
+        IncomingConnection {
+            stream,
+            client: peer.ip(),
+            client_port: peer.port(),
+            probes_only: false,
+            late,
+            connection,
+            stopping: stopping.clone(),
+            permit,
+        }
     }
 }
 
