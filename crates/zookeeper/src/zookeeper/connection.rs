@@ -251,38 +251,40 @@ async fn receive(
     inbox: mpsc::Sender<Vec<QueuedRequest>>,
 ) -> Result<(), ConnectionEndReason> {
     let (world, max_bytes) = (&service.world, service.settings.max_request_bytes);
-    let acquire = async |resource, amount| {
-        let account = account.borrow().clone();
-        account.acquire_eventually(resource, amount).await
-    };
-    // The memory for a large frame, and when that must be complete.
-    let (mut reserved, mut arrived) = (None::<(BudgetPermit, Instant)>, world.clock.now());
+    let mut large_frame: Option<LargeFrameReservation> = None;
+    let mut arrived = world.clock.now();
     loop {
-        let (mut whole, mut bytes) = (Vec::new(), 0);
-        while let Some(frame) = frames.take(max_bytes)? {
-            bytes += frame.len();
-            whole.push(frame);
-        }
-        if !whole.is_empty() {
-            // Small pieces count too, because many can wait.
-            let permit =
-                acquire(BudgetResource::Decoded, bytes * limits::ZOOKEEPER_REQUEST_COPIES + limits::UNCOUNTED_BYTES)
-                    .await;
-            let queued =
-                |frame: Bytes| Ok(QueuedRequest::new(service, ZooKeeperRequest::decode(&frame)?, frame.len(), arrived));
-            let mut piece = whole.into_iter().map(queued).collect::<Result<Vec<QueuedRequest>, MalformedFrame>>()?;
-            piece.last_mut().into_iter().zip([permit]).for_each(|(last, permit)| last.permit = permit);
-            reserved = None;
-            stats.receive(piece.len());
-            inbox.send(piece).await.map_err(|_| ConnectionEndReason::ByClient)?;
-        }
-        match (&reserved, frames.length(max_bytes)?) {
-            (Some((_, deadline)), _) if arrived > *deadline => return Err(ConnectionEndReason::Silent),
-            (None, Some(length)) if length > limits::ZOOKEEPER_READ => {
-                reserved = Some((acquire(BudgetResource::Requests, length).await, world.clock.now() + lease.timeout()));
+        // Queue all complete frames as one batch. Its last request holds the memory of all.
+        let complete = take_complete_frames(&mut frames, max_bytes)?;
+        if !complete.is_empty() {
+            // Small batches count too, because many can wait.
+            let bytes: usize = complete.iter().map(Bytes::len).sum();
+            let memory = bytes * limits::ZOOKEEPER_REQUEST_COPIES + limits::UNCOUNTED_BYTES;
+            let permit = acquire_memory(&account, BudgetResource::Decoded, memory).await;
+            let mut batch = decode_requests(service, complete, arrived)?;
+            if let Some(last) = batch.last_mut() {
+                last.permit = permit;
             }
-            _ => {}
+            large_frame = None;
+            stats.receive(batch.len());
+            inbox.send(batch).await.map_err(|_| ConnectionEndReason::ByClient)?;
         }
+
+        // A large frame needs its memory before it is read, and must then arrive within the session's timeout.
+        let next_length = frames.length(max_bytes)?;
+        if let Some(reservation) = &large_frame {
+            if arrived > reservation.deadline {
+                return Err(ConnectionEndReason::Silent);
+            }
+        } else if let Some(length) = next_length
+            && length > limits::ZOOKEEPER_READ
+        {
+            let permit = acquire_memory(&account, BudgetResource::Requests, length).await;
+            let deadline = world.clock.now() + lease.timeout();
+            large_frame = Some(LargeFrameReservation { _permit: permit, deadline });
+        }
+
+        // Read more. Any bytes show that the client is alive.
         if frames.fill(&mut input).await.is_err() {
             // Requests that came before the end, such as closeSession, are still executed.
             drop(inbox);
@@ -291,6 +293,43 @@ async fn receive(
         arrived = world.clock.now();
         lease.hear(arrived);
     }
+}
+
+/// The memory for a large frame that is still arriving.
+struct LargeFrameReservation {
+    _permit: BudgetPermit,
+    /// When the frame must be complete.
+    deadline: Instant,
+}
+
+fn take_complete_frames(frames: &mut FrameBuffer, max_bytes: usize) -> Result<Vec<Bytes>, ConnectionEndReason> {
+    let mut complete = Vec::new();
+    while let Some(frame) = frames.take(max_bytes)? {
+        complete.push(frame);
+    }
+    Ok(complete)
+}
+
+fn decode_requests(
+    service: &ZooKeeperService,
+    frames: Vec<Bytes>,
+    arrived: Instant,
+) -> Result<Vec<QueuedRequest>, MalformedFrame> {
+    let mut requests = Vec::with_capacity(frames.len());
+    for frame in frames {
+        requests.push(QueuedRequest::new(service, ZooKeeperRequest::decode(&frame)?, frame.len(), arrived));
+    }
+    Ok(requests)
+}
+
+/// Waits for memory in the client's current account, which can change during a connection.
+async fn acquire_memory(
+    account: &watch::Receiver<BudgetAccount>,
+    resource: BudgetResource,
+    bytes: usize,
+) -> BudgetPermit {
+    let account = account.borrow().clone();
+    account.acquire_eventually(resource, bytes).await
 }
 
 impl From<MalformedFrame> for ConnectionEndReason {
