@@ -60,44 +60,78 @@ async fn contend(
     let waits = call.account.acquire_now(BudgetResource::Waits, 2 + retained / limits::WAIT_BYTES)?;
     // A slice would keep the whole request in memory.
     let (name, value) = (name.to_vec(), value.as_deref().map(Bytes::copy_from_slice));
-    let ((mut responder, response), task_call) = (oneshot::channel(), call.clone());
+    let (mut responder, response) = oneshot::channel();
+    let task_call = call.clone();
     call.service.world.spawn(async move {
         let (call, _waits) = (task_call, waits);
+
+        // Join the queue, and wait.
         let (mut candidate, lease) = match Box::pin(begin(&call, &name, lease, &value)).await {
             Ok(enqueued) => enqueued,
             Err(status) => return drop(responder.send(Err(status))),
         };
-        let writer = call.writer();
-        let outcome = loop {
-            let outcome = tokio::select! {
-                biased;
-                () = responder.closed() => break Ok(None),
-                outcome = Box::pin(writer.wait_for_turn(&candidate)) => outcome,
-                status = call.interrupted() => break Err(status),
-            };
-            let again = match outcome {
-                Ok(WaitOutcome::Granted(revision)) => break Ok(Some(revision)),
-                Ok(WaitOutcome::Lost) => break Ok(None),
-                Ok(WaitOutcome::Deleted) => Box::pin(enqueue(&call, &name, lease, &value)).await,
-                Err(error) => Err(error),
-            };
-            match again {
-                Ok(next) => candidate = next,
-                // The key has ended with its lease, so there is nothing to withdraw.
-                Err(WriteError::Failed(EtcdError::Refused(EtcdRefusal::LeaseNotFound))) => {
-                    return drop(responder.send(Ok(None)));
-                }
-                Err(error) => break Err(GrpcStatus::from(error)),
+        let grant = match wait_in_queue(&call, &mut candidate, &name, lease, &value, &mut responder).await {
+            QueueExit::Granted { revision } => {
+                let key = Bytes::copy_from_slice(candidate.key.as_bytes());
+                Ok(Some(AcquiredLock { key, created: candidate.created, lease, revision }))
             }
+            QueueExit::GivenUp => Ok(None),
+            QueueExit::Failed(status) => Err(status),
+            // The key has ended with its lease, so there is nothing to withdraw.
+            QueueExit::LeaseEnded => return drop(responder.send(Ok(None))),
         };
-        let (key, created) = (Bytes::copy_from_slice(candidate.key.as_bytes()), candidate.created);
-        let grant = outcome.map(|outcome| outcome.map(|revision| AcquiredLock { key, created, lease, revision }));
+
+        // The key stays only if the client learns that it holds the lock.
         let is_granted = matches!(grant, Ok(Some(_)));
         if responder.send(grant).is_err() || !is_granted {
             Box::pin(withdraw(&call.service, &candidate)).await;
         }
     });
     response.await.unwrap_or(Err(status::STOPPED))
+}
+
+/// How the wait in the queue of a lock ends.
+enum QueueExit {
+    /// The key was the first at this revision.
+    Granted {
+        revision: u64,
+    },
+    /// The client has left, or the wait is [lost](WaitOutcome::Lost).
+    GivenUp,
+    /// The key was deleted, and cannot be put again, because its lease has ended.
+    LeaseEnded,
+    Failed(GrpcStatus),
+}
+
+/// Waits until the candidate is the first. If its key is deleted meanwhile, a new candidate replaces it.
+async fn wait_in_queue(
+    call: &EtcdCall,
+    candidate: &mut LockCandidate,
+    name: &[u8],
+    lease: i64,
+    value: &Option<Bytes>,
+    responder: &mut oneshot::Sender<Result<Option<AcquiredLock>, GrpcStatus>>,
+) -> QueueExit {
+    let writer = call.writer();
+    loop {
+        let outcome = tokio::select! {
+            biased;
+            () = responder.closed() => return QueueExit::GivenUp,
+            outcome = Box::pin(writer.wait_for_turn(candidate)) => outcome,
+            status = call.interrupted() => return QueueExit::Failed(status),
+        };
+        let enqueued = match outcome {
+            Ok(WaitOutcome::Granted(revision)) => return QueueExit::Granted { revision },
+            Ok(WaitOutcome::Lost) => return QueueExit::GivenUp,
+            Ok(WaitOutcome::Deleted) => Box::pin(enqueue(call, name, lease, value)).await,
+            Err(error) => Err(error),
+        };
+        match enqueued {
+            Ok(next) => *candidate = next,
+            Err(WriteError::Failed(EtcdError::Refused(EtcdRefusal::LeaseNotFound))) => return QueueExit::LeaseEnded,
+            Err(error) => return QueueExit::Failed(GrpcStatus::from(error)),
+        }
+    }
 }
 
 /// As in etcd, a call without a lease gets one that nobody renews.

@@ -39,6 +39,21 @@ pub(super) struct RequestStream {
     decoded: BudgetPermit,
 }
 
+/// What gRPC sends before each message.
+struct MessagePrefix {
+    is_compressed: bool,
+    length: usize,
+}
+
+impl MessagePrefix {
+    /// The bytes to reserve for the message. It gets only one permit, and its unpacked length is at its end. So a large
+    /// compressed message reserves the most that it may unpack to.
+    fn buffer_size(&self) -> usize {
+        let framed = PREFIX + self.length;
+        if self.is_compressed && framed > limits::SMALL_REQUEST { framed + limits::MAX_ETCD_REQUEST } else { framed }
+    }
+}
+
 const TOO_LATE: GrpcStatus = GrpcStatus::fixed(GrpcCode::DeadlineExceeded, "the request has not arrived in time");
 const NOT_GZIP: GrpcStatus = GrpcStatus::fixed(
     GrpcCode::Unimplemented,
@@ -88,27 +103,25 @@ impl RequestStream {
         }
     }
 
+    /// The bytes of the next gRPC message. `None` when the client has closed its side.
     async fn next_frame(&mut self, call: &EtcdCall) -> Result<Option<Bytes>, GrpcStatus> {
+        // Receive until the buffer begins with a whole message, and unpack that.
         let length = loop {
-            if let Some(&[is_compressed, a, b, c, d]) = self.buffer.first_chunk() {
-                let length = u32::from_be_bytes([a, b, c, d]) as usize;
-                let is_compressed = is_compressed != 0;
-                if is_compressed && !self.is_gzip {
-                    return Err(NOT_GZIP);
-                } else if length > limits::MAX_ETCD_REQUEST {
-                    return Err(status::TOO_LARGE);
-                }
-                // A message gets only one permit, and how much it unpacks to is at its end.
-                let is_open_ended = is_compressed && PREFIX + length > limits::SMALL_REQUEST;
-                self.admit(call, PREFIX + length + if is_open_ended { limits::MAX_ETCD_REQUEST } else { 0 }).await?;
-                if self.buffer.len() >= PREFIX + length {
-                    break if is_compressed { Box::pin(self.unpack(call, length)).await? } else { length };
+            if let Some(prefix) = self.read_prefix()? {
+                self.admit(call, prefix.buffer_size()).await?;
+                if self.buffer.len() >= PREFIX + prefix.length {
+                    if prefix.is_compressed {
+                        break Box::pin(self.unpack(call, prefix.length)).await?;
+                    }
+                    break prefix.length;
                 }
             }
             if !self.receive(call).await? {
                 return if self.buffer.is_empty() { Ok(None) } else { Err(malformed("it ends inside a message")) };
             }
         };
+
+        // Reserve the memory that decoding will take, and only then take the message out of the buffer.
         let size = (self.decoded_size)(&self.buffer[PREFIX..PREFIX + length])?;
         self.decoded = call.account.acquire(BudgetResource::Decoded, size + length * limits::REQUEST_COPIES).await?;
         self.buffer.advance(PREFIX);
@@ -118,6 +131,20 @@ impl RequestStream {
             self.buffer = BytesMut::from(&self.buffer[..]);
         }
         Ok(Some(message))
+    }
+
+    /// Reads and checks the prefix of the first message in the buffer. `None` if it has not arrived yet.
+    fn read_prefix(&self) -> Result<Option<MessagePrefix>, GrpcStatus> {
+        let Some(&[compression, a, b, c, d]) = self.buffer.first_chunk() else { return Ok(None) };
+        let is_compressed = compression != 0;
+        let length = u32::from_be_bytes([a, b, c, d]) as usize;
+        if is_compressed && !self.is_gzip {
+            return Err(NOT_GZIP);
+        }
+        if length > limits::MAX_ETCD_REQUEST {
+            return Err(status::TOO_LARGE);
+        }
+        Ok(Some(MessagePrefix { is_compressed, length }))
     }
 
     /// Replaces the first message of the buffer by what it unpacks to, and returns that length.

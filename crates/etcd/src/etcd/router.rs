@@ -274,49 +274,52 @@ impl RequestHandler for EtcdRouter {
         let (service, (head, body)) = (&self.service, request.into_parts());
         let refused = browser::refused(&head.method, &head.headers, client.host_check, || true, &service.allowed_hosts);
         let call = self.call(&head, client);
+
+        // A foreign web page gets nothing, and a connection above the limits gets only health probes.
         if let Some(reason) = refused {
-            let response = Response::builder().status(StatusCode::FORBIDDEN).header(X_CONTENT_TYPE_OPTIONS, "nosniff");
-            let response = response.header(CONTENT_TYPE, "text/plain; charset=utf-8");
-            return charged_refusal(&call, response.body(reason.into()).unwrap_or_default());
+            return charged_refusal(&call, forbidden_response(reason.into()));
         }
         if self.probes_only {
-            let probed = Box::pin(health::probe(service, &head.uri)).await;
-            let full = GrpcStatus::fixed(
-                GrpcCode::ResourceExhausted,
-                "the port or this address has too many connections, or this node is nearly out of memory",
-            );
-            let mut response = probed.unwrap_or_else(|| WireFormat::Json.refuse(&full));
-            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-            return response;
+            return respond_to_probe(service, &head.uri).await;
         }
+
+        // Find the route. Each call is a POST, and anything else is a page such as `/version`, or an error.
         let is_grpc = head.headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(GRPC.as_bytes()));
         let format = if is_grpc { WireFormat::Grpc } else { WireFormat::Json };
-        let Some(route_index) = find(format, head.uri.path()).filter(|_| head.method == Method::POST) else {
+        let route_index = if head.method == Method::POST { find(format, head.uri.path()) } else { None };
+        let Some(route_index) = route_index else {
             return match call.account.acquire_now(BudgetResource::Streams, 1) {
-                Ok(open) => holding(Box::pin(self.other(format, &head, &call)).await, open).map(Body::new),
+                Ok(open) => holding(Box::pin(self.serve_page(format, &head, &call)).await, open).map(Body::new),
                 Err(busy) => charged_refusal(&call, format.refuse(&busy.into())),
             };
         };
+        let route = &ROUTES[route_index];
+
+        // Take what the call needs from the headers.
         let call = match requests::timeout(&head.headers) {
             Ok(timeout) => EtcdCall {
                 deadline: timeout.map(|timeout| service.world.clock.now() + timeout),
-                awaits_changes: ROUTES[route_index].awaits_changes(),
+                awaits_changes: route.awaits_changes(),
                 ..call
             },
             Err(status) => return charged_refusal(&call, format.refuse(&status)),
         };
         // The record of a stream is written when it begins.
         let audited = service.context.audit(&call.caller, head.method.as_str(), || head.uri.path().into());
-        let requests = RequestStream::new(format, ROUTES[route_index].decoded_size, &head.headers, body);
+        let requests = RequestStream::new(format, route.decoded_size, &head.headers, body);
         let must_close = format == WireFormat::Json && Self::is_silent(&head.uri);
-        // A watch would keep the buffer that they are in.
+        // Otherwise a watch would keep the buffer that the headers are in.
         drop(head);
+
+        // Serve the call until its deadline.
         let began = service.world.clock.now();
         let reply = tokio::select! {
             biased;
-            reply = serve(&call, &ROUTES[route_index], requests) => reply,
+            reply = serve(&call, route, requests) => reply,
             status = call.expired() => Err(status),
         };
+
+        // Record the outcome in the metrics and the logs, and respond.
         let failure = reply.as_ref().err().map(|status| status.code);
         service.counters.count(route_index, failure, service.world.clock.now().since(began));
         if let Err(status) = &reply {
@@ -359,8 +362,8 @@ impl EtcdRouter {
         EtcdCall { caller, implicit_token, account, service, requires_leader, awaits_changes: false, deadline: None }
     }
 
-    /// Handles what is no call.
-    async fn other(&self, format: WireFormat, head: &Parts, call: &EtcdCall) -> Response<Body> {
+    /// Serves a request that is no call: a health probe, `/version` or `/metrics`. Refuses any other.
+    async fn serve_page(&self, format: WireFormat, head: &Parts, call: &EtcdCall) -> Response<Body> {
         if let Some(response) = health::probe(&self.service, &head.uri).await {
             return response;
         }
@@ -380,6 +383,27 @@ impl EtcdRouter {
         let response = Response::builder().status(status).header(CONTENT_TYPE, "application/json");
         response.body(document.to_string().into()).unwrap_or_default()
     }
+}
+
+fn forbidden_response(reason: Body) -> Response<Body> {
+    Response::builder()
+        .status(StatusCode::FORBIDDEN)
+        .header(X_CONTENT_TYPE_OPTIONS, "nosniff")
+        .header(CONTENT_TYPE, "text/plain; charset=utf-8")
+        .body(reason)
+        .unwrap_or_default()
+}
+
+/// Responds on a connection above the limits, and closes it. Anything but a health probe is refused.
+async fn respond_to_probe(service: &Opaque<EtcdService>, uri: &Uri) -> Response<Body> {
+    let probed = Box::pin(health::probe(service, uri)).await;
+    let full = GrpcStatus::fixed(
+        GrpcCode::ResourceExhausted,
+        "the port or this address has too many connections, or this node is nearly out of memory",
+    );
+    let mut response = probed.unwrap_or_else(|| WireFormat::Json.refuse(&full));
+    response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    response
 }
 
 /// An unread body keeps its stream open. So beyond its share of streams, a client gets only the status.
