@@ -95,41 +95,62 @@ pub async fn preview(call: ServerCall) -> HandlerResult {
     let name = required(&call, "name")?;
     let seen = snapshot(&call, &ReadOptions::default()).await?;
     let (state, authorizer) = &*seen;
+
+    // The client must be able to read at least a part of the folder.
     call.context.access.authorize_listing(authorizer, prefix.as_bytes())?;
     if !authorizer.permissions().allows_some(AclResource::Key, prefix.as_bytes(), AccessLevel::Read) {
         authorizer.demand(AclResource::Key, prefix.as_bytes(), AccessLevel::Read)?;
     }
-    let is_listed =
-        |draft: &&FolderDraft| authorizer.key(prefix.as_bytes()) || readable(state, authorizer, draft).next().is_some();
-    let draft = state.draft(&prefix, &name).filter(is_listed).ok_or_else(|| no_draft(&prefix, &name))?.clone();
-    let position = state.author_position(&draft, &call.store.stamp(&call.caller, state, ""));
+
+    // A draft is hidden from a client that may read neither its prefix nor any of its keys.
+    let draft = state.draft(&prefix, &name).ok_or_else(|| no_draft(&prefix, &name))?;
+    if !authorizer.key(prefix.as_bytes()) && readable(state, authorizer, draft).next().is_none() {
+        return Err(no_draft(&prefix, &name));
+    }
+
+    // Merge it with the folder as that is now, and show the result.
+    let draft = draft.clone();
+    let author_position = state.author_position(&draft, &call.store.stamp(&call.caller, state, ""));
     let merges = Arc::new(merge(&call, seen.clone(), draft.clone(), State::skips).await?);
-    let preview = move || {
-        let (state, authorizer) = &*seen;
-        let mut preview = api::Preview::default();
-        preview.revision = state.folder_revision(prefix.as_bytes());
-        preview.draft_revision = draft.revision;
-        preview.merge = digest(&merges);
-        preview.author = draft.stamp.author.clone();
-        preview.own = position == Some(0);
-        preview.contributed = position.is_some();
-        let (edits, mut size) = (Vec::from_iter(readable(state, authorizer, &draft).cloned()), 0);
-        for edit in &edits {
-            size += state.kv().get(edit.key.as_bytes()).map_or(0, |row| row.value.len());
-            if size > limits::MAX_FOLDER_ANSWER {
-                let text = format!(
-                    "Draft {name:?} replaces more than {} MiB: split it",
-                    limits::MAX_FOLDER_ANSWER / limits::MIB
-                );
-                return Err(HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
-            }
+    let render = move || render_preview(&seen, &prefix, &name, &draft, &merges, author_position);
+    call.respond(HeaderMap::new(), true, None, render).await
+}
+
+/// `author_position` is the client's position among the authors of the draft, if it is one of them.
+fn render_preview(
+    seen: &AuthorizedState,
+    prefix: &Key,
+    name: &str,
+    draft: &FolderDraft,
+    merges: &Arc<MergeResults>,
+    author_position: Option<usize>,
+) -> Result<LazyJson, HttpError> {
+    let (state, authorizer) = &**seen;
+    let mut preview = api::Preview::default();
+    preview.revision = state.folder_revision(prefix.as_bytes());
+    preview.draft_revision = draft.revision;
+    preview.merge = digest(merges);
+    preview.author = draft.stamp.author.clone();
+    preview.own = author_position == Some(0);
+    preview.contributed = author_position.is_some();
+
+    // The response also has each value that the draft replaces, so their size is limited.
+    let edits = Vec::from_iter(readable(state, authorizer, draft).cloned());
+    let mut replaced_size = 0;
+    for edit in &edits {
+        replaced_size += state.kv().get(edit.key.as_bytes()).map_or(0, |row| row.value.len());
+        if replaced_size > limits::MAX_FOLDER_ANSWER {
+            let text =
+                format!("Draft {name:?} replaces more than {} MiB: split it", limits::MAX_FOLDER_ANSWER / limits::MIB);
+            return Err(HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
         }
-        let merged = merges.values().flatten().map(|value| value.bytes.len()).sum();
-        let (seen, draft, merges) = (seen.clone(), draft.clone(), merges.clone());
-        let keys = LazyJson::list(edits, move |edit| preview_key(&seen.0, &draft, edit, merges.get(&edit.key)));
-        Ok(LazyJson::envelope(&preview, [("Keys", keys.holding(merged))]))
-    };
-    call.respond(HeaderMap::new(), true, None, preview).await
+    }
+
+    // The keys are encoded later, so their list holds the merged values until then.
+    let merged_size = merges.values().flatten().map(|value| value.bytes.len()).sum();
+    let (seen, draft, merges) = (seen.clone(), draft.clone(), merges.clone());
+    let keys = LazyJson::list(edits, move |edit| preview_key(&seen.0, &draft, edit, merges.get(&edit.key)));
+    Ok(LazyJson::envelope(&preview, [("Keys", keys.holding(merged_size))]))
 }
 
 fn preview_key(

@@ -11,7 +11,7 @@ use crate::http::server_call::BodyReuse;
 use crate::http::v1::kv;
 use crate::http::{HandlerResult, ServerCall};
 use crate::limits;
-use crate::state::folder::{AuthorStamp, KeyVersionContent, RuleChange};
+use crate::state::folder::{AuthorStamp, KeyVersionContent, KeyVersionTable, RuleChange};
 use crate::state::{Key, State};
 
 struct FolderLogPage {
@@ -19,6 +19,15 @@ struct FolderLogPage {
     before: u64,
     limit: usize,
     has_rules: bool,
+}
+
+/// What one revision has changed in the folder.
+struct LoggedRevision {
+    revision: u64,
+    /// The prefix of the rule that it has changed, and that change.
+    rule: Option<(Key, RuleChange)>,
+    /// In the reverse of the response's order.
+    keys: Vec<Key>,
 }
 
 /// `GET /v1/folder/log/:prefix`
@@ -35,46 +44,43 @@ pub async fn get(call: ServerCall) -> HandlerResult {
 }
 
 impl FolderLogPage {
-    /// Newest first.
+    /// Merges the changes of keys and of rules into one entry for each revision, newest first.
     fn entries(&self, state: &State, authorizer: &Authorizer) -> LazyJson {
         let versions = state.versions();
-        let keys = versions.newest_under(self.folder.as_bytes(), self.before);
-        let mut keys = keys.filter(|(_, key)| authorizer.key(key.as_bytes())).peekable();
-        let mut rules = if self.has_rules { self.rule_changes(state, authorizer) } else { Vec::new() };
-        let (mut log, mut size, mut memory) = (Vec::new(), 0, 0);
-        while log.len() < self.limit
-            && size <= limits::MAX_FOLDER_ANSWER
-            && let Some(revision) = keys.peek().map(|key| key.0).max(rules.last().map(|rule| rule.1.revision))
-        {
-            let rule = rules.pop_if(|(_, change)| change.revision == revision);
+        let key_changes = versions.newest_under(self.folder.as_bytes(), self.before);
+        let mut key_changes = key_changes.filter(|(_, key)| authorizer.key(key.as_bytes())).peekable();
+        let mut rule_changes = if self.has_rules { self.rule_changes(state, authorizer) } else { Vec::new() };
+
+        let mut log = Vec::new();
+        let (mut response_size, mut held_memory) = (0, 0);
+        while log.len() < self.limit && response_size <= limits::MAX_FOLDER_ANSWER {
+            // Take all changes of the newest revision that is left.
+            let newest_of_keys = key_changes.peek().map(|(revision, _)| *revision);
+            let newest_of_rules = rule_changes.last().map(|(_, change)| change.revision);
+            let Some(revision) = newest_of_keys.max(newest_of_rules) else { break };
+            let rule = rule_changes.pop_if(|(_, change)| change.revision == revision);
             let stamp = rule.as_ref().map(|(_, change)| &change.stamp).or(versions.stamp(revision));
+            let mut keys = Vec::new();
+            while let Some((_, key)) = key_changes.next_if(|(changed_at, _)| *changed_at == revision) {
+                keys.push(key);
+            }
+
+            // Count its size. Each key is held twice: here, and in the list of the entry that is being encoded.
             let stamp_size = stamp.map_or(0, |stamp| stamp.author.len() + stamp.message.len());
-            size += stamp_size + rule.as_ref().map_or(0, |(prefix, _)| prefix.as_bytes().len());
-            let of_revision = std::iter::from_fn(|| keys.next_if(|key| key.0 == revision).map(|(_, key)| key));
-            let of_revision = Vec::from_iter(of_revision);
-            size += of_revision.iter().map(|key| key.as_bytes().len() + size_of::<api::LogKey>()).sum::<usize>();
-            // Each key is also in the list of the entry that is being encoded. The stamp of a rule is a copy.
-            memory += of_revision.capacity() * 2 * size_of::<Key>() + rule.as_ref().map_or(0, |_| stamp_size);
-            log.push((revision, rule.map(|(prefix, change)| (prefix, change.clone())), of_revision));
+            response_size += stamp_size;
+            response_size += keys.iter().map(|key| key.as_bytes().len() + size_of::<api::LogKey>()).sum::<usize>();
+            held_memory += keys.capacity() * 2 * size_of::<Key>();
+            if let Some((prefix, _)) = &rule {
+                response_size += prefix.as_bytes().len();
+                // The change of a rule is copied with its stamp.
+                held_memory += stamp_size;
+            }
+            log.push(LoggedRevision { revision, rule: rule.map(|(prefix, change)| (prefix, change.clone())), keys });
         }
+
         let versions = Arc::new(versions.clone());
-        let entry = move |(revision, rule, keys): &(u64, Option<(Key, RuleChange)>, Vec<Key>)| {
-            let (versions, revision) = (versions.clone(), *revision);
-            let stamp = rule.as_ref().map(|(_, change)| &change.stamp).or(versions.stamp(revision));
-            let mut body = api::ExtendedLogEntry::default();
-            body.entry = head(revision, stamp.cloned().unwrap_or_default());
-            body.rule = rule.as_ref().map(change_to_api);
-            let keys = LazyJson::list(keys.iter().rev().cloned(), move |key| {
-                let is = |content| versions.get(key.as_bytes(), revision).is_some_and(|it| it.content == content);
-                api::LogKey {
-                    key: key.to_string(),
-                    deleted: is(KeyVersionContent::Deleted),
-                    erased: is(KeyVersionContent::Erased),
-                }
-            });
-            Some(LazyJson::envelope(&body, [("Keys", keys)]))
-        };
-        LazyJson::nested(log, entry).holding(memory)
+        LazyJson::nested(log, move |logged: &LoggedRevision| Some(render_entry(versions.clone(), logged)))
+            .holding(held_memory)
     }
 
     /// Oldest first.
@@ -86,7 +92,26 @@ impl FolderLogPage {
     }
 }
 
-fn head(revision: u64, stamp: AuthorStamp) -> api::LogEntry {
+fn render_entry(versions: Arc<KeyVersionTable>, logged: &LoggedRevision) -> LazyJson {
+    let revision = logged.revision;
+    let stamp = logged.rule.as_ref().map(|(_, change)| &change.stamp).or(versions.stamp(revision));
+    let mut body = api::ExtendedLogEntry::default();
+    body.entry = entry_without_keys(revision, stamp.cloned().unwrap_or_default());
+    body.rule = logged.rule.as_ref().map(change_to_api);
+    let keys = LazyJson::list(logged.keys.iter().rev().cloned(), move |key| key_to_api(&versions, key, revision));
+    LazyJson::envelope(&body, [("Keys", keys)])
+}
+
+fn key_to_api(versions: &KeyVersionTable, key: &Key, revision: u64) -> api::LogKey {
+    let content = versions.get(key.as_bytes(), revision).map(|version| &version.content);
+    api::LogKey {
+        key: key.to_string(),
+        deleted: matches!(content, Some(KeyVersionContent::Deleted)),
+        erased: matches!(content, Some(KeyVersionContent::Erased)),
+    }
+}
+
+fn entry_without_keys(revision: u64, stamp: AuthorStamp) -> api::LogEntry {
     let accessor = accessor(&stamp);
     let AuthorStamp { time, author, message, .. } = stamp;
     api::LogEntry { revision, time: date(time), author, accessor, message, keys: Vec::new() }

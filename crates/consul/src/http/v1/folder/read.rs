@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 use quorate_api::steps;
 
@@ -17,7 +18,7 @@ use crate::http::{HandlerResult, ServerCall, extract};
 use crate::limits;
 use crate::state::etag::EditableObject;
 use crate::state::folder::{AuthorStamp, FolderDraft, FolderRule, FolderRuleTable, RuleExtension};
-use crate::state::{Key, KvRow, State, WatchSubject};
+use crate::state::{Key, KvTable, State, WatchSubject};
 use crate::store::{ReadConsistency, ReadOptions, ReadResponse, ReadResult, WatchScope};
 
 /// What a read of a folder waits for, beside its keys.
@@ -171,52 +172,89 @@ struct FolderKeysQuery {
     canaries: Arc<CanaryFilterCache>,
 }
 
+/// A key as the response has it: the stored row, or the edit of a draft.
+struct FolderFile<'a> {
+    key: &'a Key,
+    value: &'a Bytes,
+    flags: u64,
+    modify_index: u64,
+}
+
+/// What a read has selected from a folder.
+#[derive(Default)]
+struct SelectedKeys<'a> {
+    files: Vec<FolderFile<'a>>,
+    /// The approximate size of `files` in the response, in bytes.
+    size: usize,
+    /// The name and the flags of each lock key.
+    locks: Vec<(Key, u64)>,
+}
+
 /// `GET /v1/folder/content/:prefix`
 pub async fn content(call: ServerCall) -> HandlerResult {
-    let query = &call.query;
-    query.check_exclusive(&["at", "since"])?;
-    query.check_exclusive(&["at", "index"])?;
-    query.check_exclusive(&["draft", "host"])?;
-    let filled = |name| query.text(name).filter(|text| !text.is_empty()).map(|text| text.into_owned());
-    let pair = |pair: String| pair.split_once(':').map(|(key, value)| (key.to_owned(), value.to_owned()));
-    let meta = query.texts("host-meta").map(pair).collect::<Option<_>>();
-    let meta = meta.ok_or_else(|| HttpError::bad_request("Invalid host-meta: expected key:value"))?;
-    let mut selection = FolderKeysQuery {
-        prefix: prefix(&call)?,
-        at: query.index("at")?,
-        since: query.index("since")?,
-        index: query.read_options()?.index,
-        draft: filled("draft"),
-        host: filled("host").map(|host| api::Host { host, meta }),
-        contains: None,
-        canaries: call.context.canaries.clone(),
-    };
-    // Without this, a server that lags would call a new revision unknown.
+    let mut selection = FolderKeysQuery::parse(&call)?;
+
+    // A server that lags would call a new revision unknown, so it first catches up with the leader.
     let store = call.store.unchecked();
-    if selection.at.is_some_and(|at| store.read_local(|state| state.revision() < at)) {
+    if let Some(at) = selection.at
+        && store.read_local(|state| state.revision() < at)
+    {
         store
             .read_once(&ReadOptions { consistency: ReadConsistency::Default, ..ReadOptions::default() }, |_| ())
             .await?;
     }
+
+    // Wait for a change. The search is built afterwards, so that a waiting query does not hold it.
     let (response, headers) = wait(&call, (&selection.prefix, ExtraWatchScope::RulesAndDrafts)).await?;
-    // Only now, so that a waiting query does not hold it.
-    if let Some(text) = filled("contains") {
+    if let Some(text) = non_empty_parameter(&call, "contains") {
         selection.contains = Some(FolderTextSearch::new(&call, text).await?);
     }
-    // A change wakes all hosts at once. The other threads have a low priority, and few permits.
+
+    // Build a short response on this thread. A change wakes all hosts at once, and the other threads have a low
+    // priority and few permits.
     let (state, authorizer) = response.value.as_deref().ok_or_else(no_state)?;
-    let max = call.context.world.entropy.portion(limits::INLINE_ROWS);
-    let short = || selection.is_short(state, authorizer, max).then(|| selection.content(state, authorizer));
-    if let Some(content) = steps::within(limits::INLINE_STEPS, short).flatten() {
+    let max_rows = call.context.world.entropy.portion(limits::INLINE_ROWS);
+    if let Some(content) =
+        steps::within(limits::INLINE_STEPS, || selection.content_if_short(state, authorizer, max_rows)).flatten()
+    {
         return call.send(headers, content?).await;
     }
-    // The changes since a revision depend on the age of the token, and no two hosts have one name.
+
+    // Build a long one on another thread. Watchers share it, unless it depends on the age of the token (`since`) or
+    // on the host.
     let reuse =
         if selection.since.is_some() || selection.host.is_some() { BodyReuse::Never } else { BodyReuse::Watchers };
     call.show((response, headers), true, reuse, move |state, authorizer| selection.content(state, authorizer)).await
 }
 
+fn non_empty_parameter(call: &ServerCall, name: &str) -> Option<String> {
+    call.query.text(name).filter(|text| !text.is_empty()).map(|text| text.into_owned())
+}
+
 impl FolderKeysQuery {
+    /// Reads all parameters but `contains`.
+    fn parse(call: &ServerCall) -> Result<FolderKeysQuery, HttpError> {
+        let query = &call.query;
+        query.check_exclusive(&["at", "since"])?;
+        query.check_exclusive(&["at", "index"])?;
+        query.check_exclusive(&["draft", "host"])?;
+        let meta = query
+            .texts("host-meta")
+            .map(|pair| pair.split_once(':').map(|(key, value)| (key.to_owned(), value.to_owned())))
+            .collect::<Option<_>>();
+        let meta = meta.ok_or_else(|| HttpError::bad_request("Invalid host-meta: expected key:value"))?;
+        Ok(FolderKeysQuery {
+            prefix: prefix(call)?,
+            at: query.index("at")?,
+            since: query.index("since")?,
+            index: query.read_options()?.index,
+            draft: non_empty_parameter(call, "draft"),
+            host: non_empty_parameter(call, "host").map(|host| api::Host { host, meta }),
+            contains: None,
+            canaries: call.context.canaries.clone(),
+        })
+    }
+
     /// The client's revision, unless new permissions can show it old keys, or a new rule can make them secret.
     fn since(&self, state: &State, authorizer: &Authorizer) -> Option<u64> {
         let permissions = match authorizer.permissions().bearer() {
@@ -246,89 +284,148 @@ impl FolderKeysQuery {
             && matches!(self.draft(state), Ok(None))
     }
 
+    fn content_if_short(
+        &self,
+        state: &State,
+        authorizer: &Authorizer,
+        max_rows: usize,
+    ) -> Option<Result<LazyJson, HttpError>> {
+        if !self.is_short(state, authorizer, max_rows) {
+            return None;
+        }
+        Some(self.content(state, authorizer))
+    }
+
+    /// Builds the response: the whole folder, or only its changes since the client's revision.
     fn content(&self, state: &State, authorizer: &Authorizer) -> Result<LazyJson, HttpError> {
+        // Other clients get the part that they may read. A host must be able to read all, because it would delete the
+        // files that are missing.
         let prefix = self.prefix.as_bytes();
-        // A part of the folder in place of a refusal would make a host delete its other files.
         if self.host.is_some() || !authorizer.permissions().allows_some(AclResource::Key, prefix, AccessLevel::Read) {
             authorizer.demand(AclResource::Key, prefix, AccessLevel::Read)?;
         }
-        let table = match self.at {
-            None => state.kv().clone(),
-            Some(at) if at > state.revision().max(1) => {
-                let now = state.revision();
-                return Err(HttpError::bad_request(format!("revision {at} is ahead of the store, which is at {now}")));
-            }
-            Some(at) => state
-                .keys_at(prefix, true, at)
-                .map_err(|reason| gone(&reason, at, |key| authorizer.key(key.as_bytes())))?,
-        };
+        let table = self.keys_at_requested_revision(state, authorizer)?;
         let draft = self.draft(state)?;
-        let since = self.since(state, authorizer).filter(|_| draft.is_none());
-        let deleted = since.and_then(|since| state.deleted_since(prefix, since));
-        let (revision, after) = (state.folder_revision(prefix), since.filter(|_| deleted.is_some()).unwrap_or(0));
 
-        // The edits of the draft hide the stored keys. A deletion has no row.
-        let mut edits = BTreeMap::new();
-        if let Some(draft) = draft {
-            let drafted = state.edits_of(draft).filter(|edit| edit.key.as_bytes().starts_with(prefix));
-            for edit in drafted.filter(|edit| !state.skips_in_draft(edit)) {
-                edits.insert(&edit.key, edit.value.as_ref().map(|value| (&value.bytes, value.flags, draft.revision)));
-            }
-        }
-        let stored = table.written_since(prefix, after).filter(|(key, _)| !edits.contains_key(key));
-        // The keys of locks are no files. A search still finds them.
-        let is_left_out = |row: &KvRow| self.contains.is_none() && state.is_lock_key(row);
-        // Unlike `Authorizer::key`, this does not say that a file is hidden.
-        let may_read = |key: &Key| authorizer.permissions().allows(AclResource::Key, key.as_bytes(), AccessLevel::Read);
-        let mut locks = Vec::new();
-        let stored = stored.filter_map(|(key, row)| {
-            if !is_left_out(row) {
-                return Some((key, (&row.value, row.flags, row.modify_index)));
-            }
-            if deleted.is_none() && may_read(key) {
-                locks.push((key.clone(), row.flags));
-            }
-            None
-        });
-        let all = stored.chain(edits.iter().filter_map(|(key, row)| Some((*key, (*row)?))));
-        let matches = |bytes: &[u8]| self.contains.as_ref().is_none_or(|search| search.is_match(bytes));
-        let wanted = all
-            .filter(|(key, (value, ..))| authorizer.key(key.as_bytes()) && (matches(key.as_bytes()) || matches(value)));
-        let (mut rows, mut size) = (Vec::new(), 0);
-        for (key, row @ (value, ..)) in wanted {
-            size += key.as_bytes().len() + value.len() + size_of::<api::Entry>();
-            if size > limits::MAX_FOLDER_ANSWER {
-                let max = limits::MAX_FOLDER_ANSWER / limits::MIB;
-                let text = format!("The keys under \"{}\" have more than {max} MiB: read a longer prefix", self.prefix);
-                return Err(HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
-            }
-            rows.push((key, row));
-        }
-        rows.sort_unstable_by_key(|(key, _)| *key);
-        let rules = state.rules().clone();
-        let rows = rows.into_iter().map(|(key, (value, flags, index))| (key.clone(), value.clone(), flags, index));
-        let keys = LazyJson::list(rows, move |(key, value, flags, modify_index)| {
-            let secret = rules.is_secret(key.as_bytes());
-            api::Entry {
-                key: key.to_string(),
-                value: value.to_vec(),
-                flags: *flags,
-                modify_index: *modify_index,
-                secret,
-            }
-        });
+        // The changes are enough only if no draft applies, and all deletions since then are still known.
+        let since = self.since(state, authorizer);
+        let deleted = match since {
+            Some(since) if draft.is_none() => state.deleted_since(prefix, since),
+            _ => None,
+        };
+        let is_complete = deleted.is_none();
+        let changed_after = if is_complete { None } else { since };
+        let revision = state.folder_revision(prefix);
+
+        // Select the keys, and build the response around them.
+        let SelectedKeys { files, locks, .. } = self.select_keys(state, authorizer, &table, draft, changed_after)?;
+        let keys = list_files(state, files);
         let content = api::Content {
             revision: self.at.unwrap_or(revision),
-            // Its schema can be larger than any change.
-            rule: deleted.is_none().then(|| effective_rule(state.rules(), prefix)).flatten(),
+            // A list of changes leaves out the rule, whose schema can be larger than any change.
+            rule: if is_complete { effective_rule(state.rules(), prefix) } else { None },
             draft: draft.map_or(String::new(), |draft| draft.name.clone()),
             draft_revision: draft.map_or(0, |draft| draft.revision),
-            complete: deleted.is_none(),
+            complete: is_complete,
             keys: Vec::new(),
             deleted: Vec::new(),
         };
-        let deleted = deleted.into_iter().flatten().filter(|key| may_read(key));
+        let deleted = deleted.into_iter().flatten().filter(|key| may_read_key(authorizer, key));
         Ok(envelope(content, keys, LazyJson::list(deleted, Key::to_string), locks))
+    }
+
+    /// The keys as they were at the revision `at`, or as they are now.
+    fn keys_at_requested_revision(&self, state: &State, authorizer: &Authorizer) -> Result<KvTable, HttpError> {
+        let Some(at) = self.at else { return Ok(state.kv().clone()) };
+        let now = state.revision();
+        if at > now.max(1) {
+            return Err(HttpError::bad_request(format!("revision {at} is ahead of the store, which is at {now}")));
+        }
+        state
+            .keys_at(self.prefix.as_bytes(), true, at)
+            .map_err(|reason| gone(&reason, at, |key| authorizer.key(key.as_bytes())))
+    }
+
+    /// Selects the keys of the folder with the draft applied. With `changed_after`, only those written since then.
+    fn select_keys<'a>(
+        &self,
+        state: &'a State,
+        authorizer: &Authorizer,
+        table: &'a KvTable,
+        draft: Option<&FolderDraft>,
+        changed_after: Option<u64>,
+    ) -> Result<SelectedKeys<'a>, HttpError> {
+        let edits = match draft {
+            Some(draft) => self.drafted_files(state, draft),
+            None => BTreeMap::new(),
+        };
+        let mut selected = SelectedKeys::default();
+
+        // First the stored keys that the draft neither replaces nor deletes.
+        for (key, row) in table.written_since(self.prefix.as_bytes(), changed_after.unwrap_or(0)) {
+            if edits.contains_key(key) {
+                continue;
+            }
+            // The key of a lock is no file, so a complete response lists it apart. A search still finds it.
+            if self.contains.is_none() && state.is_lock_key(row) {
+                if changed_after.is_none() && may_read_key(authorizer, key) {
+                    selected.locks.push((key.clone(), row.flags));
+                }
+                continue;
+            }
+            let file = FolderFile { key, value: &row.value, flags: row.flags, modify_index: row.modify_index };
+            self.add_if_wanted(&mut selected, authorizer, file)?;
+        }
+
+        // Then the keys that the draft writes.
+        for file in edits.into_values().flatten() {
+            self.add_if_wanted(&mut selected, authorizer, file)?;
+        }
+        Ok(selected)
+    }
+
+    /// The edits of a draft within this folder. `None` is a deletion.
+    fn drafted_files<'a>(&self, state: &'a State, draft: &FolderDraft) -> BTreeMap<&'a Key, Option<FolderFile<'a>>> {
+        let mut files = BTreeMap::new();
+        for edit in state.edits_of(draft) {
+            if !edit.key.as_bytes().starts_with(self.prefix.as_bytes()) || state.skips_in_draft(edit) {
+                continue;
+            }
+            let file = edit.value.as_ref().map(|value| FolderFile {
+                key: &edit.key,
+                value: &value.bytes,
+                flags: value.flags,
+                modify_index: draft.revision,
+            });
+            files.insert(&edit.key, file);
+        }
+        files
+    }
+
+    /// Adds a file if the client may read it and it matches the search. Fails when the response gets too large.
+    fn add_if_wanted<'a>(
+        &self,
+        selected: &mut SelectedKeys<'a>,
+        authorizer: &Authorizer,
+        file: FolderFile<'a>,
+    ) -> Result<(), HttpError> {
+        if !authorizer.key(file.key.as_bytes()) {
+            return Ok(());
+        }
+        if let Some(search) = &self.contains
+            && !search.is_match(file.key.as_bytes())
+            && !search.is_match(file.value)
+        {
+            return Ok(());
+        }
+        selected.size += file.key.as_bytes().len() + file.value.len() + size_of::<api::Entry>();
+        if selected.size > limits::MAX_FOLDER_ANSWER {
+            let max = limits::MAX_FOLDER_ANSWER / limits::MIB;
+            let text = format!("The keys under \"{}\" have more than {max} MiB: read a longer prefix", self.prefix);
+            return Err(HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+        }
+        selected.files.push(file);
+        Ok(())
     }
 
     /// The draft that the client names, or the newest with keys of this folder whose canary selects the host.
@@ -342,6 +439,22 @@ impl FolderKeysQuery {
         };
         Ok(state.drafts_around(self.prefix.as_bytes()).filter(selects).max_by_key(|draft| draft.revision))
     }
+}
+
+/// Unlike [`Authorizer::key`], this does not tell the client that results were filtered.
+fn may_read_key(authorizer: &Authorizer, key: &Key) -> bool {
+    authorizer.permissions().allows(AclResource::Key, key.as_bytes(), AccessLevel::Read)
+}
+
+/// The files as a JSON list, sorted by key.
+fn list_files(state: &State, mut files: Vec<FolderFile<'_>>) -> LazyJson {
+    files.sort_unstable_by_key(|file| file.key);
+    let rules = state.rules().clone();
+    let rows = files.into_iter().map(|file| (file.key.clone(), file.value.clone(), file.flags, file.modify_index));
+    LazyJson::list(rows, move |(key, value, flags, modify_index)| {
+        let secret = rules.is_secret(key.as_bytes());
+        api::Entry { key: key.to_string(), value: value.to_vec(), flags: *flags, modify_index: *modify_index, secret }
+    })
 }
 
 /// The response with its lists. `locks` has names and flags.
