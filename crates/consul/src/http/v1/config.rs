@@ -92,36 +92,53 @@ fn target(call: &ServerCall) -> Result<(String, String), HttpError> {
 /// `GET /v1/config/:kind` and `GET /v1/config/:kind/:name`
 async fn get(call: ServerCall) -> HandlerResult {
     let (kind, name) = target(&call)?;
-    if name.is_empty() {
-        let selected = call.filter::<Value>().await?;
-        let paths = filter::paths(&call.query.text("filter").unwrap_or_default());
-        if let Some(path) = paths.iter().find(|path| !has_field(&kind, path)) {
-            return Err(HttpError::internal(format!(
-                "Invalid filter: entries of the kind {kind} have no field {path}"
-            )));
-        }
-        let scope = WatchScope::Prefix(WatchSubject::Config, config::key(&kind, ""));
-        let all = move |state: &State, authorizer: &Authorizer| {
-            let seen =
-                state.config().of_kind(&kind).filter(|parsed| authorizer.config_entry(&kind, &parsed.entry.name));
-            let wanted =
-                seen.filter(|parsed| selected.wants_all() || selected.wants(&parsed.entry.shown(parsed.indexes)));
-            let names = Vec::from_iter(wanted.map(|parsed| parsed.entry.name.clone()));
-            let (table, kind, bytes) = (state.config().clone(), kind.clone(), names.iter().map(String::len).sum());
-            let to_body = move |name: &String| table.get(&kind, name).map(|parsed| parsed.entry.shown(parsed.indexes));
-            LazyJson::filter_list(names, to_body).holding(bytes)
-        };
-        return call.respond_with_subject(scope, BodyReuse::Watchers, all).await;
+    if name.is_empty() { list_entries(&call, kind).await } else { show_entry(&call, &kind, &name).await }
+}
+
+async fn list_entries(call: &ServerCall, kind: String) -> HandlerResult {
+    // The filter may only name fields that this kind has.
+    let entry_filter = call.filter::<Value>().await?;
+    let paths = filter::paths(&call.query.text("filter").unwrap_or_default());
+    if let Some(path) = paths.iter().find(|path| !has_field(&kind, path)) {
+        return Err(HttpError::internal(format!("Invalid filter: entries of the kind {kind} have no field {path}")));
     }
-    let one = |state: &State, authorizer: &Authorizer| {
-        match acl::guarding(&kind) {
-            AclResource::Mesh => {}
-            resource => authorizer.demand(resource, &name, AccessLevel::Read)?,
+
+    let scope = WatchScope::Prefix(WatchSubject::Config, config::key(&kind, ""));
+    let select = move |state: &State, authorizer: &Authorizer| {
+        let mut names = Vec::new();
+        for parsed in state.config().of_kind(&kind) {
+            if authorizer.config_entry(&kind, &parsed.entry.name)
+                && (entry_filter.wants_all() || entry_filter.wants(&parsed.entry.shown(parsed.indexes)))
+            {
+                names.push(parsed.entry.name.clone());
+            }
         }
-        Ok(state.config().get(&kind, &name).map(|parsed| parsed.entry.shown(parsed.indexes)))
+        render_entries(state, kind.clone(), names)
     };
-    let missing = || HttpError::new(StatusCode::NOT_FOUND, phrase::no_config_entry(&kind, &name));
-    call.respond_checked(&[WatchScope::Key(WatchSubject::Config, config::key(&kind, &name))], one, missing).await
+    call.respond_with_subject(scope, BodyReuse::Watchers, select).await
+}
+
+/// The list holds only the names. It looks up each entry when that is encoded.
+fn render_entries(state: &State, kind: String, names: Vec<String>) -> LazyJson {
+    let table = state.config().clone();
+    let names_size = names.iter().map(String::len).sum();
+    LazyJson::filter_list(names, move |name: &String| {
+        table.get(&kind, name).map(|parsed| parsed.entry.shown(parsed.indexes))
+    })
+    .holding(names_size)
+}
+
+async fn show_entry(call: &ServerCall, kind: &str, name: &str) -> HandlerResult {
+    let find = |state: &State, authorizer: &Authorizer| {
+        match acl::guarding(kind) {
+            // Everybody may read the settings of the whole mesh.
+            AclResource::Mesh => {}
+            resource => authorizer.demand(resource, name, AccessLevel::Read)?,
+        }
+        Ok(state.config().get(kind, name).map(|parsed| parsed.entry.shown(parsed.indexes)))
+    };
+    let missing = || HttpError::new(StatusCode::NOT_FOUND, phrase::no_config_entry(kind, name));
+    call.respond_checked(&[WatchScope::Key(WatchSubject::Config, config::key(kind, name))], find, missing).await
 }
 
 /// `PUT /v1/config`

@@ -114,42 +114,72 @@ async fn acl_replication(call: ServerCall) -> HandlerResult {
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, call.style())))
 }
 
+/// The metrics of the links and of the replicas.
 pub(super) fn metrics(context: &HttpContext) -> Vec<MetricFamily> {
     let links = links(context);
-    let of_links = |name, help, value: fn(&LinkStatus) -> Option<MetricValue>| {
-        let sample = |link: &LinkStatus| Some((Labels::from([("datacenter", link.datacenter.clone())]), value(link)?));
-        MetricFamily { name, help, samples: links.iter().filter_map(sample).collect() }
-    };
     let replicas = replicas(context);
-    let of_replicas = |name, help, value: fn(&ReplicaStatus) -> Option<MetricValue>| {
-        let sample = |replica: &ReplicaStatus| {
-            let ((kind, prefix), source) = (describe(replica), replica.source.datacenter.clone());
-            Some((Labels::from([("kind", kind), ("prefix", prefix), ("source", source)]), value(replica)?))
-        };
-        MetricFamily { name, help, samples: replicas.iter().filter_map(sample).collect() }
-    };
     vec![
-        of_links("quorate_wan_reachable", "1 if a server of the other datacenter responds, else 0.", |link| {
-            Some(Gauge(link.reachable.into()))
-        }),
-        of_links("quorate_wan_alive_servers", "Servers of the other datacenter that have not failed.", |link| {
-            Some(Gauge(link.alive as u64))
-        }),
-        of_links("quorate_wan_round_trip_seconds", "The round trip to the other datacenter.", |link| {
+        measure_links(
+            &links,
+            "quorate_wan_reachable",
+            "1 if a server of the other datacenter responds, else 0.",
+            |link| Some(Gauge(link.reachable.into())),
+        ),
+        measure_links(
+            &links,
+            "quorate_wan_alive_servers",
+            "Servers of the other datacenter that have not failed.",
+            |link| Some(Gauge(link.alive as u64)),
+        ),
+        measure_links(&links, "quorate_wan_round_trip_seconds", "The round trip to the other datacenter.", |link| {
             link.round_trip.map(Seconds)
         }),
-        of_links("quorate_wan_queued_requests", "Requests that wait for the other datacenter.", |link| {
+        measure_links(&links, "quorate_wan_queued_requests", "Requests that wait for the other datacenter.", |link| {
             Some(Gauge(link.queued))
         }),
-        of_replicas(
+        measure_replicas(
+            &replicas,
             "quorate_replication_up",
             "1 if the source datacenter has recently confirmed this replica, else 0.",
             |replica| Some(Gauge((replica.lag.is_some() && !replica.health.failing).into())),
         ),
-        of_replicas(
+        measure_replicas(
+            &replicas,
             "quorate_replication_lag_seconds",
             "Replication lag: the replica has all older changes.",
             |replica| replica.lag.map(Seconds),
         ),
     ]
+}
+
+/// A metric with one sample for each link that has a value.
+fn measure_links(
+    links: &[LinkStatus],
+    name: &'static str,
+    help: &'static str,
+    value_of: fn(&LinkStatus) -> Option<MetricValue>,
+) -> MetricFamily {
+    let mut samples = Vec::new();
+    for link in links {
+        let Some(value) = value_of(link) else { continue };
+        samples.push((Labels::from([("datacenter", link.datacenter.clone())]), value));
+    }
+    MetricFamily { name, help, samples }
+}
+
+/// A metric with one sample for each replica that has a value.
+fn measure_replicas(
+    replicas: &[ReplicaStatus],
+    name: &'static str,
+    help: &'static str,
+    value_of: fn(&ReplicaStatus) -> Option<MetricValue>,
+) -> MetricFamily {
+    let mut samples = Vec::new();
+    for replica in replicas {
+        let Some(value) = value_of(replica) else { continue };
+        let (kind, prefix) = describe(replica);
+        let source = replica.source.datacenter.clone();
+        samples.push((Labels::from([("kind", kind), ("prefix", prefix), ("source", source)]), value));
+    }
+    MetricFamily { name, help, samples }
 }

@@ -247,36 +247,46 @@ async fn matching(call: ServerCall) -> HandlerResult {
         return Err(HttpError::bad_request("Give by=source or by=destination, and one name or a few"));
     }
     let is_by_source = by == "source";
-    let of_destination =
-        |name: &str| WatchScope::Key(WatchSubject::Intention, name.to_ascii_lowercase().as_str().into());
+
+    // Wait for a change. The client must be allowed to read the intentions of each name.
     let scopes = match &names[..] {
-        // Every proxy waits like this.
-        [name] if !is_by_source => vec![of_destination(service_in(name).unwrap_or(ANY)), of_destination(ANY)],
+        // Every proxy waits for one destination, so a change of another one must not wake it.
+        [name] if !is_by_source => vec![destination_scope(service_in(name).unwrap_or(ANY)), destination_scope(ANY)],
         _ => vec![scope()],
     };
-    let authorized = |state: &State, authorizer: &Authorizer| {
-        for text in &names {
-            authorizer.demand(
-                AclResource::Intention,
-                service_in(text).map_err(HttpError::bad_request)?,
-                AccessLevel::Read,
-            )?;
+    let authorized_state = |state: &State, authorizer: &Authorizer| {
+        for name in &names {
+            let service = service_in(name).map_err(HttpError::bad_request)?;
+            authorizer.demand(AclResource::Intention, service, AccessLevel::Read)?;
         }
         Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(scopes[0].subject()) })
     };
-    let response = call.read_any(&call.query.read_options()?, &scopes, authorized).await?;
+    let response = call.read_any(&call.query.read_options()?, &scopes, authorized_state).await?;
     let (state, _) = response.value.as_deref().ok_or_else(no_state)?;
+
+    // A header says what applies if no intention matches.
     let mut headers = reply::discovered(&response);
     let default = if allows_by_default(&call.context, state) { ALLOW } else { DENY };
     headers.insert(DEFAULT_HEADER, HeaderValue::from_static(default));
-    let count = |text: &String| matches(state, text, is_by_source).take(crate::limits::INLINE_ROWS + 1).count();
-    let is_long = call.is_long(names.iter().map(count).sum());
+
+    // Count just far enough to know whether the response must be built on another thread.
+    let mut rows = 0;
+    for name in &names {
+        rows += matches(state, name, is_by_source).take(crate::limits::INLINE_ROWS + 1).count();
+    }
+    let is_long = call.is_long(rows);
     let names = BTreeSet::from_iter(names);
-    let select = move |state: &State, _: &Authorizer| {
-        let of = |text: &String| (text.clone(), document(state, matches(state, text, is_by_source)));
-        Ok(LazyJson::object(names.iter().map(of)))
-    };
+    let select = move |state: &State, _: &Authorizer| Ok(render_matches(state, &names, is_by_source));
     call.show((response, headers), is_long, BodyReuse::Watchers, select).await
+}
+
+fn destination_scope(name: &str) -> WatchScope {
+    WatchScope::Key(WatchSubject::Intention, name.to_ascii_lowercase().as_str().into())
+}
+
+/// A JSON object with the intentions of each name.
+fn render_matches(state: &State, names: &BTreeSet<String>, is_by_source: bool) -> LazyJson {
+    LazyJson::object(names.iter().map(|name| (name.clone(), document(state, matches(state, name, is_by_source)))))
 }
 
 fn matches<'a>(state: &'a State, text: &'a str, is_by_source: bool) -> Box<dyn Iterator<Item = &'a Intention> + 'a> {

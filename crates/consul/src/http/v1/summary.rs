@@ -28,10 +28,10 @@ use crate::http::routes::{HttpRoute, Permission, boxed};
 use crate::http::server::document::LazyJson;
 use crate::http::server::reply::{self, HttpError};
 use crate::http::server_call::{AuthorizedState, BodyReuse, no_state, seen, whole};
-use crate::http::{HandlerResult, HttpCall, ServerCall, extract};
+use crate::http::{HandlerResult, HttpCall, HttpContext, ServerCall, extract};
 use crate::limits;
 use crate::state::catalog::{CheckStatus, NodeRow};
-use crate::state::folder::KeyVersionContent;
+use crate::state::folder::{KeyVersionContent, KeyVersionRow};
 use crate::state::{Key, KvRow, State, WatchSubject};
 use crate::store::{ReadResponse, ReadResult, WatchScope};
 
@@ -228,53 +228,104 @@ pub async fn keys(call: ServerCall) -> HandlerResult {
 pub async fn locks(call: ServerCall) -> HandlerResult {
     let part = SummaryPageQuery::of(&call)?;
     let prefix = extract::bounded(call.query.bytes("prefix").unwrap_or_default())?;
-    let listing = KeyListPermission::new(&call, prefix.clone());
+    let listing = KeyListPermission::new(&call, prefix);
     let (response, headers) = Box::pin(wait(&call, &[whole(WatchSubject::Lock)])).await?;
-    let seen = response.value.clone().ok_or_else(no_state)?;
-    let own_part = part.clone();
+
+    // Select the page on another thread.
+    let (seen, part_copy) = (response.value.clone().ok_or_else(no_state)?, part.clone());
     let select = move || {
-        let ((state, authorizer), part) = (&*seen, own_part);
-        let held = state.kv().holds().map(|(_, key)| key).chain(state.revoked_locks()).cloned();
-        let all: BTreeSet<Key> = held.chain(state.queues().locks()).collect();
-        let all = all.into_iter();
-        let all = all.filter(|key| key.as_bytes().starts_with(prefix.as_bytes()) && listing.shows(authorizer, key));
-        let wanted = all.filter(|key| {
-            part.has(&key.to_string())
-                || holder(state, key).is_some_and(|holder| part.has_session(state, authorizer, holder))
-        });
-        let page = part.page(wanted);
-        let sessions =
-            page.rows.iter().flat_map(|key| holder(state, key).into_iter().chain(queue(state, authorizer, key)));
-        // A session appears in the row of each of its locks, but these are visited only once.
-        let mut holds = BTreeMap::new();
-        for id in sessions.filter(|id| is_visible(state, authorizer, *id)) {
-            holds.entry(id).or_insert_with(|| HeldLocks::of(state, authorizer, &listing, id));
+        let (state, authorizer) = &*seen;
+        select_locks(state, authorizer, &part_copy, &listing)
+    };
+    let page = call.offload().run(select).await?;
+
+    // Get the leases of its sessions from the leader, and build the response.
+    let leases = Box::pin(leases(&call, page.sessions.keys().copied().collect())).await;
+    let render = move |state: &State, authorizer: &Authorizer| render_locks(state, authorizer, &part, &page, &leases);
+    call.show((response, headers), true, BodyReuse::Never, render).await
+}
+
+/// One page of locks.
+struct LockPage {
+    keys: List<Key>,
+    /// The visible sessions that hold one of these locks or wait for it, each with all that it holds.
+    sessions: BTreeMap<Uuid, HeldLocks>,
+}
+
+fn select_locks(
+    state: &State,
+    authorizer: &Authorizer,
+    part: &SummaryPageQuery,
+    listing: &KeyListPermission,
+) -> LockPage {
+    // A key is a lock if it is held, if its hold was revoked, or if a session waits for it.
+    let held = state.kv().holds().map(|(_, key)| key).chain(state.revoked_locks()).cloned();
+    let all: BTreeSet<Key> = held.chain(state.queues().locks()).collect();
+
+    // The client's search can match the key or its holder.
+    let visible = all
+        .into_iter()
+        .filter(|key| key.as_bytes().starts_with(listing.prefix.as_bytes()) && listing.shows(authorizer, key));
+    let keys = part.page(visible.filter(|key| {
+        part.has(&key.to_string())
+            || holder(state, key).is_some_and(|holder| part.has_session(state, authorizer, holder))
+    }));
+
+    // A session can appear in many rows, but its locks are collected only once.
+    let mut sessions = BTreeMap::new();
+    for key in &keys.rows {
+        for id in holder(state, key).into_iter().chain(queue(state, authorizer, key)) {
+            if is_visible(state, authorizer, id) {
+                sessions.entry(id).or_insert_with(|| HeldLocks::of(state, authorizer, listing, id));
+            }
         }
-        (page, holds)
-    };
-    let (page, holds) = call.offload().run(select).await?;
-    let leases = Box::pin(leases(&call, holds.keys().copied().collect())).await;
-    let locks = move |state: &State, authorizer: &Authorizer| {
-        let session = |id| session(state, authorizer, (holds.get(&id)?, &leases), id);
-        // Each list is read once, however many of its contenders the page has.
-        let lists = BTreeSet::from_iter(page.rows.iter().filter_map(|key| state.semaphore_of(key)));
-        let readable = lists.into_iter().filter(|list| authorizer.key(list.as_bytes()));
-        let semaphores = BTreeMap::from_iter(readable.filter_map(|list| state.slots(&list).map(|slots| (list, slots))));
-        let contention = |key: &Key| {
-            let (limit, holders) = semaphores.get(&state.semaphore_of(key)?)?;
-            Some(api::Contention { limit: *limit, holders: holders.len(), holds: holders.contains(key) })
-        };
-        part.document(&page, |key| api::Lock {
-            semaphore: contention(key),
-            key: key.to_string(),
-            fence: state.kv().get(key.as_bytes()).and_then(|row| row.holder).map_or(0, |holder| holder.fence),
-            holder: holder(state, key).and_then(session),
-            waiting: state.queues().of(key).count(),
-            revoked_session: state.revoked_hold(key).map(|hold| hold.session),
-            queue: queue(state, authorizer, key).into_iter().filter_map(session).collect(),
-        })
-    };
-    call.show((response, headers), true, BodyReuse::Never, locks).await
+    }
+    LockPage { keys, sessions }
+}
+
+fn render_locks(
+    state: &State,
+    authorizer: &Authorizer,
+    part: &SummaryPageQuery,
+    page: &LockPage,
+    leases: &BTreeMap<Uuid, u64>,
+) -> Result<LazyJson, HttpError> {
+    let semaphores = read_semaphores(state, authorizer, &page.keys.rows);
+    let session_to_api = |id: Uuid| session(state, authorizer, page.sessions.get(&id)?, leases, id);
+    part.document(&page.keys, |key| api::Lock {
+        semaphore: contention(state, &semaphores, key),
+        key: key.to_string(),
+        fence: state.kv().get(key.as_bytes()).and_then(|row| row.holder).map_or(0, |holder| holder.fence),
+        holder: holder(state, key).and_then(session_to_api),
+        waiting: state.queues().of(key).count(),
+        revoked_session: state.revoked_hold(key).map(|hold| hold.session),
+        queue: queue(state, authorizer, key).into_iter().filter_map(session_to_api).collect(),
+    })
+}
+
+struct SemaphoreSlots {
+    limit: usize,
+    /// The keys of the contenders that hold a slot.
+    holders: BTreeSet<Key>,
+}
+
+/// The semaphores that these keys contend for, by the key of their list. Each is read once, if the client may read it.
+fn read_semaphores(state: &State, authorizer: &Authorizer, keys: &[Key]) -> BTreeMap<Key, SemaphoreSlots> {
+    let mut semaphores = BTreeMap::new();
+    for list in BTreeSet::from_iter(keys.iter().filter_map(|key| state.semaphore_of(key))) {
+        if authorizer.key(list.as_bytes())
+            && let Some((limit, holders)) = state.slots(&list)
+        {
+            semaphores.insert(list, SemaphoreSlots { limit, holders });
+        }
+    }
+    semaphores
+}
+
+/// The state of the semaphore that a key contends for, if there is one.
+fn contention(state: &State, semaphores: &BTreeMap<Key, SemaphoreSlots>, key: &Key) -> Option<api::Contention> {
+    let SemaphoreSlots { limit, holders } = semaphores.get(&state.semaphore_of(key)?)?;
+    Some(api::Contention { limit: *limit, holders: holders.len(), holds: holders.contains(key) })
 }
 
 fn holder(state: &State, key: &Key) -> Option<Uuid> {
@@ -306,7 +357,7 @@ pub async fn sessions(call: ServerCall) -> HandlerResult {
     let leases = Box::pin(leases(&call, page.rows.iter().copied().collect())).await;
     let sessions = move |state: &State, authorizer: &Authorizer| {
         part.document(&page, |id| {
-            session(state, authorizer, (&HeldLocks::of(state, authorizer, &listing, *id), &leases), *id)
+            session(state, authorizer, &HeldLocks::of(state, authorizer, &listing, *id), &leases, *id)
         })
     };
     call.show((response, headers), true, BodyReuse::Never, sessions).await
@@ -325,45 +376,66 @@ pub async fn versions(call: ServerCall) -> HandlerResult {
         if !authorizer.key(key.as_bytes()) {
             return part.list(std::iter::empty(), |&()| ());
         }
-        let dated = |version: api::Version, erased| {
-            let stamp = state.versions().get(key.as_bytes(), version.modify_index);
-            let stamp = stamp.and_then(|it| state.versions().stamp(it.revision)).cloned().unwrap_or_default();
-            let estimated = stamp.time == 0;
-            let time =
-                folder::date(if estimated { context.activity.time_of(version.modify_index, now) } else { stamp.time });
-            let accessor = stamp.accessor.map_or(String::new(), |accessor| accessor.to_string());
-            KeyVersion { version, time, estimated, author: stamp.author, accessor, message: stamp.message, erased }
-        };
-        // The key of a lock has no versions, or only those of a file that had its name.
-        let is_lock_key = state.kv().get(key.as_bytes()).is_some_and(|row| state.is_lock_key(row));
-        let kept = Vec::from_iter(state.versions().of(key.as_bytes()).filter(|_| !is_lock_key));
-        let earlier = match kept.first() {
-            None => remembered(state, &key),
-            // The rule has begun with the value of its time. The history may still have those before it.
-            Some(oldest) if state.rules().versioned_since(key.as_bytes()) == Some(oldest.revision) => {
-                let mut earlier = remembered(state, &key);
-                earlier.retain(|version| version.modify_index < oldest.revision);
-                earlier.pop();
-                earlier
-            }
-            Some(_) => Vec::new(),
-        };
-        let kept = kept.into_iter().rev().map(|kept| {
-            let (index, size) = (kept.revision, kept.value().map_or(0, |value| value.bytes.len()));
-            let exists = kept.content != KeyVersionContent::Deleted;
-            (
-                api::Version { index, modify_index: index, exists, size, session: None },
-                kept.content == KeyVersionContent::Erased,
-            )
-        });
-        let all = kept.chain(earlier.into_iter().rev().map(|version| (version, false)));
-        part.list(all, |(version, erased)| dated(version.clone(), *erased))
+        part.list(list_versions(state, &key), |listed| version_to_api(state, &context, &key, listed, now))
     };
     read_offloaded(&call, &[scope, whole(WatchSubject::Folder)], BodyReuse::Never, versions).await
 }
 
+struct ListedVersion {
+    version: api::Version,
+    is_erased: bool,
+}
+
+/// The versions of a key, newest first: those that a folder's rule has stored, and then earlier ones from the history.
+fn list_versions<'a>(state: &'a State, key: &'a Key) -> impl Iterator<Item = ListedVersion> {
+    // The key of a lock has no stored versions, or only those of a file that had its name.
+    let is_lock_key = state.kv().get(key.as_bytes()).is_some_and(|row| state.is_lock_key(row));
+    let stored = if is_lock_key { Vec::new() } else { Vec::from_iter(state.versions().of(key.as_bytes())) };
+
+    let earlier = match stored.first() {
+        None => versions_in_history(state, key),
+        // The oldest stored version is the value that the key had when the rule began. The history may still have the
+        // versions before that value.
+        Some(oldest) if state.rules().versioned_since(key.as_bytes()) == Some(oldest.revision) => {
+            let mut earlier = versions_in_history(state, key);
+            earlier.retain(|version| version.modify_index < oldest.revision);
+            earlier.pop();
+            earlier
+        }
+        Some(_) => Vec::new(),
+    };
+
+    let earlier = earlier.into_iter().rev().map(|version| ListedVersion { version, is_erased: false });
+    stored.into_iter().rev().map(convert_stored_version).chain(earlier)
+}
+
+fn convert_stored_version(row: &KeyVersionRow) -> ListedVersion {
+    let version = api::Version {
+        index: row.revision,
+        modify_index: row.revision,
+        exists: row.content != KeyVersionContent::Deleted,
+        size: row.value().map_or(0, |value| value.bytes.len()),
+        session: None,
+    };
+    ListedVersion { version, is_erased: row.content == KeyVersionContent::Erased }
+}
+
+/// Adds the time, the author and the message to a version.
+fn version_to_api(state: &State, context: &HttpContext, key: &Key, listed: &ListedVersion, now: u64) -> KeyVersion {
+    let version = listed.version.clone();
+    let stored = state.versions().get(key.as_bytes(), version.modify_index);
+    let stamp = stored.and_then(|row| state.versions().stamp(row.revision)).cloned().unwrap_or_default();
+
+    // Without a stamp, use the time at which this server noticed the revision.
+    let estimated = stamp.time == 0;
+    let time = folder::date(if estimated { context.activity.time_of(version.modify_index, now) } else { stamp.time });
+    let accessor = stamp.accessor.map_or(String::new(), |accessor| accessor.to_string());
+    let erased = listed.is_erased;
+    KeyVersion { version, time, estimated, author: stamp.author, accessor, message: stamp.message, erased }
+}
+
 /// The versions of a key that the history of recent changes has, oldest first.
-fn remembered(state: &State, key: &Key) -> Vec<api::Version> {
+fn versions_in_history(state: &State, key: &Key) -> Vec<api::Version> {
     let history = state.kv().history();
     let mut changes = history.after(history.floor()).filter(|change| change.key == *key).peekable();
     let first = match changes.peek() {
@@ -533,7 +605,8 @@ impl HeldLocks {
 fn session(
     state: &State,
     authorizer: &Authorizer,
-    (holds, leases): (&HeldLocks, &BTreeMap<Uuid, u64>),
+    holds: &HeldLocks,
+    leases: &BTreeMap<Uuid, u64>,
     id: Uuid,
 ) -> Option<api::Session> {
     let session = to_api::session(id, state.sessions().get(id).filter(|row| authorizer.session(row))?);
