@@ -2,6 +2,7 @@
 
 mod bodies;
 mod expiration;
+mod grants;
 pub mod login;
 mod lookup;
 pub(crate) mod oidc;
@@ -19,8 +20,8 @@ use uuid::Uuid;
 
 use self::bodies::{behind, policy_of, role_of, token_of};
 use self::expiration::{check_same_expiration, life};
+use self::grants::resolve_grants;
 use self::lookup::{made, resolve, stored};
-use crate::acl::templates::is_identity_name;
 use crate::acl::{AccessLevel, AclResource, AclRules, AgentTokenPurpose, Authorizer};
 use crate::api::decode::Unknown;
 use crate::api::login::Extended;
@@ -35,8 +36,8 @@ use crate::http::{HandlerResult, HttpCall, ServerCall, extract};
 use crate::secret::Secret;
 use crate::state::acl::identity::create_token;
 use crate::state::acl::{
-    ANONYMOUS, AclChange, AclExtension, AclExtensionOwner, AclGrants, AclLink, AclPolicy, AclRole, AclToken,
-    IdentityChange, NodeIdentity, ServiceIdentity, TokenPrincipal, TokenRow,
+    ANONYMOUS, AclChange, AclExtension, AclExtensionOwner, AclLink, AclPolicy, AclRole, AclToken, IdentityChange,
+    TokenPrincipal, TokenRow,
 };
 use crate::state::etag::EditableObject;
 use crate::state::{AclTables, Command, CommandReply, CommandResponse, State, WatchSubject, WriteOrigin};
@@ -372,38 +373,41 @@ pub async fn set_token(call: ServerCall, body: Body) -> HandlerResult {
         return clone_token(&call, accessor(of)?, body).await;
     }
     let (request, mut extension) = read_extended::<api::Token>(&call, body).await?;
-    let named = Some(&*path).filter(|path| !path.is_empty()).map(accessor).transpose()?;
-    if let Some(id) = named
+
+    // An accessor in the path makes the request an update.
+    let updated_id = if path.is_empty() { None } else { Some(accessor(&path)?) };
+    if let Some(id) = updated_id
         && !request.accessor_id.is_empty()
         && accessor(&request.accessor_id)? != id
     {
         return Err(HttpError::bad_request("The accessor in the path differs from that in the body"));
     }
-    let world = &call.context.world;
+
+    // Only a new token can choose when it expires.
     let created = call.context.access.time();
-    if let Some(id) = named.filter(|_| request.expiration_ttl.is_some_and(|ttl| ttl.0 != 0)) {
-        return Err(HttpError::internal(format!(
-            "Cannot change expiration time of {id}: leave out ExpirationTTL, or make a new token"
-        )));
-    }
-    let life = if named.is_none() { life(&request, WallTime(created))? } else { None };
-    if let Some(row) = named.and_then(|id| call.store.unchecked().read_local(|state| state.acl().token(id).cloned())) {
-        check_same_expiration(&request.expiration_time, row.token.ends)?;
-    }
-    // Clients send back what they have read.
+    let life = match updated_id {
+        None => life(&request, WallTime(created))?,
+        Some(id) => {
+            check_expiration_unchanged(&call, id, &request)?;
+            None
+        }
+    };
+
+    // Clients send back what they have read, so the body may repeat the token's auth method.
     if let Some(method) = extension.auth_method.take()
-        && !resolve(&call, |acl| named.and_then(|id| acl.auth_method_of(id)) == Some(&method)).await?
+        && !resolve(&call, |acl| updated_id.and_then(|id| acl.auth_method_of(id)) == Some(&method)).await?
     {
         return Err(HttpError::internal("Only a login sets the AuthMethod of a token: leave it out"));
     }
-    let grants = resolve(&call, |acl| grants(acl, &request)).await?.map_err(HttpError::internal)?;
-    let secret = match (request.secret_id.is_empty(), named) {
-        (true, None) => world.entropy.uuid().to_string(),
-        (true, Some(_)) => String::new(),
-        (false, None) => new_secret(&request.secret_id)?,
-        // What a client has read, it may send back.
-        (false, Some(_)) if request.secret_id == HIDDEN => String::new(),
-        (false, Some(_)) => request.secret_id,
+
+    // Build the token.
+    let grants = resolve(&call, |acl| resolve_grants(acl, &request)).await?.map_err(HttpError::internal)?;
+    let secret = match updated_id {
+        None if request.secret_id.is_empty() => call.context.world.entropy.uuid().to_string(),
+        None => new_secret(&request.secret_id)?,
+        // An update may send back the placeholder. Like an empty secret, it keeps the stored one.
+        Some(_) if request.secret_id == HIDDEN => String::new(),
+        Some(_) => request.secret_id,
     };
     let token = AclToken {
         secret: Secret(secret),
@@ -413,23 +417,33 @@ pub async fn set_token(call: ServerCall, body: Body) -> HandlerResult {
         created,
         ends: life.map(|life| created.saturating_add(u64::try_from(life.as_millis()).unwrap_or(u64::MAX))),
     };
-    let id = match named {
-        Some(id) => id,
-        None if request.accessor_id.is_empty() => call.new_id()?,
-        None => accessor(&request.accessor_id)?,
-    };
-    if named.is_none()
-        && call.store.unchecked().read_local(|state| publishes_a_secret(state.acl(), id, &token.secret.0))
-    {
+
+    // Store it. A new token first needs an accessor.
+    if let Some(id) = updated_id {
+        let change = AclChange::SetToken { accessor: id, new: false, token, life }.extended(extension);
+        return store_token(&call, change, id).await;
+    }
+    let id = if request.accessor_id.is_empty() { call.new_id()? } else { accessor(&request.accessor_id)? };
+    if call.store.unchecked().read_local(|state| publishes_a_secret(state.acl(), id, &token.secret.0)) {
         return Err(HttpError::internal(
             "An AccessorID is public, and must not be the SecretID of any token: choose another",
         ));
     }
-    let change = match named {
-        Some(_) => AclChange::SetToken { accessor: id, new: false, token, life }.extended(extension),
-        None => create_token((id, &request.accessor_id), token, life, extension),
-    };
+    let change = create_token((id, &request.accessor_id), token, life, extension);
     store_token(&call, change, id).await
+}
+
+/// Refuses an update that would change when the token expires.
+fn check_expiration_unchanged(call: &ServerCall, id: Uuid, request: &api::Token) -> Result<(), HttpError> {
+    if request.expiration_ttl.is_some_and(|ttl| ttl.0 != 0) {
+        return Err(HttpError::internal(format!(
+            "Cannot change expiration time of {id}: leave out ExpirationTTL, or make a new token"
+        )));
+    }
+    if let Some(row) = call.store.unchecked().read_local(|state| state.acl().token(id).cloned()) {
+        check_same_expiration(&request.expiration_time, row.token.ends)?;
+    }
+    Ok(())
 }
 
 fn publishes_a_secret(acl: &AclTables, accessor: Uuid, secret: &str) -> bool {
@@ -587,7 +601,7 @@ pub async fn set_role(call: ServerCall, body: Body) -> HandlerResult {
         node_identities: request.node_identities,
         ..Default::default()
     };
-    let grants = resolve(&call, |acl| grants(acl, &links)).await?.map_err(HttpError::internal)?;
+    let grants = resolve(&call, |acl| resolve_grants(acl, &links)).await?.map_err(HttpError::internal)?;
     let role = AclRole { name: request.name.clone(), description: request.description, grants };
     change_or_refuse(&call, AclChange::SetRole { id, new, role }.extended(extension)).await?;
     respond(&call, &made(&call, |acl| acl.role(id).map(|row| role_of(acl, id, row))).await?)
@@ -749,48 +763,4 @@ fn fine_name(what: &str, name: &str, also: &str) -> Result<(), HttpError> {
         "The name of a {what} has 1 to {} letters, digits and any of {also:?}; found {name:?}",
         limits::MAX_ACL_NAME
     )))
-}
-
-/// The links of a token, with the ids that belong to the names.
-fn grants(acl: &AclTables, request: &api::Token) -> Result<AclGrants, String> {
-    let find = |links: &[api::Link], what: &str, named: &dyn Fn(&str) -> Option<Uuid>| {
-        let mut ids = Vec::new();
-        for link in links {
-            let id = if link.id.is_empty() { named(&link.name) } else { Uuid::try_parse(&link.id).ok() };
-            let name = if link.id.is_empty() { &link.name } else { &link.id };
-            let id = id.ok_or_else(|| format!("There is no {what} {name:?}"))?;
-            if !ids.contains(&id) {
-                ids.push(id);
-            }
-        }
-        Ok::<_, String>(ids)
-    };
-    if let Some(wrong) = request.service_identities.iter().find(|identity| !is_identity_name(&identity.service_name)) {
-        let name = &wrong.service_name;
-        return Err(format!(
-            "A service identity needs a ServiceName of small letters, digits, - and _; found {name:?}"
-        ));
-    }
-    if let Some(wrong) =
-        request.node_identities.iter().find(|identity| identity.node_name.is_empty() || identity.datacenter.is_empty())
-    {
-        return Err(format!("A node identity needs a NodeName and a Datacenter; found {:?}", wrong.node_name));
-    }
-    Ok(AclGrants {
-        policies: find(&request.policies, "policy", &|name| acl.policy_named(name))?,
-        roles: find(&request.roles, "role", &|name| acl.role_named(name))?,
-        services: request
-            .service_identities
-            .iter()
-            .map(|identity| ServiceIdentity {
-                name: identity.service_name.clone(),
-                datacenters: identity.datacenters.clone(),
-            })
-            .collect(),
-        nodes: request
-            .node_identities
-            .iter()
-            .map(|identity| NodeIdentity { name: identity.node_name.clone(), datacenter: identity.datacenter.clone() })
-            .collect(),
-    })
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use axum::body::Body;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
@@ -129,24 +130,18 @@ fn other_datacenter(call: &ServerCall, server: bool) -> Result<Option<String>, H
     }
 }
 
+/// `PUT /v1/operator/join-token`
 async fn create(call: ServerCall, body: Body) -> HandlerResult {
     let limit = BodyLimit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
-    let CreateJoinTokenRequest { server, ttl, uses, addresses } =
+    let request: CreateJoinTokenRequest =
         if body.is_empty() { Default::default() } else { body::json(&call, &body, Unknown::Refused)? };
-    let longest = limits::MAX_JOIN_TOKEN_TTL;
-    let ttl = ttl.map_or(Some(limits::JOIN_TOKEN_TTL), |ttl| ttl.to_std());
-    let Some(ttl) = ttl.filter(|ttl| !ttl.is_zero() && *ttl <= longest) else {
-        return Err(HttpError::bad_request(format!("TTL must be above 0s, and at most {}", GoDuration::from(longest))));
-    };
-    if uses == Some(0) {
-        return Err(HttpError::bad_request("Uses must be at least 1. Leave it out for any number"));
-    }
-    if let Some(invalid) = addresses.iter().find(|text| text.parse::<http::uri::Authority>().is_err()) {
-        return Err(HttpError::bad_request(format!("The address {invalid:?} is not like HOST or HOST:8300")));
-    }
-    let ca = |state: &State, _: &Authorizer| Ok(state.cluster_ca().map(|ca| ca.certificate.clone()));
-    let Some(ca) = call.read_once(&ReadOptions::default(), ca).await?.value.flatten() else {
+    let ttl = check_request(&request)?;
+    let CreateJoinTokenRequest { server, uses, addresses, .. } = request;
+
+    // A new host learns from the token which CA to trust, and where the servers are.
+    let read_ca = |state: &State, _: &Authorizer| Ok(state.cluster_ca().map(|ca| ca.certificate.clone()));
+    let Some(ca) = call.read_once(&ReadOptions::default(), read_ca).await?.value.flatten() else {
         return Err(HttpError::bad_request(
             "Only a cluster that was created with quorate agent -init has join tokens. Add hosts with -retry-join, or \
              move to join tokens with quorate join-token enable",
@@ -161,33 +156,56 @@ async fn create(call: ServerCall, body: Body) -> HandlerResult {
     // The server port need not listen at a WAN address, so a host tries the ordinary addresses after those.
     let mut advertised = if datacenter.is_some() { wan_addresses(&call, &servers) } else { Vec::new() };
     advertised.extend(servers.into_iter().map(|server| server.member.address));
-    let token = JoinToken {
+
+    // Build the token. Only the response has its secret, and the state gets a hash.
+    let mut token = JoinToken {
         server,
         datacenter: store.identity().datacenter.clone(),
         fingerprint: cluster_ca::fingerprint(&ca)?,
         secret: Secret(call.context.world.entropy.uuid().simple().to_string()),
         addresses: if addresses.is_empty() { advertised } else { addresses },
     };
-    let token = match datacenter.clone() {
-        Some(datacenter) => with_primary(token, datacenter),
-        None => token,
-    };
+    if let Some(datacenter) = &datacenter {
+        token = with_primary(token, datacenter.clone());
+    }
     let text =
         token.encode().ok_or_else(|| HttpError::bad_request("The join token is too long: name fewer addresses"))?;
     let now = call.context.access.time();
     let hash = SecretHash::of(&token.secret);
     let row = JoinTokenRow { hash, server, expires: now + ttl.as_millis() as u64, uses_left: uses };
     let created = JoinTokenInfo { token: Some(text), ..describe(&row) };
-    // Without the request id: no server could repeat the first secret, so a retry creates another join token.
+
+    // Store it, and then the datacenter that it is for.
     let command = Command::Enrollment(EnrollmentChange::CreateToken { token: row, now }.into());
-    let written = call.store.writer(&call.caller).write(command).await;
-    written.map_err(|error| HttpError::of_write(error, HttpError::bad_request))?;
+    write_without_request_id(&call, command).await?;
     if let Some(datacenter) = datacenter {
         let label = BookkeepingChange::LabelJoinToken { id: hash.id(), datacenter };
-        let written = call.store.writer(&call.caller).write(Command::from(label)).await;
-        written.map_err(|error| HttpError::of_write(error, HttpError::bad_request))?;
+        write_without_request_id(&call, Command::from(label)).await?;
     }
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&created, call.style())))
+}
+
+/// Checks the fields of a request, and returns the token's TTL.
+fn check_request(request: &CreateJoinTokenRequest) -> Result<Duration, HttpError> {
+    let longest = limits::MAX_JOIN_TOKEN_TTL;
+    let ttl = request.ttl.map_or(Some(limits::JOIN_TOKEN_TTL), |ttl| ttl.to_std());
+    let Some(ttl) = ttl.filter(|ttl| !ttl.is_zero() && *ttl <= longest) else {
+        return Err(HttpError::bad_request(format!("TTL must be above 0s, and at most {}", GoDuration::from(longest))));
+    };
+    if request.uses == Some(0) {
+        return Err(HttpError::bad_request("Uses must be at least 1. Leave it out for any number"));
+    }
+    if let Some(invalid) = request.addresses.iter().find(|text| text.parse::<http::uri::Authority>().is_err()) {
+        return Err(HttpError::bad_request(format!("The address {invalid:?} is not like HOST or HOST:8300")));
+    }
+    Ok(ttl)
+}
+
+/// No server could repeat the secret of the first response, so a retry must create another join token.
+async fn write_without_request_id(call: &ServerCall, command: Command) -> Result<(), HttpError> {
+    let written = call.store.writer(&call.caller).write(command).await;
+    written.map_err(|error| HttpError::of_write(error, HttpError::bad_request))?;
+    Ok(())
 }
 
 /// The server ports as other datacenters reach them, for the servers that advertise another address to those.
@@ -291,57 +309,88 @@ async fn revoke_datacenter(call: ServerCall) -> HandlerResult {
     }
 }
 
+/// What the state says about a host that is to be revoked.
+#[derive(Default)]
+struct HostLookup {
+    /// `None` if no enrolled host has the name.
+    id: Option<Uuid>,
+    roll: Option<RollRow>,
+    /// Whether the cluster is still moving to join tokens.
+    is_moving: bool,
+}
+
 /// Responds when the host is out. The leader finishes a revocation also if this request does not wait for it.
 async fn revoke_host(call: ServerCall) -> HandlerResult {
     let name = extract::rest(&call.head.uri, "/v1/operator/host/")?;
     let read = |state: &State, _: &Authorizer| {
-        Ok((
-            EnrollmentView::of(state).host_row(&name).map(|row| row.id),
-            EnrollmentView::of(state).roll().cloned(),
-            EnrollmentView::of(state).is_moving(),
-        ))
+        Ok(HostLookup {
+            id: EnrollmentView::of(state).host_row(&name).map(|row| row.id),
+            roll: EnrollmentView::of(state).roll().cloned(),
+            is_moving: EnrollmentView::of(state).is_moving(),
+        })
     };
-    let (id, roll, is_moving) = call.read_once(&ReadOptions::default(), read).await?.value.unwrap_or_default();
+    let HostLookup { id, roll, is_moving } =
+        call.read_once(&ReadOptions::default(), read).await?.value.unwrap_or_default();
     if is_moving {
         let cure = "A revocation locks nobody out before the move is finished: first run quorate join-token enforce";
         return Err(HttpError::new(StatusCode::CONFLICT, cure));
     }
-    let store = call.store.unchecked();
-    let reply = match id.zip(roll.as_ref()).filter(|(id, roll)| roll.roll.servers.contains_key(id)) {
-        Some((id, roll)) => {
-            check_quorum_without(store, id, roll).await?;
-            let reply = call.write(RollChange::RevokeServer { name, staying: roll.staying() }.into()).await?;
-            if reply != CommandReply::Done(true) {
-                return Err(HttpError::new(
-                    StatusCode::CONFLICT,
-                    "The servers have just changed, so nothing was done: try again",
-                ));
-            }
-            reply
-        }
-        None => call.write(Command::Enrollment(EnrollmentChange::RevokeHost(name).into())).await?,
+
+    // Store the revocation. A server of the roll has a command of its own.
+    let is_revoked = if let Some(id) = id
+        && let Some(row) = &roll
+        && row.roll.servers.contains_key(&id)
+    {
+        revoke_server(&call, name, id, row).await?;
+        true
+    } else {
+        call.write(Command::Enrollment(EnrollmentChange::RevokeHost(name).into())).await? == CommandReply::Done(true)
     };
-    let Some(id) = id.filter(|_| reply == CommandReply::Done(true)) else {
-        return Err(HttpError::new(StatusCode::NOT_FOUND, "There is no such host"));
+    let id = match id {
+        Some(id) if is_revoked => id,
+        _ => return Err(HttpError::new(StatusCode::NOT_FOUND, "There is no such host")),
     };
+
+    // Without a roll nothing locks the host out yet, so there is nothing to wait for.
     let mut response = reply::done(true);
     if roll.is_none() {
         response.headers_mut().insert(PENDING, HeaderValue::from_static("true"));
         return Ok(response);
     }
-    let is_out = |state: &State| {
-        let has_returned = EnrollmentView::of(state).host_key(id).is_some();
-        let is_listed = EnrollmentView::of(state).roll().is_some_and(|row| row.roll.servers.contains_key(&id));
-        has_returned || (!is_listed && state.catalog().node_by_id(id).is_none())
-    };
-    let finished = async {
-        while !store.read_once(&ReadOptions::default(), is_out).await.is_ok_and(|result| result.value == Some(true)) {
+    wait_for_revocation(call.store.unchecked(), id).await?;
+    Ok(response)
+}
+
+/// Revokes a server if the others keep a quorum, and the servers are still those of `roll`.
+async fn revoke_server(call: &ServerCall, name: String, id: Uuid, roll: &RollRow) -> Result<(), HttpError> {
+    check_quorum_without(call.store.unchecked(), id, roll).await?;
+    let reply = call.write(RollChange::RevokeServer { name, staying: roll.staying() }.into()).await?;
+    if reply != CommandReply::Done(true) {
+        return Err(HttpError::new(
+            StatusCode::CONFLICT,
+            "The servers have just changed, so nothing was done: try again",
+        ));
+    }
+    Ok(())
+}
+
+/// Polls until the leader has finished the revocation of a host, or the time is up.
+async fn wait_for_revocation(store: &Store, id: Uuid) -> Result<(), Error> {
+    let is_finished = |state: &State| is_revocation_finished(state, id);
+    let poll = async {
+        while !store.read_once(&ReadOptions::default(), is_finished).await.is_ok_and(|read| read.value == Some(true)) {
             store.world().sleep(limits::ROLL_POLL / 4).await;
         }
     };
     let late = "the revocation is stored, but not finished yet. The leader finishes it as soon as a quorum answers";
-    store.world().timeout(limits::REVOCATION_WAIT, finished).await.ok_or_else(|| Error::Unknown(late.into()))?;
-    Ok(response)
+    store.world().timeout(limits::REVOCATION_WAIT, poll).await.ok_or_else(|| Error::Unknown(late.into()))
+}
+
+/// Whether the host has left both the roll and the catalog, or has already enrolled again.
+fn is_revocation_finished(state: &State, id: Uuid) -> bool {
+    let has_returned = EnrollmentView::of(state).host_key(id).is_some();
+    let is_listed = EnrollmentView::of(state).roll().is_some_and(|row| row.roll.servers.contains_key(&id));
+    has_returned || (!is_listed && state.catalog().node_by_id(id).is_none())
 }
 
 async fn check_quorum_without(store: &Store, id: Uuid, roll: &RollRow) -> Result<(), HttpError> {

@@ -238,6 +238,7 @@ async fn delete_former_admins(call: ServerCall) -> HandlerResult {
     Err(HttpError::bad_request("Send this request with the token that PUT /v1/operator/rotation/admin has returned"))
 }
 
+/// `PUT /v1/operator/rotation`
 async fn begin(call: ServerCall, body: Body) -> HandlerResult {
     let limit = BodyLimit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let mut request: RotationRequest = body::json(&call, &call.read_body(body, &limit).await?, Unknown::Refused)?;
@@ -248,43 +249,26 @@ async fn begin(call: ServerCall, body: Body) -> HandlerResult {
         let cure = "Secrets must have some of gossip, ca, hosts and mesh, and ca for the fields about the CA";
         return Err(HttpError::bad_request(cure));
     }
+
     let state = snapshot(&call, &ReadOptions::default()).await?;
     let present = require_roll(&state)?;
-    // Two datacenters would remove each other's new key.
-    if let Some(primary) =
-        call.context.config.primary.as_ref().filter(|_| request.secrets.contains(&RotatedSecret::Gossip))
+    // Only the primary replaces the gossip key, because two datacenters would remove each other's new key.
+    if let Some(primary) = &call.context.config.primary
+        && request.secrets.contains(&RotatedSecret::Gossip)
     {
         return Err(HttpError::bad_request(format!(
             "All datacenters share the gossip key, and only the primary one replaces it: ask for that with dc={primary}"
         )));
     }
+
+    // Begin a rotation, unless the running one already does what was requested. Respond with the progress either way.
     let row = EnrollmentView::of(&state).rotation();
     if !is_under_way(&row, present, &request)? {
         require_no_leaving_server(&state)?;
-        let keyless = Vec::from_iter(EnrollmentView::of(&state).keyless_hosts().take(ROTATION_NAMES)).join(", ");
-        if !request.compromised && !keyless.is_empty() {
-            return Err(conflict(format!(
-                "These hosts last ran a release that cannot follow a rotation: {keyless}. Upgrade or revoke them"
-            )));
+        if !request.compromised {
+            require_upgraded_hosts(&state)?;
         }
-        let world = call.store.unchecked().raft().world_with_cluster_time();
-        let replaces = |secret| request.secrets.contains(&secret);
-        let ca = match replaces(RotatedSecret::Ca) {
-            true => Some(next_ca(&world, present, &row, &request, &needed_names(&call).await?)?),
-            false => None,
-        };
-        let mesh = if replaces(RotatedSecret::Mesh) { next_mesh_root(&world, &state)? } else { None };
-        let gossip_key = replaces(RotatedSecret::Gossip).then(|| {
-            let mut key = [0; 32];
-            world.entropy.fill(&mut key);
-            Secret(STANDARD.encode(key))
-        });
-        let (id, secrets, compromised) = (world.entropy.uuid(), request.secrets.clone(), request.compromised);
-        let action = RotationAction::Begin {
-            seen: row.position(),
-            plan: RotationPlan { id, secrets, compromised, gossip_key, ca },
-            mesh,
-        };
+        let action = plan_rotation(&call, &state, present, &row, &request).await?;
         if !request.dry_run && call.write(action.into()).await? != CommandReply::Done(true) {
             return Err(HttpError::internal("Another change came in between, so nothing was done: try again"));
         }
@@ -292,7 +276,47 @@ async fn begin(call: ServerCall, body: Body) -> HandlerResult {
     show(&call, &ReadOptions::default()).await
 }
 
-/// Whether the running rotation does all that the request requests. Only one after a theft can take its place.
+/// A host without a key of its own cannot follow a rotation.
+fn require_upgraded_hosts(state: &State) -> Result<(), HttpError> {
+    let keyless = Vec::from_iter(EnrollmentView::of(state).keyless_hosts().take(ROTATION_NAMES)).join(", ");
+    if !keyless.is_empty() {
+        return Err(conflict(format!(
+            "These hosts last ran a release that cannot follow a rotation: {keyless}. Upgrade or revoke them"
+        )));
+    }
+    Ok(())
+}
+
+/// Creates the new secrets, and returns the action that begins their rotation.
+async fn plan_rotation(
+    call: &ServerCall,
+    state: &State,
+    present: &CaRow,
+    row: &RotationRow,
+    request: &RotationRequest,
+) -> Result<RotationAction, HttpError> {
+    let world = call.store.unchecked().raft().world_with_cluster_time();
+    let secrets = request.secrets.clone();
+    let ca = if secrets.contains(&RotatedSecret::Ca) {
+        let needed = needed_names(call).await?;
+        Some(next_ca(&world, present, row, request, &needed)?)
+    } else {
+        None
+    };
+    let mesh = if secrets.contains(&RotatedSecret::Mesh) { next_mesh_root(&world, state)? } else { None };
+    let gossip_key = if secrets.contains(&RotatedSecret::Gossip) { Some(next_gossip_key(&world)) } else { None };
+    let plan = RotationPlan { id: world.entropy.uuid(), secrets, compromised: request.compromised, gossip_key, ca };
+    Ok(RotationAction::Begin { seen: row.position(), plan, mesh })
+}
+
+/// A random key of 32 bytes, in Base64.
+fn next_gossip_key(world: &World) -> Secret {
+    let mut key = [0; 32];
+    world.entropy.fill(&mut key);
+    Secret(STANDARD.encode(key))
+}
+
+/// Whether the running rotation does all that the request wants. Only one after a theft can take its place.
 fn is_under_way(row: &RotationRow, present: &CaRow, request: &RotationRequest) -> Result<bool, HttpError> {
     if row.step == RotationStep::Done {
         return Ok(false);
