@@ -66,3 +66,8 @@ pub const LEAST_HEIGHT: Duration = Duration::from_micros(10);
 pub const FARTHEST: Duration = Duration::from_secs(3600);
 /// A coordinate that has moved by less need not be sent again. Round trips within a rack take this long.
 pub const LEAST_MOVE: Duration = Duration::from_micros(100);
+
+// --- Checkpoints -----------------------------------------------------------------------------------------------------
+
+/// Longest key of a row. The storage engine, fjall, accepts 64 KiB, and the checkpoint needs a few bytes for itself.
+pub const MAX_CHECKPOINT_KEY: usize = 32 * KIB;

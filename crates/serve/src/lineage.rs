@@ -3,7 +3,7 @@
 use crate::state::enrollment::rotation::OtherCas;
 use crate::tls::enrollment::lineage::{Lineage, Predecessor};
 
-pub(crate) fn lineage<'a>(present: &'a str, others: &'a OtherCas) -> Lineage<'a> {
+pub fn lineage<'a>(present: &'a str, others: &'a OtherCas) -> Lineage<'a> {
     let former = others.former.iter().map(|former| Predecessor {
         ca: &former.certificate,
         cross_signed: &former.cross_signed,

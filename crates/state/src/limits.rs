@@ -334,8 +334,6 @@ pub(crate) const ETCD_ROW_OVERHEAD: usize = 64;
 
 // --- The checkpoint --------------------------------------------------------------------------------------------------
 
-/// Longest key of a row. The storage engine, fjall, accepts 64 KiB, and the checkpoint needs a few bytes for itself.
-pub const MAX_CHECKPOINT_KEY: usize = 32 * KIB;
 
 // --- Joining and leaving ---------------------------------------------------------------------------------------------
 

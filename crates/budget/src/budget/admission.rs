@@ -44,7 +44,7 @@ impl Default for OpenWaits {
 
 impl ClientBudgets {
     /// Takes a reading of the backstop.
-    pub(crate) fn set_memory_used(&self, used: u64, limit: u64) {
+    pub fn set_memory_used(&self, used: u64, limit: u64) {
         self.gauge.set(used, limit);
         if !is_nearly_full(self) {
             self.waits.max.store(usize::MAX, Relaxed);
@@ -54,12 +54,12 @@ impl ClientBudgets {
     }
 
     /// The level from which a rise of the use closes connections.
-    pub(crate) fn closing_level(&self) -> MemoryPressure {
+    pub fn closing_level(&self) -> MemoryPressure {
         if self.restores.load(Relaxed) == 0 { MemoryPressure::RefuseGrowth } else { MemoryPressure::AbortProcedures }
     }
 
     /// Allows no more waits than there are now, until the node has capacity again.
-    pub(crate) fn limit_waits(&self) {
+    pub fn limit_waits(&self) {
         self.waits.max.fetch_min(self.waits.count.load(Relaxed), Relaxed);
     }
 }

@@ -111,7 +111,7 @@ impl Drop for RetainedView {
 }
 
 /// What one client holds.
-pub(crate) struct ClientMemoryUse {
+pub struct ClientMemoryUse {
     pub client: BudgetClient,
     connections: BTreeMap<u64, ConnectionMemoryUse>,
 }
@@ -151,31 +151,31 @@ impl ClientMemoryUse {
 }
 
 impl ClientBudgets {
-    pub(crate) fn drop_caches(&self) {
+    pub fn drop_caches(&self) {
         let caches = self.reclaimable.caches.locked().clone();
         caches.iter().for_each(|drop_cache| drop_cache());
     }
 
-    pub(crate) fn count_replaced(&self, bytes: u64) {
+    pub fn count_replaced(&self, bytes: u64) {
         self.reclaimable.replaced.fetch_add(bytes, Relaxed);
     }
 
     /// The memory that all clients are charged for.
-    pub(crate) fn charged(&self) -> u64 {
+    pub fn charged(&self) -> u64 {
         let used =
             |resource: BudgetResource| self.budgets[resource as usize].used.load(Relaxed) as u64 * resource.unit();
         BudgetResource::ALL.into_iter().map(used).sum()
     }
 
     /// Closes the connections that have stalled for this time, and returns their number.
-    pub(crate) fn close_stalled(&self, time: Duration) -> usize {
+    pub fn close_stalled(&self, time: Duration) -> usize {
         self.open_connections().iter().filter(|it| it.stalled_for() >= Some(time) && it.evict()).count()
     }
 
     /// Closes so many of the connections as `part` says of their number: those with a backlog first, and then the newest.
     ///
     /// [Late](super::admission::mark_late) ones come last. They are few, end by themselves, and carry the renewals that must pass.
-    pub(crate) fn close_newest(&self, part: impl FnOnce(usize) -> usize) -> usize {
+    pub fn close_newest(&self, part: impl FnOnce(usize) -> usize) -> usize {
         let mut connections = self.open_connections();
         connections.sort_by_cached_key(|it| std::cmp::Reverse((it.has_backlog(), !it.is_late.load(Relaxed), it.id)));
         connections.iter().take(part(connections.len())).filter(|it| it.evict()).count()
@@ -188,7 +188,7 @@ impl ClientBudgets {
     }
 
     /// All clients that hold something, the largest first. A view keeps at most `state` bytes.
-    pub(crate) fn holders(&self, state: u64) -> Vec<ClientMemoryUse> {
+    pub fn holders(&self, state: u64) -> Vec<ClientMemoryUse> {
         let mut clients = BTreeMap::<BudgetClient, BTreeMap<u64, ConnectionMemoryUse>>::new();
         let mut add = |client: BudgetClient, connection: &Weak<Open>, change: &dyn Fn(&mut ConnectionMemoryUse)| {
             let Some(connection) = connection.upgrade() else { return };

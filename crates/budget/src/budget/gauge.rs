@@ -6,7 +6,7 @@ use crate::limits;
 
 /// How full the memory is. Each level includes those before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum MemoryPressure {
+pub enum MemoryPressure {
     None,
     /// Caches are dropped.
     DropCaches,
@@ -47,7 +47,7 @@ impl MemoryPressure {
 }
 
 /// Before the first reading, there is no pressure and capacity for everything.
-pub(crate) struct MemoryGauge {
+pub struct MemoryGauge {
     used: AtomicU64,
     limit: AtomicU64,
     /// What was free below [`MemoryPressure::RefuseGrowth`] at the reading, less what has been charged since.

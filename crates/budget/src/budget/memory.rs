@@ -20,7 +20,7 @@ impl NodeMemory {
         world.spawn.memory_limit().map_or_else(NodeMemory::default, NodeMemory::new)
     }
 
-    pub(crate) fn new(bytes: u64) -> NodeMemory {
+    pub fn new(bytes: u64) -> NodeMemory {
         NodeMemory(bytes.max(limits::MIN_MEMORY))
     }
 
@@ -48,7 +48,7 @@ impl NodeMemory {
     }
 
     /// The members that gossip can know.
-    pub(crate) fn members(self) -> usize {
+    pub fn members(self) -> usize {
         (self.0 / limits::MEMORY_PER_MEMBER).clamp(limits::GOSSIP_MEMBERS as u64, limits::MAX_MEMBERS as u64) as usize
     }
 

@@ -21,7 +21,7 @@ pub mod admission;
 pub mod backlog;
 pub mod charged;
 pub mod eviction;
-pub(crate) mod gauge;
+pub mod gauge;
 mod memory;
 pub mod pace;
 #[cfg(test)]
@@ -107,7 +107,7 @@ pub enum BudgetClient {
 
 impl BudgetClient {
     /// For an operator.
-    pub(crate) fn describe(self) -> String {
+    pub fn describe(self) -> String {
         match self {
             BudgetClient::Token(accessor) => format!("the token with the accessor {accessor}"),
             BudgetClient::Host(ClientHost(Some(address), _))
@@ -136,10 +136,10 @@ pub struct ClientBudgets {
     memory: NodeMemory,
     budgets: [ResourceBudget; RESOURCES],
     connections: AtomicU64,
-    pub(crate) gauge: Arc<MemoryGauge>,
+    pub gauge: Arc<MemoryGauge>,
     waits: OpenWaits,
     restores: AtomicUsize,
-    pub(crate) pace: WorkPacer,
+    pub pace: WorkPacer,
     reclaimable: ReclaimableMemory,
 }
 
@@ -713,7 +713,7 @@ pub fn client_connections(memory: NodeMemory) -> usize {
 
 impl ClientHost {
     /// A short form for other servers. Hosts whose ids collide only share their turns.
-    pub(crate) fn id(self) -> u64 {
+    pub fn id(self) -> u64 {
         let address = match self.0 {
             Some(IpAddr::V4(address)) => address.to_bits().into(),
             Some(IpAddr::V6(address)) => address.to_bits(),

@@ -19,7 +19,7 @@ use super::{BudgetConnection, ClientBudgets};
 use crate::limits;
 use crate::sync::Notify;
 
-pub(crate) struct WorkPacer {
+pub struct WorkPacer {
     /// The steps until the next reading. Threads can miss a few of each other's. Without a backstop, they never run out.
     steps: AtomicU64,
     /// The use at which the connections pause.

@@ -20,7 +20,7 @@ use crate::raft::Raft;
 
 /// The permissions that have allowed a request.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct AuthorizationStamp {
+pub struct AuthorizationStamp {
     /// The accessor id of the token.
     pub token: Option<Uuid>,
     /// The index of the newest revocation that the authorizing server has applied.
@@ -57,7 +57,7 @@ stored!(GuardedResponse, "response to a guarded question", version 1);
 ///
 /// # Errors
 /// Those of [`Raft::request_leader`], or this server lags for too long.
-pub(crate) async fn send<R: Request>(
+pub async fn send<R: Request>(
     raft: &Raft,
     stamp: Option<AuthorizationStamp>,
     request: R,

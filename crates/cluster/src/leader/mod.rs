@@ -12,14 +12,14 @@ mod autopilot;
 mod changed_nodes;
 mod contact;
 mod coordinates;
-pub(crate) mod guarded;
+pub mod guarded;
 mod hosts;
 pub mod leases;
 mod lessor;
 mod messages;
 mod queues;
 mod registrar;
-pub(crate) mod requests;
+pub mod requests;
 mod server_responses;
 pub mod versions;
 

@@ -15,7 +15,7 @@ use crate::error::Result;
 use crate::raft::Raft;
 use crate::state::etcd;
 
-pub(crate) trait Request: Into<LeaderRequest> {
+pub trait Request: Into<LeaderRequest> {
     type Response: Stored;
 }
 
@@ -23,14 +23,14 @@ pub(crate) trait Request: Into<LeaderRequest> {
 ///
 /// # Errors
 /// Those of [`Raft::request_leader`].
-pub(crate) async fn send<R: Request>(raft: &Raft, request: R) -> Result<R::Response> {
+pub async fn send<R: Request>(raft: &Raft, request: R) -> Result<R::Response> {
     send_untyped(raft, &request.into()).await
 }
 
 /// Declares each request with its fields, its variant of [`LeaderRequest`], and its response.
 macro_rules! requests {
     ($($name:ident $(($($field:ident: $type:ty),+))? as $variant:ident => $response:ty;)+) => {
-        $(pub(crate) struct $name $(($(pub $type),+))?;
+        $(pub struct $name $(($(pub $type),+))?;
 
         impl From<$name> for LeaderRequest {
             fn from($name $(($($field),+))?: $name) -> LeaderRequest {

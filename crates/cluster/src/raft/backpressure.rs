@@ -234,12 +234,12 @@ impl RaftInner {
 impl Raft {
     /// Requests a checkpoint of all that is applied now. It frees the rows that were replaced or deleted since the last
     /// one.
-    pub(crate) fn request_checkpoint(&self) {
+    pub fn request_checkpoint(&self) {
         self.inner.backpressure.requested.fetch_max(self.view().applied_index().map_or(0, |index| index + 1), Relaxed);
         self.inner.backpressure.wake.notify_one();
     }
 
-    pub(crate) fn disk_needs(&self) -> DiskNeeds {
+    pub fn disk_needs(&self) -> DiskNeeds {
         let DiskCapacity { reclaimable, compaction, .. } = *self.inner.backpressure.disk.locked();
         // A snapshot is written beside the old checkpoint. The server frees replaced rows and old log by itself.
         let for_snapshot = self.view().state.total_bytes() + limits::DISK_HEADROOM;
@@ -250,7 +250,7 @@ impl Raft {
     }
 
     /// Lets a writer that must not be refused wait for checkpoints a little longer than others.
-    pub(crate) async fn throttle_bulk_write(&self) {
+    pub async fn throttle_bulk_write(&self) {
         let world = &self.inner.world;
         let deadline = world.clock.now() + limits::BULK_WRITE_DELAY;
         while self.inner.has_long_log() && world.clock.now() < deadline {

@@ -186,7 +186,7 @@ impl Raft {
     }
 
     /// [`Raft::submit`] with a request id on the leader, too. So it learns the outcome of a write that an election meets.
-    pub(crate) async fn propose_repeatable(
+    pub async fn propose_repeatable(
         &self,
         host: Option<ClientHost>,
         origin: WriteOrigin,

@@ -95,13 +95,13 @@ impl Raft {
     }
 
     /// Waits until [`Raft::lags`].
-    pub(crate) async fn stale(&self) {
+    pub async fn stale(&self) {
         self.wait_for_lag(|lag| lag.is_some_and(LagReason::is_stale)).await;
     }
 
     /// Waits until the data has been stale for [`limits::LEADER_WAIT`], and at least for [`limits::LAG_GRACE`] from now on.
     /// Returns the error for a read that must not miss a change for longer (R8).
-    pub(crate) async fn lasting_lag(&self) -> Error {
+    pub async fn lasting_lag(&self) -> Error {
         let world = &self.inner.world;
         loop {
             self.stale().await;

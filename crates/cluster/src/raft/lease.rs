@@ -140,7 +140,7 @@ impl Raft {
     }
 
     /// [`Raft::linearizable`] without a round, if this server leads with a lease.
-    pub(crate) async fn leased(&self) -> Option<Arc<StateView>> {
+    pub async fn leased(&self) -> Option<Arc<StateView>> {
         let inner = &*self.inner;
         // Only a ready leader has applied what its predecessors acknowledged.
         inner.leased_term().filter(|term| self.leads_in() == Some(*term))?;

@@ -24,7 +24,7 @@ impl Raft {
 
     /// Asks all servers for their memory, stores the smallest if it has changed, and returns it. A cluster that cannot
     /// store it goes by this server's.
-    pub(crate) async fn update_server_memory(&self) -> Result<Option<u64>> {
+    pub async fn update_server_memory(&self) -> Result<Option<u64>> {
         let local_limit = self.memory_limit().0;
         let stored = self.view().state.server_memory();
         if local_limit.is_none() {

@@ -52,7 +52,7 @@ pub struct RaftActivityCounters {
 }
 
 /// A server's role, term and leader at one moment. Read separately, a term can come with the leader of the term before.
-pub(crate) struct ElectionState {
+pub struct ElectionState {
     role: ServerState,
     term: u64,
     pub leader_address: Option<String>,
@@ -89,7 +89,7 @@ impl Raft {
         }
     }
 
-    pub(crate) fn election_state(&self) -> ElectionState {
+    pub fn election_state(&self) -> ElectionState {
         let metrics = self.inner.raft.metrics();
         let metrics = metrics.borrow_watched();
         let leader = metrics.current_leader.and_then(|id| metrics.membership_config.membership().get_node(&id));
@@ -102,7 +102,7 @@ impl Raft {
         self.stats_with(&self.election_state())
     }
 
-    pub(crate) fn stats_with(&self, election: &ElectionState) -> BTreeMap<&'static str, String> {
+    pub fn stats_with(&self, election: &ElectionState) -> BTreeMap<&'static str, String> {
         let metrics = self.metrics();
         BTreeMap::from([
             ("applied_index", metrics.applied.index.to_string()),

@@ -119,9 +119,9 @@ pub use membership::cluster::{ClusterIdStore, read_id, write_id};
 pub use membership::join::ServerDiscovery;
 pub use membership::roster::{FollowerContact, ServerRoster};
 pub use metrics::{ConsensusMetrics, RaftActivityCounters};
-pub(crate) use piggyback::CommitDemand;
+pub use piggyback::CommitDemand;
 pub use profiles::SharedSettings;
-pub(crate) use profiles::acl_mode;
+pub use profiles::acl_mode;
 pub use retention::RetentionStats;
 pub use service::RaftRpcService;
 pub use types::{RaftNodeInfo, checkpoint_index};
@@ -355,7 +355,7 @@ impl Raft {
     /// [`Error::Retry`], [`Error::Busy`] or [`Error::Operator`] if the command was certainly not applied: there is no
     /// leader, too many commands are waiting, or the disk is full. [`Error::Unknown`] if it may have been applied (R3).
     /// [`Error::TooLarge`] if it does not fit into a log entry. [`Error::Request`] if not all servers support it.
-    pub(crate) async fn submit(
+    pub async fn submit(
         &self,
         origin: impl Into<WriteOrigin>,
         command: impl Borrow<Command>,
@@ -364,7 +364,7 @@ impl Raft {
     }
 
     /// [`Raft::submit`] for a client. Without a token, it takes the turns of its `host`.
-    pub(crate) async fn submit_for(
+    pub async fn submit_for(
         &self,
         host: Option<ClientHost>,
         origin: WriteOrigin,
@@ -378,7 +378,7 @@ impl Raft {
     }
 
     /// Tells the state the time of a restore, and the cluster of its backup.
-    pub(crate) async fn prepare_restore(&self, id: Uuid, cluster: Option<Uuid>) -> Result<()> {
+    pub async fn prepare_restore(&self, id: Uuid, cluster: Option<Uuid>) -> Result<()> {
         let change = ClusterChange::PrepareRestore { id, time: self.time().0, cluster };
         self.submit(None, Command::Cluster(change)).await.map(drop)
     }
@@ -448,7 +448,7 @@ impl Raft {
     }
 
     /// Takes note of clients that wait for entries on this server.
-    pub(crate) fn demand(&self) -> &CommitDemand {
+    pub fn demand(&self) -> &CommitDemand {
         &self.inner.published.demand
     }
 

@@ -30,14 +30,14 @@ impl LastBusyRefusal {
 
 impl Raft {
     /// The log time of this moment, if this server leads. The state's own stands still between entries.
-    pub(crate) fn log_now(&self) -> Option<LogTime> {
+    pub fn log_now(&self) -> Option<LogTime> {
         let clock = *self.inner.leadership.borrow();
         clock.map(|clock| clock.at(self.inner.world.clock.now()))
     }
 
     /// Reports the state of the cluster that has caused a refusal, if one has.
     #[cold]
-    pub(crate) fn report_refusal(&self, refusal: &Refusal) {
+    pub fn report_refusal(&self, refusal: &Refusal) {
         if let Refusal::RolledBack(operations) = refusal {
             return operations.iter().for_each(|failed| self.report_refusal(&failed.refusal));
         }

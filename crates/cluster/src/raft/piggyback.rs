@@ -43,10 +43,10 @@ type Request = AppendEntriesRequest<TypeConfig>;
 
 /// Whether a client of this server has waited for an entry: a watch that it woke, a read, or a forwarded write.
 #[derive(Clone, Default)]
-pub(crate) struct CommitDemand(Arc<AtomicBool>);
+pub struct CommitDemand(Arc<AtomicBool>);
 
 impl CommitDemand {
-    pub(crate) fn note(&self) {
+    pub fn note(&self) {
         // Many threads come here, and a store would take the cache line from the others.
         if !self.0.load(Relaxed) {
             self.0.store(true, Relaxed);

@@ -18,27 +18,27 @@ pub(super) struct SnapshotAttempt {
 }
 
 impl Raft {
-    pub(crate) fn attach_gauge(&self, gauge: Arc<MemoryGauge>) {
+    pub fn attach_gauge(&self, gauge: Arc<MemoryGauge>) {
         let _ = self.inner.gauge.set(gauge);
     }
 
     /// The memory that this process can have now, if the backstop knows it.
-    pub(crate) fn measured_memory_limit(&self) -> Option<u64> {
+    pub fn measured_memory_limit(&self) -> Option<u64> {
         self.inner.gauge.get().map(|gauge| gauge.reading().1)
     }
 
     /// The size of all entries since the start.
-    pub(crate) fn appended_bytes(&self) -> u64 {
+    pub fn appended_bytes(&self) -> u64 {
         self.inner.wal.appended_bytes()
     }
 
     /// How often a snapshot or a restore has replaced the whole state since the start.
-    pub(crate) fn replacements(&self) -> u64 {
+    pub fn replacements(&self) -> u64 {
         self.inner.published.replacements.load(std::sync::atomic::Ordering::Relaxed)
     }
 
     /// Refuses a validation whose worst case does not fit. A server below the planned size assumes a milder case.
-    pub(crate) fn admit_validation(&self) -> Result<()> {
+    pub fn admit_validation(&self) -> Result<()> {
         let Some(gauge) = self.inner.gauge.get() else { return Ok(()) };
         let worst = (gauge.reading().1 / limits::VALIDATION_MEMORY_DIVISOR).min(limits::VALIDATION_MEMORY as u64);
         if gauge.has_capacity(worst as usize) { Ok(()) } else { Err(self.inner.out_of_memory(gauge, "a validation")) }

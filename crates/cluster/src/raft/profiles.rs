@@ -25,7 +25,7 @@ pub type SharedSettings = BTreeMap<String, String>;
 const AWAIT_RESTORE: &str = "await_restore";
 
 /// A server without access control names no default policy.
-pub(crate) fn acl_mode(settings: &SharedSettings) -> Option<AclMode> {
+pub fn acl_mode(settings: &SharedSettings) -> Option<AclMode> {
     settings.get("acl.default_policy")?.parse().ok()
 }
 
@@ -84,12 +84,12 @@ impl Raft {
     }
 
     /// See [`ClusterIdStore::displace`](super::ClusterIdStore::displace).
-    pub(crate) fn is_displacing(&self) -> bool {
+    pub fn is_displacing(&self) -> bool {
         self.inner.links.cluster.is_displacing()
     }
 
     /// See [`ClusterIdStore::is_for_restore`](super::ClusterIdStore::is_for_restore).
-    pub(crate) fn is_for_restore(&self) -> bool {
+    pub fn is_for_restore(&self) -> bool {
         self.inner.links.cluster.is_for_restore()
     }
 
@@ -108,7 +108,7 @@ impl Raft {
     }
 
     /// This server, and those that have responded lately.
-    pub(crate) fn profiles(&self) -> Vec<ServerDescription> {
+    pub fn profiles(&self) -> Vec<ServerDescription> {
         let (now, others, local) = (self.inner.world.clock.now(), self.inner.profiles.others.load(), self.profile());
         let others = others.values().filter(|sample| sample.is_current(now));
         let others = others.map(|it| (it.name.clone(), WallTime(it.time(now)), it.profile.settings.clone()));
@@ -129,7 +129,7 @@ impl Raft {
     }
 
     /// Asks the other servers now. Returns whether a majority of the voters has responded, with this server.
-    pub(crate) async fn compare_servers(&self) -> bool {
+    pub async fn compare_servers(&self) -> bool {
         let (inner, servers) = (&*self.inner, self.local_servers());
         let send = async |RaftServerInfo { id, member, .. }: &RaftServerInfo| {
             let result = inner.links.call::<call::Version>(

@@ -113,7 +113,7 @@ impl ReadIndexQueue {
 
 impl Raft {
     /// Waits until this server has applied a revision that the leader has responded.
-    pub(crate) async fn reach(&self, revision: u64) -> Result<()> {
+    pub async fn reach(&self, revision: u64) -> Result<()> {
         let ReadIndexQueue { world, published, .. } = &self.inner.reads;
         if published.view().state.revision() >= revision {
             return Ok(());

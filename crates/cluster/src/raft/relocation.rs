@@ -15,7 +15,7 @@ use crate::state::relocation::HeapRelocation;
 
 impl Raft {
     /// Goes through the state once, and returns whether it has come to the end.
-    pub(crate) async fn relocate_values(&self, gauge: &MemoryGauge) -> bool {
+    pub async fn relocate_values(&self, gauge: &MemoryGauge) -> bool {
         let (world, (mut min, memory)) = (&self.inner.world, gauge.reading());
         let (mut relocation, bytes) =
             (HeapRelocation::default(), world.entropy.portion(limits::RELOCATION_STEP) as u64);

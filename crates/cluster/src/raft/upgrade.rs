@@ -63,7 +63,7 @@ pub(super) async fn write_before_ready(raft: &OpenRaft, term: u64, state: &State
 
 impl Raft {
     /// Refuses what needs a newer version than the cluster has.
-    pub(crate) async fn require_version(&self, needed: u8) -> Result<()> {
+    pub async fn require_version(&self, needed: u8) -> Result<()> {
         if needed <= OLDEST_RUNNING_FORMAT || require(&self.view().state, needed).is_ok() {
             return Ok(());
         }
@@ -74,7 +74,7 @@ impl Raft {
     }
 
     /// The error for a request that has waited in vain until the state [is current](State::is_current).
-    pub(crate) fn not_current(&self) -> Error {
+    pub fn not_current(&self) -> Error {
         // Only a leader of 0.5.0 serves at a lower version, while an older server holds it back.
         if self.runs_current_version() || !self.knows_leader() || self.lags() {
             return no_leader();
@@ -90,7 +90,7 @@ impl Raft {
     }
 
     /// The newest cluster version that a server supports.
-    pub(crate) async fn supported_version(&self, id: Uuid, member: &RaftNodeInfo) -> Result<u8> {
+    pub async fn supported_version(&self, id: Uuid, member: &RaftNodeInfo) -> Result<u8> {
         self.inner.links.supported_version(id, member).await
     }
 

@@ -20,6 +20,6 @@ mod settings;
 mod tests;
 mod wire;
 
-pub(crate) use resolver::DnsResolver;
-pub(crate) use server::{DnsServerSetup, start};
-pub(crate) use settings::DnsSettingsCache;
+pub use resolver::DnsResolver;
+pub use server::{DnsServerSetup, start};
+pub use settings::DnsSettingsCache;

@@ -146,7 +146,7 @@ pub async fn query_remote(forwarder: &Forwarder, request: ResolverInput<'_>) -> 
 
 impl DnsResolver<'_> {
     /// Answers [`CallType::Dns`], of a client agent or of another datacenter.
-    pub(crate) async fn handle_call(&self, body: &[u8], cache: &DnsSettingsCache) -> Result<Bytes> {
+    pub async fn handle_call(&self, body: &[u8], cache: &DnsSettingsCache) -> Result<Bytes> {
         let DnsRequest {
             message,
             tcp,

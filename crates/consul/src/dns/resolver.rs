@@ -48,7 +48,7 @@ pub struct ResolverInput<'a> {
     pub query: Option<&'a Query>,
 }
 
-pub(crate) struct DnsResolver<'a> {
+pub struct DnsResolver<'a> {
     pub store: &'a Store,
     pub access: &'a AccessControl,
     pub wan: Option<&'a Wan>,

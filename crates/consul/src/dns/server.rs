@@ -41,7 +41,7 @@ pub(crate) struct DnsServer {
 }
 
 /// What a [`DnsServer`] is started with.
-pub(crate) struct DnsServerSetup {
+pub struct DnsServerSetup {
     pub listen: Vec<SocketAddr>,
     pub dns: Dns,
     pub cache: Option<DnsCache>,
@@ -64,7 +64,7 @@ impl DnsServerSetup {
 ///
 /// # Errors
 /// [`Error::Operator`] if one of the addresses cannot be used. Then the server uses none.
-pub(crate) async fn start(ports: &mut PortPlanner, setup: DnsServerSetup) -> Result<DnsServer> {
+pub async fn start(ports: &mut PortPlanner, setup: DnsServerSetup) -> Result<DnsServer> {
     let (DnsServerSetup { listen, dns, cache, translate, wan, answered }, common) = (setup, ports.context.clone());
     let mut open = Vec::new();
     for addr in listen {

@@ -73,8 +73,8 @@ use v1::activity::ActivityHistory;
 use v1::{monitor, snapshot, stream};
 
 pub use middleware::rates::RateLimits;
-pub(crate) use server::{ForwardedRequestHandler, start};
-pub(crate) use settings::HttpSettings;
+pub use server::{ForwardedRequestHandler, start};
+pub use settings::HttpSettings;
 pub use settings::HttpsSettings;
 
 /// A request that only the program around the node can fulfil.
@@ -89,13 +89,13 @@ pub enum Ask {
 
 /// Lets the server of a fork ask its original.
 #[async_trait::async_trait]
-pub(crate) trait OriginalCheck: Send + Sync {
+pub trait OriginalCheck: Send + Sync {
     /// The address of a server of the original, if that has a leader and grants locks.
     async fn serving_original(&self) -> Option<std::net::SocketAddr>;
 }
 
 /// What the API needs of its node, besides the [`ProtocolContext`].
-pub(crate) struct NodeParts {
+pub struct NodeParts {
     /// The node's services and checks.
     pub agent: Agent,
     /// The members; `None` if the node does not gossip.

@@ -16,7 +16,7 @@ use crate::telemetry::log;
 use crate::tls;
 
 #[cfg_attr(test, derive(Default))]
-pub(crate) struct HttpSettings {
+pub struct HttpSettings {
     /// Addresses to listen on (`addresses.http`, `ports.http`).
     pub listen: Vec<SocketAddr>,
     /// HTTPS, if it is on (`addresses.https`, `ports.https`).

@@ -120,7 +120,7 @@ struct EtcdCall {
 ///
 /// # Errors
 /// [`Operator`](crate::error::Error::Operator) if an address or a certificate cannot be used.
-pub(crate) async fn start(ports: &mut PortPlanner, config: &Config) -> Result<Option<Box<dyn ProtocolServer>>> {
+pub async fn start(ports: &mut PortPlanner, config: &Config) -> Result<Option<Box<dyn ProtocolServer>>> {
     let context = ports.context.clone();
     let (DataBackend::Server(store), world) = (&context.backend, &context.world) else { return Ok(None) };
     let acceptor = certificates::acceptor(&context, config.etcd.as_ref().and_then(|etcd| etcd.tls.as_ref())).await?;

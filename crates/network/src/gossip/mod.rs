@@ -24,7 +24,7 @@ mod digest;
 mod discover;
 mod distance;
 mod encryption;
-pub(crate) mod enrollment;
+pub mod enrollment;
 mod events;
 mod exchange;
 mod join;
@@ -166,7 +166,7 @@ pub struct ForceLeaveHandle(WeakOpaque<GossipInner>);
 
 impl ForceLeaveHandle {
     /// Whether this node has found a failed member silent at or after `since`. If not, it probes the member again.
-    pub(crate) fn confirm_failure(&self, id: Uuid, since: Instant) -> bool {
+    pub fn confirm_failure(&self, id: Uuid, since: Instant) -> bool {
         let Some(inner) = self.0.upgrade() else { return false };
         let confirmed = inner.core().confirm_failure(id, since, inner.world.clock.now());
         inner.suspected.notify_one();
@@ -174,39 +174,39 @@ impl ForceLeaveHandle {
     }
 
     /// Whether a member that is listed as left has really left. Any node can say so, with `force-leave`.
-    pub(crate) async fn confirm_leave(&self, id: Uuid) -> bool {
+    pub async fn confirm_leave(&self, id: Uuid) -> bool {
         let Some(inner) = self.0.upgrade() else { return false };
         inner.probe_leaver(id).await
     }
 
     /// Whether a member that is listed as alive responds to this node.
-    pub(crate) async fn confirm_alive(&self, id: Uuid) -> bool {
+    pub async fn confirm_alive(&self, id: Uuid) -> bool {
         let Some(inner) = self.0.upgrade() else { return false };
         inner.probe_member(id).await.is_some()
     }
 
     /// Whether no agent runs at the address of a host that is no member.
-    pub(crate) async fn confirm_absence(&self, host: IpAddr) -> bool {
+    pub async fn confirm_absence(&self, host: IpAddr) -> bool {
         let Some(inner) = self.0.upgrade() else { return false };
         inner.is_absent(host).await
     }
 
     /// Whether this node may not yet have detected a failure from before `since`.
-    pub(crate) fn may_lag(&self, since: Instant) -> bool {
+    pub fn may_lag(&self, since: Instant) -> bool {
         let Some(inner) = self.0.upgrade() else { return false };
         let detection = inner.core().suspicion_timeout().saturating_mul(limits::DETECTION_SUSPICIONS);
         inner.world.clock.now().since(since) < detection
     }
 
     /// Adds the pruned members that the leader has not removed yet, as having left. Unknown ones would get a grace.
-    pub(crate) fn with_pruned(&self, members: GossipMembers, remains: impl Fn(Uuid) -> bool) -> GossipMembers {
+    pub fn with_pruned(&self, members: GossipMembers, remains: impl Fn(Uuid) -> bool) -> GossipMembers {
         let Some(inner) = self.0.upgrade() else { return members };
         let is_missing = |id| remains(id) && members.iter().all(|member| member.id != id);
         let pruned = Vec::from_iter(swim::pruned(&inner.core().swim).filter(|member| is_missing(member.id)));
         if pruned.is_empty() { members } else { Vec::from_iter(members.iter().cloned().chain(pruned)).into() }
     }
 
-    pub(crate) fn reconnect_timeout(&self) -> Option<Duration> {
+    pub fn reconnect_timeout(&self) -> Option<Duration> {
         self.0.upgrade().map(|inner| inner.settings.reconnect)
     }
 

@@ -13,7 +13,7 @@ pub struct PeerAdmission {
 
 impl PeerAdmission {
     /// The WAN pool.
-    pub(crate) const ALL: PeerAdmission = PeerAdmission { other_clusters: true, other_datacenters: true };
+    pub const ALL: PeerAdmission = PeerAdmission { other_clusters: true, other_datacenters: true };
 
     /// A node without a cluster can talk to all.
     pub(crate) fn admits_cluster(self, local: Option<Uuid>, peer: Option<Uuid>) -> bool {

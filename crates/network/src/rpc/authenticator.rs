@@ -290,7 +290,7 @@ impl PeerAuthenticator {
     }
 
     /// Makes this the authenticator of a server.
-    pub(crate) fn serve_as_server(&self) {
+    pub fn serve_as_server(&self) {
         self.0.original.get_or_init(MetOriginal::default);
     }
 
@@ -307,17 +307,17 @@ impl PeerAuthenticator {
 
     /// Notes a server of a cluster that this one may have been copied from, or be in the place of.
     /// `raft/integrity/meeting.rs` decides what follows.
-    pub(crate) fn note_original(&self, cluster: Uuid, at: SocketAddr) {
+    pub fn note_original(&self, cluster: Uuid, at: SocketAddr) {
         if let Some(original) = self.0.original.get() {
             *hold(original) = Some((cluster, at));
         }
     }
 
-    pub(crate) fn take_original(&self) -> Option<(Uuid, SocketAddr)> {
+    pub fn take_original(&self) -> Option<(Uuid, SocketAddr)> {
         hold(self.0.original.get()?).take()
     }
 
-    pub(crate) fn hosts(&self) -> Option<HostTrustStore> {
+    pub fn hosts(&self) -> Option<HostTrustStore> {
         hold(&self.0.host).as_ref().map(|(hosts, _)| hosts.clone())
     }
 

@@ -53,7 +53,7 @@ pub(super) fn encode(message: &impl Stored) -> Result<Bytes> {
 
 /// Why a typed call has no response.
 #[derive(Debug)]
-pub(crate) enum CallError {
+pub enum CallError {
     /// The request cannot be encoded, so nothing was done.
     Encode(Error),
     Rpc(RpcError),
@@ -72,7 +72,7 @@ impl From<CallError> for Error {
 
 impl RpcClient {
     /// [`RpcClient::call`] with the messages of a row.
-    pub(crate) async fn request<C: TypedCall>(
+    pub async fn request<C: TypedCall>(
         &self,
         request: &C::Request,
         deadline: Duration,

@@ -17,7 +17,7 @@ fn split(id: Uuid) -> (u128, u32) {
 }
 
 /// An id for a cluster that is recovered from this one.
-pub(crate) fn successor(id: Uuid, entropy: &dyn Entropy) -> Uuid {
+pub fn successor(id: Uuid, entropy: &dyn Entropy) -> Uuid {
     let (lineage, generation) = split(id);
     Uuid::from_u128(lineage << 32 | u128::from(generation.wrapping_add(1 + entropy.below(STEP) as u32)))
 }
@@ -29,13 +29,13 @@ pub fn supersedes(new: Uuid, old: Uuid) -> bool {
 }
 
 /// An id for the copy of a cluster's only server. It begins a lineage of its own, so it supersedes no other copy either.
-pub(crate) fn copy_of(original: Uuid, entropy: &dyn Entropy) -> Uuid {
+pub fn copy_of(original: Uuid, entropy: &dyn Entropy) -> Uuid {
     let lineage = split(original).0 ^ u128::from((entropy.u64() as u32).max(1));
     Uuid::from_u128(lineage << 32 | u128::from(crc32c::crc32c(original.as_bytes())))
 }
 
 /// Whether two ids can come from one cluster, by any number of copies and recoveries.
-pub(crate) fn are_relatives(one: Uuid, other: Uuid) -> bool {
+pub fn are_relatives(one: Uuid, other: Uuid) -> bool {
     one != other && one.as_u64_pair().0 == other.as_u64_pair().0
 }
 
@@ -46,7 +46,7 @@ fn is_copy_of(new: Uuid, old: Uuid) -> bool {
 }
 
 /// Whether `new` is such a copy, or was recovered from `old`.
-pub(crate) fn is_fork_of(new: Uuid, old: Uuid) -> bool {
+pub fn is_fork_of(new: Uuid, old: Uuid) -> bool {
     supersedes(new, old) || is_copy_of(new, old)
 }
 

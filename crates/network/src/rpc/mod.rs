@@ -70,18 +70,18 @@ use crate::sync::MutexExt;
 
 pub use admission::PeerAdmission;
 pub use authenticator::{OperatorTls, PeerAuthenticator, PeerSecurityRules};
-pub(crate) use call::{CallError, TypedCall};
+pub use call::{CallError, TypedCall};
 pub use client::RpcClient;
 pub use enrollment::exchange::enroll;
 pub use error::{ConnectionRefusal, RpcError};
 pub use lineage::supersedes;
-pub(crate) use lineage::{are_relatives, is_fork_of, successor};
+pub use lineage::{are_relatives, is_fork_of, successor};
 pub use pool::RpcClientPool;
 pub use server::{RpcServer, RpcService, serve};
 pub use stream::{StreamReceiver, StreamSender};
-pub(crate) use table::unknown_call;
+pub use table::unknown_call;
 pub use table::{CallType, RetrySafety, StreamType};
-pub(crate) use watchdog::ReusableTimeout;
+pub use watchdog::ReusableTimeout;
 
 /// What a node tells its peers about itself. Clones share the cluster id and the authenticator.
 #[derive(Debug, Clone)]
@@ -113,12 +113,12 @@ impl RpcIdentity {
     }
 
     /// The peers that this node's pool admits.
-    pub(crate) fn admission(&self) -> PeerAdmission {
+    pub fn admission(&self) -> PeerAdmission {
         self.authenticator.2
     }
 
     /// Changes the cluster of a client agent whose servers were replaced, for all identities with this authenticator.
-    pub(crate) fn follow(&self, cluster: Uuid) {
+    pub fn follow(&self, cluster: Uuid) {
         let mut followed = hold(&self.authenticator.1);
         (followed.cluster, followed.changes) = (Some(cluster), followed.changes + 1);
     }

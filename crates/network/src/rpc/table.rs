@@ -176,7 +176,7 @@ impl StreamType {
 
 // Peers recognize these two errors by their texts, which are the same in all versions.
 
-pub(crate) fn unknown_call(number: u8) -> Error {
+pub fn unknown_call(number: u8) -> Error {
     Error::Request(format!("this server knows no call of kind {number}: upgrade it"))
 }
 

@@ -10,20 +10,20 @@ use std::time::Duration;
 use crate::limits;
 use crate::world::{Instant, Sleep, World};
 
-pub(crate) struct ReusableTimeout {
+pub struct ReusableTimeout {
     limit: Duration,
     /// With the time at which it was set.
     timer: Option<(Instant, Sleep)>,
 }
 
 impl ReusableTimeout {
-    pub(crate) fn new(limit: Duration) -> ReusableTimeout {
+    pub fn new(limit: Duration) -> ReusableTimeout {
         debug_assert!(limit >= 10 * limits::TIMER_REUSE, "a limit of {limit:?} would be too inexact");
         ReusableTimeout { limit, timer: None }
     }
 
     /// As [`World::timeout`], but the time can be shorter by [`limits::TIMER_REUSE`].
-    pub(crate) async fn guard<F: Future>(&mut self, world: &World, future: F) -> Option<F::Output> {
+    pub async fn guard<F: Future>(&mut self, world: &World, future: F) -> Option<F::Output> {
         let (mut future, mut began) = (pin!(future), None);
         poll_fn(|cx| {
             if let Poll::Ready(output) = future.as_mut().poll(cx) {

@@ -48,12 +48,12 @@ pub async fn drain(world: &World, mut body: Pin<&mut Body>) {
 }
 
 /// Bytes that keep a permit until the connection has written them. A few bytes need none.
-pub(crate) fn with_permit(bytes: Bytes, permit: BudgetPermit) -> Bytes {
+pub fn with_permit(bytes: Bytes, permit: BudgetPermit) -> Bytes {
     if bytes.len() <= limits::UNCOUNTED_BYTES { bytes } else { with_whole_permit(bytes, permit) }
 }
 
 /// The same for any number of bytes.
-pub(crate) fn with_whole_permit(bytes: Bytes, permit: BudgetPermit) -> Bytes {
+pub fn with_whole_permit(bytes: Bytes, permit: BudgetPermit) -> Bytes {
     struct Owner(Bytes, #[expect(dead_code, reason = "it is dropped with the bytes")] BudgetPermit);
     impl AsRef<[u8]> for Owner {
         fn as_ref(&self) -> &[u8] {
@@ -64,7 +64,7 @@ pub(crate) fn with_whole_permit(bytes: Bytes, permit: BudgetPermit) -> Bytes {
 }
 
 /// Keeps a value until the body of a response is sent or dropped.
-pub(crate) fn holding<T: Send + 'static>(
+pub fn holding<T: Send + 'static>(
     response: Response,
     held: T,
 ) -> hyper::Response<impl HttpBody<Data = Bytes, Error = axum::Error> + Send + 'static> {

@@ -10,7 +10,7 @@ use crate::tls;
 ///
 /// # Errors
 /// [`Error::Operator`] if a certificate cannot be used.
-pub(crate) async fn acceptor(
+pub async fn acceptor(
     context: &ProtocolContext,
     wanted: Option<&Certificates>,
 ) -> Result<Option<tls::Acceptor>> {
@@ -22,7 +22,7 @@ pub(crate) async fn acceptor(
 ///
 /// # Errors
 /// The same, or if TLS would be turned on or off.
-pub(crate) async fn prepare_reload<'a>(
+pub async fn prepare_reload<'a>(
     context: &'a ProtocolContext,
     acceptor: Option<&'a tls::Acceptor>,
     wanted: Option<&Certificates>,

@@ -31,7 +31,7 @@ use crate::world::{BoxListener, BoxStream, ProblemKind, World};
 use crate::{limits, tls};
 
 /// Handles the requests of a connection.
-pub(crate) trait RequestHandler: Send + Sync + 'static {
+pub trait RequestHandler: Send + Sync + 'static {
     /// The bytes of one request with HTTP/2 that may be unread.
     const STREAM_WINDOW: u32 = limits::HTTP2_STREAM_WINDOW;
     /// Whether clients may speak HTTP/2 without TLS.
@@ -70,7 +70,7 @@ pub(crate) trait RequestHandler: Send + Sync + 'static {
 
 /// The client of a request.
 #[derive(Clone)]
-pub(crate) struct ClientInfo {
+pub struct ClientInfo {
     pub address: IpAddr,
     pub connection: BudgetConnection,
     /// That of its listener.
@@ -78,7 +78,7 @@ pub(crate) struct ClientInfo {
 }
 
 /// Accepts the connections of one address.
-pub(crate) struct HttpAcceptor<R> {
+pub struct HttpAcceptor<R> {
     pub router: Arc<R>,
     pub host_check: HostCheck,
     /// Does the TLS handshakes, if the listener is for HTTPS.
@@ -87,7 +87,7 @@ pub(crate) struct HttpAcceptor<R> {
 
 /// The TLS settings of a listener.
 #[derive(Clone)]
-pub(crate) struct ListenerTls {
+pub struct ListenerTls {
     pub acceptor: tls::Acceptor,
     /// The longest time for a handshake.
     pub handshake_timeout: Duration,
@@ -159,7 +159,7 @@ impl<R: RequestHandler> HttpAcceptor<R> {
 
 /// Serves one connection until it ends. If the client closes it, a request that waits ends at once: hyper reads on while
 /// a handler runs, and drops the handler's future when the stream ends. One that [is late](Accepted::late) serves one request.
-pub(crate) async fn serve_connection<R: RequestHandler>(
+pub async fn serve_connection<R: RequestHandler>(
     world: World,
     router: Arc<R>,
     mut stopping: watch::Receiver<bool>,

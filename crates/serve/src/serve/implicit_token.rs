@@ -13,10 +13,10 @@ use crate::secret::Secret;
 use crate::store::Caller;
 
 /// The tokens of a port, by the common name of a certificate.
-pub(crate) type CertificateTokens = ArcSwap<BTreeMap<String, Secret>>;
+pub type CertificateTokens = ArcSwap<BTreeMap<String, Secret>>;
 
 #[derive(Clone, Default)]
-pub(crate) struct ImplicitToken {
+pub struct ImplicitToken {
     common_name: Option<Arc<str>>,
 }
 

@@ -36,7 +36,7 @@ impl<K: Ord, V: Default> KeyedLocks<K, V> {
 }
 
 /// The logins at one port.
-pub(crate) struct LoginThrottle {
+pub struct LoginThrottle {
     world: World,
     protocol: &'static str,
     /// Leaky buckets of failures, each as the time when it is empty. All unknown names of an address share one, so they
@@ -45,7 +45,7 @@ pub(crate) struct LoginThrottle {
 }
 
 /// The permission to check one password. It counts as a failure unless it ends as a success.
-pub(crate) struct PasswordAttempt<'a> {
+pub struct PasswordAttempt<'a> {
     logins: &'a LoginThrottle,
     address: Option<IpAddr>,
     user: Option<&'a str>,

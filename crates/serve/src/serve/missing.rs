@@ -7,7 +7,7 @@ use crate::state::State;
 use crate::state::session::SERF_HEALTH;
 
 /// The addresses of the nodes in the catalog that have an agent, which is no live member.
-pub(crate) fn missing_agents<'a>(
+pub fn missing_agents<'a>(
     state: &'a State,
     members: &[GossipMember],
 ) -> impl Iterator<Item = &'a str> + use<'a> {

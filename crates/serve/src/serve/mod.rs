@@ -4,24 +4,24 @@
 //! speaks HTTP on them.
 
 mod authority;
-pub(crate) mod backups;
-pub(crate) mod body;
-pub(crate) mod browser;
-pub(crate) mod certificates;
+pub mod backups;
+pub mod body;
+pub mod browser;
+pub mod certificates;
 mod connection;
 mod cork;
-pub(crate) mod dial;
+pub mod dial;
 mod http2;
 mod idle_deadline;
 mod implicit_token;
 mod logins;
-pub(crate) mod missing;
+pub mod missing;
 mod passwords;
 mod port;
 mod rejections;
 mod request_line;
 mod tracked;
-pub(crate) mod view;
+pub mod view;
 
 use std::future::poll_fn;
 use std::net::SocketAddr;
@@ -29,20 +29,20 @@ use std::task::Poll;
 
 use async_trait::async_trait;
 
-pub(crate) use self::connection::{ClientInfo, HttpAcceptor, ListenerTls, RequestHandler, serve_connection};
-pub(crate) use self::implicit_token::{CertificateTokens, ImplicitToken};
-pub(crate) use self::logins::LoginThrottle;
-pub(crate) use self::passwords::PasswordHasher;
-pub(crate) use self::port::{IncomingConnection, PortCapacity, PortPlanner, ProtocolPort, listen};
-pub(crate) use self::tracked::BacklogTrackedStream;
+pub use self::connection::{ClientInfo, HttpAcceptor, ListenerTls, RequestHandler, serve_connection};
+pub use self::implicit_token::{CertificateTokens, ImplicitToken};
+pub use self::logins::LoginThrottle;
+pub use self::passwords::PasswordHasher;
+pub use self::port::{IncomingConnection, PortCapacity, PortPlanner, ProtocolPort, listen};
+pub use self::tracked::BacklogTrackedStream;
 use crate::config::Config;
 use crate::error::Result;
 
-pub(crate) type Response = http::Response<axum::body::Body>;
+pub type Response = http::Response<axum::body::Body>;
 
 /// A running protocol. Dropping it stops it without waiting.
 #[async_trait]
-pub(crate) trait ProtocolServer: Send + Sync {
+pub trait ProtocolServer: Send + Sync {
     /// Where it listens for the port with this name in `ports`. A port that was configured as 0 has its real number.
     fn addrs(&self, port: &str) -> &[SocketAddr];
 
@@ -64,10 +64,10 @@ pub(crate) trait ProtocolServer: Send + Sync {
 }
 
 /// Applies a configuration that has been checked.
-pub(crate) type PreparedReload<'a> = Box<dyn FnOnce() -> Result<()> + Send + 'a>;
+pub type PreparedReload<'a> = Box<dyn FnOnce() -> Result<()> + Send + 'a>;
 
 /// Lets other tasks run, while a call goes through a long history or a long list.
-pub(crate) async fn yield_now() {
+pub async fn yield_now() {
     let mut has_yielded = false;
     poll_fn(|cx| {
         if std::mem::replace(&mut has_yielded, true) {
@@ -80,6 +80,6 @@ pub(crate) async fn yield_now() {
 }
 
 /// Tells nginx to pass on each piece of a response at once. By default it waits until its buffer is full.
-pub(crate) fn forbid_buffering(headers: &mut http::HeaderMap) {
+pub fn forbid_buffering(headers: &mut http::HeaderMap) {
     headers.insert("x-accel-buffering", http::HeaderValue::from_static("no"));
 }

@@ -19,7 +19,7 @@ use crate::secret::Secret;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::World;
 
-pub(crate) struct PasswordHasher {
+pub struct PasswordHasher {
     world: World,
     addresses: KeyedLocks<Option<IpAddr>, ()>,
     threads: Arc<Semaphore>,

@@ -22,7 +22,7 @@ use crate::telemetry::metrics::MetricFamily;
 use crate::world::{BoxListener, BoxStream, ProblemKind, World};
 
 /// Divides the open files of a node among its protocols.
-pub(crate) struct PortPlanner {
+pub struct PortPlanner {
     pub context: Arc<ProtocolContext>,
     /// The connections of each open port, by its name in `ports`.
     pub connections: Vec<(&'static str, Arc<ConnectionLimiter>)>,
@@ -33,7 +33,7 @@ pub(crate) struct PortPlanner {
 }
 
 /// How many connections a port may have.
-pub(crate) struct PortCapacity {
+pub struct PortCapacity {
     /// Its name in `ports`.
     pub port: &'static str,
     pub connections: usize,
@@ -77,14 +77,14 @@ impl PortPlanner {
 ///
 /// # Errors
 /// [`Error::Operator`] if it cannot be used.
-pub(crate) async fn listen(world: &World, addr: SocketAddr, protocol: &str) -> Result<(SocketAddr, BoxListener)> {
+pub async fn listen(world: &World, addr: SocketAddr, protocol: &str) -> Result<(SocketAddr, BoxListener)> {
     let failed = |error| Error::io(format!("cannot listen on {addr} for {protocol}"), &error);
     let listener = world.net.listen(addr).await.map_err(failed)?;
     Ok((listener.local_addr().map_err(failed)?, listener))
 }
 
 /// All listeners and connections of one protocol. Dropping it stops them without waiting.
-pub(crate) struct ProtocolPort {
+pub struct ProtocolPort {
     pub(super) world: World,
     pub(super) protocol: &'static str,
     budgets: Arc<ClientBudgets>,
@@ -99,7 +99,7 @@ pub(crate) struct ProtocolPort {
 }
 
 /// A new connection.
-pub(crate) struct IncomingConnection {
+pub struct IncomingConnection {
     pub stream: BoxStream,
     pub client: IpAddr,
     pub client_port: u16,

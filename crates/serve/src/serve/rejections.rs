@@ -10,7 +10,7 @@ use crate::world::{ProblemKind, World};
 
 /// The limit that a connection exceeds.
 #[derive(Clone, Copy)]
-pub(crate) enum ExceededLimit {
+pub enum ExceededLimit {
     Port,
     Client,
     Memory,

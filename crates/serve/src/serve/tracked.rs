@@ -12,7 +12,7 @@ use crate::budget::backlog::UnsentChunk;
 use crate::world::BoxStream;
 
 /// A stream whose connection has a backlog while a write waits. It belongs below TLS, which has a buffer of its own.
-pub(crate) struct BacklogTrackedStream {
+pub struct BacklogTrackedStream {
     stream: BoxStream,
     connection: BudgetConnection,
     blocked: Option<UnsentChunk>,

@@ -16,7 +16,7 @@ use crate::world::ProblemKind;
 /// The same chunks until the backstop evicts their client, and an error from then on.
 ///
 /// Nobody polls the body of a client that has stopped reading, so the backstop itself drops the chunks.
-pub(crate) fn evictable<T: Send + 'static>(
+pub fn evictable<T: Send + 'static>(
     account: &BudgetAccount,
     chunks: BoxStream<'static, Result<T>>,
 ) -> impl Stream<Item = Result<T>> + Send + use<T> {
@@ -36,7 +36,7 @@ pub(crate) fn evictable<T: Send + 'static>(
     })
 }
 
-pub(crate) fn out_of_memory() -> Error {
+pub fn out_of_memory() -> Error {
     busy::reported_as(
         ProblemKind::LimitReached,
         "This node is short of memory, and has taken back what this client held (limits.memory): read responses faster or \

@@ -87,7 +87,7 @@ struct ZooKeeperService {
 ///
 /// # Errors
 /// [`Error::Operator`] if an address or a certificate cannot be used.
-pub(crate) async fn start(
+pub async fn start(
     ports: &mut PortPlanner,
     config: &Config,
     workers: usize,

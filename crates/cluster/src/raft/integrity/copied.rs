@@ -13,7 +13,7 @@ use crate::raft::view::StateView;
 use crate::storage::{CURE, Wal};
 
 /// Refuses to start if the cluster has other servers. `mark` is the file that shows that the data is a copy.
-pub(crate) fn check(local_id: Uuid, wal: &Wal, stored: &StateView, mark: &Path) -> Result<()> {
+pub fn check(local_id: Uuid, wal: &Wal, stored: &StateView, mark: &Path) -> Result<()> {
     if newest(wal, stored).nodes().all(|(id, _)| *id == local_id) {
         return Ok(());
     }

@@ -157,7 +157,7 @@ impl DataLossCheck {
     ///
     /// # Errors
     /// [`Error::Operator`] if the data directory must not be used, or cannot be read.
-    pub(crate) async fn open(
+    pub async fn open(
         links: Arc<PeerConnections>,
         wal: Wal,
         published: Arc<ViewPublisher>,
@@ -262,7 +262,7 @@ impl DataLossCheck {
     ///
     /// # Errors
     /// If the peer cannot be reached, or knows that this server has lost data.
-    pub(crate) async fn hear(&self, peer: Uuid, member: &RaftNodeInfo) -> Result<()> {
+    pub async fn hear(&self, peer: Uuid, member: &RaftNodeInfo) -> Result<()> {
         if let Some(error) = &*self.refused.borrow() {
             return Err(error.clone());
         }

@@ -40,7 +40,7 @@ pub(crate) struct TermValidator {
 }
 
 impl TermValidator {
-    pub(crate) fn new(clock: Arc<dyn Clock>, wal: Wal) -> Self {
+    pub fn new(clock: Arc<dyn Clock>, wal: Wal) -> Self {
         TermValidator { clock, wal }
     }
 

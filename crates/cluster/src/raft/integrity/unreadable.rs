@@ -15,13 +15,13 @@ pub(crate) struct UnreadableEntrySlot(Arc<OnceLock<Error>>);
 
 impl UnreadableEntrySlot {
     /// Notes that an entry cannot be read. Returns the error for openraft.
-    pub(crate) fn note(&self, at: &LogId, reason: impl std::fmt::Display) -> io::Error {
+    pub fn note(&self, at: &LogId, reason: impl std::fmt::Display) -> io::Error {
         let text = format!("raft entry {} cannot be read: {reason}. This server's data is unchanged", at.index);
         io::Error::other(self.0.get_or_init(|| Error::Operator(text)).clone())
     }
 
     /// The first reason.
-    pub(crate) fn error(&self) -> Option<Error> {
+    pub fn error(&self) -> Option<Error> {
         self.0.get().cloned()
     }
 }

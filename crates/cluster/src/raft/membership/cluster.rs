@@ -87,11 +87,11 @@ impl ClusterIdStore {
 
     /// Whether the cluster was bootstrapped to wait for a restore, or will be. This is part of the id, so a server
     /// knows it before it has any entry, and at every start.
-    pub(crate) fn is_for_restore(&self) -> bool {
+    pub fn is_for_restore(&self) -> bool {
         self.id().map_or(self.expects_restore, |id| id.as_bytes().ends_with(FOR_RESTORE))
     }
 
-    pub(crate) fn is_displacing(&self) -> bool {
+    pub fn is_displacing(&self) -> bool {
         self.is_displacing.load(Ordering::Relaxed)
     }
 
@@ -119,7 +119,7 @@ impl ClusterIdStore {
     }
 
     /// The path of a file in the data directory.
-    pub(crate) fn file(&self, name: &str) -> PathBuf {
+    pub fn file(&self, name: &str) -> PathBuf {
         self.dir.join(name)
     }
 
@@ -185,7 +185,7 @@ impl ClusterIdStore {
 
     /// The version with which the cluster was created. It is part of the id, so every leader knows it before the first
     /// entry, and can tell a new cluster from an upgraded one. It is 0 for an id that is random in all parts.
-    pub(crate) fn first_version(&self) -> u8 {
+    pub fn first_version(&self) -> u8 {
         let id = self.id().filter(|id| id.get_version() == Some(Version::Custom));
         id.map_or(0, |id| id.as_bytes()[VERSION_BYTE])
     }

@@ -76,7 +76,7 @@ pub(crate) struct JoiningServer {
 }
 
 impl JoiningServer {
-    pub(crate) fn new(id: Uuid, member: RaftNodeInfo, discovery: ServerDiscovery) -> Self {
+    pub fn new(id: Uuid, member: RaftNodeInfo, discovery: ServerDiscovery) -> Self {
         let (met, hosts, responsive) = Default::default();
         let (may_rejoin, gave_up) = (watch::Sender::new(discovery.rejoin), watch::Sender::new(None));
         let (leaving, visits) = (tokio::sync::Mutex::default(), Semaphore::new(limits::MAX_SERVERS));

@@ -12,7 +12,7 @@ impl Raft {
     ///
     /// # Errors
     /// [`Error::Retry`], with what this server waits for.
-    pub(crate) async fn require_ready(&self) -> Result<()> {
+    pub async fn require_ready(&self) -> Result<()> {
         // The read would wait for a leader, longer than a probe does.
         if !self.knows_leader() {
             return Err(no_leader());

@@ -44,7 +44,7 @@ pub(super) fn is_selector(name: &str) -> bool {
 }
 
 /// Checks the parameters and headers of a request to a node of this datacenter.
-pub(crate) fn check(
+pub fn check(
     route: &HttpRoute,
     query: &QueryParams,
     headers: &HeaderMap,

@@ -23,7 +23,7 @@ const HOST: &str = "in-process";
 
 impl HttpServer {
     /// A world in which every connection leads to this server, and an address for a client in that world.
-    pub(crate) fn in_process(&self, world: &World) -> (World, Address) {
+    pub fn in_process(&self, world: &World) -> (World, Address) {
         // The address that a connection to the agent's own port would have, which `allow_write_http_from` may name.
         let address = match self.addrs.iter().chain(&self.secure).next() {
             Some(bound) if !bound.ip().is_unspecified() => bound.ip(),

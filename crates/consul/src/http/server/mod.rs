@@ -1,6 +1,6 @@
 //! Starts and stops the HTTP API of a node. The other files read bodies and write responses.
 
-pub(crate) mod body;
+pub mod body;
 pub(crate) mod charging;
 pub(super) mod document;
 mod in_process;
@@ -59,7 +59,7 @@ pub(crate) struct HttpServer {
 ///
 /// # Errors
 /// [`Error::Operator`] if an address cannot be used. Then the server listens on none.
-pub(crate) async fn start(ports: &mut PortPlanner, node: NodeParts, config: HttpSettings) -> Result<HttpServer> {
+pub async fn start(ports: &mut PortPlanner, node: NodeParts, config: HttpSettings) -> Result<HttpServer> {
     let common = ports.context.clone();
     let listeners = listen(&common.world, &config).await?;
     let capacity = PortCapacity {
@@ -211,7 +211,7 @@ impl ProtocolServer for HttpServer {
 
 /// Serves requests that client agents send here. The default is that of a server that is starting: it refuses them.
 #[derive(Clone, Default)]
-pub(crate) struct ForwardedRequestHandler(Weak<HttpRouter>);
+pub struct ForwardedRequestHandler(Weak<HttpRouter>);
 
 impl ForwardedRequestHandler {
     pub async fn handle(self, mut request: hyper::Request<Body>) -> Response {

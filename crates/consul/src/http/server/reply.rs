@@ -24,7 +24,7 @@ use crate::http::extract;
 use crate::limits;
 use crate::store::{AccessError, HistoryCompacted, ReadConsistency, ReadResponse};
 
-pub(crate) use crate::serve::Response;
+pub use crate::serve::Response;
 
 /// The index of the response, for `?index=`. Never 0.
 pub const INDEX: HeaderName = HeaderName::from_static("x-consul-index");

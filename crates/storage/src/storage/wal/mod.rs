@@ -144,7 +144,7 @@ pub struct DurableLogState {
 
 /// The sizes of the log at one moment, counted as in [`Wal::bytes`].
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct WalUsage {
+pub struct WalUsage {
     /// The entries that are not evicted, and those of them that are not unloaded either.
     pub total: u64,
     pub loaded: u64,
@@ -155,7 +155,7 @@ pub(crate) struct WalUsage {
 }
 
 /// The most memory for the entries of a log.
-pub(crate) fn memory_limit(world: &World) -> u64 {
+pub fn memory_limit(world: &World) -> u64 {
     (NodeMemory::of(world).bytes() / limits::LOG_MEMORY_DIVISOR).min(limits::MAX_LOG_BYTES)
 }
 
@@ -375,7 +375,7 @@ impl Wal {
 
     /// Frees the memory of the entries up to an index, as far as they are on disk and in a durable `checkpoint`. Until
     /// they are purged, [`Wal::read_evicted`] returns them.
-    pub(crate) fn evict(&self, upto: u64, checkpoint: LogPosition) {
+    pub fn evict(&self, upto: u64, checkpoint: LogPosition) {
         let state = self.shared().lock();
         let upto = state.written_upto(checkpoint).and_then(|written| state.tail.position(upto.min(written)));
         drop(state);
@@ -390,7 +390,7 @@ impl Wal {
 
     /// Frees the memory of the entries up to an `applied` one, as far as they are on disk, until `retained` bytes are
     /// left.
-    pub(crate) fn unload(&self, applied: LogPosition, retained: u64) {
+    pub fn unload(&self, applied: LogPosition, retained: u64) {
         let mut state = self.shared().lock();
         if let Some(upto) = state.written_upto(applied) {
             debug_assert!(upto <= applied.index, "an entry is unloaded before it is applied");
@@ -399,12 +399,12 @@ impl Wal {
     }
 
     /// Whether entries can leave the memory now. After a truncation they cannot, until the next one is written.
-    pub(crate) fn can_evict(&self) -> bool {
+    pub fn can_evict(&self) -> bool {
         self.shared().lock().extents.written.is_some()
     }
 
     /// Whether this entry has left the memory.
-    pub(crate) fn is_absent(&self, index: u64) -> bool {
+    pub fn is_absent(&self, index: u64) -> bool {
         self.shared().lock().tail.last_absent().is_some_and(|absent| index <= absent.index)
     }
 
@@ -412,7 +412,7 @@ impl Wal {
     ///
     /// # Errors
     /// As [`Wal::read_evicted`].
-    pub(crate) async fn read(&self, start: u64, end: u64) -> Result<Vec<LogEntry>> {
+    pub async fn read(&self, start: u64, end: u64) -> Result<Vec<LogEntry>> {
         let mut entries = Vec::new();
         let mut next = start;
         loop {
@@ -432,7 +432,7 @@ impl Wal {
     }
 
     /// The newest entry with a membership, unless it is evicted.
-    pub(crate) fn last_membership(&self) -> Option<LogEntry> {
+    pub fn last_membership(&self) -> Option<LogEntry> {
         self.shared().lock().tail.last_membership()
     }
 
@@ -440,7 +440,7 @@ impl Wal {
     ///
     /// # Errors
     /// [`Error::Operator`] if they cannot be read. The log itself still works then.
-    pub(crate) async fn read_evicted(&self, start: u64) -> Result<Vec<LogEntry>> {
+    pub async fn read_evicted(&self, start: u64) -> Result<Vec<LogEntry>> {
         let find = || self.shared().lock().extents.find(start);
         let evicted = self.shared().lock().tail.last_absent().filter(|evicted| start <= evicted.index);
         let Some((evicted, extent)) = evicted.zip(find()) else { return Ok(Vec::new()) };
@@ -453,17 +453,17 @@ impl Wal {
     }
 
     /// About how much of the disk the entries from this index on take, also evicted ones.
-    pub(crate) fn disk_bytes_from(&self, index: u64) -> u64 {
+    pub fn disk_bytes_from(&self, index: u64) -> u64 {
         self.shared().lock().extents.bytes_from(index)
     }
 
     /// [`Wal::index_retaining`] for the bytes on disk.
-    pub(crate) fn index_retaining_on_disk(&self, bytes: u64) -> Option<u64> {
+    pub fn index_retaining_on_disk(&self, bytes: u64) -> Option<u64> {
         self.shared().lock().extents.index_retaining(bytes)
     }
 
     /// The free space of the log's disk, if that is known.
-    pub(crate) async fn available_bytes(&self) -> Option<u64> {
+    pub async fn available_bytes(&self) -> Option<u64> {
         self.handle.world.disk.available_bytes(&self.handle.dir).await.ok()?
     }
 
@@ -472,14 +472,14 @@ impl Wal {
         self.shared().lock().tail.loaded_bytes()
     }
 
-    pub(crate) fn usage(&self, recent_after: u64) -> WalUsage {
+    pub fn usage(&self, recent_after: u64) -> WalUsage {
         let tail = &self.shared().lock().tail;
         let (total, loaded, memory) = (tail.bytes(), tail.loaded_bytes(), tail.memory());
         WalUsage { total, loaded, memory, recent: tail.bytes_after(recent_after) }
     }
 
     /// The size of the entries after this index, also of unloaded ones.
-    pub(crate) fn bytes_after(&self, index: u64) -> u64 {
+    pub fn bytes_after(&self, index: u64) -> u64 {
         self.shared().lock().tail.bytes_after(index)
     }
 
@@ -494,22 +494,22 @@ impl Wal {
     }
 
     /// The same as a histogram.
-    pub(crate) fn sync_times(&self) -> MeterDistribution {
+    pub fn sync_times(&self) -> MeterDistribution {
         self.shared().syncs.distribution()
     }
 
     /// How long the current write has waited for the disk, or for space on it.
-    pub(crate) fn stall(&self) -> Duration {
+    pub fn stall(&self) -> Duration {
         self.handle.latency.stall()
     }
 
     /// The same, or the time of the last write if that was longer and is recent.
-    pub(crate) fn latency(&self) -> Duration {
+    pub fn latency(&self) -> Duration {
         self.handle.latency.recent()
     }
 
     /// The time of the slowest recent write. Zero if that is below [`limits::BUSY_SYNC`].
-    pub(crate) fn peak_latency(&self) -> Duration {
+    pub fn peak_latency(&self) -> Duration {
         self.handle.latency.peak()
     }
 
@@ -526,7 +526,7 @@ impl Wal {
 
     /// [`Wal::writable`] for a deletion of this size, which can use what is left of the last segment. A part of that stays
     /// for votes, purges and the entries of new leaders.
-    pub(crate) fn writable_by_deletion(&self, size: u64) -> Result<()> {
+    pub fn writable_by_deletion(&self, size: u64) -> Result<()> {
         let state = self.shared().lock();
         let is_exhausted = |_: &&Error| {
             let queued = state.tail.bytes_after(state.durable.last.unwrap_or(0));

@@ -21,11 +21,11 @@ type CompiledCanaryFilter = Option<Arc<Filter<Host>>>;
 pub(crate) struct CanaryFilterCache(Mutex<LruCache<String, CompiledCanaryFilter>>);
 
 impl CanaryFilterCache {
-    pub(crate) fn new(capacity: usize) -> CanaryFilterCache {
+    pub fn new(capacity: usize) -> CanaryFilterCache {
         CanaryFilterCache(Mutex::new(LruCache::new(usize::MAX, capacity)))
     }
 
-    pub(crate) fn clear(&self) {
+    pub fn clear(&self) {
         let evicted = take_all(&mut self.0.locked());
         drop(evicted);
     }
