@@ -49,7 +49,7 @@ impl MergedLayers {
             let source = layer.source.clone();
             match self.tree.entry(path) {
                 Entry::Vacant(free) => {
-                    drop(free.insert(MergedSetting { value, source, written, has_replaced_text: false }))
+                    free.insert(MergedSetting { value, source, written, has_replaced_text: false });
                 }
                 Entry::Occupied(mut taken) => {
                     let below = taken.get_mut();

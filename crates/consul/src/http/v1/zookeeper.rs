@@ -95,7 +95,7 @@ fn readable<'a>(
         let reason = "Permission denied: the access list of this node does not let everybody read it. A token with acl = \"write\" can";
         return Err(HttpError::new(StatusCode::FORBIDDEN, reason));
     }
-    Ok(Some((node, if is_listed(Permission::Admin) { node.acl.clone() } else { node.acl.redacted() })))
+    Ok(Some((node, if is_listed(zookeeper::ZnodePermission::Admin) { node.acl.clone() } else { node.acl.redacted() })))
 }
 
 fn to_api(path: &str, node: &Znode, acl: &ZnodeAcl) -> Node {
