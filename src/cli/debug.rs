@@ -19,7 +19,10 @@ use super::context::CliContext;
 use super::http_flags::HttpFlags;
 use crate::api::duration::GoDuration;
 use crate::client::http::{Http, Request};
-use crate::limits;
+use crate::limits::MIB;
+
+/// The most bytes of log in the archive of `quorate debug`.
+const DEBUG_LOG: usize = 256 * MIB;
 
 /// Records an agent's settings, metrics and log in an archive for a bug report
 ///
@@ -127,7 +130,7 @@ async fn get(client: &Http, route: &str) -> anyhow::Result<Bytes> {
 
 async fn follow(client: &Http, kept: &mut Vec<u8>) -> anyhow::Result<()> {
     let mut log = client.log("debug", false).await?;
-    while let Some(lines) = log.next().await?.filter(|_| kept.len() < limits::DEBUG_LOG) {
+    while let Some(lines) = log.next().await?.filter(|_| kept.len() < DEBUG_LOG) {
         kept.extend(lines);
     }
     bail!("its end: the agent has stopped, or has logged too much")

@@ -12,10 +12,12 @@ use hyper::{Method, StatusCode};
 use super::context::CliContext;
 use super::http_flags::HttpFlags;
 use crate::client::http::{Http, Request};
-use crate::limits;
 use crate::world::{ProblemKind, Severity};
 use quorate_api::api::duration::GoDuration;
 use quorate_api::api::problem::{Diagnosis, Problem};
+
+/// Problems of one kind that `quorate doctor` prints for people.
+const DOCTOR_LINES: usize = 20;
 
 /// The exit code if there are problems. 1 means that the command has failed.
 const UNHEALTHY: u8 = 2;
@@ -79,12 +81,12 @@ fn print(out: &mut dyn Write, diagnosis: &Diagnosis) -> io::Result<()> {
         let Problem { severity, summary, kind, cure, transient, .. } = &group[0];
         let label = if *transient { "NOTE".into() } else { severity.to_uppercase() };
         line(format!("{label}: {summary} [{kind}]"))?;
-        for Problem { node, subject, cause, age_seconds, .. } in group.iter().take(limits::DOCTOR_LINES) {
+        for Problem { node, subject, cause, age_seconds, .. } in group.iter().take(DOCTOR_LINES) {
             let age = age_seconds.map(|age| format!(", for {}", GoDuration::from(Duration::from_secs(age))));
             line(format!("  on {node}{}: {subject}: {cause}", age.unwrap_or_default()))?;
         }
-        if group.len() > limits::DOCTOR_LINES {
-            line(format!("  and {} more, which -format=json lists", group.len() - limits::DOCTOR_LINES))?;
+        if group.len() > DOCTOR_LINES {
+            line(format!("  and {} more, which -format=json lists", group.len() - DOCTOR_LINES))?;
         }
         line(format!("  Cure: {cure}."))?;
         line(String::new())?;

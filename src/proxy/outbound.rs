@@ -12,8 +12,10 @@ use super::discovery::{UpstreamDiscovery, UpstreamEndpoint};
 use super::relay::{buffered, relay};
 use super::settings::UpstreamListener;
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::world::{Connection, Listener};
+
+/// Instances that a proxy tries for one connection.
+const PROXY_ATTEMPTS: usize = 3;
 
 /// # Errors
 /// The proxy cannot reach this upstream.
@@ -65,7 +67,7 @@ async fn connect(
     let timeout = port.connect_timeout;
     let (all, first) = discovery.find(proxy, timeout).await?;
     let (tls, mut outcome) = (proxy.identity.borrow().tls.clone(), Err(io::Error::other("it has no healthy instance")));
-    for attempt in 0..all.len().min(limits::PROXY_ATTEMPTS) {
+    for attempt in 0..all.len().min(PROXY_ATTEMPTS) {
         let UpstreamEndpoint { host, port, service } = &all[first.wrapping_add(attempt) % all.len()];
         let connected = async {
             let Connection { stream, control } = proxy.dial(host, *port).await?;

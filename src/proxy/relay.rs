@@ -14,8 +14,13 @@ use futures_util::future::{Either, pending, select};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio_util::io::poll_read_buf;
 
-use crate::limits::{PROXY_BUFFER, PROXY_LINGER};
+use crate::limits::KIB;
 use crate::world::{BoxStream, Connection, Control, World};
+
+/// The bytes that a proxy reads at once in each direction: two records of TLS.
+const PROXY_BUFFER: usize = 32 * KIB;
+/// When one side of a proxied connection has failed, the other side has this long to read the remaining data.
+const PROXY_LINGER: Duration = Duration::from_secs(30);
 
 /// Reads into a new buffer, which is freed if nothing has arrived. It is empty at the end of the stream.
 fn poll_chunk(from: &mut (impl AsyncRead + Unpin), cx: &mut Context<'_>) -> Poll<io::Result<Bytes>> {

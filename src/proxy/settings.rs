@@ -17,6 +17,9 @@ use crate::client::path::Path;
 use crate::error::{Error, Result};
 use crate::limits;
 
+/// A proxy's timeout for connecting to its local service. Consul's default.
+const PROXY_LOCAL_CONNECT: Duration = Duration::from_secs(5);
+
 pub(crate) enum ProxySettingsSource {
     /// The id of a registration. The proxy follows its changes.
     Registered(String),
@@ -112,7 +115,7 @@ impl ProxySettings {
                 "" => LocalAppAddress::Port(or_loopback(&proxy.local_service_address), proxy.local_service_port),
                 path => LocalAppAddress::Socket(path.into()),
             },
-            connect_timeout: timeout(&config, "local_connect_timeout_ms", limits::PROXY_LOCAL_CONNECT)?,
+            connect_timeout: timeout(&config, "local_connect_timeout_ms", PROXY_LOCAL_CONNECT)?,
             handshake_timeout: timeout(&config, "handshake_timeout_ms", limits::PROXY_HANDSHAKE)?,
             max_connections: limit(&config, "max_inbound_connections")?,
         };

@@ -1,5 +1,7 @@
 //! Follows a response of the agent with blocking queries.
 
+use std::time::Duration;
+
 use http::{Method, StatusCode};
 use tokio::sync::watch::{Receiver, Sender};
 
@@ -7,6 +9,9 @@ use crate::client::http::{Http, Reply, Request};
 use crate::client::path::Path;
 use crate::error::{Error, Result};
 use crate::limits;
+
+/// Timeout of a proxy's blocking queries. The proxy notices an unresponsive agent after this time.
+const PROXY_WAIT: Duration = Duration::from_secs(60);
 
 /// `None` until the first response.
 pub(super) type WatchedValue<T> = Receiver<Option<T>>;
@@ -52,12 +57,12 @@ async fn poll<T: PartialEq>(
 ) {
     let (mut seen, mut failure): (Option<(&str, String)>, _) = (None, None);
     loop {
-        let mut asked = path.clone().with("wait", Some(&format!("{}s", limits::PROXY_WAIT.as_secs())));
+        let mut asked = path.clone().with("wait", Some(&format!("{}s", PROXY_WAIT.as_secs())));
         if let Some((parameter, value)) = &seen {
             asked = asked.with(parameter, Some(value));
         }
         let mut request = Request::new(Method::GET, asked.into());
-        request.patience += limits::PROXY_WAIT;
+        request.patience += PROXY_WAIT;
         let response = client.send(request).await.and_then(|reply| Ok((read(client, &reply)?, version(&reply))));
         let before = seen.take();
         match response {

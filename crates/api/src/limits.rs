@@ -4,13 +4,6 @@ use std::time::Duration;
 
 pub use quorate_base::limits::*;
 
-// --- Requests --------------------------------------------------------------------------------------------------------
-
-/// Memory charged for each decoded JSON value: the most that it takes in a list that doubles as it grows.
-pub(crate) const JSON_VALUE_BYTES: usize = 256;
-/// Memory charged for each decoded JSON object. Even an empty object can become a large struct.
-pub(crate) const JSON_OBJECT_BYTES: usize = 2 * KIB;
-
 // --- Filters ---------------------------------------------------------------------------------------------------------
 
 /// User-facing: Longest filter expression, in bytes.
@@ -23,9 +16,6 @@ pub const FILTER_PATTERNS: usize = 4;
 pub const FILTER_PATTERN: usize = 512 * KIB;
 /// Memory for parsing one regular expression. Enough for 30,000 characters, or 160 Unicode classes.
 pub const PATTERN_SYNTAX_BYTES: usize = 16 * MIB;
-/// Largest product of a regular expression's compiled size and its number of capture groups. A search stores the
-/// position of each group for each state.
-pub(crate) const PATTERN_GROUP_BYTES: usize = 8 * MIB;
 /// User-facing: Steps that the patterns and the filter of one request may take, a few seconds of a background thread. A
 /// step is one instruction of a pattern at one character. An ordinary pattern over 170,000 texts of 100 bytes takes
 /// less than half.

@@ -7,9 +7,14 @@ mod program;
 
 use regex::{Regex, RegexBuilder};
 
+use crate::limits::MIB;
 use crate::{limits, steps};
 
 pub use program::Pattern;
+
+/// Largest product of a regular expression's compiled size and its number of capture groups. A search stores the
+/// position of each group for each state.
+const PATTERN_GROUP_BYTES: usize = 8 * MIB;
 
 /// What the parser's trees take for a byte of a pattern, and for a class that it fills from the tables of Unicode.
 const SYNTAX_BYTES: usize = 512;
@@ -27,7 +32,7 @@ pub fn compile(text: &str) -> Result<Regex, regex::Error> {
     check_syntax_memory(&text)?;
     metered::spend_on_parsing(&text)?;
     let groups = 1 + text.matches('(').count() - text.matches("(?:").count();
-    let size = limits::FILTER_PATTERN.min(limits::PATTERN_GROUP_BYTES / groups);
+    let size = limits::FILTER_PATTERN.min(PATTERN_GROUP_BYTES / groups);
     RegexBuilder::new(&text).octal(true).size_limit(size).dfa_size_limit(size).build()
 }
 

@@ -7,6 +7,9 @@ use std::sync::Arc;
 use crate::limits;
 use crate::sync::{Mutex, MutexExt};
 
+/// A port refuses an address that holds more than this many times the connections that are still free.
+const CONNECTION_SHARE: usize = 7;
+
 /// The number of connections that a port may have. It wants `wanted` of them, and `open_files` may be open. Each
 /// connection is an open file, and the log stops if it cannot open its next file. So all ports together leave
 /// [`limits::RESERVED_FILES`] files, and share the rest in eighths.
@@ -61,7 +64,7 @@ impl ConnectionLimiter {
         counts.total += 1;
         let of_client = counts.clients.get(&client).copied().unwrap_or_default();
         // With few open files, `per_client` can be more than the port has.
-        if of_client >= self.per_client || of_client / limits::CONNECTION_SHARE > self.max - counts.total {
+        if of_client >= self.per_client || of_client / CONNECTION_SHARE > self.max - counts.total {
             return ConnectionAdmission::ClientFull(ConnectionPermit { limiter: self.clone(), client: None });
         }
         counts.clients.insert(client, of_client + 1);

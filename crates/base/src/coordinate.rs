@@ -3,10 +3,17 @@
 //!
 //! All numbers are seconds. `gossip/vivaldi.rs` computes the coordinate of this node.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use crate::codec::stored;
 use crate::limits;
+
+/// Largest component of a coordinate. No round trip on Earth takes nearly as long.
+const FARTHEST: Duration = Duration::from_secs(3600);
+/// A coordinate that has moved by less need not be sent again. Round trips within a rack take this long.
+const LEAST_MOVE: Duration = Duration::from_micros(100);
 
 /// Dimensions of a point. Consul's figure.
 pub const DIMENSIONS: usize = 8;
@@ -53,7 +60,7 @@ impl Coordinate {
     /// # Errors
     /// What is wrong.
     pub fn check(&self) -> Result<(), String> {
-        let max = limits::FARTHEST.as_secs_f64();
+        let max = FARTHEST.as_secs_f64();
         if !self.numbers().all(|number| number.is_finite() && number.abs() <= max) {
             return Err(format!("a coordinate is made of seconds, and each of them is at most {max}"));
         }
@@ -85,7 +92,7 @@ impl Coordinate {
     pub fn has_moved(&self, from: &Coordinate) -> bool {
         let moved = self.across(from) + (self.height - from.height).abs() + (self.adjustment - from.adjustment).abs();
         let reach = self.across(&Coordinate::default()) + self.height;
-        moved > limits::LEAST_MOVE.as_secs_f64().max(reach / 10.0)
+        moved > LEAST_MOVE.as_secs_f64().max(reach / 10.0)
     }
 }
 

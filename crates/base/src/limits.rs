@@ -51,21 +51,12 @@ pub const MAX_ZNODE_DATA: usize = 10 * MIB;
 /// File descriptors that are reserved for the Raft log, the checkpoint and connections to other servers.
 pub const RESERVED_FILES: usize = 512;
 
-// --- Requests --------------------------------------------------------------------------------------------------------
-
-/// A port refuses an address that holds more than this many times the connections that are still free.
-pub(crate) const CONNECTION_SHARE: usize = 7;
-
 // --- Network coordinates ---------------------------------------------------------------------------------------------
 
 /// Largest relative error that a node reports for its round-trip estimates. As in Consul.
 pub const WORST_ESTIMATE: f64 = 1.5;
 /// Smallest height of a coordinate. The height models the latency of the node's own link. As in Consul.
 pub const LEAST_HEIGHT: Duration = Duration::from_micros(10);
-/// Largest component of a coordinate. No round trip on Earth takes nearly as long.
-pub const FARTHEST: Duration = Duration::from_secs(3600);
-/// A coordinate that has moved by less need not be sent again. Round trips within a rack take this long.
-pub const LEAST_MOVE: Duration = Duration::from_micros(100);
 
 // --- Checkpoints -----------------------------------------------------------------------------------------------------
 

@@ -25,12 +25,6 @@ pub const RPC_CONNECTIONS: usize = 8_192;
 pub const REFERENCE_MEMORY: u64 = 4096 * MIB as u64;
 /// User-facing: Smallest `limits.memory`. A node with less memory gets the budgets of this size.
 pub const MIN_MEMORY: u64 = 256 * MIB as u64;
-/// Connections of client agents to one port. Each agent has one or two.
-pub(crate) const AGENT_CONNECTIONS: usize = 40_000;
-/// The `request_bytes` budget: incoming request bodies.
-pub(crate) const REQUEST_BYTES: usize = 128 * MIB;
-/// The `decoded_bytes` budget: decoded requests, and events that are not encoded yet.
-pub(crate) const DECODED_BYTES: usize = 192 * MIB;
 /// The `answer_bytes` budget: responses that clients have not read yet.
 pub const RESPONSE_BYTES: usize = 256 * MIB;
 /// A larger request body is read only after the request's ACL token has been checked.
@@ -43,15 +37,9 @@ pub(crate) const ALLOWED_STREAMS: usize = 16;
 pub(crate) const ALLOWED_WAITS: usize = 4;
 /// User-facing: A port accepts one connection of clients for this much of `limits.memory`.
 pub(crate) const CONNECTION_MEMORY: u64 = 64 * KIB as u64;
-/// What a piece of a response takes besides its bytes, while it waits in the queue of an HTTP/2 stream.
-pub(crate) const UNSENT_OVERHEAD: usize = 256;
-/// Small events are charged while their connection has more unsent bytes than this.
-pub(crate) const EVENT_BACKLOG: usize = 64 * KIB;
 /// User-facing: A connection that has read nothing of its responses for this time is closed as soon as another connection
 /// waits for a budget that it holds.
 pub(crate) const STALL_TIME: Duration = Duration::from_secs(5);
-/// Those who wait for one budget look for such connections at most at this interval.
-pub(crate) const STALL_SEARCH: Duration = Duration::from_millis(500);
 /// Requests per connection that can wait for a budget with unread bodies. Further requests are refused, so that unread
 /// bodies do not fill the connection's flow-control window.
 pub const CONNECTION_QUEUE: usize = 48;
@@ -60,38 +48,20 @@ pub const CONNECTION_QUEUE: usize = 48;
 pub const BUDGET_WAIT: Duration = Duration::from_secs(10);
 /// When capacity is released, at most this many waiting requests that still do not fit are examined.
 pub const BUDGET_SCAN: usize = 32;
-/// A waiting request also polls for capacity, at an interval that doubles from the first value to the second.
-pub(crate) const BUDGET_RETRY: Duration = Duration::from_millis(20);
-pub(crate) const MAX_BUDGET_RETRY: Duration = Duration::from_secs(1);
-/// Each memory budget divided by this number is available however full the memory is.
-pub(crate) const BUDGET_FLOOR_DIVISOR: usize = 16;
 
 // --- Memory pressure -------------------------------------------------------------------------------------------------
 
 /// At this percentage of `limits.memory`, a node drops its caches and writes a checkpoint.
 pub(crate) const DROP_CACHES_PERCENT: u64 = 80;
-/// At this percentage, a node closes connections of the client that holds most memory.
-pub(crate) const EVICT_CLIENTS_PERCENT: u64 = 85;
-/// At this percentage, a node keeps no new connection, and admits no more waits and no local registration.
-pub(crate) const REFUSE_WORK_PERCENT: u64 = 88;
 /// User-facing: While a node is nearly out of memory, each port accepts one further connection for this much of `limits.memory`.
 pub(crate) const LATE_CONNECTION_MEMORY: u64 = 2 * MIB as u64;
 /// At this percentage, a leader refuses writes that can enlarge the data, and large requests and responses wait. A restore
 /// at the default quota stays below it.
 pub(crate) const REFUSE_GROWTH_PERCENT: u64 = 92;
-/// At this percentage, a server gives up a snapshot or a restore, and a leader also refuses the writes of up to
-/// `SPARED_ENTRY` that can enlarge the data.
-pub(crate) const END_PROCEDURES_PERCENT: u64 = 96;
 /// Connections read the use of memory themselves before they can have used up what is free, if each of their steps takes this much.
 pub(crate) const STEP_MEMORY: u64 = MIB as u64;
-/// From [`REFUSE_GROWTH_PERCENT`], they pause when the use has risen by the memory divided by this number since the backstop's
-/// last reading, and wait for the next one at most for this time.
-pub(crate) const PACE_DIVISOR: u64 = 200;
-pub(crate) const PACE_WAIT: Duration = Duration::from_secs(1);
 /// The memory that an eviction assumes for a waiting request, a watch or a stream.
 pub(crate) const WAIT_MEMORY: u64 = 8 * KIB as u64;
-/// The memory that an eviction assumes at most for a request that waits with an unread body: the window of an HTTP/2 stream.
-pub(crate) const UNREAD_BODY: usize = 256 * KIB;
 
 // --- ZooKeeper's protocol --------------------------------------------------------------------------------------------
 

@@ -5,7 +5,7 @@
 //! This crate is a part of quorate, and any release can change its names.
 
 pub mod etcd;
-pub mod limits;
+mod limits;
 
 use quorate_agent::{backup, config, context, forward, telemetry};
 use quorate_api::api;

@@ -69,6 +69,10 @@ pub use preflight::preflight;
 #[doc(hidden)]
 pub use recovery::OfflineDataDirectory;
 
+/// Most worker threads that a server and a client agent start by default.
+const SERVER_WORKERS: usize = 32;
+const CLIENT_WORKERS: usize = 4;
+
 /// The `server_port` of a client agent.
 const NO_SERVER_PORT: u16 = 0;
 
@@ -360,7 +364,7 @@ fn require_gossip(config: &Config) -> Result<()> {
 
 /// How many threads serve clients. One processor is left for raft and gossip.
 fn worker_threads(world: &World, config: &Config) -> usize {
-    let max_threads = if config.server { limits::SERVER_WORKERS } else { limits::CLIENT_WORKERS };
+    let max_threads = if config.server { SERVER_WORKERS } else { CLIENT_WORKERS };
     config.worker_threads.unwrap_or_else(|| world.spawn.processors().saturating_sub(1).clamp(1, max_threads))
 }
 

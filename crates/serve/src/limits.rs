@@ -21,39 +21,16 @@ pub const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 /// Bytes of a refused body that the server still reads. Closing the socket earlier would reset the connection, and the
 /// client could not read the error.
 pub const DRAIN_BYTES: usize = 4 * MIB;
-/// How long the server reads a refused body.
-pub const DRAIN_TIME: Duration = Duration::from_secs(2);
 /// Timeout for sending the error "too many connections".
 pub const REFUSAL_TIME: Duration = Duration::from_secs(1);
-/// Extra connections that a full port accepts for health probes, so that a supervisor does not restart a busy server.
-/// Their file descriptors come from `RESERVED_FILES`.
-pub(crate) const PROBE_CONNECTIONS: usize = 16;
-/// Extra connections for health probes from one client address.
-pub(crate) const PROBE_CONNECTIONS_PER_CLIENT: usize = 4;
 /// User-facing: A node that is nearly out of memory checks at this interval whether a new connection of HTTP/2 still has an
 /// open request, and ends it otherwise.
 pub const LATE_CONNECTION_TIME: Duration = Duration::from_secs(5);
-/// An extra connection for health probes is closed after this time.
-pub(crate) const PROBE_CONNECTION_TIME: Duration = Duration::from_secs(2);
 /// User-facing: Concurrent requests on one HTTP/2 connection, as in Go. At the limit, a client opens another
 /// connection.
 pub(crate) const HTTP2_STREAMS: u32 = 250;
-/// HTTP/2 flow-control window of one request: the bytes that a client may send before the server reads them.
-pub(crate) const HTTP2_STREAM_WINDOW: u32 = 256 * KIB as u32;
-/// HTTP/2 flow-control window of a whole connection. The h2 library charges 256 bytes for each small unread frame, and
-/// closes the connection at half of this window. At 128 times `ETCD_STREAM_WINDOW`, a stream window full of the
-/// smallest messages fits.
-pub(crate) const HTTP2_CONNECTION_WINDOW: u32 = 16 * MIB as u32;
-/// An HTTP/2 stream produces its next piece only while it has fewer unsent bytes than this.
-pub(crate) const HTTP2_SEND_BUFFER: usize = 16 * KIB;
 /// Largest frame that a client may send. It is the default of HTTP/2.
 pub(crate) const HTTP2_FRAME: usize = 16 * KIB;
-/// How many times per [`IDLE_TIMEOUT`] an HTTP/2 connection checks whether its client is still reading.
-pub(crate) const HTTP2_IDLE_CHECKS: u32 = 20;
-/// Write buffer of an HTTP/2 connection, and how long a ping's acknowledgement waits to share a write with other
-/// frames.
-pub(crate) const HTTP2_WRITE_BUFFER: usize = 64 * KIB;
-pub(crate) const HTTP2_DELAYED_ACK: Duration = Duration::from_millis(20);
 
 // --- Resource budgets ------------------------------------------------------------------------------------------------
 
@@ -68,10 +45,6 @@ pub const WAIT_BYTES: usize = KIB;
 /// User-facing: Lowest average rate of a backup upload, in bytes per second. A slower download is ended if another
 /// download is waiting.
 pub const UPLOAD_RATE: u64 = 150_000;
-/// How long a backup transfer that was faster earlier may stay below [`UPLOAD_RATE`].
-pub(crate) const TRANSFER_CREDIT: Duration = Duration::from_secs(300);
-/// How often a slow backup download checks whether another download is waiting.
-pub(crate) const SLOW_DOWNLOAD_CHECK: Duration = Duration::from_secs(1);
 /// User-facing: Backups that a server sends at once. Further downloads wait. Each download keeps overwritten rows in
 /// memory.
 pub const SNAPSHOT_DOWNLOADS: usize = 2;
@@ -96,8 +69,6 @@ pub(crate) const LOGIN_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) const LOGIN_CLIENTS: usize = 16_384;
 /// How long an etcd login waits for the throttle, and then for a thread that hashes the password.
 pub const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// The passwords that are hashed at once. The other cores stay free for requests.
-pub(crate) const PASSWORD_THREADS: usize = 2;
 /// User-facing: The bcrypt cost of new passwords, as in etcd, and the allowed costs of hashes that clients supply. Each
 /// step doubles the time.
 pub const PASSWORD_COST: u32 = 10;

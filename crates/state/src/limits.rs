@@ -14,14 +14,8 @@ pub const MAX_ZNODE_PATH: usize = 31 * KIB;
 const _: () = assert!(MAX_ZNODE_PATH + KIB <= MAX_CHECKPOINT_KEY);
 /// User-facing: All indexes are below this, so that every JSON parser can represent them exactly.
 pub const MAX_REVISION: u64 = 1 << 53;
-/// A value up to this size is copied into its row. Sharing it with its command would allocate a counter of 32 bytes, which
-/// lives as long as the row.
-pub(crate) const COPIED_VALUE: usize = KIB;
 /// How long a tombstone, the record of a deleted key, is kept, in log time. As in Consul.
 pub const TOMBSTONE_TTL: Duration = Duration::from_secs(15 * 60);
-/// Most tombstones. If there are more, the oldest is removed early, which raises the smallest index of every list
-/// (guarantee R4).
-pub const MAX_TOMBSTONES: usize = 100_000;
 /// User-facing: Revisions in the history of keys, which serves slow readers of the event stream and reads of the past.
 /// Older revisions are dropped. `history.revisions` changes it. This covers a few seconds of the fastest writers.
 pub const HISTORY_REVISIONS: u64 = 100_000;
@@ -43,12 +37,8 @@ pub const MAX_TXN_OPERATIONS: usize = 128;
 /// User-facing: Bytes of keys and values that a transaction with writes may read. More gets status 413, because the
 /// response is stored for retries and sent in one frame.
 pub const MAX_TXN_RESULTS: usize = 2 * MIB;
-/// Tombstones that one log entry removes. An entry creates fewer, so the removal keeps up.
-pub const DUE_TOMBSTONES: usize = 128;
 /// User-facing: Largest `?expire` of a key: ten years.
 pub(crate) const MAX_EXPIRY: Duration = Duration::from_secs(87_600 * 3600);
-/// While any key has an expiry time, the leader writes a log entry at least this often, to advance log time.
-pub(crate) const EXPIRY_TICK: Duration = Duration::from_secs(30);
 /// Expired keys, and expired reports of hosts, that one log entry removes.
 pub(crate) const DUE_KEYS: usize = 128;
 
@@ -68,15 +58,10 @@ pub const MAX_MESH: usize = 64 * KIB;
 
 /// A restore writes the backup to the Raft log in parts of this size. Less than the smallest log admits at once.
 pub const RESTORE_PART: usize = MIB;
-/// Most rows in one part of a restore, because a row's version and checksum alone take five bytes.
-pub(crate) const RESTORE_PART_ROWS: usize = RESTORE_PART / 5;
 /// Most bytes of the parts of a restore that are not decoded yet.
 pub const MAX_RESTORE: u64 = 4096 * MIB as u64;
 /// User-facing: A restore is cancelled after this time without progress, in log time.
 pub const RESTORE_PATIENCE: Duration = Duration::from_secs(60);
-/// Replaces [`RESTORE_PATIENCE`] in the last phase of a restore, which stops all leases. That phase needs only one more
-/// log entry, so its timeout is shorter.
-pub const SEAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Restoring another cluster's backup raises the revision by this much. New fencing tokens are then larger than any
 /// that the other cluster can have issued since the backup, at one fencing token per revision.
 pub const FOREIGN_JUMP: u64 = 1 << 40;
@@ -84,11 +69,6 @@ pub const FOREIGN_JUMP: u64 = 1 << 40;
 pub const MAX_DEPARTED_SERVICES: usize = 50_000;
 /// How many timelines a cluster remembers. Each leader begins one, and a host that has missed more can witness nothing.
 pub(crate) const MAX_TIMELINES: usize = 1024;
-/// How many originals the fork of a fork remembers, and how many servers of each.
-pub(crate) const MAX_ORIGINALS: usize = 4;
-pub(crate) const MAX_ORIGINAL_SERVERS: usize = 32;
-/// For how long one entry withholds the locks of a cluster that yields to another.
-pub(crate) const YIELD_DELAY: Duration = Duration::from_secs(120);
 /// Restoring another cluster's backup also raises the revision by this much per millisecond since the last such
 /// restore, or else since 2020. No cluster sustains 256,000 writes a second.
 pub const JUMP_PER_MILLISECOND: u64 = 256;
@@ -111,19 +91,13 @@ pub(crate) const MAX_ARCHIVE_DATA: u64 = 4 * MAX_ARCHIVE;
 pub(crate) const RESTORE_MARGIN: u64 = 64 * MIB as u64;
 /// Bytes that one step of reading a backup unpacks.
 pub(crate) const ARCHIVE_STEP: usize = MIB;
-/// A part of a backup is compressed if a sample of this size shrinks. This is the size of Deflate's window.
-pub(crate) const COMPRESSION_SAMPLE: usize = 32 * KIB;
 
 // --- Sessions and locks ----------------------------------------------------------------------------------------------
 
-/// Expired lock-delays that one log entry removes. Later entries remove the rest, which block no lock meanwhile.
-pub const DUE_DELAYS: usize = 256;
 /// User-facing: Sessions in the queues of all locks together. Each waiter is a stored row. Further waiters are refused.
 pub const MAX_WAITERS: usize = 100_000;
 /// User-facing: Longest wait of one request for a lock. The client can retry, and keeps its position in the queue.
 pub const MAX_LOCK_WAIT: Duration = MAX_QUERY_TIME;
-/// Lock waits that one log entry ends, and locks that it grants to the next waiter.
-pub const DUE_WAITERS: usize = 256;
 /// User-facing: Longest TTL of a session. As in Consul.
 pub const MAX_SESSION_TTL: Duration = Duration::from_secs(24 * 60 * 60);
 /// User-facing: Longest lock-delay: the time for which a lock cannot be acquired after its holder's session is
@@ -134,8 +108,6 @@ pub const MAX_SESSION_CHECKS: usize = 64;
 
 // --- Access control --------------------------------------------------------------------------------------------------
 
-/// Expired tokens that one log entry deletes.
-pub const DUE_TOKENS: usize = 256;
 /// User-facing: Policies, roles or identities of one token or role.
 pub const MAX_ACL_LINKS: usize = 256;
 /// User-facing: Permissions of one etcd role, and the total size of their keys. Each request of the role's users scans
@@ -147,14 +119,6 @@ pub(crate) const MAX_ROLE_BYTES: usize = 512 * KIB;
 pub(crate) const MAX_DESCRIPTION: usize = 16 * KIB;
 /// User-facing: Longest text of a policy's rules, in bytes.
 pub const MAX_POLICY: usize = 128 * KIB;
-/// Stored policies that one request examines for a warning in the log. After a start or a restore, all are due.
-pub(crate) const POLICIES_AT_ONCE: usize = 8;
-/// A server's cache of compiled ACL rules, measured by the length of the policies' text.
-pub const COMPILED_RULES_BYTES: usize = 128 * MIB;
-/// Tokens share the rules of policies with this much text, and copy those of shorter ones.
-pub(crate) const SHARED_RULES: usize = 2 * KIB;
-/// A cache of compiled rules up to this size is not dropped under memory pressure.
-pub(crate) const RETAINED_COMPILED_RULES: usize = MIB;
 /// Tokens whose permissions a node caches after another node has resolved them, and the most tokens being resolved at
 /// once.
 pub const CACHED_PERMISSIONS: usize = 4096;
@@ -163,20 +127,11 @@ pub const MAX_SECRET: usize = 128;
 /// Recent revocations of permissions that the servers remember. If more occur between a write's authorization and its
 /// commit, the write is authorized again.
 pub(crate) const MAX_REVOCATIONS: usize = 8_192;
-/// Bytes of a folder rule's prefix that a revocation records. A truncated prefix only matches more keys.
-pub(crate) const MAX_REVOKED_PREFIX: usize = 256;
 
 // --- The catalog -----------------------------------------------------------------------------------------------------
 
 /// User-facing: Longest prepared query, in bytes of JSON. Far more than real queries need.
 pub const MAX_PREPARED_QUERY: usize = 16 * KIB;
-/// Bytes by which a prepared query template may grow when a name is filled in. A name of [`MAX_NAME`] always fits.
-pub(crate) const MAX_FILLED_TEMPLATE: usize = MIB;
-/// Steps for compiling a template's regular expression and applying it to a name, in the worst case. A DNS query cannot
-/// wait for a background thread. `^(.{1,255})-(.{1,255})$` with a name of [`MAX_NAME`] takes an eighth of this.
-pub(crate) const TEMPLATE_STEPS: u64 = 4_000_000;
-/// Commands whose work is hard to count, such as changes of folders or policies, that one client may have in the log at once.
-pub(crate) const UNCOUNTED_AT_ONCE: usize = 8;
 /// The estimate of a write counts at most this many keys of a session or a lease. A write with more is admitted alone.
 pub(crate) const COUNTED_ROWS: usize = 2_000;
 /// User-facing: Longest name of a node, service, check, session or query, in bytes. Far more than DNS allows.
@@ -193,16 +148,11 @@ pub const MAX_META_KEY: usize = 128;
 pub const MAX_META_VALUE: usize = 512;
 /// User-facing: Longest output or notes of a check, in bytes. Consul cuts the output of its own checks at 4 KiB.
 pub const MAX_CHECK_OUTPUT: usize = 64 * KIB;
-/// Removals of instances and checks that a server remembers. An agent that has missed an older removal rereads its
-/// whole node.
-pub(crate) const CATALOG_REMOVALS: usize = 4096;
 /// User-facing: Bytes that one write of the catalog may copy or visit: the smallest server's memory divided by the
 /// first value, clamped to the given range. Each check copies the tags of its service. A write that needs more gets
 /// status 413.
 pub(crate) const REGISTRATION_MEMORY_DIVISOR: u64 = 32;
 pub(crate) const REGISTRATION_WORK: std::ops::RangeInclusive<u64> = 32 * MIB as u64..=256 * MIB as u64;
-/// Bytes that each node-level check is charged against [`REGISTRATION_WORK`] for each service instance on its node.
-pub(crate) const REGISTRATION_VISIT: u64 = 64;
 
 // --- Request ids -----------------------------------------------------------------------------------------------------
 
@@ -219,17 +169,11 @@ pub(crate) const SMALL_RESPONSE: u64 = 128;
 /// Total size of the responses stored for retries. The token that has the most loses its largest one first.
 /// Small responses fill at most half.
 pub(crate) const MAX_RESPONSE_BYTES: u64 = 2 * SMALL_RESPONSE * MAX_RESPONSES as u64;
-/// A state that is short of memory still keeps this many incarnations and responses, which take about 4 MiB. With fewer, it
-/// would evict ids that are in use.
-pub(crate) const UNSHED_INCARNATIONS: usize = 1_024;
-pub(crate) const UNSHED_RESPONSES: usize = 4 * OPEN_REQUESTS;
 /// Total size of the hashes of evicted request ids. Each takes four bytes for up to twice [`REQUEST_MEMORY`], so this is enough
 /// for 1,700 evictions a second.
 pub(crate) const EVICTED_ID_BYTES: u64 = 8 * MIB as u64;
 /// Size of one row of those hashes. Each eviction copies its row.
 pub(crate) const EVICTED_ID_ROW_BYTES: usize = 64 * KIB;
-/// Groups of tokens that such a row tells apart, once it has no room for more hashes.
-pub(crate) const EVICTED_ID_TOKENS: u32 = 1_024;
 /// User-facing: An incarnation's request ids are forgotten after this idle time, in log time (the window of guarantee
 /// R3). An agent stops retrying after half of this time.
 pub const REQUEST_MEMORY: Duration = Duration::from_secs(10 * 60);
@@ -253,9 +197,6 @@ pub(crate) const MAX_VERSIONS: u32 = 10_000;
 /// User-facing: Versions that a change of a folder rule creates or drops in one log entry, during which the servers
 /// apply no other entry. A change that would create more is refused.
 pub(crate) const VERSIONS_AT_ONCE: usize = 50_000;
-/// If a change of a folder rule drops more than [`VERSIONS_AT_ONCE`] versions, each later log entry processes this
-/// many.
-pub(crate) const DUE_VERSIONS: usize = 2_000;
 /// User-facing: Longest JSON Schema of a rule, in bytes.
 pub const MAX_SCHEMA: usize = MIB;
 /// User-facing: Longest message that describes a change to a folder. A long git commit message fits.
@@ -263,17 +204,10 @@ pub const MAX_MESSAGE: usize = 16 * KIB;
 /// User-facing: Drafts in all folders, and drafts per token or address. Further drafts are refused.
 pub(crate) const MAX_DRAFTS: usize = 10_000;
 pub(crate) const DRAFTS_PER_CLIENT: usize = 1_000;
-/// At the storage quota, a draft that only deletes keys is accepted while all drafts together are smaller than this. A
-/// folder that requires review needs a draft to free space.
-pub(crate) const DRAFTS_BEYOND_QUOTA: u64 = 8 * MIB as u64;
-/// The bytes of the names in the response to a change of a folder that has skipped keys. Further keys are only counted.
-pub(crate) const SKIPPED_NAMES: usize = MIB;
 /// User-facing: Staged bytes of unfinished folder pushes: in total, and per token or address. The storage quota does
 /// not count them.
 pub(crate) const MAX_UPLOADS: u64 = 256 * MIB as u64;
 pub(crate) const UPLOADS_PER_CLIENT: u64 = 64 * MIB as u64;
-/// A staged part of a push is dropped after this time, in log time.
-pub(crate) const UPLOAD_TIMEOUT: Duration = Duration::from_secs(120);
 /// User-facing: Stored reports of which folder revision a host has applied: in total, and per token or address. Further
 /// reports are refused. A whole fleet can share a token.
 pub(crate) const MAX_REPORTS: usize = 100_000;
@@ -303,37 +237,17 @@ pub const MAX_ETCD_NESTED_OPERATIONS: usize = 4096;
 pub(crate) const MAX_ETCD_DEPTH: usize = 128;
 /// User-facing: Longest TTL of a lease, in seconds. As in etcd.
 pub const MAX_ETCD_TTL: u64 = 9_000_000_000;
-/// After a restore or a recovery, a lease with a longer TTL delays only the locks next to its own keys, not all locks.
-/// Kubernetes' events have leases of an hour.
-pub(crate) const ETCD_LOCK_LIFE: Duration = Duration::from_secs(600);
 /// Longest etcd URL that a server advertises, in bytes.
 pub const MAX_ETCD_URL: usize = 512;
 /// Bytes of the history until a leader has stored its size, counted like [`HISTORY_BYTES`].
 pub const ETCD_HISTORY_BYTES: u64 = 256 * MIB as u64;
-/// The history uses free storage quota only up to the smallest server's memory divided by this number. A quota can
-/// exceed the memory.
-pub(crate) const ETCD_HISTORY_MEMORY_DIVISOR: u64 = 2;
-/// Even at the storage quota, the history may take the quota divided by the first value, clamped to the given range.
-/// Watches read from the history.
-pub(crate) const ETCD_HISTORY_RESERVE_DIVISOR: u64 = 8;
-pub(crate) const ETCD_HISTORY_RESERVE: std::ops::RangeInclusive<u64> = 16 * MIB as u64..=ETCD_HISTORY_BYTES;
 /// Changes that one log entry evicts from the history to make space for data. Each put adds one change, and deleting
 /// its key adds another.
 pub(crate) const EVICTED_ETCD_CHANGES: usize = 2 * MAX_ETCD_NESTED_OPERATIONS;
 /// Revisions before a compaction that the history keeps, for watches and responses that are in flight.
 pub(crate) const ETCD_COMPACTION_GRACE: u64 = 1_000;
-/// Compacted changes that one log entry drops. Later entries drop the rest.
-pub(crate) const DUE_ETCD_CHANGES: usize = 4096;
-/// Bytes that a transaction may read beyond the size of all keys.
-pub(crate) const ETCD_REPEATED_READS: usize = 32 * MIB;
-/// How many times the comparisons of a transaction may scan all keys, and how many keys they may visit beyond that.
-pub(crate) const ETCD_COMPARE_PASSES: usize = 4;
-pub(crate) const ETCD_COMPARED_KEYS: usize = 500_000;
 /// Bytes charged against [`MAX_TXN_RESULTS`] for each visited row, in addition to its key and value.
 pub(crate) const ETCD_ROW_OVERHEAD: usize = 64;
-
-// --- The checkpoint --------------------------------------------------------------------------------------------------
-
 
 // --- Joining and leaving ---------------------------------------------------------------------------------------------
 
@@ -343,8 +257,6 @@ pub(crate) const MAX_JOIN_TOKENS: usize = 2_000;
 pub(crate) const MAX_REVOKED_HOSTS: usize = 256;
 /// User-facing: The other datacenters that have joined with a token. A report about all of them must fit into 64 KiB.
 pub(crate) const MAX_DATACENTERS: usize = 24;
-/// The servers that are joining one other datacenter at the same time.
-pub(crate) const MAX_TICKETS: usize = 64;
 /// The present and former tokens of `admin.env` that a cluster remembers, so that no restore changes them.
 pub(crate) const MAX_ADMIN_TOKENS: usize = 256;
 /// User-facing: Former CAs whose clients still work. Hosts send all of them in each handshake.
@@ -361,10 +273,6 @@ pub(crate) const MIN_RECOVERY_DELAY: Duration = Duration::from_secs(60);
 /// User-facing: Longest time for which a recovery delays all locks: the lifetime of the longest session, plus its
 /// lock-delay.
 pub(crate) const MAX_RECOVERY_DELAY: Duration = MAX_SESSION_TTL.saturating_mul(2).saturating_add(MAX_LOCK_DELAY);
-/// How often the leader writes an entry while all locks are delayed.
-pub(crate) const RECOVERY_TICK: Duration = Duration::from_secs(1);
-/// The longest lock-delays that the leader looks at, to report those of a restore as a problem.
-pub(crate) const EXAMINED_DELAYS: usize = 64;
 
 // --- Datacenters -----------------------------------------------------------------------------------------------------
 
@@ -374,25 +282,13 @@ pub const MAX_REPLICAS: usize = 24;
 /// Datasets whose lineage, the sequence of datacenters that have owned them, is remembered. At the limit, a dataset
 /// that is no longer replicated is forgotten.
 pub(crate) const MAX_LINEAGES: usize = 4 * MAX_REPLICAS;
-/// Owners that a dataset's lineage records. A datacenter that has missed more promotions needs `replication.overwrite`.
-pub(crate) const MAX_ANCESTORS: usize = 16;
 
 // --- Imports from Consul ---------------------------------------------------------------------------------------------
 
 /// User-facing: The largest record of a Consul snapshot: four times the largest value.
 pub(crate) const IMPORT_RECORD: u64 = 4 * MAX_VALUE_CEILING as u64;
-/// Values in one record of a Consul snapshot, including field names. The 4,000 intentions of a full config entry have
-/// half as many.
-pub(crate) const IMPORT_VALUES: u64 = 1 << 18;
 /// The values of all config entries, which stay in memory as JSON. Enough for 200,000 intentions.
 pub(crate) const IMPORT_CONFIG_VALUES: u64 = 1 << 22;
-/// A snapshot can be this many times larger than its data, because each record names all fields.
-pub(crate) const IMPORT_VERBOSITY: u64 = 16;
-/// Deepest nesting of values in a Consul snapshot.
-pub(crate) const IMPORT_DEPTH: usize = 128;
-/// The report of an import names this many kinds of problems, and for each this many examples.
-pub(crate) const IMPORT_NOTES: usize = 100;
-pub(crate) const IMPORT_EXAMPLES: usize = 5;
 
 // --- The plan of the memory ------------------------------------------------------------------------------------------
 
@@ -400,27 +296,13 @@ pub(crate) const IMPORT_EXAMPLES: usize = 5;
 pub(crate) const MIN_SERVER_MEMORY: u64 = 1024 * MIB as u64;
 /// The plan divides `limits.memory` into this many parts.
 pub(crate) const MEMORY_PARTS: u64 = 64;
-/// The parts for the state, and again for the second state of a restore or a snapshot.
-pub(crate) const MEMORY_FOR_STATE: u64 = 25;
-/// The parts for log entries in memory.
-pub(crate) const MEMORY_FOR_LOG: u64 = 4;
-/// The parts that clients and caches have even while there are two states.
-pub(crate) const MEMORY_FOR_CLIENTS: u64 = 5;
-/// The parts for threads, buffers and the allocator's losses.
-pub(crate) const MEMORY_FOR_PROCESS: u64 = 5;
 /// The state may exceed the quota by a reserve: this many of the quota's [`MEMORY_PARTS`], and at least the second value.
 /// With the default quota, that fills the state's parts of the memory.
 pub(crate) const RESERVE_PARTS: u64 = 11;
 pub(crate) const MIN_RESERVE: u64 = 56 * MIB as u64;
-/// More than a write of keys or a session adds to the state, with its versions and the overheads of its rows.
-pub(crate) const PLAIN_GROWTH: u64 = 3 * MAX_ENTRY as u64;
-/// Changes, tombstones and stored responses that one log entry evicts to bring the state below its ceiling.
-pub(crate) const EVICTED_AT_ONCE: usize = EVICTED_ETCD_CHANGES;
 
 // --- The storage quota -----------------------------------------------------------------------------------------------
 
-/// The default quota is the smallest server's memory divided by this number, so that a restore fits beside the data.
-pub(crate) const QUOTA_MEMORY_DIVISOR: u64 = 3;
 /// User-facing: The largest default quota. A backup of this much data can still be restored.
 pub(crate) const MAX_DEFAULT_QUOTA: u64 = MAX_ARCHIVE / 2;
 /// The storage quota of a new cluster, until it knows the memory of its servers.
@@ -434,8 +316,6 @@ pub(crate) const MIN_QUOTA_MARGIN: u64 = 64 * MIB as u64;
 pub(crate) const TRANSIENT_TABLE_BYTES: u64 = 32 * MIB as u64;
 /// User-facing: The largest value with which a lock can be taken or released when the quota is reached.
 pub const LOCK_VALUE_ABOVE_QUOTA: usize = 4 * KIB;
-/// A semaphore's list of holders may exceed [`LOCK_VALUE_ABOVE_QUOTA`] by this many bytes per holder.
-pub(crate) const SEMAPHORE_SLOT_BYTES: usize = 64;
 
 // --- ZooKeeper's protocol --------------------------------------------------------------------------------------------
 
@@ -453,8 +333,6 @@ pub(crate) const ZNODE_EVENT_GRACE: Duration = Duration::from_secs(2);
 pub(crate) const RECENT_ZNODE_EVENT_BYTES: usize = 256 * MIB;
 /// Container znodes and TTL znodes that one log entry deletes.
 pub(crate) const DUE_ZNODES: usize = 1_000;
-/// Bytes above the quota in which containers can still be created.
-pub(crate) const CONTAINER_RESERVE: u64 = 16 * MIB as u64;
 /// User-facing: Above the storage quota, a session with this many ephemeral znodes cannot create more.
 pub(crate) const EPHEMERALS_ABOVE_QUOTA: usize = 1_000;
 /// Largest zxid, which must fit into a signed number, and largest imported zxid, which leaves room for all later writes

@@ -4,7 +4,7 @@
 //!
 //! This crate is a part of quorate, and any release can change its names.
 
-pub mod limits;
+mod limits;
 pub mod zookeeper;
 
 use quorate_agent::{config, context, telemetry};

@@ -250,7 +250,7 @@ pub(super) async fn start(client: &WorkloadClient, name: String, id: Uuid) -> Op
         coordinates: false,
     };
     let key = STANDARD.decode(KEY).ok().filter(|_| shared.setup.encrypted).map(Secret);
-    let (known_as, encrypt) = (rpc::LocalNodeInfo::new(id), Encrypt { key, ..Encrypt::default() });
+    let (known_as, encrypt) = (rpc::RpcIdentity::new(id), Encrypt { key, ..Encrypt::default() });
     let keyring = GossipKeyring::open(world, vec![rpc::PeerAuthenticator::default()], &encrypt, None).await.ok()?;
     match Gossip::start(world, &own, &known_as, keyring, settings).await {
         Ok(gossip) => Some(gossip),

@@ -16,7 +16,6 @@
 pub mod query;
 pub mod sync;
 
-use cluster::limits;
 use quorate_base::{codec, error, meter};
 use quorate_state::state;
 use quorate_world::world;
@@ -25,23 +24,19 @@ mod raft {
     pub use quorate_cluster::raft::{StateView, StateViewObserver};
 
     /// Only Raft reads it.
-    pub struct Demand;
+    pub struct CommitDemand;
 
-    impl Demand {
+    impl CommitDemand {
         pub fn note(&self) {}
     }
-}
-
-/// With a `path` of its own, `limits.rs` would look for its submodules in the wrong directory.
-#[path = "../../../crates/cluster/src"]
-mod cluster {
-    pub mod limits;
 }
 
 #[path = "../../../crates/budget/src/busy.rs"]
 mod busy;
 #[path = "../../../crates/store/src/store/intervals.rs"]
 mod intervals;
+#[path = "../../../crates/store/src/limits.rs"]
+mod limits;
 #[path = "../../../crates/store/src/store/watch.rs"]
 mod watch;
 

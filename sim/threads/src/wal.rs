@@ -23,11 +23,11 @@ pub mod tail;
 /// The hand-off only stores the index of the entries on disk, and these tests have no disk.
 mod extents {
     #[derive(Default)]
-    pub struct Extents {
+    pub struct LogExtentIndex {
         pub written: Option<super::LogPosition>,
     }
 
-    impl Extents {
+    impl LogExtentIndex {
         pub fn find(&self, _index: u64) -> Option<()> {
             unreachable!("only the simulator runs the expensive checks")
         }
@@ -41,7 +41,7 @@ fn entry(index: u64) -> WalRecord {
 /// Callers change the log while its writer takes batches, until it is closed or its disk fails: each caller is told exactly
 /// once, and the writer ends.
 pub fn against_writer(fails: bool) {
-    let shared = Arc::new(SharedWalState::new(InMemoryLog::default(), extents::Extents::default()));
+    let shared = Arc::new(SharedWalState::new(InMemoryLog::default(), extents::LogExtentIndex::default()));
     let (told, written) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
     let writer = {
         let (shared, written) = (shared.clone(), written.clone());

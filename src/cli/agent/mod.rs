@@ -12,6 +12,7 @@ mod service;
 use std::io;
 use std::path::Path;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::Args;
@@ -33,6 +34,9 @@ use crate::world::real::process::{
 };
 use crate::world::real::{Signal, Signals};
 use crate::world::{ProblemKind, World};
+
+/// How long an agent waits for its first certificate before it tells systemd that it is ready.
+const ENROLLMENT_READY: Duration = Duration::from_secs(30);
 
 /// Unlike other variables, it counts even if it is empty, so that the configuration can refuse it.
 pub(super) const JOIN_TOKEN: &str = "QUORATE_JOIN_TOKEN";
@@ -186,7 +190,7 @@ async fn serve(
     let (mut ready, started) = (false, world.clock.now());
     let mut status = SystemdStatusLine::default();
     loop {
-        let is_enrolling = || node.is_enrolling() && world.clock.now().since(started) < limits::ENROLLMENT_READY;
+        let is_enrolling = || node.is_enrolling() && world.clock.now().since(started) < ENROLLMENT_READY;
         if !ready && !node.is_joining() && !is_enrolling() {
             ready = true;
             if let Err(error) = notify_ready() {

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use anyhow::bail;
 use indicatif::ProgressBar;
@@ -17,6 +18,9 @@ use super::load::{ReconnectingConnection, refusal};
 use super::{BenchPlan, StopCondition, show};
 use crate::limits;
 use crate::world::Instant;
+
+/// How long `bench -check` tries to read a key. A restarted cluster must elect a leader first.
+const BENCH_VERIFY: Duration = Duration::from_secs(60);
 
 /// Twenty digits and a space.
 pub const LEAST_VALUE: usize = 21;
@@ -144,7 +148,7 @@ async fn read_back(
     key: &ExpectedValue,
 ) -> anyhow::Result<Option<Vec<u8>>> {
     let path = format!("{}?raw&consistent", key.path);
-    let deadline = plan.world.clock.now() + limits::BENCH_VERIFY;
+    let deadline = plan.world.clock.now() + BENCH_VERIFY;
     loop {
         let reason = match link.exchange("GET", &path, b"").await {
             Ok(reply) if reply.status == 200 => return Ok(Some(reply.body.to_vec())),

@@ -16,6 +16,9 @@ use crate::error::Error;
 use crate::limits;
 use crate::world::{Instant, Sleep, World};
 
+/// How long `bench` waits for one response before it counts an error and connects again.
+const BENCH_TIMEOUT: Duration = Duration::from_secs(15);
+
 /// The results of all operations.
 pub struct LoadResults {
     /// In nanoseconds.
@@ -213,7 +216,7 @@ impl ReconnectingConnection {
             address: plan.address.clone(),
             common: plan.common.clone(),
             connection: None,
-            alarm: plan.world.sleep(limits::BENCH_TIMEOUT),
+            alarm: plan.world.sleep(BENCH_TIMEOUT),
         }
     }
 
@@ -245,7 +248,7 @@ impl ReconnectingConnection {
             Err(error) => {
                 *connection = None;
                 Err(match error.kind() {
-                    io::ErrorKind::TimedOut => format!("no answer within {:?}", limits::BENCH_TIMEOUT),
+                    io::ErrorKind::TimedOut => format!("no answer within {:?}", BENCH_TIMEOUT),
                     io::ErrorKind::InvalidData => error.to_string(),
                     _ => "lost the connection".to_owned(),
                 })
@@ -254,7 +257,7 @@ impl ReconnectingConnection {
     }
 }
 
-/// Limits a wait. The time-out is between one and two times [`limits::BENCH_TIMEOUT`].
+/// Limits a wait. The time-out is between one and two times `BENCH_TIMEOUT`.
 async fn bounded<T>(world: &World, alarm: &mut Sleep, future: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     let mut future = std::pin::pin!(future);
     let mut rung = false;
@@ -263,7 +266,7 @@ async fn bounded<T>(world: &World, alarm: &mut Sleep, future: impl Future<Output
             biased;
             output = future.as_mut() => return output,
             () = alarm.as_mut() => {
-                *alarm = world.sleep(limits::BENCH_TIMEOUT);
+                *alarm = world.sleep(BENCH_TIMEOUT);
                 if rung {
                     return Err(io::ErrorKind::TimedOut.into());
                 }

@@ -28,6 +28,9 @@ use crate::world::World;
 use crate::world::real::process::{cpu_of, own_cpu};
 use connection::CommonHeaders;
 
+/// Keys of one `bench`, so that its records fit in memory.
+const MAX_BENCH_KEYS: u64 = 10_000_000;
+
 /// Benchmarks an agent, or checks that no acknowledged write is lost
 ///
 /// With -check, each client writes increasing numbers to its own keys, continues after errors, and reads every key back
@@ -151,7 +154,7 @@ async fn plan(cx: &CliContext, bench: &BenchArgs, seed: u64, folder: &str) -> an
         false => bail!("{flag}: {value} is not between 1 and {max}"),
     };
     within("-clients", bench.clients as u64, limits::MAX_BENCH_CLIENTS as u64)?;
-    within("-keys", bench.keys, limits::MAX_BENCH_KEYS)?;
+    within("-keys", bench.keys, MAX_BENCH_KEYS)?;
     within("-value-size", bench.value_size as u64, limits::MAX_VALUE_CEILING as u64)?;
     if bench.check && bench.value_size < check::LEAST_VALUE {
         bail!("-value-size: -check needs at least {} bytes to recognize a value", check::LEAST_VALUE);

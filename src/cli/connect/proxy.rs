@@ -20,6 +20,9 @@ use crate::world::Pool;
 use crate::world::real::process::raise_open_files;
 use quorate_agent::telemetry::log;
 
+/// The most threads of a proxy.
+const PROXY_THREADS: usize = 8;
+
 /// Runs a TCP proxy with mutual TLS
 ///
 /// The proxy accepts the connections from other services that the intentions (service-to-service access rules) allow,
@@ -74,7 +77,7 @@ pub async fn run(cx: &mut CliContext, flags: ConnectProxyArgs) -> anyhow::Result
     }
     // With two processors, a second thread costs more than it gives.
     let threads = Some(cx.world.spawn.processors()).filter(|processors| *processors > 2).unwrap_or(0);
-    cx.world = cx.world.pool(Pool::Workers, threads.min(limits::PROXY_THREADS)).context("cannot start threads")?;
+    cx.world = cx.world.pool(Pool::Workers, threads.min(PROXY_THREADS)).context("cannot start threads")?;
     let (client, from_flags) =
         (flags.http.agent_client(cx).await?, flags.service.as_deref().map(|name| flags.service_from_flags(name)));
     let from_flags = from_flags.transpose()?;

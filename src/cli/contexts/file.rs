@@ -5,6 +5,7 @@ use std::fmt;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use quorate_storage::storage::small;
@@ -14,8 +15,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::cli::context::CliContext;
 use crate::client::address::Address;
-use crate::limits;
+use crate::limits::MIB;
 use crate::world::{FileType, Lock};
+
+/// Largest file of contexts. The bundle of all CAs that browsers trust takes 220 KB.
+const CONTEXTS_FILE: usize = 16 * MIB;
+/// Most symbolic links on the way to the file of contexts. Linux follows as many.
+const CONTEXTS_LINKS: usize = 40;
+/// How long a command waits while another one changes the contexts, and how often it looks.
+const CONTEXTS_LOCK_WAIT: Duration = Duration::from_secs(10);
+const CONTEXTS_LOCK_POLL: Duration = Duration::from_millis(20);
 
 /// The variable with the path of the file.
 const PATH_VARIABLE: &str = "QUORATE_CONTEXTS";
@@ -116,7 +125,7 @@ fn path(cx: &CliContext) -> Option<PathBuf> {
 pub async fn read(cx: &CliContext) -> anyhow::Result<ContextFile> {
     let Some(path) = path(cx) else { return Ok(ContextFile::default()) };
     let (disk, name) = (&cx.world.disk, path.display());
-    let bytes = match disk.read_all(&path, limits::CONTEXTS_FILE).await {
+    let bytes = match disk.read_all(&path, CONTEXTS_FILE).await {
         Ok(bytes) => bytes,
         Err(error) => {
             // A service often has a home directory that it may not enter.
@@ -152,7 +161,7 @@ pub async fn update<T>(
     let mut file = read(cx).await?;
     let outcome = change(&mut file)?;
     let text = serde_json::to_string_pretty(&file)? + "\n";
-    ensure!(text.len() <= limits::CONTEXTS_FILE, "the contexts would be too large: remove some, or give fewer CAs");
+    ensure!(text.len() <= CONTEXTS_FILE, "the contexts would be too large: remove some, or give fewer CAs");
     let written = Box::pin(small::replace(&cx.world, &path, |_| text.into_bytes())).await;
     written.with_context(|| format!("cannot write {}", path.display()))?;
     Ok(outcome)
@@ -161,7 +170,7 @@ pub async fn update<T>(
 /// Follows symbolic links, also to a file that does not exist yet.
 async fn behind_links(cx: &CliContext, path: &Path) -> PathBuf {
     let mut path = path.to_owned();
-    for _ in 0..limits::CONTEXTS_LINKS {
+    for _ in 0..CONTEXTS_LINKS {
         let Ok(target) = cx.world.disk.read_link(&path).await else { break };
         path.pop();
         path.push(target);
@@ -194,12 +203,12 @@ async fn lock(cx: &CliContext) -> anyhow::Result<(PathBuf, Box<dyn Lock>)> {
     ensure!(!is_special, "{} is no regular file: set {PATH_VARIABLE} to one", path.display());
     let (beside, began) = (path.with_added_extension("lock"), cx.world.clock.now());
     loop {
-        let may_wait = cx.world.clock.now().since(began) < limits::CONTEXTS_LOCK_WAIT;
+        let may_wait = cx.world.clock.now().since(began) < CONTEXTS_LOCK_WAIT;
         match disk.lock(&beside).await {
             Ok(lock) => return Ok((path, lock)),
             Err(error) if error.kind() == ErrorKind::WouldBlock && may_wait => {}
             Err(error) => bail!("cannot lock {}: {error}", beside.display()),
         }
-        cx.world.sleep(limits::CONTEXTS_LOCK_POLL).await;
+        cx.world.sleep(CONTEXTS_LOCK_POLL).await;
     }
 }

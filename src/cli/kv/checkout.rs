@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use tokio::io::AsyncReadExt;
@@ -9,6 +10,9 @@ use tokio::io::AsyncReadExt;
 use super::printable;
 use crate::limits;
 use crate::world::{FileType, Given, World};
+
+/// How long git may take to list the files of a checkout.
+const GIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The paths that git does not ignore, with their directories. So a file that git has not seen counts as ignored.
 pub struct GitCheckout(BTreeSet<PathBuf>);
@@ -22,7 +26,7 @@ impl GitCheckout {
         let mut paths = BTreeSet::new();
         let mut repositories = vec![root.to_owned()];
         while let Some(dir) = repositories.pop() {
-            let listed = world.timeout(limits::GIT_TIMEOUT, list(world, &dir)).await.context("git does not end")?;
+            let listed = world.timeout(GIT_TIMEOUT, list(world, &dir)).await.context("git does not end")?;
             for path in listed? {
                 let may_be_nested = world.disk.read_link(&path).await.is_err() && path != dir;
                 // git does not look into submodules.

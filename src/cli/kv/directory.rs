@@ -17,6 +17,9 @@ use crate::cli::context::CliContext;
 use crate::limits;
 use crate::world::{FileType, World};
 
+/// Files that `kv push` reads concurrently. Sequential reads would spend most of their time waking threads.
+const DIRECTORY_READS: usize = 16;
+
 /// These belong to version control, at any depth.
 const LEFT_OUT: [&str; 3] = [".git", ".hg", ".svn"];
 
@@ -135,7 +138,7 @@ impl DirectoryReader<'_> {
             listed
                 .retain(|name| !(LEFT_OUT.contains(&name.as_str()) || (dir.is_empty() && name.starts_with(RESERVED))));
             let reads = listed.into_iter().map(|name| self.entry(format!("{dir}{name}"), real.join(name)));
-            let mut reads = stream::iter(reads).buffered(limits::DIRECTORY_READS);
+            let mut reads = stream::iter(reads).buffered(DIRECTORY_READS);
             while let Some(ScannedFile { name, is_ignored, content }) = reads.try_next().await? {
                 match content {
                     DirEntryContent::LeftOut => drop(source.ignored.insert(name)),
@@ -197,7 +200,7 @@ impl DirectoryReader<'_> {
             FileType::Dir => DirEntryContent::Dir(target),
             FileType::File => {
                 // Still more than any value may have.
-                let bytes = disk.read_all(&path, limits::MAX_INPUT / limits::DIRECTORY_READS).await;
+                let bytes = disk.read_all(&path, limits::MAX_INPUT / DIRECTORY_READS).await;
                 let mode = disk.mode(&path).await.with_context(|| unreadable(&path))?;
                 DirEntryContent::File { bytes: bytes.with_context(|| unreadable(&path))?, mode }
             }

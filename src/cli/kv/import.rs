@@ -16,7 +16,11 @@ use crate::cli::http_flags::HttpFlags;
 use crate::client::fence;
 use crate::client::http::Http;
 use crate::client::kv::{PutOptions, ReadOptions};
-use crate::limits;
+use crate::limits::MIB;
+
+/// Keys that `kv import` sends in one push, and their size as JSON.
+const IMPORT_PUSH_KEYS: usize = 10_000;
+const IMPORT_PUSH_BYTES: usize = 16 * MIB;
 
 /// Writes keys from the output of `export` or of the HTTP API
 ///
@@ -144,9 +148,7 @@ fn parts(rows: &[Set]) -> Vec<Vec<Set>> {
         let encoded = row.key.len() + row.value.len() / 3 * 4;
         size += encoded;
         match parts.last_mut() {
-            Some(part) if size <= limits::IMPORT_PUSH_BYTES && part.len() < limits::IMPORT_PUSH_KEYS => {
-                part.push(row.clone())
-            }
+            Some(part) if size <= IMPORT_PUSH_BYTES && part.len() < IMPORT_PUSH_KEYS => part.push(row.clone()),
             _ => {
                 size = encoded;
                 parts.push(vec![row.clone()]);

@@ -5,6 +5,7 @@
 //! time, this code kills it and the child.
 
 use std::pin::pin;
+use std::time::Duration;
 
 use super::held::HeldLockOrSlot;
 use crate::client::keeper::{Loss, Standing};
@@ -12,6 +13,9 @@ use crate::limits;
 use crate::world::real::Signals;
 use crate::world::real::supervise::{self, Event, Exit, Job, Supervised};
 use crate::world::{Instant, World};
+
+/// How often `quorate lock` checks whether a killed program has ended.
+const LOCK_GONE_POLL: Duration = Duration::from_millis(20);
 
 /// Why the child was stopped or did not start.
 pub enum ChildStopReason {
@@ -154,7 +158,7 @@ impl<'a> ChildMonitor<'a> {
         let until = self.held.until().unwrap_or_default();
         self.child.kill_group();
         while self.child.group_lives() && self.world.clock.now() < until {
-            self.world.sleep(limits::LOCK_GONE_POLL).await;
+            self.world.sleep(LOCK_GONE_POLL).await;
         }
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::OnceLock;
+use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use futures_util::StreamExt;
@@ -19,8 +20,13 @@ use crate::api::acl::Token;
 use crate::api::login::{OidcAuthUrlRequest, OidcCallbackRequest};
 use crate::cli::context::CliContext;
 use crate::client::acl::Client;
-use crate::limits;
 use crate::world::{BoxStream, Given, Listener, World};
+
+/// How long `quorate login` waits for a browser to start, and to return from the provider.
+const BROWSER_START: Duration = Duration::from_secs(10);
+const BROWSER_LOGIN: Duration = Duration::from_secs(10 * 60);
+/// Concurrent connections to the callback port of `quorate login`.
+const BROWSER_CONNECTIONS: usize = 64;
 
 const CALLBACK_PATH: &str = "/oidc/callback";
 
@@ -53,7 +59,7 @@ pub async fn login(
     let state = parameters(&url).remove("state").context("the provider's URL has no state")?;
     writeln!(cx.err, "Sign in at your provider. If no browser opens, open this address:\n\n    {url}\n")?;
     open(&world, (cx.var)("BROWSER"), url).await;
-    let redirect = world.timeout(limits::BROWSER_LOGIN, wait_for_redirect(&*listener, &state)).await;
+    let redirect = world.timeout(BROWSER_LOGIN, wait_for_redirect(&*listener, &state)).await;
     let mut redirect = redirect.context("the browser has not returned from the provider in time: log in again")??;
     let Some(code) = redirect.remove("code") else {
         let cause = redirect.get("error_description").or(redirect.get("error"));
@@ -75,7 +81,7 @@ async fn open(world: &World, browser: Option<String>, url: String) {
     };
     let words = Vec::from_iter(words.into_iter().map(String::from).chain([url]));
     if let Ok(mut program) = world.spawn.program(&words, &Given::default()).await {
-        let _ = world.timeout(limits::BROWSER_START, program.end()).await;
+        let _ = world.timeout(BROWSER_START, program.end()).await;
     }
 }
 
@@ -84,7 +90,7 @@ async fn wait_for_redirect(listener: &dyn Listener, state: &str) -> anyhow::Resu
     let mut connections = FuturesUnordered::new();
     loop {
         tokio::select! {
-            accepted = listener.accept(), if connections.len() < limits::BROWSER_CONNECTIONS => {
+            accepted = listener.accept(), if connections.len() < BROWSER_CONNECTIONS => {
                 connections.push(serve(accepted.context("cannot accept the browser's connection")?.0, state));
             }
             Some(served) = connections.next() => {

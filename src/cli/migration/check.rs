@@ -11,7 +11,14 @@ use serde_json::json;
 
 use super::source::{ImportSource, RecordsByName, SourceSnapshot};
 use super::{ImportJob, fatal};
-use crate::limits;
+
+/// Problems that the check before an import lists.
+const IMPORT_PROBLEMS: usize = 20;
+/// Keys or znodes that the check before an import tries to read without a token.
+const IMPORT_ACCESS_PROBES: usize = 200;
+/// Leases that are checked for conflicts in the request that begins an import. Conflicts of further leases appear
+/// during the copy.
+const IMPORT_CHECKED_LEASES: usize = 400_000;
 
 /// Both sides, checked.
 pub struct ImportPlan {
@@ -28,7 +35,7 @@ impl ImportPlan {
             source,
             excluded: self.scope.excluded.clone(),
             local: self.scope.local.clone(),
-            leases: leases.into_iter().take(limits::IMPORT_CHECKED_LEASES).collect(),
+            leases: leases.into_iter().take(IMPORT_CHECKED_LEASES).collect(),
         }
     }
 }
@@ -88,8 +95,8 @@ impl<S: ImportSource> ImportJob<'_, S> {
         for warning in &snapshot.warnings {
             writeln!(self.cx.err, "Warning: {warning}")?;
         }
-        if let more @ 1.. = problems.len().saturating_sub(limits::IMPORT_PROBLEMS) {
-            problems.splice(limits::IMPORT_PROBLEMS.., [format!("and {more} more")]);
+        if let more @ 1.. = problems.len().saturating_sub(IMPORT_PROBLEMS) {
+            problems.splice(IMPORT_PROBLEMS.., [format!("and {more} more")]);
         }
         if !problems.is_empty() {
             return Err(fatal(format!("nothing was copied:\n  {}", problems.join("\n  "))));
@@ -129,7 +136,7 @@ fn sample<'a>(names: impl Iterator<Item = &'a Key>) -> Vec<&'a Key> {
         previous = name.as_bytes();
     }
     ranked.sort_by_key(|(shared, _)| *shared);
-    ranked.into_iter().take(limits::IMPORT_ACCESS_PROBES).map(|(_, name)| name).collect()
+    ranked.into_iter().take(IMPORT_ACCESS_PROBES).map(|(_, name)| name).collect()
 }
 
 fn footprint(records: &RecordsByName) -> u64 {

@@ -1,6 +1,7 @@
 //! Makes the copy writable, once no client has written to the source for the quiet period.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use quorate_state::state::migration::{Migration, MigrationAction, MigrationProtocol, MigrationRecord};
@@ -11,6 +12,9 @@ use super::source::{ImportSource, RecordsByName};
 use super::verify::ImportComparison;
 use crate::limits;
 use crate::world::Instant;
+
+/// A cutover fails if the importer that follows the source makes no progress for this long.
+const IMPORT_FOLLOWER_TIMEOUT: Duration = Duration::from_secs(15);
 
 impl<S: ImportSource> ImportJob<'_, S> {
     /// `-cutover`. The follower's record says whether the scope has changed.
@@ -76,7 +80,7 @@ impl<S: ImportSource> ImportJob<'_, S> {
                 return Ok(migration);
             }
             if seen.replace(migration.batches) != Some(migration.batches) {
-                deadline = world.clock.now() + limits::IMPORT_FOLLOWER_TIMEOUT;
+                deadline = world.clock.now() + IMPORT_FOLLOWER_TIMEOUT;
             }
             ensure!(
                 world.clock.now() < deadline,

@@ -17,7 +17,11 @@ use crate::client::address::Address;
 use crate::client::catalog::Filter;
 use crate::client::http::Http;
 use crate::client::kv::ReadOptions;
-use crate::limits;
+
+/// Connections on which `quorate services health` reads the services.
+const HEALTH_READS: usize = 8;
+/// Characters of a name or of a check's output that `quorate services health` prints for people.
+const HEALTH_TEXT: usize = 400;
 
 /// The statuses in the order of the list.
 const STATUSES: [(&str, HealthLevel); 4] = [
@@ -92,7 +96,7 @@ impl InstanceHealthRow {
             port => Address::open(self.address.as_str(), port).to_string(),
         };
         let cells = [self.status, self.service.as_str(), self.id.as_str(), self.node.as_str(), address.as_str()];
-        cells.map(|cell| clip(cell, limits::HEALTH_TEXT))
+        cells.map(|cell| clip(cell, HEALTH_TEXT))
     }
 }
 
@@ -104,7 +108,7 @@ pub async fn run(cx: &mut CliContext, health: ServicesHealthArgs) -> anyhow::Res
         Some(name) => vec![name.clone()],
         None => Vec::from_iter(client.catalog_services(&Filter::default(), &options).await?.data.into_keys()),
     };
-    let shares = names.chunks(names.len().div_ceil(limits::HEALTH_READS).max(1));
+    let shares = names.chunks(names.len().div_ceil(HEALTH_READS).max(1));
     let lists = try_join_all(shares.map(|names| Box::pin(read(client.another(), names, &options)))).await?;
     if health.http.stale && lists.iter().any(|(_, has_leader)| !*has_leader) {
         writeln!(cx.err, "Warning: the server has no leader, so the health may be out of date")?;
@@ -146,7 +150,7 @@ fn print(out: &mut dyn Write, instances: &[InstanceHealthRow], has_colours: bool
             // Maintenance has its reason in the notes.
             let texts = [check.output.trim(), check.notes.trim()];
             let output = texts.into_iter().find(|text| !text.is_empty()).unwrap_or("no output");
-            writeln!(out, "  {}: {}", clean(&check.name), clip(output, limits::HEALTH_TEXT))?;
+            writeln!(out, "  {}: {}", clean(&check.name), clip(output, HEALTH_TEXT))?;
         }
     }
     let failing = instances.iter().filter(|instance| instance.status != "passing").count();

@@ -1,6 +1,7 @@
 //! Reads everything that `quorate status` shows, concurrently and within one deadline. Each read can fail by itself.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use hyper::header::HeaderValue;
 use hyper::{Method, StatusCode};
@@ -19,6 +20,9 @@ use crate::client::http::{Http, Request};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::Instant;
+
+/// How long `quorate status` waits for all its responses. An agent collects the problems of its members for up to 20 s.
+const STATUS_WAIT: Duration = Duration::from_secs(25);
 
 pub struct StatusReadings {
     /// Empty if there is no leader.
@@ -70,7 +74,7 @@ pub struct InstanceCounts {
 /// # Errors
 /// If the agent does not respond at all.
 pub async fn read_all(http: &Http) -> Result<StatusReadings> {
-    let deadline = http.world().clock.now() + limits::STATUS_WAIT;
+    let deadline = http.world().clock.now() + STATUS_WAIT;
     let of_leader = async {
         let leader = Box::pin(read::<String>(http, "/v1/status/leader", deadline)).await;
         // The request would wait for an election.
@@ -117,7 +121,7 @@ async fn read<T: DeserializeOwned>(http: &Http, path: &str, deadline: Instant) -
     // The client asks this only without a token, but the agent also takes an empty one for none.
     request.headers.insert(ANONYMOUS, HeaderValue::from_static("true"));
     let sending = Box::pin(client.send(request));
-    let late = || Error::Retry(format!("{} has not responded within {:?}", http.address(), limits::STATUS_WAIT));
+    let late = || Error::Retry(format!("{} has not responded within {:?}", http.address(), STATUS_WAIT));
     let reply = world.timeout(deadline.since(world.clock.now()), sending).await.ok_or_else(late)??;
     // Autopilot describes unhealthy servers with the status 429. A rate limit sends a text.
     let data = match (reply.status, serde_json::from_slice::<T>(&reply.body)) {

@@ -21,6 +21,14 @@ use crate::error::Error;
 use crate::limits;
 use crate::world::{ProblemKind, Severity, WallTime};
 
+/// The servers that `quorate status` lists, and its rows of each other list. Then it has at most 23 lines.
+const STATUS_SERVERS: usize = 5;
+const STATUS_ROWS: usize = 3;
+/// `quorate status` warns from this use of the storage quota on, as the servers do.
+const STATUS_QUOTA_PERCENT: u64 = 80;
+/// `quorate status` warns if the last backup is older than this and than two intervals.
+const STATUS_BACKUP_AGE: Duration = Duration::from_secs(5 * 60);
+
 /// Its texts are not yet safe for a terminal.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -91,8 +99,8 @@ fn name(text: &str) -> String {
 
 /// The first few of a list.
 fn names(all: &[&str]) -> String {
-    let more = if all.len() > limits::STATUS_ROWS { ", …" } else { "" };
-    Vec::from_iter(all.iter().take(limits::STATUS_ROWS).copied().map(name)).join(", ") + more
+    let more = if all.len() > STATUS_ROWS { ", …" } else { "" };
+    Vec::from_iter(all.iter().take(STATUS_ROWS).copied().map(name)).join(", ") + more
 }
 
 fn life(member: &Member) -> &'static str {
@@ -200,9 +208,9 @@ fn servers(read: &StatusReadings) -> StatusSection {
     }
     let healthy = health.servers.iter().filter(|server| server.healthy).count();
     let level = if healthy == rows.len() { HealthLevel::Ok } else { HealthLevel::Warning };
-    let rest = if rows.len() > limits::STATUS_SERVERS { "; see all with quorate operator autopilot state" } else { "" };
+    let rest = if rows.len() > STATUS_SERVERS { "; see all with quorate operator autopilot state" } else { "" };
     let summary = format!("{healthy} of {} healthy{rest}", rows.len());
-    rows.truncate(limits::STATUS_SERVERS);
+    rows.truncate(STATUS_SERVERS);
     StatusSection::new(level, summary, json!({ "Servers": details })).with_lines(aligned(&rows))
 }
 
@@ -220,8 +228,8 @@ fn servers_of_gossip(read: &StatusReadings, error: &Error) -> StatusSection {
         details.push(json!({ "Node": member.name, "Status": life(member), "Version": version }));
         rows.push([name(&member.name), life(member).into(), version]);
     }
-    let rest = if rows.len() > limits::STATUS_SERVERS { "; see all with quorate members" } else { "" };
-    rows.truncate(limits::STATUS_SERVERS);
+    let rest = if rows.len() > STATUS_SERVERS { "; see all with quorate members" } else { "" };
+    rows.truncate(STATUS_SERVERS);
     let summary = format!("lag unknown: {}{rest}", reason(error));
     StatusSection::new(level, summary, json!({ "Servers": details })).with_lines(aligned(&rows))
 }
@@ -253,7 +261,7 @@ fn services(read: &StatusReadings) -> StatusSection {
     let is_down = |service: &FailingService| service.instances.passing + service.instances.warning == 0;
     let mut failing = Vec::from_iter(&list.rows);
     failing.sort_by_key(|service| Reverse((is_down(service), service.instances.critical, service.instances.warning)));
-    let rows = Vec::from_iter(failing.iter().take(limits::STATUS_ROWS).map(|service| {
+    let rows = Vec::from_iter(failing.iter().take(STATUS_ROWS).map(|service| {
         let InstanceCounts { passing, warning, critical } = service.instances;
         [name(&service.name), format!("instances: {critical} critical, {warning} warning, {passing} passing")]
     }));
@@ -287,7 +295,7 @@ fn datacenters(read: &StatusReadings) -> StatusSection {
     let (level, cure) =
         if lines.is_empty() { (HealthLevel::Ok, "") } else { (HealthLevel::Warning, "; see quorate members -wan") };
     let summary = format!("{} of {} reachable{cure}", links.len() - unreachable.len(), counted(links.len(), "other"));
-    lines.truncate(limits::STATUS_ROWS);
+    lines.truncate(STATUS_ROWS);
     StatusSection::new(level, summary, json!({ "Links": links, "Replicas": replicas })).with_lines(lines)
 }
 
@@ -314,7 +322,7 @@ fn quota(read: &StatusReadings) -> StatusSection {
     };
     let (level, cure) = match percent {
         100.. => (HealthLevel::Error, "; writes that add data are refused"),
-        _ if percent >= limits::STATUS_QUOTA_PERCENT => (HealthLevel::Warning, "; see quorate doctor"),
+        _ if percent >= STATUS_QUOTA_PERCENT => (HealthLevel::Warning, "; see quorate doctor"),
         _ => (HealthLevel::Ok, ""),
     };
     StatusSection::new(
@@ -363,7 +371,7 @@ fn backup(diagnosis: &Diagnosis, now: WallTime) -> StatusSection {
         "AgeSeconds": age.as_secs(), "Outdated": backups.outdated, "UnencryptedServers": plain,
     });
     let mut faults = Vec::new();
-    if age > interval.saturating_mul(2).max(limits::STATUS_BACKUP_AGE) {
+    if age > interval.saturating_mul(2).max(STATUS_BACKUP_AGE) {
         faults.push(format!("one is due every {}", span(interval)));
     }
     if backups.outdated {
@@ -445,7 +453,7 @@ fn problems(diagnosis: &Diagnosis) -> StatusSection {
             json!({ "Kind": first.kind, "Severity": first.severity, "Summary": first.summary, "Count": all.len() }),
         );
     }
-    lines.truncate(limits::STATUS_ROWS);
+    lines.truncate(STATUS_ROWS);
     let details = json!({ "Count": count, "Kinds": details });
     let level = if kinds.keys().any(|(is_mild, _)| !*is_mild) { HealthLevel::Error } else { HealthLevel::Warning };
     match count {

@@ -10,6 +10,9 @@ use crate::secret::Secret;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::Instant;
 
+/// Catalog rows of other nodes that an agent caches for its alias checks. The least recently used node is evicted.
+const ALIASED_ROWS: usize = 20_000;
+
 /// By node. Aliases with different tokens share a copy, because a server sends a delta only for a token that reads all rows.
 pub(super) struct AliasedNodes(Mutex<LruCache<String, CachedNode>>);
 
@@ -22,7 +25,7 @@ struct CachedNode {
 
 impl Default for AliasedNodes {
     fn default() -> Self {
-        AliasedNodes(Mutex::new(LruCache::new(usize::MAX, limits::ALIASED_ROWS)))
+        AliasedNodes(Mutex::new(LruCache::new(usize::MAX, ALIASED_ROWS)))
     }
 }
 

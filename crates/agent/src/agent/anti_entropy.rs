@@ -22,6 +22,11 @@ use crate::state::session::SERF_HEALTH;
 use crate::state::{Catalog, CatalogRegistration, Command};
 use crate::world::{FaultPoint, Instant};
 
+/// Changes that an agent writes to the catalog at once. Further ones wait.
+const SYNC_CONCURRENCY: usize = 64;
+/// Shortest pause between two comparisons of the catalog with an agent's services and checks.
+const COMPARISON_PAUSE: Duration = Duration::from_secs(1);
+
 /// The service of the servers, which the leader registers.
 pub(super) const CONSUL: &str = "consul";
 
@@ -394,7 +399,7 @@ struct SyncRound {
 /// Takes the items that are due, and builds their commands.
 fn plan_round(agent: &AgentInner, now: Instant) -> SyncRound {
     let mut local = agent.local();
-    let max_items = agent.world.entropy.portion(limits::SYNC_CONCURRENCY);
+    let max_items = agent.world.entropy.portion(SYNC_CONCURRENCY);
     let failures = local.unsent_failures(now, max_items);
     let items = if failures.is_empty() { local.unsent(now, max_items) } else { failures.clone() };
     for item in &items {
@@ -539,7 +544,7 @@ impl CleanupSchedule {
 /// Waits until the cluster has left `epoch`, or refuses the read. `index` is the newest that the agent has seen.
 async fn next_restore(agent: &AgentInner, token: &Secret, mut index: u64, epoch: u64) {
     loop {
-        agent.world.sleep(limits::COMPARISON_PAUSE).await;
+        agent.world.sleep(COMPARISON_PAUSE).await;
         match agent.servers.watch_node(&agent.node.name, index, token).await {
             Ok(view) if view.seen.epoch == epoch => index = view.seen.index,
             Err(SyncError::Failed(_)) => {}
@@ -553,7 +558,7 @@ pub(super) async fn watch_catalog(agent: Opaque<AgentInner>) {
     let mut watcher = CatalogWatcher {
         copy: None,
         cleanup: CleanupSchedule::default(),
-        backoff: Backoff::new(limits::COMPARISON_PAUSE, limits::FULL_SYNC_INTERVAL),
+        backoff: Backoff::new(COMPARISON_PAUSE, limits::FULL_SYNC_INTERVAL),
     };
     let mut tokens = agent.tokens.subscribe();
     loop {
@@ -591,7 +596,7 @@ impl CatalogWatcher {
             Ok(view) => {
                 self.backoff.reset();
                 self.compare_view(agent, token, view).await;
-                limits::COMPARISON_PAUSE
+                COMPARISON_PAUSE
             }
             Err(error) => self.handle_failed_read(agent, error),
         };
@@ -636,7 +641,7 @@ impl CatalogWatcher {
             }
             SyncError::Failed(Error::Bug(bug)) => {
                 tracing::error!(%bug, "the agent cannot read the catalog");
-                limits::COMPARISON_PAUSE
+                COMPARISON_PAUSE
             }
             SyncError::Refused(reason) => {
                 tracing::warn!(why = %reason, "the agent cannot compare its registrations with the catalog");
@@ -644,7 +649,7 @@ impl CatalogWatcher {
             }
             SyncError::Failed(error) => {
                 tracing::debug!(%error, "cannot read this node in the catalog: the agent tries again");
-                limits::COMPARISON_PAUSE
+                COMPARISON_PAUSE
             }
         }
     }

@@ -10,6 +10,11 @@ use crate::config::CheckRules;
 use crate::limits;
 use crate::world::real::shell::shell_command;
 
+/// Default timeout of one run of a health check.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Default timeout of a check that runs a command.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// How a check gets its results.
 #[derive(Debug, Clone, PartialEq)]
 pub enum CheckMethod {
@@ -77,8 +82,8 @@ impl CheckMethod {
             return Err("a check that the agent runs needs an Interval, such as \"10s\"".into());
         }
         let default_timeout = match target {
-            ProbeTarget::Command { .. } | ProbeTarget::Docker { .. } => limits::COMMAND_TIMEOUT,
-            _ => limits::PROBE_TIMEOUT,
+            ProbeTarget::Command { .. } | ProbeTarget::Docker { .. } => COMMAND_TIMEOUT,
+            _ => PROBE_TIMEOUT,
         };
         Ok(CheckMethod::Probe(CheckProbe {
             target: target.clone(),

@@ -27,10 +27,23 @@ use crate::client::http::Http;
 use crate::client::kv::{PutOptions, ReadOptions, When};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::limits::{KIB, LOCK_TTL};
 use crate::tokens::AgentTokenStore;
 use crate::world::real::shell::{SHELL, STDIN_PATH, users_shell_command};
 use crate::world::retry::Retry;
 use crate::world::{Given, Program, Task, World};
+
+/// Bytes of a remote command's output that are stored in one key.
+const EXEC_CHUNK: usize = 64 * KIB;
+/// How long an agent buffers a remote command's output before sending it. As in Consul.
+const EXEC_MOMENT: Duration = Duration::from_millis(500);
+/// Shortest heartbeat interval of a remote command that prints nothing.
+const EXEC_HEARTBEAT_MIN: Duration = Duration::from_millis(100);
+/// Longest heartbeat interval of a remote command that prints nothing. At each heartbeat, the agent learns whether the
+/// caller still waits.
+const EXEC_HEARTBEAT_MAX: Duration = Duration::from_secs(10);
+/// How long an agent tries to send the output of a remote command. The session of the waiting client lasts as long.
+const EXEC_TIMEOUT: Duration = LOCK_TTL;
 
 /// The exit code if the command could not run, or was killed by the agent.
 const FAILED: i32 = 255;
@@ -111,7 +124,7 @@ async fn run_event(context: &ExecContext, payload: &[u8]) -> Result<()> {
     }
     tracing::info!(?words, session = responses.call.session, "runs a remote command");
     let heartbeat = Duration::from_nanos(job.wait.max(0).unsigned_abs());
-    let heartbeat = heartbeat.clamp(limits::EXEC_HEARTBEAT_MIN, limits::EXEC_HEARTBEAT_MAX);
+    let heartbeat = heartbeat.clamp(EXEC_HEARTBEAT_MIN, EXEC_HEARTBEAT_MAX);
     if let Some(code) = run(&context.world, &mut responses, &words, input, heartbeat).await {
         responses.say(Word::Ended, 0, code.to_string().into()).await;
     }
@@ -188,13 +201,13 @@ async fn run(
 /// The next output, collected for a moment. Empty if the program prints nothing for the time `silence`, `None` at its
 /// end.
 async fn prints(world: &World, program: &mut Box<dyn Program>, silence: Duration) -> std::io::Result<Option<Bytes>> {
-    let mut text = BytesMut::with_capacity(limits::EXEC_CHUNK);
+    let mut text = BytesMut::with_capacity(EXEC_CHUNK);
     let Some(read) = world.timeout(silence, program.read_buf(&mut text)).await else { return Ok(Some(Bytes::new())) };
     if read? == 0 {
         return Ok(None);
     }
-    let mut moment = std::pin::pin!(world.sleep(limits::EXEC_MOMENT));
-    while text.len() < limits::EXEC_CHUNK {
+    let mut moment = std::pin::pin!(world.sleep(EXEC_MOMENT));
+    while text.len() < EXEC_CHUNK {
         tokio::select! {
             read = program.read_buf(&mut text) => if read? == 0 {
                 break;
@@ -229,8 +242,7 @@ impl ResponseSender<'_> {
     async fn say(&self, word: Word, number: u64, value: Bytes) -> bool {
         let (key, session, world) = (self.key(word, number), &self.call.session, self.http.world());
         let held = PutOptions { when: When::Acquire(session.clone()), ..PutOptions::default() };
-        let mut retry =
-            Retry::new(world, "output of a remote command", limits::SYNC_RETRY).within(limits::EXEC_TIMEOUT);
+        let mut retry = Retry::new(world, "output of a remote command", limits::SYNC_RETRY).within(EXEC_TIMEOUT);
         loop {
             let error = match self.http.kv_put(&key, value.clone(), &held).await {
                 Ok(done) => return done,

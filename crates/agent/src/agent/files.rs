@@ -14,11 +14,17 @@ use std::sync::Arc;
 
 use super::local::{PersistedDefinition, RegistrationId};
 use crate::error::{Error, Result};
-use crate::limits;
+use crate::limits::KIB;
 use crate::state::catalog::CheckStatus;
 use crate::storage::small;
 use crate::storage::small::replace_in_pieces;
 use crate::world::{File, OpenMode, World};
+
+/// The file of registrations is written in pieces of about this size.
+const REGISTRATIONS_PIECE: usize = 256 * KIB;
+/// Space reserved at the end of an agent's file of registrations. About a hundred registrations can be appended before
+/// the file is rewritten.
+const REGISTRATIONS_RESERVE: usize = 256 * KIB;
 
 /// The status and the output of each check, by id in lower case.
 pub type CheckStates = BTreeMap<String, (CheckStatus, String)>;
@@ -187,16 +193,16 @@ impl RegistrationFiles {
         let (path, mut end, mut size) = (self.dir.join(LIST), 0, 0);
         let mut pieces = std::iter::from_fn(|| {
             let mut piece = Vec::new();
-            while piece.len() < limits::REGISTRATIONS_PIECE
+            while piece.len() < REGISTRATIONS_PIECE
                 && let Some((item, persisted)) = all.next()
             {
                 piece.extend(line(&item, Some(&persisted)));
             }
             end += piece.len();
             // After the last line come as many zeros as there is text.
-            if piece.len() < limits::REGISTRATIONS_PIECE {
-                let rest = end + end.max(limits::REGISTRATIONS_RESERVE) - size;
-                piece.resize(rest.min(2 * limits::REGISTRATIONS_PIECE), 0);
+            if piece.len() < REGISTRATIONS_PIECE {
+                let rest = end + end.max(REGISTRATIONS_RESERVE) - size;
+                piece.resize(rest.min(2 * REGISTRATIONS_PIECE), 0);
             }
             size += piece.len();
             Some(piece).filter(|piece| !piece.is_empty())
@@ -327,7 +333,7 @@ mod tests {
             assert!(rewritten > 2, "the test needs more changes");
             assert_eq!(loaded(&world).await.1, all.into_values().collect::<Vec<_>>());
             let size = contents(&world).await.1.len();
-            assert!(size < 3 * limits::REGISTRATIONS_RESERVE, "{size}");
+            assert!(size < 3 * REGISTRATIONS_RESERVE, "{size}");
         });
     }
 
@@ -357,7 +363,7 @@ mod tests {
     #[test]
     fn a_list_of_many_pieces_is_whole_and_has_room() {
         run(async |world| {
-            let names = (0..10).map(|digit| digit.to_string().repeat(limits::REGISTRATIONS_PIECE / 5));
+            let names = (0..10).map(|digit| digit.to_string().repeat(REGISTRATIONS_PIECE / 5));
             let all = BTreeMap::from_iter(names.map(|name| (RegistrationId::Service(name.clone()), service(&name, 1))));
             loaded(&world).await.0.rewrite(all.clone().into_iter()).await.unwrap();
             let (files, persisted) = loaded(&world).await;

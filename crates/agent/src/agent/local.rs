@@ -35,6 +35,11 @@ use quota::RegistrationQuota;
 pub(super) use tokens::Credential;
 use unsent::UnsyncedQueue;
 
+/// How often an alias check reads the checks of another node.
+const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
+/// Changes of a check's status that are remembered.
+const STATUS_CHANGES: usize = 100;
+
 /// The id of the check that a node has during its maintenance.
 pub const NODE_MAINTENANCE: &str = "_node_maintenance";
 /// The beginning of the id of the check that a service has during its maintenance.
@@ -459,7 +464,7 @@ impl LocalState {
         let Some(entry) = self.checks.get_mut(id).filter(|entry| entry.run == run) else { return };
         let interval = match &entry.work {
             CheckMethod::Probe(probe) => probe.interval,
-            _ => limits::FOLLOW_INTERVAL,
+            _ => FOLLOW_INTERVAL,
         };
         let status = entry.tracker.record(result.status, entry.check.status);
         // Even a check that takes almost its whole interval pauses before the next run.
@@ -661,7 +666,7 @@ impl LocalState {
             self.critical.remove(id);
             self.critical.extend(entry.critical.map(|_| id.to_owned()));
             entry.status_changes.push_back(now);
-            if entry.status_changes.len() > limits::STATUS_CHANGES {
+            if entry.status_changes.len() > STATUS_CHANGES {
                 entry.status_changes.pop_front();
             }
             // Only the program knows the status of this check, and it reports it only once.

@@ -64,6 +64,18 @@ pub use remote::RemoteCatalog;
 pub use servers::{CatalogClient, CatalogSnapshot, NodeView, SyncError};
 pub use sync_service::SyncService;
 
+/// How long an agent that replaces a Consul agent waits for its checks' first results before it syncs to the catalog.
+/// Longer than the default timeout of an HTTP check.
+const FIRST_RESULTS_TIMEOUT: Duration = Duration::from_secs(12);
+/// Shortest time between two writes of the checks' status to the agent's files.
+const STATES_INTERVAL: Duration = Duration::from_secs(1);
+/// The services and checks that programs register take at most `limits.memory` divided by the first number on a server,
+/// and by the second on a client agent.
+const REGISTRATION_MEMORY_DIVISORS: [u64; 2] = [16, 4];
+/// How long a registration request waits for the catalog to be updated. After that, the agent responds and continues in
+/// the background.
+const SYNC_WAIT: Duration = Duration::from_secs(2);
+
 /// The services and checks of the configuration.
 #[derive(Debug, Clone, Default)]
 pub struct ConfiguredDefinitions {
@@ -193,14 +205,14 @@ impl Agent {
     /// # Errors
     /// As [`Agent::open`].
     pub async fn take_over(world: &World, setup: AgentSetup) -> Result<Agent> {
-        Agent::launch(world, setup, limits::FIRST_RESULTS_TIMEOUT).await
+        Agent::launch(world, setup, FIRST_RESULTS_TIMEOUT).await
     }
 
     async fn launch(world: &World, setup: AgentSetup, results_timeout: Duration) -> Result<Agent> {
         let AgentSetup { servers, tokens, node, server, gossip, dir, defined, sidecar_ports } = setup;
         let now = world.clock.now();
         let mut local = LocalState::new(node.name.clone(), defined.rules).with_sidecar_ports(sidecar_ports);
-        let [on_server, on_client] = limits::REGISTRATION_MEMORY_DIVISORS;
+        let [on_server, on_client] = REGISTRATION_MEMORY_DIVISORS;
         local.limit_memory(NodeMemory::of(world).bytes() / if server { on_server } else { on_client });
         let (mut stored, mut states) = (Vec::new(), files::CheckStates::new());
         let files = match dir {
@@ -439,7 +451,7 @@ impl Agent {
             )));
         }
         let mut synced = self.inner.synced.subscribe();
-        let _ = self.inner.world.timeout(limits::SYNC_WAIT, synced.wait_for(|synced| *synced >= upto)).await;
+        let _ = self.inner.world.timeout(SYNC_WAIT, synced.wait_for(|synced| *synced >= upto)).await;
         Ok(done)
     }
 }
@@ -513,12 +525,12 @@ async fn files_follow(agent: Opaque<AgentInner>) {
     let mut changes = agent.changes.subscribe();
     let mut persisted = files::CheckStates::new();
     while changes.changed().await.is_ok() {
-        agent.world.sleep(limits::STATES_INTERVAL).await;
+        agent.world.sleep(STATES_INTERVAL).await;
         changes.borrow_and_update();
         if agent.local().states_to_persist() == persisted {
             continue;
         }
-        let mut backoff = Backoff::new(limits::STATES_INTERVAL, limits::REFUSED_AGAIN);
+        let mut backoff = Backoff::new(STATES_INTERVAL, limits::REFUSED_AGAIN);
         persisted = loop {
             match agent.persist_states().await {
                 Some(states) => break states,

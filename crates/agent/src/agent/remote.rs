@@ -1,5 +1,7 @@
 //! Reads and writes the catalog from a client agent, by calls to any server.
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 
 use super::calls::{
@@ -13,6 +15,10 @@ use crate::forward::{Forwarder, RetryPolicy};
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::Command;
+
+/// Timeout of a client agent's call to one server to sync or read its node, excluding any wait for a change. Longer
+/// than the server's own timeouts for tokens, a read index and a forwarded write.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The catalog of the servers.
 pub struct RemoteCatalog {
@@ -37,7 +43,7 @@ impl RemoteCatalog {
         let mut pages: Option<ReadNodeResponse> = None;
         for _ in 0..limits::MAX_NODE_RESPONSE / limits::NODE_PAGE {
             let wait = if request.index == 0 { Default::default() } else { limits::FULL_SYNC_INTERVAL };
-            let timeout = wait + limits::SYNC_TIMEOUT;
+            let timeout = wait + SYNC_TIMEOUT;
             let response = self.background.invoke::<ReadNode>(&request, timeout, RetryPolicy::UntilLeaderWait).await;
             let page = Response::result(response)?;
             let all = match pages.take() {
@@ -60,7 +66,7 @@ impl CatalogClient for RemoteCatalog {
     async fn sync(&self, command: Command, token: &Secret) -> Result<(), SyncError> {
         let request = |id| SyncCatalogRequest { sender: self.sender(token), id, command };
         let is_done = |response: &Response<()>| *response == Response::Done(());
-        Response::result(self.forwarder.invoke_write::<SyncCatalog>(request, is_done, limits::SYNC_TIMEOUT).await)
+        Response::result(self.forwarder.invoke_write::<SyncCatalog>(request, is_done, SYNC_TIMEOUT).await)
     }
 
     async fn watch_node(&self, node: &str, index: u64, token: &Secret) -> Result<NodeView, SyncError> {
@@ -79,7 +85,7 @@ impl CatalogClient for RemoteCatalog {
         token: &Secret,
     ) -> Result<NodeView, SyncError> {
         let request = ReadNodeDeltaRequest::new(self.sender(token), node, copy, stale);
-        let timeout = if stale { limits::SYNC_TIMEOUT } else { limits::FULL_SYNC_INTERVAL + limits::SYNC_TIMEOUT };
+        let timeout = if stale { SYNC_TIMEOUT } else { limits::FULL_SYNC_INTERVAL + SYNC_TIMEOUT };
         let response = self.background.invoke::<ReadNodeDelta>(&request, timeout, RetryPolicy::UntilLeaderWait).await;
         match Response::result(response)?.apply(node, copy) {
             Some(view) => Ok(view),
@@ -89,10 +95,8 @@ impl CatalogClient for RemoteCatalog {
 
     async fn update_coordinate(&self, node: &str, at: Coordinate, token: &Secret) -> Result<(), SyncError> {
         let request = UpdateCoordinateRequest { sender: self.sender(token), node: node.into(), coordinate: at };
-        let response = self
-            .background
-            .invoke::<UpdateCoordinate>(&request, limits::SYNC_TIMEOUT, RetryPolicy::UntilLeaderWait)
-            .await;
+        let response =
+            self.background.invoke::<UpdateCoordinate>(&request, SYNC_TIMEOUT, RetryPolicy::UntilLeaderWait).await;
         Response::result(response)
     }
 }

@@ -44,7 +44,7 @@ pub trait CatalogClient: Send + Sync + 'static {
     async fn sync(&self, command: Command, token: &Secret) -> Result<(), SyncError>;
 
     /// Waits until something on this node has changed after an index, or until
-    /// [`FULL_SYNC_INTERVAL`](crate::limits::LOOK_INTERVAL) has passed. Returns the catalog, which may lack other
+    /// [`FULL_SYNC_INTERVAL`](crate::limits::FULL_SYNC_INTERVAL) has passed. Returns the catalog, which may lack other
     /// nodes.
     async fn watch_node(&self, node: &str, index: u64, token: &Secret) -> Result<NodeView, SyncError>;
 

@@ -31,6 +31,7 @@ use crate::convert::to_state;
 use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::limits::MIB;
 use crate::raft::LagReason;
 use crate::rpc::call::TypedCall;
 use crate::secret::Secret;
@@ -40,6 +41,9 @@ use crate::store::{
     AccessError, AuthorizedStore, Caller, ConfirmWithLeader, ReadConsistency, ReadOptions, ReadResult, WatchScope,
     WriteError,
 };
+
+/// Bytes of catalog pages that a server buffers for agents. Beyond that, agents are told to retry.
+const UNSENT_NODE_PAGES: usize = 64 * MIB;
 
 /// Responds to the agents on one server.
 pub struct SyncService {
@@ -103,7 +107,7 @@ impl AsRef<[u8]> for UnsentPage {
 impl SyncService {
     pub fn new(context: Arc<ProtocolContext>, store: AuthorizedStore, config: &Config) -> SyncService {
         let (max_request, coordinates) = (config.limits.txn_max_req_len, config.coordinates);
-        let unsent = Arc::new(Semaphore::new(limits::UNSENT_NODE_PAGES));
+        let unsent = Arc::new(Semaphore::new(UNSENT_NODE_PAGES));
         SyncService { store, context, max_request, coordinates, unsent }
     }
 

@@ -24,11 +24,14 @@ use crate::api::time::date;
 use crate::archive::{self, BackupReadPurpose};
 use crate::config::recipients::Recipients;
 use crate::error::{Error, Result};
-use crate::limits;
+use crate::limits::KIB;
 use crate::raft::backpressure::DiskNeeds;
 use crate::store::BackupSource;
 use crate::telemetry::log;
 use crate::world::{OpenMode, WallTime, World};
+
+/// The bytes at the beginning of a backup that are searched for its description.
+const BACKUP_HEAD: usize = 16 * KIB;
 
 /// The name of a node can have any printable character, such as `/`.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
@@ -166,7 +169,7 @@ impl BackupDirectory {
 
     /// A recovery keeps the part of the id that is in the name, so the content decides. A damaged file goes by its name.
     async fn is_of_this_cluster(&self, path: &Path) -> io::Result<bool> {
-        let head = self.world.disk.open(path, OpenMode::Read).await?.read_at(0, limits::BACKUP_HEAD).await?;
+        let head = self.world.disk.open(path, OpenMode::Read).await?.read_at(0, BACKUP_HEAD).await?;
         Ok(archive::read_meta(&head).is_none_or(|meta| meta.quorate.cluster == self.cluster))
     }
 

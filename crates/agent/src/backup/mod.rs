@@ -34,7 +34,6 @@ use crate::api::problem::BackupFile;
 use crate::backoff::Backoff;
 use crate::config::{BackupSchedule, Config};
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::store::{BackupSource, ReadConsistency, ReadOptions, Store};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::telemetry::metrics::MetricFamily;
@@ -45,6 +44,14 @@ use directory::{BackupDirectory, BackupListing, ProgressCallback, StoredBackup};
 use secrets::{SavedSecrets, SecretsFingerprint};
 
 pub use steps::{AsyncBackupDecoder, AsyncBackupEncoder, FileChunkReader};
+
+/// The pause after a failed scheduled backup doubles from the first value to the second.
+const BACKUP_RETRY: Duration = Duration::from_secs(1);
+const MAX_BACKUP_RETRY: Duration = Duration::from_secs(10 * 60);
+/// A scheduled backup fails after this time without progress, for example on a network disk that hangs.
+const BACKUP_TIME: Duration = Duration::from_secs(3600);
+/// How often a server looks whether its newest backups still exist, and whether a rotation has outdated them.
+const BACKUP_POLL: Duration = Duration::from_secs(10);
 
 /// The scheduled backups of one server.
 pub struct BackupScheduler {
@@ -107,7 +114,7 @@ impl BackupScheduler {
         let saved = SavedSecrets::load(world, &self.schedule.secrets_file).await;
         self.status().saved = saved;
         let (mut min, mut pause) = self.resume().await;
-        let mut retry = Backoff::new(limits::BACKUP_RETRY, limits::MAX_BACKUP_RETRY);
+        let mut retry = Backoff::new(BACKUP_RETRY, MAX_BACKUP_RETRY);
         loop {
             self.wait(min, pause).await;
             let saved = self.save_while_it_moves().await;
@@ -134,12 +141,12 @@ impl BackupScheduler {
     async fn wait(&self, min: Duration, pause: Duration) {
         let (clock, began) = (&self.world.clock, self.world.clock.now());
         loop {
-            self.world.sleep(pause.saturating_sub(clock.now().since(began)).min(limits::BACKUP_POLL)).await;
+            self.world.sleep(pause.saturating_sub(clock.now().since(began)).min(BACKUP_POLL)).await;
             let waited = clock.now().since(began);
             if waited >= pause || (waited >= min && self.has_new_secrets()) {
                 return;
             }
-            self.world.timeout(limits::BACKUP_TIME, Box::pin(self.check_files())).await;
+            self.world.timeout(BACKUP_TIME, Box::pin(self.check_files())).await;
         }
     }
 
@@ -176,12 +183,11 @@ impl BackupScheduler {
             match self.read(ReadConsistency::Stale).await {
                 Ok(backup) => break backup.origin.cluster,
                 // This server has not joined a cluster yet.
-                Err(_) => self.world.sleep(limits::BACKUP_RETRY).await,
+                Err(_) => self.world.sleep(BACKUP_RETRY).await,
             }
         };
         // If this fails, the first backup fails too, and reports the cause.
-        let Some(Ok(listing)) = self.world.timeout(limits::BACKUP_TIME, self.survey(&self.directory(cluster))).await
-        else {
+        let Some(Ok(listing)) = self.world.timeout(BACKUP_TIME, self.survey(&self.directory(cluster))).await else {
             return (Duration::ZERO, Duration::ZERO);
         };
         let (age, pause) = first_pause(&listing, self.world.clock.wall(), self.schedule.interval);
@@ -197,11 +203,11 @@ impl BackupScheduler {
         let progress = || moved.store(true, Relaxed);
         let mut saving = pin!(self.save(&progress));
         loop {
-            match self.world.timeout(limits::BACKUP_TIME, &mut saving).await {
+            match self.world.timeout(BACKUP_TIME, &mut saving).await {
                 Some(outcome) => return outcome,
                 None if moved.swap(false, Relaxed) => {}
                 None => {
-                    return Err(Error::Operator(format!("the disk has not answered for {:?}", limits::BACKUP_TIME)));
+                    return Err(Error::Operator(format!("the disk has not answered for {:?}", BACKUP_TIME)));
                 }
             }
         }
@@ -290,7 +296,7 @@ fn first_pause(listing: &BackupListing, now: WallTime, interval: Duration) -> (O
 
 /// A backup may have ended the last process, by using up its memory. It must not do so again at each start.
 fn least_pause(listing: &BackupListing, interval: Duration) -> Duration {
-    if listing.interrupted { interval.min(limits::MAX_BACKUP_RETRY) } else { Duration::ZERO }
+    if listing.interrupted { interval.min(MAX_BACKUP_RETRY) } else { Duration::ZERO }
 }
 
 /// The directory for this server's backups, if it has some of this datacenter. For a server without data, they are those of an

@@ -11,7 +11,11 @@ use bytes::Bytes;
 use super::buffer::CipherBuffer;
 use super::steps::FileChunkReader;
 use crate::limits;
+use crate::limits::MIB;
 use crate::world::World;
+
+/// Largest file with the identities that decrypt a backup.
+const MAX_IDENTITY_FILE: usize = MIB;
 
 /// How an encrypted file begins.
 pub(super) const MAGIC: &[u8] = b"age-encryption.org/";
@@ -135,9 +139,8 @@ impl DecryptionKeys {
     ) -> Result<DecryptionKeys, BackupReadError> {
         let Some(file) = file else { return Ok(DecryptionKeys { file: None, option, identities: Vec::new() }) };
         // It can be a pipe, so that the secret need not touch a disk.
-        let reading = async {
-            read_at_least(&mut FileChunkReader::open(world, file).await?, limits::MAX_IDENTITY_FILE + 1).await
-        };
+        let reading =
+            async { read_at_least(&mut FileChunkReader::open(world, file).await?, MAX_IDENTITY_FILE + 1).await };
         let bytes =
             reading.await.map_err(|cause| BackupReadError::UnreadableIdentity { file: file.into(), cause, option })?;
         let identities =
@@ -169,7 +172,7 @@ impl DecryptionKeys {
 
 /// `None` unless the file has at least one identity, and nothing else but comments.
 fn parse_identities(bytes: &[u8]) -> Option<Vec<Box<dyn age::Identity + Send + Sync>>> {
-    let text = quorate_base::text::decode(bytes).ok().filter(|_| bytes.len() <= limits::MAX_IDENTITY_FILE)?;
+    let text = quorate_base::text::decode(bytes).ok().filter(|_| bytes.len() <= MAX_IDENTITY_FILE)?;
     let identities = age::IdentityFile::from_buffer(text.trim().as_bytes()).ok()?.into_identities().ok()?;
     (!identities.is_empty()).then_some(identities)
 }

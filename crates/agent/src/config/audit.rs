@@ -11,7 +11,11 @@ use super::rules::SettingReader;
 use crate::api::decode::{self, Unknown};
 use crate::api::duration::GoDuration;
 use crate::error::Result;
-use crate::limits;
+
+/// The audit log is rotated at this file size. The configuration can change it. Consul's default.
+const AUDIT_BYTES: u64 = 25_165_824;
+/// Old files of the audit log that are kept. The configuration can change it. Consul's default.
+const AUDIT_FILES: usize = 15;
 
 /// The settings of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,8 +79,8 @@ pub(super) fn read(read: &SettingReader, data_dir: Option<&Path>) -> Result<Opti
     let age = one.rotate_duration.and_then(GoDuration::to_std).filter(|age| !age.is_zero());
     Ok(Some(AuditLog {
         path: data_dir.unwrap_or(Path::new("")).join(&one.path),
-        bytes: one.rotate_bytes.unwrap_or(limits::AUDIT_BYTES).max(1),
+        bytes: one.rotate_bytes.unwrap_or(AUDIT_BYTES).max(1),
         age: age.unwrap_or(Duration::from_secs(24 * 3600)),
-        files: one.rotate_max_files.unwrap_or(limits::AUDIT_FILES),
+        files: one.rotate_max_files.unwrap_or(AUDIT_FILES),
     }))
 }

@@ -6,7 +6,13 @@ use std::time::Duration;
 use super::recipients::Recipients;
 use super::rules::SettingReader;
 use crate::error::Result;
-use crate::limits;
+
+/// The default of `backup.interval`, as in Consul's snapshot agent, and its least value.
+const BACKUP_INTERVAL: Duration = Duration::from_secs(3600);
+const MIN_BACKUP_INTERVAL: Duration = Duration::from_secs(1);
+/// The default of `backup.retain`, as in Consul's snapshot agent, and its largest value.
+const BACKUPS_RETAINED: i64 = 30;
+const MAX_BACKUPS_RETAINED: i64 = 100_000;
 
 const DIR: &str = "backup.dir";
 const INTERVAL: &str = "backup.interval";
@@ -51,11 +57,11 @@ pub(super) fn read(read: &SettingReader, server: bool, data_dir: Option<&Path>) 
     if dir.starts_with(data_dir) && !is_default {
         return Err(read.wrong(DIR, "is inside data_dir, and would be lost with it: choose another directory"));
     }
-    let interval = read.duration(INTERVAL, limits::BACKUP_INTERVAL)?;
-    if interval < limits::MIN_BACKUP_INTERVAL {
-        return Err(read.wrong(INTERVAL, format!("must be at least {:?}", limits::MIN_BACKUP_INTERVAL)));
+    let interval = read.duration(INTERVAL, BACKUP_INTERVAL)?;
+    if interval < MIN_BACKUP_INTERVAL {
+        return Err(read.wrong(INTERVAL, format!("must be at least {:?}", MIN_BACKUP_INTERVAL)));
     }
-    let retain = read.number(RETAIN, limits::BACKUPS_RETAINED, 1, limits::MAX_BACKUPS_RETAINED)?;
+    let retain = read.number(RETAIN, BACKUPS_RETAINED, 1, MAX_BACKUPS_RETAINED)?;
     let recipients = read.value(RECIPIENTS).map(|_| Recipients::parse(&read.texts(RECIPIENTS)));
     let recipients = recipients.transpose().map_err(|reason| read.wrong(RECIPIENTS, reason))?;
     let (retain, secrets_file) = (retain.unsigned_abs() as usize, data_dir.join("backup-secrets"));

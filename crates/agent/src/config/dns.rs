@@ -9,8 +9,11 @@ use serde::{Deserialize, Serialize};
 use super::address;
 use super::rules::SettingReader;
 use crate::error::Result;
-use crate::limits;
 use crate::world::World;
+
+/// Timeout of a query to a recursor (an upstream name server). `dns_config.recursor_timeout` changes it. Consul's
+/// default.
+const RECURSOR_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The port of a name server without one.
 const DNS_PORT: u16 = 53;
@@ -108,7 +111,7 @@ pub fn read(read: &SettingReader) -> Result<Dns> {
         recursor_strategy: read
             .parsed("dns_config.recursor_strategy", strategy)?
             .unwrap_or(RecursorStrategy::Sequential),
-        recursor_timeout: read.duration_or_default("dns_config.recursor_timeout", limits::RECURSOR_TIMEOUT)?,
+        recursor_timeout: read.duration_or_default("dns_config.recursor_timeout", RECURSOR_TIMEOUT)?,
         allow_stale: read.flag("dns_config.allow_stale", true),
         max_stale: read.optional_duration("dns_config.max_stale")?,
         node_ttl: read.optional_duration("dns_config.node_ttl")?.map_or(0, whole_seconds),

@@ -8,8 +8,12 @@ use super::protocol::{self, ListenerConfig};
 use super::rules::SettingReader;
 use crate::error::Result;
 use crate::limits;
+use crate::limits::MIB;
 use crate::secret::Secret;
 use crate::state::etcd::EtcdKeySpace;
+
+/// Smallest `etcd.history_bytes`. Several of the largest values fit, so that no single put cancels a watch.
+const MIN_ETCD_HISTORY_BYTES: i64 = 16 * MIB as i64;
 
 const HISTORY: &str = "etcd.history_bytes";
 const URL: &str = "etcd.advertise_url";
@@ -40,7 +44,7 @@ pub(super) fn read(read: &SettingReader, server: bool, warnings: &mut Vec<String
     };
     let max = limits::MAX_HISTORY_BYTES.cast_signed();
     let history_bytes = match read.value(HISTORY) {
-        Some(_) => read.number(HISTORY, max, limits::MIN_ETCD_HISTORY_BYTES, max)?.unsigned_abs(),
+        Some(_) => read.number(HISTORY, max, MIN_ETCD_HISTORY_BYTES, max)?.unsigned_abs(),
         None => EtcdKeySpace::HISTORY_WITHIN_QUOTA,
     };
     // The default is also the least, because locks and other recipes of clients need several operations.

@@ -5,7 +5,16 @@ use std::time::Duration;
 use super::rules::SettingReader;
 use crate::error::Result;
 use crate::gossip::GossipLan;
-use crate::limits;
+
+/// Largest `gossip_lan.suspicion_mult`. With this value, detecting a failed node takes hours.
+const SUSPICION_MULT_MAX: u32 = 10_000;
+/// Shortest interval in `gossip_lan`. Timers are not finer.
+const GOSSIP_TIME_MIN: Duration = Duration::from_millis(1);
+/// Largest `gossip_lan.gossip_nodes`.
+const GOSSIP_FANOUT_MAX: u32 = 1_000;
+/// Largest `gossip_lan.retransmit_mult`. The gossip library, foca, counts transmissions in one byte, which must suffice
+/// even with `GOSSIP_MEMBERS` nodes.
+const RETRANSMIT_MULT_MAX: u32 = 50;
 
 pub(super) fn read(read: &SettingReader, section: &str, default: GossipLan) -> Result<GossipLan> {
     let key = |name: &str| format!("{section}.{name}");
@@ -16,8 +25,8 @@ pub(super) fn read(read: &SettingReader, section: &str, default: GossipLan) -> R
             .transpose()
     };
     let time = |name: &str, default: Duration| match read.duration(&key(name), default)? {
-        time if time < limits::GOSSIP_TIME_MIN => {
-            Err(read.wrong(&key(name), format!("must be at least {:?}", limits::GOSSIP_TIME_MIN)))
+        time if time < GOSSIP_TIME_MIN => {
+            Err(read.wrong(&key(name), format!("must be at least {:?}", GOSSIP_TIME_MIN)))
         }
         time => Ok(time),
     };
@@ -31,10 +40,10 @@ pub(super) fn read(read: &SettingReader, section: &str, default: GossipLan) -> R
     }
     Ok(GossipLan {
         gossip_interval: time("gossip_interval", default.gossip_interval)?,
-        gossip_nodes: number("gossip_nodes", limits::GOSSIP_FANOUT_MAX)?.unwrap_or(default.gossip_nodes),
+        gossip_nodes: number("gossip_nodes", GOSSIP_FANOUT_MAX)?.unwrap_or(default.gossip_nodes),
         probe_interval,
         probe_timeout,
-        retransmit_mult: number("retransmit_mult", limits::RETRANSMIT_MULT_MAX)?,
-        suspicion_mult: number("suspicion_mult", limits::SUSPICION_MULT_MAX)?.unwrap_or(default.suspicion_mult),
+        retransmit_mult: number("retransmit_mult", RETRANSMIT_MULT_MAX)?,
+        suspicion_mult: number("suspicion_mult", SUSPICION_MULT_MAX)?.unwrap_or(default.suspicion_mult),
     })
 }

@@ -20,6 +20,9 @@ use crate::api::definition::{CheckDefinition, ServiceDefinition, WatchDefinition
 use crate::gossip::{Encrypt, GossipLan};
 use crate::limits;
 
+/// Longest delay before a check's new output is written to the catalog, if the check's status has not changed.
+const OUTPUT_INTERVAL: Duration = Duration::from_secs(5 * 60);
+
 /// The configuration of a node.
 #[derive(Debug, Clone)]
 pub struct Config {
@@ -199,7 +202,7 @@ impl Default for CheckRules {
             remote_scripts: false,
             output: limits::CHECK_OUTPUT,
             discard_output: false,
-            output_interval: limits::OUTPUT_INTERVAL,
+            output_interval: OUTPUT_INTERVAL,
         }
     }
 }

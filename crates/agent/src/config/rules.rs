@@ -30,6 +30,12 @@ use crate::limits;
 use crate::sync::MutexExt;
 use crate::world::Network;
 
+/// The TLS handshake timeout if `limits.https_handshake_timeout` is `0s`, which means no limit in Consul. A silent
+/// client must not keep a connection for ever.
+const HTTPS_HANDSHAKE_UNLIMITED: Duration = Duration::from_secs(300);
+/// Most worker threads that can be configured.
+const MAX_WORKERS: i64 = 256;
+
 /// Consul's port.
 const HTTP_PORT: u16 = 8500;
 /// Consul's pause between attempts to join.
@@ -426,7 +432,7 @@ fn client_limits(read: &SettingReader, server: bool, warnings: &mut Vec<String>)
         txn_max_req_len: size("limits.txn_max_req_len", limits::MAX_BODY)?,
         https_handshake_timeout: read
             .parsed("limits.https_handshake_timeout", time)?
-            .map_or(limits::HTTPS_HANDSHAKE, |time| time.unwrap_or(limits::HTTPS_HANDSHAKE_UNLIMITED)),
+            .map_or(limits::HTTPS_HANDSHAKE, |time| time.unwrap_or(HTTPS_HANDSHAKE_UNLIMITED)),
         requests: request_rates(read)?,
     })
 }
@@ -524,7 +530,7 @@ fn autopilot(read: &SettingReader, bootstrap_expect: u32) -> Result<Autopilot> {
 
 fn worker_threads(read: &SettingReader) -> Result<Option<usize>> {
     const KEY: &str = "performance.worker_threads";
-    let threads = read.number(KEY, 0, 0, limits::MAX_WORKERS)?;
+    let threads = read.number(KEY, 0, 0, MAX_WORKERS)?;
     Ok(read.value(KEY).map(|_| threads.unsigned_abs() as usize))
 }
 

@@ -13,6 +13,10 @@ use crate::error::Result;
 use crate::limits;
 use crate::secret::Secret;
 
+/// Smallest configurable session timeout, and interval for deleting containers. A renewal must take less than a sixth
+/// of a timeout.
+const MIN_ZOOKEEPER_TIME: Duration = Duration::from_millis(100);
+
 pub(super) const USERS: &str = "zookeeper.users";
 const TLS_PORT: &str = "ports.zookeeper_tls";
 const MIN_TIMEOUT: &str = "zookeeper.min_session_timeout";
@@ -70,7 +74,7 @@ pub(super) fn read(read: &SettingReader, server: bool, warnings: &mut Vec<String
         return Err(read.wrong(TLS_PORT, "TLS is off: set tls.zookeeper.cert_file and tls.zookeeper.key_file"));
     }
     let duration = |key: &str, default: Duration| {
-        let (min, max) = (limits::MIN_ZOOKEEPER_TIME, limits::MAX_ZOOKEEPER_TIMEOUT);
+        let (min, max) = (MIN_ZOOKEEPER_TIME, limits::MAX_ZOOKEEPER_TIMEOUT);
         let time = Some(read.duration(key, default)?).filter(|time| (min..=max).contains(time));
         time.ok_or_else(|| read.wrong(key, format!("must be between {min:?} and {max:?}")))
     };

@@ -16,6 +16,12 @@ use crate::limits;
 use crate::storage::small;
 use crate::world::World;
 
+/// How often a client agent without `acl.enabled` asks whether its cluster enforces ACLs. A shorter `acl.token_ttl`
+/// applies instead, down to [`ENFORCEMENT_RETRY`].
+const ENFORCEMENT_POLL: Duration = Duration::from_secs(30);
+/// Pause before a client agent asks again whether ACLs are enforced, if no server has responded.
+const ENFORCEMENT_RETRY: Duration = Duration::from_secs(1);
+
 /// The file in the data directory that exists while the cluster enforces tokens.
 const MARKER: &str = "agent/acl-enforced";
 
@@ -89,7 +95,7 @@ impl ProtocolContext {
 pub(super) async fn follow(context: Arc<ProtocolContext>, token_ttl: Duration) {
     let DataBackend::Client(carrier) = &context.backend else { return };
     let (world, enforcement) = (&context.world, &context.enforcement);
-    let interval = token_ttl.clamp(limits::ENFORCEMENT_RETRY, limits::ENFORCEMENT_POLL);
+    let interval = token_ttl.clamp(ENFORCEMENT_RETRY, ENFORCEMENT_POLL);
     let polling = async {
         let mut persisted = matches!(enforcement.is_marked(world).await, Ok(true));
         loop {
@@ -107,7 +113,7 @@ pub(super) async fn follow(context: Arc<ProtocolContext>, token_ttl: Duration) {
                     );
                 }
             }
-            world.sleep(if responded { interval } else { limits::ENFORCEMENT_RETRY }).await;
+            world.sleep(if responded { interval } else { ENFORCEMENT_RETRY }).await;
         }
     };
     tokio::select! {

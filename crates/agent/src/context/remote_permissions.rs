@@ -18,6 +18,9 @@ use crate::secret::Secret;
 use crate::state::State;
 use crate::store::{AuthorizedStore, ReadOptions};
 
+/// How long a client agent waits for one server to resolve a token, before it asks the next one.
+const TOKEN_CALL_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// The last resort, when no server has responded to [`ResolveToken`] at once. The server waits for its first tokens and
 /// for a linearizable read.
 struct RightsCall;
@@ -117,7 +120,7 @@ pub(super) async fn is_enforced(forwarder: &Forwarder) -> Result<bool> {
 }
 
 async fn call(forwarder: &Forwarder, request: ResolveTokenRequest) -> Result<ResolveTokenResponse> {
-    forwarder.invoke::<ResolveToken>(&request, limits::TOKEN_CALL_TIMEOUT, RetryPolicy::EachServerOnce).await
+    forwarder.invoke::<ResolveToken>(&request, TOKEN_CALL_TIMEOUT, RetryPolicy::EachServerOnce).await
 }
 
 /// An agent or another datacenter would cache that a token is unknown, although the awaited backup may have it.

@@ -21,6 +21,14 @@ use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{FaultPoint, Instant, World};
 use crate::{busy, limits};
 
+/// The rules of the tokens that other nodes have resolved take at most `limits.memory` divided by this number.
+const PERMISSIONS_MEMORY_DIVISOR: u64 = 16;
+/// With the down policy `extend-cache`: how long a request waits for a cached token to be refreshed, before it uses the
+/// expired cache entry.
+const TOKEN_REFRESH_WAIT: Duration = Duration::from_millis(500);
+/// Total timeout for resolving a token, across all servers.
+const TOKEN_RESOLVE_TIMEOUT: Duration = Duration::from_secs(15);
+
 type ResolutionResult = Result<TokenResolution>;
 
 pub(super) struct TokenCache {
@@ -101,10 +109,10 @@ impl TokenCache {
         let fresh = cached.as_ref().filter(|(since, _)| now.since(*since) < self.ttl).and_then(|it| it.1.clone());
         let wait = match (self.down_policy, &cached) {
             // The primary datacenter can be back at any moment.
-            _ if fresh.as_ref().is_some_and(Permissions::is_unconfirmed) => limits::TOKEN_REFRESH_WAIT,
+            _ if fresh.as_ref().is_some_and(Permissions::is_unconfirmed) => TOKEN_REFRESH_WAIT,
             _ if fresh.is_some() => return Ok(fresh),
             (DownPolicy::Extend, Some((_, Some(_)))) if self.async_cache => Duration::ZERO,
-            (DownPolicy::Extend, Some((_, Some(_)))) => limits::TOKEN_REFRESH_WAIT,
+            (DownPolicy::Extend, Some((_, Some(_)))) => TOKEN_REFRESH_WAIT,
             (DownPolicy::Extend, None) => limits::LEADER_WAIT,
             _ => limits::DOWN_POLICY_WAIT,
         };
@@ -202,10 +210,10 @@ impl TokenCache {
         let (cache, secret, resolving) =
             (self.clone(), secret.to_owned(), resolve().map(|resolved| resolved.map(R::into)));
         self.world.spawn(async move {
-            let resolved = cache.world.timeout(limits::TOKEN_RESOLVE_TIMEOUT, resolving).await;
+            let resolved = cache.world.timeout(TOKEN_RESOLVE_TIMEOUT, resolving).await;
             let resolved = resolved.unwrap_or_else(|| Err(timed_out()));
             let resolved = cache.world.fault_point(FaultPoint::TokenResolution).await.and(resolved);
-            let max_bytes = NodeMemory::of(&cache.world).bytes() / limits::PERMISSIONS_MEMORY_DIVISOR;
+            let max_bytes = NodeMemory::of(&cache.world).bytes() / PERMISSIONS_MEMORY_DIVISOR;
             cache.tables().finish(secret, started, &resolved, max_bytes as usize);
             done.send_replace(Some(resolved));
         });

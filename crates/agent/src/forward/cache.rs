@@ -22,10 +22,22 @@ use super::read_key::{ReadKey, index_of, read_key, with};
 use super::{ForwardedBody, Forwarder};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::limits::MIB;
 use crate::lru::LruCache;
 use crate::opaque::{Opaque, WeakOpaque};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{FaultPoint, Instant, Task};
+
+/// Responses that a client agent caches for `?cached`. The least recently used response is evicted.
+const CACHED_RESPONSES: usize = 1_000;
+/// A larger response is not cached.
+const CACHED_RESPONSE_BYTES: usize = 4 * MIB;
+/// A cached response is evicted after this time without a request, unless no server can be reached.
+const CACHE_IDLE_TTL: Duration = Duration::from_secs(10 * 60);
+/// Timeout of the blocking query that keeps a cached response up to date.
+const CACHE_BLOCKING_WAIT: Duration = Duration::from_secs(60);
+/// How often a cached response is read again if its endpoint has no blocking queries.
+const CACHE_POLL: Duration = Duration::from_secs(10);
 
 /// Whether the response was in the cache: `HIT` or `MISS`.
 const X_CACHE: HeaderName = HeaderName::from_static("x-cache");
@@ -159,14 +171,13 @@ impl CacheAgeLimits {
 impl ResponseCache {
     /// An empty cache for so many KiB.
     pub fn with_capacity(kib: usize) -> ResponseCache {
-        let (entries, capacity) =
-            (Mutex::new(LruCache::counting(limits::CACHED_RESPONSES)), Arc::new(Semaphore::new(kib)));
+        let (entries, capacity) = (Mutex::new(LruCache::counting(CACHED_RESPONSES)), Arc::new(Semaphore::new(kib)));
         ResponseCache { inner: Arc::new(ResponseCacheInner { entries, capacity }) }
     }
 
     /// Drops all responses. Queries that wait for one go to a server.
     pub fn clear(&self) {
-        let evicted = std::mem::replace(&mut *self.inner.entries(), LruCache::counting(limits::CACHED_RESPONSES));
+        let evicted = std::mem::replace(&mut *self.inner.entries(), LruCache::counting(CACHED_RESPONSES));
         drop(evicted);
     }
 
@@ -301,7 +312,7 @@ impl ResponseCacheInner {
 
     /// Whether a client has asked recently.
     fn is_wanted(&self, key: &ReadKey, now: Instant) -> bool {
-        self.entries().peek(key).is_some_and(|entry| now.since(entry.requested_at) < limits::CACHE_IDLE_TTL)
+        self.entries().peek(key).is_some_and(|entry| now.since(entry.requested_at) < CACHE_IDLE_TTL)
     }
 }
 
@@ -348,7 +359,7 @@ async fn refresh(
         drop(cache);
 
         // Send a blocking query. The end of an outage cancels it.
-        let wait = limits::CACHE_BLOCKING_WAIT.as_secs();
+        let wait = CACHE_BLOCKING_WAIT.as_secs();
         let Some(request) = with(head, &format!("index={index}&wait={wait}s")) else { break };
         let before = known.borrow().clone();
         let result = tokio::select! {
@@ -399,7 +410,7 @@ fn publish_result(
             let next = if response.index > 1 {
                 NextQuery { index: response.index, pause: Duration::ZERO }
             } else {
-                NextQuery { index: 0, pause: limits::CACHE_POLL }
+                NextQuery { index: 0, pause: CACHE_POLL }
             };
             known.send_replace(CacheEntryState::Cached(response, unconfirmed_since));
             Some(next)
@@ -414,7 +425,7 @@ fn publish_result(
         }
         (CacheEntryState::TooLarge, _) => {
             known.send_replace(CacheEntryState::TooLarge);
-            Some(NextQuery { index, pause: limits::CACHE_IDLE_TTL })
+            Some(NextQuery { index, pause: CACHE_IDLE_TTL })
         }
         (failed, _) => {
             known.send_replace(failed);
@@ -440,7 +451,7 @@ async fn read(forwarder: &Forwarder, capacity: &Arc<Semaphore>, request: Parts) 
                 ))));
             }
         }
-        if body.len() > limits::CACHED_RESPONSE_BYTES {
+        if body.len() > CACHED_RESPONSE_BYTES {
             return CacheEntryState::TooLarge;
         }
         let more = u32::try_from(body.len() / 1024 + 1).unwrap_or(u32::MAX) - kib;

@@ -3,12 +3,15 @@
 //! An idle one [probes](super::health) less often, because the probes of all hosts are most of an idle server's load.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use crate::limits;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, World};
+
+/// An agent without an open request is idle this long after its last one. Clients poll and renew more often.
+const FORWARDER_IDLE: Duration = Duration::from_secs(15);
 
 #[derive(Default)]
 pub(super) struct RequestActivity {
@@ -33,7 +36,7 @@ impl RequestActivity {
     }
 
     fn is_idle(&self, now: Instant) -> bool {
-        let is_recent = |last: Instant| now.since(last) < limits::FORWARDER_IDLE;
+        let is_recent = |last: Instant| now.since(last) < FORWARDER_IDLE;
         Arc::strong_count(&self.open) == 1 && !self.last_request.locked().is_some_and(is_recent)
     }
 }
@@ -45,7 +48,7 @@ mod tests {
     #[test]
     fn neither_an_open_request_nor_a_recent_one_is_idle() {
         let (demand, start) = (RequestActivity::default(), Instant::default());
-        let later = start + limits::FORWARDER_IDLE;
+        let later = start + FORWARDER_IDLE;
         assert!(demand.is_idle(start));
         let blocking_query = demand.begin(start);
         assert!(!demand.is_idle(later));

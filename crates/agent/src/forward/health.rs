@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Body;
 use futures_util::StreamExt;
@@ -19,6 +20,7 @@ use tokio::sync::watch;
 
 use super::{AGENT, ForwarderInner, ITSELF, ServerEndpoint, ServerListSource};
 use crate::limits;
+use crate::limits::DNS_FORWARD_TIMEOUT;
 use crate::opaque::Opaque;
 use crate::rpc::client::ping_now;
 use crate::rpc::pool::forget_peer;
@@ -26,6 +28,13 @@ use crate::store::Store;
 use crate::sync::{Mutex, MutexExt};
 use crate::telemetry::problems::check_clock;
 use crate::world::{Instant, WallTime};
+
+/// If a probe of a server takes longer, the server is treated as down. A DNS lookup would time out too, so lookups that
+/// have another source do not wait for this server.
+const SERVER_DOWN: Duration = DNS_FORWARD_TIMEOUT;
+/// After this long without a healthy server, a client agent refreshes its cached responses. Half of the 10 s that
+/// guarantee R7 allows.
+const SERVER_OUTAGE: Duration = Duration::from_secs(5);
 
 const PROBE: &str = "/v1/status/leader?probe";
 /// The number of entries that the server has applied, for [request ids](super::request_ids). A server without a recent
@@ -45,7 +54,7 @@ pub(super) enum ServerProbeStatus {
     Unprobed,
     /// No response within [`limits::SERVER_SLOW`].
     Slow,
-    /// No connection, or no response within [`limits::SERVER_DOWN`].
+    /// No connection, or no response within `SERVER_DOWN`.
     Down,
 }
 
@@ -69,7 +78,7 @@ pub(super) struct ServerProber {
     healthy: Mutex<Option<Instant>>,
     /// When a probe last got a response.
     responded: Mutex<Option<Instant>>,
-    /// When a probe last found a healthy server after more than [`limits::SERVER_OUTAGE`] without any.
+    /// When a probe last found a healthy server after more than `SERVER_OUTAGE` without any.
     recovered: watch::Sender<Instant>,
 }
 
@@ -92,12 +101,12 @@ impl ServerProber {
     /// Since when no probe has found a server with a leader. `None` if one has recently.
     pub fn leaderless_since(&self, now: Instant) -> Option<Instant> {
         let healthy = *self.healthy.locked();
-        healthy.filter(|healthy| now.since(*healthy) > limits::SERVER_DOWN + limits::SERVER_PROBE_INTERVAL)
+        healthy.filter(|healthy| now.since(*healthy) > SERVER_DOWN + limits::SERVER_PROBE_INTERVAL)
     }
 
     /// Whether no server has responded to a probe recently, not even one without a leader.
     pub fn is_silent(&self, now: Instant) -> bool {
-        self.responded.locked().is_none_or(|last| now.since(last) > limits::SERVER_DOWN + limits::SERVER_PROBE_INTERVAL)
+        self.responded.locked().is_none_or(|last| now.since(last) > SERVER_DOWN + limits::SERVER_PROBE_INTERVAL)
     }
 
     /// Waits until no server counts as healthy.
@@ -224,7 +233,7 @@ async fn probe(inner: &ForwarderInner, server: ServerEndpoint) {
     let mut exchange = pin!(exchange(inner, server));
     for (timeout, late) in [
         (limits::SERVER_SLOW, ServerProbeStatus::Slow),
-        (limits::SERVER_DOWN, ServerProbeStatus::Down),
+        (SERVER_DOWN, ServerProbeStatus::Down),
         (limits::RPC_SILENCE, ServerProbeStatus::Down),
     ] {
         match world.timeout((begun + timeout).since(world.clock.now()), &mut exchange).await {
@@ -263,7 +272,7 @@ async fn exchange(inner: &ForwarderInner, server: ServerEndpoint) -> Option<Serv
     }
     let mut healthy = inner.health.healthy.locked();
     let now = inner.world.clock.now();
-    if healthy.is_some_and(|last| now.since(last) > limits::SERVER_OUTAGE) {
+    if healthy.is_some_and(|last| now.since(last) > SERVER_OUTAGE) {
         probe!("a forwarder finds a healthy server after an outage");
         inner.health.recovered.send_replace(now);
     }

@@ -43,6 +43,7 @@ use std::error::Error as _;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -87,6 +88,9 @@ pub use relay::{LaggingServerRelay, RELAYED};
 pub use retry::RetryPolicy;
 pub use shared_queries::SharedQueries;
 pub use streams::AgentStreams;
+
+/// How often a server checks whether it lags, and must therefore forward requests to other servers.
+const RELAY_POLL: Duration = Duration::from_millis(500);
 
 /// The kind of call that a forwarded request is for [`crate::world::Entropy::call_fault`].
 const FORWARDED_REQUEST: u8 = u8::MAX;
@@ -165,7 +169,7 @@ impl ServerListSource {
                     std::future::pending().await
                 }
             }
-            ServerListSource::Raft(_) => world.sleep(limits::RELAY_POLL).await,
+            ServerListSource::Raft(_) => world.sleep(RELAY_POLL).await,
         }
     }
 }

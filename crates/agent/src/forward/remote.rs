@@ -19,6 +19,9 @@ use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{ProblemKind, World};
 use crate::{busy, limits};
 
+/// Bytes that each request is charged against `WAN_QUEUE_BYTES`, in addition to its body.
+const WAN_REQUEST_BYTES: u32 = 8 * 1024;
+
 pub(super) struct RemoteDatacenterQueue {
     datacenter: String,
     queued: Mutex<QueuedBytes>,
@@ -55,7 +58,7 @@ impl RemoteDatacenterQueue {
             ForwardedBody::Whole(bytes) => bytes.len(),
             ForwardedBody::Once(_) => limits::CARRIED_WINDOW as usize,
         };
-        let (bytes, mut queued) = (body + limits::WAN_REQUEST_BYTES as usize, self.queued());
+        let (bytes, mut queued) = (body + WAN_REQUEST_BYTES as usize, self.queued());
         let of_client = queued.by_client.get(&client).copied().unwrap_or(0);
         if of_client + bytes > (limits::WAN_QUEUE_BYTES - (queued.all - of_client)) / 4 * 3 {
             let name = &self.datacenter;

@@ -25,6 +25,10 @@ use crate::limits;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{FaultPoint, Instant};
 
+/// A blocking query that returns this long before its deadline is not treated as timed out. Clock and rounding errors
+/// are smaller.
+const EARLY_RESPONSE: Duration = Duration::from_millis(100);
+
 /// The waiting queries of this host.
 #[derive(Default)]
 pub struct SharedQueries {
@@ -144,7 +148,7 @@ async fn serve(lines: Arc<PollGroups>, forwarder: Forwarder, key: ReadKey, line:
 
 /// Whether a poll has ended before its time, with an index that is not above the one that it has waited for.
 fn ends_early_without_change(poll: &PlannedPoll<Parts>, response: &Response<Body>, took: Duration) -> bool {
-    let is_early = poll.wait.is_some_and(|wait| wait.saturating_sub(took) > wait / 100 + limits::EARLY_RESPONSE);
+    let is_early = poll.wait.is_some_and(|wait| wait.saturating_sub(took) > wait / 100 + EARLY_RESPONSE);
     let requested =
         poll.request.uri.query().and_then(|query| query.split('&').find_map(|it| it.strip_prefix("index=")));
     let returned_index = index_of(response.headers());

@@ -6,6 +6,7 @@
 //! one that was healthy well after a blocking query had arrived. The same server may always be tried again.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use http::request::Parts;
 use percent_encoding::percent_decode_str;
@@ -14,6 +15,10 @@ use super::health::{LastHealthyProbe, ServerProbeStatus, ServerProber};
 use super::{ForwardedBody, ServerEndpoint};
 use crate::limits;
 use crate::world::Instant;
+
+/// If a server is still healthy this long after it received a blocking query, the query is not blamed for a later
+/// crash.
+const QUERY_PROBATION: Duration = Duration::from_secs(1);
 
 /// What a request could do to a server.
 #[derive(Clone, Copy, Default)]
@@ -60,7 +65,7 @@ impl SuspectedServers {
 
     /// Whether the server has shown that this copy does it no harm.
     pub fn has_survived(&self, copy: &DispatchedRequest) -> bool {
-        self.risk.waits && copy.confirmed.is_after(copy.sent + limits::QUERY_PROBATION)
+        self.risk.waits && copy.confirmed.is_after(copy.sent + QUERY_PROBATION)
     }
 
     /// Notes that a copy has reached its server, and got no response.

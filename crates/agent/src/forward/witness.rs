@@ -7,6 +7,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use http::HeaderMap;
 use serde::{Deserialize, Serialize};
@@ -17,10 +18,12 @@ use super::history_point::{ClusterHistoryPoint, POINT, REFUSED};
 use crate::api::successor::HISTORY_LOST;
 use crate::codec::{self, stored};
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::state::timeline::TimelinePoint;
 use crate::storage::small;
 use crate::world::{ProblemKind, World};
+
+/// Between two writes of the point that a client agent remembers. An agent that crashes forgets this much.
+const WITNESS_PAUSE: Duration = Duration::from_secs(10);
 
 /// What a client agent has witnessed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -150,7 +153,7 @@ impl RollbackWitness {
             }
             // `quorate operator unfollow` needs to know of a refusal.
             let mut verdicts = self.memory.subscribe();
-            world.timeout(limits::WITNESS_PAUSE, verdicts.wait_for(|now| now.is_refused != was_refused)).await;
+            world.timeout(WITNESS_PAUSE, verdicts.wait_for(|now| now.is_refused != was_refused)).await;
         }
     }
 }

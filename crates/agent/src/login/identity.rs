@@ -4,8 +4,11 @@ use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use crate::limits;
 use crate::state::acl::TokenPrincipal;
+
+/// Characters of a login's subject, and of the subject's name, that a token stores. OpenID Connect allows no longer
+/// subject.
+const SUBJECT_NAME: usize = 255;
 
 /// Claims with a name for people, the best first.
 const NAMES: [&str; 4] = ["preferred_username", "email", "username", "name"];
@@ -40,5 +43,5 @@ fn principal(value: &Value) -> Uuid {
 }
 
 fn printable(text: &str) -> String {
-    text.chars().filter(|character| !character.is_control()).take(limits::SUBJECT_NAME).collect()
+    text.chars().filter(|character| !character.is_control()).take(SUBJECT_NAME).collect()
 }

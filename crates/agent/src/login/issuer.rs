@@ -5,6 +5,7 @@
 //! so a login can go on with the cached keys while the issuer hangs.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde_json::Value;
 use tokio::sync::watch;
@@ -15,6 +16,11 @@ use super::keys::JwtKeySet;
 use super::remote::IdentityProviderClient;
 use crate::limits;
 use crate::world::{Instant, World};
+
+/// For this long after a fetch of signing keys has begun, logins wait for the result instead of using cached keys.
+const JWKS_WAIT: Duration = Duration::from_secs(2);
+/// Shortest pause between two fetches of an auth method's signing keys.
+const JWKS_PAUSE: Duration = Duration::from_secs(1);
 
 /// Where an issuer publishes its keys.
 pub enum JwksLocation {
@@ -84,9 +90,7 @@ impl JwtIssuer {
                 let is_down = last.is_some_and(|(began, ok)| !ok && requested_at.since(began) < limits::JWKS_FRESH);
                 let began = self.start(world);
                 if !is_down {
-                    world
-                        .timeout((began + limits::JWKS_WAIT).since(requested_at), self.fetched_since(world, began))
-                        .await;
+                    world.timeout((began + JWKS_WAIT).since(requested_at), self.fetched_since(world, began)).await;
                 }
             }
             _ => {
@@ -144,7 +148,7 @@ impl JwtIssuer {
     fn start(self: &Arc<Self>, world: &World) -> Instant {
         let (mut begins, mut is_new) = (world.clock.now(), false);
         self.cache.send_if_modified(|cache| {
-            let next = cache.last.map_or(begins, |(began, _)| begins.max(began + limits::JWKS_PAUSE));
+            let next = cache.last.map_or(begins, |(began, _)| begins.max(began + JWKS_PAUSE));
             is_new = cache.running.is_none();
             begins = *cache.running.get_or_insert(next);
             false
@@ -239,7 +243,7 @@ mod tests {
             issuer.cache.send_modify(|cache| cache.keys = Some((now, old.clone())));
             let is_old = |keys: Option<Result<Arc<JwtKeySet>, LoginError>>| Arc::ptr_eq(&keys.unwrap().unwrap(), &old);
 
-            assert!(is_old(Some(issuer.keys(&world, later + limits::JWKS_PAUSE).await)));
+            assert!(is_old(Some(issuer.keys(&world, later + JWKS_PAUSE).await)));
             let (mut hanging, _) = listener.accept().await.unwrap();
             assert!(issuer.cache.borrow().running.is_some(), "the login has not waited for the end of the fetch");
             assert!(issuer.keys(&world, now + limits::JWKS_STALE).now_or_never().is_none(), "these keys are too old");

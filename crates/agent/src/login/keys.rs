@@ -7,6 +7,11 @@ use serde_json::Value;
 
 use crate::limits;
 
+/// The most keys that are tried for one JWT. `JWTValidationPubKeys` has no room for more.
+const JWKS_KEYS: usize = 1200;
+/// The RSA key size that RFC 7518 requires. Consul accepts shorter keys, so they cause only a warning.
+const RSA_BITS_ADVISED: usize = 2048;
+
 /// Consul's words.
 const NO_KEY: &str = "no known key successfully validated the token signature";
 
@@ -57,7 +62,7 @@ impl JwtKeySet {
         // A signature of RSA is as long as its key, and each character has six bits.
         let signature_bits = jwt.rsplit('.').next().unwrap_or_default().len() * 6 / 8 * 8;
         let rsa_bits = (algorithm.family() == AlgorithmFamily::Rsa).then_some(signature_bits);
-        let advised = limits::RSA_BITS_ADVISED;
+        let advised = RSA_BITS_ADVISED;
         if let Some(bits) = rsa_bits.filter(|bits| *bits < limits::RSA_BITS_MIN) {
             return Err(format!("{NO_KEY}: it is of a key of {bits} bits, and its issuer needs one of {advised}"));
         }
@@ -68,14 +73,14 @@ impl JwtKeySet {
         let mut validation = Validation::new(algorithm);
         (validation.validate_exp, validation.validate_nbf, validation.validate_aud) = (false, false, false);
         validation.required_spec_claims.clear();
-        let mut tried = fitting.iter().take(limits::JWKS_KEYS);
+        let mut tried = fitting.iter().take(JWKS_KEYS);
         let Some(token) = tried.find_map(|key| jsonwebtoken::decode::<Value>(jwt, &key.public, &validation).ok())
         else {
             return Err(match (fitting.len(), others.first().and_then(|key| key.algorithm)) {
                 (0, Some(declared)) => {
                     format!("{NO_KEY}: it is {algorithm:?}, and the issuer's key is only for {declared:?}")
                 }
-                (..=limits::JWKS_KEYS, _) => NO_KEY.into(),
+                (..=JWKS_KEYS, _) => NO_KEY.into(),
                 (count, _) => {
                     format!("{NO_KEY}: {count} keys are too many to try, so the JWT must name one as its kid")
                 }

@@ -37,6 +37,9 @@ use crate::world::World;
 use attempt::LoginAttempt;
 use failure::LoginError;
 
+/// Auth methods whose verification keys are cached. A further auth method evicts another.
+const LOGIN_VERIFIERS: usize = 1024;
+
 /// For the callers of [`VerifierCache`], which name none.
 const UNKNOWN_SENDER: &str = "unknown";
 
@@ -216,7 +219,7 @@ impl VerifierCache {
             .map_err(|reason| LoginError::from(reason).outage())?;
         let verifier = Arc::new(verifier);
         known.retain(|(_, name), _| *name != key.1);
-        if known.len() >= limits::LOGIN_VERIFIERS {
+        if known.len() >= LOGIN_VERIFIERS {
             known.pop_first();
         }
         known.insert(key, (method.value.clone(), verifier.clone()));

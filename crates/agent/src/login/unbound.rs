@@ -2,9 +2,11 @@
 
 use super::binding;
 use crate::api::login::Claims;
-use crate::limits;
 use crate::state::AclTables;
 use crate::state::acl::AuthMethod;
+
+/// Faulty binding rules that this cause names.
+const LOGIN_RULES_NAMED: usize = 5;
 
 /// For a login for which [`binding::bind`] has found no permissions. It names claims, but not their values.
 pub fn unbound_reason(acl: &AclTables, method: &AuthMethod, claims: &Claims) -> String {
@@ -14,7 +16,7 @@ pub fn unbound_reason(acl: &AclTables, method: &AuthMethod, claims: &Claims) -> 
         let rule = &row.value;
         rules += 1;
         match binding::selector(rule, &known) {
-            _ if faults.len() >= limits::LOGIN_RULES_NAMED => {}
+            _ if faults.len() >= LOGIN_RULES_NAMED => {}
             Err(reason) => faults.push(format!("the binding rule {id} matches nobody: {reason}")),
             Ok(filter) if filter.wants(claims) => {
                 let (kind, name) = (&rule.bind_type, &rule.bind_name);

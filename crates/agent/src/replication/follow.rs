@@ -13,6 +13,7 @@ use super::messages::{SubscribeRequest, SubscribeResponse, parts, receive, send}
 use crate::backoff::Backoff;
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::limits::MIB;
 use crate::rpc::table::StreamType;
 use crate::state::State;
 use crate::state::folder::ReplicatedKeyProtection;
@@ -21,6 +22,13 @@ use crate::state::replica::{
 };
 use crate::store::ReadOptions;
 use crate::world::FaultPoint;
+
+/// Batches of one replica that can be in flight to the Raft log at once.
+const REPLICA_PIPELINE: usize = 64;
+/// `REPLICA_RETRY` doubles up to this value while attempts fetch much data and apply none of it.
+const MAX_REPLICA_RETRY: Duration = Duration::from_secs(5 * 60);
+/// Bytes by which replicated tokens or config entries may exceed the storage quota.
+const REPLICA_ACL_MARGIN: u64 = 64 * MIB as u64;
 
 /// What an attempt to follow the source has achieved.
 #[derive(Default)]
@@ -53,7 +61,7 @@ struct FollowBackoff(Backoff);
 
 impl FollowBackoff {
     fn new() -> FollowBackoff {
-        FollowBackoff(Backoff::new(limits::REPLICA_RETRY * 2, limits::MAX_REPLICA_RETRY))
+        FollowBackoff(Backoff::new(limits::REPLICA_RETRY * 2, MAX_REPLICA_RETRY))
     }
 
     fn pause_after(&mut self, attempt: &FollowProgress) -> Duration {
@@ -75,7 +83,7 @@ fn capacity(state: &State, dataset: &ReplicatedDataset) -> Option<u64> {
         // The last write that a source with the same quota lets in can end above it.
         ReplicatedDataset::Prefix(_) => quota.min(limits::MAX_ENTRY as u64),
         // A small quota must not keep a deleted token alive.
-        ReplicatedDataset::Acl | ReplicatedDataset::Config => limits::REPLICA_ACL_MARGIN,
+        ReplicatedDataset::Acl | ReplicatedDataset::Config => REPLICA_ACL_MARGIN,
     }))
 }
 
@@ -137,7 +145,7 @@ impl DatasetReplica {
                     self.record_progress(attempt);
                     continue;
                 }
-                message = receive(&mut incoming), if proposed.len() < limits::REPLICA_PIPELINE => message?,
+                message = receive(&mut incoming), if proposed.len() < REPLICA_PIPELINE => message?,
             };
 
             // Collect the parts of a batch until its last message.
@@ -168,7 +176,7 @@ impl DatasetReplica {
             );
 
             // Write the batch. A complete copy or a batch of several log entries goes alone, after all earlier ones.
-            debug_assert!(proposed.len() < limits::REPLICA_PIPELINE, "too many batches are proposed at once");
+            debug_assert!(proposed.len() < REPLICA_PIPELINE, "too many batches are proposed at once");
             self.keep_secrets(&offer, &mut batch);
             let updates = std::mem::take(&mut batch);
             let is_large = attempt.fetched > self.part_size as u64;

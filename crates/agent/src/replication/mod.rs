@@ -37,6 +37,9 @@ use monitor::{LastSourceResponse, StalenessMonitor};
 pub use monitor::ReplicaHealth;
 pub use source::ReplicationSource;
 
+/// How often a server adjusts its replication tasks to the stored state and to its Raft role.
+const REPLICA_UPKEEP: Duration = Duration::from_millis(250);
+
 /// The replicas of a server. They stop with the last handle.
 #[derive(Clone)]
 pub struct WanReplication {
@@ -352,7 +355,7 @@ impl ReplicaSupervisor {
             }
             *lock_replicas(&self.replicas) =
                 self.running.iter().map(|(dataset, running)| (dataset.clone(), running.replica.clone())).collect();
-            store.world().sleep(limits::REPLICA_UPKEEP).await;
+            store.world().sleep(REPLICA_UPKEEP).await;
         }
     }
 

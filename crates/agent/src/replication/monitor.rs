@@ -18,6 +18,12 @@ use crate::limits;
 use crate::state::State;
 use crate::world::{Instant, ProblemKind, WallTime, World};
 
+/// How often a server checks whether the source's newest change has arrived. Also the shortest pause between two
+/// queries to the source.
+const REPLICA_POLL: Duration = Duration::from_millis(20);
+/// A server reports a replication error if the source's newest change has not arrived after this time.
+const REPLICA_BEHIND: Duration = Duration::from_secs(10);
+
 pub(super) struct StalenessMonitor {
     world: World,
     /// How long a confirmation counts for tokens.
@@ -167,7 +173,7 @@ impl DatasetReplica {
                 health.has_compared |= matches!(health.response, LastSourceResponse::Accepted(_));
             });
             // Requests with wrong tokens share the requests, so they cannot flood the link.
-            world.sleep(limits::REPLICA_POLL).await;
+            world.sleep(REPLICA_POLL).await;
             world.timeout((requested_at + limits::REPLICA_CHECK).since(world.clock.now()), wanted.notified()).await;
         }
     }
@@ -186,7 +192,7 @@ impl DatasetReplica {
             let row = state.replicas().get(&self.dataset);
             row.and_then(|row| row.cursor.position).is_some_and(|stored| stored.includes(offer.position))
         };
-        let (world, deadline) = (store.world(), store.world().clock.now() + limits::REPLICA_BEHIND);
+        let (world, deadline) = (store.world(), store.world().clock.now() + REPLICA_BEHIND);
         while !store.read_local(has_it) {
             if world.clock.now() >= deadline {
                 let obstacle = self.monitor.health().obstacle.filter(|_| store.metrics().raft.leads);
@@ -194,7 +200,7 @@ impl DatasetReplica {
                     || Error::Retry("the copy is behind its source: the log of the leader has the reason".into());
                 return Err(obstacle.map_or_else(behind, Error::Operator));
             }
-            world.sleep(limits::REPLICA_POLL).await;
+            world.sleep(REPLICA_POLL).await;
         }
         if store.metrics().raft.leads { self.store_lineage(&offer).await } else { Ok(()) }
     }

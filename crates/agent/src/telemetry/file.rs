@@ -5,6 +5,7 @@
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 
@@ -13,6 +14,9 @@ use crate::config::AuditLog;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::{File, Instant, OpenMode, ProblemKind, World};
+
+/// How soon the agent opens a new log file after another program, such as logrotate, has moved the file.
+const LOG_REOPEN: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LogFileKind {
@@ -123,7 +127,7 @@ impl LogFileWriter {
     /// If the rotation fails, the lines go to the old file.
     async fn write(&self, open: &mut OpenLogFile, lines: Vec<u8>) -> io::Result<()> {
         // logrotate may have moved it, or truncated it.
-        if self.world.clock.now().since(open.opened) >= limits::LOG_REOPEN
+        if self.world.clock.now().since(open.opened) >= LOG_REOPEN
             && let Ok(again) = self.open().await
         {
             *open = OpenLogFile { since: open.since, ..again };

@@ -2,13 +2,14 @@
 //!
 //! A line such as `2006-01-02T15:04:05.000Z [INFO]  agent.raft: elected: term=3` works with tools that read Consul's
 //! logs. The level can change while the node runs. Libraries can repeat a message hundreds of times in a second, for
-//! example about a dead server. So each of their messages is written only once in [`limits::LIBRARY_LOG_PAUSE`], with
+//! example about a dead server. So each of their messages is written only once in `LIBRARY_LOG_PAUSE`, with
 //! the number of the omitted ones. Our own lines that a stranger can cause have a field `sender`, and get the same pause
 //! for each sender after a burst. This module never logs by itself.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use serde_json::{Map, Value};
 use time::OffsetDateTime;
@@ -25,9 +26,16 @@ use super::escape::{is_unsafe, push_escaped};
 use super::readers::{self, LogSubscribers, Reader};
 use crate::config::{self, LogLevel};
 use crate::error::Result;
-use crate::limits;
 use crate::sync::MutexExt;
 use crate::world::{Clock, Instant, WallTime};
+
+/// The same message of a library is logged only once in this time. So is a failed login of a sender that has used up its
+/// burst.
+const LIBRARY_LOG_PAUSE: Duration = Duration::from_secs(10);
+/// Failed logins of one sender that are logged without a pause. A person who tries out an auth method stays below that.
+const LOG_SENDER_BURST: u32 = 30;
+/// Senders and messages of libraries whose lines are counted separately. Further senders share one count.
+const LOG_SENDERS: usize = 1024;
 
 /// A handle to the running logger.
 #[derive(Clone)]
@@ -176,7 +184,7 @@ impl LogFormatter {
             // Whoever turns on debug lines wants all of them.
             _ if *meta.level() >= Level::DEBUG => return Some(0),
             (true, None) => return Some(0),
-            (true, Some(sender)) => (sender, limits::LOG_SENDER_BURST),
+            (true, Some(sender)) => (sender, LOG_SENDER_BURST),
             (false, _) => ("", 1),
         };
         let now = self.clock.now();
@@ -184,23 +192,23 @@ impl LogFormatter {
         let mut key = (meta.name(), sender.to_owned());
         // The next line reports the counts of the senders that are forgotten.
         let mut inherited = 0;
-        if repeated.len() >= limits::LOG_SENDERS && !repeated.contains_key(&key) {
+        if repeated.len() >= LOG_SENDERS && !repeated.contains_key(&key) {
             repeated.retain(|(location, _), repeats| {
                 let is_idle = *location == meta.name() && repeats.empty_at <= now;
                 inherited += if is_idle { repeats.left_out } else { 0 };
                 !is_idle
             });
-            if repeated.len() >= limits::LOG_SENDERS {
+            if repeated.len() >= LOG_SENDERS {
                 key.1.clear();
             }
         }
         let repeats = repeated.entry(key).or_insert(RepeatLimiter { empty_at: now, left_out: 0 });
         repeats.left_out += inherited;
-        if repeats.empty_at.since(now) > limits::LIBRARY_LOG_PAUSE * (burst - 1) {
+        if repeats.empty_at.since(now) > LIBRARY_LOG_PAUSE * (burst - 1) {
             repeats.left_out += 1;
             return None;
         }
-        repeats.empty_at = repeats.empty_at.max(now) + limits::LIBRARY_LOG_PAUSE;
+        repeats.empty_at = repeats.empty_at.max(now) + LIBRARY_LOG_PAUSE;
         Some(std::mem::take(&mut repeats.left_out))
     }
 }
@@ -392,21 +400,21 @@ pub(super) mod tests {
     fn a_sender_that_floods_the_log_is_counted_and_hides_no_other() {
         let clock = Arc::<Still>::default();
         let lines = written_at(Level::INFO, false, clock.clone(), |_| {
-            (0..limits::LOG_SENDER_BURST + 7).for_each(|_| fail("a"));
+            (0..LOG_SENDER_BURST + 7).for_each(|_| fail("a"));
             fail("b");
-            clock.0.store(limits::LIBRARY_LOG_PAUSE.as_nanos() as u64, Ordering::Relaxed);
+            clock.0.store(LIBRARY_LOG_PAUSE.as_nanos() as u64, Ordering::Relaxed);
             fail("a");
             fail("a");
         });
         let lines = Vec::from_iter(lines.lines().map(|line| line.split_once("sender=").unwrap().1));
-        let (burst, rest) = lines.split_at(limits::LOG_SENDER_BURST as usize);
+        let (burst, rest) = lines.split_at(LOG_SENDER_BURST as usize);
         assert!(burst.iter().all(|line| *line == "a"));
         assert_eq!(rest, ["b", "a left_out=7"]);
     }
 
     #[test]
     fn too_many_senders_share_one_count_until_others_are_idle() {
-        let (clock, separate) = (Arc::<Still>::default(), limits::LOG_SENDERS + limits::LOG_SENDER_BURST as usize);
+        let (clock, separate) = (Arc::<Still>::default(), LOG_SENDERS + LOG_SENDER_BURST as usize);
         let lines = written_at(Level::INFO, false, clock.clone(), |_| {
             (0..separate + 7).for_each(|sender| fail(&sender.to_string()));
             clock.0.store(Duration::from_secs(3600).as_nanos() as u64, Ordering::Relaxed);

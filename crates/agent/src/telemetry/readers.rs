@@ -21,6 +21,10 @@ use crate::limits;
 use crate::sync::MutexExt;
 use crate::world::Clock;
 
+/// Log lines that are buffered for each `quorate monitor` client. A burst fits. If the client is too slow, it loses
+/// further lines.
+const LOG_READER_LINES: usize = 512;
+
 /// All readers of one logger.
 pub(super) struct LogSubscribers {
     clock: Arc<dyn Clock>,
@@ -82,7 +86,7 @@ impl LogTap {
 impl LogSubscribers {
     /// Creates a reader, which begins with the next line.
     pub(super) fn read(self: &Arc<Self>, level: Level, json: bool) -> Result<Reader> {
-        let (send, queue) = mpsc::channel(limits::LOG_READER_LINES);
+        let (send, queue) = mpsc::channel(LOG_READER_LINES);
         let lines = LogFormatter::new(json, self.clock.clone());
         let tap = Arc::new(LogTap { level, targets: targets(level), lines, queue: send, lost: AtomicU64::new(0) });
         self.change(|taps| {
@@ -115,7 +119,7 @@ impl Reader {
     pub async fn next(&mut self) -> String {
         let mut lines = Vec::new();
         // `self.tap` has a sender, so the queue is never closed.
-        self.queue.recv_many(&mut lines, limits::LOG_READER_LINES).await;
+        self.queue.recv_many(&mut lines, LOG_READER_LINES).await;
         lines.concat()
     }
 
@@ -175,10 +179,10 @@ mod tests {
         with_logger(Level::ERROR, false, Arc::default(), std::io::sink, |logs| {
             let mut reader = logs.read(Level::INFO, false).unwrap();
             let say = |number: usize| tracing::info!(target: "quorate::raft", number, "said");
-            (0..limits::LOG_READER_LINES + 7).for_each(say);
+            (0..LOG_READER_LINES + 7).for_each(say);
             let kept = lines(&mut reader);
-            assert_eq!(kept.len(), limits::LOG_READER_LINES);
-            assert!(kept.last().unwrap().ends_with(&format!("number={}", limits::LOG_READER_LINES - 1)));
+            assert_eq!(kept.len(), LOG_READER_LINES);
+            assert!(kept.last().unwrap().ends_with(&format!("number={}", LOG_READER_LINES - 1)));
             say(0);
             let text = "[WARN]  agent.telemetry: lines were left out, because they are read too slowly: left_out=7";
             assert_eq!(lines(&mut reader), [text, "[INFO]  agent.raft: said: number=0"]);

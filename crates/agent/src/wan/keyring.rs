@@ -4,6 +4,8 @@
 //! newest ones. So a change reaches everybody by asking the WAN pool, and then one server of each datacenter for all its
 //! agents.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
@@ -13,9 +15,11 @@ use crate::codec::stored;
 use crate::error::{Error, Result};
 use crate::forward::RetryPolicy;
 use crate::gossip::{Gossip, GossipMember, MemberGossipKeys};
-use crate::limits;
 use crate::rpc::call::TypedCall;
 use crate::rpc::table::CallType;
+
+/// Timeout for another datacenter to collect the gossip encryption keys of all its agents.
+const WAN_KEYRING: Duration = Duration::from_secs(30);
 
 struct ListKeys;
 
@@ -62,8 +66,7 @@ impl Wan {
         let servers = ListKeysResponse::of(pool.keys().await)?;
         let list_keys = async |name: String| {
             let link = self.link(&name).await?;
-            let keys =
-                link.invoke::<ListKeys>(&ListKeysRequest, limits::WAN_KEYRING, RetryPolicy::EachServerOnce).await;
+            let keys = link.invoke::<ListKeys>(&ListKeysRequest, WAN_KEYRING, RetryPolicy::EachServerOnce).await;
             keys.map(|keys| (name.clone(), keys))
                 .map_err(|error| Error::Operator(format!("datacenter {name}: {error}")))
         };

@@ -28,6 +28,14 @@ use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{Instant, Task, World};
 use crate::{limits, rpc};
 
+/// How long requests for an unknown datacenter wait at a server that has just started, and is still joining.
+const WAN_JOIN: Duration = Duration::from_secs(5);
+/// How often a server looks for new datacenters, and for local servers that are missing from the WAN pool (the gossip
+/// between datacenters).
+const WAN_UPKEEP: Duration = Duration::from_millis(500);
+/// Pause between two attempts to bring the same server into the WAN pool.
+const WAN_FLOOD_PAUSE: Duration = Duration::from_secs(5);
+
 /// The words that Consul's clients know.
 pub const NO_PATH: &str = crate::api::datacenter::NO_PATH;
 
@@ -164,7 +172,7 @@ impl Wan {
     /// Whether this server has just started, and may not know all datacenters yet.
     pub fn is_joining(&self) -> bool {
         let now = self.0.store.world().clock.now();
-        self.state().as_ref().is_some_and(|open| open.pool.is_joining() && now.since(open.since) < limits::WAN_JOIN)
+        self.state().as_ref().is_some_and(|open| open.pool.is_joining() && now.since(open.since) < WAN_JOIN)
     }
 
     /// The way to a datacenter. A server that has just started waits until it has joined the others.
@@ -229,7 +237,7 @@ async fn maintain(wan: WeakWan) {
             open.links.retain(|name, _| names.iter().any(|link| link.datacenter == *name));
         }
         let now = world.clock.now();
-        tried.retain(|_, at| now.since(*at) < limits::WAN_FLOOD_PAUSE);
+        tried.retain(|_, at| now.since(*at) < WAN_FLOOD_PAUSE);
         let mut missing = store.servers(true).await.unwrap_or_default();
         missing.retain(|server| {
             let is_there = members.iter().any(|member| member.id == server.id && member.life == MemberStatus::Alive);
@@ -242,6 +250,6 @@ async fn maintain(wan: WeakWan) {
             tracing::debug!(%error, "a server of this datacenter does not join the WAN pool");
         }
         drop((wan, pool));
-        world.sleep(limits::WAN_UPKEEP).await;
+        world.sleep(WAN_UPKEEP).await;
     }
 }

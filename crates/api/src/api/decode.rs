@@ -34,7 +34,12 @@ use serde_json::{Map, Value};
 
 use super::{broken_text, weak};
 use crate::error::nearest_of;
-use crate::limits::{JSON_OBJECT_BYTES, JSON_VALUE_BYTES};
+use crate::limits::KIB;
+
+/// Memory charged for each decoded JSON value: the most that it takes in a list that doubles as it grows.
+const JSON_VALUE_BYTES: usize = 256;
+/// Memory charged for each decoded JSON object. Even an empty object can become a large struct.
+const JSON_OBJECT_BYTES: usize = 2 * KIB;
 
 /// What to do with an unknown field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -15,6 +15,11 @@ use super::{BudgetAccount, BudgetConnection, BudgetResource, Open};
 use crate::limits;
 use crate::world::{Instant, ProblemKind};
 
+/// What a piece of a response takes besides its bytes, while it waits in the queue of an HTTP/2 stream.
+const UNSENT_OVERHEAD: usize = 256;
+/// Those who wait for one budget look for such connections at most at this interval.
+const STALL_SEARCH: Duration = Duration::from_millis(500);
+
 /// What one connection has not sent yet.
 #[derive(Default)]
 pub(super) struct SendBacklog {
@@ -34,7 +39,7 @@ pub struct UnsentChunk {
 impl UnsentChunk {
     /// Without bytes, it stands for a write that the socket has no room for.
     pub fn new(connection: &BudgetConnection, bytes: Bytes) -> UnsentChunk {
-        let (connection, counted) = (connection.0.clone(), bytes.len() + limits::UNSENT_OVERHEAD);
+        let (connection, counted) = (connection.0.clone(), bytes.len() + UNSENT_OVERHEAD);
         if !connection.has_backlog() {
             connection.note_progress();
         }
@@ -110,7 +115,7 @@ impl BudgetAccount {
             return;
         }
         let (now, mut ledger) = (world.clock.now(), budget.lock());
-        if ledger.searched.is_some_and(|last| now.since(last) < limits::STALL_SEARCH) {
+        if ledger.searched.is_some_and(|last| now.since(last) < STALL_SEARCH) {
             return;
         }
         ledger.searched = Some(now);

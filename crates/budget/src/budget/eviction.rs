@@ -13,8 +13,11 @@ use std::time::Duration;
 use futures_util::task::AtomicWaker;
 
 use super::{BudgetAccount, BudgetClient, BudgetConnection, BudgetResource, ClientBudgets, Open};
-use crate::limits;
+use crate::limits::KIB;
 use crate::sync::{Mutex, MutexExt};
+
+/// The memory that an eviction assumes at most for a request that waits with an unread body: the window of an HTTP/2 stream.
+const UNREAD_BODY: usize = 256 * KIB;
 
 type EvictionCallback = Arc<dyn Fn() + Send + Sync>;
 
@@ -202,7 +205,7 @@ impl ClientBudgets {
             }
             // The connection has buffered a part of each body that waits for its turn.
             for waiter in ledger.waiters.values().filter(|_| resource == BudgetResource::Requests) {
-                let unread = waiter.amount.min(limits::UNREAD_BODY) as u64;
+                let unread = waiter.amount.min(UNREAD_BODY) as u64;
                 add(waiter.account.client, &Arc::downgrade(&waiter.account.connection), &|it| it.charged += unread);
             }
         }

@@ -4,6 +4,14 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 
 use crate::limits;
 
+/// At this percentage, a node closes connections of the client that holds most memory.
+const EVICT_CLIENTS_PERCENT: u64 = 85;
+/// At this percentage, a node keeps no new connection, and admits no more waits and no local registration.
+const REFUSE_WORK_PERCENT: u64 = 88;
+/// At this percentage, a server gives up a snapshot or a restore, and a leader also refuses the writes of up to
+/// `SPARED_ENTRY` that can enlarge the data.
+const END_PROCEDURES_PERCENT: u64 = 96;
+
 /// How full the memory is. Each level includes those before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MemoryPressure {
@@ -38,10 +46,10 @@ impl MemoryPressure {
             * match self {
                 MemoryPressure::None => 0,
                 MemoryPressure::DropCaches => limits::DROP_CACHES_PERCENT,
-                MemoryPressure::EvictClients => limits::EVICT_CLIENTS_PERCENT,
-                MemoryPressure::RefuseWork => limits::REFUSE_WORK_PERCENT,
+                MemoryPressure::EvictClients => EVICT_CLIENTS_PERCENT,
+                MemoryPressure::RefuseWork => REFUSE_WORK_PERCENT,
                 MemoryPressure::RefuseGrowth => limits::REFUSE_GROWTH_PERCENT,
-                MemoryPressure::AbortProcedures => limits::END_PROCEDURES_PERCENT,
+                MemoryPressure::AbortProcedures => END_PROCEDURES_PERCENT,
             }
     }
 }

@@ -2,7 +2,15 @@
 
 use super::BudgetResource;
 use crate::limits;
+use crate::limits::MIB;
 use crate::world::World;
+
+/// Connections of client agents to one port. Each agent has one or two.
+const AGENT_CONNECTIONS: usize = 40_000;
+/// The `request_bytes` budget: incoming request bodies.
+const REQUEST_BYTES: usize = 128 * MIB;
+/// The `decoded_bytes` budget: decoded requests, and events that are not encoded yet.
+const DECODED_BYTES: usize = 192 * MIB;
 
 /// The memory of a node. Every bound that grows with the machine follows from it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,8 +43,8 @@ impl NodeMemory {
                 self.scale(limits::MAX_WAITS).min(limits::MAX_STORE_WAITS / 2)
             }
             // More requests would only wait longer for the log.
-            BudgetResource::Requests => self.scale(limits::REQUEST_BYTES).min(limits::REQUEST_BYTES),
-            BudgetResource::Decoded => self.scale(limits::DECODED_BYTES),
+            BudgetResource::Requests => self.scale(REQUEST_BYTES).min(REQUEST_BYTES),
+            BudgetResource::Decoded => self.scale(DECODED_BYTES),
             BudgetResource::Responses => self.scale(limits::RESPONSE_BYTES),
             BudgetResource::Watches => self.scale(limits::WATCH_BYTES),
         }
@@ -44,7 +52,7 @@ impl NodeMemory {
 
     /// The connections of other nodes to one port, if the process has the open files for them.
     pub fn connections(self) -> usize {
-        self.scale(limits::AGENT_CONNECTIONS).max(limits::RPC_CONNECTIONS)
+        self.scale(AGENT_CONNECTIONS).max(limits::RPC_CONNECTIONS)
     }
 
     /// The members that gossip can know.

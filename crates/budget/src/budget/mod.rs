@@ -33,6 +33,7 @@ use std::pin::pin;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use quorate_base::probe::expensive_check;
 use tokio::sync::oneshot;
@@ -44,11 +45,20 @@ use self::eviction::{EvictionSignal, ReclaimableMemory};
 use self::gauge::MemoryGauge;
 use self::pace::WorkPacer;
 use crate::error::{Error, Result};
+use crate::limits::KIB;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{FaultPoint, Instant, World};
 use crate::{busy, limits};
 
 pub use self::memory::NodeMemory;
+
+/// Small events are charged while their connection has more unsent bytes than this.
+const EVENT_BACKLOG: usize = 64 * KIB;
+/// A waiting request also polls for capacity, at an interval that doubles from the first value to the second.
+const BUDGET_RETRY: Duration = Duration::from_millis(20);
+const MAX_BUDGET_RETRY: Duration = Duration::from_secs(1);
+/// Each memory budget divided by this number is available however full the memory is.
+const BUDGET_FLOOR_DIVISOR: usize = 16;
 
 /// What clients compete for. Whoever holds a permit waits only for a later resource, so no waits form a cycle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -332,7 +342,7 @@ impl BudgetAccount {
         }
     }
 
-    /// Counts memory that exists already, whatever the share is. Ask [`BudgetAccount::has_room`] before making it.
+    /// Counts memory that exists already, whatever the share is. Ask [`BudgetAccount::has_capacity`] before making it.
     pub fn charge(&self, resource: BudgetResource, amount: usize) -> BudgetPermit {
         let charged = || self.enter(&mut self.budget(resource).lock(), resource, amount);
         self.within_allowance(resource, amount).unwrap_or_else(charged)
@@ -341,11 +351,11 @@ impl BudgetAccount {
     /// Whether a piece of unknown size may be made. A connection that holds nothing may always make one.
     pub fn has_capacity(&self, resource: BudgetResource) -> bool {
         let budget = self.budget(resource);
-        budget.used.load(Relaxed) < self.capacity(resource) / limits::BUDGET_FLOOR_DIVISOR
+        budget.used.load(Relaxed) < self.capacity(resource) / BUDGET_FLOOR_DIVISOR
             || budget.lock().admits(self, resource, 0)
     }
 
-    /// Waits until [`BudgetAccount::has_room`].
+    /// Waits until [`BudgetAccount::has_capacity`].
     pub async fn wait_for_capacity(&self, resource: BudgetResource) {
         if !self.has_capacity(resource) {
             Box::pin(self.wait(resource, 0)).await;
@@ -479,7 +489,7 @@ impl BudgetAccount {
             Leave(budget, ticket)
         };
         // A release looks only at the first waiters, and those may belong to clients that never give anything back.
-        let (mut granted, mut pause) = (pin!(granted), limits::BUDGET_RETRY);
+        let (mut granted, mut pause) = (pin!(granted), BUDGET_RETRY);
         loop {
             if let Some(permit) = self.connection.budgets.world.timeout(pause, &mut granted).await {
                 return permit.unwrap_or_default();
@@ -492,7 +502,7 @@ impl BudgetAccount {
                 ledger.waiters.remove(&leave.1);
                 return permit;
             }
-            pause = (pause * 2).min(limits::MAX_BUDGET_RETRY);
+            pause = (pause * 2).min(MAX_BUDGET_RETRY);
         }
     }
 
@@ -609,7 +619,7 @@ impl BudgetLedger {
 
     fn admits(&self, account: &BudgetAccount, resource: BudgetResource, amount: usize) -> bool {
         // A small part of each budget is in the plan of the memory, so some large requests always go on.
-        let is_planned = self.used.saturating_add(amount) <= account.capacity(resource) / limits::BUDGET_FLOOR_DIVISOR;
+        let is_planned = self.used.saturating_add(amount) <= account.capacity(resource) / BUDGET_FLOOR_DIVISOR;
         let has_memory = !resource.is_memory() || is_planned || account.gauge().has_capacity(amount);
         if amount == 0 {
             return self.held_by_connection(account) == 0 || (has_memory && self.available(account, resource) > 0);
@@ -694,7 +704,7 @@ impl BudgetAccount {
     /// What to charge for an event of this size. A small one is free only while its connection keeps up, because each of
     /// many streams can queue many.
     pub fn event_charge(&self, bytes: usize) -> usize {
-        let is_behind = self.connection.backlog_bytes() > limits::EVENT_BACKLOG;
+        let is_behind = self.connection.backlog_bytes() > EVENT_BACKLOG;
         if is_behind { bytes.max(limits::UNCOUNTED_BYTES + 1) } else { bytes }
     }
 }

@@ -9,6 +9,7 @@ use std::pin::Pin;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::task::{Poll, ready};
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -18,6 +19,11 @@ use super::gauge::MemoryPressure;
 use super::{BudgetConnection, ClientBudgets};
 use crate::limits;
 use crate::sync::Notify;
+
+/// From `REFUSE_GROWTH_PERCENT`, they pause when the use has risen by the memory divided by this number since the backstop's
+/// last reading, and wait for the next one at most for this time.
+const PACE_DIVISOR: u64 = 200;
+const PACE_WAIT: Duration = Duration::from_secs(1);
 
 pub struct WorkPacer {
     /// The steps until the next reading. Threads can miss a few of each other's. Without a backstop, they never run out.
@@ -40,7 +46,7 @@ impl Default for WorkPacer {
 impl WorkPacer {
     /// Lets the connections go on, after the backstop has acted on this reading.
     pub fn resume(&self, used: u64, limit: u64) {
-        let pause_at = MemoryPressure::RefuseGrowth.threshold(limit).max(used + limit / limits::PACE_DIVISOR);
+        let pause_at = MemoryPressure::RefuseGrowth.threshold(limit).max(used + limit / PACE_DIVISOR);
         self.pause_at.store(pause_at, Relaxed);
         self.steps.store((pause_at - used) / limits::STEP_MEMORY, Relaxed);
         if self.is_paused.swap(false, Relaxed) {
@@ -99,7 +105,7 @@ pub fn paced<'a, F: Future + ?Sized>(
                         resumed.await;
                     }
                 };
-                budgets.world.timeout(limits::PACE_WAIT, waiting).await;
+                budgets.world.timeout(PACE_WAIT, waiting).await;
             }));
         }
         if let Some(waiting) = &mut pause {

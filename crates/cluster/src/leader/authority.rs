@@ -15,6 +15,13 @@ use crate::tls::ca::{Description, RootKey, Signer};
 use crate::tls::{issue, pem};
 use crate::world::World;
 
+/// The leader rotates a root certificate when the time left is its lifetime divided by this number.
+const ROOT_RENEWAL_SHARE: u64 = 10;
+/// The start of 2026 in Unix time. An earlier clock was never set, and does not trigger `ROOT_TOO_EARLY`.
+const EARLIEST_TIME: u64 = 1_767_225_600;
+/// Cross-signed roots in the chain of a leaf certificate. Some TLS libraries accept at most six intermediates.
+const CROSS_SIGNED_ROOTS: usize = 5;
+
 /// What the authority needs next.
 #[derive(Debug, PartialEq, Eq)]
 enum DueCaAction {
@@ -64,7 +71,7 @@ pub(super) async fn maintain_root(raft: &Raft, term: u64, trust_domain: Option<U
 
 /// Whether the root was made with a clock that was far ahead.
 fn is_premature(root: &CaRoot, now: u64) -> bool {
-    now >= limits::EARLIEST_TIME && root.not_before > now + limits::ROOT_TOO_EARLY.as_secs()
+    now >= EARLIEST_TIME && root.not_before > now + limits::ROOT_TOO_EARLY.as_secs()
 }
 
 /// The root signed by the one before it, that one signed by the one before it, and so on, while they are valid. With
@@ -80,7 +87,7 @@ fn now(world: &World) -> u64 {
 }
 
 fn is_ending(root: &CaRoot, now: u64) -> bool {
-    root.not_after.saturating_sub(now) < root.not_after.saturating_sub(root.not_before) / limits::ROOT_RENEWAL_SHARE
+    root.not_after.saturating_sub(now) < root.not_after.saturating_sub(root.not_before) / ROOT_RENEWAL_SHARE
 }
 
 fn names_root(settings: &Settings) -> bool {
@@ -180,7 +187,7 @@ fn rotation(
     // Agents get their certificates from the same root, and theirs have the default life.
     let longest = authority.row().longest_life.max(limits::LEAF_LIFE.as_secs()) + limits::ROOT_LEEWAY.as_secs();
     let chain = [signer.cross_sign(world, &root.certificate, key)?].into_iter().chain(cross_signed(world, authority));
-    let cross_signed = chain.take(limits::CROSS_SIGNED_ROOTS).collect();
+    let cross_signed = chain.take(CROSS_SIGNED_ROOTS).collect();
     Ok(CaRootRotation { root, key: Secret(key.pem()?), cross_signed, retire_until: Some(now(world) + longest) })
 }
 

@@ -24,6 +24,10 @@ use crate::state::session::SERF_HEALTH;
 use crate::state::{Catalog, CatalogRegistration, Command};
 use crate::world::Instant;
 
+/// Replaces `UNKNOWN_NODE_GRACE` if nothing listens on the node's gossip port. With an election and the probe,
+/// detection stays within the 15 s of guarantee N1.
+const ABSENT_NODE_GRACE: Duration = Duration::from_secs(8);
+
 /// What a leader remembers of the hosts.
 #[derive(Debug, Default)]
 pub(super) struct HostReconciler {
@@ -229,10 +233,10 @@ impl HostReconciler {
         // A leader that has just started does not know all members yet.
         let since = unknown.map_or(now, |unknown| unknown.since);
         if unknown.is_none() && self.is_first_scan && node.id.is_some_and(|id| !has_failed(catalog, id)) {
-            self.probes.insert((now + limits::ABSENT_NODE_GRACE, name.into()));
+            self.probes.insert((now + ABSENT_NODE_GRACE, name.into()));
         }
         let is_absent = unknown.is_some_and(|unknown| unknown.is_absent);
-        let fails = since + if is_absent { limits::ABSENT_NODE_GRACE } else { limits::UNKNOWN_NODE_GRACE };
+        let fails = since + if is_absent { ABSENT_NODE_GRACE } else { limits::UNKNOWN_NODE_GRACE };
         let ends = fails.max(since + self.reconnect.unwrap_or(limits::RECONNECT));
         let due = if now < fails { fails } else { ends };
         self.unknown.insert(name.into(), UnknownHost { since, due, is_absent });

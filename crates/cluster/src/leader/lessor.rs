@@ -38,6 +38,14 @@ use crate::sync::MutexExt;
 use crate::world::retry::Retry;
 use crate::world::{FaultPoint, Instant, World};
 
+/// Session expiries that can be proposed but uncommitted. After an election, very many can be due at once.
+const EXPIRIES_IN_FLIGHT: usize = 256;
+/// Leases that a leader loads or updates in one step, which takes about a millisecond. Heartbeats and renewals run
+/// between the steps.
+const LEASES_AT_ONCE: usize = 512;
+/// A renewal waits for such a round for at most this part of its session's lifetime.
+const RIDE_PARTS: usize = 50;
+
 /// A row that ends unless it is renewed.
 pub(super) trait LeasedRow: Sized + Send + Sync + 'static {
     /// The subject whose keys are the ids of these rows.
@@ -177,7 +185,7 @@ impl<R: LeasedRow> SessionLessor<R> {
     /// [`Error::Retry`] if this server does not lead, if no majority confirms it, or if the log does not decide about
     /// the end of the session in time.
     pub(super) async fn renew(&self, raft: &Raft, session: Uuid) -> Result<RenewResponse<R>> {
-        let parts = self.world.entropy.portion(limits::RIDE_PARTS) as u32;
+        let parts = self.world.entropy.portion(RIDE_PARTS) as u32;
         let max_wait = self.hold().max_wait(session, self.world.clock.now(), parts);
         if !raft.confirm_renewals(max_wait).await?.covers(R::SUBJECT, session) {
             raft.confirmed().await?;
@@ -276,7 +284,7 @@ impl<R: LeasedRow> SessionLessor<R> {
             // state, so no lease begins before its session was created.
             let (view, now) = (newest(), self.world.clock.now());
             let after = |last| R::ids_after(&view.state, last).map(|id| (id, R::status(&view.state, id)));
-            leases.load(self.world.entropy.portion(limits::LEASES_AT_ONCE), now, after);
+            leases.load(self.world.entropy.portion(LEASES_AT_ONCE), now, after);
             probe!(leases.count() > 0, "a leader inherits leases");
             expensive_check(|| Self::assert_matches(leases, &view.state));
             leases.is_loading()
@@ -312,7 +320,7 @@ impl<R: LeasedRow> SessionLessor<R> {
 
     /// Proposes the end of every session whose lease runs out. Never returns.
     async fn expire(&self, raft: &Raft) {
-        let in_flight = self.world.entropy.portion(limits::EXPIRIES_IN_FLIGHT);
+        let in_flight = self.world.entropy.portion(EXPIRIES_IN_FLIGHT);
         let mut proposed = FuturesUnordered::new();
         // No renewal from before this moment waits for the state.
         let mut drained = Instant::default();
@@ -384,8 +392,7 @@ impl<R: LeasedRow> StateViewObserver for SessionLessor<R> {
         let mut ids = changes.filter_map(|change| Uuid::from_slice(change.key.as_bytes()).ok()).peekable();
         // A heavy entry is published on another thread. Raft's thread gets the lock while that one looks up a step.
         while ids.peek().is_some() {
-            let step =
-                Vec::from_iter(ids.by_ref().take(limits::LEASES_AT_ONCE).map(|id| (id, R::status(&view.state, id))));
+            let step = Vec::from_iter(ids.by_ref().take(LEASES_AT_ONCE).map(|id| (id, R::status(&view.state, id))));
             let now = self.world.clock.now();
             self.update(|leases| step.into_iter().for_each(|(id, status)| leases.learn(id, status, now)));
         }
@@ -404,7 +411,7 @@ mod tests {
 
     #[test]
     fn no_step_of_a_new_leader_or_of_a_restore_grows_with_the_leases() {
-        let (mut view, count) = (StateView::default(), 4 * limits::LEASES_AT_ONCE + 1);
+        let (mut view, count) = (StateView::default(), 4 * LEASES_AT_ONCE + 1);
         for lease in 1..=count as i64 {
             let command = Command::Etcd(etcd::EtcdChange::Grant { lease, ttl: 60 }.into());
             let entry = CommandEntry::new(view.state.log_time(), command);
@@ -422,7 +429,7 @@ mod tests {
                 let mut steps = 1;
                 while lessor.load_step(|| view.clone()) {
                     let visited = visits::total() - std::mem::replace(&mut before, visits::total());
-                    assert!(visited <= 3 * limits::LEASES_AT_ONCE as u64, "{visited}");
+                    assert!(visited <= 3 * LEASES_AT_ONCE as u64, "{visited}");
                     steps += 1;
                 }
                 assert_eq!((steps, lessor.count()), (5, count));

@@ -7,6 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate_base::probe;
@@ -19,6 +20,7 @@ use super::versions::ServerVersions;
 use crate::gossip::{self, ForceLeaveHandle, GossipMembers, MemberStatus};
 use crate::identity::LocalNodeInfo;
 use crate::limits;
+use crate::limits::{RPC_SILENCE, SILENCE};
 use crate::raft::{Raft, RaftServerInfo};
 use crate::state::catalog::{Check, CheckStatus, Node, Service};
 use crate::state::cursor::instances_after;
@@ -27,6 +29,9 @@ use crate::state::fork::ForkView;
 use crate::state::session::SERF_HEALTH;
 use crate::state::{Catalog, CatalogRegistration, Command, Key, State, WatchSubject};
 use crate::world::{Instant, World};
+
+/// Replaces `SILENCE` unless gossip also misses the server, to leave time to replace a broken connection.
+const LIVE_SERVER_SILENCE: Duration = RPC_SILENCE.saturating_add(SILENCE);
 
 /// The service of the servers.
 pub(super) const SERVICE: &str = "consul";
@@ -68,7 +73,7 @@ impl ServerRegistrar {
         // One dead connection explains a silence, unless gossip misses the server too. Gossip lists no server without it.
         let mut lives = members.iter().filter(|member| member.id == id).map(|member| member.life).peekable();
         let may_live = lives.peek().is_none() || lives.any(|life| life == MemberStatus::Alive);
-        let timeout = if may_live { limits::LIVE_SERVER_SILENCE } else { limits::SILENCE };
+        let timeout = if may_live { LIVE_SERVER_SILENCE } else { limits::SILENCE };
         now.since(*self.silent.entry(id).or_insert(now)) < timeout && !has_failed(catalog, id)
     }
 

@@ -1,13 +1,16 @@
 //! Responses that the leader has got from the servers. New servers are asked at once. All are asked again after
-//! [`limits::VERSION_POLL`], because a restarted server can have another version and configuration.
+//! `VERSION_POLL`, because a restarted server can have another version and configuration.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use uuid::Uuid;
 
-use crate::limits;
 use crate::raft::RaftServerInfo;
 use crate::world::Instant;
+
+/// How often the leader asks the servers for their versions.
+const VERSION_POLL: Duration = Duration::from_secs(10);
 
 /// The responses of the servers to one request.
 #[derive(Debug)]
@@ -31,7 +34,7 @@ impl<T> ServerResponses<T> {
         alive: &BTreeSet<Uuid>,
         now: Instant,
     ) -> Vec<&'a RaftServerInfo> {
-        let all = self.polled_at.is_none_or(|polled_at| now.since(polled_at) >= limits::VERSION_POLL);
+        let all = self.polled_at.is_none_or(|polled_at| now.since(polled_at) >= VERSION_POLL);
         if all {
             self.polled_at = Some(now);
         }

@@ -25,11 +25,16 @@ use tokio::sync::oneshot;
 use uuid::Uuid;
 
 use crate::error::{Error, Result};
+use crate::limits::KIB;
 use crate::state::acl::ANONYMOUS;
 use crate::state::{Command, EntryCaller, State};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, ProblemKind, World};
 use crate::{busy, limits};
+
+/// A write with more bytes, or more rows, is *large*. Large writes have their own queues, so small ones pass them.
+const SMALL_WRITE_BYTES: usize = 16 * KIB;
+const SMALL_WRITE_ROWS: usize = 64;
 
 /// Whose turn a write takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,7 +74,7 @@ impl ProposalCost {
     }
 
     pub(super) fn is_large(self) -> bool {
-        self.kib > limits::SMALL_WRITE_BYTES / limits::KIB || self.work > limits::SMALL_WRITE_ROWS
+        self.kib > SMALL_WRITE_BYTES / limits::KIB || self.work > SMALL_WRITE_ROWS
     }
 
     fn zip(self, other: ProposalCost, each: impl Fn(usize, usize) -> usize) -> ProposalCost {

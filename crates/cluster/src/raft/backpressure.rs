@@ -17,11 +17,27 @@ use super::compaction::deletion_reserve;
 use super::types::to_position;
 use super::{Raft, RaftInner};
 use crate::error::{Error, Result};
+use crate::limits::{KIB, MIB};
 use crate::state::Command;
 use crate::storage::wal::WalUsage;
 use crate::sync::{Mutex, MutexExt, Notify};
 use crate::world::{ProblemKind, World};
 use crate::{busy, limits};
+
+/// How long each part of a restore waits for checkpoints before it is proposed, in addition to `LOG_ROOM_WAIT`. Far below
+/// `RESTORE_PATIENCE`.
+const BULK_WRITE_DELAY: Duration = Duration::from_secs(2);
+/// A write of at least this size waits for a checkpoint once the log is three quarters full. A smaller one waits at seven eighths,
+/// and a deletion only when the log is full.
+const MEDIUM_WRITE_BYTES: usize = KIB;
+/// A write of at least this size waits once the log is five eighths full.
+const LARGE_WRITE_BYTES: usize = 16 * KIB;
+/// Replaces [`CHECKPOINT_POLL`] while writes wait for room in the log.
+const LOG_CAPACITY_POLL: Duration = Duration::from_millis(10);
+/// How often the server compares the length of the log with `CHECKPOINT_LOG_BYTES`.
+const CHECKPOINT_POLL: Duration = Duration::from_millis(200);
+/// Free disk space in bytes that a server needs for its Raft log, in addition to the space for another checkpoint.
+const DISK_HEADROOM: u64 = 256 * MIB as u64;
 
 /// How early a write waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,8 +51,8 @@ enum BackpressureClass {
 impl BackpressureClass {
     fn of_growth(size: usize) -> BackpressureClass {
         match size {
-            limits::LARGE_WRITE_BYTES.. => BackpressureClass::Large,
-            limits::MEDIUM_WRITE_BYTES.. => BackpressureClass::Medium,
+            LARGE_WRITE_BYTES.. => BackpressureClass::Large,
+            MEDIUM_WRITE_BYTES.. => BackpressureClass::Medium,
             _ => BackpressureClass::Small,
         }
     }
@@ -139,7 +155,7 @@ impl LogBackpressure {
 
     /// The pause between two checks of the log and its checkpoints.
     pub(super) async fn pause(&self, world: &World) {
-        let pause = if self.is_waiting() { limits::LOG_CAPACITY_POLL } else { limits::CHECKPOINT_POLL };
+        let pause = if self.is_waiting() { LOG_CAPACITY_POLL } else { CHECKPOINT_POLL };
         let _ = world.timeout(pause, self.wake.notified()).await;
     }
 }
@@ -242,7 +258,7 @@ impl Raft {
     pub fn disk_needs(&self) -> DiskNeeds {
         let DiskCapacity { reclaimable, compaction, .. } = *self.inner.backpressure.disk.locked();
         // A snapshot is written beside the old checkpoint. The server frees replaced rows and old log by itself.
-        let for_snapshot = self.view().state.total_bytes() + limits::DISK_HEADROOM;
+        let for_snapshot = self.view().state.total_bytes() + DISK_HEADROOM;
         DiskNeeds {
             reserve: compaction + deletion_reserve(&self.inner) + limits::LOG_DISK_FACTOR * limits::MIN_LOG_CAPACITY,
             recommended: for_snapshot.saturating_sub(reclaimable + self.inner.wal.disk_bytes_from(0)),
@@ -252,9 +268,9 @@ impl Raft {
     /// Lets a writer that must not be refused wait for checkpoints a little longer than others.
     pub async fn throttle_bulk_write(&self) {
         let world = &self.inner.world;
-        let deadline = world.clock.now() + limits::BULK_WRITE_DELAY;
+        let deadline = world.clock.now() + BULK_WRITE_DELAY;
         while self.inner.has_long_log() && world.clock.now() < deadline {
-            world.sleep(limits::CHECKPOINT_POLL).await;
+            world.sleep(CHECKPOINT_POLL).await;
         }
     }
 
@@ -298,7 +314,7 @@ impl Raft {
         let waiting = async {
             let _first = queue.first.lock().await;
             while !is_ready()? {
-                inner.world.sleep(limits::LOG_CAPACITY_POLL).await;
+                inner.world.sleep(LOG_CAPACITY_POLL).await;
             }
             Ok(())
         };

@@ -18,11 +18,15 @@ use crate::limits;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::Instant;
 
+/// A leader stops its heartbeats after this time without a quorum, at `raft_multiplier` 1. Above the longest gap
+/// between two responses that arrive in time.
+const QUORUM_LOSS: Duration = Duration::from_millis(1_500);
+
 /// Whether a leader that has not worked for so long is silent. The others may also need its log, which can be the
 /// newest. So it pauses and continues in turn.
 pub(super) fn is_paused(idle: Duration, multiplier: u32) -> bool {
     let period = (limits::QUORUM_LOSS_PAUSE * multiplier).as_millis();
-    idle.checked_sub(limits::QUORUM_LOSS * multiplier).is_some_and(|lost| (lost.as_millis() / period).is_multiple_of(2))
+    idle.checked_sub(QUORUM_LOSS * multiplier).is_some_and(|lost| (lost.as_millis() / period).is_multiple_of(2))
 }
 
 #[derive(Default)]
@@ -115,7 +119,7 @@ mod tests {
         let [old, new] = [1, 2].map(|term| Vote::new_committed(term, Uuid::from_u128(1)));
         let (campaign, now) = (ElectionCampaign::default(), Instant::default());
         campaign.note_transfer(old, now);
-        let later = now + limits::QUORUM_LOSS;
+        let later = now + QUORUM_LOSS;
         assert!(!campaign.ignores(&old, now, 1), "its successor may need its last entries");
         assert!(campaign.ignores(&old, later, 1) && !campaign.ignores(&new, later, 1));
     }

@@ -33,6 +33,9 @@ use crate::storage::checkpoint::{CheckpointRow, CheckpointRowSource, CheckpointS
 use crate::storage::{CURE, Wal};
 use crate::world::{ProblemKind, World};
 
+/// Pause after a failed checkpoint.
+const CHECKPOINT_RETRY: Duration = Duration::from_secs(1);
+
 /// When to write checkpoints, besides after [`limits::CHECKPOINT_LOG_BYTES`] of log, and how much of the log to keep.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Checkpoints {
@@ -211,7 +214,7 @@ impl Checkpointer {
         probe!("a checkpoint fails");
         self.is_failing.store(true, Relaxed);
         self.world.problems().report(ProblemKind::WriteFailed, "checkpoint", format!("checkpoint failed: {error}"));
-        self.world.sleep(limits::CHECKPOINT_RETRY).await;
+        self.world.sleep(CHECKPOINT_RETRY).await;
         false
     }
 }

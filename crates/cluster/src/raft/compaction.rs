@@ -8,6 +8,8 @@
 //! after it. Each checkpoint takes from the spare space twice: for its files, and for their copy during the next
 //! compaction. On a tight disk, a compaction runs when it would double the spare space.
 
+use std::time::Duration;
+
 use super::backpressure::DiskCapacity;
 use super::checkpointer::Checkpointer;
 use super::types::LogId;
@@ -17,6 +19,15 @@ use crate::limits;
 use crate::state::history::HistoryLimits;
 use crate::state::{Command, State, etcd};
 use crate::world::Instant;
+
+/// A leader whose disk stays full for this long, or up to twice as long, drops the histories of keys if that makes enough room.
+const HISTORY_TRIM_DELAY: Duration = Duration::from_secs(5);
+/// What each history keeps then, for the watches that are running.
+const TRIMMED_HISTORY_BYTES: u64 = crate::limits::MIB as u64;
+/// A compaction for lack of room must gain at least this much. After a failure, so much new room makes it try again.
+const COMPACTION_GAIN: u64 = 4 * crate::limits::MIB as u64;
+/// Pause after a failed compaction, unless there is new room. Each attempt can fill the disk for a moment.
+const COMPACTION_RETRY: Duration = Duration::from_secs(60);
 
 /// The sizes of a checkpoint.
 #[derive(Debug, Clone, Copy, Default)]
@@ -104,8 +115,8 @@ impl CheckpointCompactor {
     /// If checkpoints fail, the next one may need more space than any reserve.
     fn due(&self, sizes: CheckpointSizes, now: Instant, max_log: u64, is_failing: bool) -> Option<CompactionMethod> {
         let is_hopeless = |(at, then): (Instant, CheckpointSizes)| {
-            (now.since(at) < limits::COMPACTION_RETRY || sizes.free < sizes.compaction)
-                && sizes.free + then.rows < then.free + sizes.rows + limits::COMPACTION_GAIN
+            (now.since(at) < COMPACTION_RETRY || sizes.free < sizes.compaction)
+                && sizes.free + then.rows < then.free + sizes.rows + COMPACTION_GAIN
         };
         if self.failed.is_some_and(is_hopeless) {
             return None;
@@ -120,7 +131,7 @@ impl CheckpointCompactor {
         let gain = self.reclaimable(sizes) + sizes.compaction.saturating_sub(self.compacted.compaction);
         let is_needed =
             is_failing || log_capacity(spare) < limits::MIN_LOG_CAPACITY || (spare < ample && gain >= spare);
-        (is_bloated || (is_needed && gain >= limits::COMPACTION_GAIN)).then_some(CompactionMethod::InPlace)
+        (is_bloated || (is_needed && gain >= COMPACTION_GAIN)).then_some(CompactionMethod::InPlace)
     }
 }
 
@@ -190,7 +201,7 @@ fn disk_capacity(server: &RaftInner, sizes: CheckpointSizes, checkpoint: Option<
 pub(super) async fn trim_histories(raft: Raft) {
     let mut before = None;
     loop {
-        raft.inner.world.sleep(limits::HISTORY_TRIM_DELAY).await;
+        raft.inner.world.sleep(HISTORY_TRIM_DELAY).await;
         let missing = raft.inner.backpressure.missing_disk_bytes();
         let term = raft.leads_in().filter(|_| missing > 0 && raft.is_last_resort() && raft.is_writable());
         if let Some(term) = std::mem::replace(&mut before, term).filter(|_| term.is_some())
@@ -207,7 +218,7 @@ async fn trim(raft: &Raft, term: u64, missing: u64) -> Result<()> {
     let (mut bytes, mut commands) = (0, Vec::new());
     {
         let state = &raft.view().state;
-        let (keys, etcd, retained) = (state.kv().history(), state.etcd().history(), limits::TRIMMED_HISTORY_BYTES);
+        let (keys, etcd, retained) = (state.kv().history(), state.etcd().history(), TRIMMED_HISTORY_BYTES);
         if keys.bytes() > retained {
             bytes += keys.bytes() - retained;
             commands
@@ -231,7 +242,6 @@ async fn trim(raft: &Raft, term: u64, missing: u64) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
 
     use super::*;
 
@@ -258,9 +268,6 @@ mod tests {
         let compactor = CheckpointCompactor { compacted: sizes(0, 0), failed, ..CheckpointCompactor::default() };
         let due =
             |spare, after| compactor.due(sizes(30, spare), Instant::default() + after, 256 * MIB, false).is_some();
-        assert_eq!(
-            [due(1, Duration::ZERO), due(5, Duration::ZERO), due(0, limits::COMPACTION_RETRY)],
-            [false, true, true]
-        );
+        assert_eq!([due(1, Duration::ZERO), due(5, Duration::ZERO), due(0, COMPACTION_RETRY)], [false, true, true]);
     }
 }

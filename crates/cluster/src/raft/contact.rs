@@ -24,9 +24,12 @@ use uuid::Uuid;
 use super::lease::LeaderReadLease;
 use super::types::{LogId, TypeConfig, to_position};
 use super::view::ViewPublisher;
-use crate::limits;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, World};
+
+/// A leader reports its data as current for this long after a quorum has acknowledged it. Below `FAILOVER_SILENCE`,
+/// because clocks drift.
+const LEADER_FRESHNESS: Duration = Duration::from_millis(160);
 
 pub(super) struct LeaderContact {
     world: World,
@@ -163,7 +166,7 @@ impl LeaderContact {
         let Some(acked) = metrics.last_quorum_acked else { return self.as_follower() };
         let silent = self.world.clock.now().since(acked.into_inner().0);
         let handed_over = self.handed_over.load(Ordering::SeqCst) >= metrics.current_term;
-        Some(if handed_over || silent >= limits::LEADER_FRESHNESS { silent } else { Duration::ZERO })
+        Some(if handed_over || silent >= LEADER_FRESHNESS { silent } else { Duration::ZERO })
     }
 
     /// How old the state of a server can be that was a ready leader in this term. If it leads in a later one, it may not

@@ -22,6 +22,13 @@ use crate::limits;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::Instant;
 
+/// How long a follower tries to replace a leader that refuses connections. Then the election timeout applies.
+const FAILOVER: Duration = Duration::from_millis(500);
+/// The pause between attempts to replace a leader early is one to two times this value.
+const FAILOVER_RETRY: Duration = Duration::from_millis(15);
+/// How many times a follower probes the leader's port after the leader's connection has closed.
+const FAILOVER_PROBES: usize = 4;
+
 #[derive(Default)]
 pub(super) struct FastFailover {
     /// Tells that a connection of the leader has ended.
@@ -96,7 +103,7 @@ impl RaftInner {
 
     /// Asks several times, because the port can close a moment after the connection.
     async fn has_ended(&self, server: Uuid) -> bool {
-        for _ in 0..limits::FAILOVER_PROBES {
+        for _ in 0..FAILOVER_PROBES {
             if self.refuses(server).await {
                 return true;
             }
@@ -107,7 +114,7 @@ impl RaftInner {
 
     /// Repeats the attempt, because the others can notice the end later. A process that listens again meanwhile does not lead.
     async fn replace(&self, leader: Vote) {
-        let deadline = self.world.clock.now() + self.committed_for() + limits::FAILOVER;
+        let deadline = self.world.clock.now() + self.committed_for() + FAILOVER;
         while self.world.clock.now() < deadline && self.followed() == Some(leader) {
             if self.committed_for().is_zero() {
                 self.depose(leader).await;
@@ -118,8 +125,8 @@ impl RaftInner {
 
     /// At random, so that two followers do not stay in step.
     async fn pause(&self) {
-        let jitter = Duration::from_micros(self.world.entropy.below(limits::FAILOVER_RETRY.as_micros() as u64));
-        self.world.sleep(limits::FAILOVER_RETRY + jitter).await;
+        let jitter = Duration::from_micros(self.world.entropy.below(FAILOVER_RETRY.as_micros() as u64));
+        self.world.sleep(FAILOVER_RETRY + jitter).await;
     }
 }
 

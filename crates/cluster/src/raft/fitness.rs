@@ -23,8 +23,29 @@ use super::{Raft, RaftInner, RaftServerInfo, no_leader};
 use crate::budget::gauge::MemoryPressure;
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::limits::KIB;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::Instant;
+
+/// A leader that has refused growth for lack of memory for this long hands over. Dropping caches and clients takes less.
+const MEMORY_GRACE: Duration = Duration::from_secs(10);
+/// A leader transfers leadership only if its disk stays slow for this long. A busy disk has isolated slow writes.
+const SLOW_SYNC_GRACE: Duration = Duration::from_secs(2);
+/// Leadership is not transferred to a server whose log write has been pending this long. Below `SLOW_SYNC`, because a
+/// follower begins a write later than the leader: if all disks stall together, the leader must stay.
+const SUCCESSOR_STALL: Duration = Duration::from_secs(1);
+/// While a log write has been pending this long, a server takes no part in Raft, so that no messages pile up.
+const DISK_HALT: Duration = Duration::from_secs(60);
+/// `COMMIT_STALL` does not apply while the leader commits this many bytes per second: the entry is only queued.
+const OVERLOAD_COMMIT_RATE: u64 = 512 * KIB as u64;
+/// A forwarded write has stalled after this time. Far above two round trips and a sync.
+const FORWARD_STALL: Duration = Duration::from_secs(3);
+/// How long a server avoids its link to the leader after a forwarded write has stalled.
+const FORWARD_STALL_MEMORY: Duration = Duration::from_secs(15);
+/// How often a leader asks the voters whether their writes stall.
+const FITNESS_SURVEY: Duration = Duration::from_secs(2);
+/// A server gives up leadership because of its network at most once in this time. All servers may be equally slow.
+const RESIGNATION_PAUSE: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub(super) struct LeaderFitness {
@@ -104,7 +125,7 @@ impl RaftInner {
     /// Whether the disk has stood still for so long that this server takes no part in raft. openraft waits for some
     /// writes, and messages would pile up in its queues meanwhile.
     pub(super) fn is_halted(&self) -> bool {
-        self.wal.stall() >= limits::DISK_HALT
+        self.wal.stall() >= DISK_HALT
     }
 
     /// Switches openraft's timers for heartbeats and elections. Each switch wakes openraft, so only changes are passed on.
@@ -160,7 +181,7 @@ impl Raft {
     pub fn has_stalled_writes(&self) -> bool {
         let stalled = *self.inner.fitness.stalled();
         stalled.is_some_and(|(leader, at)| {
-            self.inner.world.clock.now().since(at) < limits::FORWARD_STALL_MEMORY
+            self.inner.world.clock.now().since(at) < FORWARD_STALL_MEMORY
                 && matches!(self.whereabouts(), Some(LeaderLocation::Remote(id, _)) if id == leader)
         })
     }
@@ -169,11 +190,11 @@ impl Raft {
     pub(super) async fn forwarded<T>(&self, leader: Uuid, mut write: Pin<&mut impl Future<Output = T>>) -> T {
         let RaftInner { world, offload, fitness, .. } = &*self.inner;
         let busy = offload.busy_time();
-        if let Some(response) = world.timeout(limits::FORWARD_STALL, &mut write).await {
+        if let Some(response) = world.timeout(FORWARD_STALL, &mut write).await {
             return response;
         }
         // The leader applies the same heavy entries, and a write waits for them at any server.
-        if offload.busy_time().saturating_sub(busy) < limits::FORWARD_STALL / 4 {
+        if offload.busy_time().saturating_sub(busy) < FORWARD_STALL / 4 {
             probe!("a forwarded write stalls");
             *fitness.stalled() = Some((leader, world.clock.now()));
         }
@@ -191,7 +212,7 @@ impl Raft {
         let RaftInner { wal, read_replica, .. } = &*self.inner;
         // If its checkpoints fall behind too, it would soon hand over again.
         let has_long_log = self.inner.has_long_log();
-        let unfit = self.inner.disk_fault().is_some() || wal.stall() >= limits::SUCCESSOR_STALL || has_long_log;
+        let unfit = self.inner.disk_fault().is_some() || wal.stall() >= SUCCESSOR_STALL || has_long_log;
         let unfit = unfit || self.inner.is_short_of_memory();
         let peak_sync = wal.peak_latency().as_millis() as u64;
         RoleResponse { read_replica: *read_replica, unfit, stalled: self.has_stalled_writes(), fit_peers, peak_sync }
@@ -341,7 +362,7 @@ impl NetworkMonitor {
 
     /// Postpones the next survey until the followers have forgotten the writes that stall now.
     fn postpone_survey(&mut self, now: Instant) {
-        self.next_survey = now + limits::FORWARD_STALL + limits::FORWARD_STALL_MEMORY;
+        self.next_survey = now + FORWARD_STALL + FORWARD_STALL_MEMORY;
     }
 
     async fn check(&mut self, raft: &Raft, now: Instant) -> Option<UnfitToLead> {
@@ -361,7 +382,7 @@ impl NetworkMonitor {
             self.commits = CommitStallDetector::default();
         }
         // Then forwarded writes have another reason to stall.
-        let is_slow = wait.max(self.applies.wait(last, applied, now)) >= limits::FORWARD_STALL / 2;
+        let is_slow = wait.max(self.applies.wait(last, applied, now)) >= FORWARD_STALL / 2;
         if !has_majority || is_slow || raft.inner.admission.is_waiting() || raft.inner.backpressure.is_waiting() {
             self.postpone_survey(now);
         }
@@ -369,13 +390,13 @@ impl NetworkMonitor {
             return None;
         }
         if wait >= limits::COMMIT_STALL {
-            let is_overloaded = self.queued.saturating_sub(queued) >= wait.as_secs() * limits::OVERLOAD_COMMIT_RATE;
+            let is_overloaded = self.queued.saturating_sub(queued) >= wait.as_secs() * OVERLOAD_COMMIT_RATE;
             return (!is_overloaded).then_some(UnfitToLead::SlowCommits);
         }
         if now < self.next_survey {
             return None;
         }
-        self.next_survey = now + limits::FITNESS_SURVEY;
+        self.next_survey = now + FITNESS_SURVEY;
         raft.survey_followers(None).await.blames_the_leader().then_some(UnfitToLead::SlowForwarding)
     }
 }
@@ -400,9 +421,9 @@ pub(super) async fn run(raft: Raft) {
         if !inner.is_short_of_memory() {
             memory_fit_at = now;
         }
-        let lacks_memory = now.since(memory_fit_at) >= limits::MEMORY_GRACE && now >= network.paused;
+        let lacks_memory = now.since(memory_fit_at) >= MEMORY_GRACE && now >= network.paused;
         // The time that this thread has spent on other work says nothing about the network.
-        if now.since(sleep_began) >= limits::FORWARD_STALL / 2 {
+        if now.since(sleep_began) >= FORWARD_STALL / 2 {
             network.commits = CommitStallDetector::default();
             network.postpone_survey(now);
         }
@@ -418,7 +439,7 @@ pub(super) async fn run(raft: Raft) {
             // A slow disk delays forwarded writes too.
             network.postpone_survey(now);
             let is_slow = matches!(disk_fault, UnfitToLead::SlowDisk(_));
-            if is_slow && now.since(disk_fit_at) < limits::SLOW_SYNC_GRACE { None } else { Some(disk_fault) }
+            if is_slow && now.since(disk_fit_at) < SLOW_SYNC_GRACE { None } else { Some(disk_fault) }
         } else if leader_term.is_none() {
             network.forget_waits();
             None
@@ -435,7 +456,7 @@ pub(super) async fn run(raft: Raft) {
         debug_assert!(resigned_in_term < Some(term), "a leader resigns twice in one term");
         if raft.resign(term, &reason).await {
             resigned_in_term = Some(term);
-            network.paused = now + limits::RESIGNATION_PAUSE;
+            network.paused = now + RESIGNATION_PAUSE;
         }
     }
 }

@@ -15,6 +15,9 @@ use crate::error::Error;
 use crate::limits;
 use crate::world::{Instant, ProblemKind};
 
+/// A server counts as lagging if its data can be older than this time plus two leader leases.
+const LAG: Duration = Duration::from_secs(2);
+
 /// Why a server is not current.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
@@ -152,7 +155,7 @@ impl Raft {
 /// The age above which data is stale. It outlasts an election. Stale data must get down to half of it, so that the signal
 /// does not flap at a server that stays near the bound.
 fn max_age(last: Option<LagReason>, multiplier: u32) -> Duration {
-    let bound = limits::LAG + limits::ELECTION * 4 * multiplier;
+    let bound = LAG + limits::ELECTION * 4 * multiplier;
     if last.is_some_and(LagReason::is_stale) { bound / 2 } else { bound }
 }
 

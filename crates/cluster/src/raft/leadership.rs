@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use openraft::{ReadPolicy, ServerState};
 use quorate_base::probe;
@@ -23,6 +24,9 @@ use crate::limits;
 use crate::state::ClusterChange;
 use crate::state::timeline::{self, TimelineCause};
 use crate::world::{Instant, World};
+
+/// Pause before a new leader checks again whether it is ready.
+const LEADER_RETRY: Duration = Duration::from_millis(10);
 
 /// The log clock while this node is a ready leader.
 pub(super) type LeadershipWatch = watch::Receiver<Option<LogClock>>;
@@ -84,7 +88,7 @@ impl LeadershipTracker {
             probe!(retry, "an elected leader fails to become ready");
             let changed = async {
                 if retry {
-                    self.world.sleep(limits::LEADER_RETRY).await;
+                    self.world.sleep(LEADER_RETRY).await;
                     Ok(())
                 } else {
                     metrics.changed().await

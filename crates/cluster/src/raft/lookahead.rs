@@ -13,10 +13,16 @@ use tokio::sync::Mutex;
 use uuid::Uuid;
 
 use super::{Raft, StateView};
+use crate::codec;
 use crate::error::Result;
 use crate::state::{CommandEntry, LeaseEnds, State, WatchSubject};
 use crate::storage::wal::{EntryKind, LogEntry};
-use crate::{codec, limits};
+
+/// How long a session renewal waits for committed entries to be applied. The leader then inspects those entries to see
+/// whether they affect the session.
+const APPLY_WAIT: Duration = Duration::from_millis(10);
+/// After applying entries has stalled, the renewals that were held up get this long before their leases expire.
+const EXPIRY_GRACE: Duration = Duration::from_millis(50);
 
 /// The last result, so that the renewals beside one heavy entry decode each later entry once.
 #[derive(Default)]
@@ -69,12 +75,12 @@ impl Raft {
         {
             probe!("expiries wait for committed entries to be applied");
             self.inner.published.applied(committed.index).await;
-            self.inner.world.sleep(limits::EXPIRY_GRACE).await;
+            self.inner.world.sleep(EXPIRY_GRACE).await;
         }
     }
 
     async fn applies_soon(&self, index: u64) -> bool {
-        self.inner.world.timeout(limits::APPLY_WAIT, self.inner.published.applied(index)).await.is_some()
+        self.inner.world.timeout(APPLY_WAIT, self.inner.published.applied(index)).await.is_some()
     }
 
     /// `None` if an entry cannot be read.

@@ -21,8 +21,12 @@ use super::types::{
 use crate::codec::{self, CodecError, Grown, Stored, stored};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::limits::MIB;
 use crate::state::{Command, EntryCaller, RequestId};
 use crate::storage::wal::{EntryKind, LogEntry, LogPosition};
+
+/// The most bytes of a server's settings. Each replicated prefix can be as long as a key.
+const PROFILE_BYTES: usize = MIB;
 
 /// Raft's rows of the table of calls, with their messages.
 pub(super) mod call {
@@ -554,7 +558,7 @@ pub(super) struct ServerProfile {
 
 impl ServerProfile {
     pub fn is_bounded(&self) -> bool {
-        self.settings.iter().map(|(key, value)| key.len() + value.len() + 1).sum::<usize>() <= limits::PROFILE_BYTES
+        self.settings.iter().map(|(key, value)| key.len() + value.len() + 1).sum::<usize>() <= PROFILE_BYTES
     }
 }
 

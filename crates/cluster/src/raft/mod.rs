@@ -127,6 +127,9 @@ pub use service::RaftRpcService;
 pub use types::{RaftNodeInfo, checkpoint_index};
 pub use view::{StateView, StateViewObserver};
 
+/// Commits that can queue behind a heavy entry. Each takes little memory, and a full queue would stop the heartbeats.
+const APPLY_QUEUE: u64 = 1 << 20;
+
 /// What a server needs to take part in a cluster.
 pub struct RaftOptions {
     /// The ids of the server and of its cluster.
@@ -601,7 +604,7 @@ fn config(multiplier: u32) -> Result<Config> {
         election_timeout_min: millis(limits::ELECTION),
         election_timeout_max: millis(limits::ELECTION) * 2,
         max_payload_entries: limits::APPEND_ENTRIES as u64,
-        state_machine_channel_size: Some(limits::APPLY_QUEUE),
+        state_machine_channel_size: Some(APPLY_QUEUE),
         enable_pre_vote: Some(true),
         // Otherwise a restarted leader campaigns at once and without a pre-vote, which can depose its successor.
         enable_leader_restore: Some(false),

@@ -3,7 +3,7 @@
 //! Votes and heartbeats are single calls. So is the first request with entries if it is small, because a new leader
 //! sends a dozen of them to find the end of a follower's log. The next one opens a stream, which then carries all
 //! requests of the leader in order, until openraft ends it. A snapshot has its own stream. If a follower does not
-//! respond within [`limits::APPEND_WAIT`], the stream ends, and openraft opens another one.
+//! respond within `APPEND_WAIT`, the stream ends, and openraft opens another one.
 //!
 //! All timeouts are set here. openraft waits until a call ends, even after its own deadline.
 
@@ -41,6 +41,13 @@ use crate::limits;
 use crate::rpc::{ReusableTimeout, StreamReceiver, StreamSender, StreamType, TypedCall};
 use crate::state::State;
 use crate::world::{Instant, World};
+
+/// Timeout of a vote request, at `raft_multiplier` 1. It includes the voter's fsync.
+const VOTE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Unacknowledged append messages per follower. Further messages wait.
+const APPENDS_IN_FLIGHT: usize = 64;
+/// How long a follower may take to acknowledge an append message. Longer than a disk can pause.
+const APPEND_WAIT: Duration = Duration::from_secs(5);
 
 /// Creates the connections to other servers.
 pub(super) struct PeerNetwork {
@@ -132,7 +139,7 @@ impl PeerConnection {
                 return Err(fault("no majority answers this leader"));
             }
             Some(_) => limits::HEARTBEAT_TIMEOUT * self.multiplier,
-            None => limits::APPEND_WAIT,
+            None => APPEND_WAIT,
         };
         let (prev, last) = range(&request);
         // Without a response, the follower can be another process the next time, with another clock.
@@ -170,7 +177,7 @@ impl PeerConnection {
         rpc: VoteRequest<TypeConfig>,
     ) -> Result<VoteResponse<TypeConfig>, RaftRpcError> {
         let voted: message::VoteResponse =
-            self.call::<C>(&message::VoteRequest::of(&rpc), limits::VOTE_TIMEOUT * self.multiplier).await?;
+            self.call::<C>(&message::VoteRequest::of(&rpc), VOTE_TIMEOUT * self.multiplier).await?;
         let response = voted.response();
         self.links.terms.believe(&response.vote).map_err(fault)?;
         probe!(C::TYPE == call::Vote::TYPE && response.vote_granted, "a candidate gets a vote");
@@ -353,7 +360,7 @@ async fn pipeline(
     responses: mpsc::Sender<AppendResult<TypeConfig>>,
 ) -> Result<(), RaftRpcError> {
     // The sending half queues each request for the receiving half. The size of the queue limits those in flight.
-    let (in_flight, mut awaited) = mpsc::channel::<InFlightAppend>(world.entropy.portion(limits::APPENDS_IN_FLIGHT));
+    let (in_flight, mut awaited) = mpsc::channel::<InFlightAppend>(world.entropy.portion(APPENDS_IN_FLIGHT));
     let follower_clock = &AtomicU64::default();
     let race = &AppendStreamRace::default();
     let mut input = AppendRequestBatcher::new(world, input, defers_commit.subscribe(), race);
@@ -368,7 +375,7 @@ async fn pipeline(
             if in_flight.send(InFlightAppend { prev, last, sent }).await.is_err() {
                 return Ok(());
             }
-            let queued = world.timeout(limits::APPEND_WAIT, sender.send(body)).await;
+            let queued = world.timeout(APPEND_WAIT, sender.send(body)).await;
             queued.ok_or_else(|| fault("the server takes no more entries"))?.map_err(fault)?;
         }
         sender.end().await.map_err(fault)
@@ -376,7 +383,7 @@ async fn pipeline(
 
     // The follower responds in order, so each response belongs to the oldest request in flight.
     let receiving = async move {
-        let mut timeout = ReusableTimeout::new(limits::APPEND_WAIT);
+        let mut timeout = ReusableTimeout::new(APPEND_WAIT);
         while let Some(InFlightAppend { prev, last, sent }) = awaited.recv().await {
             let response = receive_response(world, &mut timeout, &mut receiver).await?;
             // Note what the follower says about itself, for the next requests.

@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use tokio::sync::Semaphore;
 
-use crate::limits;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{FaultPoint, Instant, World};
+
+/// How long the state from before a heavy entry is retained, so that no read request has to free its memory.
+const RETIRED_STATE: Duration = Duration::from_secs(2);
 
 /// Runs the heavy steps of the state machine, one at a time.
 pub(super) struct HeavyWorkOffloader {
@@ -57,7 +59,7 @@ impl HeavyWorkOffloader {
     pub(super) fn retire(&self, state: impl Send + 'static) {
         let state = DropInBackground::new(&self.world, state);
         let (world, freeing) = (self.world.clone(), self.freeing.clone());
-        let readers = world.sleep(limits::RETIRED_STATE);
+        let readers = world.sleep(RETIRED_STATE);
         self.world.spawn(async move {
             readers.await;
             let _permit = freeing.acquire().await;

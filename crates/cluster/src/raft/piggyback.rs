@@ -36,8 +36,15 @@ use uuid::Uuid;
 use super::spare::{PendingMessageGuard, SpareFollower};
 use super::types::{LogId, RaftEntry, TypeConfig};
 use crate::limits;
+use crate::limits::KIB;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, World};
+
+/// Up to this size, the first entries for a follower are sent as a call, not a stream. Heartbeats queue behind a call.
+/// Larger entries do not wait for others either.
+const SMALL_APPEND_BYTES: usize = 16 * KIB;
+/// After this many append messages for which none of its clients has waited, a follower accepts `COMMIT_DELAY`.
+const UNAWAITED_APPENDS: usize = 256;
 
 type Request = AppendEntriesRequest<TypeConfig>;
 
@@ -243,7 +250,7 @@ pub(super) fn is_small(request: &Request) -> bool {
         EntryPayload::Normal(proposal) => proposal.0.len(),
         _ => 0,
     };
-    request.entries.iter().map(bytes).sum::<usize>() <= limits::SMALL_APPEND_BYTES
+    request.entries.iter().map(bytes).sum::<usize>() <= SMALL_APPEND_BYTES
 }
 
 /// A follower's side of one stream of requests.
@@ -253,13 +260,13 @@ pub(super) struct ResponseBatcher<'a> {
     pace: AppendPace,
     /// The messages with entries since the last demand.
     unawaited: usize,
-    /// See [`limits::UNAWAITED_APPENDS`].
+    /// See `UNAWAITED_APPENDS`.
     enough: usize,
 }
 
 impl<'a> ResponseBatcher<'a> {
     pub(super) fn new(world: &'a World, demand: &'a CommitDemand) -> Self {
-        let enough = world.entropy.portion(limits::UNAWAITED_APPENDS);
+        let enough = world.entropy.portion(UNAWAITED_APPENDS);
         ResponseBatcher { world, demand, pace: AppendPace::default(), unawaited: 0, enough }
     }
 

@@ -2,6 +2,7 @@
 //! different memory still get the same result from each entry.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::{Raft, RaftInner};
 use crate::budget::gauge::{MemoryGauge, MemoryPressure};
@@ -9,6 +10,12 @@ use crate::error::{Error, Result};
 use crate::state::Command;
 use crate::sync::MutexExt;
 use crate::{busy, limits};
+
+/// A validation begins only if `VALIDATION_MEMORY` is free below `REFUSE_GROWTH_PERCENT`, or the memory divided by this
+/// number.
+const VALIDATION_MEMORY_DIVISOR: u64 = 8;
+/// A server that has given up a snapshot for lack of memory begins the next one after this time, or when it has more room.
+const UNFIT_SNAPSHOT_PAUSE: Duration = Duration::from_secs(60);
 
 /// A snapshot that this server has begun to receive.
 #[derive(Clone, Copy)]
@@ -40,7 +47,7 @@ impl Raft {
     /// Refuses a validation whose worst case does not fit. A server below the planned size assumes a milder case.
     pub fn admit_validation(&self) -> Result<()> {
         let Some(gauge) = self.inner.gauge.get() else { return Ok(()) };
-        let worst = (gauge.reading().1 / limits::VALIDATION_MEMORY_DIVISOR).min(limits::VALIDATION_MEMORY as u64);
+        let worst = (gauge.reading().1 / VALIDATION_MEMORY_DIVISOR).min(limits::VALIDATION_MEMORY as u64);
         if gauge.has_capacity(worst as usize) { Ok(()) } else { Err(self.inner.out_of_memory(gauge, "a validation")) }
     }
 }
@@ -71,7 +78,7 @@ impl RaftInner {
         let Some(gauge) = self.gauge.get() else { return Ok(SnapshotAttempt { free: u64::MAX }) };
         let (free, noise) = (gauge.free(), gauge.reading().1 / 100);
         if let Some((ended, last)) = *self.unfit_snapshot.locked()
-            && self.world.clock.now().since(ended) < limits::UNFIT_SNAPSHOT_PAUSE
+            && self.world.clock.now().since(ended) < UNFIT_SNAPSHOT_PAUSE
             && free <= last.free + noise
         {
             return Err(self.out_of_memory(gauge, "the leader's snapshot"));

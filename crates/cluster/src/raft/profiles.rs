@@ -18,6 +18,11 @@ use crate::limits;
 use crate::state::AclMode;
 use crate::world::{Clock, Instant, Sleep, WallTime, World};
 
+/// How long the settings and clock that a server has reported stay valid.
+const PROFILE_TTL: Duration = Duration::from_secs(60);
+/// Clocks that differ by less count as equal, because a reading can be `PROFILE_WAIT` old when it arrives.
+const CLOCK_TOLERANCE: Duration = Duration::from_secs(3);
+
 /// The values of settings, by their keys in the configuration.
 pub type SharedSettings = BTreeMap<String, String>;
 
@@ -50,7 +55,7 @@ impl ProfileSample {
     }
 
     fn is_current(&self, now: Instant) -> bool {
-        now.since(self.received) <= limits::PROFILE_TTL
+        now.since(self.received) <= PROFILE_TTL
     }
 }
 
@@ -63,7 +68,7 @@ fn median(local: u64, others: impl Iterator<Item = u64>) -> u64 {
     let mut times = Vec::from_iter(others.chain([local]));
     times.sort_unstable();
     let median = times[(times.len() - 1) / 2];
-    if Duration::from_millis(local.abs_diff(median)) <= limits::CLOCK_TOLERANCE { local } else { median }
+    if Duration::from_millis(local.abs_diff(median)) <= CLOCK_TOLERANCE { local } else { median }
 }
 
 impl Raft {

@@ -1,5 +1,7 @@
 //! A write on the leader: it is admitted, stamped, encoded, and handed to openraft.
 
+use std::time::Duration;
+
 use openraft::alias::OneshotReceiverOf;
 use openraft::errors::{ClientWriteError, Fatal, ForwardReason};
 use openraft::impls::ProgressResponder;
@@ -13,6 +15,9 @@ use crate::error::Result;
 use crate::state::{Command, CommandResponse, WriteOrigin};
 use crate::world::World;
 use crate::{codec, limits};
+
+/// How long a write waits on a leader whose Raft lease has lapsed. On slow links, the next heartbeat renews the lease.
+const LEASE_WAIT: Duration = Duration::from_secs(1);
 
 type ProposalResult = ClientWriteResult<TypeConfig>;
 
@@ -81,7 +86,7 @@ impl Raft {
                 match in_flight.write(inner, proposal.clone()).await {
                     Ok(Err(ClientWriteError::ForwardToLeader(refusal)))
                         if refusal.reason == ForwardReason::LeaseExpired
-                            && inner.world.clock.now().since(began) < limits::LEASE_WAIT => {}
+                            && inner.world.clock.now().since(began) < LEASE_WAIT => {}
                     outcome => return outcome,
                 }
                 probe!("a write waits for its leader to hear a majority again");

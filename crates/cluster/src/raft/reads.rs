@@ -24,6 +24,15 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::{FaultPoint, World};
 
+/// Linearizable reads that can be queued for the next read-index round, in which the leader confirms that it still
+/// leads. Further reads wait to enter the queue.
+const READ_QUEUE: usize = 65_536;
+/// Renewals that wait for a round that happens anyway. The next one begins a round. Below the renewals in flight on
+/// one of etcd's streams, so that such a stream does not stand still.
+const RIDERS: usize = 32;
+/// Timeout of one read-index round. A follower's round can span two rounds of the leader.
+const READ_ROUND: Duration = Duration::from_secs(3);
+
 pub(super) type ReadIndexWaiter = oneshot::Sender<Result<ReadIndexRound>>;
 
 /// The result of a round.
@@ -42,14 +51,14 @@ pub(super) struct ReadIndexQueue {
     world: World,
     published: Arc<ViewPublisher>,
     queue: mpsc::Sender<ReadIndexWaiter>,
-    /// See [`limits::RIDERS`].
+    /// See `RIDERS`.
     riders: Semaphore,
 }
 
 impl ReadIndexQueue {
     pub(super) fn new(world: &World, published: Arc<ViewPublisher>) -> (Self, ReadIndexReceiver) {
-        let (queue, waiting) = mpsc::channel(limits::READ_QUEUE);
-        let riders = Semaphore::new(world.entropy.portion(limits::RIDERS));
+        let (queue, waiting) = mpsc::channel(READ_QUEUE);
+        let riders = Semaphore::new(world.entropy.portion(RIDERS));
         (ReadIndexQueue { world: world.clone(), published, queue, riders }, waiting)
     }
 
@@ -141,11 +150,11 @@ impl Raft {
 /// Runs the rounds until the node stops.
 pub(super) async fn run(raft: Raft, mut waiting: ReadIndexReceiver) {
     let mut reads = Vec::new();
-    while waiting.recv_many(&mut reads, limits::READ_QUEUE).await > 0 {
+    while waiting.recv_many(&mut reads, READ_QUEUE).await > 0 {
         let mut applied = None;
         expensive_check(|| applied = raft.view().applied_index());
         // The time-out ends a round that waits for a lost majority, so that the next one can begin.
-        let round = raft.inner.world.timeout(limits::READ_ROUND, round(&raft)).await;
+        let round = raft.inner.world.timeout(READ_ROUND, round(&raft)).await;
         let round = round.unwrap_or_else(|| Err(unconfirmed()));
         expensive_check(|| {
             assert!(

@@ -4,6 +4,7 @@
 //! needs little memory. A slow reader, a backup or a snapshot keeps them too, so a relocation ends if the use rises under pressure.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_base::probe;
 
@@ -11,18 +12,24 @@ use super::Raft;
 use super::checkpointer::Checkpointer;
 use crate::budget::gauge::{MemoryGauge, MemoryPressure};
 use crate::limits;
+use crate::limits::KIB;
 use crate::state::relocation::HeapRelocation;
+
+/// It moves this many bytes between two entries of the log, and then pauses.
+const RELOCATION_STEP: usize = 256 * KIB;
+const RELOCATION_PAUSE: Duration = Duration::from_millis(1);
+/// The values that exist twice meanwhile take at most the memory divided by this number.
+const RELOCATED_DIVISOR: u64 = 128;
 
 impl Raft {
     /// Goes through the state once, and returns whether it has come to the end.
     pub async fn relocate_values(&self, gauge: &MemoryGauge) -> bool {
         let (world, (mut min, memory)) = (&self.inner.world, gauge.reading());
-        let (mut relocation, bytes) =
-            (HeapRelocation::default(), world.entropy.portion(limits::RELOCATION_STEP) as u64);
+        let (mut relocation, bytes) = (HeapRelocation::default(), world.entropy.portion(RELOCATION_STEP) as u64);
         while !relocation.is_done() {
             let used = gauge.reading().0;
             min = min.min(used);
-            if gauge.pressure() >= MemoryPressure::DropCaches && used - min > 2 * (memory / limits::RELOCATED_DIVISOR) {
+            if gauge.pressure() >= MemoryPressure::DropCaches && used - min > 2 * (memory / RELOCATED_DIVISOR) {
                 return false;
             }
             let step = self.inner.raft.with_state_machine(move |machine| {
@@ -31,15 +38,14 @@ impl Raft {
             });
             let Ok((advanced, checkpointer)) = step.await else { return false };
             relocation = advanced;
-            if relocation.moved > 0 && (relocation.is_done() || relocation.moved >= memory / limits::RELOCATED_DIVISOR)
-            {
+            if relocation.moved > 0 && (relocation.is_done() || relocation.moved >= memory / RELOCATED_DIVISOR) {
                 probe!("a server moves values into new allocations");
                 if world.timeout(limits::CHECKPOINT_STALL, self.free_old_values(checkpointer)).await.is_none() {
                     return false;
                 }
                 relocation.moved = 0;
             }
-            world.sleep(limits::RELOCATION_PAUSE).await;
+            world.sleep(RELOCATION_PAUSE).await;
         }
         true
     }

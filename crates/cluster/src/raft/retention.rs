@@ -9,6 +9,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
 use quorate_base::probe;
@@ -19,9 +20,24 @@ use super::types::{LogId, to_position};
 use crate::budget::NodeMemory;
 use crate::error::Error;
 use crate::limits;
+use crate::limits::MIB;
 use crate::storage::wal;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, World};
+
+/// Bytes of log that the leader retains for a responsive follower, even if the follower makes no progress.
+const FOLLOWER_LOG_BYTES: u64 = 48 * MIB as u64;
+/// For a follower that is catching up, the log on disk may grow to this multiple of the state's size. If the link is
+/// faster than the write rate, the writes during a snapshot transfer are smaller than the state. The rest covers the
+/// time to store the snapshot.
+const RETAINED_LOG_FACTOR: u64 = 4;
+/// The log on disk may have this size however small the state is.
+const RETAINED_LOG_BYTES: u64 = 1024 * MIB as u64;
+/// A follower counts as catching up for this long after its last progress. Long enough to survive a reconnect.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
+/// The log since the last checkpoint is also limited to `limits.memory` divided by this, because the rows that it has replaced
+/// stay in memory. `CHECKPOINT_LOG_BYTES` and `TRAILING_LOG_BYTES` shrink with it.
+const LOG_LENGTH_DIVISOR: u64 = 8;
 
 /// The bounds of the log in bytes. `limits.rs` explains them.
 #[derive(Debug, Clone, Copy)]
@@ -41,13 +57,13 @@ impl LogLimits {
         const WHOLE: usize = 1024;
         let share = world.entropy.portion(WHOLE).max(WHOLE / 64) as u64;
         let simulated = |bytes: u64| bytes / WHOLE as u64 * share;
-        let max = (NodeMemory::of(world).bytes() / limits::LOG_LENGTH_DIVISOR).min(limits::MAX_LOG_BYTES);
+        let max = (NodeMemory::of(world).bytes() / LOG_LENGTH_DIVISOR).min(limits::MAX_LOG_BYTES);
         let scaled = |bytes: u64| simulated(bytes * max / limits::MAX_LOG_BYTES);
         LogLimits {
             trailing: scaled(limits::TRAILING_LOG_BYTES),
             checkpoint: scaled(limits::CHECKPOINT_LOG_BYTES),
-            follower: simulated(limits::FOLLOWER_LOG_BYTES),
-            retained: simulated(limits::RETAINED_LOG_BYTES),
+            follower: simulated(FOLLOWER_LOG_BYTES),
+            retained: simulated(RETAINED_LOG_BYTES),
             max: simulated(max),
             memory: simulated(wal::memory_limit(world)),
         }
@@ -57,7 +73,7 @@ impl LogLimits {
     /// much as the state, and the log leaves half of the rest to others.
     fn budget(&self, state: u64, space: Option<u64>) -> u64 {
         let affordable = space.map_or(u64::MAX, |space| space.saturating_sub(state) / 2);
-        state.saturating_mul(limits::RETAINED_LOG_FACTOR).max(self.retained).min(affordable).max(self.follower)
+        state.saturating_mul(RETAINED_LOG_FACTOR).max(self.retained).min(affordable).max(self.follower)
     }
 }
 
@@ -113,7 +129,7 @@ impl LogRetention {
         let follower = followers.entry(to).or_default();
         if self.has_passed(last) {
             follower.position = Some(self.purged.load(Ordering::Relaxed));
-            follower.catches_up_until = now + limits::CATCH_UP_TIMEOUT;
+            follower.catches_up_until = now + CATCH_UP_TIMEOUT;
             return None;
         }
         let transfer = Arc::new(());
@@ -243,7 +259,7 @@ impl<'a> LogTrimmer<'a> {
             let is_behind = backlog > retention.limits.checkpoint || is_finishing;
             if follower.transfer.strong_count() > 0 || (has_advanced && is_behind) {
                 probe!("a leader keeps its log for a follower that catches up");
-                follower.catches_up_until = now + limits::CATCH_UP_TIMEOUT;
+                follower.catches_up_until = now + CATCH_UP_TIMEOUT;
             }
             let budget = if now < follower.catches_up_until {
                 self.plan.budget

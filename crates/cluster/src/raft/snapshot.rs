@@ -4,6 +4,7 @@
 //! digest (R6). openraft gets only a complete and correct state.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::alias::SnapshotOf;
@@ -20,10 +21,20 @@ use super::types::{SnapshotMeta, TypeConfig, Vote};
 use crate::budget::NodeMemory;
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::limits::MIB;
 use crate::rpc::{StreamReceiver, StreamSender};
 use crate::state::memory_plan::MemoryPlan;
 use crate::state::{State, StoredRow};
 use crate::world::{FaultPoint, World};
+
+/// Bytes of one chunk of a snapshot. A larger row is a chunk by itself.
+const SNAPSHOT_CHUNK: usize = MIB;
+/// Bytes of a snapshot that are encoded ahead of being sent. At most a quarter of the memory that is planned for the log.
+const SNAPSHOT_WINDOW: usize = 64 * MIB;
+/// How long the transfer of a snapshot may make no progress.
+const SNAPSHOT_WAIT: Duration = Duration::from_secs(20);
+/// How long a server may take to store a whole snapshot.
+const SNAPSHOT_INSTALL: Duration = Duration::from_secs(600);
 
 type Snapshot = SnapshotOf<TypeConfig, Arc<State>>;
 
@@ -62,8 +73,8 @@ pub(super) async fn send(
     }
 
     // All rows are sent. The receiver responds when it has installed them.
-    world.timeout(limits::SNAPSHOT_WAIT, sender.end()).await.ok_or_else(late)??;
-    world.timeout(limits::SNAPSHOT_INSTALL, receiving).await.ok_or_else(late)?
+    world.timeout(SNAPSHOT_WAIT, sender.end()).await.ok_or_else(late)??;
+    world.timeout(SNAPSHOT_INSTALL, receiving).await.ok_or_else(late)?
 }
 
 /// Sends all rows of a state. It encodes one window of them at a time, which limits the memory.
@@ -72,8 +83,8 @@ async fn send_rows(world: &World, sender: &StreamSender, state: &Arc<State>) -> 
     loop {
         let state = state.clone();
         let planned_bytes = MemoryPlan::of(NodeMemory::of(world).bytes()).log / 4;
-        let max_window_bytes = planned_bytes.min(limits::SNAPSHOT_WINDOW as u64) as usize;
-        let chunk_bytes = world.entropy.portion(limits::SNAPSHOT_CHUNK);
+        let max_window_bytes = planned_bytes.min(SNAPSHOT_WINDOW as u64) as usize;
+        let chunk_bytes = world.entropy.portion(SNAPSHOT_CHUNK);
         let window_bytes = world.entropy.portion(max_window_bytes);
         let builder = SnapshotWindowBuilder { chunk_bytes, window_bytes, ..SnapshotWindowBuilder::default() };
         let window = world.blocking(move || encode_window(&state, last_sent, builder)).await;
@@ -90,7 +101,7 @@ async fn send_rows(world: &World, sender: &StreamSender, state: &Arc<State>) -> 
 }
 
 async fn send_message(world: &World, sender: &StreamSender, body: Bytes) -> Result<()> {
-    world.timeout(limits::SNAPSHOT_WAIT, sender.send(body)).await.ok_or_else(late)?.map_err(Error::from)
+    world.timeout(SNAPSHOT_WAIT, sender.send(body)).await.ok_or_else(late)?.map_err(Error::from)
 }
 
 /// Some rows of a state, encoded.
@@ -103,7 +114,7 @@ struct SnapshotWindow {
 /// The table and the key of a row.
 type RowPosition = (u8, Vec<u8>);
 
-/// Encodes the next rows, up to [`limits::SNAPSHOT_WINDOW`].
+/// Encodes the next rows, up to `SNAPSHOT_WINDOW`.
 fn encode_window(
     state: &State,
     after: Option<RowPosition>,
@@ -210,7 +221,7 @@ pub(super) async fn receive(
 
 /// Returns the leader's next message, or `None` after the last one.
 async fn receive_message(world: &World, incoming: &mut StreamReceiver) -> Result<Option<Bytes>> {
-    let received = world.timeout(limits::SNAPSHOT_WAIT, incoming.receive()).await;
+    let received = world.timeout(SNAPSHOT_WAIT, incoming.receive()).await;
     received.ok_or_else(|| Error::Retry("the leader stopped sending its snapshot".into()))?.map_err(Error::from)
 }
 

@@ -6,6 +6,8 @@
 //! Nothing is served below [`OLDEST_RUNNING_FORMAT`]. A leader reaches that version before it is ready, and asks nobody,
 //! because servers that lack it take no part (`outdated.rs`).
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
 use openraft::impls::ProgressResponder;
 use uuid::Uuid;
@@ -15,11 +17,14 @@ use super::message::JoinRequest;
 use super::types::{OpenRaft, Proposal, RaftNodeInfo};
 use super::{Raft, no_leader};
 use crate::api::phrase::NO_LEADER;
+use crate::codec;
 use crate::error::{Error, Result};
 use crate::state::{ClusterChange, Command, CommandEntry, OLDEST_RUNNING_FORMAT, STATE_FORMAT, State, timeline};
 use crate::world::ProblemKind;
 use crate::world::retry::Retry;
-use crate::{codec, limits};
+
+/// How often the leader asks whether the servers of the previous release have been upgraded.
+const UPGRADE_POLL: Duration = Duration::from_secs(1);
 
 const CURE: &str = "upgrade all servers, or remove those that are gone (quorate operator cluster status lists them)";
 
@@ -151,9 +156,9 @@ impl Raft {
 
 /// Tries to raise the cluster version while this server leads. Ends when it is the newest that this server knows.
 pub(super) async fn run(raft: Raft) {
-    let mut retry = Retry::new(&raft.inner.world, "rise of the cluster version", limits::UPGRADE_POLL);
+    let mut retry = Retry::new(&raft.inner.world, "rise of the cluster version", UPGRADE_POLL);
     loop {
-        raft.inner.world.sleep(limits::UPGRADE_POLL).await;
+        raft.inner.world.sleep(UPGRADE_POLL).await;
         if raft.view().state.cluster_version() >= STATE_FORMAT {
             return;
         }

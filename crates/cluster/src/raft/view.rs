@@ -25,22 +25,6 @@ pub struct StateView {
 
 impl StateView {
     #[cfg(test)]
-    pub(crate) fn at(revision: u64) -> StateView {
-        let mut state = State::default();
-        while state.revision() < revision {
-            let command = crate::state::Command::KvSet {
-                key: "a".into(),
-                value: vec![state.revision() as u8].into(),
-                flags: 0,
-                cas: None,
-            };
-            let entry = crate::state::CommandEntry::new(state.log_time(), command);
-            state.apply(1, &entry, &mut Vec::new());
-        }
-        StateView { state, ..StateView::default() }
-    }
-
-    #[cfg(test)]
     pub(super) fn after(index: u64) -> StateView {
         StateView { applied: Some(LogId::new_term_index(1, index)), ..StateView::default() }
     }

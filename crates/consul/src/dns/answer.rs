@@ -25,6 +25,11 @@ use crate::prepared_query::{self, near};
 use crate::state::catalog::{CheckStatus, Node, ServiceRow};
 use crate::state::{Catalog, State};
 
+/// Name servers in the response for a zone. As in Consul.
+const DNS_NAME_SERVERS: usize = 3;
+/// CNAME targets outside quorate's zones that are resolved for one response.
+const DNS_ALIASES: usize = 8;
+
 /// All instances have the same priority, so clients choose by weight.
 const SRV_PRIORITY: u16 = 1;
 
@@ -402,7 +407,7 @@ impl<'a> RecordSearch<'a> {
         };
         servers.shuffle(&mut self.luck);
         let (mut names, mut addresses) = (Vec::new(), Vec::new());
-        for row in servers.into_iter().take(limits::DNS_NAME_SERVERS) {
+        for row in servers.into_iter().take(DNS_NAME_SERVERS) {
             let server = names::within(zone.as_slice(), &[&row.node_name, "node", &settings.datacenter]);
             let (Some(server), Some(node)) = (server, catalog.node(&row.node_name)) else { continue };
             if let Some(HostAddress::At(address)) = endpoint_of_node(&node.node, Rtype::ANY, self.context.translate) {
@@ -455,7 +460,7 @@ impl<'a> RecordSearch<'a> {
                 .collect(),
             None => {
                 let known = self.context.aliases.get(alias);
-                if known.is_none() && self.unknown.len() < limits::DNS_ALIASES && !self.unknown.contains(alias) {
+                if known.is_none() && self.unknown.len() < DNS_ALIASES && !self.unknown.contains(alias) {
                     self.unknown.push(alias.clone());
                 }
                 known.cloned().unwrap_or_default()

@@ -13,10 +13,15 @@ use super::names::{self, NameTarget};
 use super::question::{DnsTransport, Question};
 use super::settings::DnsSettings;
 use crate::config::{Dns, DnsCache};
-use crate::limits;
+use crate::limits::MIB;
 use crate::lru::LruCache;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::Instant;
+
+/// DNS responses that a client agent caches with `dns_config.use_cache`.
+const DNS_CACHE_ANSWERS: usize = 16_384;
+/// Total size of a client agent's DNS cache.
+const DNS_CACHE_BYTES: usize = 16 * MIB;
 
 pub struct DnsAnswerCache {
     /// The settings that its answers were made with.
@@ -77,10 +82,7 @@ impl DnsCacheKey {
 
 impl DnsAnswerCache {
     pub fn new(config: (DnsCache, Dns)) -> DnsAnswerCache {
-        DnsAnswerCache {
-            config,
-            entries: Mutex::new(LruCache::new(limits::DNS_CACHE_ANSWERS, limits::DNS_CACHE_BYTES)),
-        }
+        DnsAnswerCache { config, entries: Mutex::new(LruCache::new(DNS_CACHE_ANSWERS, DNS_CACHE_BYTES)) }
     }
 
     fn entries(&self) -> MutexGuard<'_, DnsCacheEntries> {

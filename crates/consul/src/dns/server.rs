@@ -26,6 +26,7 @@ use crate::context::{DataBackend, ProtocolContext};
 use crate::error::{Error, Result};
 use crate::identity::LocalNodeInfo;
 use crate::limits;
+use crate::limits::{DNS_PENDING, KIB};
 use crate::meter::LatencyMeter;
 use crate::secret::Secret;
 use crate::serve::{IncomingConnection, PortCapacity, PortPlanner, PreparedReload, ProtocolPort, ProtocolServer};
@@ -33,8 +34,21 @@ use crate::wan::Wan;
 use crate::world::retry::Retry;
 use crate::world::{BoxListener, BoxStream, FaultPoint, Requester, Socket, World};
 
+/// Largest DNS query. Its name has at most 255 bytes; the rest is for options.
+const DNS_QUESTION: usize = 4 * KIB;
+/// How long a lagging server waits for another server's DNS response before it uses its own data. Half of
+/// `DNS_FORWARD_TIMEOUT`.
+const DNS_RELAY_TIMEOUT: Duration = Duration::from_secs(1);
+/// Queries that can wait for a recursor. Further queries fail at once, which leaves capacity for quorate's own zones.
+const DNS_RECURSIONS: usize = DNS_PENDING * 3 / 4;
+/// How long a thread serves UDP queries before it yields to other clients. About twenty usual responses, or one large
+/// response.
+const DNS_TIME_SLICE: Duration = Duration::from_micros(100);
+/// Idle timeout of a DNS connection over TCP, and the timeout for sending a response.
+const DNS_IDLE: Duration = Duration::from_secs(10);
+
 /// A running DNS server.
-pub(crate) struct DnsServer {
+pub struct DnsServer {
     addrs: Vec<SocketAddr>,
     context: Arc<DnsContext>,
     port: ProtocolPort,
@@ -77,7 +91,7 @@ pub async fn start(ports: &mut PortPlanner, setup: DnsServerSetup) -> Result<Dns
         settings: ArcSwap::from_pointee(DnsSettings { translate, ..settings(&common.identity, &addrs, dns)? }),
         cache: ArcSwapOption::empty(),
         pending: Arc::new(Semaphore::new(limits::DNS_PENDING)),
-        recursions: Semaphore::new(limits::DNS_RECURSIONS),
+        recursions: Semaphore::new(DNS_RECURSIONS),
         common,
         wan,
         answered,
@@ -308,7 +322,7 @@ impl DnsContext {
         // If the other server fails, stale data may still be good enough.
         if let Some(forwarder) = self.diversion()
             && let Some(Ok(reply)) =
-                self.world.timeout(limits::DNS_RELAY_TIMEOUT, Box::pin(remote::query_remote(forwarder, request))).await
+                self.world.timeout(DNS_RELAY_TIMEOUT, Box::pin(remote::query_remote(forwarder, request))).await
         {
             return Some(reply);
         }
@@ -329,11 +343,11 @@ impl DnsContext {
 /// Answers datagrams. An answer that has to wait gets its own task.
 async fn datagrams(context: Arc<DnsContext>, socket: Arc<dyn Socket>, mut stopping: watch::Receiver<bool>) {
     // One more byte than allowed shows that a question is too long.
-    let mut buffer = vec![0; limits::DNS_QUESTION + 1];
+    let mut buffer = vec![0; DNS_QUESTION + 1];
     let mut busy = Duration::ZERO;
     let mut retry = Retry::new(&context.world, "reception of DNS questions", limits::ACCEPT_PAUSE);
     loop {
-        if busy >= limits::DNS_TIME_SLICE {
+        if busy >= DNS_TIME_SLICE {
             // The runtime then looks at the other sockets of this thread, which a task that only wakes itself prevents.
             tokio::task::yield_now().await;
             busy = Duration::ZERO;
@@ -344,7 +358,7 @@ async fn datagrams(context: Arc<DnsContext>, socket: Arc<dyn Socket>, mut stoppi
             received = poll_fn(|cx| socket.poll_request(cx, &mut buffer)) => received,
         };
         let (len, from) = match received {
-            Ok((len, _)) if len > limits::DNS_QUESTION => continue,
+            Ok((len, _)) if len > DNS_QUESTION => continue,
             Ok(received) => received,
             Err(error) => {
                 retry.fail(error).await;
@@ -396,11 +410,10 @@ async fn connection(context: Arc<DnsContext>, accepted: IncomingConnection) {
 /// Answers the questions on a connection, until there is none for a while.
 async fn converse(context: Arc<DnsContext>, mut stream: BoxStream, client: IpAddr) -> io::Result<()> {
     loop {
-        let message =
-            context.world.timeout(limits::DNS_IDLE, outside::receive(&mut stream, limits::DNS_QUESTION)).await;
+        let message = context.world.timeout(DNS_IDLE, outside::receive(&mut stream, DNS_QUESTION)).await;
         let Some(Some(message)) = message.transpose()? else { return Ok(()) };
         let Some(reply) = context.clone().reply(message, DnsTransport::Tcp, client).await else { return Ok(()) };
-        if context.world.timeout(limits::DNS_IDLE, outside::send(&mut stream, &reply)).await.transpose()?.is_none() {
+        if context.world.timeout(DNS_IDLE, outside::send(&mut stream, &reply)).await.transpose()?.is_none() {
             return Ok(());
         }
     }

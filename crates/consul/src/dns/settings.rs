@@ -9,9 +9,13 @@ use super::names;
 use super::wire::DomainName;
 use crate::config::Dns;
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::lru::LruCache;
 use crate::sync::{Mutex, MutexExt};
+
+/// A client agent with more rules in `service_ttl` sends only a fingerprint of its DNS settings with a forwarded query.
+const DNS_INLINE_TTLS: usize = 4;
+/// Distinct DNS settings of client agents that a server caches by fingerprint.
+const DNS_SETTINGS_CACHED: usize = 256;
 
 #[derive(Debug, Clone)]
 pub struct DnsSettings {
@@ -34,7 +38,7 @@ pub struct DnsSettingsCache(Mutex<LruCache<(DnsSettingsHash, bool), Arc<DnsSetti
 
 impl Default for DnsSettingsCache {
     fn default() -> Self {
-        DnsSettingsCache(Mutex::new(LruCache::counting(limits::DNS_SETTINGS_CACHED)))
+        DnsSettingsCache(Mutex::new(LruCache::counting(DNS_SETTINGS_CACHED)))
     }
 }
 
@@ -65,7 +69,7 @@ impl DnsSettings {
         };
         let texts = [("domain", &dns.domain)].into_iter().chain(dns.alt_domain.iter().map(|alt| ("alt_domain", alt)));
         let zones = texts.map(zone).collect::<Result<Vec<DomainName>>>()?;
-        let is_long = dns.service_ttls.len() > limits::DNS_INLINE_TTLS;
+        let is_long = dns.service_ttls.len() > DNS_INLINE_TTLS;
         let fingerprint =
             is_long.then(|| serde_json::to_vec(&dns).ok()).flatten().map(|json| Sha256::digest(json).into());
         Ok(DnsSettings { dns, datacenter: datacenter.into(), zones, translate: false, fingerprint })

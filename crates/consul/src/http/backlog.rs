@@ -4,6 +4,7 @@
 //! streams are read at once, so reserving a window for each would allow only a few.
 
 use std::pin::pin;
+use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -14,8 +15,11 @@ use tokio::sync::mpsc;
 
 use crate::budget::BudgetPermit;
 use crate::error::Result;
-use crate::limits;
 use crate::world::World;
+
+/// How long a client may lag behind a forwarded stream before the backlog is charged to its budget. One change can
+/// reach thousands of streams.
+const UNCHARGED_BACKLOG: Duration = Duration::from_secs(2);
 
 type BodyFrameResult = Result<Frame<Bytes>, axum::Error>;
 
@@ -50,7 +54,7 @@ where
 {
     while let Some(first) = body.frame().await {
         let mut draining = pin!(drain(first, &mut body, sender));
-        let is_open = match world.timeout(limits::UNCHARGED_BACKLOG, &mut draining).await {
+        let is_open = match world.timeout(UNCHARGED_BACKLOG, &mut draining).await {
             Some(is_open) => is_open,
             None => {
                 let _permit = acquire().await?;
@@ -105,7 +109,7 @@ mod tests {
             for _ in 0..4 {
                 (0..4).for_each(|_| server.send(Ok("event")).unwrap());
                 yield_now().await;
-                clock.advance(limits::UNCHARGED_BACKLOG / 4);
+                clock.advance(UNCHARGED_BACKLOG / 4);
                 for _ in 0..reads {
                     client.frame().await.unwrap().unwrap();
                 }

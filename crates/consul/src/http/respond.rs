@@ -21,6 +21,12 @@ use super::server::shared_body::SharedBody;
 use super::{HandlerResult, HttpCall};
 use crate::budget::{BudgetPermit, BudgetResource};
 use crate::limits;
+use crate::limits::KIB;
+
+/// Before its compression, a shared body may be this many times as large. That bounds the wait for its first byte.
+const WHOLE_BODY_COMPRESSION: usize = 4;
+/// Memory charged for the compressor of a response that is sent in chunks.
+const GZIP_MEMORY: usize = 352 * KIB;
 
 /// Which other requests can have the same body.
 pub(super) struct BodySharing<'a> {
@@ -174,7 +180,7 @@ impl<'a> ListResponder<'a> {
             let Some(second) = chunks.next() else {
                 return Ok(StartedBody::Whole(EncodedBody::accepting(gzip, first.into())));
             };
-            let compressor = if gzip { limits::GZIP_MEMORY } else { 0 };
+            let compressor = if gzip { GZIP_MEMORY } else { 0 };
             let memory = selection.memory() + first.len() + second.len() + compressor;
             let chunks = Box::new([first, second].into_iter().chain(chunks));
             Ok(StartedBody::Long(StreamedBody { selection, chunks, memory, permit: BudgetPermit::default() }))
@@ -240,7 +246,7 @@ fn join(
             Some(compressor) => compressor.push(chunk.as_deref()),
             None => chunk.unwrap_or_default(),
         };
-        if body.len() + piece.len() > max_bytes || plain / limits::WHOLE_BODY_COMPRESSION > max_bytes {
+        if body.len() + piece.len() > max_bytes || plain / WHOLE_BODY_COMPRESSION > max_bytes {
             return Ok(None);
         }
         if !reservation.append(&mut body, &piece) {

@@ -27,9 +27,14 @@ use super::status::GrpcStatus;
 use super::transport::{BARE, ChargedResponse, EtcdMessage, LINE, TOO_LONG, WireFormat};
 use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
 use crate::limits;
+use crate::limits::KIB;
 use crate::serve::body::with_permit;
 use crate::serve::yield_now;
 use crate::state::cursor::TableCursor;
+
+/// Chunks of a revision that is too long for one batch of a watch. They are larger than those of lists, because some
+/// clients of the JSON gateway take each chunk of HTTP for a whole message.
+const ETCD_WATCH_CHUNK: usize = 512 * KIB;
 
 /// A response without the elements of its long lists.
 pub(super) struct ChunkedResponse<M> {
@@ -222,7 +227,7 @@ pub(super) async fn watch_message(
 ) -> Option<BoxStream<'static, Bytes>> {
     events.measure(format).await;
     let encoder = head.into_encoder(format, &mut std::iter::once(events)).framed(LINE)?;
-    let size = call.service.world.entropy.portion(limits::ETCD_WATCH_CHUNK);
+    let size = call.service.world.entropy.portion(ETCD_WATCH_CHUNK);
     Some(encoder.into_chunks(call.account.clone(), size, None).boxed())
 }
 

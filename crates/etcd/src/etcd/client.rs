@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::io;
+use std::time::Duration;
 
 use axum::body::Body;
 use bytes::{Buf, Bytes, BytesMut};
@@ -28,6 +29,9 @@ use crate::serve::dial::dial;
 use crate::tls;
 use crate::world::World;
 
+/// Timeout for connecting to the source etcd of an import, and for each call to it.
+const ETCD_IMPORT_TIMEOUT: Duration = Duration::from_secs(60);
+
 pub struct EtcdClient {
     world: World,
     /// The scheme and the host.
@@ -43,7 +47,7 @@ fn failed(origin: &str, reason: impl std::fmt::Display) -> Error {
 }
 
 async fn within_timeout<T>(world: &World, future: impl Future<Output = T>) -> Result<T, BoxedError> {
-    world.timeout(limits::ETCD_IMPORT_TIMEOUT, future).await.ok_or_else(|| "it does not answer".into())
+    world.timeout(ETCD_IMPORT_TIMEOUT, future).await.ok_or_else(|| "it does not answer".into())
 }
 
 impl EtcdClient {
@@ -52,8 +56,7 @@ impl EtcdClient {
     pub async fn connect(world: &World, address: &Address) -> Result<EtcdClient> {
         let origin = format!("{}://{address}", if address.tls.is_some() { "https" } else { "http" });
         let open = dial(world, address, Some("h2"));
-        let stream =
-            world.timeout(limits::ETCD_IMPORT_TIMEOUT, open).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()));
+        let stream = world.timeout(ETCD_IMPORT_TIMEOUT, open).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()));
         let stream =
             stream.map_err(|error| failed(&origin, tls::advice(&error).unwrap_or_else(|| error.to_string())))?;
         let (sender, connection) = http2::handshake(HyperExecutor(world.clone()), TokioIo::new(stream))

@@ -1,17 +1,22 @@
 //! Lets a call wait while a restore or a recovery delays its lock (G1.8, G1.9). etcd's clients do not repeat a write that
 //! has failed, but they expect to wait for a lock.
 
+use std::time::Duration;
+
 use super::EtcdCall;
 use super::status::{self, GrpcStatus};
 use crate::budget::BudgetResource;
-use crate::limits;
+
+/// Attempts to acquire a lock that is delayed after a restore, and the pause between attempts.
+const ETCD_DELAYED_ATTEMPTS: u32 = 600;
+const ETCD_DELAYED_PAUSE: Duration = Duration::from_secs(1);
 
 /// Repeats an attempt until the state no longer refuses it as delayed. Only entries move log time, so it has to poll.
 pub(super) async fn retry<T, F>(call: &EtcdCall, mut attempt: impl FnMut() -> F) -> Result<T, GrpcStatus>
 where
     F: Future<Output = Result<T, GrpcStatus>>,
 {
-    for _ in 0..limits::ETCD_DELAYED_ATTEMPTS {
+    for _ in 0..ETCD_DELAYED_ATTEMPTS {
         match attempt().await {
             Err(status) if status == status::LOCK_DELAYED => {}
             result => return result,
@@ -23,5 +28,5 @@ where
 
 async fn pause(call: &EtcdCall) -> Result<(), GrpcStatus> {
     let _permit = call.account.acquire_now(BudgetResource::Waits, 1)?;
-    call.service.world.timeout(limits::ETCD_DELAYED_PAUSE, call.interrupted()).await.map_or(Ok(()), Err)
+    call.service.world.timeout(ETCD_DELAYED_PAUSE, call.interrupted()).await.map_or(Ok(()), Err)
 }

@@ -17,6 +17,7 @@ use super::transport::{ChargedResponse, WireFormat};
 use super::{EtcdCall, chunked, delay};
 use crate::budget::BudgetResource;
 use crate::limits;
+use crate::limits::MIB;
 use crate::state::Key;
 use crate::state::cursor::scanned;
 use crate::state::etcd::{
@@ -25,6 +26,10 @@ use crate::state::etcd::{
 };
 use crate::store::ReadConsistency;
 use crate::store::etcd::EtcdTxnResult;
+
+/// Most memory charged for the values of one result, because only a few chunks exist at a time. Two of the largest
+/// values fit.
+const ETCD_CHUNKED_VALUES: usize = 4 * MIB;
 
 pub(super) async fn range(
     call: &EtcdCall,
@@ -172,8 +177,8 @@ fn encoded_size(results: &[EtcdOpResult], has_values: bool) -> usize {
     let replaced = results
         .iter()
         .filter_map(|result| if let EtcdOpResult::Put { old, .. } = result { old.as_deref() } else { None });
-    let add = |sum: usize, size: usize| Some(sum + size).filter(|sum| *sum < limits::ETCD_CHUNKED_VALUES);
-    rows.chain(replaced.map(value)).try_fold(0, add).unwrap_or(limits::ETCD_CHUNKED_VALUES)
+    let add = |sum: usize, size: usize| Some(sum + size).filter(|sum| *sum < ETCD_CHUNKED_VALUES);
+    rows.chain(replaced.map(value)).try_fold(0, add).unwrap_or(ETCD_CHUNKED_VALUES)
 }
 
 fn key_size(key: &Key) -> usize {

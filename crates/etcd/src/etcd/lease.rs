@@ -22,6 +22,9 @@ use crate::limits;
 use crate::state::etcd::EtcdChange;
 use crate::store::etcd::lease::LeaseLeft;
 
+/// Lease renewals in flight on one keep-alive stream.
+const ETCD_RENEWALS: usize = 64;
+
 pub(super) async fn grant(
     call: &EtcdCall,
     LeaseGrantRequest { ttl, id }: LeaseGrantRequest,
@@ -47,7 +50,7 @@ pub(super) async fn keep_alive(call: &EtcdCall, requests: RequestStream) -> Resu
     });
     let renewing = Arc::new(Semaphore::new(1));
     let renewals = ids.map_ok(move |id| renew(task_call.clone(), id, renewing.clone()));
-    let responses = renewals.try_buffered(limits::ETCD_RENEWALS).map_ok(OutgoingMessage::Whole).boxed();
+    let responses = renewals.try_buffered(ETCD_RENEWALS).map_ok(OutgoingMessage::Whole).boxed();
     format.stream_responses(call, responses).await
 }
 

@@ -1,6 +1,8 @@
 //! The service Lock, and the wait that it shares with a campaign. [`EtcdStore`](crate::store::etcd::EtcdStore) has the
 //! queue.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
@@ -12,6 +14,13 @@ use crate::limits;
 use crate::state::etcd::EtcdRefusal;
 use crate::store::WriteError;
 use crate::store::etcd::{EtcdError, LockCandidate, WaitOutcome};
+
+/// TTL in seconds of the lease that is created for a lock or campaign request without a lease. As in etcd.
+const ETCD_LOCK_TTL: u64 = 60;
+/// Attempts to delete the key of a client that has stopped waiting for a lock, and the pause between attempts. If all
+/// fail, the key expires with its lease.
+const ETCD_WITHDRAWALS: u32 = 8;
+const ETCD_WITHDRAWAL_PAUSE: Duration = Duration::from_secs(1);
 
 /// A key that is the first of its queue.
 pub(super) struct AcquiredLock {
@@ -141,7 +150,7 @@ async fn begin(
     lease: i64,
     value: &Option<Bytes>,
 ) -> Result<(LockCandidate, i64), GrpcStatus> {
-    let lease = if lease == 0 { call.writer().grant(0, limits::ETCD_LOCK_TTL).await?.0 } else { lease };
+    let lease = if lease == 0 { call.writer().grant(0, ETCD_LOCK_TTL).await?.0 } else { lease };
     Ok((enqueue(call, name, lease, value).await?, lease))
 }
 
@@ -157,10 +166,10 @@ async fn enqueue(
 }
 
 async fn withdraw(service: &EtcdService, candidate: &LockCandidate) {
-    for _ in 0..limits::ETCD_WITHDRAWALS {
+    for _ in 0..ETCD_WITHDRAWALS {
         let Err(error) = service.keys.withdraw(candidate).await else { return };
         tracing::debug!(%error, "cannot take a waiter that has left out of the queue of a lock");
-        if service.world.timeout(limits::ETCD_WITHDRAWAL_PAUSE, service.context.stopped()).await.is_some() {
+        if service.world.timeout(ETCD_WITHDRAWAL_PAUSE, service.context.stopped()).await.is_some() {
             return;
         }
     }

@@ -15,11 +15,14 @@ use super::{EtcdCall, short_id};
 use crate::acl::{AccessLevel, Permission};
 use crate::backup::AsyncBackupEncoder;
 use crate::error::Error;
-use crate::limits;
+use crate::limits::KIB;
 use crate::serve::backups;
 use crate::state::State;
 use crate::store::etcd::KeySpaceHash;
 use crate::store::{ConfirmWithLeader, ReadOptions};
+
+/// Bytes of a backup in one message.
+const ETCD_SNAPSHOT_PIECE: usize = 64 * KIB;
 
 /// The version of etcd whose API this is. Clients only demand a minimum: Go's client with `RejectOldCluster` the minor
 /// version before its own, kubeadm 3.5.24, and kube-apiserver 3.5.13 before it trusts reports of progress. Patroni
@@ -157,7 +160,7 @@ fn with_trailer(file: Body, size: u64) -> BoxStream<'static, Result<(Bytes, u64)
             unsent = next
                 .map_err(|reason| GrpcStatus::new(GrpcCode::Unavailable, format!("{reason}: see the server's log")))?;
         }
-        let piece = unsent.split_to(unsent.len().min(limits::ETCD_SNAPSHOT_PIECE));
+        let piece = unsent.split_to(unsent.len().min(ETCD_SNAPSHOT_PIECE));
         sum.update(&piece);
         let left = left.saturating_sub(piece.len() as u64);
         Ok(Some(((piece, left), Some((file, unsent, sum, left)))))

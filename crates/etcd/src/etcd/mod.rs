@@ -30,6 +30,7 @@ mod watch;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
@@ -61,6 +62,13 @@ use crate::store::etcd::writer::EtcdWriter;
 use crate::store::{Caller, ConfirmWithLeader, Store};
 use crate::world::{Instant, World};
 use crate::{limits, tls};
+
+/// Lease renewals in flight on all streams together. Beyond that, each stream renews one lease at a time, because reads
+/// queue behind renewals on the link to the leader.
+const ETCD_PIPELINED_RENEWALS: usize = 2_048;
+/// A lagging server waits this long before it ends a new watch or lock call, because some clients retry without a
+/// pause.
+const ETCD_DIVERSION_PAUSE: Duration = Duration::from_millis(500);
 
 /// The protocol in messages.
 const NAME: &str = "etcd's API";
@@ -140,7 +148,7 @@ pub async fn start(ports: &mut PortPlanner, config: &Config) -> Result<Option<Bo
         allowed_hosts: config.allowed_hosts.clone(),
         url: config.etcd.as_ref().and_then(|etcd| advertised_url(etcd, &addrs, context.identity.advertise)),
         health: channel::Sender::new(ServingStatus::Serving),
-        renewals: Arc::new(Semaphore::new(limits::ETCD_PIPELINED_RENEWALS)),
+        renewals: Arc::new(Semaphore::new(ETCD_PIPELINED_RENEWALS)),
         counters: EtcdCounters::default(),
         downloads: TransferPermits::new(limits::SNAPSHOT_DOWNLOADS),
     });
@@ -292,7 +300,7 @@ impl EtcdCall {
         async move {
             let diverted = async {
                 if context.diversion().is_some() {
-                    context.world.sleep(limits::ETCD_DIVERSION_PAUSE).await;
+                    context.world.sleep(ETCD_DIVERSION_PAUSE).await;
                 }
                 context.diverted().await;
             };

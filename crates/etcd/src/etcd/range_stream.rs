@@ -18,6 +18,9 @@ use crate::limits;
 use crate::serve::{view, yield_now};
 use crate::state::etcd::RangeScan;
 
+/// Rows in one message of RangeStream. Each is visited twice, and a connection can take two messages in one step.
+const ETCD_STREAMED_ROWS: usize = 256;
+
 messages! {
     RangeStreamResponse {
         1 range_response: Option<RangeResponse> = (message, optional),
@@ -74,7 +77,7 @@ impl RemainingRange {
     /// The number of rows in the next message, and their memory.
     fn measure(&self) -> (usize, usize) {
         let (mut count, mut bytes) = (0, 0);
-        for (key, row) in self.scan.rows().take(limits::ETCD_STREAMED_ROWS) {
+        for (key, row) in self.scan.rows().take(ETCD_STREAMED_ROWS) {
             (count, bytes) = (count + 1, bytes + kv::listed_size(key, row, self.keys_only));
             if bytes >= self.size {
                 break;

@@ -18,8 +18,14 @@ use super::transport::{EtcdMessage, PREFIX, WireFormat};
 use crate::api::decode;
 use crate::budget::{BudgetPermit, BudgetResource};
 use crate::limits;
+use crate::limits::KIB;
 use crate::serve::body::refuse as refuse_body;
 use crate::world::Instant;
+
+/// Memory charged for each comparison or operation of a transaction, including its copies and its result.
+const ETCD_OPERATION_BYTES: usize = KIB;
+/// A longer `grpc-timeout` is reduced to this value, so that no clock overflows.
+const ETCD_LONGEST_TIMEOUT: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
 
 /// The memory that decoding a message of gRPC takes, beside copies of its bytes.
 pub(super) type DecodedSize = fn(&[u8]) -> Result<usize, GrpcStatus>;
@@ -256,7 +262,7 @@ pub(super) fn timeout(headers: &HeaderMap) -> Result<Option<Duration>, GrpcStatu
             b'n' => Duration::from_nanos(1),
             _ => return None,
         };
-        Some((unit * str::from_utf8(digits).ok()?.parse::<u32>().ok()?).min(limits::ETCD_LONGEST_TIMEOUT))
+        Some((unit * str::from_utf8(digits).ok()?.parse::<u32>().ok()?).min(ETCD_LONGEST_TIMEOUT))
     };
     let wrong = || malformed("grpc-timeout is not like 5S or 250m");
     headers.get("grpc-timeout").map(|text| parse(text.as_bytes()).ok_or_else(wrong)).transpose()
@@ -271,7 +277,7 @@ pub(super) const WATCH: DecodedSize = |message| Ok(message.len() * 8);
 /// An empty comparison takes two bytes, and more than a hundred when it is decoded.
 pub(super) const TXN: DecodedSize = |message| {
     let mut parts = 0;
-    count_parts(message, 0, &mut parts).map(|()| parts * limits::ETCD_OPERATION_BYTES)
+    count_parts(message, 0, &mut parts).map(|()| parts * ETCD_OPERATION_BYTES)
 };
 
 /// Counts the comparisons and operations of a transaction, and of those in it. At an even depth, `message` is a
@@ -337,7 +343,7 @@ mod tests {
             assert_eq!(read(text), Ok(Some(Duration::from_secs(3600))), "{text}");
         }
         assert_eq!([read("2u"), read("2000n")], [(); 2].map(|()| Ok(Some(Duration::from_micros(2)))));
-        assert_eq!(read("99999999H"), Ok(Some(limits::ETCD_LONGEST_TIMEOUT)));
+        assert_eq!(read("99999999H"), Ok(Some(ETCD_LONGEST_TIMEOUT)));
         for text in ["", "S", "5", "5s", "-5S", "1.5S", "123456789n"] {
             assert!(read(text).is_err(), "{text}");
         }
@@ -348,7 +354,7 @@ mod tests {
         let compares = |count| TxnRequest { compare: vec![Compare::default(); count], ..TxnRequest::default() };
         let within = |operation| TxnRequest { failure: vec![operation], ..TxnRequest::default() };
         let nested = |txn| within(RequestOp { request_txn: Some(Box::new(txn)), ..RequestOp::default() });
-        let parts = |txn: TxnRequest| TXN(&txn.encode_to_vec()).map(|size| size / limits::ETCD_OPERATION_BYTES);
+        let parts = |txn: TxnRequest| TXN(&txn.encode_to_vec()).map(|size| size / ETCD_OPERATION_BYTES);
         assert_eq!(parts(nested(nested(compares(4094)))), Ok(4096));
         assert_eq!(parts(nested(nested(compares(4095)))), Err(status::TOO_MANY_OPERATIONS));
         let put = PutRequest { value: compares(5000).encode_to_vec().into(), ..PutRequest::default() };

@@ -23,8 +23,12 @@ use super::{EtcdCall, EtcdService};
 use crate::budget::{BudgetPermit, BudgetResource};
 use crate::error::Error;
 use crate::limits;
+use crate::limits::MIB;
 use crate::serve::body::with_whole_permit;
 use crate::serve::view;
+
+/// A response above this size is encoded on another thread.
+const ETCD_LONG_RESPONSE: usize = 2 * MIB;
 
 pub(super) const GRPC: &str = "application/grpc";
 pub(super) const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
@@ -271,7 +275,7 @@ impl WireFormat {
             };
             with_whole_permit(bytes.into(), permit)
         };
-        match length > limits::ETCD_LONG_RESPONSE {
+        match length > ETCD_LONG_RESPONSE {
             true => Ok(service.world.blocking(encode).await.map_err(|lost| Error::Retry(lost.to_string()))?),
             false => Ok(encode()),
         }

@@ -1,13 +1,21 @@
 //! What a server does for etcd's API between calls: it notices a lost leader, and keeps its settings in the state.
 
+use std::time::Duration;
+
 use tokio::sync::watch;
 
 use super::{EtcdService, ServingStatus};
-use crate::limits;
 use crate::opaque::Opaque;
 use crate::state::etcd::EtcdChange;
 use crate::state::{Command, State};
 use crate::world::retry::Retry;
+
+/// How often a server's etcd service checks the leader, its cache and its stored settings.
+const ETCD_UPKEEP: Duration = Duration::from_millis(500);
+/// Streams that require a leader are closed after this time without a leader. An ordinary election takes less.
+const ETCD_LEADERLESS: Duration = Duration::from_secs(2);
+/// How often a server without an etcd port checks whether it must withdraw an etcd URL that it advertised earlier.
+const ETCD_WITHDRAW: Duration = Duration::from_secs(30);
 
 pub(super) struct EtcdUpkeepSettings {
     /// It counts while this server leads.
@@ -41,17 +49,14 @@ async fn monitor(service: &EtcdService) {
     let clock = &service.world.clock;
     let mut heard = clock.now();
     loop {
-        service.world.sleep(limits::ETCD_UPKEEP).await;
+        service.world.sleep(ETCD_UPKEEP).await;
         service.keys.evict();
         if service.store().knows_leader() {
             heard = clock.now();
             service.counters.note_term(service.store().applied().0);
         }
-        let now = if clock.now().since(heard) < limits::ETCD_LEADERLESS {
-            ServingStatus::Serving
-        } else {
-            ServingStatus::Leaderless
-        };
+        let now =
+            if clock.now().since(heard) < ETCD_LEADERLESS { ServingStatus::Serving } else { ServingStatus::Leaderless };
         service
             .health
             .send_if_modified(|health| *health != ServingStatus::Stopping && std::mem::replace(health, now) != now);
@@ -68,9 +73,9 @@ async fn publish(service: &EtcdService, settings: Option<&EtcdUpkeepSettings>) {
         let history = settings.filter(|_| store.leads()).and_then(|configured| configured.history_change(state));
         [history, service.has_moved(state).then(|| EtcdChange::Advertise { server, url: service.url.clone() })]
     };
-    let mut retry = Retry::new(&service.world, "update of etcd's settings", limits::ETCD_UPKEEP);
+    let mut retry = Retry::new(&service.world, "update of etcd's settings", ETCD_UPKEEP);
     loop {
-        service.world.sleep(if settings.is_some() { limits::ETCD_UPKEEP } else { limits::ETCD_WITHDRAW }).await;
+        service.world.sleep(if settings.is_some() { ETCD_UPKEEP } else { ETCD_WITHDRAW }).await;
         let mut outcome = Ok(());
         for change in store.read_local(missing).into_iter().flatten().filter(|_| store.knows_leader()) {
             outcome = outcome.and(Box::pin(store.submit(None, Command::Etcd(change.into()))).await.map(drop));

@@ -10,6 +10,7 @@ mod long;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -30,6 +31,7 @@ use super::{EtcdCall, EtcdService};
 use crate::budget::eviction::RetainedView;
 use crate::budget::{BudgetPermit, BudgetResource};
 use crate::limits;
+use crate::limits::MIB;
 use crate::serve::yield_now;
 use crate::state::State;
 use crate::state::etcd::{EtcdEvent, KeyRange};
@@ -37,6 +39,12 @@ use crate::store::AccessError;
 use crate::store::etcd::watch::EtcdWatchChanges;
 use crate::store::etcd::{EtcdWatch, EtcdWatchBatch};
 use crate::world::Sleep;
+
+/// Bytes of events that a watch stream buffers while it catches up for a progress notification.
+const ETCD_PREPARED_BYTES: usize = 32 * MIB;
+/// How often an idle watch with `progress_notify` gets a notification, and how soon a watch notices a revoked
+/// permission.
+const ETCD_PROGRESS: Duration = Duration::from_secs(5);
 
 /// The id in a message that is about no single watch.
 const NO_WATCH: i64 = -1;
@@ -54,7 +62,7 @@ fn responses(
 ) -> BoxStream<'static, Result<OutgoingMessage<WatchResponse>, GrpcStatus>> {
     let format = requests.format;
     let (open, wakes, queue) = Default::default();
-    let tick = call.service.world.sleep(limits::ETCD_PROGRESS);
+    let tick = call.service.world.sleep(ETCD_PROGRESS);
     let watches = WatchMultiplexer {
         call: call.clone(),
         format,
@@ -203,7 +211,7 @@ impl WatchMultiplexer {
 
     /// Whether no further watch may add to a queue with so many bytes.
     fn is_full(&self, prepared: usize) -> bool {
-        prepared > 0 && prepared > self.call.account.available(BudgetResource::Decoded).min(limits::ETCD_PREPARED_BYTES)
+        prepared > 0 && prepared > self.call.account.available(BudgetResource::Decoded).min(ETCD_PREPARED_BYTES)
     }
 
     async fn handle(&mut self, request: WatchRequest) -> Result<(), GrpcStatus> {
@@ -351,7 +359,7 @@ impl WatchMultiplexer {
 
     /// Reports progress to the quiet watches that request it. This also ends those that have lost their permission.
     fn notify_quiet(&mut self, state: &State) {
-        self.tick = self.call.service.world.sleep(limits::ETCD_PROGRESS);
+        self.tick = self.call.service.world.sleep(ETCD_PROGRESS);
         let revision = state.etcd().revision();
         let quiet =
             self.open.iter_mut().filter_map(|(id, open)| std::mem::replace(&mut open.is_quiet, true).then_some(*id));

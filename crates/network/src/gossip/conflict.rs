@@ -4,6 +4,8 @@
 //! tell. The other members keep the old info while it responds. The two hosts compare their [`Claim`]s, and the second
 //! one withdraws: it forgets all members. Without a known server it cannot change the catalog.
 
+use std::time::Duration;
+
 use foca::Identity as _;
 use quorate_base::probe;
 use serde::{Deserialize, Serialize};
@@ -13,9 +15,11 @@ use super::probe::{ProbeRequest, TcpProbeOutcome};
 use super::swim::{SwimMember, SwimOutput};
 use super::{GossipInner, SwimCore};
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::rpc::RpcError;
 use crate::world::ProblemKind;
+
+/// How long a member has to respond when its id appears at another address. Below `EXCHANGE_WAIT`, which includes it.
+const ID_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The claim of a process to its node id.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -151,7 +155,7 @@ impl GossipInner {
 
     /// The claim of the process that uses the id and the address of a member's info, if there is one.
     async fn claim_of(&self, info: &MemberInfo, request: &ProbeRequest) -> Option<Claim> {
-        let claim = match self.probe(info, request, limits::ID_PROBE_TIMEOUT).await {
+        let claim = match self.probe(info, request, ID_PROBE_TIMEOUT).await {
             TcpProbeOutcome::Responded(Some(claim)) => claim,
             TcpProbeOutcome::Responded(None) => {
                 let known = self.peek(info.address, self.identity.cluster()).await;

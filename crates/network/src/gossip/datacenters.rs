@@ -23,6 +23,9 @@ use crate::opaque::Opaque;
 use crate::rpc::{self, PeerAdmission, RpcClientPool};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 
+/// How often a server measures the round trip to each server of the WAN pool, and requests its cluster.
+const SURVEY_PERIOD: Duration = Duration::from_secs(3);
+
 /// Another datacenter.
 #[derive(Clone)]
 pub struct RemoteDatacenter {
@@ -193,7 +196,7 @@ pub(super) async fn survey(inner: Opaque<GossipInner>) {
         let others = all.iter().filter(|member| member.life == MemberStatus::Alive && member.id != inner.identity.node);
         let calls: Vec<_> = others.map(|member| inner.describe(&pool, member)).collect();
         directory.note(join_all(calls).await.into_iter().flatten().collect(), inner.has_roll());
-        inner.world.timeout(limits::SURVEY_PERIOD, members.changed()).await;
+        inner.world.timeout(SURVEY_PERIOD, members.changed()).await;
     }
 }
 

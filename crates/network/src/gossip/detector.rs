@@ -17,7 +17,13 @@ use super::SwimCore;
 use super::member_info::{LeaveStatus, MemberInfo};
 use super::swim::{self, SwimMember, SwimOutput};
 use crate::limits;
+use crate::limits::MAX_MEMBERS;
 use crate::world::Instant;
+
+/// Records of members that have failed or left, also of removed ones. The oldest is dropped first.
+const GOSSIP_DEPARTURES: usize = MAX_MEMBERS;
+/// UDP counts as blocked if only TCP has answered this many of a node's last 32 probes.
+const TCP_ONLY_PROBES: u32 = 8;
 
 /// What this node knows about the health of members, beyond foca's states.
 #[derive(Default)]
@@ -267,7 +273,7 @@ impl SwimCore {
     /// Counts a missed ping of a member that runs. Returns whether there are too many to be chance.
     pub(super) fn count_tcp_only(&mut self) -> bool {
         self.detector.tcp_only = (self.detector.tcp_only << 1) | 1;
-        self.detector.tcp_only.count_ones() >= limits::TCP_ONLY_PROBES
+        self.detector.tcp_only.count_ones() >= TCP_ONLY_PROBES
     }
 
     /// A suspect has not responded to the final probe, which began at `probed`.
@@ -331,11 +337,11 @@ impl SwimCore {
     /// The record of a member that is down. An existing record keeps its age.
     fn depart(&mut self, info: &MemberInfo, age: Duration, now: Instant) -> &mut DepartedMember {
         let departures = &mut self.detector.departures;
-        if departures.len() >= limits::GOSSIP_DEPARTURES && !departures.contains_key(&info.id) {
+        if departures.len() >= GOSSIP_DEPARTURES && !departures.contains_key(&info.id) {
             let oldest = departures.iter().max_by_key(|(_, departure)| departure.age(now)).map(|(id, _)| *id);
             oldest.and_then(|id| departures.remove(&id));
         }
-        debug_assert!(departures.len() <= limits::GOSSIP_DEPARTURES);
+        debug_assert!(departures.len() <= GOSSIP_DEPARTURES);
         let new = || DepartedMember { info: info.clone(), noted: now, age, probed: None };
         let departure = departures.entry(info.id).or_insert_with(new);
         if departure.info != *info {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -12,10 +13,22 @@ use super::{Gossip, GossipInner, GossipMember, MemberStatus};
 use crate::api::problem::{Diagnosis, NodeDetails, Problem};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::limits::MIB;
 use crate::opaque::Opaque;
 use crate::rpc::{RpcClient, RpcPeer};
 use crate::world::problems::Cures;
 use crate::world::{Instant, ProblemKind, World};
+
+/// Timeout for collecting the problems of all members. The command line waits 30 s.
+const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(20);
+/// Largest problem report of one member: about 2,000 problems, which is more than a node records.
+const DIAGNOSIS_BYTES: usize = MIB;
+/// The problems of all members that are listed. Further ones are only counted.
+const DIAGNOSIS_PROBLEMS: usize = 20_000;
+/// The hosts that the details name as holding up a rotation.
+const DETAIL_HOSTS: usize = 3;
+/// Bytes of each text in these details. A longer path is cut.
+const DETAIL_TEXT: usize = 512;
 
 /// The body of a [`PROBLEMS`] call that also requests the details.
 const DETAILS: &[u8] = b"details";
@@ -58,12 +71,12 @@ fn bounded(mut details: NodeDetails, node: &str) -> NodeDetails {
         }
     }
     if let Some(rotation) = &mut details.rotation {
-        rotation.waiting_for.truncate(limits::DETAIL_HOSTS);
+        rotation.waiting_for.truncate(DETAIL_HOSTS);
         rotation.waiting_for.shrink_to_fit();
         texts.extend(&mut rotation.waiting_for);
     }
     for text in texts {
-        let end = text.floor_char_boundary(limits::DETAIL_TEXT);
+        let end = text.floor_char_boundary(DETAIL_TEXT);
         text.truncate(end);
         text.shrink_to_fit();
     }
@@ -106,7 +119,7 @@ impl Gossip {
         let local = inner.core().swim.identity().clone();
         let mut members = expected(&self.members());
         members.retain(|member| member.id != local.id && (member.server_port.is_some() || !only_servers));
-        let deadline = inner.world.clock.now() + limits::DIAGNOSIS_TIMEOUT;
+        let deadline = inner.world.clock.now() + DIAGNOSIS_TIMEOUT;
         let requests =
             Vec::from_iter(members.into_iter().map(|member| request(inner.clone(), member, with_details, deadline)));
         let mut responses = stream::iter(requests).buffer_unordered(limits::DIAGNOSIS_CALLS);
@@ -122,7 +135,7 @@ impl Gossip {
             };
             for problem in problems {
                 // An omitted problem makes the cluster count as unhealthy, so notes leave room for what lasts.
-                let capacity = limits::DIAGNOSIS_PROBLEMS / if problem.transient { 2 } else { 1 };
+                let capacity = DIAGNOSIS_PROBLEMS / if problem.transient { 2 } else { 1 };
                 if all.problems.len() < capacity {
                     all.problems.push(problem);
                 } else if !problem.transient {
@@ -159,7 +172,7 @@ async fn request(inner: Opaque<GossipInner>, member: GossipMember, with_details:
         true => None,
         false => inner.world.timeout(left, Box::pin(inner.report_of(&member, with_details))).await,
     };
-    let late = || Err(Error::Retry(format!("the members took more than {:?} together", limits::DIAGNOSIS_TIMEOUT)));
+    let late = || Err(Error::Retry(format!("the members took more than {:?} together", DIAGNOSIS_TIMEOUT)));
     let failure = |error: Error| match member.is_outdated() {
         true => (ProblemKind::HostOutdated, format!("it runs quorate {}, and reports no problems", member.version)),
         false => (ProblemKind::MemberSilent, error.to_string()),
@@ -181,7 +194,7 @@ impl GossipInner {
         let client = RpcClient::new(&self.world, &self.identity, member.address, Some(member.id));
         let request = if with_details { Bytes::from_static(DETAILS) } else { Bytes::new() };
         let body = client.call(self.area.number(PROBLEMS), request, limits::EXCHANGE_WAIT).await?;
-        if body.len() > limits::DIAGNOSIS_BYTES {
+        if body.len() > DIAGNOSIS_BYTES {
             return Err(Error::TooLarge(format!("its response has {} bytes", body.len())));
         }
         let unreadable = |error| Error::Request(format!("cannot read its response: {error}"));

@@ -2,12 +2,16 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::limits;
 use crate::world::real::shell::shell_command;
 use crate::world::{Given, World};
+
+/// After a failed join, the timeout of the probe that detects whether the other node runs Consul.
+const CONSUL_PROBE: Duration = Duration::from_millis(500);
 
 /// The words that a command prints on its standard output. Errors do not repeat the command, which may have secrets.
 pub(super) async fn run(world: &World, command: &str) -> Result<Vec<String>, String> {
@@ -43,5 +47,5 @@ pub(super) async fn is_consul(world: &World, address: SocketAddr) -> bool {
         stream.write_all(&[10, 0, 0, 0, 1, 0]).await?;
         stream.read_u8().await
     };
-    matches!(world.timeout(limits::CONSUL_PROBE, first_byte).await, Some(Ok(9 | 10 | 13)))
+    matches!(world.timeout(CONSUL_PROBE, first_byte).await, Some(Ok(9 | 10 | 13)))
 }

@@ -16,6 +16,15 @@ use crate::limits;
 use crate::opaque::Opaque;
 use crate::world::Instant;
 
+/// How often a node measures a round trip. After a bad prediction, a new node begins again with `PROBE_PERIOD`.
+const MEASURE_PERIOD: Duration = Duration::from_secs(10);
+/// A node is new for so many measurements. After them, most estimates are off by less than a third.
+const MEASURED_OFTEN: u64 = 100;
+/// A prediction that is off by less is good, however short the round trip is. Schedulers cause such differences.
+const ROUND_TRIP_NOISE: Duration = Duration::from_micros(500);
+/// Pings to the same node per measurement. With one ping, the error of the estimates is three times as large.
+const MEASURED_IN_A_ROW: usize = 3;
+
 /// The first byte of these datagrams.
 pub(super) const MARK: u8 = 0;
 
@@ -63,11 +72,11 @@ impl LocalCoordinate {
     /// Learns from a round trip. A new node measures often, but only while its coordinate predicts badly.
     fn learn(&mut self, other: &Coordinate, took: Duration) {
         let error = (self.vivaldi.coordinate().round_trip(other) - took.as_secs_f64()).abs();
-        let is_predicted = error <= (took / 4).max(limits::ROUND_TRIP_NOISE).as_secs_f64();
+        let is_predicted = error <= (took / 4).max(ROUND_TRIP_NOISE).as_secs_f64();
         self.vivaldi.learn(other, took);
         self.learned += 1;
-        self.pause = match is_predicted || self.learned >= limits::MEASURED_OFTEN {
-            true => (self.pause * 2).min(limits::MEASURE_PERIOD),
+        self.pause = match is_predicted || self.learned >= MEASURED_OFTEN {
+            true => (self.pause * 2).min(MEASURE_PERIOD),
             false => limits::PROBE_PERIOD,
         };
     }
@@ -90,7 +99,7 @@ pub(super) async fn measure(inner: Opaque<GossipInner>) {
         let Some(other) = others.get(inner.world.entropy.below(others.len() as u64) as usize) else { continue };
         // The fastest of a few responses has waited least in queues.
         let mut fastest: Option<(Duration, Coordinate)> = None;
-        for _ in 0..limits::MEASURED_IN_A_ROW {
+        for _ in 0..MEASURED_IN_A_ROW {
             let response = inner.ping(*other).await;
             fastest = fastest.into_iter().chain(response).min_by_key(|(took, _)| *took);
         }

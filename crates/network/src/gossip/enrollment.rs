@@ -1,6 +1,7 @@
 //! Gossip in a cluster with a roll: revoked hosts are no members, and the leader tells the members when the roll changes.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -14,6 +15,9 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::enrollment::hosts::Notice;
 use crate::rpc::{RpcClient, RpcError, RpcPeer};
+
+/// How long a host has to enroll again after the leader's notice. Then the leader repeats the notice.
+const NOTICE_WAIT: Duration = Duration::from_secs(5);
 
 impl Gossip {
     /// Uses a key and removes the `others`, whether this node knows them or not. [`Gossip::keys`] tells the members.
@@ -52,7 +56,7 @@ impl Gossip {
                 return inner.hear_notice(Notice { version, sender: member.address.ip() }).await.map(|()| true);
             }
             let client = RpcClient::new(&inner.world, &inner.identity, member.address, Some(member.id));
-            match client.call(NOTICE, write(&version), limits::NOTICE_WAIT + limits::RPC_CONNECT).await {
+            match client.call(NOTICE, write(&version), NOTICE_WAIT + limits::RPC_CONNECT).await {
                 Err(RpcError::Remote(error)) if error == unknown_exchange(NOTICE) => Ok(false),
                 response => Ok(response.map(|_| true)?),
             }
@@ -85,6 +89,6 @@ impl GossipInner {
         probe!("a host has heard of a new roll, and has not fetched it");
         let acknowledged = async { while enrolled.changed().await.is_ok() && *enrolled.borrow() < notice.version {} };
         let late = || Error::Retry("it has not enrolled again yet: its log says why".into());
-        self.world.timeout(limits::NOTICE_WAIT, acknowledged).await.ok_or_else(late)
+        self.world.timeout(NOTICE_WAIT, acknowledged).await.ok_or_else(late)
     }
 }

@@ -11,6 +11,9 @@ use uuid::Uuid;
 use super::member_info::MemberInfo;
 use crate::limits;
 
+/// How far one user event can advance the logical clock that orders events.
+const EVENT_JUMP: u64 = 1 << 20;
+
 /// A user event. Each agent that receives it decides whether it is meant for its node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GossipUserEvent {
@@ -48,7 +51,7 @@ pub struct RecentUserEvents {
 impl RecentUserEvents {
     fn witness(&mut self, time: u64) {
         // A false time must not bring the clock to its end.
-        self.time = self.time.max(time.min(self.time + limits::EVENT_JUMP));
+        self.time = self.time.max(time.min(self.time + EVENT_JUMP));
     }
 }
 
@@ -184,6 +187,6 @@ mod tests {
     fn nobody_brings_the_clock_to_its_end() {
         let heard = ReceivedUserEvents::default();
         heard.hear(event(1, u64::MAX));
-        assert_eq!(heard.next_time(), limits::EVENT_JUMP + 2);
+        assert_eq!(heard.next_time(), EVENT_JUMP + 2);
     }
 }

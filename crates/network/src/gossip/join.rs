@@ -20,6 +20,11 @@ use crate::world::problems::Cures;
 use crate::world::{Instant, ProblemKind};
 use crate::{identity, limits};
 
+/// First pause after a failed attempt to join. It doubles up to `retry_interval`.
+const JOIN_RETRY: Duration = Duration::from_millis(500);
+/// While a node knows no live server, it tries to reach former members at least this often.
+const SEARCH_PERIOD: Duration = Duration::from_secs(3);
+
 /// The call that requests the gossip port of a node. Both of its ports respond to it. It comes before the first
 /// exchange with a configured address, because the numbers of gossip's other calls are those of raft on the port for
 /// servers.
@@ -57,7 +62,7 @@ async fn first_join(inner: &GossipInner, mut remembered: &[SocketAddr]) -> Resul
     let mut rounds = 0;
     let mut has_joined_remembered = false;
     // Hosts often start together, so the first attempts come sooner. For `retry_max`, one in each interval counts.
-    let mut backoff = Backoff::new(limits::JOIN_RETRY, settings.interval);
+    let mut backoff = Backoff::new(JOIN_RETRY, settings.interval);
     let mut next_round = inner.world.clock.now();
     loop {
         // Try the configured addresses, and then the nodes from before the restart. A server always tries both: if all
@@ -120,7 +125,7 @@ async fn first_join(inner: &GossipInner, mut remembered: &[SocketAddr]) -> Resul
 async fn retry_join(inner: &GossipInner) {
     let settings = &inner.settings;
     loop {
-        inner.world.sleep(limits::SEARCH_PERIOD).await;
+        inner.world.sleep(SEARCH_PERIOD).await;
         while inner.lacks_server() {
             let (_, failed) = inner.join_configured().await;
             if !inner.lacks_server() {
@@ -139,8 +144,8 @@ async fn search(inner: &GossipInner, known: &[SocketAddr]) {
     let entropy = &inner.world.entropy;
     let pick = |among: &[SocketAddr]| among.get(entropy.below(among.len() as u64) as usize).copied();
     loop {
-        let jitter = Duration::from_nanos(entropy.below(limits::SEARCH_PERIOD.as_nanos() as u64 / 2));
-        inner.world.sleep(limits::SEARCH_PERIOD - jitter).await;
+        let jitter = Duration::from_nanos(entropy.below(SEARCH_PERIOD.as_nanos() as u64 / 2));
+        inner.world.sleep(SEARCH_PERIOD - jitter).await;
         if !inner.lacks_server() {
             inner.resolve_join();
             continue;

@@ -80,6 +80,11 @@ pub use keyring::GossipKeyring;
 pub use operate::{KeyringOperation, MemberGossipKeys};
 pub use settings::{Encrypt, GossipLan, Secret};
 
+/// A node detects a failure within this many suspicion timeouts (guarantee N1).
+const DETECTION_SUSPICIONS: u32 = 4;
+/// How many times a node announces that it is leaving.
+const LEAVE_REPEATS: usize = 3;
+
 /// A node of the datacenter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GossipMember {
@@ -194,7 +199,7 @@ impl ForceLeaveHandle {
     /// Whether this node may not yet have detected a failure from before `since`.
     pub fn may_lag(&self, since: Instant) -> bool {
         let Some(inner) = self.0.upgrade() else { return false };
-        let detection = inner.core().suspicion_timeout().saturating_mul(limits::DETECTION_SUSPICIONS);
+        let detection = inner.core().suspicion_timeout().saturating_mul(DETECTION_SUSPICIONS);
         inner.world.clock.now().since(since) < detection
     }
 
@@ -503,7 +508,7 @@ impl Gossip {
         if let Err(error) = left.await {
             tracing::debug!(%error, "cannot tell the other nodes that this node leaves");
         }
-        for _ in 0..limits::LEAVE_REPEATS {
+        for _ in 0..LEAVE_REPEATS {
             self.inner.world.sleep(limits::GOSSIP_PERIOD).await;
             let _ = self.inner.act(|swim, output| swim.gossip(output)).await;
         }

@@ -7,8 +7,10 @@ use futures_util::stream;
 use super::ring::MergeableKeyring;
 use super::{Gossip, GossipInner, GossipMember, MemberStatus};
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::opaque::Opaque;
+
+/// Members to which a keyring change is sent concurrently.
+const KEYRING_CONCURRENCY: usize = 64;
 
 /// A change of the keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,7 +62,7 @@ impl Gossip {
         let mut members = Vec::clone(&self.members());
         members.retain(|member| member.life == MemberStatus::Alive);
         let calls = members.into_iter().map(|member| request_keys(self.inner.clone(), member));
-        stream::iter(calls).buffered(limits::KEYRING_CONCURRENCY).collect().await
+        stream::iter(calls).buffered(KEYRING_CONCURRENCY).collect().await
     }
 }
 

@@ -24,6 +24,9 @@ use crate::opaque::Opaque;
 use crate::rpc::{ConnectionRefusal, RpcClient, RpcError};
 use crate::world::ProblemKind;
 
+/// Shortest timeout of a probe over TCP, including its handshakes.
+const TCP_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// The response is the [`Claim`] of the receiver.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct ProbeRequest {
@@ -71,7 +74,7 @@ impl GossipInner {
         let (timeout, sender) = {
             let core = self.core();
             let timeout = if is_final { core.timing.probe_interval } else { core.suspicion_timeout() };
-            (timeout.max(limits::TCP_PROBE_TIMEOUT), core.claim())
+            (timeout.max(TCP_PROBE_TIMEOUT), core.claim())
         };
         let foreign = match self.probe(info, &ProbeRequest { sender, challenger: None }, timeout).await {
             TcpProbeOutcome::Responded(Some(Claim { rank: ClaimRank::Withdrawn, .. })) | TcpProbeOutcome::Silent => {
@@ -123,8 +126,7 @@ impl GossipInner {
             let core = self.core();
             (core.held(id)?.id().clone(), core.claim())
         };
-        let stays = match self.probe(&info, &ProbeRequest { sender, challenger: None }, limits::TCP_PROBE_TIMEOUT).await
-        {
+        let stays = match self.probe(&info, &ProbeRequest { sender, challenger: None }, TCP_PROBE_TIMEOUT).await {
             TcpProbeOutcome::Responded(Some(claim)) => {
                 claim.info.gone == LeaveStatus::No && claim.rank != ClaimRank::Withdrawn
             }
@@ -140,7 +142,7 @@ impl GossipInner {
     pub(super) async fn is_absent(&self, host: IpAddr) -> bool {
         let accepts = |port| async move {
             let connecting = self.world.net.connect(SocketAddr::new(host, port));
-            matches!(self.world.timeout(limits::TCP_PROBE_TIMEOUT, connecting).await, Some(Ok(_)))
+            matches!(self.world.timeout(TCP_PROBE_TIMEOUT, connecting).await, Some(Ok(_)))
         };
         let ports = BTreeSet::from([self.settings.port, limits::GOSSIP_PORT]);
         self.hears(host) && !join_all(ports.into_iter().map(accepts)).await.contains(&true)

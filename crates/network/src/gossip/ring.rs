@@ -14,6 +14,11 @@ use crate::codec::stored;
 use crate::error::{Error, Result};
 use crate::limits;
 
+/// Gossip keys that a node remembers, including removed keys, so that no other node can bring those back.
+const KEY_MARKS: usize = 256;
+/// The changes of a member's keys that one attempt of a rotation overrules, if its servers have lost them in a recovery.
+const KEY_CHANGES_OVERRULED: u64 = 1024;
+
 /// The known keys, and marks of removed keys.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MergeableKeyring(BTreeMap<KeyFingerprint, KeyringEntry>);
@@ -133,7 +138,7 @@ impl MergeableKeyring {
 
     /// Uses an installed key and removes the `others`, also against a copy with changes that this one has never seen.
     pub(super) fn insist(&mut self, key: &[u8], others: &[Vec<u8>]) {
-        let number = self.next().saturating_add(limits::KEY_CHANGES_OVERRULED);
+        let number = self.next().saturating_add(KEY_CHANGES_OVERRULED);
         let mut changes = MergeableKeyring::default();
         changes
             .0
@@ -169,7 +174,7 @@ impl MergeableKeyring {
             }
             ours.chosen = chosen;
         }
-        while joined.0.len() > limits::KEY_MARKS {
+        while joined.0.len() > KEY_MARKS {
             let oldest =
                 joined.0.iter().filter(|(_, entry)| entry.key.is_none()).min_by_key(|(_, entry)| entry.changed);
             let Some(oldest) = oldest.map(|(mark, _)| *mark) else { return };

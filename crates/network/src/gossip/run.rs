@@ -13,6 +13,9 @@ use crate::limits;
 use crate::opaque::Opaque;
 use crate::world::retry::Retry;
 
+/// Longest delay of a node's first comparison. The interval then doubles up to `EXCHANGE_PERIOD`.
+const FIRST_EXCHANGE: Duration = Duration::from_secs(3);
+
 /// Receives datagrams and passes them to the protocol.
 pub(super) async fn receive(inner: Opaque<GossipInner>) {
     // The buffer has one more byte than a datagram may have, to notice longer ones.
@@ -94,7 +97,7 @@ pub(super) async fn run_timers(inner: Opaque<GossipInner>) {
 /// nodes learn what lost datagrams contained, and two halves of a cluster find each other again after a partition.
 /// This begins soon after the start, because datagrams take long to name all nodes when many start together.
 pub(super) async fn mend(inner: Opaque<GossipInner>) {
-    let mut backoff = Backoff::new(limits::FIRST_EXCHANGE, limits::EXCHANGE_PERIOD);
+    let mut backoff = Backoff::new(FIRST_EXCHANGE, limits::EXCHANGE_PERIOD);
     loop {
         let period = backoff.advance();
         let jitter = Duration::from_nanos(inner.world.entropy.below(period.as_nanos() as u64 / 2));

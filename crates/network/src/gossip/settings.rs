@@ -3,6 +3,16 @@
 use std::time::Duration;
 
 use crate::limits;
+use crate::limits::{PROBE_PERIOD, SUSPICION};
+
+/// Timeout of a direct probe, after which other nodes probe indirectly. Far above a round trip in a datacenter.
+const ALIVE_RESPONSE: Duration = Duration::from_millis(400);
+/// `SUSPICION` in probe intervals: the default of `gossip_lan.suspicion_mult`.
+const SUSPICION_MULT: u32 = (SUSPICION.as_millis() / PROBE_PERIOD.as_millis()) as u32;
+/// Members to which a node sends updates in each round. Consul's default (`gossip_lan.gossip_nodes`).
+const GOSSIP_FANOUT: u32 = 3;
+/// How many times a node sends each update. Enough for thousands of nodes to receive it almost certainly.
+const GOSSIP_TRANSMISSIONS: u8 = 15;
 
 /// The encryption of the traffic between agents.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,11 +59,11 @@ impl Default for GossipLan {
     fn default() -> GossipLan {
         GossipLan {
             gossip_interval: limits::GOSSIP_PERIOD,
-            gossip_nodes: limits::GOSSIP_FANOUT,
+            gossip_nodes: GOSSIP_FANOUT,
             probe_interval: limits::PROBE_PERIOD,
-            probe_timeout: limits::ALIVE_RESPONSE,
+            probe_timeout: ALIVE_RESPONSE,
             retransmit_mult: None,
-            suspicion_mult: limits::SUSPICION_MULT,
+            suspicion_mult: SUSPICION_MULT,
         }
     }
 }
@@ -77,7 +87,7 @@ impl GossipLan {
     /// How often a node sends each piece of news.
     pub(crate) fn transmissions(&self, members: usize) -> u8 {
         let scaled = |mult| u8::try_from(mult * (members.max(1).ilog10() + 1)).unwrap_or(u8::MAX);
-        self.retransmit_mult.map_or(limits::GOSSIP_TRANSMISSIONS, scaled)
+        self.retransmit_mult.map_or(GOSSIP_TRANSMISSIONS, scaled)
     }
 }
 

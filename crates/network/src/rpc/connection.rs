@@ -8,7 +8,11 @@ use super::frame::{ECHO, FrameBatch, FrameType, HEAD, RpcFrame, RpcFrameHeader};
 use super::queue::{FrameReceiver, QueuedFrame, SharedCapacity};
 use super::watchdog::ReusableTimeout;
 use crate::limits;
+use crate::limits::KIB;
 use crate::world::{BoxStream, World};
+
+/// Bytes that each connection reads at once while frames are small.
+const RPC_READ_BUFFER: usize = 16 * KIB;
 
 /// Splits a connection after the handshake. `capacity` limits the memory of received frames.
 pub(super) fn split(
@@ -17,7 +21,7 @@ pub(super) fn split(
     capacity: SharedCapacity,
 ) -> (FrameReader<ReadHalf<BoxStream>>, WriteHalf<BoxStream>) {
     let (read, write) = tokio::io::split(stream);
-    let reader = BufReader::with_capacity(limits::RPC_READ_BUFFER, read);
+    let reader = BufReader::with_capacity(RPC_READ_BUFFER, read);
     (FrameReader { world: world.clone(), reader, capacity, silence: ReusableTimeout::new(limits::RPC_SILENCE) }, write)
 }
 

@@ -14,6 +14,9 @@ use crate::backoff::Backoff;
 use crate::limits;
 use crate::world::{BoxStream, Instant, ProblemKind, World};
 
+/// First pause after a failed connection. Each further failure doubles it, up to `RPC_BACKOFF_CAP`.
+const RPC_BACKOFF_FIRST: Duration = Duration::from_millis(50);
+
 /// Opens connections to one peer.
 pub(super) struct PeerDialer {
     pub(super) world: World,
@@ -36,7 +39,7 @@ struct DialFailures {
 
 impl Default for DialFailures {
     fn default() -> DialFailures {
-        let backoff = Backoff::new(limits::RPC_BACKOFF_FIRST, limits::RPC_BACKOFF_CAP);
+        let backoff = Backoff::new(RPC_BACKOFF_FIRST, limits::RPC_BACKOFF_CAP);
         DialFailures { backoff, pause: None, failed: None, is_absent: false }
     }
 }

@@ -6,6 +6,10 @@ use std::io::IoSlice;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::limits;
+use crate::limits::KIB;
+
+/// A frame body up to this size is copied next to its header. A larger body is sent without a copy.
+const RPC_COPIED_BODY: usize = KIB;
 
 /// The length of the head in bytes.
 pub(super) const HEAD: usize = 18;
@@ -139,7 +143,7 @@ pub(super) struct FrameBatch {
 impl FrameBatch {
     pub(super) fn push(&mut self, frame: &RpcFrame) {
         self.tail.put_slice(&frame.head());
-        if frame.body.len() <= limits::RPC_COPIED_BODY {
+        if frame.body.len() <= RPC_COPIED_BODY {
             self.tail.put_slice(&frame.body);
         } else {
             self.ready.push_back(self.tail.split().freeze());

@@ -7,6 +7,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use super::frame::{HEAD, RpcFrame};
 use crate::limits;
 
+/// Queued frames in each direction of a connection. One write can send all of them.
+const RPC_QUEUE_FRAMES: usize = 256;
+
 /// The receiver of the queue is gone.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct QueueClosed;
@@ -68,9 +71,9 @@ pub(super) struct QueuedFrame {
     pub(super) permit: Taken,
 }
 
-/// A queue for [`limits::RPC_QUEUE_FRAMES`] frames in this capacity.
+/// A queue for `RPC_QUEUE_FRAMES` frames in this capacity.
 pub(super) fn queue(capacity: SharedCapacity) -> (FrameSender, FrameReceiver) {
-    let (push, pop) = mpsc::channel(limits::RPC_QUEUE_FRAMES);
+    let (push, pop) = mpsc::channel(RPC_QUEUE_FRAMES);
     (FrameSender { frames: push, capacity: capacity.clone() }, FrameReceiver { frames: pop, capacity })
 }
 
@@ -104,7 +107,7 @@ impl FrameReceiver {
 
     /// Waits for a frame and takes all queued ones. Returns 0 if all senders are gone.
     pub(super) async fn pop_all(&mut self, into: &mut Vec<QueuedFrame>) -> usize {
-        self.frames.recv_many(into, limits::RPC_QUEUE_FRAMES).await
+        self.frames.recv_many(into, RPC_QUEUE_FRAMES).await
     }
 }
 

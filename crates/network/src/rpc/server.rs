@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -27,6 +28,11 @@ use crate::budget::{ClientBudgets, NodeMemory};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::{BoxListener, BoxStream, ProblemKind, Task, World};
+
+/// How long a server waits for the handshake of a new connection.
+const RPC_HANDSHAKE: Duration = Duration::from_secs(3);
+/// Pause after a failed accept. The usual reason is a lack of open files.
+const RPC_ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// The handlers of a node. Peers can send any bytes, so handlers must check the bodies.
 #[async_trait]
@@ -157,7 +163,7 @@ impl RpcServerContext {
                 }
                 Err(error) => {
                     self.world.problems().report(ProblemKind::ConnectionRejected, format!("port {}", self.port), error);
-                    self.world.sleep(limits::RPC_ACCEPT_PAUSE).await;
+                    self.world.sleep(RPC_ACCEPT_PAUSE).await;
                 }
             }
         }
@@ -177,8 +183,7 @@ impl RpcServerContext {
 
     async fn connection(self: Arc<Self>, stream: BoxStream, address: SocketAddr, number: u64) {
         let mut is_enrollment = false;
-        let result =
-            self.world.timeout(limits::RPC_HANDSHAKE, self.handshake(stream, address, &mut is_enrollment)).await;
+        let result = self.world.timeout(RPC_HANDSHAKE, self.handshake(stream, address, &mut is_enrollment)).await;
         hold(&self.handshaking).remove(&number);
         let lost = match result {
             Some(Ok(Some((lane, permit, stream)))) => self.serve(lane, permit, stream).await,

@@ -21,6 +21,14 @@ use crate::budget::admission::{is_nearly_full, late_connections};
 use crate::budget::{ClientBudgets, NodeMemory};
 use crate::connection_limiter::affordable;
 use crate::limits;
+use crate::limits::MIB;
+
+/// Calls from the cluster's other servers that a node handles at once. Further callers are told to retry.
+const RPC_CALLS: usize = 65_536;
+/// Total size of the calls in flight from the cluster's other servers. Further callers are told to retry.
+const RPC_CALL_BYTES: usize = 256 * MIB;
+/// Concurrent calls from peers that are not servers of the cluster. Further callers are told to retry.
+const RPC_STRANGER_CALLS: usize = 32_768;
 
 /// The limits for all peers of a node.
 pub(super) struct PeerLimits {
@@ -59,8 +67,8 @@ impl PeerLimits {
         Arc::new(PeerLimits {
             service,
             counts: Mutex::default(),
-            members: RunningCalls::new(limits::RPC_CALLS, limits::RPC_CALL_BYTES),
-            strangers: RunningCalls::new(limits::RPC_STRANGER_CALLS, limits::RPC_STRANGER_BYTES),
+            members: RunningCalls::new(RPC_CALLS, RPC_CALL_BYTES),
+            strangers: RunningCalls::new(RPC_STRANGER_CALLS, limits::RPC_STRANGER_BYTES),
             incoming: Arc::new(Semaphore::new(limits::RPC_STRANGER_BYTES)),
             outgoing: Arc::new(Semaphore::new(limits::RPC_STRANGER_BYTES)),
             connections: affordable(open_files, memory.connections(), limits::RPC_FILES),

@@ -7,8 +7,10 @@ use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 
-use crate::limits;
 use crate::world::{Instant, Sleep, World};
+
+/// The waits of a busy connection share one timer for this long, so their timeouts can be shorter by this time.
+const TIMER_REUSE: Duration = Duration::from_millis(100);
 
 pub struct ReusableTimeout {
     limit: Duration,
@@ -18,11 +20,11 @@ pub struct ReusableTimeout {
 
 impl ReusableTimeout {
     pub fn new(limit: Duration) -> ReusableTimeout {
-        debug_assert!(limit >= 10 * limits::TIMER_REUSE, "a limit of {limit:?} would be too inexact");
+        debug_assert!(limit >= 10 * TIMER_REUSE, "a limit of {limit:?} would be too inexact");
         ReusableTimeout { limit, timer: None }
     }
 
-    /// As [`World::timeout`], but the time can be shorter by [`limits::TIMER_REUSE`].
+    /// As [`World::timeout`], but the time can be shorter by `TIMER_REUSE`.
     pub async fn guard<F: Future>(&mut self, world: &World, future: F) -> Option<F::Output> {
         let (mut future, mut began) = (pin!(future), None);
         poll_fn(|cx| {
@@ -30,7 +32,7 @@ impl ReusableTimeout {
                 return Poll::Ready(Some(output));
             }
             let began = *began.get_or_insert_with(|| world.clock.now());
-            self.timer.take_if(|(set, _)| began.since(*set) > limits::TIMER_REUSE);
+            self.timer.take_if(|(set, _)| began.since(*set) > TIMER_REUSE);
             let (_, timer) = self.timer.get_or_insert_with(|| (began, world.clock.sleep_until(began + self.limit)));
             std::task::ready!(timer.as_mut().poll(cx));
             self.timer = None;

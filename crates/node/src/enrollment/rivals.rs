@@ -32,6 +32,9 @@ use crate::tls::cluster_ca::Fingerprint;
 use crate::tls::enrollment::host::Proof;
 use crate::world::{Instant, ProblemKind};
 
+/// How many of its client agents a successor names to its original.
+const CLAIMED_HOSTS: usize = 32;
+
 /// What a declared successor tells its original.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct SuccessorClaim {
@@ -89,7 +92,7 @@ async fn consider(store: &Store, claim: &SuccessorClaim) -> Result<bool> {
     }
     probe!("an original yields to its successor");
     let is_own = |id: &Uuid| EnrollmentView::of(&state).host_key(*id).is_some();
-    let taken_hosts = claim.hosts.iter().copied().take(limits::CLAIMED_HOSTS).filter(is_own).collect();
+    let taken_hosts = claim.hosts.iter().copied().take(CLAIMED_HOSTS).filter(is_own).collect();
     store.submit(None, Command::from(ForkChange::Yield(rival(&state, claim.cluster, taken_hosts)))).await?.reply?;
     Ok(true)
 }
@@ -196,7 +199,7 @@ impl LeaderDuty for SuccessorClaimDuty<'_> {
         }
 
         let members = self.gossip.members();
-        let hosts = live_agents(&members).take(limits::CLAIMED_HOSTS).collect();
+        let hosts = live_agents(&members).take(CLAIMED_HOSTS).collect();
         let yields = state.rival().is_some();
         let responses = self.rivals.call(Some(SuccessorClaim { cluster, age, hosts, yields })).await;
         self.last_miss = responses.is_empty().then_some(now);

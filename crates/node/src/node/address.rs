@@ -3,15 +3,20 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
+use std::time::Duration;
 
 use super::Node;
 use crate::config::Config;
 use crate::config::advertise::{AddressChoice, AddressFacts, choose_address};
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::storage::small;
 use crate::world::problems::StartupWait;
 use crate::world::{Interface, World};
+
+/// How long an agent that joins others waits at its start for the machine to get an address.
+const NETWORK_WAIT: Duration = Duration::from_secs(120);
+/// How often it lists the machine's addresses meanwhile.
+const NETWORK_POLL: Duration = Duration::from_millis(500);
 
 /// The file with the last address and its interface, as in `10.0.0.5 eth0`.
 pub(super) const FILE: &str = "address";
@@ -26,7 +31,7 @@ pub fn advertised_address(node: &Node) -> IpAddr {
 /// # Errors
 /// [`Error::Operator`] if the choice is not plain, or if no network comes up.
 pub(super) async fn choose(world: &World, config: &Config) -> Result<IpAddr> {
-    let deadline = world.clock.now() + limits::NETWORK_WAIT;
+    let deadline = world.clock.now() + NETWORK_WAIT;
     let mut has_warned = false;
     loop {
         match choice(world, config).await? {
@@ -39,7 +44,7 @@ pub(super) async fn choose(world: &World, config: &Config) -> Result<IpAddr> {
                 if !std::mem::replace(&mut has_warned, true) {
                     tracing::warn!("waits for a network: {reason}");
                 }
-                world.sleep(limits::NETWORK_POLL).await;
+                world.sleep(NETWORK_POLL).await;
             }
             AddressChoice::Wait(reason) | AddressChoice::Refuse(reason) => return Err(Error::Operator(reason)),
         }

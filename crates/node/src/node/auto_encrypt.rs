@@ -6,6 +6,7 @@
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +29,9 @@ use crate::tls::issue::{self, KeyPair, Wanted};
 use crate::tokens::AgentTokenStore;
 use crate::world::retry::Retry;
 use crate::world::{ProblemKind, WallTime, World};
+
+/// How long the certificate of a client agent is valid (`auto_encrypt`), as in Consul.
+const AGENT_CERTIFICATE_LIFE: Duration = Duration::from_secs(72 * 60 * 60);
 
 /// The file with the certificate and its key.
 pub(super) const CERTIFICATE: &str = "certificate";
@@ -69,7 +73,7 @@ pub(super) async fn handle(
             .replace("%2D", "-");
         let uri =
             format!("spiffe://{}.consul/agent/client/dc/{}/id/{id}", root.trust_domain, store.identity().datacenter);
-        let wanted = Wanted { name: node, names, addresses, uri: Some(uri), life: limits::AGENT_CERTIFICATE_LIFE };
+        let wanted = Wanted { name: node, names, addresses, uri: Some(uri), life: AGENT_CERTIFICATE_LIFE };
         Ok(signer.leaf(world, &wanted, public_key)? + &root.certificate)
     };
     let response: Response = issued.await.map_err(|error: anyhow::Error| error.to_string());
@@ -205,7 +209,7 @@ impl AutoEncryptClient {
         let chain =
             serde_json::from_slice::<Response>(&response.map_err(anyhow::Error::msg)?)?.map_err(anyhow::Error::msg)?;
         // Between a third and two thirds of its life, so that agents do not all ask at once.
-        let third = u64::try_from(limits::AGENT_CERTIFICATE_LIFE.as_millis() / 3)?;
+        let third = u64::try_from(AGENT_CERTIFICATE_LIFE.as_millis() / 3)?;
         let renew_at = world.clock.wall().0 + third + world.entropy.below(third);
         let stored = StoredCertificate { chain, key: Secret(private), renew_at, settings: self.settings.clone() };
         self.install(&stored)?;

@@ -4,6 +4,7 @@
 
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::Mutex;
 
@@ -12,10 +13,12 @@ use crate::agent::Agent;
 use crate::config::{Certificates, Config};
 use crate::context::ProtocolContext;
 use crate::error::Result;
-use crate::limits;
 use crate::serve::certificates::prepare_reload;
 use crate::tls::Acceptor;
 use crate::world::ProblemKind;
+
+/// How often certificate files are reread. A change takes effect once two reads agree.
+const CERTIFICATE_POLL: Duration = Duration::from_secs(2);
 
 pub(super) struct CertificateFiles {
     pub context: Arc<ProtocolContext>,
@@ -42,7 +45,7 @@ impl CertificateFiles {
         // Unknown at first, because a file can have changed since the start has read it.
         let mut installed = None;
         loop {
-            world.sleep(limits::CERTIFICATE_POLL).await;
+            world.sleep(CERTIFICATE_POLL).await;
             let config = self.config.lock().await;
             let current = self.fingerprint(&config).await;
             // Half of a chain is valid too, and a key can come after its certificate.

@@ -19,12 +19,17 @@ use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::gossip::GossipKeyring;
 use crate::gossip::keyring::KEYRING_FILE;
-use crate::limits;
+use crate::limits::MIB;
 use crate::secret::Secret;
 use crate::state::catalog::CheckStatus;
 use crate::storage::small;
 use crate::tokens::{AgentTokenStore, TOKENS};
 use crate::world::World;
+
+/// When an agent replaces a Consul agent: the largest file that it reads from Consul's data directory, and the most
+/// former members that it joins.
+const CONSUL_FILE: usize = 64 * MIB;
+const CONSUL_MEMBERS: usize = 64;
 
 /// Says that the import is done. It has the digest of a file that Consul changes in each run.
 pub(super) const IMPORTED: &str = "consul-imported";
@@ -142,7 +147,7 @@ struct ConsulDataDir<'a> {
 impl ConsulDataDir<'_> {
     /// Empty if there is no such file.
     async fn read(&self, path: &Path) -> Result<Vec<u8>> {
-        match self.world.disk.read_all(path, limits::CONSUL_FILE).await {
+        match self.world.disk.read_all(path, CONSUL_FILE).await {
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::IsADirectory) => {
                 Ok(Vec::new())
             }
@@ -263,7 +268,7 @@ impl ConsulDataDir<'_> {
             }
         }
         alive.retain(|name: &&str, _| is_wanted(name));
-        Ok(alive.values().take(limits::CONSUL_MEMBERS).map(|address| format!("{address}\n")).collect())
+        Ok(alive.values().take(CONSUL_MEMBERS).map(|address| format!("{address}\n")).collect())
     }
 }
 

@@ -2,6 +2,8 @@
 //!
 //! It only creates what is missing. So a later change by an operator stays.
 
+use std::time::Duration;
+
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
@@ -10,12 +12,14 @@ use crate::api::intention::DENY;
 use crate::config::{Config, Mesh};
 use crate::error::{Error, Result};
 use crate::leader::authority;
-use crate::limits;
 use crate::state::config::ConfigChange;
 use crate::state::replica::ReplicatedDataset;
 use crate::state::{Command, State};
 use crate::store::{ReadOptions, Store};
 use crate::world::retry::Retry;
+
+/// How often a server checks whether it has become the leader, and must store the mesh settings from its configuration.
+const MESH_BOOTSTRAP: Duration = Duration::from_millis(250);
 
 /// A task that runs until it is dropped. `None` if the configuration has nothing to write.
 pub(super) fn task(store: &Store, config: &Config) -> Option<BoxFuture<'static, ()>> {
@@ -27,7 +31,7 @@ pub(super) fn task(store: &Store, config: &Config) -> Option<BoxFuture<'static, 
 
 async fn bootstrap(store: Store, mesh: Mesh) {
     let mut is_done = false;
-    let mut retry = Retry::new(store.world(), "bootstrap of the mesh", limits::MESH_BOOTSTRAP);
+    let mut retry = Retry::new(store.world(), "bootstrap of the mesh", MESH_BOOTSTRAP);
     loop {
         // A promotion ends the copy a moment after the election.
         let is_writable = |state: &State| {
@@ -38,7 +42,7 @@ async fn bootstrap(store: Store, mesh: Mesh) {
         let outcome = if leads && !is_done { write_missing(&store, &mesh).await } else { Ok(()) };
         is_done = leads && outcome.is_ok();
         retry.observe(outcome).await;
-        store.world().sleep(limits::MESH_BOOTSTRAP).await;
+        store.world().sleep(MESH_BOOTSTRAP).await;
     }
 }
 

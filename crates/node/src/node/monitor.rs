@@ -28,6 +28,15 @@ use crate::wan::WeakWan;
 use crate::world::problems::Cures;
 use crate::world::{ProblemKind, Usage, World};
 
+/// How often a client agent looks whether it has followed another cluster.
+const FORMER_CLUSTER_POLL: Duration = Duration::from_secs(10);
+/// How often a node compares its resource usage with its limits, and its clock with the cluster's.
+const MONITOR_INTERVAL: Duration = Duration::from_secs(5);
+/// How often a node checks its memory usage. This check also counts the open files, so it costs more.
+const MEMORY_INTERVAL: Duration = Duration::from_secs(20);
+/// Usage of this percentage of a limit is reported as a problem.
+const NEAR_LIMIT_PERCENT: u64 = 80;
+
 const MIB: u64 = limits::MIB as u64;
 
 pub(super) struct ProblemMonitor {
@@ -82,7 +91,7 @@ impl ProblemMonitor {
         };
         loop {
             world.problems().replace(ProblemKind::ClusterChanged, former::change_of_agent(world, dir).await);
-            world.sleep(limits::FORMER_CLUSTER_POLL).await;
+            world.sleep(FORMER_CLUSTER_POLL).await;
         }
     }
 
@@ -98,10 +107,10 @@ impl ProblemMonitor {
             if self.hosts.as_ref().is_some_and(|hosts| hosts.roll().is_some()) {
                 world.problems().note_join_tokens();
             }
-            world.sleep(limits::MONITOR_INTERVAL).await;
+            world.sleep(MONITOR_INTERVAL).await;
 
             // Memory is measured at an interval of its own.
-            if world.spawn.memory_limit().is_some() && world.clock.now().since(measured_at) >= limits::MEMORY_INTERVAL {
+            if world.spawn.memory_limit().is_some() && world.clock.now().since(measured_at) >= MEMORY_INTERVAL {
                 let process = world.spawn.clone();
                 usage = world.blocking(move || process.usage()).await.ok().flatten();
                 measured_at = world.clock.now();
@@ -252,7 +261,7 @@ impl ProblemMonitor {
         let ProtocolContext { world, budgets, backend, .. } = &*self.context;
         let mut near = Vec::new();
         let mut check = |subject: &str, used: u64, limit: u64, unit: &str, setting: &str| {
-            if limit > 0 && used.saturating_mul(100) / limit >= limits::NEAR_LIMIT_PERCENT {
+            if limit > 0 && used.saturating_mul(100) / limit >= NEAR_LIMIT_PERCENT {
                 near.push((subject.into(), format!("{used} of {limit} {unit} are in use; see {setting}")));
             }
         };
@@ -298,7 +307,7 @@ impl ProblemMonitor {
                 }
                 _ => world.problems().resolve(ProblemKind::DiskLow, dir.display()),
             }
-            world.sleep(limits::MONITOR_INTERVAL).await;
+            world.sleep(MONITOR_INTERVAL).await;
         }
     }
 }

@@ -6,12 +6,14 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use crate::api::duration::GoDuration;
-use crate::limits;
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::migration::{Migration, MigrationProtocol};
 use crate::state::obstacles::{BlockedLocks, blocked_locks};
 use crate::state::{Key, LogTime, STATE_FORMAT, State, StateDigest};
 use crate::world::Instant;
+
+/// An import whose importer has written nothing for this long is reported as a problem. An idle one writes every 5 s.
+const IMPORTER_SILENCE: Duration = Duration::from_secs(45);
 
 /// The subjects and causes of `locks_delayed`. They name no key, which would need the permission to read it.
 pub(super) fn delayed_locks(state: &State, now: LogTime) -> Vec<(String, String)> {
@@ -88,7 +90,7 @@ impl ImporterActivity {
             // An importer that fails again and again takes over each time, but writes no batch.
             let unchanged = before.get(&subject).filter(|last| last.id == id || batches == 0);
             let seen = unchanged.map_or(now, |last| last.seen);
-            if now.since(seen) >= limits::IMPORTER_SILENCE {
+            if now.since(seen) >= IMPORTER_SILENCE {
                 let copy = if progress.position.is_some() { "old data" } else { "an incomplete copy" };
                 let cause = format!("the importer has stopped or cannot read its source, so clients read {copy}");
                 stalled.push((subject.clone(), cause));
@@ -108,7 +110,7 @@ mod tests {
     fn an_import_stalls_while_no_importer_writes_a_batch() {
         let (mut importers, mut now) = (ImporterActivity::default(), Instant(0));
         let mut is_stalled_later = |importer, batches| {
-            now = now + limits::IMPORTER_SILENCE;
+            now = now + IMPORTER_SILENCE;
             let (scope, importer) =
                 (MigrationScope::new(MigrationProtocol::Etcd, "/app", &[]), Uuid::from_u128(importer));
             let import =

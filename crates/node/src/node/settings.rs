@@ -6,13 +6,13 @@
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use crate::acl::{AccessControl, AgentTokenPurpose, ClusterView};
 use crate::api::duration::GoDuration;
 use crate::backup::details::is_encrypted;
 use crate::config::Config;
 use crate::error::Result;
-use crate::limits;
 use crate::raft::SharedSettings;
 use crate::state::acl::{ANONYMOUS, AclChange};
 use crate::state::{AclMode, ClusterChange, Command, State};
@@ -20,6 +20,11 @@ use crate::store::{ReadOptions, Store};
 use crate::tokens::AgentTokenStore;
 use crate::world::ProblemKind;
 use crate::world::retry::Retry;
+
+/// How often a server compares its configuration with the cluster's stored settings, and with the other servers.
+const SETTINGS_POLL: Duration = Duration::from_millis(500);
+/// How often a misconfigured leader tries to transfer leadership.
+const SETTINGS_HANDOVER: Duration = Duration::from_secs(5);
 
 /// The settings with which a request can get another response at another server, or from another leader.
 pub(super) fn shared(config: &Config) -> SharedSettings {
@@ -116,10 +121,10 @@ pub(super) fn follow(
     }));
     async move {
         while store.read_once(&ReadOptions::default(), |_| ()).await.is_err() {
-            store.world().sleep(limits::SETTINGS_POLL).await;
+            store.world().sleep(SETTINGS_POLL).await;
         }
         has_caught_up.store(true, Ordering::Release);
-        let mut retry = Retry::new(store.world(), "update of the access control", limits::SETTINGS_POLL);
+        let mut retry = Retry::new(store.world(), "update of the access control", SETTINGS_POLL);
         let mut next_handover = store.world().clock.now();
         loop {
             retry.note(raise_acl(&store, configured, initial_acl.as_ref()).await);
@@ -127,13 +132,13 @@ pub(super) fn follow(
                 && store.world().clock.now() >= next_handover
                 && hand_over(&store, &access).await
             {
-                next_handover = store.world().clock.now() + limits::SETTINGS_HANDOVER;
+                next_handover = store.world().clock.now() + SETTINGS_HANDOVER;
             }
             // The server with the wrong clock reports that itself.
             let conflicts = store.setting_conflicts().into_iter().filter(|conflict| conflict.setting != "clock");
             let conflicts = conflicts.map(|conflict| (conflict.setting.clone(), conflict.to_string()));
             store.world().problems().replace(ProblemKind::SettingConflict, conflicts);
-            store.world().sleep(limits::SETTINGS_POLL).await;
+            store.world().sleep(SETTINGS_POLL).await;
         }
     }
 }

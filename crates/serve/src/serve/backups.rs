@@ -17,6 +17,11 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::World;
 
+/// How long a backup transfer that was faster earlier may stay below `UPLOAD_RATE`.
+const TRANSFER_CREDIT: Duration = Duration::from_secs(300);
+/// How often a slow backup download checks whether another download is waiting.
+const SLOW_DOWNLOAD_CHECK: Duration = Duration::from_secs(1);
+
 /// The permits for the transfers in one direction.
 #[derive(Clone)]
 pub struct TransferPermits {
@@ -60,7 +65,7 @@ impl TransferTimeCredit {
 
     pub fn record(&mut self, waited: Duration, bytes: usize) {
         let earned = Duration::from_nanos(bytes as u64 * 1_000_000_000 / limits::UPLOAD_RATE);
-        self.0 = (self.0.saturating_sub(waited) + earned).min(limits::TRANSFER_CREDIT);
+        self.0 = (self.0.saturating_sub(waited) + earned).min(TRANSFER_CREDIT);
     }
 }
 
@@ -115,7 +120,7 @@ async fn produce(
                 None if world.clock.now().since(began) >= limits::IDLE_TIMEOUT => {
                     return Err(Error::Request("its client has stopped reading".into()));
                 }
-                None => timeout = limits::SLOW_DOWNLOAD_CHECK,
+                None => timeout = SLOW_DOWNLOAD_CHECK,
             }
         };
         credit.record(world.clock.now().since(began), piece.len());

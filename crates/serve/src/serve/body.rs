@@ -1,6 +1,7 @@
 //! Drops the bodies of refused requests, and keeps permits until a response is sent.
 
 use std::pin::Pin;
+use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
 use bytes::Bytes;
@@ -12,6 +13,9 @@ use super::Response;
 use crate::budget::BudgetPermit;
 use crate::limits;
 use crate::world::World;
+
+/// How long the server reads a refused body.
+const DRAIN_TIME: Duration = Duration::from_secs(2);
 
 /// Returns the refusal of an unread body, once its client can read that.
 pub async fn refuse<E>(world: &World, headers: &HeaderMap, mut body: Body, refusal: E) -> E {
@@ -29,7 +33,7 @@ pub fn discard(world: &World, headers: &HeaderMap, mut body: Body) {
         return;
     }
     let (task_world, draining) = (world.clone(), async move { while let Some(Ok(_)) = body.frame().await {} });
-    world.spawn(async move { task_world.timeout(limits::DRAIN_TIME, draining).await });
+    world.spawn(async move { task_world.timeout(DRAIN_TIME, draining).await });
 }
 
 /// Reads a bounded part of a refused body and drops it, so that the client gets to read the refusal; see
@@ -44,7 +48,7 @@ pub async fn drain(world: &World, mut body: Pin<&mut Body>) {
             }
         }
     };
-    world.timeout(limits::DRAIN_TIME, draining).await;
+    world.timeout(DRAIN_TIME, draining).await;
 }
 
 /// Bytes that keep a permit until the connection has written them. A few bytes need none.

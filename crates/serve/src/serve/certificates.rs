@@ -10,10 +10,7 @@ use crate::tls;
 ///
 /// # Errors
 /// [`Error::Operator`] if a certificate cannot be used.
-pub async fn acceptor(
-    context: &ProtocolContext,
-    wanted: Option<&Certificates>,
-) -> Result<Option<tls::Acceptor>> {
+pub async fn acceptor(context: &ProtocolContext, wanted: Option<&Certificates>) -> Result<Option<tls::Acceptor>> {
     let Some(wanted) = wanted else { return Ok(None) };
     tls::Acceptor::new(&context.world, read(context, wanted).await?).map(Some)
 }

@@ -27,13 +27,17 @@ use super::{BacklogTrackedStream, IncomingConnection, ProtocolPort, Response, ht
 use crate::budget::BudgetConnection;
 use crate::budget::eviction::evicted;
 use crate::budget::pace::paced;
+use crate::limits::KIB;
 use crate::world::{BoxListener, BoxStream, ProblemKind, World};
 use crate::{limits, tls};
+
+/// HTTP/2 flow-control window of one request: the bytes that a client may send before the server reads them.
+const HTTP2_STREAM_WINDOW: u32 = 256 * KIB as u32;
 
 /// Handles the requests of a connection.
 pub trait RequestHandler: Send + Sync + 'static {
     /// The bytes of one request with HTTP/2 that may be unread.
-    const STREAM_WINDOW: u32 = limits::HTTP2_STREAM_WINDOW;
+    const STREAM_WINDOW: u32 = HTTP2_STREAM_WINDOW;
     /// Whether clients may speak HTTP/2 without TLS.
     const PLAIN_HTTP2: bool = false;
     /// Whether the `:authority` of HTTP/2 may be anything. Such a request has no host.

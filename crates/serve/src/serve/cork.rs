@@ -7,13 +7,19 @@ use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::limits;
+use crate::limits::KIB;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{BoxStream, Sleep, World};
+
+/// Write buffer of an HTTP/2 connection, and how long a ping's acknowledgement waits to share a write with other
+/// frames.
+const HTTP2_WRITE_BUFFER: usize = 64 * KIB;
+const HTTP2_DELAYED_ACK: Duration = Duration::from_millis(20);
 
 /// The header of the response to a ping. Eight bytes follow.
 const PING_ACK: [u8; 9] = [0, 0, 8, 6, 1, 0, 0, 0, 0];
@@ -41,7 +47,7 @@ impl CorkedStream {
         if corked.buffer.len() == PING_ACK.len() + 8 && corked.buffer.starts_with(&PING_ACK) {
             // TLS may still hold earlier frames.
             ready!(Pin::new(&mut corked.stream).poll_flush(cx))?;
-            ready!(corked.ack_due.get_or_insert_with(|| world.sleep(limits::HTTP2_DELAYED_ACK)).as_mut().poll(cx));
+            ready!(corked.ack_due.get_or_insert_with(|| world.sleep(HTTP2_DELAYED_ACK)).as_mut().poll(cx));
             corked.ack_due = None;
         }
         ready!(corked.poll_drain(cx))?;
@@ -84,10 +90,10 @@ impl AsyncWrite for CorkedStream {
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let (mut corked, length) = (self.lock(), parts.iter().map(|part| part.len()).sum::<usize>());
-        if corked.buffer.len() + length > limits::HTTP2_WRITE_BUFFER {
+        if corked.buffer.len() + length > HTTP2_WRITE_BUFFER {
             ready!(corked.poll_drain(cx))?;
         }
-        if length > limits::HTTP2_WRITE_BUFFER {
+        if length > HTTP2_WRITE_BUFFER {
             return Pin::new(&mut corked.stream).poll_write_vectored(cx, parts);
         }
         corked.buffer.reserve(length);
@@ -131,7 +137,7 @@ mod tests {
             let write = async {
                 for frame in small.chunks(7_000).chain([large, &[]]) {
                     cork.write_all(frame).await?;
-                    assert!(shared.lock().buffer.len() <= limits::HTTP2_WRITE_BUFFER);
+                    assert!(shared.lock().buffer.len() <= HTTP2_WRITE_BUFFER);
                 }
                 cork.write_all(b"end").await?;
                 cork.shutdown().await

@@ -38,8 +38,18 @@ use crate::budget::eviction::evicted;
 use crate::budget::pace::{must_pause, paced};
 use crate::connection_limiter::ConnectionPermit;
 use crate::limits;
+use crate::limits::{KIB, MIB};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{BoxStream, World};
+
+/// HTTP/2 flow-control window of a whole connection. The h2 library charges 256 bytes for each small unread frame, and
+/// closes the connection at half of this window. At 128 times `ETCD_STREAM_WINDOW`, a stream window full of the
+/// smallest messages fits.
+const HTTP2_CONNECTION_WINDOW: u32 = 16 * MIB as u32;
+/// An HTTP/2 stream produces its next piece only while it has fewer unsent bytes than this.
+const HTTP2_SEND_BUFFER: usize = 16 * KIB;
+/// How many times per `IDLE_TIMEOUT` an HTTP/2 connection checks whether its client is still reading.
+const HTTP2_IDLE_CHECKS: u32 = 20;
 
 /// What has ended.
 #[derive(PartialEq)]
@@ -177,10 +187,10 @@ fn configure_http2<R: RequestHandler>(router: &R, accepted: StreamExecutor) -> h
         .auto_date_header(false)
         .max_concurrent_streams(router.max_streams())
         .initial_stream_window_size(R::STREAM_WINDOW)
-        .initial_connection_window_size(limits::HTTP2_CONNECTION_WINDOW)
+        .initial_connection_window_size(HTTP2_CONNECTION_WINDOW)
         // A client that gives up its calls while the server stalls must keep its connection.
         .max_pending_accept_reset_streams(router.max_streams() as usize)
-        .max_send_buf_size(limits::HTTP2_SEND_BUFFER)
+        .max_send_buf_size(HTTP2_SEND_BUFFER)
         .max_frame_size(limits::HTTP2_FRAME as u32)
         .max_header_list_size(limits::MAX_HEAD as u32);
     builder
@@ -203,8 +213,8 @@ async fn wait_until_idle(
         }
     }
     let mut idle_checks = 0;
-    while idle_checks < limits::HTTP2_IDLE_CHECKS {
-        world.sleep(limits::IDLE_TIMEOUT / limits::HTTP2_IDLE_CHECKS).await;
+    while idle_checks < HTTP2_IDLE_CHECKS {
+        world.sleep(limits::IDLE_TIMEOUT / HTTP2_IDLE_CHECKS).await;
         let stalled = stalled_for(budget);
         let is_used = was_used.swap(false, Relaxed) || has_open_request(was_used) || stalled.is_some();
         if stalled.is_some_and(|time| time >= limits::IDLE_TIMEOUT) {
@@ -346,17 +356,17 @@ mod tests {
                 for _ in 0..100 {
                     tokio::task::yield_now().await;
                 }
-                clock.advance(limits::IDLE_TIMEOUT / limits::HTTP2_IDLE_CHECKS);
+                clock.advance(limits::IDLE_TIMEOUT / HTTP2_IDLE_CHECKS);
             }
         };
         for _ in 0..3 {
-            pass(limits::HTTP2_IDLE_CHECKS - 2).await;
+            pass(HTTP2_IDLE_CHECKS - 2).await;
             while let Some(data) = unconstrained(body.data()).now_or_never() {
                 body.flow_control().release_capacity(data.unwrap().unwrap().len()).unwrap();
             }
         }
         assert!(Arc::strong_count(&router) > 1, "a slow reader is served");
-        pass(limits::HTTP2_IDLE_CHECKS + 4).await;
+        pass(HTTP2_IDLE_CHECKS + 4).await;
         assert_eq!(Arc::strong_count(&router), 1);
     }
 

@@ -7,10 +7,7 @@ use crate::state::State;
 use crate::state::session::SERF_HEALTH;
 
 /// The addresses of the nodes in the catalog that have an agent, which is no live member.
-pub fn missing_agents<'a>(
-    state: &'a State,
-    members: &[GossipMember],
-) -> impl Iterator<Item = &'a str> + use<'a> {
+pub fn missing_agents<'a>(state: &'a State, members: &[GossipMember]) -> impl Iterator<Item = &'a str> + use<'a> {
     let alive = BTreeSet::from_iter(members.iter().filter(|it| it.life == MemberStatus::Alive).map(|it| it.id));
     let agents = state
         .catalog()

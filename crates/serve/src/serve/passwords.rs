@@ -19,6 +19,9 @@ use crate::secret::Secret;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::World;
 
+/// The passwords that are hashed at once. The other cores stay free for requests.
+const PASSWORD_THREADS: usize = 2;
+
 pub struct PasswordHasher {
     world: World,
     addresses: KeyedLocks<Option<IpAddr>, ()>,
@@ -32,7 +35,7 @@ impl PasswordHasher {
         PasswordHasher {
             world: world.clone(),
             addresses: KeyedLocks::new(),
-            threads: Arc::new(Semaphore::new(limits::PASSWORD_THREADS)),
+            threads: Arc::new(Semaphore::new(PASSWORD_THREADS)),
             verified: Mutex::new(LruCache::counting(limits::LOGIN_CLIENTS)),
         }
     }

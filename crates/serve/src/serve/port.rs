@@ -4,6 +4,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_base::probe;
@@ -20,6 +21,14 @@ use crate::limits;
 use crate::sync::{Mutex, MutexExt};
 use crate::telemetry::metrics::MetricFamily;
 use crate::world::{BoxListener, BoxStream, ProblemKind, World};
+
+/// Extra connections that a full port accepts for health probes, so that a supervisor does not restart a busy server.
+/// Their file descriptors come from `RESERVED_FILES`.
+const PROBE_CONNECTIONS: usize = 16;
+/// Extra connections for health probes from one client address.
+const PROBE_CONNECTIONS_PER_CLIENT: usize = 4;
+/// An extra connection for health probes is closed after this time.
+const PROBE_CONNECTION_TIME: Duration = Duration::from_secs(2);
 
 /// Divides the open files of a node among its protocols.
 pub struct PortPlanner {
@@ -136,10 +145,7 @@ impl ProtocolPort {
     /// Accepts a few short connections above the limits, on which the protocol must respond only to probes. Otherwise a
     /// supervisor would restart a server because it is busy.
     pub fn with_probes(self) -> ProtocolPort {
-        ProtocolPort {
-            reserve: ConnectionLimiter::new(limits::PROBE_CONNECTIONS, limits::PROBE_CONNECTIONS_PER_CLIENT),
-            ..self
-        }
+        ProtocolPort { reserve: ConnectionLimiter::new(PROBE_CONNECTIONS, PROBE_CONNECTIONS_PER_CLIENT), ..self }
     }
 
     /// Turns true, or loses its sender, when the port stops. [`ProtocolPort::shutdown`] waits until it is dropped.
@@ -242,7 +248,7 @@ impl ConnectionDispatcher {
             incoming.probes_only = true;
             let probing = Box::pin(serve(incoming));
             let world = self.world.clone();
-            self.world.spawn(async move { _ = world.timeout(limits::PROBE_CONNECTION_TIME, probing).await });
+            self.world.spawn(async move { _ = world.timeout(PROBE_CONNECTION_TIME, probing).await });
         } else if let Some((refusal, permit)) = self.refusal.zip(refusal_permit) {
             self.world.spawn(refuse(self.world.clone(), stream, refusal(limit), permit));
         }

@@ -12,10 +12,17 @@ use uuid::Uuid;
 
 use super::layers::RuleLayers;
 use super::{AccessLevel, AclResource, AclRules};
-use crate::limits;
+use crate::limits::{KIB, MIB};
 use crate::state::AclTables;
 use crate::state::acl::{AclExtensionOwner, AclGrants, MANAGEMENT, READ_ONLY, TemplatedPolicy};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
+
+/// A server's cache of compiled ACL rules, measured by the length of the policies' text.
+const COMPILED_RULES_BYTES: usize = 128 * MIB;
+/// Tokens share the rules of policies with this much text, and copy those of shorter ones.
+const SHARED_RULES: usize = 2 * KIB;
+/// A cache of compiled rules up to this size is not dropped under memory pressure.
+const RETAINED_COMPILED_RULES: usize = MIB;
 
 /// One thing that gives rules.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,7 +88,7 @@ impl CompiledRulesCache {
     /// because the next request would make a second copy.
     pub fn shed(&self) {
         let mut cache = self.lock();
-        if cache.bytes <= limits::RETAINED_COMPILED_RULES {
+        if cache.bytes <= RETAINED_COMPILED_RULES {
             return;
         }
         let dropped = std::mem::take(&mut *cache);
@@ -148,7 +155,7 @@ impl CompiledRulesCache {
 
 /// Whether the policies among these sources are so large that tokens should share them, and not copy them.
 fn is_worth_sharing(acl: &AclTables, sources: &[RuleSource]) -> bool {
-    text_length(acl, sources) >= limits::SHARED_RULES
+    text_length(acl, sources) >= SHARED_RULES
 }
 
 fn text_length(acl: &AclTables, sources: &[RuleSource]) -> usize {
@@ -173,7 +180,7 @@ impl RulesCacheState {
                 "the cached rules are miscounted"
             );
         });
-        while self.bytes + new.bytes > limits::COMPILED_RULES_BYTES {
+        while self.bytes + new.bytes > COMPILED_RULES_BYTES {
             // The neighbour is as good as a random choice, so a cache that is a little too small still serves most.
             let next = self.rules.range(sources.to_vec()..).next().or(self.rules.first_key_value());
             let Some(evicted) = next.map(|(key, _)| key.clone()) else { break };
@@ -303,9 +310,9 @@ mod tests {
         for name in ["b", "c", "a", "d", "d"] {
             cache.insert(
                 &[RuleSource::Node(name.into())],
-                CachedRules { layers: RuleLayers::default(), bytes: limits::COMPILED_RULES_BYTES / 3 },
+                CachedRules { layers: RuleLayers::default(), bytes: COMPILED_RULES_BYTES / 3 },
             );
         }
-        assert!(cache.rules.len() <= 3 && cache.bytes == cache.rules.len() * (limits::COMPILED_RULES_BYTES / 3));
+        assert!(cache.rules.len() <= 3 && cache.bytes == cache.rules.len() * (COMPILED_RULES_BYTES / 3));
     }
 }

@@ -12,12 +12,14 @@ use super::secondary::{SecondaryDatacenterAcl, TokenResolution, TokenResolver};
 use crate::acl::{
     AccessLevel, AclResource, AclRules, Authorizer, FilteredByAclFlag, PermissionDenied, Permissions, TokenBearer,
 };
-use crate::limits::POLICIES_AT_ONCE;
 use crate::secret::Secret;
 use crate::state::acl::{
     ANONYMOUS, AclChange, AclGrants, AclPolicy, AclToken, INITIAL_TOKEN, MANAGEMENT, PolicyRow, READ_ONLY, TokenRow,
 };
 use crate::state::{AclMode, State, WatchSubject};
+
+/// Stored policies that one request examines for a warning in the log. After a start or a restore, all are due.
+const POLICIES_AT_ONCE: usize = 8;
 
 /// The rules of a policy that gives the same access to everything.
 fn everything(access: AccessLevel) -> String {

@@ -1,9 +1,12 @@
 //! How much a backup may unpack to. A megabyte of gzip can contain a gigabyte.
 
 use crate::error::{Error, Result};
-use crate::limits::{IMPORT_VERBOSITY, MAX_ARCHIVE, MAX_ARCHIVE_DATA, MAX_ARCHIVE_META, RESTORE_MARGIN};
+use crate::limits::{MAX_ARCHIVE, MAX_ARCHIVE_DATA, MAX_ARCHIVE_META, RESTORE_MARGIN};
 use crate::state::State;
 use crate::state::refusal::Refusal;
+
+/// A snapshot can be this many times larger than its data, because each record names all fields.
+const IMPORT_VERBOSITY: u64 = 16;
 
 /// The bounds of a restore. The default is what any cluster can restore, given enough quota.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,9 +9,12 @@ use sha2::{Digest, Sha256};
 use super::{BLOCK, BackupOrigin, LAYOUT, MAGIC, META, STATE, SUMS, describe};
 use crate::codec::hex;
 use crate::error::{Error, Result};
-use crate::limits::{COMPRESSION_SAMPLE, KIB};
+use crate::limits::KIB;
 use crate::state::State;
 use crate::state::restore::BackupParts;
+
+/// A part of a backup is compressed if a sample of this size shrinks. This is the size of Deflate's window.
+const COMPRESSION_SAMPLE: usize = 32 * KIB;
 
 /// Deflate, no flags, no time, the fastest level, an unknown system (RFC 1952).
 const GZIP_HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 4, 255];

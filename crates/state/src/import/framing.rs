@@ -2,7 +2,11 @@
 //!
 //! One byte can be a whole value, which takes a hundred bytes in memory. So values are counted as well as bytes.
 
-use crate::limits::{IMPORT_RECORD, IMPORT_VALUES};
+use crate::limits::IMPORT_RECORD;
+
+/// Values in one record of a Consul snapshot, including field names. The 4,000 intentions of a full config entry have
+/// half as many.
+const IMPORT_VALUES: u64 = 1 << 18;
 
 /// The progress through one value, whose bytes can arrive in pieces.
 pub struct MsgpackFraming {

@@ -7,7 +7,9 @@ use serde_json::Value as Json;
 use super::framing::MsgpackFraming;
 use crate::api::decode::{self, Unknown};
 use crate::api::duration::GoDuration;
-use crate::limits::IMPORT_DEPTH;
+
+/// Deepest nesting of values in a Consul snapshot.
+const IMPORT_DEPTH: usize = 128;
 
 /// The seconds from the year 1 to 1970.
 const UNIX_EPOCH: u64 = 62_135_596_800;

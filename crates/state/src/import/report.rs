@@ -9,7 +9,11 @@ use serde::Serialize;
 use super::fields::FieldNameTree;
 use super::record::ConsulRecord;
 use crate::api::duration::GoDuration;
-use crate::limits::{IMPORT_EXAMPLES, IMPORT_NOTES, MAX_NAME};
+use crate::limits::MAX_NAME;
+
+/// The report of an import names this many kinds of problems, and for each this many examples.
+const IMPORT_NOTES: usize = 100;
+const IMPORT_EXAMPLES: usize = 5;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 #[serde(rename_all = "PascalCase")]

@@ -10,7 +10,13 @@ use regex::Captures;
 use serde_json::Value;
 
 use crate::api::query::{NAME_PREFIX, Query, Template};
-use crate::limits::{MAX_FILLED_TEMPLATE, TEMPLATE_STEPS};
+use crate::limits::MIB;
+
+/// Bytes by which a prepared query template may grow when a name is filled in. A name of `MAX_NAME` always fits.
+const MAX_FILLED_TEMPLATE: usize = MIB;
+/// Steps for compiling a template's regular expression and applying it to a name, in the worst case. A DNS query cannot
+/// wait for a background thread. `^(.{1,255})-(.{1,255})$` with a name of `MAX_NAME` takes an eighth of this.
+const TEMPLATE_STEPS: u64 = 4_000_000;
 
 /// Whether a query is a template.
 ///

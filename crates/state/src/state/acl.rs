@@ -30,7 +30,7 @@ use super::table::{self, Table, TableRow};
 use super::tables::keeps_acl;
 use super::{CommandExecution, Key, LogTime, State, WatchSubject};
 use crate::codec::stored;
-use crate::limits::{DUE_TOKENS, MAX_ACL_LINKS, MAX_NAME, MAX_POLICY, MAX_SECRET};
+use crate::limits::{MAX_ACL_LINKS, MAX_NAME, MAX_POLICY, MAX_SECRET};
 use crate::secret::Secret;
 
 pub(super) use copy::hashed_secret;
@@ -38,6 +38,9 @@ pub use extension::{AclExtension, AclExtensionOwner, TemplatedPolicy};
 pub use identity::{IdentityChange, TokenPrincipal};
 pub use links::AclLink;
 pub use login::{AuthMethod, BindingRule, IndexedRow};
+
+/// Expired tokens that one log entry deletes.
+const DUE_TOKENS: usize = 256;
 
 /// The policy with all permissions. It cannot be deleted, and its rules cannot change.
 pub const MANAGEMENT: Uuid = Uuid::from_u128(1);
@@ -563,7 +566,7 @@ impl State {
         Ok(true)
     }
 
-    /// Deletes up to [`DUE_TOKENS`] expired tokens. The leader proposes this again while more are due.
+    /// Deletes up to `DUE_TOKENS` expired tokens. The leader proposes this again while more are due.
     pub(super) fn end_tokens(&mut self, step: &mut CommandExecution<'_>) {
         for _ in 0..DUE_TOKENS {
             let due = self.acl.by_end.get_min().filter(|(until, _)| *until <= step.time).copied();

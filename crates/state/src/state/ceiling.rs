@@ -20,8 +20,13 @@ use super::tables::TABLES;
 use super::txn::TxnOperation;
 use super::{Command, CommandExecution, CommandReply, State};
 use crate::limits::{
-    EVICTED_AT_ONCE, MAX_ENTRY, MEMORY_PARTS, MIN_RESERVE, MIN_SERVER_MEMORY, PLAIN_GROWTH, RESERVE_PARTS, state_memory,
+    EVICTED_ETCD_CHANGES, MAX_ENTRY, MEMORY_PARTS, MIN_RESERVE, MIN_SERVER_MEMORY, RESERVE_PARTS, state_memory,
 };
+
+/// More than a write of keys or a session adds to the state, with its versions and the overheads of its rows.
+const PLAIN_GROWTH: u64 = 3 * MAX_ENTRY as u64;
+/// Changes, tombstones and stored responses that one log entry evicts to bring the state below its ceiling.
+const EVICTED_AT_ONCE: usize = EVICTED_ETCD_CHANGES;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum FootprintClass {
@@ -271,7 +276,7 @@ impl State {
     }
 }
 
-/// Whether a command adds less than [`PLAIN_GROWTH`]. Far below the ceiling, it needs no copy of the state to undo it.
+/// Whether a command adds less than `PLAIN_GROWTH`. Far below the ceiling, it needs no copy of the state to undo it.
 fn is_plain(command: &Command) -> bool {
     matches!(
         command,

@@ -12,7 +12,9 @@ use super::index::OrdSet;
 use super::table::{self, Table, TableRow};
 use super::{Key, LogTime};
 use crate::codec::stored;
-use crate::limits::DUE_DELAYS;
+
+/// Expired lock-delays that one log entry removes. Later entries remove the rest, which block no lock meanwhile.
+const DUE_DELAYS: usize = 256;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct LockDelayRow {
@@ -81,7 +83,7 @@ impl LockDelayTable {
         }
     }
 
-    /// Removes delays that are over, except where a session waits for the lock. Looks at no more than [`DUE_DELAYS`].
+    /// Removes delays that are over, except where a session waits for the lock. Looks at no more than `DUE_DELAYS`.
     pub fn end_due(&mut self, now: LogTime, waited_for: impl Fn(&Key) -> bool) {
         let ended = self.by_end.iter().take(DUE_DELAYS).take_while(|(until, _)| *until <= now);
         let ended: Vec<_> = ended.filter(|(_, key)| !waited_for(key)).cloned().collect();

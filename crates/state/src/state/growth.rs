@@ -12,7 +12,10 @@ use super::replica::ReplicaChange;
 use super::restore::RestoreStage;
 use super::txn::{KvVerb, TxnOperation};
 use super::{CatalogRegistration, Command, State, acl, enrollment, users, zookeeper};
-use crate::limits::{LOCK_VALUE_ABOVE_QUOTA, REGISTRATION_MEMORY_DIVISOR, REGISTRATION_VISIT, REGISTRATION_WORK};
+use crate::limits::{LOCK_VALUE_ABOVE_QUOTA, REGISTRATION_MEMORY_DIVISOR, REGISTRATION_WORK};
+
+/// Bytes that each node-level check is charged against [`REGISTRATION_WORK`] for each service instance on its node.
+const REGISTRATION_VISIT: u64 = 64;
 
 impl State {
     /// Whether a command can add rows or enlarge them. A server that is short of memory or disk still takes the others:

@@ -17,7 +17,11 @@ use super::refusal::{Refusal, Result};
 use super::table::{self, Table, TableRow, TableRows};
 use super::tombstones::Tombstones;
 use super::{CommandExecution, Key, WatchSubject, semaphore};
-use crate::limits::{COPIED_VALUE, MAX_KEY, MAX_VALUE_CEILING, TOUCHED_KEYS};
+use crate::limits::{KIB, MAX_KEY, MAX_VALUE_CEILING, TOUCHED_KEYS};
+
+/// A value up to this size is copied into its row. Sharing it with its command would allocate a counter of 32 bytes, which
+/// lives as long as the row.
+const COPIED_VALUE: usize = KIB;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct KvRow {

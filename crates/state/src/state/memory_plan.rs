@@ -4,10 +4,18 @@
 //! each of them within its part. While no procedure runs, clients and caches may borrow whatever is free, and the backstop
 //! of the crate `store` takes it back.
 
-use crate::limits::{
-    MAX_DEFAULT_QUOTA, MEMORY_FOR_CLIENTS, MEMORY_FOR_LOG, MEMORY_FOR_PROCESS, MEMORY_FOR_STATE, MEMORY_PARTS,
-    QUOTA_MEMORY_DIVISOR,
-};
+use crate::limits::{MAX_DEFAULT_QUOTA, MEMORY_PARTS};
+
+/// The parts for the state, and again for the second state of a restore or a snapshot.
+const MEMORY_FOR_STATE: u64 = 25;
+/// The parts for log entries in memory.
+const MEMORY_FOR_LOG: u64 = 4;
+/// The parts that clients and caches have even while there are two states.
+const MEMORY_FOR_CLIENTS: u64 = 5;
+/// The parts for threads, buffers and the allocator's losses.
+const MEMORY_FOR_PROCESS: u64 = 5;
+/// The default quota is the smallest server's memory divided by this number, so that a restore fits beside the data.
+const QUOTA_MEMORY_DIVISOR: u64 = 3;
 
 /// In bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{LogTime, State};
-use crate::limits::{EXAMINED_DELAYS, MAX_LOCK_DELAY};
+use crate::limits::MAX_LOCK_DELAY;
+
+/// The longest lock-delays that the leader looks at, to report those of a restore as a problem.
+const EXAMINED_DELAYS: usize = 64;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum BlockedLocks {

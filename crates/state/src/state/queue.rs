@@ -20,7 +20,12 @@ use super::refusal::{Refusal, Result};
 use super::table::{self, Table, TableRow};
 use super::{CommandExecution, CommandReply, Key, LogTime, State, WatchSubject};
 use crate::codec::stored;
-use crate::limits::{DUE_WAITERS, MAX_LOCK_WAIT, MAX_WAITERS, RECOVERY_TICK};
+use crate::limits::{MAX_LOCK_WAIT, MAX_WAITERS};
+
+/// Lock waits that one log entry ends, and locks that it grants to the next waiter.
+const DUE_WAITERS: usize = 256;
+/// How often the leader writes an entry while all locks are delayed.
+const RECOVERY_TICK: Duration = Duration::from_secs(1);
 
 /// A session that waits. The key of the row contains its position, which is the revision at which it came.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -304,7 +309,7 @@ impl State {
         Ok(fence)
     }
 
-    /// Does what is due: ends waits, and passes on locks whose delay is over, at most [`DUE_WAITERS`] of each. The
+    /// Does what is due: ends waits, and passes on locks whose delay is over, at most `DUE_WAITERS` of each. The
     /// leader proposes this command again while there are more.
     pub(super) fn pass_locks(&mut self, step: &mut CommandExecution<'_>) -> Result<bool> {
         for _ in 0..DUE_WAITERS {

@@ -48,13 +48,16 @@ use super::refusal::Refusal;
 use super::table::{self, Table, TableRow};
 use super::{CommandReply, CommandResponse, EncodedResponse, EntryCaller, Key, LogTime, RequestId, State};
 use crate::codec::{self, stored};
-use crate::limits::{
-    MAX_INCARNATIONS, MAX_RESPONSES, OPEN_REQUESTS, REQUEST_MEMORY, UNSHED_INCARNATIONS, UNSHED_RESPONSES,
-};
+use crate::limits::{MAX_INCARNATIONS, MAX_RESPONSES, OPEN_REQUESTS, REQUEST_MEMORY};
 
 pub(super) use self::evicted::EVICTED_IDS;
 #[cfg(test)]
 pub(super) use self::evicted::Hashes;
+
+/// A state that is short of memory still keeps this many incarnations and responses, which take about 4 MiB. With fewer, it
+/// would evict ids that are in use.
+const UNSHED_INCARNATIONS: usize = 1_024;
+const UNSHED_RESPONSES: usize = 4 * OPEN_REQUESTS;
 
 /// One life of a writer, from its start to its end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

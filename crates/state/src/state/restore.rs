@@ -42,7 +42,7 @@ use crate::codec::{self, stored};
 use crate::error::Error;
 use crate::limits::{
     FOREIGN_JUMP, JUMP_PER_MILLISECOND, JUMP_TIMES, MAX_CHECKPOINT_KEY, MAX_RESTORE, MAX_REVISION, RESTORE_PART,
-    RESTORE_PART_ROWS, RESTORE_PATIENCE, SEAL_TIMEOUT,
+    RESTORE_PATIENCE,
 };
 
 pub(super) use self::access::Adoption;
@@ -50,6 +50,12 @@ pub use self::access::KEEPS_ACCESS_SINCE;
 pub use self::plan::RestorePlan;
 pub(super) use self::plan::{PLAN, Plan};
 pub(super) use self::staged::StagedRows;
+
+/// Most rows in one part of a restore, because a row's version and checksum alone take five bytes.
+const RESTORE_PART_ROWS: usize = RESTORE_PART / 5;
+/// Replaces [`RESTORE_PATIENCE`] in the last phase of a restore, which stops all leases. That phase needs only one more
+/// log entry, so its timeout is shorter.
+const SEAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RestoreStage {

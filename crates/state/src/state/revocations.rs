@@ -15,7 +15,10 @@ use uuid::Uuid;
 use super::table::{self, TableRow};
 use super::{CommandEntry, Key, State, TouchedRow, WatchSubject};
 use crate::codec::stored;
-use crate::limits::{MAX_REVOCATIONS, MAX_REVOKED_PREFIX};
+use crate::limits::MAX_REVOCATIONS;
+
+/// Bytes of a folder rule's prefix that a revocation records. A truncated prefix only matches more keys.
+const MAX_REVOKED_PREFIX: usize = 256;
 
 /// The beginning of a [`rule_key`].
 const RULE: &[u8] = b"rule:";

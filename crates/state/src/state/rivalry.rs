@@ -5,6 +5,7 @@
 //! [`State::yields_to_declaration`].
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -17,7 +18,12 @@ use super::lifecycle::{OnRestore, RestoreContext};
 use super::table::{self, TableRow};
 use super::{CommandExecution, Key, LogTime, State};
 use crate::codec::stored;
-use crate::limits::{MAX_ORIGINAL_SERVERS, MAX_ORIGINALS, YIELD_DELAY};
+
+/// How many originals the fork of a fork remembers, and how many servers of each.
+const MAX_ORIGINALS: usize = 4;
+const MAX_ORIGINAL_SERVERS: usize = 32;
+/// For how long one entry withholds the locks of a cluster that yields to another.
+const YIELD_DELAY: Duration = Duration::from_secs(120);
 
 /// The cluster version from which on clusters meet.
 pub const FIRST_VERSION: u8 = 13;

@@ -18,7 +18,10 @@ use uuid::fmt::Hyphenated;
 use super::refusal::{Refusal, Result};
 use super::txn::KvVerb;
 use super::{CommandExecution, Key, LogTime, State, twins};
-use crate::limits::{LOCK_VALUE_ABOVE_QUOTA, SEMAPHORE_SLOT_BYTES};
+use crate::limits::LOCK_VALUE_ABOVE_QUOTA;
+
+/// A semaphore's list of holders may exceed [`LOCK_VALUE_ABOVE_QUOTA`] by this many bytes per holder.
+const SEMAPHORE_SLOT_BYTES: usize = 64;
 
 /// The last segment of the key with the holders.
 const HOLDERS: &[u8] = b".lock";

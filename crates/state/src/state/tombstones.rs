@@ -13,7 +13,13 @@ use super::index::OrdSet;
 use super::table::{self, Table, TableRow};
 use super::{Key, LogTime};
 use crate::codec::stored;
-use crate::limits::{DUE_TOMBSTONES, MAX_TOMBSTONES, TOMBSTONE_TTL};
+use crate::limits::TOMBSTONE_TTL;
+
+/// Most tombstones. If there are more, the oldest is removed early, which raises the smallest index of every list
+/// (guarantee R4).
+const MAX_TOMBSTONES: usize = 100_000;
+/// Tombstones that one log entry removes. An entry creates fewer, so the removal keeps up.
+const DUE_TOMBSTONES: usize = 128;
 
 /// A deleted key, or a prefix whose keys were all deleted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,7 +85,7 @@ impl Tombstones {
         *self = Tombstones { floor: revision, ..Tombstones::default() };
     }
 
-    /// Removes old tombstones, at most [`DUE_TOMBSTONES`].
+    /// Removes old tombstones, at most `DUE_TOMBSTONES`.
     pub fn reap_due(&mut self, now: LogTime) {
         for _ in 0..DUE_TOMBSTONES {
             let oldest = self.by_age.get_min().and_then(|(_, key)| self.rows.get(key.as_bytes()));

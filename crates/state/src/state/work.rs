@@ -11,7 +11,10 @@ use super::catalog::{Check, CheckStatus, Node, Service, inner_key};
 use super::folder::FolderChange;
 use super::txn::{CatalogVerb, KvVerb, TxnOperation};
 use super::{Command, CommandEntry, Key, State, acl, etcd, semaphore, zookeeper};
-use crate::limits::{COUNTED_ROWS, DUE_ZNODES, ETCD_COMPACTION_GRACE, UNCOUNTED_AT_ONCE};
+use crate::limits::{COUNTED_ROWS, DUE_ZNODES, ETCD_COMPACTION_GRACE};
+
+/// Commands whose work is hard to count, such as changes of folders or policies, that one client may have in the log at once.
+const UNCOUNTED_AT_ONCE: usize = 8;
 
 const UNBOUNDED: usize = usize::MAX;
 /// Copying tags that take so much memory is as much work as changing a row.

@@ -3,8 +3,11 @@
 use std::io;
 use std::path::Path;
 
-use crate::limits;
+use crate::limits::MIB;
 use crate::world::{OpenMode, WallTime, World};
+
+/// Largest metadata file in the data directory. The biggest holds the status and output of all checks of an agent.
+const SMALL_FILE: usize = 64 * MIB;
 
 /// Reads a file that [`replace`] wrote. `None` if there is none.
 ///
@@ -14,7 +17,7 @@ pub async fn read(world: &World, path: &Path) -> io::Result<Option<Vec<u8>>> {
     match world.disk.open(path, OpenMode::Read).await {
         Ok(file) => {
             let size = usize::try_from(file.size().await?).unwrap_or(usize::MAX);
-            file.read_at(0, size.min(limits::SMALL_FILE)).await.map(Some)
+            file.read_at(0, size.min(SMALL_FILE)).await.map(Some)
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error),

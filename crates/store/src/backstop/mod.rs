@@ -10,6 +10,7 @@
 mod policy;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use quorate_base::probe;
@@ -21,6 +22,11 @@ use crate::limits;
 use crate::store::{AuthorizedStore, Store};
 use crate::sync::Notify;
 use crate::world::{ProblemKind, World};
+
+/// Other programs in its container never lower a node's limit below this. So little could not save the container.
+const LEAST_AVAILABLE_MEMORY: u64 = 128 * crate::limits::MIB as u64;
+/// A relocation that has ended early begins again after this time.
+const RELOCATION_RETRY: Duration = Duration::from_secs(30);
 
 const MIB: u64 = limits::MIB as u64;
 
@@ -55,7 +61,7 @@ impl MemoryBackstop {
     fn limit(&self) -> u64 {
         let limit = self.world.spawn.memory_limit().unwrap_or(limits::REFERENCE_MEMORY);
         let available = self.world.spawn.memory_available().unwrap_or(limit);
-        limit.min(available.max(limits::LEAST_AVAILABLE_MEMORY))
+        limit.min(available.max(LEAST_AVAILABLE_MEMORY))
     }
 
     async fn watch(&self) {
@@ -162,7 +168,7 @@ impl MemoryBackstop {
             if let Some(store) = self.store() {
                 tracing::debug!(usage = self.usage(), "moving the values, so that freed memory can be returned");
                 while !store.raft().relocate_values(&self.budgets.gauge).await {
-                    self.world.sleep(limits::RELOCATION_RETRY).await;
+                    self.world.sleep(RELOCATION_RETRY).await;
                 }
             }
         }

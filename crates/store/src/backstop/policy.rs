@@ -10,6 +10,24 @@ use crate::limits;
 use crate::state::memory_plan::MemoryPlan;
 use crate::world::Instant;
 
+/// The allocator returns freed memory within this time. Caches are not dropped again meanwhile, and no further client is
+/// evicted unless the use rises.
+const BACKSTOP_PAUSE: Duration = Duration::from_secs(1);
+/// Idle threads return their free memory at this interval, while so much is neither state nor charged to a client.
+const TRIM_PAUSE: Duration = Duration::from_secs(5);
+const WORTH_TRIMMING: u64 = 32 * crate::limits::MIB as u64;
+/// Clients are evicted only if they hold the memory divided by this number together, because less would not help.
+const WORTHWHILE_DIVISOR: u64 = 64;
+/// From `REFUSE_GROWTH_PERCENT`, the backstop closes all connections whose responses have not moved for this time.
+const CRITICAL_STALL_TIME: Duration = Duration::from_secs(1);
+/// There it also closes a part of the other connections with each percent by which the use rises: the first time the
+/// connections divided by this number, and then twice as many each time.
+const FIRST_CLOSED_DIVISOR: usize = 8;
+/// A server moves its values when the memory divided by this number is neither state nor charged to a client.
+const UNEXPLAINED_DIVISOR: u64 = 3;
+/// It does so again only after rows with the memory divided by this number were freed, and with half of the state.
+const FREED_DIVISOR: u64 = 16;
+
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct BackstopPolicy {
     pub limit: u64,
@@ -48,9 +66,9 @@ impl BackstopPolicy {
     /// Whether idle threads must return their free memory, because the state and the charges leave much unexplained.
     pub fn trims(&mut self, used: u64, explained: u64, now: Instant) -> bool {
         let is_pressed = MemoryPressure::of(used, self.limit) >= MemoryPressure::DropCaches;
-        let pause = if is_pressed { limits::BACKSTOP_PAUSE } else { limits::TRIM_PAUSE };
+        let pause = if is_pressed { BACKSTOP_PAUSE } else { TRIM_PAUSE };
         let is_due = self.trimmed.is_none_or(|last| now.since(last) >= pause);
-        let trims = is_due && used.saturating_sub(explained) >= limits::WORTH_TRIMMING;
+        let trims = is_due && used.saturating_sub(explained) >= WORTH_TRIMMING;
         if trims {
             self.trimmed = Some(now);
         }
@@ -61,8 +79,8 @@ impl BackstopPolicy {
     /// rows can be the reason. Moving costs at most twice as much as it took to write those rows.
     pub fn relocates(&mut self, used: u64, explained: u64, state: u64, freed: u64) -> bool {
         self.freed += freed;
-        let relocates = used.saturating_sub(explained) >= self.limit / limits::UNEXPLAINED_DIVISOR
-            && self.freed >= self.part(limits::FREED_DIVISOR).max(state / 2);
+        let relocates = used.saturating_sub(explained) >= self.limit / UNEXPLAINED_DIVISOR
+            && self.freed >= self.part(FREED_DIVISOR).max(state / 2);
         if relocates {
             self.freed = 0;
         }
@@ -79,7 +97,7 @@ impl BackstopPolicy {
             return None;
         }
         // A higher level leaves room for fewer steps.
-        let divisor = if level > MemoryPressure::RefuseGrowth { 2 } else { limits::FIRST_CLOSED_DIVISOR };
+        let divisor = if level > MemoryPressure::RefuseGrowth { 2 } else { FIRST_CLOSED_DIVISOR };
         let last = *self.rise.get_or_insert(MemoryHighWaterMark { used, state, divisor });
         let percent = used.saturating_sub(last.used + state.saturating_sub(last.state)) / (self.limit / 100).max(1);
         let divisor = last.divisor.unbounded_shr(u32::try_from(percent.checked_sub(1)?).ok()?).max(1);
@@ -95,7 +113,7 @@ impl BackstopPolicy {
     }
 
     pub fn drops_caches(&mut self, used: u64, now: Instant) -> bool {
-        let is_due = self.dropped_caches.is_none_or(|last| now.since(last) >= limits::BACKSTOP_PAUSE);
+        let is_due = self.dropped_caches.is_none_or(|last| now.since(last) >= BACKSTOP_PAUSE);
         let drops = is_due && MemoryPressure::of(used, self.limit) >= MemoryPressure::DropCaches;
         self.dropped_caches = if drops { Some(now) } else { self.dropped_caches };
         drops
@@ -106,7 +124,7 @@ impl BackstopPolicy {
         MemoryPressure::of(used, self.limit) >= MemoryPressure::EvictClients
             && self
                 .evicted
-                .is_none_or(|(last, then)| used >= then + self.negligible || now.since(last) >= limits::BACKSTOP_PAUSE)
+                .is_none_or(|(last, then)| used >= then + self.negligible || now.since(last) >= BACKSTOP_PAUSE)
     }
 
     pub fn has_evicted(&mut self, used: u64, now: Instant) {
@@ -121,7 +139,7 @@ impl BackstopPolicy {
     pub fn evict(&self, budgets: &ClientBudgets, used: u64, state: u64) -> Vec<String> {
         let is_critical = MemoryPressure::of(used, self.limit) >= MemoryPressure::RefuseGrowth;
         let mut evicted = Vec::new();
-        let stalled = if is_critical { budgets.close_stalled(limits::CRITICAL_STALL_TIME) } else { 0 };
+        let stalled = if is_critical { budgets.close_stalled(CRITICAL_STALL_TIME) } else { 0 };
         evicted.extend((stalled > 0).then(|| format!("closed {stalled} connections that read nothing")));
         let holders = budgets.holders(state);
         expensive_check(|| {
@@ -129,7 +147,7 @@ impl BackstopPolicy {
         });
         let spared = if is_critical { 0 } else { MemoryPlan::of(self.limit).clients / 2 };
         let held: u64 = holders.iter().map(|holder| holder.bytes()).sum();
-        if held < self.part(limits::WORTHWHILE_DIVISOR) {
+        if held < self.part(WORTHWHILE_DIVISOR) {
             return evicted;
         }
         let mut needed =
@@ -307,8 +325,8 @@ mod tests {
         let (mut policy, start) = (policy(), Instant(0));
         assert!(!policy.may_evict(840 * MIB, start) && policy.may_evict(860 * MIB, start));
         policy.has_evicted(860 * MIB, start);
-        assert!(!policy.may_evict(860 * MIB, start + limits::BACKSTOP_PAUSE / 2));
-        assert!(policy.may_evict(870 * MIB, start) && policy.may_evict(860 * MIB, start + limits::BACKSTOP_PAUSE));
+        assert!(!policy.may_evict(860 * MIB, start + BACKSTOP_PAUSE / 2));
+        assert!(policy.may_evict(870 * MIB, start) && policy.may_evict(860 * MIB, start + BACKSTOP_PAUSE));
     }
 
     #[test]

@@ -17,6 +17,9 @@ use crate::state::{ClusterChange, Command, State};
 use crate::world::ProblemKind;
 use crate::{busy, limits};
 
+/// How often a server checks whether the cluster still waits for a restore.
+const RESTORE_WAIT_POLL: Duration = Duration::from_secs(1);
+
 impl Store {
     /// Whether the state of this server is older than the restore that its cluster waits for.
     pub fn awaits_restore(&self) -> bool {
@@ -151,7 +154,7 @@ impl Store {
                 let cause = "a founding server had -init-from, await_restore, Consul's data directory, or older backups in backup.dir";
                 problems.report(ProblemKind::AwaitingRestore, datacenter, self.displacement().unwrap_or(cause));
             }
-            self.world().sleep(limits::RESTORE_WAIT_POLL).await;
+            self.world().sleep(RESTORE_WAIT_POLL).await;
         }
         problems.resolve(ProblemKind::AwaitingRestore, datacenter);
     }

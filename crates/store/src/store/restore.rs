@@ -26,6 +26,14 @@ use crate::state::{ClusterChange, Command, CommandReply, CommandResponse, State}
 use crate::world::retry::Retry;
 use crate::{busy, limits};
 
+/// Revisions that a restore reserves for concurrent writes, for each part of the backup after the first.
+const RESTORE_HEADROOM: u64 = 4_096;
+/// The deleted tokens that a restore names when it brings them back, and the characters of each description.
+const REVIVED_TOKENS: usize = 1_000;
+const REVIVED_DESCRIPTION: usize = 200;
+/// Pause before a failed step of a restore is retried.
+const RESTORE_RETRY: Duration = Duration::from_millis(100);
+
 /// A state to back up, and its origin.
 pub struct BackupSource {
     /// The part of the state that a backup contains.
@@ -143,7 +151,7 @@ impl Store {
         let caller = restorer.accessor.filter(|accessor| *accessor != ANONYMOUS);
         let id = world.entropy.uuid();
         // The seal takes one revision.
-        let plan = RestorePlan::new(id, &state, 1 + chunks.len().saturating_sub(1) as u64 * limits::RESTORE_HEADROOM);
+        let plan = RestorePlan::new(id, &state, 1 + chunks.len().saturating_sub(1) as u64 * RESTORE_HEADROOM);
         // The log makes its own copy, so free this one. That takes too long for a thread that serves requests.
         let _ = world.blocking(move || drop(state)).await;
 
@@ -285,7 +293,7 @@ impl Store {
             probe!("a restore keeps the token of its caller");
         }
         // With its headroom, the revision must not rise faster than a rebuild from a backup assumes (G2).
-        let interval = Duration::from_millis(limits::RESTORE_HEADROOM / limits::JUMP_PER_MILLISECOND);
+        let interval = Duration::from_millis(RESTORE_HEADROOM / limits::JUMP_PER_MILLISECOND);
         let clock = &self.inner.world.clock;
         let began = clock.now();
         for (number, rows) in (0..).zip(chunks) {
@@ -299,8 +307,7 @@ impl Store {
 
     /// Executes a step. Repeats it as long as it was certainly not applied and the state waits for it.
     async fn advance(&self, id: Uuid, stage: RestoreStage) -> Result<u64> {
-        let mut retry =
-            Retry::new(&self.inner.world, "restore", limits::RESTORE_RETRY).within(limits::RESTORE_PATIENCE);
+        let mut retry = Retry::new(&self.inner.world, "restore", RESTORE_RETRY).within(limits::RESTORE_PATIENCE);
         loop {
             match self.submit(None, Command::Restore { id, stage: stage.clone() }).await {
                 Err(error @ (Error::Retry(_) | Error::Busy(_))) if retry.has_time() => {
@@ -343,15 +350,15 @@ fn compare(
             continue;
         }
         report.revived_count += 1;
-        if report.revived.len() < limits::REVIVED_TOKENS {
-            let description = row.token.description.chars().take(limits::REVIVED_DESCRIPTION).collect();
+        if report.revived.len() < REVIVED_TOKENS {
+            let description = row.token.description.chars().take(REVIVED_DESCRIPTION).collect();
             report.revived.push(RevivedToken { accessor_id, description });
         }
     }
     let hash = |users: &EtcdAuthTables, name: &str| Some(users.user(name)?.password.as_ref()?.hash.clone());
     let is_revived = |name: &&str| hash(users_after, name).is_some_and(|it| Some(it) != hash(users_before, name));
     let users = users_after.user_names().take_while(|_| is_related).filter(is_revived);
-    report.revived_users = users.take(limits::REVIVED_TOKENS).map(String::from).collect();
+    report.revived_users = users.take(REVIVED_TOKENS).map(String::from).collect();
     report
 }
 

@@ -25,6 +25,11 @@ use crate::sync::{Mutex, MutexExt, MutexGuard, Notify};
 use crate::world::ProblemKind;
 use crate::{busy, limits};
 
+/// Services whose last change a server remembers beyond `WATCH_RECENT`. Each takes about 100 bytes.
+const WATCH_SERVICES: usize = 65_536;
+/// Most recent changes that a read scans to avoid rebuilding its response. The scan blocks the state machine.
+const WATCH_SCAN: usize = 2_048;
+
 /// The rows that a read waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum WatchScope {
@@ -215,7 +220,7 @@ impl WatchIndex {
         }
         let start = recent.changes.partition_point(|change| change.revision <= revision);
         // The rows of keys know their own indexes, so a long search would save nothing.
-        if scope.subject() == WatchSubject::Kv && recent.changes.len() - start > limits::WATCH_SCAN {
+        if scope.subject() == WatchSubject::Kv && recent.changes.len() - start > WATCH_SCAN {
             return None;
         }
         // Newest first, because a read that has just been woken usually looks for the last change.
@@ -229,7 +234,7 @@ impl WatchIndex {
         let changes = &inner.recent.changes;
         let [start, end] = [from, to].map(|revision| changes.partition_point(|change| change.revision <= revision));
         let is_known = inner.recent.since <= from && from <= to && to <= inner.notified;
-        is_known && end - start <= limits::WATCH_SCAN && !changes.range(start..end).any(|change| scope.holds(change))
+        is_known && end - start <= WATCH_SCAN && !changes.range(start..end).any(|change| scope.holds(change))
     }
 
     /// See [`Store::changes_between`](super::Store::changes_between).
@@ -443,10 +448,10 @@ impl WatchIndexInner {
                 recent.evict(&oldest);
             }
         }
-        if touched.len() > recent.max || recent.services.len() > limits::WATCH_SERVICES {
+        if touched.len() > recent.max || recent.services.len() > WATCH_SERVICES {
             recent.forget_services();
         }
-        debug_assert!(recent.services.len() <= limits::WATCH_SERVICES, "too many services are remembered");
+        debug_assert!(recent.services.len() <= WATCH_SERVICES, "too many services are remembered");
         expensive_check(|| {
             let lost = touched.iter().rev().nth(recent.changes.len());
             assert!(lost.is_none_or(|lost| lost.revision <= recent.since), "a forgotten change counts as remembered");
@@ -563,6 +568,18 @@ mod tests {
 
     use super::*;
 
+    /// The view of a state with one key, which was written until the state had this revision.
+    fn view_at(revision: u64) -> StateView {
+        let mut view = StateView::default();
+        while view.state.revision() < revision {
+            let value = vec![view.state.revision() as u8].into();
+            let command = crate::state::Command::KvSet { key: "a".into(), value, flags: 0, cas: None };
+            let entry = crate::state::CommandEntry::new(view.state.log_time(), command);
+            view.state.apply(1, &entry, &mut Vec::new());
+        }
+        view
+    }
+
     fn key(key: &str) -> WatchScope {
         WatchScope::Key(WatchSubject::Kv, key.into())
     }
@@ -597,7 +614,7 @@ mod tests {
     fn what_a_start_has_forgotten_stays_forgotten() {
         let index = WatchIndex::remembering(2);
         [8, 9].into_iter().for_each(|revision| touch(&index, revision, "a"));
-        index.starting_at(&StateView::at(10));
+        index.starting_at(&view_at(10));
         touch(&index, 11, "a");
         assert_eq!(index.changed_since(&key("b"), 9), None);
     }
@@ -716,12 +733,12 @@ mod tests {
     #[test]
     fn a_reader_of_a_quiet_scope_keeps_up_with_the_store() {
         let index = Arc::new(WatchIndex::default());
-        let at = |revision| Arc::new(StateView::at(revision));
+        let at = |revision| Arc::new(view_at(revision));
         let publish = |revision: u64, key: &str| {
             let touched = [TouchedRow { revision, subject: WatchSubject::Kv, key: key.into() }];
             index.published(&at(revision), Some(&touched));
         };
-        index.starting_at(&StateView::at(10));
+        index.starting_at(&view_at(10));
         let wait = index.wait(prefix("a/")).unwrap();
         assert_eq!(wait.quiet_after(8), 8, "what came before the wait is not known");
         publish(11, "b");
@@ -743,11 +760,11 @@ mod tests {
     #[test]
     fn changes_of_other_services_do_not_make_a_quiet_one_unknown() {
         let index = WatchIndex::remembering(2);
-        index.starting_at(&StateView::at(10));
+        index.starting_at(&view_at(10));
         let publish = |revision, keys: &[&str]| {
             let touched =
                 keys.iter().map(|key| TouchedRow { revision, subject: WatchSubject::Service, key: (*key).into() });
-            index.published(&Arc::new(StateView::at(revision)), Some(&Vec::from_iter(touched)));
+            index.published(&Arc::new(view_at(revision)), Some(&Vec::from_iter(touched)));
         };
         let [quiet, unused] = ["db\0", "dns\0"].map(|name| WatchScope::Prefix(WatchSubject::Service, name.into()));
         publish(11, &["db\0a"]);
@@ -761,7 +778,7 @@ mod tests {
     #[test]
     fn recent_changes_answer_for_as_long_as_they_are_remembered() {
         let index = Arc::new(WatchIndex::default());
-        index.starting_at(&StateView::at(10));
+        index.starting_at(&view_at(10));
         let scope = prefix("a/");
         assert_eq!(index.changed_since(&scope, 9), None, "before the node started");
         touch(&index, 11, "b");

@@ -4,16 +4,21 @@
 //! `state/timeline.rs` has the rule, and `forward/witness.rs` of the crate `agent` the host's side.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use quorate_base::probe;
 
 use super::Store;
 use crate::error::Result;
-use crate::limits;
 use crate::state::timeline::{self, TimelineCause, TimelinePoint, TimelineVerdict};
 use crate::state::{ClusterChange, Command, State};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::Instant;
+
+/// How many hosts a server names that remember a later point of the history. Further ones are refused all the same.
+const MAX_DISSENTERS: usize = 1000;
+/// For how long a server names such a host after its last request. The host asks twice a second.
+const DISSENT_TTL: Duration = Duration::from_secs(15);
 
 /// The hosts that this server has lately refused, by name, with their points.
 #[derive(Default)]
@@ -61,7 +66,7 @@ impl Store {
         }
         probe!("a host remembers a point that its cluster lacks");
         let mut dissent = self.inner.dissent.0.locked();
-        if dissent.len() < limits::MAX_DISSENTERS || dissent.contains_key(host) {
+        if dissent.len() < MAX_DISSENTERS || dissent.contains_key(host) {
             dissent.insert(host.into(), (point, self.world().clock.now()));
         }
         Ok(TimelineVerdict::Refuse)
@@ -72,7 +77,7 @@ impl Store {
         let (state, now) = (self.read_local(State::clone), self.world().clock.now());
         let mut dissent = self.inner.dissent.0.locked();
         dissent.retain(|_, (point, refused)| {
-            now.since(*refused) < limits::DISSENT_TTL && state.evaluate_point(*point) != TimelineVerdict::Serve
+            now.since(*refused) < DISSENT_TTL && state.evaluate_point(*point) != TimelineVerdict::Serve
         });
         dissent.keys().cloned().collect()
     }

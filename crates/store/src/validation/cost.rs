@@ -4,7 +4,10 @@
 //! clock or asks the allocator, so all servers give the same response.
 
 use super::InvalidValue;
-use crate::limits::{MIB, STEPS_PER_BYTE, VALIDATION_MEMORY, VALIDATION_MEMORY_PER_BYTE, VALIDATION_STEPS};
+use crate::limits::{MIB, VALIDATION_MEMORY, VALIDATION_MEMORY_PER_BYTE, VALIDATION_STEPS};
+
+/// All values of a write share [`VALIDATION_STEPS`], and each byte of a value adds this many steps.
+const STEPS_PER_BYTE: usize = 16;
 
 /// The steps that are left to one write, and the memory of its current value. A step is about one visit of a small value.
 #[derive(Clone)]

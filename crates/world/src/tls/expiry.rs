@@ -9,9 +9,13 @@ use time::{Date, Month};
 use super::der::{self, SEQUENCE};
 use super::{Files, certificates, subject};
 use crate::error::Result;
-use crate::limits;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{ProblemKind, Problems, Task, WallTime, World};
+
+/// The log warns about a certificate that expires within this time.
+const CERTIFICATE_WARNING: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+/// How often the warning about an expiring certificate is repeated.
+const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
 const UTC_TIME: u8 = 0x17;
 const GENERALIZED_TIME: u8 = 0x18;
@@ -50,12 +54,12 @@ impl Expiries {
     fn report(&self, problems: &Problems, now: WallTime) -> Duration {
         let mut expired = Vec::new();
         let mut expiring = Vec::new();
-        let mut pause = limits::CERTIFICATE_CHECK_INTERVAL;
+        let mut pause = CERTIFICATE_CHECK_INTERVAL;
         for (role, file, left) in self.remaining(now) {
             let (file, what) = (file.display(), if role == Role::Authority { "CA certificate" } else { "certificate" });
             if left.is_zero() {
                 expired.push((file.to_string(), format!("a {what} has expired")));
-            } else if left <= limits::CERTIFICATE_WARNING {
+            } else if left <= CERTIFICATE_WARNING {
                 let minutes = left.as_secs().div_ceil(60);
                 let (days, hours, minutes) = (minutes / (24 * 60), minutes / 60 % 24, minutes % 60);
                 expiring.push((file.to_string(), format!("a {what} expires in {days}d {hours}h {minutes}m")));

@@ -1,10 +1,13 @@
 //! Resolves the addresses that people write into configurations and commands.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use super::World;
 use crate::error::{Error, Result};
-use crate::limits;
+
+/// How long resolving the name of a node to join may take.
+const RESOLVE_WAIT: Duration = Duration::from_secs(2);
 
 impl World {
     /// The IP addresses of `host[:port]`. An IPv6 address with a port needs brackets.
@@ -26,7 +29,7 @@ impl World {
             }
             None => (text, port),
         };
-        let resolved = self.timeout(limits::RESOLVE_WAIT, self.net.resolve(host)).await;
+        let resolved = self.timeout(RESOLVE_WAIT, self.net.resolve(host)).await;
         let resolved = resolved.ok_or_else(|| Error::Retry(format!("no answer for the name {host}")))?;
         let resolved = resolved.map_err(|e| Error::io(format!("cannot resolve {host}"), &e))?;
         Ok(resolved.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())

@@ -8,7 +8,9 @@ use std::time::Duration;
 use quorate_base::backoff::Backoff;
 
 use super::{Instant, ProblemKind, Sleep, World};
-use crate::limits;
+
+/// The pauses of a task that fails again and again double up to this. So a cure takes effect soon.
+const MAX_RETRY_PAUSE: Duration = Duration::from_secs(2);
 
 /// The failures of one task. Dropping it ends their problem.
 pub struct Retry<'a> {
@@ -22,7 +24,7 @@ pub struct Retry<'a> {
 impl<'a> Retry<'a> {
     /// `task` is the subject of the problem. Pauses double from `first_pause` on.
     pub fn new(world: &'a World, task: &'static str, first_pause: Duration) -> Self {
-        let backoff = Backoff::new(first_pause, first_pause.max(limits::MAX_RETRY_PAUSE));
+        let backoff = Backoff::new(first_pause, first_pause.max(MAX_RETRY_PAUSE));
         Retry { world, task, backoff, deadline: None, is_failing: false }
     }
 
@@ -92,6 +94,7 @@ mod tests {
     use futures_util::FutureExt;
 
     use super::*;
+    use crate::limits;
     use crate::sync::{Mutex, MutexExt};
     use crate::world::real::block_on;
     use crate::world::{Clock, WallTime};

@@ -23,6 +23,7 @@ use crate::budget::pace::paced;
 use crate::budget::{self, BudgetAccount, BudgetPermit, BudgetResource};
 use crate::error::Error;
 use crate::limits;
+use crate::limits::KIB;
 use crate::opaque::Opaque;
 use crate::serve::{BacklogTrackedStream, ImplicitToken, IncomingConnection, view};
 use crate::state::SessionQuota;
@@ -30,6 +31,13 @@ use crate::state::zookeeper::{SessionHandshake, ZooKeeperCredentials, ZooKeeperI
 use crate::store::zookeeper::{ConnectionLease, ZooKeeperCaller};
 use crate::tls::Names;
 use crate::world::{BoxStream, Instant};
+
+/// Largest connect request, the first frame of a connection.
+const ZOOKEEPER_HANDSHAKE: usize = KIB;
+/// Memory charged for a write request, as a multiple of its size on the wire.
+const ZOOKEEPER_REQUEST_COPIES: usize = 12;
+/// How long a stopping server continues with the ZooKeeper requests in flight.
+const ZOOKEEPER_STOP: Duration = Duration::from_secs(1);
 
 /// The length of a session's password.
 const PASSWORD: usize = 16;
@@ -67,7 +75,7 @@ pub(super) async fn serve(service: Opaque<ZooKeeperService>, transport: TlsMode,
     };
     let stopped = async {
         let _ = stopping.wait_for(|stopping| *stopping).await;
-        service.world.sleep(limits::ZOOKEEPER_STOP).await;
+        service.world.sleep(ZOOKEEPER_STOP).await;
     };
     let mut running = Box::pin(running);
     let result = tokio::select! {
@@ -172,7 +180,7 @@ async fn first_frame(stream: &mut BoxStream, frames: &mut FrameBuffer) -> Result
         if let Some(letters) = frames.head().filter(|head| head.iter().all(u8::is_ascii_lowercase)) {
             return Ok(FirstMessage::Word(letters.into_iter().map(char::from).collect()));
         }
-        if let Some(frame) = frames.take(limits::ZOOKEEPER_HANDSHAKE)? {
+        if let Some(frame) = frames.take(ZOOKEEPER_HANDSHAKE)? {
             let fields = &mut JuteReader(&frame);
             let (_version, zxid) = (fields.int()?, fields.unsigned()?);
             return Ok(FirstMessage::Handshake(zxid, ConnectHandshake::read(fields)?));
@@ -259,7 +267,7 @@ async fn receive(
         if !complete.is_empty() {
             // Small batches count too, because many can wait.
             let bytes: usize = complete.iter().map(Bytes::len).sum();
-            let memory = bytes * limits::ZOOKEEPER_REQUEST_COPIES + limits::UNCOUNTED_BYTES;
+            let memory = bytes * ZOOKEEPER_REQUEST_COPIES + limits::UNCOUNTED_BYTES;
             let permit = acquire_memory(&account, BudgetResource::Decoded, memory).await;
             let mut batch = decode_requests(service, complete, arrived)?;
             if let Some(last) = batch.last_mut() {

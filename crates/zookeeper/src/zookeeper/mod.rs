@@ -31,6 +31,7 @@ use crate::config::{Config, ZooKeeper, ZooKeeperUser};
 use crate::context::{DataBackend, ProtocolContext};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::limits::ETCD_FILES;
 use crate::opaque::Opaque;
 use crate::serve::{
     self, ListenerTls, LoginThrottle, PortCapacity, PortPlanner, PreparedReload, ProtocolPort, ProtocolServer,
@@ -39,6 +40,9 @@ use crate::serve::{
 use crate::store::Store;
 use crate::store::zookeeper::{self, ZooKeeperStore};
 use crate::world::{Instant, Task, World};
+
+/// Eighths of the unreserved file descriptors that ZooKeeper connections may use, as for etcd.
+const ZOOKEEPER_FILES: usize = ETCD_FILES;
 
 /// The protocol in messages.
 const NAME: &str = "ZooKeeper's protocol";
@@ -128,7 +132,7 @@ pub async fn start(
     // Weak, because the service holds the registry.
     let weak = Opaque::downgrade(&service);
     context.metrics.register(move || weak.upgrade().map(|service| metrics::collect(&service)).unwrap_or_default());
-    let (per_client, files) = (limits::ZOOKEEPER_CONNECTIONS_PER_CLIENT, limits::ZOOKEEPER_FILES);
+    let (per_client, files) = (limits::ZOOKEEPER_CONNECTIONS_PER_CLIENT, ZOOKEEPER_FILES);
     let port = ports.open(
         NAME,
         PortCapacity {

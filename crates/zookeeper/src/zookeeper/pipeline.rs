@@ -33,6 +33,9 @@ use crate::store::Caller;
 use crate::store::zookeeper::{ConnectionLease, ResumedWatches, ZnodeRead, ZnodeReadKind, ZooKeeperSession};
 use crate::world::{BoxStream, Instant, World};
 
+/// Watches of an earlier connection that are set again before other tasks run.
+const ZOOKEEPER_RESUMED_AT_ONCE: usize = 500;
+
 /// A request that waits for its turn.
 pub(super) struct QueuedRequest {
     request: ZooKeeperRequest,
@@ -443,7 +446,7 @@ impl<'a> RequestPipeline<'a> {
     /// Sets the watches in parts, as if the client had sent several requests.
     async fn resume_watches(&mut self, mut rest: ResumedWatches) -> Result<u64, ConnectionEndReason> {
         loop {
-            let mut remaining = self.service.world.entropy.portion(limits::ZOOKEEPER_RESUMED_AT_ONCE);
+            let mut remaining = self.service.world.entropy.portion(ZOOKEEPER_RESUMED_AT_ONCE);
             let ResumedWatches { zxid, data, missing, children, persistent, recursive } = &mut rest;
             let lists = [data, children, missing, persistent, recursive];
             let is_last = lists.iter().map(|paths| paths.len()).sum::<usize>() <= remaining;

@@ -12,7 +12,10 @@ use winnow::error::EmptyError;
 use winnow::token::{any, none_of, take_till};
 
 use crate::codec::hex;
-use crate::limits;
+use crate::limits::KIB;
+
+/// Largest SASL DIGEST-MD5 response, as in RFC 2831.
+const ZOOKEEPER_SASL_RESPONSE: usize = 4 * KIB;
 
 const REALM: &str = "zk-sasl-md5";
 
@@ -35,7 +38,7 @@ impl SaslChallenge {
 
     /// `None` if it is malformed, belongs to another challenge, or requests encryption or for another user's identity.
     pub fn decode_response(self, bytes: &[u8]) -> Option<SaslResponse> {
-        let text = str::from_utf8(bytes).ok().filter(|text| text.len() <= limits::ZOOKEEPER_SASL_RESPONSE)?;
+        let text = str::from_utf8(bytes).ok().filter(|text| text.len() <= ZOOKEEPER_SASL_RESPONSE)?;
         let list: Vec<_> = separated(1.., directive, ',').parse(text).ok()?;
         let count = list.len();
         let response = SaslResponse(BTreeMap::from_iter(list));
@@ -51,7 +54,7 @@ impl SaslChallenge {
 /// The client's side: its response to a challenge, and the proof that the server must send then. `None` if the challenge is
 /// malformed.
 pub fn sasl_response(challenge: &[u8], user: &str, password: &str, random: Uuid) -> Option<(String, String)> {
-    let text = str::from_utf8(challenge).ok().filter(|text| text.len() <= limits::ZOOKEEPER_SASL_RESPONSE)?;
+    let text = str::from_utf8(challenge).ok().filter(|text| text.len() <= ZOOKEEPER_SASL_RESPONSE)?;
     let offered: BTreeMap<_, _> = separated(1.., directive, ',').parse(text).ok()?;
     let realm = offered.get("realm")?.as_str();
     let cnonce = random.simple().to_string();

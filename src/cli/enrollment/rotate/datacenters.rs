@@ -1,5 +1,7 @@
 //! What a rotation needs to know of the other datacenters, which may be out of reach.
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
 use hyper::Method;
 use uuid::Uuid;
@@ -8,6 +10,9 @@ use super::{ROTATION, send_once};
 use crate::api::rotation::RotationStatus;
 use crate::client::http::Http;
 use crate::limits;
+
+/// How long `quorate rotate` waits for another datacenter, before it goes on and names that datacenter.
+const ROTATE_DATACENTER_WAIT: Duration = Duration::from_secs(10);
 
 /// Whether the datacenter responds soon.
 pub(super) async fn is_reachable(client: &Http, datacenter: &str) -> bool {
@@ -39,5 +44,5 @@ async fn soon_shows(client: &Http, datacenter: &str, is_wanted: impl Fn(&Rotatio
             client.world().sleep(limits::ROTATE_POLL).await;
         }
     };
-    client.world().timeout(limits::ROTATE_DATACENTER_WAIT, Box::pin(wait)).await.is_some()
+    client.world().timeout(ROTATE_DATACENTER_WAIT, Box::pin(wait)).await.is_some()
 }

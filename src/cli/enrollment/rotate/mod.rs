@@ -15,6 +15,7 @@ mod token_file;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use base64::Engine as _;
@@ -32,6 +33,9 @@ use crate::cli::http_flags::HttpFlags;
 use crate::client::http::{Http, Request};
 use crate::error::{Error, Result};
 use crate::limits;
+
+/// How long `quorate rotate` repeats a request. That covers an election, and a restart of its agent.
+const ROTATE_RETRY: Duration = Duration::from_secs(60);
 
 const ROTATION: &str = "/v1/operator/rotation";
 
@@ -276,7 +280,7 @@ async fn send<T: DeserializeOwned>(client: &Http, method: Method, path: &str, bo
     let (world, started) = (client.world(), client.world().clock.now());
     loop {
         match send_once(client, method.clone(), path, body.clone()).await {
-            Err(error) if error.may_pass() && world.clock.now().since(started) < limits::ROTATE_RETRY => {}
+            Err(error) if error.may_pass() && world.clock.now().since(started) < ROTATE_RETRY => {}
             outcome => return outcome,
         }
         world.sleep(limits::ROTATE_POLL).await;

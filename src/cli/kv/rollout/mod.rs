@@ -22,7 +22,9 @@ use crate::cli::http_flags::HttpFlags;
 use crate::cli::table;
 use crate::client::http::Http;
 use crate::client::kv::{Answer, ReadOptions};
-use crate::limits;
+
+/// Hosts or files that one line of a command's output names.
+const ROLLOUT_NAMES: usize = 5;
 
 /// Shows which hosts have applied which revision of a folder
 #[derive(Args)]
@@ -165,7 +167,7 @@ fn summary(hosts: &[RolloutHost], target: &RolloutTarget, min: usize) -> String 
 
 /// Joins the first items, and counts the others.
 pub fn some(mut items: impl Iterator<Item = String>, separator: &str) -> String {
-    let mut named = Vec::from_iter(items.by_ref().take(limits::ROLLOUT_NAMES));
+    let mut named = Vec::from_iter(items.by_ref().take(ROLLOUT_NAMES));
     named.extend(Some(items.count()).filter(|more| *more > 0).map(|more| format!("and {more} more")));
     printable(&named.join(separator))
 }

@@ -12,7 +12,9 @@ use crate::client::fence::is_fenced_off;
 use crate::client::folder::Selection;
 use crate::client::http::Http;
 use crate::client::kv::ReadOptions;
-use crate::limits;
+
+/// Attempts of `-rollback-on-failure`, if other keys of the folder keep changing.
+const ROLLBACK_ATTEMPTS: usize = 10;
 
 pub struct RolloutRollback<'a> {
     http: &'a Http,
@@ -55,7 +57,7 @@ impl<'a> RolloutRollback<'a> {
             writeln!(cx.out, "Discarded the draft {name:?} of {prefix}")?;
             return Ok(None);
         }
-        for _ in 0..limits::ROLLBACK_ATTEMPTS {
+        for _ in 0..ROLLBACK_ATTEMPTS {
             let now = http.folder_content(prefix, &Selection::default(), &ReadOptions::default()).await?.data;
             target.check_intact(&now)?;
             self.inverse.base = Some(now.revision);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
 use clap::Args;
@@ -17,7 +18,13 @@ use crate::cli::kv::printable;
 use crate::client::folder::Selection;
 use crate::client::http::Http;
 use crate::client::kv::ReadOptions;
-use crate::limits;
+
+/// How long `-wait` waits by default for hosts to apply a change.
+const ROLLOUT_TIMEOUT: Duration = Duration::from_secs(300);
+/// The pause between two queries of `-wait`.
+const ROLLOUT_POLL: Duration = Duration::from_millis(50);
+/// Timeout of each blocking query of `-wait`. Short, because the end of a draft may not wake the query.
+const ROLLOUT_QUERY: Duration = Duration::from_secs(5);
 
 /// The flags of a command that writes.
 #[derive(Args)]
@@ -165,7 +172,7 @@ impl RolloutWaitFlags {
     ) -> anyhow::Result<RolloutWaitOutcome> {
         // Whoever reads the log of a job must see what was written, also if the job is killed.
         cx.out.flush()?;
-        let timeout = self.timeout.map_or(limits::ROLLOUT_TIMEOUT, |timeout| timeout.to_std().unwrap_or_default());
+        let timeout = self.timeout.map_or(ROLLOUT_TIMEOUT, |timeout| timeout.to_std().unwrap_or_default());
         let deadline = cx.world.clock.now() + timeout;
         let min = self.hosts.unwrap_or(1);
         let draft = &target.change.draft;
@@ -174,7 +181,7 @@ impl RolloutWaitFlags {
         let mut checked = target.revision;
         loop {
             let left = deadline.since(cx.world.clock.now());
-            options.wait = Some(left.clamp(limits::ROLLOUT_POLL, limits::ROLLOUT_QUERY));
+            options.wait = Some(left.clamp(ROLLOUT_POLL, ROLLOUT_QUERY));
             let response = async {
                 let rollout = read(http, prefix, Some(target.revision), draft, &options).await?;
                 let mut content = None;
@@ -222,7 +229,7 @@ impl RolloutWaitFlags {
                 printed = line;
             }
             // Each report wakes the query, and its response has all hosts.
-            cx.world.sleep(limits::ROLLOUT_POLL).await;
+            cx.world.sleep(ROLLOUT_POLL).await;
         }
     }
 

@@ -10,6 +10,11 @@ use crate::limits;
 use crate::world::real::shell::users_shell_command;
 use crate::world::{Given, World};
 
+/// How often `kv sync` checks whether a command that prints nothing has ended.
+const SYNC_COMMAND_POLL: Duration = Duration::from_millis(50);
+/// Bytes from the end of a failed command's output that `kv sync` includes in its report.
+const SYNC_OUTPUT: usize = 300;
+
 pub struct SyncCommandFailure {
     pub cause: String,
     /// The end of what the command has printed.
@@ -56,20 +61,20 @@ async fn attend(
     let mut buffer = vec![0; 8 * limits::KIB];
     let mut ended = None;
     loop {
-        match world.timeout(limits::SYNC_COMMAND_POLL, program.read(&mut buffer)).await.transpose()? {
+        match world.timeout(SYNC_COMMAND_POLL, program.read(&mut buffer)).await.transpose()? {
             Some(0) => return program.end().await,
             Some(length) => {
                 // A closed output must not fail the command.
                 let _ = out.write_all(&buffer[..length]).and_then(|()| out.flush());
                 tail.extend_from_slice(&buffer[..length]);
-                tail.drain(..tail.len().saturating_sub(limits::SYNC_OUTPUT));
+                tail.drain(..tail.len().saturating_sub(SYNC_OUTPUT));
             }
             None => {}
         }
         match ended {
             None => ended = program.end().now_or_never().transpose()?.map(|code| (code, world.clock.now())),
             // The command has started a daemon, which holds the pipe. Without a reader, its next line would kill it.
-            Some((code, at)) if world.clock.now().since(at) >= limits::SYNC_COMMAND_POLL => {
+            Some((code, at)) if world.clock.now().since(at) >= SYNC_COMMAND_POLL => {
                 if program.discard_output().is_err() {
                     world.spawn(async move { tokio::io::copy(&mut program, &mut tokio::io::sink()).await });
                 }

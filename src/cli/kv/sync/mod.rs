@@ -37,6 +37,13 @@ use generations::{AtomicDirectory, SyncedFile, SyncedFiles};
 
 pub use names::{RESERVED, collides, parents};
 
+/// How long a stopping `kv sync` tries to delete its report.
+const SYNC_FAREWELL: Duration = Duration::from_secs(2);
+/// The numbers among which a `kv sync` draws its instance. `kv status` shows it for hosts with one name.
+const SYNC_INSTANCES: u64 = 999_999_999_999;
+/// Longest error message that `kv sync` reports, in bytes. Less than a server accepts.
+const SYNC_ERROR: usize = 1000;
+
 /// Mirrors a folder of keys to a local directory, and runs a command after each change
 ///
 /// Each key becomes a file, and all files change atomically. While the cluster is unreachable, the last synced files
@@ -136,12 +143,12 @@ pub async fn run(cx: &mut CliContext, sync: KvSyncArgs) -> anyhow::Result<ExitCo
         () = ended => {}
     }
     // Otherwise `push -wait` would wait for this host until its report expires.
-    cx.world.timeout(limits::SYNC_FAREWELL, host.reporter.forget(&host.http, &host.prefix, &name)).await;
+    cx.world.timeout(SYNC_FAREWELL, host.reporter.forget(&host.http, &host.prefix, &name)).await;
     Ok(ExitCode::SUCCESS)
 }
 
 fn new_reporter(world: &World, previous: Option<u64>) -> Reporter {
-    Reporter::new(1 + world.entropy.below(limits::SYNC_INSTANCES), previous)
+    Reporter::new(1 + world.entropy.below(SYNC_INSTANCES), previous)
 }
 
 struct FolderSyncer {
@@ -246,7 +253,7 @@ impl FolderSyncer {
                 Ok(Some((_, kept))) if kept != self.follower.revision() => format!("revision {kept} stays: {error:#}"),
                 _ => format!("{error:#}"),
             };
-            report.error.truncate(report.error.floor_char_boundary(limits::SYNC_ERROR));
+            report.error.truncate(report.error.floor_char_boundary(SYNC_ERROR));
         }
         report
     }

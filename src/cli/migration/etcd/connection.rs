@@ -11,6 +11,9 @@ use crate::error::Error;
 use crate::limits;
 use crate::world::World;
 
+/// How often an importer logs in again for one request to etcd.
+const ETCD_IMPORT_LOGINS: usize = 3;
+
 pub struct EtcdSourceConnection {
     world: World,
     client: EtcdClient,
@@ -114,7 +117,7 @@ impl EtcdSourceConnection {
         let mut logins = 0;
         loop {
             let result = self.client.call(name, request).await;
-            let may_log_in = self.login.is_some() && logins < limits::ETCD_IMPORT_LOGINS;
+            let may_log_in = self.login.is_some() && logins < ETCD_IMPORT_LOGINS;
             if !may_log_in || EtcdAuthRefusal::of(&result) != Some(EtcdAuthRefusal::NeedsLogin) {
                 return result;
             }

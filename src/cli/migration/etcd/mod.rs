@@ -28,7 +28,13 @@ use super::fatal;
 use super::source::{ImportSource, RecordsByName, SourceChanges, SourceEndpoint, SourceSnapshot};
 use crate::client::address::Address;
 use crate::limits;
+use crate::limits::MIB;
 use crate::world::World;
+
+/// An importer that is catching up writes its buffered events when they reach this size.
+const ETCD_IMPORT_EVENTS: usize = 8 * MIB;
+/// The bytes of events that an importer holds while it copies. Further ones wait in the history of the source.
+const ETCD_IMPORT_BACKLOG: usize = 512 * MIB;
 
 const DELETE: i32 = 1;
 
@@ -130,7 +136,7 @@ impl ImportSource for EtcdSource {
         let mut events = Vec::new();
         let mut bytes = 0;
         let mut is_partial = false;
-        while is_partial || (changes.position < head && bytes < limits::ETCD_IMPORT_EVENTS) {
+        while is_partial || (changes.position < head && bytes < ETCD_IMPORT_EVENTS) {
             let response = self.receive().await?;
             if response.compact_revision > 0 {
                 return Ok(None);
@@ -224,7 +230,7 @@ impl EtcdSource {
 
     /// Takes the responses that have arrived, so that the watch does not fall behind in the source.
     fn fill_backlog(&mut self) -> anyhow::Result<()> {
-        while self.backlog_bytes < limits::ETCD_IMPORT_BACKLOG {
+        while self.backlog_bytes < ETCD_IMPORT_BACKLOG {
             let Some(response) = self.watch.as_mut().and_then(|watch| watch.receive().now_or_never()) else { break };
             let response = response?;
             self.backlog_bytes += response.encoded_len();

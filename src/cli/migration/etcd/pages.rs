@@ -11,6 +11,11 @@ use quorate_state::state::etcd::{KeyRange, RangeEnd};
 
 use crate::limits;
 
+/// Most keys in a page that an import reads from etcd. It bounds the first page that has unexpectedly large values.
+const ETCD_IMPORT_PAGE: i64 = 100;
+/// An importer narrows a range with more keys, because etcd counts the whole range for each page.
+const ETCD_IMPORT_RANGE: i64 = 4_000;
+
 pub struct RangePaginator {
     request: RangeRequest,
     /// The request ends where this prefix does. It begins with the root.
@@ -39,12 +44,12 @@ impl RangePaginator {
     pub fn advance(&mut self, page: &RangeResponse) -> bool {
         if let Some(largest) = page.kvs.iter().map(Message::encoded_len).max() {
             let fitting = (limits::IMPORT_IN_FLIGHT / largest.max(1)) as i64;
-            self.request.limit = fitting.min(2 * self.request.limit).clamp(1, limits::ETCD_IMPORT_PAGE);
+            self.request.limit = fitting.min(2 * self.request.limit).clamp(1, ETCD_IMPORT_PAGE);
         }
         match page.kvs.last().filter(|_| page.more) {
             Some(last) => {
                 self.request.key = [&last.key[..], &[0]].concat().into();
-                self.prefix.extend(last.key.get(self.prefix.len()).filter(|_| page.count > limits::ETCD_IMPORT_RANGE));
+                self.prefix.extend(last.key.get(self.prefix.len()).filter(|_| page.count > ETCD_IMPORT_RANGE));
             }
             None if self.reaches_end() => return false,
             None => {

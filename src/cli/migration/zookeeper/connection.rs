@@ -14,6 +14,9 @@ use tokio::sync::mpsc;
 use crate::limits;
 use crate::world::{BoxStream, World};
 
+/// The session timeout that an importer asks ZooKeeper for. It pings three times within the timeout that it gets.
+const ZOOKEEPER_IMPORT_SESSION: Duration = Duration::from_secs(30);
+
 /// The xid of a ping.
 const PING: i32 = -2;
 
@@ -35,7 +38,7 @@ pub struct ZooKeeperSourceConnection {
 impl ZooKeeperSourceConnection {
     /// Begins a session.
     pub async fn open(world: &World, stream: BoxStream) -> io::Result<ZooKeeperSourceConnection> {
-        let timeout = limits::ZOOKEEPER_IMPORT_SESSION.as_millis() as i32;
+        let timeout = ZOOKEEPER_IMPORT_SESSION.as_millis() as i32;
         let hello =
             ConnectHandshake { timeout, password: vec![0; 16], has_read_only: true, ..ConnectHandshake::default() };
         let (client, granted) = ZooKeeperFrameClient::connect(stream, 0, &hello).await?;

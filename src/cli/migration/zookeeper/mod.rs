@@ -24,8 +24,11 @@ use super::diff::RecordDiff;
 use super::fatal;
 use super::source::{ImportSource, RecordsByName, SourceChanges, SourceEndpoint, SourceSnapshot};
 use crate::client::address::Address;
-use crate::limits::{ZOOKEEPER_IMPORT_NAME, ZOOKEEPER_IMPORT_WINDOW as WINDOW};
+use crate::limits::ZOOKEEPER_IMPORT_WINDOW as WINDOW;
 use crate::world::World;
+
+/// The expected size of each name in a znode's list of children.
+const ZOOKEEPER_IMPORT_NAME: usize = 256;
 
 type RecordUpdates = Vec<(Key, Option<MigrationRecord>)>;
 

@@ -12,7 +12,13 @@ use super::window::PipelineWindow;
 use crate::cli::migration::{SourceLogin, fatal};
 use crate::client::address::Address;
 use crate::limits;
+use crate::limits::KIB;
 use crate::world::World;
+
+/// The longest path whose Stat the importer reads in a `multiRead`. It keeps the request below ZooKeeper's limit of 1 MiB.
+const ZOOKEEPER_IMPORT_BATCHED_PATH: usize = KIB;
+/// The largest node whose Stat the importer reads in a `multiRead`, which also returns the node's data.
+const ZOOKEEPER_IMPORT_BATCHED_DATA: usize = 4 * KIB;
 
 pub const LOG_IN: &str = "Set ZOOKEEPER_DIGEST or ZOOKEEPER_SASL to the user:password of its owner or of the superuser";
 const PERSISTENT_RECURSIVE: i32 = 1;
@@ -144,8 +150,8 @@ impl ZooKeeperSourceSession {
     pub async fn stats(&mut self, nodes: &[(&str, usize)]) -> anyhow::Result<Vec<Option<ZnodeStat>>> {
         let (batched, single): (Vec<_>, Vec<_>) = nodes.iter().copied().enumerate().partition(|(_, (path, length))| {
             self.has_multi_read
-                && path.len() <= limits::ZOOKEEPER_IMPORT_BATCHED_PATH
-                && *length <= limits::ZOOKEEPER_IMPORT_BATCHED_DATA
+                && path.len() <= ZOOKEEPER_IMPORT_BATCHED_PATH
+                && *length <= ZOOKEEPER_IMPORT_BATCHED_DATA
         });
         let mut stats = vec![None; nodes.len()];
         if let Some((_, (first, _))) = batched.first() {

@@ -3,9 +3,12 @@
 use super::{LocalCheck, LocalState};
 use crate::agent::check_method::CheckMethod;
 use crate::agent::status;
-use crate::limits;
 use crate::state::catalog::{Check, CheckStatus};
 use crate::world::Instant;
+
+/// A status change passes at once through a chain of this many alias checks on one node. The rest of a longer chain is
+/// updated with the next change.
+const ALIAS_DEPTH: usize = 16;
 
 /// The aliases that a change of a check concerns.
 pub(super) enum AffectedAliases {
@@ -45,7 +48,7 @@ impl LocalState {
 
     /// Updates the aliases whose target has changed. An alias can follow another one, so this repeats.
     pub(super) fn follow(&mut self, now: Instant) {
-        for _ in 0..limits::ALIAS_DEPTH {
+        for _ in 0..ALIAS_DEPTH {
             if self.stale_aliases.is_empty() {
                 return;
             }

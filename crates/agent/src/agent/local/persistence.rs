@@ -4,7 +4,10 @@ use super::{DefinitionSource, LocalState, PersistedDefinition, RegistrationId};
 use crate::agent::CheckStates;
 use crate::agent::check_method::CheckMethod;
 use crate::convert::to_api;
-use crate::limits;
+use crate::limits::MIB;
+
+/// The outputs of all checks that an agent stores for its next start. Further checks begin without an output.
+const STORED_OUTPUT_BYTES: usize = 4 * MIB;
 
 impl LocalState {
     /// Notes that a definition has changed and must be stored.
@@ -38,7 +41,7 @@ impl LocalState {
 
     /// The status and output of all checks, to store them, with a bound on all outputs together.
     pub(in crate::agent) fn states_to_persist(&self) -> CheckStates {
-        let mut remaining = limits::STORED_OUTPUT_BYTES;
+        let mut remaining = STORED_OUTPUT_BYTES;
         let states = self.checks.iter().map(|(id, entry)| {
             let output = if entry.check.output.len() <= remaining { entry.check.output.clone() } else { String::new() };
             remaining -= output.len();

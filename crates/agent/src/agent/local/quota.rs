@@ -8,6 +8,9 @@ use crate::agent::check_method::{CheckMethod, output_limit};
 use crate::limits;
 use crate::state::index::OrdMap;
 
+/// A registration takes about this many times the length of its JSON in memory.
+const REGISTRATION_COPIES: usize = 3;
+
 /// The memory of what programs have registered, as estimated at each registration.
 #[derive(Debug, Clone, Default)]
 pub(super) struct RegistrationQuota {
@@ -38,7 +41,7 @@ impl RegistrationQuota {
 }
 
 pub(super) fn definition_size(definition: &impl Serialize) -> usize {
-    serde_json::to_vec(definition).expect("definitions are JSON").len() * limits::REGISTRATION_COPIES
+    serde_json::to_vec(definition).expect("definitions are JSON").len() * REGISTRATION_COPIES
 }
 
 impl LocalState {

@@ -9,6 +9,9 @@ use crate::limits;
 use crate::state::catalog::CheckStatus;
 use crate::world::{Given, World};
 
+/// How long a check waits for the end of its killed command. A process that waits for a dead disk does not end.
+const COMMAND_KILLED: Duration = Duration::from_secs(5);
+
 /// Runs the command of a check.
 pub async fn run_probe(world: &World, words: &[String], timeout: Duration, output: usize) -> ProbeResult {
     let mut said = OutputTail::new(output);
@@ -72,7 +75,7 @@ async fn run_into(
     };
     program.kill();
     // Waits, so that the next run does not overlap with this one.
-    let _ = world.timeout(limits::COMMAND_KILLED, program.end()).await;
+    let _ = world.timeout(COMMAND_KILLED, program.end()).await;
     Err(reason)
 }
 

@@ -24,9 +24,14 @@ use super::spelling::HeaderCaseStream;
 use super::tail::OutputTail;
 use super::{ProbeResult, critical, dial, late, reason};
 use crate::limits;
+use crate::limits::MIB;
 use crate::state::catalog::CheckStatus;
 use crate::tls;
 use crate::world::{BoxStream, World};
+
+/// Most headers in the response to an HTTP check, and their total size.
+const PROBE_HEADERS: usize = 4096;
+const PROBE_HEAD: usize = MIB;
 
 /// The request of a check.
 pub struct ProbeRequest<'a> {
@@ -258,8 +263,8 @@ async fn open_connection(
 fn build_lenient_client() -> http1::Builder {
     let mut client = http1::Builder::new();
     client.allow_obsolete_multiline_headers_in_responses(true).allow_spaces_after_header_name_in_responses(true);
-    client.ignore_invalid_headers_in_responses(true).max_headers(limits::PROBE_HEADERS).title_case_headers(true);
-    client.max_buf_size(limits::PROBE_HEAD);
+    client.ignore_invalid_headers_in_responses(true).max_headers(PROBE_HEADERS).title_case_headers(true);
+    client.max_buf_size(PROBE_HEAD);
     client
 }
 

@@ -6,8 +6,10 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use super::{dial, within};
-use crate::limits;
 use crate::world::World;
+
+/// How long a UDP check waits for a "port unreachable" error. The error arrives within one round trip, or never.
+const PROBE_REFUSAL: Duration = Duration::from_secs(1);
 
 /// Sends an empty datagram and waits for a refusal.
 ///
@@ -20,6 +22,6 @@ pub async fn run_probe(world: &World, address: &str, timeout: Duration) -> io::R
         Ok((world.net.bind(SocketAddr::new(any, 0)).await?, peer))
     };
     let (socket, peer) = within(world, timeout, opened).await?;
-    let wait = timeout.min(limits::PROBE_REFUSAL);
+    let wait = timeout.min(PROBE_REFUSAL);
     world.timeout(wait, socket.ask(&[], peer)).await.unwrap_or(Ok(()))
 }

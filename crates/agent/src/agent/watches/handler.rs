@@ -17,6 +17,9 @@ use crate::state::catalog::CheckStatus;
 use crate::world::real::shell::users_shell_command;
 use crate::world::{Given, World};
 
+/// Bytes of a failed watch handler's output that are logged.
+const HANDLER_OUTPUT: usize = 512;
+
 #[derive(Debug, Clone, PartialEq)]
 pub struct WatchHandler {
     whom: HandlerTarget,
@@ -84,7 +87,7 @@ impl WatchHandler {
             HandlerTarget::Url(to) => {
                 let body = String::from_utf8_lossy(&json).into_owned();
                 let (target, timeout) = (request(to, &index, body), self.timeout);
-                let probe = CheckProbe { target, interval: Duration::ZERO, timeout, output: limits::HANDLER_OUTPUT };
+                let probe = CheckProbe { target, interval: Duration::ZERO, timeout, output: HANDLER_OUTPUT };
                 let result = probe::run_probe(world, &probe, &Default::default()).await;
                 if result.status == CheckStatus::Passing { Ok(()) } else { Err(without_path(&result.output, &to.path)) }
             }
@@ -93,7 +96,7 @@ impl WatchHandler {
 
     async fn run(&self, world: &World, words: &[String], index: String, input: Bytes) -> Result<(), String> {
         let given = Given { variables: vec![("CONSUL_INDEX".into(), index)], input, ..Given::default() };
-        match probe::run(world, words, &given, self.timeout, limits::HANDLER_OUTPUT).await {
+        match probe::run(world, words, &given, self.timeout, HANDLER_OUTPUT).await {
             Ok((Some(0), _)) => Ok(()),
             Ok((Some(code), said)) => Err(format!("exit code {code}: {said}")),
             Ok((None, said)) => Err(format!("ended by a signal: {said}")),

@@ -13,7 +13,13 @@ use super::result;
 use crate::client::http::Http;
 use crate::client::kv::{Answer, ReadOptions};
 use crate::error::{Error, Result};
-use crate::limits;
+
+/// How long one blocking query of `quorate watch` waits. A dead connection is noticed within this time.
+const WATCH_WAIT: Duration = Duration::from_secs(60);
+/// Pause of `quorate watch` after a failed query. After n refusals in a row it is n² times as long. As in Consul.
+const WATCH_RETRY: Duration = Duration::from_secs(5);
+/// Longest pause of `quorate watch` after a refused query. As in Consul.
+const WATCH_RETRY_CAP: Duration = Duration::from_secs(180);
 
 pub struct WatchPoller<'a> {
     http: &'a Http,
@@ -57,7 +63,7 @@ impl<'a> WatchPoller<'a> {
         loop {
             // After a failure, another server can respond, and it can be behind. So first read what it has.
             let index = if self.failures == 0 { self.seen.index } else { 0 };
-            let options = ReadOptions { index, wait: Some(limits::WATCH_WAIT), ..self.options.clone() };
+            let options = ReadOptions { index, wait: Some(WATCH_WAIT), ..self.options.clone() };
             let response = match fetch(self.http, self.request, &options).await {
                 Ok(response) => response,
                 Err(error) => {
@@ -111,7 +117,7 @@ async fn fetch(http: &Http, request: &WatchRequest, options: &ReadOptions) -> Re
 
 /// The pause after a failure. Only refusals in a row make it longer, so that a watch resumes soon after an outage.
 fn pause(refusals: u32) -> Duration {
-    limits::WATCH_RETRY.saturating_mul(refusals.saturating_mul(refusals).max(1)).min(limits::WATCH_RETRY_CAP)
+    WATCH_RETRY.saturating_mul(refusals.saturating_mul(refusals).max(1)).min(WATCH_RETRY_CAP)
 }
 
 /// The last result.

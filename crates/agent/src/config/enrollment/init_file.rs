@@ -15,11 +15,17 @@ use crate::api::duration::GoDuration;
 use crate::codec::stored;
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::limits::MAX_JOIN_TOKEN;
 use crate::secret::Secret;
 use crate::state::enrollment::{JoinTokenRow, SecretHash};
 use crate::tls::cluster_ca;
 use crate::tls::issue::Issued;
 use crate::world::World;
+
+/// Longest text of `init_file`, which has two join tokens and a CA.
+const MAX_INIT_FILE: usize = 3 * MAX_JOIN_TOKEN;
+/// The longest life of the join tokens of an init file, as that of any other.
+const MAX_PREPARED_TTL: Duration = Duration::from_secs(366 * 24 * 60 * 60);
 
 const PREFIX: &str = "quorate-init-";
 
@@ -43,7 +49,7 @@ impl InitFile {
     /// # Errors
     /// [`Error::Operator`] if an argument is invalid.
     pub fn new(world: &World, datacenter: &str, addresses: &[String], ttl: GoDuration) -> Result<InitFile> {
-        let longest = limits::MAX_PREPARED_TTL;
+        let longest = MAX_PREPARED_TTL;
         let ttl = ttl.to_std().filter(|ttl| !ttl.is_zero() && *ttl <= longest).ok_or_else(|| {
             Error::Operator(format!("the TTL must be above 0s, and at most {}", GoDuration::from(longest)))
         })?;
@@ -79,7 +85,7 @@ impl InitFile {
 
     /// One word. `None` if it would be too long.
     pub fn encode(&self) -> Option<String> {
-        encode(PREFIX, self, limits::MAX_INIT_FILE)
+        encode(PREFIX, self, MAX_INIT_FILE)
     }
 
     /// When the file can create its cluster. It stays in the first server's configuration, so it must not do that for
@@ -106,7 +112,7 @@ impl FromStr for InitFile {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<InitFile, &'static str> {
-        let file = decode(PREFIX, text, limits::MAX_INIT_FILE);
+        let file = decode(PREFIX, text, MAX_INIT_FILE);
         let file = file.ok_or("is not an init file: quorate join-token prepare writes one")?;
         file.ok_or("the init file is incomplete or damaged: copy it again")
     }

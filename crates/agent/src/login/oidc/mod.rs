@@ -28,6 +28,11 @@ use config::OidcConfig;
 pub use config::without_unset;
 use flow::{OidcFlow, OidcFlowKey};
 
+/// Longest `state` parameter in an OIDC provider's URL, in bytes. Web servers commonly take request lines of 8 KiB.
+const OIDC_STATE: usize = 4096;
+/// The shortest nonce that may be the only secret of a login.
+const OIDC_NONCE_MIN: usize = 16;
+
 pub struct OidcVerifier {
     method: String,
     config: OidcConfig,
@@ -51,7 +56,7 @@ impl OidcVerifier {
             meta: request.meta.clone(),
         };
         let state = key.encode(&flow);
-        if state.len() > limits::OIDC_STATE {
+        if state.len() > OIDC_STATE {
             return Err("Meta and RedirectURI do not fit into the provider's URL: shorten them".into());
         }
         let provider = self.id_tokens.provider(world).await?;
@@ -107,7 +112,7 @@ impl OidcVerifier {
     }
 
     fn key(&self, client_nonce: &str) -> Result<OidcFlowKey, String> {
-        let min = limits::OIDC_NONCE_MIN;
+        let min = OIDC_NONCE_MIN;
         if self.config.client_secret.is_empty() && client_nonce.len() < min {
             return Err(format!("the method has no client secret: send a random ClientNonce of {min} bytes or more"));
         }

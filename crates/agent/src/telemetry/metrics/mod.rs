@@ -21,9 +21,13 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::{MetricType, histogram};
 
 use crate::api::metrics::{Family, Figure, Labels};
-use crate::limits;
 use crate::meter::{BOUNDS, LatencyMeter, MeterDistribution, MeterSummary};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
+
+/// Upper bounds of the buckets of latency histograms, in seconds: from a read in memory to a write that waits for an
+/// election. Each bucket adds a time series for every route in use.
+const LATENCY_BUCKETS: [f64; 16] =
+    [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
 
 /// All metrics of one node. Nodes in the same process share nothing.
 #[derive(Default)]
@@ -154,7 +158,7 @@ impl EncodeMetric for MetricValue {
     }
 }
 
-/// A histogram of times, with the bounds of `limits::LATENCY_BUCKETS`.
+/// A histogram of times, with the bounds of `LATENCY_BUCKETS`.
 pub struct LatencyHistogram {
     buckets: histogram::Histogram,
     /// For the JSON, because the library's histogram cannot be read.
@@ -163,7 +167,7 @@ pub struct LatencyHistogram {
 
 impl Default for LatencyHistogram {
     fn default() -> Self {
-        LatencyHistogram { buckets: histogram::Histogram::new(limits::LATENCY_BUCKETS), total: LatencyMeter::default() }
+        LatencyHistogram { buckets: histogram::Histogram::new(LATENCY_BUCKETS), total: LatencyMeter::default() }
     }
 }
 

@@ -6,8 +6,10 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use super::consul::{ConsulMetric, ConsulMetricValue, millis, prefixed};
 use crate::config::Telemetry;
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::world::{ProblemKind, World};
+
+/// Largest datagram that is sent to statsd, in bytes.
+const STATSD_DATAGRAM: usize = 1400;
 
 const PORT: u16 = 8125;
 
@@ -80,7 +82,7 @@ impl StatsdSink {
         let (socket, mut datagram) = (world.net.bind((any, 0).into()).await.map_err(failed)?, String::new());
         for (position, line) in lines.iter().enumerate() {
             datagram += line;
-            if lines.get(position + 1).is_none_or(|next| datagram.len() + next.len() > limits::STATSD_DATAGRAM) {
+            if lines.get(position + 1).is_none_or(|next| datagram.len() + next.len() > STATSD_DATAGRAM) {
                 socket.send_to(std::mem::take(&mut datagram).as_bytes(), to).await.map_err(failed)?;
             }
         }

@@ -16,6 +16,11 @@ use crate::raft::FollowerContact;
 use crate::state::AutopilotConfig;
 use crate::world::Instant;
 
+/// A longer gap between two health polls means that the leader was paused. It then discards the earlier results.
+const HEALTH_GAP: Duration = Duration::from_secs(3);
+/// A server stays healthy if any poll within this time found it healthy, so a single late response is ignored.
+const HEALTH_DOUBT: Duration = Duration::from_millis(1_750);
+
 /// What the leader remembers of the servers.
 #[derive(Debug, Default)]
 pub struct ServerHealthTracker {
@@ -58,7 +63,7 @@ impl ServerHealthTracker {
         observations: &[ServerObservation<'_>],
         now: Instant,
     ) {
-        if self.polled_at.replace(now).is_some_and(|polled_at| now.since(polled_at) > limits::HEALTH_GAP) {
+        if self.polled_at.replace(now).is_some_and(|polled_at| now.since(polled_at) > HEALTH_GAP) {
             self.servers.clear();
         }
         let leader = observations
@@ -79,7 +84,7 @@ impl ServerHealthTracker {
             if well {
                 record.well = Some(now);
             }
-            let healthy = record.well.is_some_and(|well| now.since(well) <= limits::HEALTH_DOUBT);
+            let healthy = record.well.is_some_and(|well| now.since(well) <= HEALTH_DOUBT);
             if healthy != record.healthy {
                 (record.healthy, record.since) = (healthy, now);
             }

@@ -26,12 +26,14 @@ use crate::api::NO_LEADER;
 use crate::codec::stored;
 use crate::error::{Error, Result};
 use crate::gossip::{GossipMembers, MemberStatus};
-use crate::limits;
 use crate::raft::{RaftServerInfo, ServerRoster};
 use crate::sync::{Mutex, MutexExt};
 
 use health::{ServerHealthTracker, ServerObservation};
 use plan::{AutopilotStep, ServerStatus};
+
+/// How often the leader checks the health of the servers.
+const HEALTH_POLL: Duration = Duration::from_millis(500);
 
 /// The health of all servers, as their leader sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,7 +106,7 @@ pub(super) async fn run(inner: Arc<LeaderDutiesInner>) {
                 }
             }
             tokio::select! {
-                () = world.sleep(limits::HEALTH_POLL) => {}
+                () = world.sleep(HEALTH_POLL) => {}
                 () = raft.leads_no_more_in(Some(term)) => {}
             }
         }

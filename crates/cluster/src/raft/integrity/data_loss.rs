@@ -45,6 +45,14 @@ use crate::storage::{CURE, Wal, small};
 use crate::sync::MutexExt;
 use crate::world::{ProblemKind, World};
 
+/// How often servers exchange their records of what each member has acknowledged, to detect a server that has lost
+/// data. Only the leader knows of later acknowledgements.
+const DATA_LOSS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Timeout of one exchange of acknowledgement records. The next round waits for all servers, or for this timeout.
+const DATA_LOSS_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often a server persists its acknowledgement records, if they have changed.
+const DATA_LOSS_SAVE_INTERVAL: Duration = Duration::from_secs(10);
+
 /// How far a server was at some time. This never becomes wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ServerLogProgress {
@@ -424,11 +432,11 @@ pub(crate) async fn run(raft: Raft) {
         // Store the progress of the others from time to time, if it has changed.
         let known = hold(&data_loss_check.known).clone();
         let now = world.clock.now();
-        if known != persisted && now.since(persisted_at) >= limits::DATA_LOSS_SAVE_INTERVAL {
+        if known != persisted && now.since(persisted_at) >= DATA_LOSS_SAVE_INTERVAL {
             data_loss_check.persist().await;
             (persisted, persisted_at) = (known, now);
         }
-        world.sleep(limits::DATA_LOSS_CHECK_INTERVAL).await;
+        world.sleep(DATA_LOSS_CHECK_INTERVAL).await;
     }
 }
 
@@ -439,7 +447,7 @@ async fn exchange_progress(
     server: &RaftServerInfo,
     local: StateFingerprint,
 ) -> Option<(Uuid, StateFingerprint)> {
-    let response = data_loss_check.call(server.id, &server.member, Some(local), limits::DATA_LOSS_CHECK_TIMEOUT).await;
+    let response = data_loss_check.call(server.id, &server.member, Some(local), DATA_LOSS_CHECK_TIMEOUT).await;
     let fingerprint = response.ok().flatten()?;
     if server.voter { Some((server.id, fingerprint)) } else { None }
 }

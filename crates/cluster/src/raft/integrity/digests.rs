@@ -11,9 +11,14 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::identity::VERSION;
-use crate::limits;
 use crate::raft::view::StateView;
 use crate::sync::MutexExt;
+
+/// Log entries between two state digests, which servers compare to detect divergence. A digest costs less than an
+/// entry.
+const DIGEST_STRIDE: u64 = 64;
+/// Digests that a server remembers. They cover the last 262,144 entries, which are some seconds of the fastest writers.
+const DIGEST_MARKS: usize = 4_096;
 
 /// The digest of a state, with what it depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,7 +55,7 @@ pub(crate) struct RecentDigests(Mutex<DigestHistory>);
 
 #[derive(Default)]
 struct DigestHistory {
-    /// The digests after every [`limits::DIGEST_STRIDE`]th entry, ascending.
+    /// The digests after every `DIGEST_STRIDE`th entry, ascending.
     marks: VecDeque<StateFingerprint>,
     /// The state at the last call of [`RecentDigests::chosen`].
     looked_at: Option<StateFingerprint>,
@@ -68,13 +73,13 @@ impl RecentDigests {
 
     /// Must be called after each applied batch.
     pub(crate) fn applied(&self, view: &StateView) {
-        if view.applied_index().is_some_and(|index| index.is_multiple_of(limits::DIGEST_STRIDE)) {
+        if view.applied_index().is_some_and(|index| index.is_multiple_of(DIGEST_STRIDE)) {
             let mut marks = self.marks();
             marks.marks.push_back(StateFingerprint::of(view));
-            if marks.marks.len() > limits::DIGEST_MARKS {
+            if marks.marks.len() > DIGEST_MARKS {
                 marks.marks.pop_front();
             }
-            debug_assert!(marks.marks.len() <= limits::DIGEST_MARKS, "too many digests are kept");
+            debug_assert!(marks.marks.len() <= DIGEST_MARKS, "too many digests are kept");
         }
     }
 
@@ -157,7 +162,7 @@ mod tests {
     fn a_server_compares_its_state_while_it_is_idle_and_else_what_the_others_have_passed() {
         let digests = RecentDigests::default();
         let view = |index| StateView::after(index);
-        let stride = limits::DIGEST_STRIDE;
+        let stride = DIGEST_STRIDE;
         let indexes = |from: u64, to: u64| (from..=to).for_each(|index| digests.applied(&view(index)));
         indexes(1, stride + 3);
         assert_eq!(digests.chosen(&view(stride + 3)).index, Some(stride + 3), "nothing was passed yet");

@@ -29,6 +29,9 @@ use crate::raft::types::RaftNodeInfo;
 use crate::sync::MutexExt;
 use crate::world::{Instant, ProblemKind, World};
 
+/// How long a server remembers the responses to its hellos. This covers a few rounds of hellos.
+const HELLO_MEMORY: Duration = Duration::from_secs(10);
+
 /// Begins the refusal of a server whose name is taken. The text identifies it, because a follower of any version passes
 /// the leader's errors on as [`Error::Retry`].
 const NAME_TAKEN: &str = "a running server has this name already";
@@ -113,7 +116,7 @@ impl JoiningServer {
         }
         let mut met = self.met.locked();
         let now = world.clock.now();
-        met.retain(|_, (_, last)| now.since(*last) < limits::HELLO_MEMORY);
+        met.retain(|_, (_, last)| now.since(*last) < HELLO_MEMORY);
         if *id != self.id && (met.len() < limits::MAX_SERVERS - 1 || met.contains_key(id)) {
             met.insert(*id, (member.clone(), now));
         }
@@ -142,7 +145,7 @@ impl JoiningServer {
     fn sees(&self, world: &World) -> BTreeMap<Uuid, RaftNodeInfo> {
         let met = self.met.locked();
         let now = world.clock.now();
-        let recent = met.iter().filter(|(_, (_, last))| now.since(*last) < limits::HELLO_MEMORY);
+        let recent = met.iter().filter(|(_, (_, last))| now.since(*last) < HELLO_MEMORY);
         let local = (self.id, self.member.clone());
         recent.map(|(id, (member, _))| (*id, member.clone())).chain([local]).collect()
     }

@@ -30,6 +30,13 @@ use crate::limits;
 use crate::rpc::TypedCall;
 use crate::world::retry::Retry;
 
+/// Pause before a change of the membership is retried.
+const MEMBERSHIP_RETRY: Duration = Duration::from_millis(200);
+/// How long a stopping node tries to leave its cluster. The rest of `LEAVE_WAIT` is for all other steps.
+const LEAVE_TRIES: Duration = Duration::from_secs(10);
+/// After a failed leave, a server that is stopping has this long before it would join again.
+const REJOIN_PAUSE: Duration = Duration::from_secs(30);
+
 /// Leaves only the new voters of a joint membership. It changes no other membership.
 const SECOND_STEP: ChangeMembers<Uuid, RaftNodeInfo> = ChangeMembers::AddVoterIds(BTreeSet::new());
 
@@ -92,7 +99,7 @@ impl Raft {
     /// one if this server was the leader.
     ///
     /// # Errors
-    /// Those of [`Raft::remove`]. [`Error::Retry`] after [`limits::LEAVE_TRIES`]. [`Error::Operator`] if the disk
+    /// Those of [`Raft::remove`]. [`Error::Retry`] after `LEAVE_TRIES`. [`Error::Operator`] if the disk
     /// refuses.
     pub async fn leave(&self) -> Result<()> {
         // The last server cannot leave its own cluster, and a server without a cluster has nothing to leave.
@@ -103,21 +110,21 @@ impl Raft {
         // Boxed, because this large future is rarely needed and would make all its callers' futures large.
         let leaving = Box::pin(async {
             let leaving = &self.inner.joining.leaving;
-            *leaving.lock().await = self.inner.world.clock.now() + limits::LEAVE_TRIES + limits::REJOIN_PAUSE;
+            *leaving.lock().await = self.inner.world.clock.now() + LEAVE_TRIES + REJOIN_PAUSE;
             while let Err(error) = self.try_to_leave().await {
                 if !matches!(error, Error::Retry(_) | Error::Unknown(_)) {
                     return Err(error);
                 }
                 tracing::info!(%error, "cannot leave the cluster yet, trying again");
                 last = Some(error);
-                self.inner.world.sleep(limits::MEMBERSHIP_RETRY).await;
+                self.inner.world.sleep(MEMBERSHIP_RETRY).await;
             }
             probe!("a server is removed, and has not stored that it has left");
             self.inner.links.cluster.leave().await?;
             *leaving.lock().await = crate::world::Instant(u64::MAX);
             Ok(())
         });
-        let left = self.inner.world.timeout(limits::LEAVE_TRIES, leaving).await;
+        let left = self.inner.world.timeout(LEAVE_TRIES, leaving).await;
         let reason = last.map(|error| format!(": {error}")).unwrap_or_default();
         left.unwrap_or_else(|| Err(Error::Retry(format!("no leader agreed to it in time{reason}"))))
     }
@@ -378,7 +385,7 @@ impl Raft {
                     // An earlier change, or the first entry of this leader, is not committed yet.
                     Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
                         ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_),
-                    ))) => self.inner.world.sleep(limits::MEMBERSHIP_RETRY).await,
+                    ))) => self.inner.world.sleep(MEMBERSHIP_RETRY).await,
                     changed => return changed.map(drop).map_err(refusal),
                 }
             }
@@ -419,9 +426,9 @@ pub(super) fn refusal(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>
 
 /// Finishes the changes of earlier leaders while this server leads. Runs until the node stops.
 pub(super) async fn finish_changes(raft: Raft) {
-    let mut retry = Retry::new(&raft.inner.world, "change of the voters", limits::MEMBERSHIP_RETRY);
+    let mut retry = Retry::new(&raft.inner.world, "change of the voters", MEMBERSHIP_RETRY);
     loop {
-        raft.inner.world.sleep(limits::MEMBERSHIP_RETRY).await;
+        raft.inner.world.sleep(MEMBERSHIP_RETRY).await;
         if raft.is_leader() {
             retry.observe(raft.finish_change().await).await;
         } else {

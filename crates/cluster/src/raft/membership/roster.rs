@@ -18,6 +18,10 @@ use crate::raft::Raft;
 use crate::raft::message::{RoleRequest, RoleResponse, call};
 use crate::raft::types::LogId;
 
+/// A leader that has not heard from a quorum for two heartbeats plus this time stops timing out other nodes. Well below
+/// `SILENCE` and `SUSPICION`, after which a partitioned leader would consider all other nodes dead.
+const MAJORITY_SILENCE: Duration = Duration::from_secs(1);
+
 /// The servers of the committed membership, as the leader sees them.
 #[derive(Debug, Clone)]
 pub struct ServerRoster {
@@ -109,7 +113,7 @@ impl Raft {
     /// Whether a majority of the voters responds to this leader's heartbeats.
     pub(crate) fn hears_majority(&self) -> bool {
         let (local_id, silence) = (self.inner.joining.id, self.silence());
-        let max = 2 * self.heartbeat() + limits::MAJORITY_SILENCE;
+        let max = 2 * self.heartbeat() + MAJORITY_SILENCE;
         let heard =
             |id: &Uuid| *id == local_id || silence.get(id).copied().flatten().is_some_and(|silence| silence <= max);
         let voters: Vec<Uuid> = self.inner.raft.voter_ids().collect();

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -24,6 +25,10 @@ use crate::rpc::{
 };
 use crate::storage::wal::LogPosition;
 use crate::world::World;
+
+/// A recovery probes the lost servers twice, with this pause. A server that has just recovered the cluster itself does
+/// not listen until its normal start.
+const RECOVERY_RECHECK: Duration = Duration::from_secs(2);
 
 /// A server that waits for a recovery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -171,7 +176,7 @@ impl<'a> RecoveryElection<'a> {
     /// Refuses a recovery while a server responds that the list calls lost. It could be part of a working majority.
     pub async fn check_lost(&self, survivor: &SurvivingServerData) -> Result<()> {
         self.check_lost_servers(survivor).await?;
-        self.world.sleep(limits::RECOVERY_RECHECK).await;
+        self.world.sleep(RECOVERY_RECHECK).await;
         self.check_lost_servers(survivor).await
     }
 

@@ -36,6 +36,9 @@ use crate::state::{Key, State};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{FaultPoint, Instant};
 
+/// Deltas that a server retains of a list. An agent that has missed more gets a snapshot.
+const LIST_DELTAS: usize = 1_024;
+
 /// The simulator compares lists of up to so many rows with fresh ones.
 const CHECKED_ROWS: usize = 100;
 
@@ -262,7 +265,7 @@ impl CachedList {
             self.deltas.iter().map(|(_, delta)| delta.size()).sum::<usize>(),
             "the deltas are miscounted"
         );
-        debug_assert!(self.deltas.len() <= limits::LIST_DELTAS, "a list keeps too many deltas");
+        debug_assert!(self.deltas.len() <= LIST_DELTAS, "a list keeps too many deltas");
         let view = call.store.unchecked().raft().view();
         // The state can have changed while the rows were encoded.
         if view.state.revision() != self.revision || self.rows.count() > CHECKED_ROWS {
@@ -346,7 +349,7 @@ impl CachedList {
         let edits = Vec::from_iter(rows.iter().filter_map(|row| self.rows.edit(row.key.clone(), &row.bytes)));
         if self.position.is_some() && !edits.is_empty() {
             let delta = Delta::encode(&call.offload(), edits.clone()).await?;
-            self.record(delta, call.context.world.entropy.portion(limits::LIST_DELTAS));
+            self.record(delta, call.context.world.entropy.portion(LIST_DELTAS));
         }
         self.rows.apply(edits).map_err(|error| HttpError::from(Error::Bug(error.to_string())))?;
         for row in rows {

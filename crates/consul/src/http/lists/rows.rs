@@ -20,6 +20,9 @@ use crate::http::server::shared_body::SharedBody;
 use crate::limits;
 use crate::state::Key;
 
+/// A longer delta is compressed.
+const PLAIN_DELTA_BYTES: usize = 512;
+
 #[derive(Default)]
 pub struct EncodedRows {
     /// The elements of the JSON array, without the commas between the rows.
@@ -162,7 +165,7 @@ impl Delta {
         // The fast level has fixed codes, with which a single row hardly shrinks.
         let level = if plain.len() > limits::INLINE_LIST_BYTES { Compression::fast() } else { Compression::default() };
         let mut deflated = Vec::new();
-        let is_deflated = plain.len() > limits::PLAIN_DELTA_BYTES
+        let is_deflated = plain.len() > PLAIN_DELTA_BYTES
             && DeflateEncoder::new(&plain[..], level).read_to_end(&mut deflated).is_ok();
         Delta { is_deflated, bytes: if is_deflated { deflated } else { plain }.into_boxed_slice().into() }
     }

@@ -20,6 +20,15 @@ use crate::limits;
 use crate::secret::Secret;
 use crate::world::Instant;
 
+/// Tokens that one poll adds to a subscription, and removes from it. Together with the URL, they fit into the poll's
+/// headers.
+const POLL_JOINS: usize = 256;
+const POLL_LEAVES: usize = 1_024;
+/// Pause between two requests that confirm that a view is current: per watcher, and at most. Sending the response to
+/// one watcher takes about the first value.
+const CONFIRMATION_SPACING: Duration = Duration::from_micros(100);
+const MAX_CONFIRMATION_SPACING: Duration = Duration::from_millis(250);
+
 pub struct ViewQuery {
     pub token: Secret,
     pub index: u64,
@@ -97,7 +106,7 @@ impl PollSource for ListSubscriber {
     fn confirmation_time(&self, query: &ViewQuery) -> Option<Instant> {
         let Some((grant, position)) = self.grant(query).filter(|_| query.index > 0) else { return Some(query.arrived) };
         let watchers = u32::try_from(self.peak.max(self.members.len())).unwrap_or(u32::MAX);
-        let spacing = (limits::CONFIRMATION_SPACING * watchers.saturating_sub(1)).min(limits::MAX_CONFIRMATION_SPACING);
+        let spacing = (CONFIRMATION_SPACING * watchers.saturating_sub(1)).min(MAX_CONFIRMATION_SPACING);
         let is_behind = query.index < position.last_change.max(1) || query.permissions != Some(grant.permissions);
         is_behind.then(|| self.last_confirmation.map_or(query.arrived, |last| last + spacing))
     }
@@ -115,17 +124,17 @@ impl PollSource for ListSubscriber {
         for query in queries.values() {
             if let Some(member) = self.members.get_mut(&query.token.0) {
                 member.used = now;
-            } else if new_tokens.len() < limits::POLL_JOINS {
+            } else if new_tokens.len() < POLL_JOINS {
                 new_tokens.insert(query.token.0.clone());
             }
         }
         let joins = BTreeMap::from_iter((self.last_member + 1..).zip(new_tokens.into_iter().map(Secret)));
         self.last_member += joins.len() as u64;
         self.remove_members(|member| now.since(member.used) > limits::VIEW_IDLE);
-        let leaves = self.leaves.iter().copied().take(limits::POLL_LEAVES).collect();
+        let leaves = self.leaves.iter().copied().take(POLL_LEAVES).collect();
         let message = PollRequest { subscription: self.subscription.id, joins, leaves, ..PollRequest::default() };
         debug_assert!(wait.is_none() || message.joins.is_empty(), "a new token waits for a change before it joins");
-        debug_assert!(message.joins.len() <= limits::POLL_JOINS, "a poll has too many joins");
+        debug_assert!(message.joins.len() <= POLL_JOINS, "a poll has too many joins");
         expensive_check(|| {
             debug_assert!(
                 self.members.values().all(|member| !message.joins.contains_key(&member.number)),

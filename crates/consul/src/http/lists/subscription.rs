@@ -27,12 +27,18 @@ use crate::http::server::charging::MemoryReservation;
 use crate::http::server::reply::{self, HttpError};
 use crate::http::server::take_all;
 use crate::http::{HandlerResult, ServerCall};
+use crate::limits::KIB;
 use crate::lru::LruCache;
 use crate::state::State;
 use crate::store::{Caller, CallerGroup, ReadOptions, ReadResponse, ReadResult};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{FaultPoint, Instant};
 use crate::{context, limits};
+
+/// Memory that a server charges for each ACL token in a subscription.
+const MEMBER_BYTES: usize = KIB;
+/// A server drops a subscription after this time without a poll. Longer than a poll usually waits.
+const SUBSCRIPTION_IDLE: Duration = Duration::from_secs(15 * 60);
 
 type SharedSubscription = Arc<AsyncMutex<ListSubscription>>;
 
@@ -67,10 +73,10 @@ impl ListSubscriptions {
     }
 
     fn insert(&self, key: SubscriptionKey, subscription: SharedSubscription, members: usize, now: Instant) {
-        let memory = limits::LIST_OVERHEAD + key.1.len() + members * limits::MEMBER_BYTES;
+        let memory = limits::LIST_OVERHEAD + key.1.len() + members * MEMBER_BYTES;
         let mut all = self.0.locked();
         let mut gone = all.insert(key, (now, subscription), memory);
-        gone.extend(all.evict_if(|(polled, _)| now.since(*polled) > limits::SUBSCRIPTION_IDLE));
+        gone.extend(all.evict_if(|(polled, _)| now.since(*polled) > SUBSCRIPTION_IDLE));
         drop((all, gone));
     }
 }

@@ -39,6 +39,9 @@ use crate::telemetry::metrics::MetricFamily;
 use crate::telemetry::metrics::MetricValue::{Counter, Gauge};
 use crate::world::{FaultPoint, Instant, World};
 
+/// Timeout for the response body of a view's poll. At that stage, the poll cannot be hedged with another server.
+const POLL_BODY_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// The routes whose handlers define a [`ListQuery`](super::ListQuery).
 const ROUTES: [&str; 6] = [
     "/v1/health/service/{*service}",
@@ -321,7 +324,7 @@ impl ViewPoller {
             Box::pin(self.forwarder.send(head, ForwardedBody::nothing())).await.map_err(PollError::Unavailable)?;
         let (mut head, body) = response.into_parts();
         let body = async {
-            let body = self.world.timeout(limits::POLL_BODY_TIMEOUT, self.views.receive(body));
+            let body = self.world.timeout(POLL_BODY_TIMEOUT, self.views.receive(body));
             body.await.unwrap_or(Err(PollError::Interrupted))
         };
         head.headers.remove(CONTENT_LENGTH);

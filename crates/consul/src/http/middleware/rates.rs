@@ -9,9 +9,11 @@ use std::net::IpAddr;
 use http::{Method, StatusCode};
 
 use crate::http::server::reply::HttpError;
-use crate::limits;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::Instant;
+
+/// Clients that the rate limiter tracks. At the limit it forgets idle clients, or all clients if most are active.
+const RATED_CLIENTS: usize = 16_384;
 
 /// The allowed requests per second. `None` means no limit.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
@@ -47,11 +49,11 @@ impl ClientRateLimiter {
         let rate = if writes { rates.write } else { rates.read }?;
         let now = now();
         let mut clients = self.0.locked();
-        if clients.len() >= limits::RATED_CLIENTS {
+        if clients.len() >= RATED_CLIENTS {
             // A full bucket is not needed.
             clients.retain(|_, bucket| now.since(bucket.at).as_secs_f64() < 1.0);
             // With this many active clients, a search for full buckets at every request would be too slow.
-            if clients.len() > limits::RATED_CLIENTS / 2 {
+            if clients.len() > RATED_CLIENTS / 2 {
                 clients.clear();
             }
         }
@@ -97,9 +99,9 @@ mod tests {
     fn many_clients_at_once_take_no_more_room() {
         let clients = ClientRateLimiter::default();
         let rates = RateLimits { read: Some(2.0), write: None, permissive: false };
-        for client in 0..2 * u32::try_from(limits::RATED_CLIENTS).unwrap() {
+        for client in 0..2 * u32::try_from(RATED_CLIENTS).unwrap() {
             assert!(clients.refused(&rates, &Method::GET, IpAddr::V4(client.into()), || Instant(0)).is_none());
         }
-        assert!(clients.0.lock().unwrap().len() <= limits::RATED_CLIENTS);
+        assert!(clients.0.lock().unwrap().len() <= RATED_CLIENTS);
     }
 }

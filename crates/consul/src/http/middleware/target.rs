@@ -44,12 +44,7 @@ pub(super) fn is_selector(name: &str) -> bool {
 }
 
 /// Checks the parameters and headers of a request to a node of this datacenter.
-pub fn check(
-    route: &HttpRoute,
-    query: &QueryParams,
-    headers: &HeaderMap,
-    datacenter: &str,
-) -> Result<(), HttpError> {
+pub fn check(route: &HttpRoute, query: &QueryParams, headers: &HeaderMap, datacenter: &str) -> Result<(), HttpError> {
     query.check_tenancy(headers)?;
     if !is_for_any_datacenter(route) {
         query.check_datacenter(datacenter)?;

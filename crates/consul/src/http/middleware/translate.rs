@@ -18,7 +18,12 @@ use crate::http::routes::HttpRoute;
 use crate::http::server::reply::{self, GzipCompressor, Response};
 use crate::http::{HandlerResult, HttpContext};
 use crate::limits;
+use crate::limits::MIB;
 use crate::world::World;
+
+/// Largest JSON of one node or instance whose addresses an agent translates to WAN addresses. The response to a query for
+/// a larger one is aborted.
+const MAX_TRANSLATED: usize = 8 * MIB;
 
 /// It can have instances of another datacenter without being requested one.
 const EXECUTE: &str = "/v1/query/{name}/execute";
@@ -188,7 +193,7 @@ impl WanAddressTranslator {
             }
         }
         match &self.row {
-            Some((_, row)) if row.len() > limits::MAX_TRANSLATED => Err(failed("a node or an instance is too large")),
+            Some((_, row)) if row.len() > MAX_TRANSLATED => Err(failed("a node or an instance is too large")),
             _ => Ok(out),
         }
     }

@@ -13,10 +13,13 @@ use async_trait::async_trait;
 use super::HttpServer;
 use crate::client::address::Address;
 use crate::http::router::HttpRouter;
-use crate::limits;
+use crate::limits::KIB;
 use crate::serve::browser::HostCheck;
 use crate::serve::{ClientInfo, serve_connection};
 use crate::world::{BoxListener, BoxStream, Interface, Network, World};
+
+/// Buffer for each direction of an in-process connection. When the buffer is full, the writer waits.
+const IN_PROCESS_BUFFER: usize = 64 * KIB;
 
 /// The host in the errors of such requests.
 const HOST: &str = "in-process";
@@ -47,7 +50,7 @@ impl Network for InProcessTransport {
         let router = self.router.upgrade().filter(|router| !router.context.is_stopping());
         let router = router.ok_or_else(|| io::Error::other("the agent is stopping"))?;
         let (world, stopping) = (router.context.world.clone(), router.context.stopping.clone());
-        let (ours, theirs) = tokio::io::duplex(limits::IN_PROCESS_BUFFER);
+        let (ours, theirs) = tokio::io::duplex(IN_PROCESS_BUFFER);
         let client = ClientInfo {
             address: self.address,
             connection: router.context.budgets.connection(),

@@ -46,8 +46,17 @@ use crate::serve::{
 use crate::telemetry::log;
 use crate::world::{BoxListener, World};
 
+/// A server caches results of catalog queries as *lists*. A client agent subscribes to a list's changes (deltas) and
+/// keeps a copy, a *view*. Lists or views may take the node's memory divided by this number. At the limit, a server
+/// evicts lists, and an agent forwards queries.
+const LIST_MEMORY_DIVISOR: usize = 32;
+/// A server's subscriptions, and the shared response bodies being sent, may take the node's memory divided by these
+/// numbers.
+const SUBSCRIPTION_MEMORY_DIVISOR: usize = 32;
+const SHARED_BODY_MEMORY_DIVISOR: usize = 64;
+
 /// A running HTTP server.
-pub(crate) struct HttpServer {
+pub struct HttpServer {
     addrs: Vec<SocketAddr>,
     secure: Vec<SocketAddr>,
     port: ProtocolPort,
@@ -128,7 +137,7 @@ impl HttpContext {
         let world = &common.world;
         let memory = usize::try_from(common.budgets.memory().bytes()).unwrap_or(usize::MAX);
         let max_whole_body = (memory / limits::WHOLE_BODY_MEMORY_DIVISOR).min(limits::MAX_VIEW_BYTES);
-        let shared_body_capacity = memory / limits::SHARED_BODY_MEMORY_DIVISOR;
+        let shared_body_capacity = memory / SHARED_BODY_MEMORY_DIVISOR;
         let scaled =
             |bound: usize| (bound as u128 * memory as u128 / u128::from(NodeMemory::default().bytes())) as usize;
         HttpContext {
@@ -145,12 +154,12 @@ impl HttpContext {
             clients: Default::default(),
             backups: Default::default(),
             bodies: RenderedBodyCache::new(scaled(limits::RENDERED_BYTES)),
-            lists: ListCache::new(memory / limits::LIST_MEMORY_DIVISOR),
-            subscriptions: ListSubscriptions::new(memory / limits::SUBSCRIPTION_MEMORY_DIVISOR),
+            lists: ListCache::new(memory / LIST_MEMORY_DIVISOR),
+            subscriptions: ListSubscriptions::new(memory / SUBSCRIPTION_MEMORY_DIVISOR),
             shared_bodies: Arc::new(Semaphore::new(shared_body_capacity)),
             shared_body_capacity,
             max_whole_body,
-            views: MaterializedViews::new(memory / limits::LIST_MEMORY_DIVISOR, max_whole_body),
+            views: MaterializedViews::new(memory / LIST_MEMORY_DIVISOR, max_whole_body),
             shared_queries: SharedQueries::default(),
             cache: ResponseCache::with_capacity(scaled(limits::CACHED_RESPONSES_KIB)),
             verifiers: Default::default(),

@@ -23,6 +23,9 @@ use crate::serve::view;
 use crate::world::World;
 use crate::{busy, limits};
 
+/// A longer filter runs on a background thread, like one with a pattern, however few rows it tests.
+const INLINE_FILTER: usize = 256;
+
 pub fn busy() -> Error {
     busy::client_excess("Too many expensive reads wait on this server; repeat the request later")
 }
@@ -67,7 +70,7 @@ impl HttpCall {
             pool: self.context.offload.pool.clone(),
             client: self.account.client(),
             steps: Some(self.steps.get_or_init(|| Arc::new(REQUEST_STEPS.into())).clone()),
-            is_costly: filter.is_some_and(|text| text.len() > limits::INLINE_FILTER || text.contains("matches")),
+            is_costly: filter.is_some_and(|text| text.len() > INLINE_FILTER || text.contains("matches")),
         }
     }
 }

@@ -18,9 +18,11 @@ use super::reply;
 use super::shared_body::SharedBody;
 use crate::acl::{Authorizer, CatalogVisibility};
 use crate::http::lists::{NOT_SELECTING, target};
-use crate::limits;
 use crate::lru::LruCache;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
+
+/// Encoded lists that a server caches. At the limit, the least recently used one is evicted.
+const RENDERED_BODIES: usize = 16_384;
 
 /// Everything beside its rows that decides the body of a response.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -91,7 +93,7 @@ pub type UnchangedPredicate<'a> = &'a (dyn Fn(u64, u64) -> bool + Sync);
 
 impl RenderedBodyCache {
     pub fn new(capacity: usize) -> RenderedBodyCache {
-        RenderedBodyCache(Mutex::new(LruCache::new(limits::RENDERED_BODIES, capacity)))
+        RenderedBodyCache(Mutex::new(LruCache::new(RENDERED_BODIES, capacity)))
     }
 
     pub fn clear(&self) {
@@ -156,6 +158,7 @@ mod tests {
 
     use super::*;
     use crate::acl::{AccessLevel, AclRules, Permissions, TokenBearer};
+    use crate::limits;
 
     fn render_key(uri: &str, coding: &str) -> RenderKey {
         let (head, ()) = Request::get(uri).header("Accept-Encoding", coding).body(()).unwrap().into_parts();
@@ -226,7 +229,7 @@ mod tests {
 
     #[test]
     fn many_questions_take_no_more_room() {
-        for (count, size) in [(limits::RENDERED_BODIES, 1), (4, limits::RENDERED_BYTES / 4)] {
+        for (count, size) in [(RENDERED_BODIES, 1), (4, limits::RENDERED_BYTES / 4)] {
             let (bodies, all) = (RenderedBodyCache::new(limits::RENDERED_BYTES), Permissions::everything());
             assert!((0..=count).chain([0]).all(|number| renders(&bodies, &format!("/{number}"), 1, &all, size)));
         }

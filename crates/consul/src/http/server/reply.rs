@@ -21,10 +21,12 @@ use crate::budget::admission::MemoryNearlyFull;
 use crate::error::Error;
 use crate::forward::ELSEWHERE;
 use crate::http::extract;
-use crate::limits;
 use crate::store::{AccessError, HistoryCompacted, ReadConsistency, ReadResponse};
 
 pub use crate::serve::Response;
+
+/// Shortest JSON body that is compressed for clients that accept gzip. As in Consul.
+const GZIP_MIN: usize = 1_400;
 
 /// The index of the response, for `?index=`. Never 0.
 pub const INDEX: HeaderName = HeaderName::from_static("x-consul-index");
@@ -346,12 +348,12 @@ pub struct EncodedBody {
 
 impl EncodedBody {
     pub fn new(request: &HeaderMap, body: Bytes) -> EncodedBody {
-        EncodedBody::accepting(body.len() >= limits::GZIP_MIN && accepts_gzip(request), body)
+        EncodedBody::accepting(body.len() >= GZIP_MIN && accepts_gzip(request), body)
     }
 
     /// The same for a client that accepts gzip, or does not.
     pub fn accepting(gzip: bool, body: Bytes) -> EncodedBody {
-        let gzip = gzip && body.len() >= limits::GZIP_MIN;
+        let gzip = gzip && body.len() >= GZIP_MIN;
         if !gzip {
             return EncodedBody { bytes: body, gzip };
         }
@@ -366,7 +368,7 @@ impl EncodedBody {
     }
 
     fn respond(self, mut headers: HeaderMap) -> Response {
-        if self.gzip || self.bytes.len() >= limits::GZIP_MIN {
+        if self.gzip || self.bytes.len() >= GZIP_MIN {
             headers.insert(VARY, HeaderValue::from_static("Accept-Encoding"));
         }
         if self.gzip {
@@ -440,19 +442,19 @@ mod tests {
 
     #[test]
     fn gzip_is_used_only_where_the_client_takes_it_and_the_body_is_long_enough() {
-        let long = vec![b'a'; limits::GZIP_MIN];
+        let long = vec![b'a'; GZIP_MIN];
         for (accept, len, compressed) in [
-            ("gzip", limits::GZIP_MIN, true),
-            ("br, GZIP ; q=0.5", limits::GZIP_MIN, true),
-            ("gzip", limits::GZIP_MIN - 1, false),
-            ("gzip;q=0", limits::GZIP_MIN, false),
-            ("gzip;q=x", limits::GZIP_MIN, false),
-            ("identity", limits::GZIP_MIN, false),
+            ("gzip", GZIP_MIN, true),
+            ("br, GZIP ; q=0.5", GZIP_MIN, true),
+            ("gzip", GZIP_MIN - 1, false),
+            ("gzip;q=0", GZIP_MIN, false),
+            ("gzip;q=x", GZIP_MIN, false),
+            ("identity", GZIP_MIN, false),
         ] {
             let response = json(&request(accept), HeaderMap::new(), long[..len].to_vec());
             let case = format!("{accept} {len}");
             assert_eq!(response.headers().contains_key(CONTENT_ENCODING), compressed, "{case}");
-            assert_eq!(response.headers().contains_key(VARY), len == limits::GZIP_MIN, "{case}");
+            assert_eq!(response.headers().contains_key(VARY), len == GZIP_MIN, "{case}");
             let body = bytes(response);
             assert_eq!(if compressed { unzip(&body) } else { body }, long[..len], "{case}");
         }

@@ -16,8 +16,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::limits;
+use crate::limits::MIB;
 use crate::world::{Disk, OpenMode};
+
+/// Largest file of the web UI, if the UI is served from a directory.
+const PAGE_FILE: usize = 4 * MIB;
 
 #[derive(Clone)]
 pub struct UiAssets {
@@ -142,7 +145,7 @@ impl UiAssets {
 
     async fn read(&self, path: PathBuf) -> Option<Bytes> {
         let file = self.disk.open(&path, OpenMode::Read).await.ok()?;
-        let size = usize::try_from(file.size().await.ok()?).ok().filter(|size| *size <= limits::PAGE_FILE)?;
+        let size = usize::try_from(file.size().await.ok()?).ok().filter(|size| *size <= PAGE_FILE)?;
         file.read_at(0, size).await.ok().map(Bytes::from)
     }
 }

@@ -1,6 +1,7 @@
 //! `/v1/agent/activity`: the number of reads and writes in the past, and the time of each index.
 
 use std::sync::Mutex;
+use std::time::Duration;
 
 use http::{HeaderMap, Method};
 
@@ -10,10 +11,13 @@ use crate::http::parameters::number;
 use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
 use crate::http::server::reply;
 use crate::http::{HandlerResult, HttpContext, ServerCall};
-use crate::limits::{ACTIVITY_INTERVAL, ACTIVITY_MOMENTS};
+use crate::limits::ACTIVITY_MOMENTS;
 use crate::opaque::Opaque;
 use crate::store::Store;
 use crate::sync::MutexExt;
+
+/// How often a node samples its read and write counts for the web UI.
+const ACTIVITY_INTERVAL: Duration = Duration::from_secs(5);
 
 pub static ROUTES: &[HttpRoute] = &[HttpRoute {
     method: Method::GET,

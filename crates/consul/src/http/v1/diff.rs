@@ -13,7 +13,11 @@ use crate::http::server::body::{self, BodyLimit};
 use crate::http::server::document::LazyJson;
 use crate::http::server::reply::HttpError;
 use crate::http::{HandlerResult, ServerCall};
-use crate::limits;
+use crate::limits::MIB;
+
+/// The body of `POST /v1/diff`, and the line breaks in its two texts.
+const MAX_DIFF: usize = 16 * MIB;
+const MAX_DIFF_LINES: usize = 600_000;
 
 /// It changes nothing, although its method is POST.
 pub const PATH: &str = "/v1/diff";
@@ -39,11 +43,11 @@ async fn compare(call: ServerCall, body: Body) -> HandlerResult {
     {
         authorizer.demand(AclResource::Key, "", AccessLevel::Read)?;
     }
-    let body = call.read_body(body, &BodyLimit::new("Request body", limits::MAX_DIFF, "compare shorter texts")).await?;
+    let body = call.read_body(body, &BodyLimit::new("Request body", MAX_DIFF, "compare shorter texts")).await?;
     let request: DiffRequest = body::json(&call, &body, Unknown::Refused)?;
     let breaks = [&request.before, &request.after].map(|text| text.matches(['\n', '\r']).count());
-    if breaks.iter().sum::<usize>() > limits::MAX_DIFF_LINES {
-        let text = format!("The texts have more than {} line breaks: compare shorter texts", limits::MAX_DIFF_LINES);
+    if breaks.iter().sum::<usize>() > MAX_DIFF_LINES {
+        let text = format!("The texts have more than {} line breaks: compare shorter texts", MAX_DIFF_LINES);
         return Err(HttpError::new(http::StatusCode::PAYLOAD_TOO_LARGE, text));
     }
     let runs = call.store.run_parser(&call.caller, body.len(), move || runs(&request)).await?;

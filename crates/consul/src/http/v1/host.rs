@@ -10,8 +10,10 @@ use crate::api::json;
 use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
 use crate::http::server::reply::{self, HttpError};
 use crate::http::{HandlerResult, HttpCall};
-use crate::limits;
 use crate::world::Machine;
+
+/// Timeout of `/v1/agent/host`. A disk that hangs never reports its size.
+const HOST_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub static ROUTES: &[HttpRoute] = &[HttpRoute {
     method: Method::GET,
@@ -35,7 +37,7 @@ pub async fn get(call: HttpCall) -> HandlerResult {
         world.spawn.machine(dir).await
     };
     let late = || HttpError::internal("This machine does not give its data in time: check the disk of data_dir");
-    let machine = world.timeout(limits::HOST_TIMEOUT, reading).await.ok_or_else(late)?;
+    let machine = world.timeout(HOST_TIMEOUT, reading).await.ok_or_else(late)?;
     let machine =
         machine.map_err(|error| HttpError::internal(format!("Cannot read the data of this machine: {error}")))?;
     let body = to_api(machine, dir.display().to_string(), Duration::from_millis(world.clock.wall().0));

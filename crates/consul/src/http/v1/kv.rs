@@ -1,6 +1,7 @@
 //! `/v1/kv`: reads, writes and deletes keys.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Body;
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
@@ -22,6 +23,12 @@ use crate::http::{HandlerResult, ServerCall};
 use crate::limits;
 use crate::state::{Command, CommandReply, Key, KvRow, KvTable, State, WatchSubject};
 use crate::store::{ReadResponse, ReadResult, WatchScope};
+
+/// The same for a list of keys, whose rows are cheaper.
+const INLINE_KEYS: usize = 1_000;
+/// While locks are delayed, an attempt to acquire a semaphore fails only after this pause, because Consul's clients
+/// retry at once.
+const SEMAPHORE_PAUSE: Duration = Duration::from_millis(500);
 
 pub static ROUTES: &[HttpRoute] = &[
     HttpRoute {
@@ -255,7 +262,7 @@ async fn list_keys(call: &ServerCall, name: KeyLookupName, shape: KeyListFormat)
     let sharing = call.sharing_at((read.epoch, read.index), &selection.authorizer);
 
     // Find where the page ends, in the background if that visits many keys.
-    let is_long = selection.visits(&table, limit) > call.context.world.entropy.portion(limits::INLINE_KEYS);
+    let is_long = selection.visits(&table, limit) > call.context.world.entropy.portion(INLINE_KEYS);
     let cut_page =
         move || KeyListPage { end: limit.and_then(|limit| selection.page_end(&table, limit)), selection, table };
     let page = Box::pin(async { call.offload().run_if(is_long && limit.is_some(), cut_page).await }).await?;
@@ -368,7 +375,7 @@ pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
         if matches!(lock, Some(LockOperation::Acquire(_))) { HttpError::internal } else { HttpError::bad_request };
     match call.write_or(command, invalid).await? {
         CommandReply::Done(false) if is_delayed => {
-            call.context.world.sleep(limits::SEMAPHORE_PAUSE).await;
+            call.context.world.sleep(SEMAPHORE_PAUSE).await;
             Ok(reply::done(false))
         }
         reply => done(reply),

@@ -29,6 +29,9 @@ use crate::tls::issue::KeyPair;
 use crate::tls::pem;
 use crate::world::{FaultPoint, Instant, WallTime};
 
+/// Services whose leaf certificates an agent caches. The least recently used certificate is evicted.
+const CACHED_LEAVES: usize = 4096;
+
 pub static ROUTES: &[HttpRoute] = &[HttpRoute {
     method: Method::GET,
     path: "/v1/agent/connect/ca/leaf/{*service}",
@@ -61,7 +64,7 @@ struct CachedLeafCert {
 
 impl Default for LeafCertCache {
     fn default() -> Self {
-        LeafCertCache(Mutex::new(LruCache::counting(limits::CACHED_LEAVES)))
+        LeafCertCache(Mutex::new(LruCache::counting(CACHED_LEAVES)))
     }
 }
 

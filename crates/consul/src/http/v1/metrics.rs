@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use http::header::{ACCEPT, CONTENT_TYPE};
@@ -19,7 +20,6 @@ use crate::http::parameters::text;
 use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
 use crate::http::server::reply;
 use crate::http::{HandlerResult, HttpCall, HttpContext, extract};
-use crate::limits;
 use crate::meter::LatencyMeter;
 use crate::opaque::Opaque;
 use crate::state::catalog::CheckStatus;
@@ -28,6 +28,11 @@ use crate::telemetry::metrics::MetricValue::{Counter, Gauge};
 use crate::telemetry::metrics::consul::{self, ConsulMetric};
 use crate::telemetry::metrics::statsd::StatsdSink;
 use crate::telemetry::metrics::{MetricFamily, MetricValue, process, server};
+
+/// How often metrics are sent to statsd.
+const STATSD_PERIOD: Duration = Duration::from_secs(2);
+/// How long a request for the metrics waits for autopilot.
+const METRICS_WAIT: Duration = Duration::from_secs(1);
 
 pub static ROUTES: &[HttpRoute] = &[HttpRoute {
     method: Method::GET,
@@ -76,7 +81,7 @@ pub struct AutopilotMetrics {
 async fn renamed(context: &HttpContext) -> Vec<ConsulMetric> {
     if let Some(store) = context.backend.store() {
         let pending = async { if store.metrics().raft.leads { store.health().await.ok() } else { None } };
-        let conditions = context.world.timeout(limits::METRICS_WAIT, pending).await.flatten();
+        let conditions = context.world.timeout(METRICS_WAIT, pending).await.flatten();
         for follower in conditions.iter().flatten().filter(|condition| !condition.server.leader) {
             context.autopilot.contacts.add(follower.last_contact);
         }
@@ -87,7 +92,7 @@ async fn renamed(context: &HttpContext) -> Vec<ConsulMetric> {
 
 /// Sends the metrics until the server stops.
 async fn push(context: Opaque<HttpContext>, mut sinks: Vec<StatsdSink>) {
-    while context.world.timeout(limits::STATSD_PERIOD, context.stopped()).await.is_none() {
+    while context.world.timeout(STATSD_PERIOD, context.stopped()).await.is_none() {
         let renamed = renamed(&context).await;
         for sink in &mut sinks {
             sink.send(&context.world, &renamed, &context.config.telemetry).await;

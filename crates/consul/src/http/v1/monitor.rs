@@ -1,6 +1,7 @@
 //! `/v1/agent/monitor`: streams the log of this node, at the level that the reader requests.
 
 use std::convert::Infallible;
+use std::time::Duration;
 
 use axum::body::Body;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
@@ -11,8 +12,13 @@ use crate::http::parameters::{flag, text};
 use crate::http::routes::{AccessLevel, Handler, HttpRoute, Permission, RequestBodyKind, ServedBy, boxed};
 use crate::http::server::reply::{self, HttpError};
 use crate::http::{Ask, HandlerResult, HttpCall};
-use crate::limits;
 use crate::telemetry::log;
+
+/// After this time without a log line, `quorate monitor` receives a keep-alive line. Shorter than the idle timeouts of
+/// proxies.
+const LOG_SILENCE: Duration = Duration::from_secs(45);
+/// How often the permission of a `quorate monitor` client is checked again.
+const MONITOR_AUTHORIZATION: Duration = Duration::from_secs(2);
 
 pub const ROUTE: &str = "/v1/agent/monitor";
 
@@ -53,7 +59,7 @@ pub async fn get(call: HttpCall) -> HandlerResult {
         let lines = tokio::select! {
             biased;
             () = &mut stopped => return None,
-            lines = world.timeout(limits::LOG_SILENCE, reader.next()) => lines,
+            lines = world.timeout(LOG_SILENCE, reader.next()) => lines,
         };
         let lines = lines.unwrap_or_else(|| reader.silence());
         Some((Ok::<_, Infallible>(lines), (reader, world, stopped)))
@@ -67,6 +73,6 @@ pub async fn get(call: HttpCall) -> HandlerResult {
 /// needed.
 async fn revoked(call: &HttpCall) {
     while !call.admit().await.is_err_and(|failure| failure.is_forbidden()) {
-        call.context.world.sleep(limits::MONITOR_AUTHORIZATION).await;
+        call.context.world.sleep(MONITOR_AUTHORIZATION).await;
     }
 }

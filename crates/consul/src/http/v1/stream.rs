@@ -26,6 +26,9 @@ use crate::state::{Key, KeyChange, KvRow};
 use crate::store::stream::{HistoryScanResult, LongChanges, ScanBudget};
 use crate::store::{AuthorizedStream, KeyStreamEvent};
 
+/// Changes that an event stream examines before other tasks run. A background thread collects a revision with more.
+const STREAM_SCAN: usize = 1_000;
+
 pub const ROUTE: &str = "/v1/watch";
 
 pub static ROUTES: &[HttpRoute] = &[HttpRoute {
@@ -68,7 +71,7 @@ pub async fn get(call: ServerCall) -> HandlerResult {
     let text = EventStreamWriter {
         stream,
         shape,
-        budget: ScanBudget::new(call.context.world.entropy.portion(limits::STREAM_SCAN)),
+        budget: ScanBudget::new(call.context.world.entropy.portion(STREAM_SCAN)),
         offload: call.offload(),
         record: None,
         permit: BudgetPermit::default(),

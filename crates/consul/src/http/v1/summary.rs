@@ -35,6 +35,9 @@ use crate::state::folder::{KeyVersionContent, KeyVersionRow};
 use crate::state::{Key, KvRow, State, WatchSubject};
 use crate::store::{ReadResponse, ReadResult, WatchScope};
 
+/// Names in one row of a summary, such as the first waiters of a lock.
+const SUMMARY_NAMES: usize = 20;
+
 pub static ROUTES: &[HttpRoute] = &[
     HttpRoute::summary(
         "/v1/versions/{*key}",
@@ -335,7 +338,7 @@ fn holder(state: &State, key: &Key) -> Option<Uuid> {
 /// The first waiters for a lock that the client may see.
 fn queue(state: &State, authorizer: &Authorizer, key: &Key) -> Vec<Uuid> {
     let waiters = state.queues().of(key).map(|(_, waiter)| waiter.session);
-    waiters.filter(|id| is_visible(state, authorizer, *id)).take(limits::SUMMARY_NAMES).collect()
+    waiters.filter(|id| is_visible(state, authorizer, *id)).take(SUMMARY_NAMES).collect()
 }
 
 fn is_visible(state: &State, authorizer: &Authorizer, session: Uuid) -> bool {
@@ -597,7 +600,7 @@ impl HeldLocks {
     fn of(state: &State, authorizer: &Authorizer, listing: &KeyListPermission, session: Uuid) -> HeldLocks {
         let mut held = state.kv().held_by(session);
         held.retain(|key| listing.shows(authorizer, key));
-        HeldLocks { count: held.len(), first: held.iter().take(limits::SUMMARY_NAMES).cloned().collect() }
+        HeldLocks { count: held.len(), first: held.iter().take(SUMMARY_NAMES).cloned().collect() }
     }
 }
 

@@ -35,6 +35,9 @@ use crate::state::{Command, CommandReply, Key, KvRow, KvTable, State};
 use crate::store::authorized::DenialReporter;
 use crate::store::{AccessError, ReadConsistency, ReadOptions, WriteError};
 
+/// A transaction that writes is charged this multiple of what it reads: for the results, their stored form and the JSON.
+const TXN_RESULT_COPIES: usize = 4;
+
 pub static ROUTES: &[HttpRoute] = &[HttpRoute {
     method: Method::PUT,
     path: "/v1/txn",
@@ -132,7 +135,7 @@ async fn execute_writes(call: &ServerCall, options: &ReadOptions, operations: &[
     });
     let (snapshot, plan) = reading.await?.value.ok_or_else(no_state)?;
     let size = measure(call, snapshot, plan).await?.size;
-    let memory = size.min(limits::MAX_TXN_RESULTS) * limits::TXN_RESULT_COPIES;
+    let memory = size.min(limits::MAX_TXN_RESULTS) * TXN_RESULT_COPIES;
     let _reserved = call.account.acquire(BudgetResource::Responses, memory).await?;
 
     // Write, and turn the outcome into a response.

@@ -15,13 +15,18 @@ use crate::http::server::document::LazyJson;
 use crate::http::server::reply::{self, HttpError};
 use crate::http::server_call::{BodyReuse, seen};
 use crate::http::{HandlerResult, ServerCall};
-use crate::limits;
+use crate::limits::CARRIED_BODY;
 use crate::state::zookeeper::{
     self, Znode, ZnodeAcl, ZnodeAclEntry, ZnodeKind, ZooKeeperChange, ZooKeeperCredentials, ZooKeeperIdentity, path,
 };
 use crate::state::{Command, CommandReply, State, WatchSubject};
 use crate::store::zookeeper::Permissions;
 use crate::store::{ReadResult, WatchScope};
+
+/// Largest request body of a ZooKeeper import. Small enough for a client agent to forward.
+const ZOOKEEPER_IMPORT_REQUEST: usize = CARRIED_BODY;
+/// Children in one response of `GET /v1/zookeeper/nodes`, and znodes in one request of an import.
+const ZOOKEEPER_LISTED_NODES: usize = 1_000;
 
 pub static ROUTES: &[HttpRoute] = &[
     HttpRoute {
@@ -59,7 +64,7 @@ async fn nodes(call: ServerCall) -> HandlerResult {
     let text = |name| call.query.bytes(name).filter(|text| !text.is_empty()).map(String::from_utf8_lossy);
     let path = text("path").unwrap_or(path::ROOT.into()).into_owned();
     let after = text("after").unwrap_or_default().into_owned();
-    let max = limits::ZOOKEEPER_LISTED_NODES;
+    let max = ZOOKEEPER_LISTED_NODES;
     let limit = call.query.number("limit")?.map_or(max, |limit| limit.min(max as u64) as usize);
     let authorized = |state: &State, authorizer: &Authorizer| {
         readable(state, authorizer, &path)?;
@@ -110,11 +115,11 @@ fn to_api(path: &str, node: &Znode, acl: &ZnodeAcl) -> Node {
 
 /// `PUT /v1/zookeeper/import`. The response is the new zxid.
 async fn import(call: ServerCall, body: Body) -> HandlerResult {
-    let limit = BodyLimit::new("Request body", limits::ZOOKEEPER_IMPORT_REQUEST, "send fewer nodes at once");
+    let limit = BodyLimit::new("Request body", ZOOKEEPER_IMPORT_REQUEST, "send fewer nodes at once");
     let body = call.read_body(body, &limit).await?;
     let Import { zxid, nodes } = body::json(&call, &body, Unknown::Refused)?;
-    if nodes.len() > limits::ZOOKEEPER_LISTED_NODES {
-        return Err(HttpError::bad_request(format!("Send at most {} nodes at once", limits::ZOOKEEPER_LISTED_NODES)));
+    if nodes.len() > ZOOKEEPER_LISTED_NODES {
+        return Err(HttpError::bad_request(format!("Send at most {} nodes at once", ZOOKEEPER_LISTED_NODES)));
     }
     let import = zookeeper::ZnodeImport { zxid, nodes: nodes.into_iter().map(imported).collect() };
     match call.write(Command::ZooKeeper(ZooKeeperChange::Import(import).into())).await? {

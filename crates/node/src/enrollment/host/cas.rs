@@ -3,12 +3,14 @@
 use super::credentials::HostCredentials;
 use super::{HostEnrollment, certificate};
 use crate::config::Managed;
-use crate::limits;
 use crate::lineage::lineage;
 use crate::state::enrollment::rotation::OtherCas;
 use crate::storage::small;
 use crate::tls::cluster_ca::{self, Fingerprint};
 use crate::tls::enrollment::succession;
+
+/// The later CAs of its cluster that a host remembers, to recognize a join token as one of that cluster.
+const KNOWN_CAS: usize = 16;
 
 impl HostCredentials {
     /// `in_use` is the fingerprint in the host's join token, which must stay known for the next start.
@@ -16,7 +18,7 @@ impl HostCredentials {
         let is_new = |new: &Fingerprint| *new != self.identity.fingerprint && !self.fingerprints.contains(new);
         let new = cluster_ca::fingerprint(&ca).ok().filter(is_new);
         self.fingerprints.extend(new);
-        if self.fingerprints.len() > limits::KNOWN_CAS {
+        if self.fingerprints.len() > KNOWN_CAS {
             let oldest = self.fingerprints.iter().position(|known| *known != in_use);
             self.fingerprints.remove(oldest.unwrap_or(0));
         }

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::path::Path;
+use std::time::Duration;
 
 use super::credentials::HostCredentials;
 use super::{HostEnrollment, in_place, write};
@@ -9,7 +10,6 @@ use crate::config::Managed;
 use crate::enrollment::authenticators::PresentedIdentity;
 use crate::enrollment::names::{common_names, server_name};
 use crate::error::Result;
-use crate::limits;
 use crate::lineage::lineage;
 use crate::state::enrollment::rotation::OtherCas;
 use crate::storage::small;
@@ -17,6 +17,11 @@ use crate::tls::ca::Description;
 use crate::tls::cluster_ca;
 use crate::tls::enrollment::host::HostCertificate;
 use crate::world::World;
+
+/// A host's certificate is renewed this long before it expires, which is a month before any expiry warning.
+const HOST_RENEWAL: Duration = Duration::from_secs(60 * 24 * 60 * 60);
+/// The local addresses in the certificate of a server, besides the advertised one.
+const CERTIFIED_INTERFACES: usize = 32;
 
 /// The file with the certificate and its key. Empty if it cannot be read.
 pub(super) async fn read(world: &World, dir: &Path) -> String {
@@ -48,7 +53,7 @@ impl HostEnrollment {
         wanted.names.extend(aliases.into_iter().filter(|name| cluster_ca::is_dns_name(name)));
         wanted.names.extend(self.settings.extra_names.names.iter().cloned());
         let interfaces = net.interfaces().unwrap_or_default();
-        wanted.addresses.extend(interfaces.iter().take(limits::CERTIFIED_INTERFACES).map(|interface| interface.addr));
+        wanted.addresses.extend(interfaces.iter().take(CERTIFIED_INTERFACES).map(|interface| interface.addr));
         wanted.addresses.extend(&self.settings.extra_names.addresses);
         wanted.addresses.sort_unstable();
         wanted.addresses.dedup();
@@ -85,7 +90,7 @@ impl HostEnrollment {
     pub(super) async fn is_certificate_due(&self) -> bool {
         let now = self.world.clock.wall().0 / 1000;
         let has_moved = !self.credentials.identity.server && self.credentials.address != Some(self.advertise);
-        let is_fresh = |valid: Range<u64>| valid.start <= now && now + limits::HOST_RENEWAL.as_secs() < valid.end;
+        let is_fresh = |valid: Range<u64>| valid.start <= now && now + HOST_RENEWAL.as_secs() < valid.end;
         let HostCredentials { ca, other_cas, .. } = &self.credentials;
         has_moved
             || !self.validity().await.is_some_and(is_fresh)

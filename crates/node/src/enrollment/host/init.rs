@@ -5,6 +5,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
+use std::time::Duration;
 
 use quorate_base::probe;
 
@@ -35,6 +36,9 @@ use crate::tls::issue::Issued;
 use crate::world::World;
 use crate::world::retry::Retry;
 use crate::{acl, limits};
+
+/// How long `quorate agent -init` retries each of its writes.
+const INIT_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(crate) const ADMIN_ENV: &str = "admin.env";
 
@@ -232,5 +236,5 @@ pub(super) async fn commit(store: &Store, command: Command) -> Result<()> {
         }
     };
     let late = || Err(Error::Operator("the new cluster accepts no write: check the disk, and start again".into()));
-    store.world().timeout(limits::INIT_TIMEOUT, Box::pin(attempts)).await.unwrap_or_else(late)
+    store.world().timeout(INIT_TIMEOUT, Box::pin(attempts)).await.unwrap_or_else(late)
 }

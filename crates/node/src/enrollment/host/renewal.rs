@@ -1,6 +1,7 @@
 //! Keeps a running host's certificate, roll, gossip keys and list of servers current.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_base::probe;
 
@@ -13,6 +14,11 @@ use crate::limits;
 use crate::rpc::enrollment::hosts::Notice;
 use crate::tokens::AgentTokenStore;
 use crate::world::{Instant, ProblemKind};
+
+/// The longest time between two checks of a host's credentials.
+const RENEWAL_POLL: Duration = Duration::from_secs(5);
+/// The longest time after which a host enrolls again, in case it has missed a notice of the leader.
+const HOST_REFRESH: Duration = Duration::from_secs(10 * 60);
 
 impl HostEnrollment {
     /// Runs until it is dropped.
@@ -39,8 +45,8 @@ impl HostEnrollment {
             world.problems().observe(ProblemKind::RenewalFailed, "the credentials of this host", &outcome);
             // Whoever has the gossip key may be able to send notices.
             world.sleep(limits::ENROLLMENT_RETRY).await;
-            let jitter = limits::RENEWAL_POLL / 100 * world.entropy.below(50) as u32;
-            if world.timeout(limits::RENEWAL_POLL - jitter, notices.changed()).await.is_some() {
+            let jitter = RENEWAL_POLL / 100 * world.entropy.below(50) as u32;
+            if world.timeout(RENEWAL_POLL - jitter, notices.changed()).await.is_some() {
                 notices.mark_changed();
             }
         }
@@ -103,8 +109,8 @@ impl HostEnrollment {
             match self.enroll(keyring, EnrollmentRoute::Servers(notice.map(|notice| notice.sender))).await {
                 Ok(version) => {
                     probe!(is_isolated, "a host without a live server enrolls again");
-                    let jitter = limits::HOST_REFRESH / 100 * self.world.entropy.below(50) as u32;
-                    *confirmed_until = Some(now + (limits::HOST_REFRESH - jitter));
+                    let jitter = HOST_REFRESH / 100 * self.world.entropy.below(50) as u32;
+                    *confirmed_until = Some(now + (HOST_REFRESH - jitter));
                     outcome = Ok(Some(version));
                 }
                 Err(EnrollError::Unavailable(_)) if !is_due => {}

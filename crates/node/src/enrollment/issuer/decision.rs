@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_base::probe;
 use uuid::Uuid;
@@ -18,6 +19,9 @@ use crate::state::enrollment::{EnrollmentChange, HostRow, JoinTokenRow, NewHost,
 use crate::state::refusal::Refusal;
 use crate::state::session::SERF_HEALTH;
 use crate::state::{AclMode, Command, State};
+
+/// How long a host that has just joined keeps its name without appearing in gossip.
+const NAME_RESERVATION: Duration = Duration::from_secs(60);
 
 /// A host that requests credentials. Only `proven_key` and `source` are facts, and all else is its claim.
 pub(super) struct EnrollmentApplicant<'a> {
@@ -239,9 +243,8 @@ fn check_name(state: &State, members: &[GossipMember], host: &HostRow, source: I
     if state.catalog().node(&host.name).is_some() && health.is_none() {
         return Err(taken.into());
     }
-    let is_starting = owner.is_some_and(|owner| {
-        u128::from(host.joined.saturating_sub(owner.joined)) < limits::NAME_RESERVATION.as_millis()
-    });
+    let is_starting =
+        owner.is_some_and(|owner| u128::from(host.joined.saturating_sub(owner.joined)) < NAME_RESERVATION.as_millis());
     if is_starting || health.is_some_and(|status| status != CheckStatus::Critical) {
         let reason = format!("an earlier node is named {:?}, and it takes a minute to see that it is gone", host.name);
         return Err(EnrollError::Unavailable(reason));

@@ -7,18 +7,20 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use crate::limits;
 use crate::state::enrollment::{EnrollmentChange, HostRow};
 use crate::state::{Command, CommandReply, State};
 use crate::store::{ReadOptions, Store};
 use crate::world::Instant;
+
+/// The time between two searches for the hosts that `absent_host_ttl` revokes.
+const HOST_EXPIRY_POLL: Duration = Duration::from_secs(30);
 
 /// Runs until it is dropped.
 pub(super) async fn run(store: Store, ttl: Duration) {
     let world = store.world();
     let mut absent_since = BTreeMap::<Uuid, Instant>::new();
     loop {
-        world.sleep(limits::HOST_EXPIRY_POLL).await;
+        world.sleep(HOST_EXPIRY_POLL).await;
         // No host can return to a cluster without a leader, so a failed read restarts all absences.
         let read = store.read_once(&ReadOptions::default(), absent_hosts).await;
         let hosts = read.ok().and_then(|reply| reply.value).unwrap_or_default();

@@ -17,6 +17,9 @@ use crate::state::enrollment::view::EnrollmentView;
 use crate::store::Store;
 use crate::sync::{Mutex, MutexExt};
 
+/// The hosts that the leader tells of a new roll at once.
+const NOTICES_AT_ONCE: usize = 64;
+
 /// What the members have responded to this server's notices.
 #[derive(Default)]
 pub(super) struct RollAcknowledgements {
@@ -69,7 +72,7 @@ impl LeaderDuty for RollAnnouncer<'_> {
         };
         tokio::select! {
             biased;
-            _ = stream::iter(notices).buffer_unordered(limits::NOTICES_AT_ONCE).count() => {}
+            _ = stream::iter(notices).buffer_unordered(NOTICES_AT_ONCE).count() => {}
             () = superseded => probe!("the roll changes while the leader announces it"),
         }
         Ok(())

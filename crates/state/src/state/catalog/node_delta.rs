@@ -11,10 +11,13 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Catalog, CheckRow, NodeRow, ServiceRow, count_on, inner_key, node_key};
-use crate::limits::CATALOG_REMOVALS;
 use crate::state::Key;
 use crate::state::index::OrdSet;
 use crate::state::table::{Table, TableRow, encode};
+
+/// Removals of instances and checks that a server remembers. An agent that has missed an older removal rereads its
+/// whole node.
+const CATALOG_REMOVALS: usize = 4096;
 
 /// The ids of the last removed instances and checks. They are not stored, so servers differ in them.
 #[derive(Debug, Clone, Default)]

@@ -14,12 +14,15 @@ use uuid::Uuid;
 use super::roll::{HostRoll, RollChange};
 use super::{HostRow, JoinTokenRow, SecretHash, is_rebuilt, saved, tables};
 use crate::codec::stored;
-use crate::limits::{MAX_ADMIN_TOKENS, MAX_DATACENTERS, MAX_REVOKED_HOSTS, MAX_TICKETS};
+use crate::limits::{MAX_ADMIN_TOKENS, MAX_DATACENTERS, MAX_REVOKED_HOSTS};
 use crate::state::declared::TableDeclaration;
 use crate::state::lifecycle::{OnRestore, RestoreContext};
 use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{self, Table, TableRow};
 use crate::state::{Command, Key, State};
+
+/// The servers that are joining one other datacenter at the same time.
+const MAX_TICKETS: usize = 64;
 
 /// What datacenters know of each other.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -12,10 +12,14 @@
 use std::time::Duration;
 
 use super::{CompareTarget, EtcdChange, EtcdKeySpace, EtcdLease, EtcdOp, EtcdRefusal, EtcdTxn, PutOp};
-use crate::limits::{ETCD_LOCK_LIFE, MAX_RECOVERY_DELAY};
+use crate::limits::MAX_RECOVERY_DELAY;
 use crate::state::lifecycle::RestoreContext;
 use crate::state::refusal::{self, Result};
 use crate::state::{CommandExecution, CommandReply, Key, LogTime, SessionStatus, State};
+
+/// After a restore or a recovery, a lease with a longer TTL delays only the locks next to its own keys, not all locks.
+/// Kubernetes' events have leases of an hour.
+const ETCD_LOCK_LIFE: Duration = Duration::from_secs(600);
 
 /// The beginning of the key of a directory's delay. Alone, it is the key of the delay of all claims.
 const DELAY: &[u8] = b"\0etcd\0";

@@ -13,9 +13,15 @@ use super::{
     CompareTarget, EtcdKeyRow, EtcdKeySpace, EtcdOp, EtcdOutcome, EtcdRefusal, EtcdTxn, KeySpaceSnapshot, PutOp,
     RangeEnd, RangePage, RangeQuery, TxnCompare,
 };
-use crate::limits::{ETCD_COMPARE_PASSES, ETCD_COMPARED_KEYS, ETCD_REPEATED_READS, ETCD_ROW_OVERHEAD, MAX_TXN_RESULTS};
+use crate::limits::{ETCD_ROW_OVERHEAD, MAX_TXN_RESULTS, MIB};
 use crate::state::table::Table;
 use crate::state::{CommandExecution, Key};
+
+/// Bytes that a transaction may read beyond the size of all keys.
+const ETCD_REPEATED_READS: usize = 32 * MIB;
+/// How many times the comparisons of a transaction may scan all keys, and how many keys they may visit beyond that.
+const ETCD_COMPARE_PASSES: usize = 4;
+const ETCD_COMPARED_KEYS: usize = 500_000;
 
 /// What a change has done.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -31,8 +31,7 @@ use super::table::{Table, TableRow, id};
 use super::{CommandExecution, Key, WatchSubject};
 use crate::codec::stored;
 use crate::limits::{
-    DUE_ETCD_CHANGES, ETCD_COMPACTION_GRACE, ETCD_HISTORY_BYTES, MAX_ETCD_KEY, MAX_ETCD_REQUEST, MAX_ETCD_TTL,
-    MAX_ETCD_URL, MAX_REVISION,
+    ETCD_COMPACTION_GRACE, ETCD_HISTORY_BYTES, MAX_ETCD_KEY, MAX_ETCD_REQUEST, MAX_ETCD_TTL, MAX_ETCD_URL, MAX_REVISION,
 };
 use crate::state::index::OrdSet;
 use crate::state::refusal::{self, InvalidEtcdKey, Result};
@@ -43,6 +42,9 @@ pub(super) use migration::check_migrated;
 pub use range::{KeyRange, KeySpaceSnapshot, RangeEnd, RangePage, RangeQuery, SortTarget};
 pub use scan::RangeScan;
 pub use txn::{CompareOperator, CompareTarget, EtcdOp, EtcdTxn, InvalidTxn, PutOp, TxnBlock, TxnCompare};
+
+/// Compacted changes that one log entry drops. Later entries drop the rest.
+const DUE_ETCD_CHANGES: usize = 4096;
 
 /// The row of a key.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

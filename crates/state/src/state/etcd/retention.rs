@@ -4,11 +4,16 @@
 //! loses its oldest revisions, and refuses no write because of them.
 
 use super::EtcdKeySpace;
-use crate::limits::{
-    DEFAULT_QUOTA, ETCD_HISTORY_MEMORY_DIVISOR, ETCD_HISTORY_RESERVE, ETCD_HISTORY_RESERVE_DIVISOR,
-    EVICTED_ETCD_CHANGES, MAX_ENTRY,
-};
+use crate::limits::{DEFAULT_QUOTA, ETCD_HISTORY_BYTES, EVICTED_ETCD_CHANGES, MAX_ENTRY, MIB};
 use crate::state::State;
+
+/// The history uses free storage quota only up to the smallest server's memory divided by this number. A quota can
+/// exceed the memory.
+const ETCD_HISTORY_MEMORY_DIVISOR: u64 = 2;
+/// Even at the storage quota, the history may take the quota divided by the first value, clamped to the given range.
+/// Watches read from the history.
+const ETCD_HISTORY_RESERVE_DIVISOR: u64 = 8;
+const ETCD_HISTORY_RESERVE: std::ops::RangeInclusive<u64> = 16 * MIB as u64..=ETCD_HISTORY_BYTES;
 
 impl EtcdKeySpace {
     /// The size in [`EtcdChange::KeepHistory`](super::EtcdChange::KeepHistory) for a history that only the quota

@@ -6,21 +6,23 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::merge::Base;
 use super::{AuthorStamp, FlaggedValue, FolderCommitOutcome, check_name, count, escaped, row, row_key};
-use crate::limits::{
-    DRAFTS_PER_CLIENT, FILTER_TEXT, MAX_DRAFTS, MAX_UPLOADS, MAX_VALUE_CEILING, UPLOAD_TIMEOUT, UPLOADS_PER_CLIENT,
-};
+use crate::limits::{DRAFTS_PER_CLIENT, FILTER_TEXT, MAX_DRAFTS, MAX_UPLOADS, MAX_VALUE_CEILING, UPLOADS_PER_CLIENT};
 use crate::state::index::OrdMap;
 use crate::state::kv::{check_key, check_length};
 use crate::state::lifecycle::RestoreContext;
 use crate::state::refusal::{Entity, Refusal, Result};
 use crate::state::table::Table;
 use crate::state::{CommandExecution, Key, LogTime, State, WatchSubject};
+
+/// A staged part of a push is dropped after this time, in log time.
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Writes a key, or deletes it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,11 +6,14 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{KeyChangeTracking, row};
-use crate::limits::{DUE_KEYS, EXPIRY_TICK};
+use crate::limits::DUE_KEYS;
 use crate::state::index::OrdSet;
 use crate::state::lifecycle::RestoreContext;
 use crate::state::table::Table;
 use crate::state::{CommandExecution, Key, LogTime, State};
+
+/// While any key has an expiry time, the leader writes a log entry at least this often, to advance log time.
+const EXPIRY_TICK: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::state) struct Expiry {

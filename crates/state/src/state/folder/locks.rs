@@ -7,9 +7,12 @@
 use serde::{Deserialize, Serialize};
 
 use super::{FolderCommitOutcome, KeyEdit};
-use crate::limits::SKIPPED_NAMES;
+use crate::limits::MIB;
 use crate::state::history::KeyChange;
 use crate::state::{Key, KvRow, State};
+
+/// The bytes of the names in the response to a change of a folder that has skipped keys. Further keys are only counted.
+const SKIPPED_NAMES: usize = MIB;
 
 /// The flags that Consul's clients give the key of a lock, and the keys of a semaphore.
 const LOCK_FLAGS: [u64; 2] = [0x2ddc_cbc0_58a5_0c18, 0xe0f6_9a2b_aa41_4de0];

@@ -32,7 +32,7 @@ use uuid::Uuid;
 
 use super::table::{Table, TableRow};
 use super::{CommandExecution, CommandReply, Key, KvRow, LogTime, State};
-use crate::limits::{DRAFTS_BEYOND_QUOTA, MAX_DRAFTS, MAX_NAME, MAX_REPORTS, MAX_UPLOADS, UPLOADS_PER_CLIENT};
+use crate::limits::{MAX_DRAFTS, MAX_NAME, MAX_REPORTS, MAX_UPLOADS, MIB, UPLOADS_PER_CLIENT};
 use crate::state::refusal::{Entity, Refusal, Result};
 
 pub use drafts::{FolderCommit, FolderDraft, KeyEdit, NewDraft};
@@ -49,6 +49,10 @@ pub use rules::{AppliedRule, FileRule, FolderRule, FolderRuleTable, INVALID_VALU
 pub use stamp::{AuthorStamp, StampedCommand};
 pub(super) use versions::Displaced;
 pub use versions::{FlaggedValue, KeyVersionContent, KeyVersionRow, KeyVersionTable, VersionErasure};
+
+/// At the storage quota, a draft that only deletes keys is accepted while all drafts together are smaller than this. A
+/// folder that requires review needs a draft to free space.
+const DRAFTS_BEYOND_QUOTA: u64 = 8 * MIB as u64;
 
 /// Add new changes at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,10 +8,13 @@ use serde::{Deserialize, Serialize};
 
 use super::{KeyChangeTracking, escaped, row_key, split};
 use crate::codec::stored;
-use crate::limits::DUE_VERSIONS;
 use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{Table, TableRow, id};
 use crate::state::{CommandExecution, Key, LogTime, State, WatchSubject};
+
+/// If a change of a folder rule drops more than `VERSIONS_AT_ONCE` versions, each later log entry processes this
+/// many.
+const DUE_VERSIONS: usize = 2_000;
 
 /// The key of the row is the prefix of the rule.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,9 +8,12 @@ use uuid::Uuid;
 
 use super::{ReplicaTables, ReplicatedDataset};
 use crate::codec::stored;
-use crate::limits::{MAX_ANCESTORS, MAX_LINEAGES, MAX_NAME};
+use crate::limits::{MAX_LINEAGES, MAX_NAME};
 use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{self, TableRow};
+
+/// Owners that a dataset's lineage records. A datacenter that has missed more promotions needs `replication.overwrite`.
+const MAX_ANCESTORS: usize = 16;
 
 /// A datacenter in which a dataset was the original.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -13,7 +13,7 @@ use twox_hash::XxHash3_128;
 
 use super::shares::RequestIdOwner;
 use crate::codec::stored;
-use crate::limits::{EVICTED_ID_BYTES, EVICTED_ID_ROW_BYTES, EVICTED_ID_TOKENS, REQUEST_MEMORY};
+use crate::limits::{EVICTED_ID_BYTES, EVICTED_ID_ROW_BYTES, REQUEST_MEMORY};
 use crate::state::declared::TableDeclaration;
 use crate::state::digest::RowHash;
 use crate::state::lifecycle::{
@@ -21,6 +21,9 @@ use crate::state::lifecycle::{
 };
 use crate::state::table::{self, Table, TableRow};
 use crate::state::{Key, LogTime};
+
+/// Groups of tokens that such a row tells apart, once it has no room for more hashes.
+const EVICTED_ID_TOKENS: u32 = 1_024;
 
 /// The hash of an id has its first bit set, and the mark of a token has not.
 type EvictedIdHash = [u8; 4];

@@ -13,14 +13,15 @@ use super::{
     Znode, ZnodeAcl, ZnodeData, ZnodeEvent, ZnodeEventKind, ZnodeKind, ZnodePermission, ZnodeStat,
     ZooKeeperCredentials, ZooKeeperOutcome, ZooKeeperTree, path,
 };
-use crate::limits::{
-    CONTAINER_RESERVE, EPHEMERALS_ABOVE_QUOTA, LOCK_VALUE_ABOVE_QUOTA, MAX_ENTRY, MAX_ZNODE_ACL, MAX_ZNODE_GRANTS,
-};
+use crate::limits::{EPHEMERALS_ABOVE_QUOTA, LOCK_VALUE_ABOVE_QUOTA, MAX_ENTRY, MAX_ZNODE_ACL, MAX_ZNODE_GRANTS, MIB};
 use crate::state::footprint::{CollectionFootprint, row_overhead};
 use crate::state::formats::Semantics;
 use crate::state::refusal::Refusal;
 use crate::state::table::id;
 use crate::state::{CommandExecution, LogTime};
+
+/// Bytes above the quota in which containers can still be created.
+const CONTAINER_RESERVE: u64 = 16 * MIB as u64;
 
 /// Consecutive writes of one connection. Each has its own result and its own zxid.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

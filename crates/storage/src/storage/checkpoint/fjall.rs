@@ -51,10 +51,24 @@ use super::{CheckpointRow, CheckpointRowSource, CheckpointStore};
 use crate::codec::{self, CodecError, stored};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::limits::MIB;
 use crate::storage::{CURE, is_out_of_space};
 use crate::sync::MutexExt;
 use crate::world::World;
 use crate::world::real::sync_dir;
+
+/// Cache of the checkpoint's database, in bytes. A checkpoint is read once, from start to end, so more would not help.
+const CHECKPOINT_CACHE_BYTES: u64 = MIB as u64;
+/// Files that the checkpoint's database keeps open. It opens further ones for each read.
+const CHECKPOINT_OPEN_FILES: usize = 64;
+/// Each checkpoint adds a run of sorted files, and this many runs are merged. A merge delays its checkpoint, so it is
+/// rare: a server under full load has written as much as the default quota by then.
+const CHECKPOINT_MERGE_RUNS: usize = 64;
+/// A failed merge is retried after this many checkpoints, because each attempt can fill the disk for a moment.
+const CHECKPOINT_MERGE_RETRY_RUNS: usize = 8;
+/// With this many sorted runs, a checkpoint fails unless they can be merged. The storage engine, fjall, allows 255
+/// runs, and a merge opens a file of each run.
+const CHECKPOINT_MAX_RUNS: usize = 128;
 
 /// The only keyspace of a generation.
 const ROWS: &str = "rows";
@@ -132,8 +146,8 @@ impl FjallCheckpoint {
             Ok((open.current.as_ref().map_or(0, CheckpointGeneration::runs), open.largest_rows))
         };
         let (runs, largest_rows) = self.with_open("write", unmerged).await?;
-        let is_required = runs >= limits::CHECKPOINT_MAX_RUNS;
-        let is_due = runs >= limits::CHECKPOINT_MERGE_RUNS && runs.is_multiple_of(limits::CHECKPOINT_MERGE_RETRY_RUNS);
+        let is_required = runs >= CHECKPOINT_MAX_RUNS;
+        let is_due = runs >= CHECKPOINT_MERGE_RUNS && runs.is_multiple_of(CHECKPOINT_MERGE_RETRY_RUNS);
         if !is_required && !is_due && largest_rows < limits::CHECKPOINT_MERGE_MEMORY {
             return Ok(());
         }
@@ -146,7 +160,7 @@ impl FjallCheckpoint {
         };
         match self.with_open("merge the files of", merge).await {
             Err(error) if !is_required => {
-                let remaining = limits::CHECKPOINT_MAX_RUNS - runs;
+                let remaining = CHECKPOINT_MAX_RUNS - runs;
                 tracing::warn!(%error, remaining, "without a merge, only a limited number of checkpoints can follow");
                 Ok(())
             }
@@ -472,7 +486,7 @@ impl CheckpointGeneration {
             tree.get_version_history_lock().maintenance(self.rows.path(), SeqNo::MAX)?;
         }
         match self.runs() {
-            runs if runs < limits::CHECKPOINT_MERGE_RUNS => Ok(()),
+            runs if runs < CHECKPOINT_MERGE_RUNS => Ok(()),
             runs => Err(CheckpointFailure::Bug(format!("fjall has left {runs} runs"))),
         }
     }
@@ -506,8 +520,8 @@ impl CheckpointGeneration {
 fn open_database(path: &Path) -> fjall::Result<Database> {
     Database::builder(path)
         .worker_threads_unchecked(0)
-        .cache_size(limits::CHECKPOINT_CACHE_BYTES)
-        .max_cached_files(Some(limits::CHECKPOINT_OPEN_FILES))
+        .cache_size(CHECKPOINT_CACHE_BYTES)
+        .max_cached_files(Some(CHECKPOINT_OPEN_FILES))
         .open()
 }
 

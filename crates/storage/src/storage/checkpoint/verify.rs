@@ -21,11 +21,16 @@ use std::fs::{self, File, TryLockError};
 use std::io::{self, Cursor, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use twox_hash::XxHash3_128;
 
-use crate::limits;
 use crate::world::real::sync_dir;
+
+/// Retries to lock the checkpoint's database, whose previous user may be about to close it.
+const CHECKPOINT_LOCK_RETRIES: usize = 3;
+/// Pause between attempts to lock the checkpoint's database.
+const CHECKPOINT_LOCK_PAUSE: Duration = Duration::from_millis(100);
 
 /// fjall's list of keyspaces, and the rows.
 const KEYSPACES: [&str; 2] = ["keyspaces/0", "keyspaces/1"];
@@ -99,10 +104,10 @@ struct FjallLock(File);
 impl FjallLock {
     fn acquire(path: &Path) -> io::Result<FjallLock> {
         let file = in_file(path, |path| File::options().read(true).write(true).open(path))?;
-        for _ in 0..limits::CHECKPOINT_LOCK_RETRIES {
+        for _ in 0..CHECKPOINT_LOCK_RETRIES {
             match file.try_lock() {
                 Ok(()) => return Ok(FjallLock(file)),
-                Err(TryLockError::WouldBlock) => std::thread::sleep(limits::CHECKPOINT_LOCK_PAUSE),
+                Err(TryLockError::WouldBlock) => std::thread::sleep(CHECKPOINT_LOCK_PAUSE),
                 Err(TryLockError::Error(error)) => return Err(error),
             }
         }

@@ -15,8 +15,11 @@ use super::record::WalRecord;
 use super::segment::WalFileName;
 use super::{LogEntry, LogPosition};
 use crate::error::{Error, Result};
-use crate::limits;
+use crate::limits::KIB;
 use crate::world::{OpenMode, World};
+
+/// Read size for log entries that are no longer in memory. A larger batch is read whole.
+const LOG_EXTENT_BYTES: u64 = 256 * KIB as u64;
 
 #[derive(Default)]
 pub(super) struct LogExtentIndex {
@@ -61,9 +64,8 @@ impl LogExtentIndex {
 
     fn add_entry(&mut self, segment: SegmentHeader, offsets: Range<u64>, at: LogPosition) {
         let indexes = at.index..at.index.saturating_add(1);
-        let fits = |last: &LogExtent| {
-            last.offsets.end == offsets.end || offsets.end - last.offsets.start <= limits::LOG_EXTENT_BYTES
-        };
+        let fits =
+            |last: &LogExtent| last.offsets.end == offsets.end || offsets.end - last.offsets.start <= LOG_EXTENT_BYTES;
         let bytes_before = self.total_bytes();
         match self.extents.back_mut() {
             Some(last) if last.segment == segment && last.indexes.end == at.index && fits(last) => {

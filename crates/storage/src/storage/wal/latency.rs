@@ -8,6 +8,10 @@ use crate::limits;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{Clock, Instant};
 
+/// How long a log write slower than `BUSY_SYNC` can disqualify a server as the next leader. Above
+/// `SLOW_SYNC_MEMORY`, so that the leader is the first to forget a stall of all disks.
+const BUSY_SYNC_MEMORY: Duration = Duration::from_secs(12);
+
 pub(super) struct WalWriteLatency {
     clock: Arc<dyn Clock>,
     writes: Mutex<WalWriteTimes>,
@@ -33,13 +37,13 @@ impl WalWriteTimes {
         self.current = None;
         self.last = (now, took);
         if took >= limits::BUSY_SYNC {
-            self.peaks.retain(|(ended, peak)| *peak > took && now.since(*ended) < limits::BUSY_SYNC_MEMORY);
+            self.peaks.retain(|(ended, peak)| *peak > took && now.since(*ended) < BUSY_SYNC_MEMORY);
             self.peaks.push_back(self.last);
         }
     }
 
     fn peak(&self, now: Instant) -> Duration {
-        let ended = self.peaks.iter().find(|(ended, _)| now.since(*ended) < limits::BUSY_SYNC_MEMORY);
+        let ended = self.peaks.iter().find(|(ended, _)| now.since(*ended) < BUSY_SYNC_MEMORY);
         let running = Some(self.stall(now)).filter(|stall| *stall >= limits::BUSY_SYNC);
         running.max(ended.map(|(_, took)| *took)).unwrap_or_default()
     }

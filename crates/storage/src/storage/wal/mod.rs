@@ -110,9 +110,17 @@ use self::writer::WalWriter;
 use crate::budget::NodeMemory;
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::limits::{KIB, MIB};
 use crate::meter::{MeterDistribution, MeterSummary};
 use crate::sync::MutexExt;
 use crate::world::{Task, World};
+
+/// Largest record in a log with small segments. A record that exceeds a segment gets a segment of its own.
+const MAX_LOG_RECORD: usize = crate::codec::MAX_ENCODED + KIB;
+/// Largest batch of entries for one fsync. A larger entry is a batch by itself.
+const BATCH_BYTES: usize = 4 * MIB;
+/// Log entries take at most `limits.memory` divided by this, and at most `MAX_LOG_BYTES`.
+const LOG_MEMORY_DIVISOR: u64 = 16;
 
 /// The position of an entry: raft's log id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -156,7 +164,7 @@ pub struct WalUsage {
 
 /// The most memory for the entries of a log.
 pub fn memory_limit(world: &World) -> u64 {
-    (NodeMemory::of(world).bytes() / limits::LOG_MEMORY_DIVISOR).min(limits::MAX_LOG_BYTES)
+    (NodeMemory::of(world).bytes() / LOG_MEMORY_DIVISOR).min(limits::MAX_LOG_BYTES)
 }
 
 /// What the bytes of an entry contain. The log only stores this.
@@ -267,7 +275,7 @@ impl Wal {
             }
         };
         let manager = world.spawn(manager.run(ordered, shared.clone()));
-        let batch_bytes = world.entropy.portion(limits::BATCH_BYTES);
+        let batch_bytes = world.entropy.portion(BATCH_BYTES);
         let latency = Arc::new(WalWriteLatency::new(world.clock.clone()));
         let measured = latency.clone();
         let writer = world.spawn(async move {
@@ -275,7 +283,7 @@ impl Wal {
             // The segment manager ends when nobody can send it orders. After that, the directory is free.
             let _ = manager.await;
         });
-        let max_entry = writer::max_record(capacity).max(limits::MAX_LOG_RECORD);
+        let max_entry = writer::max_record(capacity).max(MAX_LOG_RECORD);
         let segment_bytes = usize::try_from(capacity).unwrap_or(usize::MAX);
         let writer = Mutex::new(Some(writer));
         let handle = WalInner {

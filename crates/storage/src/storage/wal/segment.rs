@@ -21,8 +21,14 @@ use super::frame::{FIRST_FRAME, SegmentHeader};
 use super::shared::SharedWalState;
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::limits::KIB;
 use crate::storage::is_out_of_space;
 use crate::world::{File, OpenMode, World};
+
+/// A new segment is filled with zeros and synced in steps of this size. A concurrent write waits for only one step.
+const PREPARE_STEP_BYTES: usize = 256 * KIB;
+/// Segment files that are kept for reuse after the log is compacted. The others are removed.
+const SPARE_SEGMENTS: usize = 2;
 
 /// A file that is being filled with zeros.
 const NEW: &str = "new.tmp";
@@ -222,7 +228,7 @@ impl SegmentManager {
         let mut zeros = Vec::new();
         let mut at = 0;
         while at < capacity {
-            let step = (capacity - at).min(limits::PREPARE_STEP_BYTES as u64);
+            let step = (capacity - at).min(PREPARE_STEP_BYTES as u64);
             if zeros.len() as u64 != step {
                 zeros = vec![0; usize::try_from(step).map_err(io::Error::other)?];
             }
@@ -236,7 +242,7 @@ impl SegmentManager {
     /// recovery ignores segments that are not needed.
     pub(super) async fn retire(&mut self, sequence: u64) {
         let from = WalFileName::Segment(sequence).in_dir(&self.dir);
-        let kept = self.spares.len() < limits::SPARE_SEGMENTS;
+        let kept = self.spares.len() < SPARE_SEGMENTS;
         let result = if kept {
             self.world.disk.rename(&from, &WalFileName::Spare(sequence).in_dir(&self.dir)).await
         } else {
@@ -246,7 +252,7 @@ impl SegmentManager {
             Ok(()) if kept => {
                 self.spares.retain(|spare| *spare != sequence);
                 self.spares.push(sequence);
-                debug_assert!(self.spares.len() <= limits::SPARE_SEGMENTS, "too many spare segments are kept");
+                debug_assert!(self.spares.len() <= SPARE_SEGMENTS, "too many spare segments are kept");
             }
             Ok(()) => {}
             // The next start tries again.

@@ -18,6 +18,9 @@ use crate::store::{ReadOptions, WriteError};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::Instant;
 
+/// Distinct warnings about missing permissions that a server logs per `SYNC_WARNING_INTERVAL`.
+const SYNC_WARNINGS: usize = 10_000;
+
 /// The start of the current interval, and the hashes of the warnings in it.
 #[derive(Default)]
 pub(super) struct AntiEntropyWarnings(Mutex<(Instant, BTreeSet<u128>)>);
@@ -28,8 +31,7 @@ impl AntiEntropyWarnings {
         if logged.is_empty() || now.since(*since) >= limits::SYNC_WARNING_INTERVAL {
             (*since, *logged) = (now, BTreeSet::new());
         }
-        logged.len() < limits::SYNC_WARNINGS
-            && logged.insert(XxHash3_128::oneshot(format!("{node}\0{reason}").as_bytes()))
+        logged.len() < SYNC_WARNINGS && logged.insert(XxHash3_128::oneshot(format!("{node}\0{reason}").as_bytes()))
     }
 }
 

@@ -4,11 +4,14 @@ use uuid::Uuid;
 
 use super::{AccessError, AuthorizedWriter};
 use crate::error::Error;
-use crate::limits;
+use crate::limits::MIB;
 use crate::state::folder::{FolderChange, FolderCommit, FolderCommitOutcome, KeyEdit};
 use crate::state::{Command, CommandEntry, CommandReply, LockFence};
 use crate::store::{ReadOptions, WriteError};
 use crate::world::FaultPoint;
+
+/// Bytes of keys and values in one log entry of a folder push. A larger push is staged in parts of this size.
+const PUSH_PART: usize = MIB;
 
 impl AuthorizedWriter<'_> {
     /// Writes a change of any size as one revision, or stores it as a draft.
@@ -29,7 +32,7 @@ impl AuthorizedWriter<'_> {
         change: &(dyn Fn(FolderCommit) -> FolderChange + Sync),
     ) -> Result<CommandReply, WriteError> {
         let world = self.store.unchecked().world();
-        let mut parts = parts(std::mem::take(&mut commit.edits), world.entropy.portion(limits::PUSH_PART));
+        let mut parts = parts(std::mem::take(&mut commit.edits), world.entropy.portion(PUSH_PART));
         commit.edits = parts.pop().unwrap_or_default();
         if parts.is_empty() {
             return self.write(change(commit).into()).await;

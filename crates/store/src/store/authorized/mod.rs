@@ -32,7 +32,6 @@ use super::{ReadConsistency, ReadOptions, Store};
 use crate::acl::{AccessControl, Authorizer, PermissionDenied, Permissions, UnknownToken};
 use crate::budget::BudgetClient;
 use crate::error::Error;
-use crate::limits;
 use crate::opaque::Opaque;
 use crate::state::State;
 use crate::state::acl::ANONYMOUS;
@@ -45,6 +44,9 @@ pub use stream::AuthorizedStream;
 pub use validate::WriteOptions;
 pub use write::AuthorizedWriter;
 pub(super) use write::attempts_exhausted;
+
+/// How long a server tries to confirm a token's permissions with the leader, if it may fall back on its own copy.
+const TOKEN_CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why the request of a caller has failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -218,7 +220,7 @@ impl AuthorizedStore {
         let store = &self.0.store;
         let newest = async { store.fresh_view(&ReadOptions::default()).await.is_ok() };
         self.leader_contact().await == Some(true)
-            && store.world().timeout(limits::TOKEN_CONFIRM_TIMEOUT, newest).await == Some(true)
+            && store.world().timeout(TOKEN_CONFIRM_TIMEOUT, newest).await == Some(true)
     }
 }
 

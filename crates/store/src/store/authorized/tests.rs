@@ -11,6 +11,7 @@ use super::*;
 use crate::acl::{self, AccessLevel, AclResource, Permission};
 use crate::identity::LocalNodeInfo;
 use crate::leader::{self, LeaderDuties, StateUpdates};
+use crate::limits;
 use crate::raft::{ClusterIdStore, Raft, RaftNodeInfo, RaftOptions};
 use crate::secret::Secret;
 use crate::state::acl::{AclChange, AclGrants, AclPolicy, AclToken};

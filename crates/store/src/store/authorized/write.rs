@@ -10,6 +10,7 @@ use super::validate::ValidatedCommand;
 use super::{AccessError, AuthorizedStore, Caller, ConfirmWithLeader, WriteOptions, stopped};
 use crate::acl::{self, AccessLevel, AclResource, Authorizer, CommandAuthorization, Permissions};
 use crate::api::session::NewSession;
+use crate::busy;
 use crate::error::Error;
 use crate::leader::guarded::{self, AuthorizationStamp};
 use crate::leader::requests;
@@ -21,7 +22,11 @@ use crate::state::{
 };
 use crate::store::{LiveSession, ReadOptions, WriteError, unlogged};
 use crate::world::{FaultPoint, World};
-use crate::{busy, limits};
+
+/// A write is authorized again at least this many times, if its caller's permissions change while it runs.
+const AUTHORIZATION_TRIES: usize = 4;
+/// How long a write is retried while its caller's permissions or its folder rules keep changing.
+const REAUTHORIZE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A command that its caller may send. The default is that of a cluster without access control.
 #[derive(Default)]
@@ -222,8 +227,8 @@ impl AuthorizedStore {
         let world = self.0.store.world();
         let mut deadline = None;
         (0..).take_while(move |attempt| {
-            *attempt <= limits::AUTHORIZATION_TRIES
-                || world.clock.now() < *deadline.get_or_insert_with(|| world.clock.now() + limits::REAUTHORIZE_TIMEOUT)
+            *attempt <= AUTHORIZATION_TRIES
+                || world.clock.now() < *deadline.get_or_insert_with(|| world.clock.now() + REAUTHORIZE_TIMEOUT)
         })
     }
 

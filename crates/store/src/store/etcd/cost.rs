@@ -1,11 +1,15 @@
 //! What the results of a transaction cost, estimated from the counts of its ranges without a visit of their rows.
 
-use crate::limits;
 use crate::state::cursor::etcd_changes;
 use crate::state::etcd::{
     EtcdKeySpace, EtcdOp, EtcdOpResult, EtcdTxn, ExecutedEtcdChange, KeyRange, RangeEnd, RangeQuery, RangeScan,
     TxnBlock,
 };
+
+/// Memory charged while an expensive read collects and sorts a row, and while a transaction whose results were too large
+/// for the log repeats a change on a copy of the earlier keys.
+const ETCD_COLLECTED_ROW: usize = 80;
+const ETCD_REPEATED_CHANGE: usize = 384;
 
 fn count(keys: &EtcdKeySpace, range: &KeyRange) -> usize {
     if range.end == RangeEnd::Single {
@@ -27,7 +31,7 @@ pub(super) fn read_bytes(keys: &EtcdKeySpace, txn: &EtcdTxn) -> usize {
             EtcdOp::Range(query) if !query.count_only => count(keys, &query.range),
             _ => 0,
         });
-    rows.sum::<usize>().min(keys.read_budget(txn) / limits::ETCD_COLLECTED_ROW) * limits::ETCD_COLLECTED_ROW
+    rows.sum::<usize>().min(keys.read_budget(txn) / ETCD_COLLECTED_ROW) * ETCD_COLLECTED_ROW
 }
 
 /// Whether a transaction is only a deletion that returns its rows. Then its revision in the history has its results.
@@ -39,7 +43,7 @@ fn is_plain_deletion(txn: &EtcdTxn) -> bool {
 /// The memory that making the results of an executed transaction again takes. It visits the changes of its revision.
 pub(super) fn evaluation_bytes(keys: &EtcdKeySpace, txn: &EtcdTxn, executed: &ExecutedEtcdChange) -> usize {
     let changes = if executed.has_changed { etcd_changes(keys.history(), executed.revision).count() } else { 0 };
-    let each = if is_plain_deletion(txn) { limits::ETCD_COLLECTED_ROW } else { limits::ETCD_REPEATED_CHANGE };
+    let each = if is_plain_deletion(txn) { ETCD_COLLECTED_ROW } else { ETCD_REPEATED_CHANGE };
     read_bytes(keys, txn) + changes * each
 }
 
@@ -82,7 +86,7 @@ mod tests {
         let [.., (_, deleted), (keys, written)] =
             [put("a2"), put("b"), put("a1"), deletion.clone(), put("a1")].map(&mut apply);
         assert_eq!(deletion_results(&keys, &EtcdTxn::of(deletion.clone()), &deleted), deleted.results);
-        assert_eq!(evaluation_bytes(&keys, &EtcdTxn::of(deletion), &deleted), 2 * limits::ETCD_COLLECTED_ROW);
+        assert_eq!(evaluation_bytes(&keys, &EtcdTxn::of(deletion), &deleted), 2 * ETCD_COLLECTED_ROW);
         assert_eq!(deletion_results(&keys, &EtcdTxn::of(put("a1")), &written), None);
     }
 }

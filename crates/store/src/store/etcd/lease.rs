@@ -15,6 +15,9 @@ use crate::state::etcd::{EtcdChange, EtcdLease};
 use crate::store::authorized::attempts_exhausted;
 use crate::store::{Caller, ReadOptions, WriteError};
 
+/// While a server checks the permissions for a list of all leases, it yields to other tasks after this many.
+const ETCD_AUTHORIZED_LEASES: usize = 256;
+
 /// The id that no lease has. So it has no keys.
 const NO_LEASE: i64 = 0;
 
@@ -115,7 +118,7 @@ impl EtcdStore {
         if !authorizer.permissions().allows_all(AclResource::EtcdKey, "", AccessLevel::Read) {
             for (seen, id) in (1_usize..).zip(std::iter::once(NO_LEASE).chain(ids.clone())) {
                 acl::etcd::permit_lease(keys, authorizer.permissions(), id, AccessLevel::Read)?;
-                if seen.is_multiple_of(limits::ETCD_AUTHORIZED_LEASES) {
+                if seen.is_multiple_of(ETCD_AUTHORIZED_LEASES) {
                     tokio::task::yield_now().await;
                 }
             }

@@ -13,6 +13,7 @@ pub mod writer;
 
 use std::cell::Cell;
 use std::sync::Arc;
+use std::time::Duration;
 
 use self::snapshots::RevisionSnapshotCache;
 use super::{AccessError, AuthorizedStore, Caller, ReadConsistency, ReadOptions, Store};
@@ -29,6 +30,16 @@ use crate::{busy, limits};
 pub use election::{ElectionLeader, ElectionObserver};
 pub use lock::{LockCandidate, WaitOutcome};
 pub use watch::{EtcdWatch, EtcdWatchBatch};
+
+/// An unused snapshot of a past revision is evicted after this time, because it keeps old rows in memory.
+const ETCD_SNAPSHOT_IDLE: Duration = Duration::from_secs(30);
+/// A read at most this many revisions in the past is served directly on the request's thread.
+const ETCD_NEAR_PAST: usize = 256;
+/// Expensive reads that run at once, one for each client. A read waits for at most `LEADER_WAIT` behind those of its own
+/// client.
+const ETCD_LONG_READS: usize = 2;
+/// A transaction that only reads is expensive if its comparisons cover more keys.
+const ETCD_INLINE_COMPARED: usize = 1_000;
 
 /// Why a call has failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,7 +83,7 @@ pub struct EtcdStore {
 impl EtcdStore {
     pub fn new(authorized: AuthorizedStore) -> EtcdStore {
         let snapshots = Arc::new(RevisionSnapshotCache::new(authorized.unchecked().world()));
-        let long_reads = FairQueue::new(limits::ETCD_LONG_READS, 1);
+        let long_reads = FairQueue::new(ETCD_LONG_READS, 1);
         EtcdStore { authorized, snapshots, long_reads, max_operations: limits::MAX_ETCD_OPERATIONS }
     }
 
@@ -95,7 +106,7 @@ impl EtcdStore {
 
     /// Frees the earlier revisions that nobody has read lately. Call it now and then.
     pub fn evict(&self) {
-        self.snapshots.evict(limits::ETCD_SNAPSHOT_IDLE);
+        self.snapshots.evict(ETCD_SNAPSHOT_IDLE);
     }
 
     /// Refuses a transaction that is invalid, or whose comparisons would delay every server.
@@ -193,7 +204,7 @@ impl EtcdStore {
         if range.end == RangeEnd::Single && keys.get(&range.from).is_some_and(|row| row.mod_revision <= revision) {
             return Ok(keys.snapshot());
         }
-        let snapshot = match self.snapshots.get(keys, revision, limits::ETCD_NEAR_PAST) {
+        let snapshot = match self.snapshots.get(keys, revision, ETCD_NEAR_PAST) {
             None => self.in_background(caller, keys.clone(), move |_, past| past(revision)).await?,
             near => near,
         };
@@ -211,8 +222,8 @@ impl EtcdStore {
             self.authorized.fresh_view(caller, &ReadOptions { consistency, ..ReadOptions::default() }).await?.view;
         let keys = view.state.etcd();
         self.permit(caller, &view.state, |permissions| acl::etcd::permit_txn(keys, permissions, txn))?;
-        let near = |revision| self.snapshots.get(keys, revision, limits::ETCD_NEAR_PAST);
-        if cost::compared_rows(keys, txn) <= limits::ETCD_INLINE_COMPARED
+        let near = |revision| self.snapshots.get(keys, revision, ETCD_NEAR_PAST);
+        if cost::compared_rows(keys, txn) <= ETCD_INLINE_COMPARED
             && let ExecutedEtcdChange { revision, results: Some(results), .. } =
                 keys.read(txn, limits::MAX_TXN_RESULTS, &near).map_err(EtcdError::Refused)?
         {

@@ -5,11 +5,13 @@
 
 use std::time::Duration;
 
-use crate::limits;
 use crate::lru::LruCache;
 use crate::state::etcd::{EtcdKeySpace, KeySpaceSnapshot};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{Instant, World};
+
+/// Snapshots of past revisions that a server caches, so that each page of a long list need not rebuild its revision.
+const ETCD_SNAPSHOTS: usize = 16;
 
 pub(super) struct RevisionSnapshotCache {
     world: World,
@@ -24,7 +26,7 @@ struct CachedSnapshot {
 
 impl RevisionSnapshotCache {
     pub fn new(world: &World) -> RevisionSnapshotCache {
-        RevisionSnapshotCache { world: world.clone(), cached: Mutex::new(LruCache::counting(limits::ETCD_SNAPSHOTS)) }
+        RevisionSnapshotCache { world: world.clone(), cached: Mutex::new(LruCache::counting(ETCD_SNAPSHOTS)) }
     }
 
     /// The keys at a revision. `None` if that would visit more than `max` changes, or the history lacks them.

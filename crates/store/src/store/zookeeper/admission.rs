@@ -5,6 +5,7 @@
 //! proposed on credit. Each address has a small credit, and gets it back when the connection presents a token.
 
 use std::net::IpAddr;
+use std::time::Duration;
 
 use uuid::Uuid;
 
@@ -23,6 +24,12 @@ use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, ProblemKind};
 use crate::{busy, limits};
 
+/// When its address is at the limit, a session can still reconnect while it has fewer anonymous handshakes than this.
+const ZOOKEEPER_ANONYMOUS_RESUMES: usize = 2;
+/// Shortest time for which an anonymous handshake counts against its address, and the most addresses tracked.
+const ZOOKEEPER_ANONYMOUS_WINDOW: Duration = Duration::from_secs(10);
+const ZOOKEEPER_ANONYMOUS_ADDRESSES: usize = 4096;
+
 /// The handshakes of each address that no token has paid for.
 pub(super) struct UnauthenticatedHandshakes(Mutex<LruCache<Option<IpAddr>, Vec<UnauthenticatedHandshake>>>);
 
@@ -37,7 +44,7 @@ struct UnauthenticatedHandshake {
 
 impl Default for UnauthenticatedHandshakes {
     fn default() -> Self {
-        UnauthenticatedHandshakes(Mutex::new(LruCache::counting(limits::ZOOKEEPER_ANONYMOUS_ADDRESSES)))
+        UnauthenticatedHandshakes(Mutex::new(LruCache::counting(ZOOKEEPER_ANONYMOUS_ADDRESSES)))
     }
 }
 
@@ -55,11 +62,10 @@ impl UnauthenticatedHandshakes {
         let mut debts = all.remove(&address).unwrap_or_default();
         debts.retain(|debt| now < debt.until || state.zookeeper().session(debt.timer).is_some());
         // A stranger at the same address must not make the sessions of others expire.
-        let may_resume =
-            || debts.iter().filter(|debt| debt.session == row.id).count() < limits::ZOOKEEPER_ANONYMOUS_RESUMES;
+        let may_resume = || debts.iter().filter(|debt| debt.session == row.id).count() < ZOOKEEPER_ANONYMOUS_RESUMES;
         let fits = debts.len() < limits::ZOOKEEPER_ANONYMOUS_HANDSHAKES || (!is_new && may_resume());
         if fits {
-            let until = now + limits::ZOOKEEPER_ANONYMOUS_WINDOW;
+            let until = now + ZOOKEEPER_ANONYMOUS_WINDOW;
             debts.push(UnauthenticatedHandshake { session: row.id, timer: row.timer(), is_new, until });
         }
         all.insert(address, debts, 0);

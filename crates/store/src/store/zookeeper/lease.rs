@@ -30,6 +30,10 @@ use crate::store::{Caller, Store};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, World};
 
+/// Session renewals in one request to the leader, and how long a pending request delays the next request.
+const ZOOKEEPER_RENEWALS: usize = 4096;
+const ZOOKEEPER_RENEWAL_PAUSE: Duration = Duration::from_millis(50);
+
 /// The lease of one connection.
 pub struct ConnectionLease {
     store: Arc<ZooKeeperStore>,
@@ -257,7 +261,7 @@ pub(super) struct LeaseRenewalBatcher(mpsc::Sender<PendingRenewal>);
 
 impl LeaseRenewalBatcher {
     pub fn new(store: Store) -> (LeaseRenewalBatcher, impl Future<Output = ()>) {
-        let (sender, queue) = mpsc::channel(limits::ZOOKEEPER_RENEWALS);
+        let (sender, queue) = mpsc::channel(ZOOKEEPER_RENEWALS);
         (LeaseRenewalBatcher(sender), forward(store, queue))
     }
 
@@ -272,12 +276,12 @@ async fn forward(store: Store, mut queue: mpsc::Receiver<PendingRenewal>) {
     let (mut open, mut batch, mut last) = (FuturesUnordered::new(), Vec::new(), clock.now());
     loop {
         // A request that is lost must not hold up the next ones for long.
-        let next = (!open.is_empty()).then_some(last + limits::ZOOKEEPER_RENEWAL_PAUSE);
+        let next = (!open.is_empty()).then_some(last + ZOOKEEPER_RENEWAL_PAUSE);
         let collect = async {
             if let Some(next) = next {
                 clock.sleep_until(next).await;
             }
-            queue.recv_many(&mut batch, limits::ZOOKEEPER_RENEWALS).await
+            queue.recv_many(&mut batch, ZOOKEEPER_RENEWALS).await
         };
         let received = tokio::select! {
             biased;

@@ -16,6 +16,7 @@ use super::{
 use crate::acl::AccessLevel;
 use crate::budget::{BudgetPermit, BudgetResource};
 use crate::error::{Error, Result};
+use crate::limits::MIB;
 use crate::state::cursor::{TableCursor, ephemerals};
 use crate::state::zookeeper::{
     self, FailedZnodeOp, ZnodeEvent, ZnodeOp, ZnodeWriteBatch, ZnodeWriteRequest, ZnodeWriteResult,
@@ -25,6 +26,9 @@ use crate::state::{State, WatchSubject, WriteOrigin};
 use crate::store::{Caller, ReadOptions};
 use crate::world::ProblemKind;
 use crate::{busy, limits};
+
+/// Bytes that expanding a client's identities may add to the znode ACLs of one log entry.
+const ZOOKEEPER_ACL_GROWTH: usize = MIB;
 
 pub struct ZooKeeperSession {
     store: Arc<ZooKeeperStore>,
@@ -326,7 +330,7 @@ fn ops(requests: &mut [ZnodeWriteRequest]) -> impl Iterator<Item = &mut ZnodeOp>
 
 /// Checks the access lists that the client has sent, and replaces `auth` in them. That must not overfill the entry.
 fn resolve_access_lists(requests: &mut [ZnodeWriteRequest], credentials: &ZooKeeperCredentials) {
-    let mut remaining = limits::ZOOKEEPER_ACL_GROWTH;
+    let mut remaining = ZOOKEEPER_ACL_GROWTH;
     for op in ops(requests) {
         let (ZnodeOp::Create { acl, .. } | ZnodeOp::SetAcl { acl, .. }) = op else { continue };
         match acl.resolve(credentials, (acl.bytes() + remaining).min(limits::MAX_ZNODE_ACL)) {

@@ -18,6 +18,7 @@ use tokio::sync::Notify;
 
 use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
 use crate::error::{Error, Result};
+use crate::limits::KIB;
 use crate::raft::StateView;
 use crate::state::cursor::znode_events_after;
 use crate::state::zookeeper::{ZnodeEvent, ZnodeEventKind, ZooKeeperErrorCode};
@@ -27,6 +28,15 @@ use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::retry::Retry;
 use crate::world::{FaultPoint, ProblemKind};
 use crate::{busy, limits};
+
+/// Watched paths that a monitoring command reads each time it locks the table of watches.
+const WATCHED_PATHS_PAGE: usize = 1_024;
+/// A connection's watches are charged to the budget in increments of this size.
+const ZOOKEEPER_WATCH_STEP: usize = 16 * KIB;
+/// Watch events that a connection dequeues before it checks whether its client is reading.
+const ZOOKEEPER_EVENTS_AT_ONCE: usize = 64;
+/// Events that the table of watches examines, plus the watches that they fire, before other tasks run.
+const ZOOKEEPER_FIRED_AT_ONCE: usize = 1_000;
 
 /// Kinds of watches. A connection can have several on one path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -120,8 +130,8 @@ struct WatchMemoryCharge {
 
 impl WatchMemoryCharge {
     fn take(&mut self, bytes: usize) -> Result<(), ZooKeeperErrorCode> {
-        while self.used + bytes > self.permits.len() * limits::ZOOKEEPER_WATCH_STEP {
-            let permit = self.account.acquire_now(BudgetResource::Watches, limits::ZOOKEEPER_WATCH_STEP);
+        while self.used + bytes > self.permits.len() * ZOOKEEPER_WATCH_STEP {
+            let permit = self.account.acquire_now(BudgetResource::Watches, ZOOKEEPER_WATCH_STEP);
             self.permits.push(permit.map_err(|_| ZooKeeperErrorCode::QuotaExceeded)?);
         }
         self.used += bytes;
@@ -131,14 +141,14 @@ impl WatchMemoryCharge {
     /// Takes over memory that another connection has paid for. That adds none, so it cannot be refused.
     fn inherit(&mut self, bytes: usize) {
         self.used += bytes;
-        while self.used > self.permits.len() * limits::ZOOKEEPER_WATCH_STEP {
-            self.permits.push(self.account.charge(BudgetResource::Watches, limits::ZOOKEEPER_WATCH_STEP));
+        while self.used > self.permits.len() * ZOOKEEPER_WATCH_STEP {
+            self.permits.push(self.account.charge(BudgetResource::Watches, ZOOKEEPER_WATCH_STEP));
         }
     }
 
     fn release(&mut self, bytes: usize) {
         self.used -= bytes;
-        self.permits.truncate(self.used / limits::ZOOKEEPER_WATCH_STEP + 2);
+        self.permits.truncate(self.used / ZOOKEEPER_WATCH_STEP + 2);
     }
 }
 
@@ -162,7 +172,7 @@ impl ZnodeWatchTable {
     /// A page of the watched paths.
     pub fn paths_after(&self, last: Option<Key>) -> Vec<Key> {
         let range = (last.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
-        self.lock().paths.range(range).take(limits::WATCHED_PATHS_PAGE).map(|(path, _)| path.clone()).collect()
+        self.lock().paths.range(range).take(WATCHED_PATHS_PAGE).map(|(path, _)| path.clone()).collect()
     }
 
     /// The sessions that watch a path.
@@ -244,7 +254,7 @@ impl ZnodeWatchTable {
     /// older one.
     fn advance(&self, inner: &mut ZnodeWatchTableInner) -> Option<Arc<StateView>> {
         expensive_check(|| inner.assert_counted());
-        let mut work = self.store.world().entropy.portion(limits::ZOOKEEPER_FIRED_AT_ONCE);
+        let mut work = self.store.world().entropy.portion(ZOOKEEPER_FIRED_AT_ONCE);
         if let Some((older, fired)) = inner.backlog.take()
             && !inner.fire_events(&older, fired, &mut work)
         {
@@ -293,7 +303,7 @@ impl ZnodeWatchTableInner {
                 bytes += limits::ZOOKEEPER_SHARED_WATCH + if pays { path_bytes(path) } else { 0 };
             }
             assert_eq!(memory.used, bytes, "the memory of a connection's watches is wrong");
-            assert!(bytes <= memory.permits.len() * limits::ZOOKEEPER_WATCH_STEP, "watches are not charged");
+            assert!(bytes <= memory.permits.len() * ZOOKEEPER_WATCH_STEP, "watches are not charged");
         }
         assert_eq!((self.len, self.recursive), (len, recursive), "the number of watches is wrong");
         assert_eq!(
@@ -460,10 +470,10 @@ impl ZnodeWatcher {
             }
         }
         let WatchingConnection { events, memory, .. } = inner.connections.get_mut(&self.id).ok_or_else(lost)?;
-        let due = events.iter().take(limits::ZOOKEEPER_EVENTS_AT_ONCE).take_while(|event| event.zxid <= zxid).count();
+        let due = events.iter().take(ZOOKEEPER_EVENTS_AT_ONCE).take_while(|event| event.zxid <= zxid).count();
         let taken = events.drain(..due).inspect(|event| memory.release(event.bytes())).collect();
         if events.is_empty() {
-            events.shrink_to(limits::ZOOKEEPER_EVENTS_AT_ONCE);
+            events.shrink_to(ZOOKEEPER_EVENTS_AT_ONCE);
         }
         Ok((due > 0).then_some(taken))
     }

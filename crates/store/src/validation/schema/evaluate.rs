@@ -7,10 +7,12 @@ use quorate_api::pattern::Pattern;
 use super::JsonSchema;
 use super::keyword::{SchemaKeyword, SubschemaIndex, length, missing};
 use super::standard::{self, StandardMetaSchema};
-use crate::limits::MAX_SCHEMA_NESTING;
 use crate::validation::InvalidValue;
 use crate::validation::cost::ValidationBudget;
 use crate::validation::tree::{DocumentNode, DocumentNodeKind};
+
+/// Deepest nesting of subschemas during a validation, including references. Each level takes stack space.
+const MAX_SCHEMA_NESTING: usize = 400;
 
 /// The steps of a pattern's search, and the bytes of a comparison, that count as one step of a schema.
 const SEARCH_STEPS: usize = 64;

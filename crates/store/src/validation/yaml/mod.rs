@@ -15,7 +15,10 @@ use super::InvalidValue;
 use super::cost::ValidationBudget;
 use super::scalar::{self, ScalarConversion};
 use super::tree::{DocumentField, DocumentNode, DocumentNodeKind, FIELD_BYTES, ITEM_BYTES, check_bounds};
-use crate::limits::MAX_COMPOUND_NAME;
+use crate::limits::KIB;
+
+/// Largest YAML mapping key that is itself a list or a map, measured as JSON.
+const MAX_COMPOUND_NAME: usize = 4 * KIB;
 
 /// What an anchor takes in the library's table and in ours.
 const ANCHOR_BYTES: usize = 320;

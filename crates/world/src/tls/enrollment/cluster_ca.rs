@@ -2,16 +2,22 @@
 //!
 //! It is separate from the mesh's root, which operators rotate, restores replace, and every service gets certificates of.
 
+use std::time::Duration;
+
 use rcgen::{IsCa, KeyIdMethod, KeyUsagePurpose, PublicKeyData};
 use rustls::pki_types::ServerName;
 use sha2::{Digest, Sha256};
 
 use super::succession::CaKey;
 use crate::error::Result;
-use crate::limits;
 use crate::tls::ca::RootKey;
 use crate::tls::issue::{self, CertificateIssuer, Issued, PublicKey, Wanted, refused};
 use crate::world::World;
+
+/// How long the cluster CA that `quorate agent -init` creates is valid.
+const CLUSTER_CA_LIFE: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
+/// Certificates of the cluster CA are backdated by this time, so that a wrong time zone cannot split a cluster.
+const CLUSTER_CA_BACKDATE: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The SHA-256 of a CA's certificate.
 pub type Fingerprint = [u8; 32];
@@ -27,7 +33,7 @@ pub fn fingerprint(certificate: &str) -> Result<Fingerprint> {
 pub fn create(world: &World) -> Result<Issued> {
     let key = RootKey::generate(world, 256);
     let name = format!("quorate cluster CA {:016x}", world.entropy.u64());
-    let wanted = Wanted { name, life: limits::CLUSTER_CA_LIFE, ..Wanted::default() };
+    let wanted = Wanted { name, life: CLUSTER_CA_LIFE, ..Wanted::default() };
     let mut params = issue::authority_params(world, &wanted)?;
     params.not_before = time::OffsetDateTime::UNIX_EPOCH;
     params.key_identifier_method = key_id(key.der_bytes());
@@ -42,7 +48,7 @@ pub fn create(world: &World) -> Result<Issued> {
 pub fn sign(world: &World, (ca, key): (&str, &str), wanted: &Wanted, public: Vec<u8>) -> Result<String> {
     p256::PublicKey::from_sec1_bytes(&public).map_err(|_| refused(&"the key is no point of the curve P-256"))?;
     let mut params = issue::leaf_params(world, wanted)?;
-    params.not_before = (params.not_before - limits::CLUSTER_CA_BACKDATE).max(time::OffsetDateTime::UNIX_EPOCH);
+    params.not_before = (params.not_before - CLUSTER_CA_BACKDATE).max(time::OffsetDateTime::UNIX_EPOCH);
     params.is_ca = IsCa::ExplicitNoCa;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.key_identifier_method = key_id(&public);
@@ -100,7 +106,7 @@ pub(super) mod tests {
                 (&ours, &ours, "client.test", false),
             ] {
                 let KeyPair { public, private } = KeyPair::new(&world).unwrap();
-                let wanted = Wanted { names: vec![name.into()], life: limits::CLUSTER_CA_LIFE, ..Wanted::default() };
+                let wanted = Wanted { names: vec![name.into()], life: CLUSTER_CA_LIFE, ..Wanted::default() };
                 let leaf = sign(&world, (&signer.certificate, &signer.key), &wanted, public).unwrap();
                 let credential = Credential::of_chain(&(leaf + &presented.certificate), &private).unwrap();
                 let acceptor = Acceptor::new(&world, Served { credential, clients: None, newest: true }).unwrap();

@@ -7,10 +7,12 @@ use super::authority::CaCertificate;
 use super::paths::{HandshakeCertificates, Library};
 use super::succession::{self, CaCertificateSet, certificates};
 use crate::error::Result;
-use crate::limits;
 use crate::tls::issue::Wanted;
 use crate::tls::pem;
 use crate::world::World;
+
+/// Most certificates that a host sends in a handshake. Java refuses more (`jdk.tls.maxCertificateChainLength`).
+const SENT_CERTIFICATES: usize = 10;
 
 /// The CA that signs, with the next and the former ones. Each is a text in PEM, as in `succession.rs`.
 #[derive(Debug, Clone, Default)]
@@ -58,7 +60,7 @@ impl<'a> Lineage<'a> {
         sent.extend(former.iter().filter_map(|chain| chain.first().cloned()));
         sent.extend(former.into_iter().flatten());
         let mut sent = distinct(sent);
-        sent.truncate(limits::SENT_CERTIFICATES - 1);
+        sent.truncate(SENT_CERTIFICATES - 1);
         sent
     }
 

@@ -6,7 +6,10 @@
 
 use std::time::Duration;
 
-use crate::limits::{PROBLEM_DELAY, PROBLEM_RETRY_TTL, PROBLEM_TTL};
+use crate::limits::{PROBLEM_DELAY, PROBLEM_TTL};
+
+/// Replaces [`PROBLEM_TTL`] for an operation that the node itself retries within the timeout of a call.
+const PROBLEM_RETRY_TTL: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {

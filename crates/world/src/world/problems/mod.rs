@@ -18,6 +18,13 @@ use super::{Clock, Instant};
 use crate::limits;
 use crate::sync::{Mutex, MutexExt};
 
+/// Longest subject and longest cause of a problem, in characters.
+const PROBLEM_TEXT: usize = 600;
+/// The different causes that are kept of such a subject.
+const PROBLEM_CAUSES: usize = 4;
+/// How often a persistent problem is logged again, so that it also appears after a log rotation.
+const PROBLEM_REMINDER: Duration = Duration::from_secs(3600);
+
 /// The subject of the reports beyond [`limits::PROBLEM_SUBJECTS`].
 const OVERFLOW: &str = "others";
 
@@ -229,7 +236,7 @@ impl ProblemsOfKind {
             .entries
             .entry(subject.clone())
             .or_insert_with(|| ProblemEntry { first: now, ..ProblemEntry::default() });
-        entry.set_cause(cause, if timing.logs_updates { limits::PROBLEM_CAUSES } else { 1 });
+        entry.set_cause(cause, if timing.logs_updates { PROBLEM_CAUSES } else { 1 });
         entry.expires = timing.ttl.map(|ttl| now + ttl);
         entry.reports += 1;
         entry.has_begun = now.since(entry.first) >= timing.delay;
@@ -269,7 +276,7 @@ impl ProblemEntry {
         let has_changed = kind.timing().logs_updates && self.cause != self.logged_cause;
         let quota = match self.logged.map(|at| now.since(at)) {
             Some(silence) if has_changed && silence >= limits::PROBLEM_UPDATE => &mut quotas.updates,
-            Some(silence) if silence < limits::PROBLEM_REMINDER => return,
+            Some(silence) if silence < PROBLEM_REMINDER => return,
             _ => &mut quotas.starts,
         };
         if !self.has_begun || !quota.take(now) {
@@ -308,5 +315,5 @@ impl LogQuota {
 
 /// One bounded line. A stranger can choose parts of the text, and it reaches the operator's terminal.
 fn printable(text: &dyn Display) -> String {
-    text.to_string().chars().take(limits::PROBLEM_TEXT).map(|c| if c.is_control() { ' ' } else { c }).collect()
+    text.to_string().chars().take(PROBLEM_TEXT).map(|c| if c.is_control() { ' ' } else { c }).collect()
 }

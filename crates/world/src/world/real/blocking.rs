@@ -10,8 +10,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::Semaphore;
 
-use crate::limits;
 use crate::sync::MutexExt;
+
+/// Blocking calls that run at once for one file, directory or program. Further ones wait without a thread.
+const CALLS_PER_PATH: usize = 8;
 
 /// The paths with calls that run or wait, and the number of these calls.
 type BusyPaths = BTreeMap<PathBuf, (Arc<Semaphore>, usize)>;
@@ -27,7 +29,7 @@ struct BlockingCallGuard(PathBuf);
 impl BlockingCallGuard {
     fn begin(path: &Path) -> (BlockingCallGuard, Arc<Semaphore>) {
         let mut paths = paths();
-        let new = || (Arc::new(Semaphore::new(limits::CALLS_PER_PATH)), 0);
+        let new = || (Arc::new(Semaphore::new(CALLS_PER_PATH)), 0);
         let (permits, calls) = paths.entry(path.into()).or_insert_with(new);
         *calls += 1;
         (BlockingCallGuard(path.into()), permits.clone())
@@ -91,7 +93,7 @@ mod tests {
             while paths().contains_key(hung) {
                 world.sleep(Duration::from_millis(1)).await;
             }
-            assert_eq!(STARTED.load(Ordering::Relaxed), limits::CALLS_PER_PATH);
+            assert_eq!(STARTED.load(Ordering::Relaxed), CALLS_PER_PATH);
             on_path(hung, |_| Ok(())).await.unwrap();
         });
         run.unwrap();

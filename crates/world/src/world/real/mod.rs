@@ -34,6 +34,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use super::{Abort, BoxTask, Entropy, Given, Machine, Program, Spawn, Usage, World};
+use crate::limits::MIB;
 
 pub use clock::RealClock;
 pub use disk::RealDisk;
@@ -41,6 +42,9 @@ pub use net::RealNetwork;
 #[doc(hidden)]
 pub use platform::systemd;
 pub use platform::{Signals, is_file_name, sync_dir};
+
+/// Stack size of each thread in a debug build, where the deepest schema validation needs more than the default of 2 MiB.
+const DEBUG_THREAD_STACK: usize = 12 * MIB;
 
 pub fn world() -> World {
     World {
@@ -52,8 +56,7 @@ pub fn world() -> World {
     }
 }
 
-const THREAD_STACK: usize =
-    if cfg!(debug_assertions) { crate::limits::DEBUG_THREAD_STACK } else { crate::limits::THREAD_STACK };
+const THREAD_STACK: usize = if cfg!(debug_assertions) { DEBUG_THREAD_STACK } else { crate::limits::THREAD_STACK };
 
 /// Runs a future on this thread. Its world starts all tasks here, whichever thread asks, and can start [pools](World::pool).
 ///

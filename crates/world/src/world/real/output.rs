@@ -6,8 +6,12 @@ use std::io::{self, Write};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::limits;
 use crate::sync::MutexExt;
+
+/// How long logging blocks on standard output. After that, lines are buffered until the reader has caught up.
+const OUTPUT_WAIT: Duration = Duration::from_millis(100);
+/// Bytes of log lines that are buffered for standard output. Further lines are dropped.
+const OUTPUT_BACKLOG: usize = 4 << 20;
 
 /// Cloning gives another handle.
 #[derive(Clone, Default)]
@@ -39,7 +43,7 @@ impl LogOutput {
     /// Drops the line if the backlog is full.
     pub fn append(&self, line: &[u8]) {
         let mut backlog = self.backlog();
-        if backlog.bytes.len() > limits::OUTPUT_BACKLOG {
+        if backlog.bytes.len() > OUTPUT_BACKLOG {
             backlog.dropped += 1;
             return;
         }
@@ -47,7 +51,7 @@ impl LogOutput {
         backlog.queued += 1;
         self.0.1.notify_all();
         if !backlog.is_stalled {
-            self.wait(backlog, limits::OUTPUT_WAIT);
+            self.wait(backlog, OUTPUT_WAIT);
         }
     }
 

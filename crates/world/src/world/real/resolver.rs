@@ -17,10 +17,18 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use crate::limits;
 use crate::sync::MutexExt;
 
+/// Concurrent lookups of names whose last lookup was slow, in addition to each of `CHECK_LOOKUPS` and
+/// `NODE_LOOKUPS`.
+const SLOW_LOOKUPS: usize = 32;
+/// A lookup that takes this long counts as slow. It is the shortest timeout that the resolver of a system can have.
+const SLOW_LOOKUP: Duration = Duration::from_secs(1);
+/// Slow names that are remembered: one for each check that an agent can have.
+const SLOW_NAMES: usize = 100_000;
+
 /// The threads belong to the process, so all its worlds share them.
 pub(super) static SYSTEM: LazyLock<Arc<HostNameResolver>> = LazyLock::new(|| {
     let lookup = |host: &str| Ok((host, 0).to_socket_addrs()?.map(|addr| addr.ip()).collect());
-    HostNameResolver::new(Box::new(lookup), limits::SLOW_LOOKUP)
+    HostNameResolver::new(Box::new(lookup), SLOW_LOOKUP)
 });
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -55,7 +63,7 @@ impl HostNameResolver {
     fn new(lookup: HostLookupFn, slow_after: Duration) -> Arc<HostNameResolver> {
         let capacity = |usual| LookupCapacity {
             usual: Arc::new(Semaphore::new(usual)),
-            slow: Arc::new(Semaphore::new(limits::SLOW_LOOKUPS)),
+            slow: Arc::new(Semaphore::new(SLOW_LOOKUPS)),
         };
         let (node, checks) = (capacity(limits::NODE_LOOKUPS), capacity(limits::CHECK_LOOKUPS));
         Arc::new(HostNameResolver { lookup, slow_after, node, checks, names: Mutex::default() })
@@ -108,7 +116,7 @@ impl HostNameResolver {
         names.pending.remove(&host);
         names.slow.remove(&host);
         if is_slow {
-            if names.slow.len() >= limits::SLOW_NAMES {
+            if names.slow.len() >= SLOW_NAMES {
                 names.slow.pop_first();
             }
             names.slow.insert(host);
@@ -220,7 +228,7 @@ mod tests {
             }
             server.set_silent(true);
             abandon(&resolver, names).await;
-            assert_eq!(resolver.names().pending.len(), limits::SLOW_LOOKUPS);
+            assert_eq!(resolver.names().pending.len(), SLOW_LOOKUPS);
             assert!(is_found(&world, &resolver, "web", LookupPurpose::Check).await);
         });
         server.set_silent(false);

@@ -15,6 +15,10 @@ use super::threads::POOL;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{BoxStream, Connection, Control};
 
+/// Idle time before a TCP keep-alive probe, and the interval between probes. They close a connection whose peer's host
+/// has died. As in Go.
+const TCP_KEEPALIVE: Duration = Duration::from_secs(15);
+
 pub(super) struct MovableStream {
     /// `None` if a move has failed.
     stream: Option<TcpStream>,
@@ -35,9 +39,8 @@ impl MovableStream {
     fn new(stream: TcpStream) -> io::Result<MovableStream> {
         stream.set_nodelay(true)?;
         // A connection works without it, and some systems refuse it for one that has just ended.
-        let keepalive = socket2::TcpKeepalive::new().with_time(crate::limits::TCP_KEEPALIVE);
-        let _ =
-            socket2::SockRef::from(&stream).set_tcp_keepalive(&keepalive.with_interval(crate::limits::TCP_KEEPALIVE));
+        let keepalive = socket2::TcpKeepalive::new().with_time(TCP_KEEPALIVE);
+        let _ = socket2::SockRef::from(&stream).set_tcp_keepalive(&keepalive.with_interval(TCP_KEEPALIVE));
         Ok(MovableStream { stream: Some(stream), pool: POOL.get() })
     }
 

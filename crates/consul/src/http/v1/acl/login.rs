@@ -35,6 +35,11 @@ use crate::state::acl::{
 use crate::state::replica::ReplicatedDataset;
 use crate::state::{AclTables, Command, CommandReply, State};
 
+/// The tokens of an auth method that are deleted in the primary datacenter at a time.
+const TOKEN_DELETIONS: usize = 16;
+/// Attempts to verify a login's credential, if the auth method changes during each attempt.
+const LOGIN_ATTEMPTS: usize = 16;
+
 const METHOD: &str = "/v1/acl/auth-method/";
 const RULE: &str = "/v1/acl/binding-rule/";
 const READ: &[Permission] = &[Permission::Acl(AccessLevel::Read)];
@@ -113,7 +118,7 @@ pub static ROUTES: &[HttpRoute] = &[
 async fn login(call: ServerCall, body: Body) -> HandlerResult {
     is_on(&call)?;
     let api::Login { auth_method: name, bearer_token, meta } = read(&call, body).await?;
-    for _ in 0..limits::LOGIN_ATTEMPTS {
+    for _ in 0..LOGIN_ATTEMPTS {
         let row = usable_method(&call, &name).await?;
         let verified = attempt(&call).authenticate(&row, &bearer_token).await;
         if let Some(response) = issue_token(&call, &row, verified.map_err(HttpError::internal)?, &meta).await? {
@@ -347,7 +352,7 @@ async fn delete_method(call: ServerCall) -> HandlerResult {
         Err(failure) if !failure.is_not_found() => Err(failure),
         _ => Ok(()),
     };
-    for accessors in stranded.chunks(limits::TOKEN_DELETIONS) {
+    for accessors in stranded.chunks(TOKEN_DELETIONS) {
         try_join_all(accessors.iter().copied().map(deletion)).await?;
     }
     if !exists && !stranded.is_empty() {

@@ -40,6 +40,9 @@ use crate::state::{Command, CommandReply, State};
 use crate::store::{ReadOptions, Store};
 use crate::tls::cluster_ca;
 
+/// How long the revocation of a host waits until that host is out of Raft and the catalog.
+const REVOCATION_WAIT: Duration = Duration::from_secs(10);
+
 /// Says that the host can still connect, because the cluster has no roll yet.
 const PENDING: HeaderName = HeaderName::from_static("x-quorate-revocation-pending");
 
@@ -383,7 +386,7 @@ async fn wait_for_revocation(store: &Store, id: Uuid) -> Result<(), Error> {
         }
     };
     let late = "the revocation is stored, but not finished yet. The leader finishes it as soon as a quorum answers";
-    store.world().timeout(limits::REVOCATION_WAIT, poll).await.ok_or_else(|| Error::Unknown(late.into()))
+    store.world().timeout(REVOCATION_WAIT, poll).await.ok_or_else(|| Error::Unknown(late.into()))
 }
 
 /// Whether the host has left both the roll and the catalog, or has already enrolled again.

@@ -1,4 +1,4 @@
-//! The endpoints with which an operator manages [enrollment](crate::enrollment).
+//! The endpoints with which an operator manages enrollment.
 
 pub(in crate::http) mod in_place;
 pub(in crate::http) mod join_token;

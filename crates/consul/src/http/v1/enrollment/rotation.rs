@@ -3,6 +3,7 @@
 //! All checks and all new secrets come before the one entry that begins it. From there on, the leader drives it.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
 
 use axum::body::Body;
 use base64::Engine as _;
@@ -37,6 +38,11 @@ use crate::tls::enrollment::succession;
 use crate::tls::issue::{Issued, Wanted};
 use crate::world::World;
 use crate::{codec, limits};
+
+/// For how long clients that trust only the former CA keep working, by default.
+const CA_OVERLAP: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+/// Auth methods, and etcd users, that a rotation names as still to be replaced.
+const REMAINING_SECRETS: usize = 200;
 
 const WRITE: &[Permission] = &[Permission::Acl(AccessLevel::Write)];
 
@@ -157,7 +163,7 @@ fn remaining(state: &State, row: &RotationRow) -> Vec<String> {
             row.datacenter.name
         )
     }));
-    let max = limits::REMAINING_SECRETS;
+    let max = REMAINING_SECRETS;
     let methods = state.acl().all_auth_methods().take(max).filter(|method| method.value.kind != "jwt");
     secrets.extend(methods.map(|method| format!("the credentials in the auth method {:?}", method.value.name)));
     let users = state.users();
@@ -361,7 +367,7 @@ fn next_ca(
     request: &RotationRequest,
     needed: &Wanted,
 ) -> Result<NextCa, HttpError> {
-    let overlap = request.overlap.map_or(Some(limits::CA_OVERLAP), |overlap| overlap.to_std());
+    let overlap = request.overlap.map_or(Some(CA_OVERLAP), |overlap| overlap.to_std());
     let overlap = overlap.ok_or_else(|| HttpError::bad_request("Overlap must not be negative"))?;
     let was_intermediate = succession::is_intermediate(&present.certificate);
     let next = match (request.certificate.is_empty() && request.key.is_empty(), request.self_signed) {

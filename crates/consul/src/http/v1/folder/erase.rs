@@ -16,10 +16,12 @@ use crate::http::server::body::BodyLimit;
 use crate::http::server::reply::{self, HttpError};
 use crate::http::v1::kv;
 use crate::http::{HandlerResult, ServerCall};
-use crate::limits;
 use crate::state::folder::{FolderChange, FolderDraft, KeyEdit, VersionErasure};
 use crate::state::{Command, CommandReply, Key, State};
 use crate::store::ReadOptions;
+
+/// Values that one log entry erases. That many of the longest keys fit into it.
+const ERASED_AT_ONCE: usize = 512;
 
 /// `PUT /v1/folder/erase/:key`
 pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
@@ -81,19 +83,19 @@ fn split_into_commands(plan: &ErasurePlan, prefix: &Key, recurse: bool) -> Vec<C
     let mut commands = Vec::new();
 
     // The copies come first, because the repetition of a failed request finds only what is still here.
-    for part in plan.copied_keys.chunks(limits::ERASED_AT_ONCE) {
+    for part in plan.copied_keys.chunks(ERASED_AT_ONCE) {
         commands.push(Command::from(FolderChange::EraseCopies { keys: part.into(), bases: Vec::new() }));
     }
-    for part in plan.bases.chunks(limits::ERASED_AT_ONCE) {
+    for part in plan.bases.chunks(ERASED_AT_ONCE) {
         commands.push(Command::from(FolderChange::EraseCopies { keys: Vec::new(), bases: part.into() }));
     }
 
     // Then the versions, the drafts and the history.
-    for part in plan.erasure.versions.chunks(limits::ERASED_AT_ONCE) {
+    for part in plan.erasure.versions.chunks(ERASED_AT_ONCE) {
         let erasure = VersionErasure { versions: part.into(), ..VersionErasure::default() };
         commands.push(erase_command(prefix, recurse, erasure));
     }
-    for part in plan.erasure.drafts.chunks(limits::ERASED_AT_ONCE) {
+    for part in plan.erasure.drafts.chunks(ERASED_AT_ONCE) {
         let erasure = VersionErasure { drafts: part.into(), ..VersionErasure::default() };
         commands.push(erase_command(prefix, recurse, erasure));
     }

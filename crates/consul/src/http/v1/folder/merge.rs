@@ -7,7 +7,12 @@ use bytes::Bytes;
 use similar::TextMerge;
 
 use crate::limits;
+use crate::limits::MERGE_LINES;
 use crate::state::folder::FlaggedValue;
+
+/// Most lines that one request merges. The base and both sides of each value count. The merge cannot be interrupted, and
+/// lines that all differ take far longer than ordinary ones.
+const MERGE_REQUEST_LINES: usize = 3 * MERGE_LINES;
 
 /// Why two changes of a key cannot be merged.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -40,7 +45,7 @@ fn changed_side<T: PartialEq>(base: T, ours: T, theirs: T) -> Option<T> {
 
 impl ThreeWayMerger {
     pub fn new(max_value: usize) -> ThreeWayMerger {
-        ThreeWayMerger { lines: limits::MERGE_REQUEST_LINES, max_value }
+        ThreeWayMerger { lines: MERGE_REQUEST_LINES, max_value }
     }
 
     /// Merges two sides that differ from their base and from each other.

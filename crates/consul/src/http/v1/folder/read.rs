@@ -16,10 +16,16 @@ use crate::http::server::reply::{self, HttpError};
 use crate::http::server_call::{AuthorizedState, BodyReuse, no_state, seen};
 use crate::http::{HandlerResult, ServerCall, extract};
 use crate::limits;
+use crate::limits::KIB;
 use crate::state::etag::EditableObject;
 use crate::state::folder::{AuthorStamp, FolderDraft, FolderRule, FolderRuleTable, RuleExtension};
 use crate::state::{Key, KvTable, State, WatchSubject};
 use crate::store::{ReadConsistency, ReadOptions, ReadResponse, ReadResult, WatchScope};
+
+/// A response with a folder's changes is built on the request's thread up to this size, and up to this many drafts to
+/// search.
+const INLINE_CHANGE: usize = 64 * KIB;
+const INLINE_DRAFTS: usize = 16;
 
 /// What a read of a folder waits for, beside its keys.
 #[derive(Clone, Copy)]
@@ -278,9 +284,9 @@ impl FolderKeysQuery {
         let sizes = state.kv().written_since(prefix, since).map(|(key, row)| key.as_bytes().len() + row.value.len());
         let sizes = Vec::from_iter(sizes.take(max + 1));
         sizes.len() <= max
-            && sizes.iter().sum::<usize>() <= limits::INLINE_CHANGE
+            && sizes.iter().sum::<usize>() <= INLINE_CHANGE
             && state.deleted_within(prefix, since, max).is_some()
-            && state.drafts_around(prefix).nth(limits::INLINE_DRAFTS).is_none()
+            && state.drafts_around(prefix).nth(INLINE_DRAFTS).is_none()
             && matches!(self.draft(state), Ok(None))
     }
 

@@ -7,9 +7,11 @@ use crate::acl::Authorizer;
 use crate::api::summary::{self as api, Health};
 use crate::convert::to_api;
 use crate::http::v1::visible::RowAuthorizer;
-use crate::limits;
 use crate::state::Catalog;
 use crate::state::catalog::{Check, CheckRow, CheckStatus, ServiceRow};
+
+/// Characters of a check's output in a summary.
+const SUMMARY_OUTPUT: usize = 1024;
 
 /// A status that tells a planned maintenance from a failure. It is the worst one, because it explains any other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -107,8 +109,8 @@ pub(super) fn failing_check(row: &CheckRow) -> api::Failing {
         check_id: check.id.clone(),
         name: check.name.clone(),
         status: to_api::status(check.status),
-        output: check.output.chars().take(limits::SUMMARY_OUTPUT).collect(),
-        maintenance: check.is_maintenance().then(|| check.notes.chars().take(limits::SUMMARY_OUTPUT).collect()),
+        output: check.output.chars().take(SUMMARY_OUTPUT).collect(),
+        maintenance: check.is_maintenance().then(|| check.notes.chars().take(SUMMARY_OUTPUT).collect()),
         service_id: check.service_id.clone(),
         service_name: check.service_name.clone(),
         modify_index: row.modify_index,

@@ -24,6 +24,9 @@ use crate::state::{Command, State};
 use crate::store::Store;
 use crate::tls::enrollment::host::HostKey;
 
+/// The members without a row that the leader excludes with one entry.
+const STRANGERS_AT_ONCE: usize = 32;
+
 pub(in crate::enrollment) fn rebuild_key(key: &HostKey) -> RebuildKey {
     RebuildKey { public: key.public(), private: Secret(key.pem()) }
 }
@@ -134,5 +137,5 @@ fn strangers(state: &State, roll: &HostRoll, members: &[GossipMember]) -> Vec<Uu
     let alive = members.iter().filter(|member| member.life == MemberStatus::Alive).map(|member| member.id);
     let unknown =
         alive.filter(|id| EnrollmentView::of(state).host_key(*id).is_none() && roll.revocation(*id).is_none());
-    unknown.take(limits::STRANGERS_AT_ONCE).collect()
+    unknown.take(STRANGERS_AT_ONCE).collect()
 }

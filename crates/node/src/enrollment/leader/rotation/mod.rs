@@ -29,6 +29,9 @@ use crate::state::enrollment::view::EnrollmentView;
 use crate::store::{ReadOptions, Store};
 use crate::world::Instant;
 
+/// How often the leader looks at a rotation of secrets, and records its progress.
+const ROTATION_POLL: Duration = Duration::from_secs(1);
+
 /// This leader's wait for the hosts in one step.
 struct StepWait {
     /// The leader's term, and the rotation's id and step.
@@ -52,7 +55,7 @@ pub(super) struct RotationDriver<'a> {
 #[async_trait]
 impl LeaderDuty for RotationDriver<'_> {
     const NAME: &'static str = "rotation of secrets";
-    const PERIOD: Duration = limits::ROTATION_POLL;
+    const PERIOD: Duration = ROTATION_POLL;
 
     async fn step(&mut self, term: u64) -> Result<()> {
         let applied = self.store.read_local(|state| EnrollmentView::of(state).rotation());

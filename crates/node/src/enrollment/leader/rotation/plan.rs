@@ -7,6 +7,9 @@ use crate::gossip::KeyringOperation;
 use crate::limits;
 use crate::state::enrollment::rotation::{RotationProgress, RotationRow};
 
+/// The pause after each step of a rotation. Hosts reread their certificate files in it, and requests with old tokens end.
+const ROTATION_STEP_PAUSE: Duration = Duration::from_secs(5);
+
 /// What this leader has seen of the rotation's present step.
 pub(super) struct RotationObservation {
     pub progress: RotationProgress,
@@ -35,7 +38,7 @@ pub(super) fn next_step(rotation: &RotationRow, seen: &RotationObservation) -> R
     debug_assert!(rotation.step != RotationStep::Done, "a finished rotation has no step to wait for");
     match seen.paused {
         // The pause lets requests with the former secrets end.
-        Some(paused) if paused >= limits::ROTATION_STEP_PAUSE => return RotationDecision::Advance,
+        Some(paused) if paused >= ROTATION_STEP_PAUSE => return RotationDecision::Advance,
         Some(_) => {}
         None if rotation.plan.gossip_key.is_some() && !seen.has_spread_key => return RotationDecision::SpreadKey,
         None if may_stop_waiting(rotation, seen) => return RotationDecision::StopWaiting,
@@ -114,7 +117,7 @@ mod tests {
                 RotationDecision::Wait,
             ),
             ("in the pause", |_, seen| seen.paused = Some(Duration::ZERO), RotationDecision::Wait),
-            ("after the pause", |_, seen| seen.paused = Some(limits::ROTATION_STEP_PAUSE), RotationDecision::Advance),
+            ("after the pause", |_, seen| seen.paused = Some(ROTATION_STEP_PAUSE), RotationDecision::Advance),
         ];
         for (name, change, expected) in cases {
             let progress = RotationProgress { hosts: 3, done: 1, waiting_for: vec!["slow".into()] };

@@ -7,12 +7,16 @@
 use std::fs;
 use std::io;
 use std::sync::{Mutex, PoisonError, RwLock, RwLockReadGuard};
+use std::time::Duration;
 
 use rustix::process::{Pid, WaitOptions, waitpid};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::limits;
 use crate::sync::MutexExt;
+
+/// When quorate runs as PID 1: how often it looks for orphaned processes without being signalled. The kernel's list of
+/// children can miss a process while the list changes.
+const ORPHAN_SWEEP: Duration = Duration::from_secs(5);
 
 /// The children whose end somebody else waits for. A number can be there twice, if it is used again.
 static CLAIMED: Mutex<Vec<u32>> = Mutex::new(Vec::new());
@@ -56,7 +60,7 @@ pub fn reap_orphans() -> io::Result<()> {
     let mut ended = signal(SignalKind::child())?;
     tokio::spawn(async move {
         while tokio::task::spawn_blocking(reap).await.is_ok() {
-            let _ = tokio::time::timeout(limits::ORPHAN_SWEEP, ended.recv()).await;
+            let _ = tokio::time::timeout(ORPHAN_SWEEP, ended.recv()).await;
         }
     });
     Ok(())
