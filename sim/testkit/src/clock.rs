@@ -12,7 +12,7 @@ pub struct HandClock(watch::Sender<u64>);
 
 impl HandClock {
     pub fn advance(&self, duration: Duration) {
-        self.0.send_modify(|now| *now += u64::try_from(duration.as_nanos()).unwrap());
+        self.0.send_modify(|now| *now += u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX));
     }
 }
 

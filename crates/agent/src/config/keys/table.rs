@@ -112,7 +112,7 @@ pub(super) static TABLE: &[Key] = &[
     key("atlas_token", Text, Idle(OLD)),
     // The [audit log](docs/operate/access.md#audit-log): `enabled`, and one `sink`. Default: off
     key("audit", Any, Used),
-    key("auto_config", Any, Idle("agents do not fetch their configuration from servers yet")),
+    key("auto_config", Any, Idle("agents do not fetch their configuration from servers")),
     key("auto_encrypt", Section, Used),
     // Servers [give certificates](docs/operate/without-join-tokens.md#your-own-certificates-between-agents) to client
     // agents. Default: false
