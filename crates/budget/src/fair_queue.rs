@@ -14,11 +14,11 @@ use crate::sync::{Mutex, MutexExt};
 pub struct FairQueue {
     all: Arc<Semaphore>,
     per_client: usize,
-    clients: Mutex<Clients>,
+    clients: Mutex<ClientSemaphores>,
 }
 
 #[derive(Default)]
-struct Clients {
+struct ClientSemaphores {
     /// The clients that have a permit or wait for one, and some that did. Those without a valid token count as one.
     semaphores: BTreeMap<Option<BudgetClient>, Weak<Semaphore>>,
     /// How many were left when the idle ones were last removed.

@@ -9,7 +9,7 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::gauge::MemoryPressure;
-use super::{BudgetAccount, BudgetConnection, BudgetResource, ClientBudgets, NodeMemory, Open};
+use super::{BudgetAccount, BudgetConnection, BudgetResource, ClientBudgets, NodeMemory, OpenConnection};
 use crate::error::Error;
 use crate::{busy, limits};
 
@@ -133,7 +133,7 @@ impl BudgetAccount {
     /// The node is nearly full.
     pub fn admit_wait(&self) -> Result<(), MemoryNearlyFull> {
         let (budgets, waits) = (&self.connection.budgets, &self.connection.budgets.waits);
-        let Open { is_late, has_waited, allowed, .. } = &*self.connection;
+        let OpenConnection { is_late, has_waited, allowed, .. } = &*self.connection;
         // Another client could take the place between two queries.
         let repeats = has_waited.load(Relaxed) && allowed[BudgetResource::Waits as usize].load(Relaxed) == 0;
         if !repeats && (is_late.load(Relaxed) || waits.count.load(Relaxed) >= waits.max.load(Relaxed)) {

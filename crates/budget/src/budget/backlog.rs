@@ -11,7 +11,7 @@ use bytes::{Buf, Bytes};
 use futures_util::task::AtomicWaker;
 use quorate_base::probe;
 
-use super::{BudgetAccount, BudgetConnection, BudgetResource, Open};
+use super::{BudgetAccount, BudgetConnection, BudgetResource, OpenConnection};
 use crate::limits;
 use crate::world::{Instant, ProblemKind};
 
@@ -31,7 +31,7 @@ pub(super) struct SendBacklog {
 
 /// A piece of a response. It is a part of its connection's backlog until it is dropped.
 pub struct UnsentChunk {
-    connection: Arc<Open>,
+    connection: Arc<OpenConnection>,
     bytes: Bytes,
     counted: usize,
 }
@@ -88,7 +88,7 @@ pub async fn drained(connection: &BudgetConnection) {
     .await;
 }
 
-impl Open {
+impl OpenConnection {
     pub(super) fn has_backlog(&self) -> bool {
         self.backlog_bytes() > 0
     }

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures_util::task::AtomicWaker;
 
-use super::{BudgetAccount, BudgetClient, BudgetConnection, BudgetResource, ClientBudgets, Open};
+use super::{BudgetAccount, BudgetClient, BudgetConnection, BudgetResource, ClientBudgets, OpenConnection};
 use crate::limits::KIB;
 use crate::sync::{Mutex, MutexExt};
 
@@ -27,7 +27,7 @@ pub(super) struct ReclaimableMemory {
     caches: Mutex<Vec<EvictionCallback>>,
     views: Mutex<BTreeMap<u64, PinnedView>>,
     /// By their ids, so the newest comes last.
-    connections: Mutex<BTreeMap<u64, Weak<Open>>>,
+    connections: Mutex<BTreeMap<u64, Weak<OpenConnection>>>,
     tickets: AtomicU64,
     /// The bytes of rows that were replaced or deleted since the start. A view keeps at most those since its own start.
     replaced: AtomicU64,
@@ -35,7 +35,7 @@ pub(super) struct ReclaimableMemory {
 
 struct PinnedView {
     client: BudgetClient,
-    connection: Weak<Open>,
+    connection: Weak<OpenConnection>,
     replaced: u64,
     end: EvictionCallback,
 }
@@ -48,7 +48,7 @@ pub(super) struct EvictionSignal {
     task: AtomicWaker,
 }
 
-impl Open {
+impl OpenConnection {
     /// Adds it to the backstop's list. A forwarded request gets there only if it can stay for long.
     pub(super) fn enlist(self: &Arc<Self>) {
         if !self.eviction.is_enlisted.load(Relaxed) && !self.eviction.is_enlisted.swap(true, Relaxed) {
@@ -64,7 +64,7 @@ impl Open {
     }
 }
 
-impl Drop for Open {
+impl Drop for OpenConnection {
     fn drop(&mut self) {
         if *self.eviction.is_enlisted.get_mut() {
             self.budgets.reclaimable.connections.locked().remove(&self.id);
@@ -121,7 +121,7 @@ pub struct ClientMemoryUse {
 
 /// What it holds on one connection.
 struct ConnectionMemoryUse {
-    connection: Arc<Open>,
+    connection: Arc<OpenConnection>,
     charged: u64,
     /// By its oldest view. Views share the rows that they keep.
     retained: u64,
@@ -184,7 +184,7 @@ impl ClientBudgets {
         connections.iter().take(part(connections.len())).filter(|it| it.evict()).count()
     }
 
-    fn open_connections(&self) -> Vec<Arc<Open>> {
+    fn open_connections(&self) -> Vec<Arc<OpenConnection>> {
         // Dropping a connection takes the lock.
         let listed = Vec::from_iter(self.reclaimable.connections.locked().values().cloned());
         listed.iter().filter_map(Weak::upgrade).filter(|it| !it.eviction.is_evicted.load(SeqCst)).collect()
@@ -193,7 +193,9 @@ impl ClientBudgets {
     /// All clients that hold something, the largest first. A view keeps at most `state` bytes.
     pub fn holders(&self, state: u64) -> Vec<ClientMemoryUse> {
         let mut clients = BTreeMap::<BudgetClient, BTreeMap<u64, ConnectionMemoryUse>>::new();
-        let mut add = |client: BudgetClient, connection: &Weak<Open>, change: &dyn Fn(&mut ConnectionMemoryUse)| {
+        let mut add = |client: BudgetClient,
+                       connection: &Weak<OpenConnection>,
+                       change: &dyn Fn(&mut ConnectionMemoryUse)| {
             let Some(connection) = connection.upgrade() else { return };
             let holding = clients.entry(client).or_default().entry(connection.id);
             change(holding.or_insert(ConnectionMemoryUse { connection, charged: 0, retained: 0, views: Vec::new() }));

@@ -209,7 +209,7 @@ impl ClientBudgets {
     fn open(self: &Arc<Self>, is_forwarded: bool) -> BudgetConnection {
         let (budgets, id) = (self.clone(), self.connections.fetch_add(1, Relaxed));
         let (is_late, has_waited, allowed, queued, backlog, eviction) = Default::default();
-        BudgetConnection(Arc::new(Open {
+        BudgetConnection(Arc::new(OpenConnection {
             budgets,
             id,
             is_forwarded,
@@ -238,9 +238,9 @@ impl ResourceBudget {
 
 /// One connection. Clones share it.
 #[derive(Clone)]
-pub struct BudgetConnection(Arc<Open>);
+pub struct BudgetConnection(Arc<OpenConnection>);
 
-struct Open {
+struct OpenConnection {
     budgets: Arc<ClientBudgets>,
     id: u64,
     is_forwarded: bool,
@@ -265,7 +265,7 @@ impl BudgetConnection {
 /// A client on a connection.
 #[derive(Clone)]
 pub struct BudgetAccount {
-    connection: Arc<Open>,
+    connection: Arc<OpenConnection>,
     client: BudgetClient,
 }
 
@@ -591,7 +591,7 @@ struct ConnectionHoldings {
     /// See [`BudgetAccount::split`].
     shared: usize,
     whole: usize,
-    connection: Weak<Open>,
+    connection: Weak<OpenConnection>,
 }
 
 struct BudgetWaiter {

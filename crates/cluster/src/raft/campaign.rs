@@ -32,13 +32,13 @@ pub(super) fn is_paused(idle: Duration, multiplier: u32) -> bool {
 #[derive(Default)]
 pub(super) struct ElectionCampaign {
     /// The pre-votes of this server that have no response yet, by their receivers.
-    open: Mutex<BTreeMap<Uuid, Open>>,
+    open: Mutex<BTreeMap<Uuid, OpenPreVote>>,
     /// The last leader that has announced its successor, and when.
     transfer: Mutex<Option<(Vote, Instant)>>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-struct Open {
+struct OpenPreVote {
     term: u64,
     rank: CandidateRank,
     /// A receiver that never responds must not be refused for ever.
@@ -52,10 +52,10 @@ fn rank(request: &VoteRequest<TypeConfig>) -> CandidateRank {
 }
 
 /// A pre-vote is open until this is dropped.
-pub(super) struct PreVoteGuard<'a>(&'a ElectionCampaign, Uuid, Open);
+pub(super) struct PreVoteGuard<'a>(&'a ElectionCampaign, Uuid, OpenPreVote);
 
 impl ElectionCampaign {
-    fn open(&self) -> MutexGuard<'_, BTreeMap<Uuid, Open>> {
+    fn open(&self) -> MutexGuard<'_, BTreeMap<Uuid, OpenPreVote>> {
         self.open.locked()
     }
 
@@ -78,7 +78,7 @@ impl ElectionCampaign {
         now: Instant,
         time: Duration,
     ) -> PreVoteGuard<'_> {
-        let open = Open { term: request.vote.leader_id.term, rank: rank(request), until: now + time };
+        let open = OpenPreVote { term: request.vote.leader_id.term, rank: rank(request), until: now + time };
         self.open().insert(to, open);
         PreVoteGuard(self, to, open)
     }

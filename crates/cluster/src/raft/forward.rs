@@ -54,7 +54,7 @@ struct RequestIdCounter {
 }
 
 /// The id of an unfinished write.
-struct Open<'a> {
+struct OpenWriteId<'a> {
     id: RequestId,
     numbers: &'a RequestIdAllocator,
 }
@@ -102,12 +102,12 @@ impl RequestIdAllocator {
         Some(RequestId { incarnation: counting.incarnation, born: counting.born, sequence, acknowledged_below })
     }
 
-    async fn open(&self, raft: &Raft) -> Result<Open<'_>> {
+    async fn open(&self, raft: &Raft) -> Result<OpenWriteId<'_>> {
         let opening = async {
             let (_first, mut closed) = (self.first.lock().await, self.closed.subscribe());
             loop {
                 if let Some(id) = self.next(raft) {
-                    return Open { id, numbers: self };
+                    return OpenWriteId { id, numbers: self };
                 }
                 let _ = closed.changed().await;
             }
@@ -125,7 +125,7 @@ impl RequestIdAllocator {
     }
 }
 
-impl Drop for Open<'_> {
+impl Drop for OpenWriteId<'_> {
     fn drop(&mut self) {
         let mut counting = self.numbers.hold();
         if counting.incarnation == self.id.incarnation {
@@ -263,7 +263,7 @@ struct ForwardedWrite<'a> {
     permit: Option<AdmissionPermit>,
     is_large: bool,
     /// The id that this server gave to the write.
-    assigned_id: Option<Open<'a>>,
+    assigned_id: Option<OpenWriteId<'a>>,
     /// The number of copies that may have reached a leader.
     copies: u32,
     /// The reason why the outcome of a copy is unknown.

@@ -88,7 +88,11 @@ pub struct InPlace {
 /// Authenticates the peers, and encrypts the connections of a node. The rules can change while it runs. Clones share
 /// them.
 #[derive(Clone, Default)]
-pub struct PeerAuthenticator(Arc<Inner>, pub(super) Arc<Mutex<FollowedCluster>>, pub(super) super::PeerAdmission);
+pub struct PeerAuthenticator(
+    Arc<PeerAuthenticatorInner>,
+    pub(super) Arc<Mutex<FollowedCluster>>,
+    pub(super) super::PeerAdmission,
+);
 
 /// The cluster that has replaced the first one of a client agent, and the number of such changes.
 #[derive(Default)]
@@ -98,7 +102,7 @@ pub(super) struct FollowedCluster {
 }
 
 #[derive(Default)]
-struct Inner {
+struct PeerAuthenticatorInner {
     rules: Mutex<PeerSecurityRules>,
     /// See [`PeerAuthenticator::admit_agents`].
     agents: Mutex<Vec<CertificateDer<'static>>>,

@@ -23,7 +23,7 @@ pub(super) struct SharedCapacity {
 }
 
 /// Capacity that is taken until this is dropped.
-pub(super) struct Taken {
+pub(super) struct ReservedCapacity {
     _per_connection: Option<OwnedSemaphorePermit>,
     _shared: Option<OwnedSemaphorePermit>,
 }
@@ -41,14 +41,14 @@ impl SharedCapacity {
 
     /// Waits for capacity for a frame with a body of this size. The largest body always fits if the queue is empty.
     /// After the connection's capacity is closed, nothing waits for it.
-    pub(super) async fn take(&self, body: usize) -> Taken {
+    pub(super) async fn take(&self, body: usize) -> ReservedCapacity {
         let size = (HEAD + body) as u32;
         let per_connection = self.per_connection.clone().acquire_many_owned(size).await.ok();
         let shared = match (self.shared)() {
             Some(shared) => shared.acquire_many_owned(size).await.ok(),
             None => None,
         };
-        Taken { _per_connection: per_connection, _shared: shared }
+        ReservedCapacity { _per_connection: per_connection, _shared: shared }
     }
 }
 
@@ -68,7 +68,7 @@ pub(super) struct FrameReceiver {
 /// A frame with the capacity that it takes.
 pub(super) struct QueuedFrame {
     pub(super) frame: RpcFrame,
-    pub(super) permit: Taken,
+    pub(super) permit: ReservedCapacity,
 }
 
 /// A queue for `RPC_QUEUE_FRAMES` frames in this capacity.
@@ -91,7 +91,9 @@ impl FrameSender {
 
     /// Sends a frame without a body, unless the queue is full.
     pub(super) fn try_push(&self, frame: RpcFrame) {
-        let _ = self.frames.try_send(QueuedFrame { frame, permit: Taken { _per_connection: None, _shared: None } });
+        let _ = self
+            .frames
+            .try_send(QueuedFrame { frame, permit: ReservedCapacity { _per_connection: None, _shared: None } });
     }
 
     pub(super) fn is_gone(&self) -> bool {

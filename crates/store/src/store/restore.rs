@@ -62,7 +62,7 @@ pub fn is_own_backup(cluster: Uuid, state: &State, backup: BackupPosition) -> bo
 
 /// What a restore keeps of the cluster.
 #[derive(Clone, Copy)]
-struct Preserved {
+struct PreservedByRestore {
     /// The accessor id of a token.
     token: Option<Uuid>,
     /// See [`State::take_access_of`].
@@ -254,7 +254,7 @@ impl Store {
         restorer: RestoreCaller,
         caller: Option<Uuid>,
         backup: BackupPosition,
-    ) -> Result<Preserved> {
+    ) -> Result<PreservedByRestore> {
         // This server may lag, so the leader confirms the state that decides.
         let state = &Box::pin(self.inner.raft.linearizable()).await.map_err(unchanged)?.state;
         let cluster = self.inner.raft.cluster().filter(|_| !self.awaits_restore());
@@ -272,7 +272,7 @@ impl Store {
         }
         let access = is_own && !restorer.undo_revocations && state.cluster_version() >= KEEPS_ACCESS_SINCE;
         let keeps_token = !access && (restorer.keep_token || state.cluster_ca().is_some());
-        Ok(Preserved { token: caller.filter(|_| keeps_token), access })
+        Ok(PreservedByRestore { token: caller.filter(|_| keeps_token), access })
     }
 
     /// `None` if no leader responds.
@@ -281,7 +281,13 @@ impl Store {
         Some(CredentialTables { acl: view.state.acl().clone(), users: view.state.users().clone() })
     }
 
-    async fn stage(&self, id: Uuid, plan: RestorePlan, preserved: Preserved, mut chunks: Vec<Bytes>) -> Result<()> {
+    async fn stage(
+        &self,
+        id: Uuid,
+        plan: RestorePlan,
+        preserved: PreservedByRestore,
+        mut chunks: Vec<Bytes>,
+    ) -> Result<()> {
         let parts = u32::try_from(chunks.len()).map_err(|_| Error::TooLarge("too many parts".into()))?;
         settled(self.submit(None, Command::Cluster(ClusterChange::PlanRestore(plan))).await?)?;
         chunks.reverse();

@@ -18,7 +18,7 @@ use quorate_base::probe::expensive_check;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
 use super::messages::{Position, Update};
-use super::rows::{self, Delta, EncodedRows};
+use super::rows::{self, EncodedRows, ListDelta};
 use super::{ListQuery, NOT_SELECTING, RowSelection, target};
 use crate::acl::{Authorizer, CatalogVisibility, FilteredByAclFlag, Permissions};
 use crate::api::json::Style;
@@ -56,9 +56,9 @@ struct CachedList {
     /// That of the newest state that is known to have these rows.
     revision: u64,
     /// Each with the digest of the rows before it. The oldest comes first.
-    deltas: VecDeque<(u64, Delta)>,
+    deltas: VecDeque<(u64, ListDelta)>,
     delta_bytes: usize,
-    snapshot: Option<Delta>,
+    snapshot: Option<ListDelta>,
     /// The index at which a client first requested it.
     first_index: Option<u64>,
     /// When it was last found to be too large.
@@ -191,7 +191,7 @@ impl ListQuery {
         let is_snapshot = deltas.is_none();
         probe!(is_snapshot && digest.is_some(), "a view is behind the deltas of its server, and gets a snapshot");
         if is_snapshot && list.snapshot.is_none() {
-            list.snapshot = Some(Delta::encode(&call.offload(), list.rows.snapshot()).await?);
+            list.snapshot = Some(ListDelta::encode(&call.offload(), list.rows.snapshot()).await?);
         }
         let deltas = deltas.unwrap_or_else(|| Vec::from_iter(list.snapshot.clone()));
         Ok(Update { position, is_snapshot, deltas, digest: list.rows.digest() })
@@ -348,7 +348,7 @@ impl CachedList {
     async fn store_rows(&mut self, call: &ServerCall, rows: Vec<EncodedRow>) -> Result<(), ListUnavailable> {
         let edits = Vec::from_iter(rows.iter().filter_map(|row| self.rows.edit(row.key.clone(), &row.bytes)));
         if self.position.is_some() && !edits.is_empty() {
-            let delta = Delta::encode(&call.offload(), edits.clone()).await?;
+            let delta = ListDelta::encode(&call.offload(), edits.clone()).await?;
             self.record(delta, call.context.world.entropy.portion(LIST_DELTAS));
         }
         self.rows.apply(edits).map_err(|error| HttpError::from(Error::Bug(error.to_string())))?;
@@ -362,7 +362,7 @@ impl CachedList {
     }
 
     /// Adds the delta that is applied next. Drops old ones that together cost more than a snapshot would.
-    fn record(&mut self, delta: Delta, max: usize) {
+    fn record(&mut self, delta: ListDelta, max: usize) {
         self.snapshot = None;
         self.delta_bytes += delta.size();
         self.deltas.push_back((self.rows.digest(), delta));
@@ -372,7 +372,7 @@ impl CachedList {
         }
     }
 
-    fn deltas_after(&self, digest: u64) -> Option<Vec<Delta>> {
+    fn deltas_after(&self, digest: u64) -> Option<Vec<ListDelta>> {
         if digest == self.rows.digest() {
             return Some(Vec::new());
         }
@@ -382,6 +382,6 @@ impl CachedList {
 
     fn memory(&self) -> usize {
         let overhead = (self.hidden.len() + self.deltas.len()) * limits::LIST_ROW_OVERHEAD;
-        self.rows.memory() + self.delta_bytes + self.snapshot.as_ref().map_or(0, Delta::size) + overhead
+        self.rows.memory() + self.delta_bytes + self.snapshot.as_ref().map_or(0, ListDelta::size) + overhead
     }
 }

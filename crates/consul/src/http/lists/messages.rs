@@ -12,7 +12,7 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::rows::Delta;
+use super::rows::ListDelta;
 use crate::secret::Secret;
 
 /// Carries a [`PollRequest`]. In a response it is empty, and says that the body is a [`PollResponse`].
@@ -24,7 +24,7 @@ pub fn is_poll(headers: &HeaderMap) -> bool {
 }
 
 /// Identifies the tokens that see the same rows: a hash of their visibility.
-pub type Class = u64;
+pub type VisibilityClass = u64;
 
 #[derive(Default, Serialize, Deserialize)]
 pub struct PollRequest {
@@ -34,7 +34,7 @@ pub struct PollRequest {
     pub joins: BTreeMap<u64, Secret>,
     pub leaves: Vec<u64>,
     /// Those of the rows that the agent has.
-    pub digests: BTreeMap<Class, u64>,
+    pub digests: BTreeMap<VisibilityClass, u64>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -46,7 +46,7 @@ pub struct PollResponse {
     /// The members whose permissions may have changed. Every response names them, until they leave.
     pub evicted: BTreeSet<u64>,
     /// One for each class that has a member.
-    pub updates: BTreeMap<Class, Update>,
+    pub updates: BTreeMap<VisibilityClass, Update>,
 }
 
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
@@ -59,7 +59,7 @@ pub struct NewSubscription {
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub struct Grant {
-    pub class: Class,
+    pub class: VisibilityClass,
     /// A hash of all permissions of the token. Another one ends its blocking queries (A2).
     pub permissions: u64,
 }
@@ -69,7 +69,7 @@ pub struct Update {
     pub position: Position,
     /// Whether the deltas begin with an empty list.
     pub is_snapshot: bool,
-    pub deltas: Vec<Delta>,
+    pub deltas: Vec<ListDelta>,
     /// That of the rows after the deltas.
     pub digest: u64,
 }

@@ -35,7 +35,7 @@ pub struct EncodedRows {
 
 /// Replaces the bytes between a prefix and a suffix of a row. A row that does not exist is empty.
 #[derive(Clone, Serialize, Deserialize)]
-pub struct Edit {
+pub struct RowEdit {
     key: Key,
     prefix: usize,
     middle: Bytes,
@@ -44,7 +44,7 @@ pub struct Edit {
 
 /// Encoded edits.
 #[derive(Clone, Serialize, Deserialize)]
-pub struct Delta {
+pub struct ListDelta {
     is_deflated: bool,
     bytes: Bytes,
 }
@@ -100,26 +100,26 @@ impl EncodedRows {
     }
 
     /// The edit that gives a key this row. `None` if it has it.
-    pub fn edit(&self, key: Key, new: &Bytes) -> Option<Edit> {
+    pub fn edit(&self, key: Key, new: &Bytes) -> Option<RowEdit> {
         let old = Some(self.rows.get(&key).cloned().unwrap_or_default()).filter(|old| old != new)?;
         let are_equal = |(one, other): &(&u8, &u8)| one == other;
         let prefix = old.iter().zip(new.iter()).take_while(are_equal).count();
         let suffix = old[prefix..].iter().rev().zip(new[prefix..].iter().rev()).take_while(are_equal).count();
-        Some(Edit { key, prefix, middle: new.slice(prefix..new.len() - suffix), suffix })
+        Some(RowEdit { key, prefix, middle: new.slice(prefix..new.len() - suffix), suffix })
     }
 
     /// The edits that make these rows of an empty list.
-    pub fn snapshot(&self) -> Vec<Edit> {
+    pub fn snapshot(&self) -> Vec<RowEdit> {
         self.rows
             .iter()
-            .map(|(key, row)| Edit { key: key.clone(), prefix: 0, middle: row.clone(), suffix: 0 })
+            .map(|(key, row)| RowEdit { key: key.clone(), prefix: 0, middle: row.clone(), suffix: 0 })
             .collect()
     }
 
     /// # Errors
     /// The edits were made for other rows.
-    pub fn apply(&mut self, edits: Vec<Edit>) -> Result<(), InvalidDelta> {
-        for Edit { key, prefix, middle, suffix } in edits {
+    pub fn apply(&mut self, edits: Vec<RowEdit>) -> Result<(), InvalidDelta> {
+        for RowEdit { key, prefix, middle, suffix } in edits {
             let old = self.rows.get(&key).cloned().unwrap_or_default();
             let end = old.len().checked_sub(suffix).filter(|end| prefix <= *end).ok_or(InvalidDelta)?;
             let new = if old.is_empty() { middle } else { [&old[..prefix], &middle[..], &old[end..]].concat().into() };
@@ -153,28 +153,28 @@ impl EncodedRows {
     }
 }
 
-impl Delta {
+impl ListDelta {
     /// # Errors
     /// As [`BackgroundRunner::run`].
-    pub async fn encode(offload: &BackgroundRunner, edits: Vec<Edit>) -> Result<Delta, HttpError> {
+    pub async fn encode(offload: &BackgroundRunner, edits: Vec<RowEdit>) -> Result<ListDelta, HttpError> {
         let bytes: usize = edits.iter().map(|edit| edit.key.as_bytes().len() + edit.middle.len()).sum();
-        offload.run_if(bytes > limits::INLINE_LIST_BYTES, move || Delta::compress(messages::encode(&edits))).await
+        offload.run_if(bytes > limits::INLINE_LIST_BYTES, move || ListDelta::compress(messages::encode(&edits))).await
     }
 
-    fn compress(plain: Vec<u8>) -> Delta {
+    fn compress(plain: Vec<u8>) -> ListDelta {
         // The fast level has fixed codes, with which a single row hardly shrinks.
         let level = if plain.len() > limits::INLINE_LIST_BYTES { Compression::fast() } else { Compression::default() };
         let mut deflated = Vec::new();
         let is_deflated = plain.len() > PLAIN_DELTA_BYTES
             && DeflateEncoder::new(&plain[..], level).read_to_end(&mut deflated).is_ok();
-        Delta { is_deflated, bytes: if is_deflated { deflated } else { plain }.into_boxed_slice().into() }
+        ListDelta { is_deflated, bytes: if is_deflated { deflated } else { plain }.into_boxed_slice().into() }
     }
 
     /// `None` if the edits have more than `max` bytes.
     ///
     /// # Errors
     /// The bytes are no edits.
-    pub fn decode(&self, max_bytes: usize) -> Result<Option<Vec<Edit>>, InvalidDelta> {
+    pub fn decode(&self, max_bytes: usize) -> Result<Option<Vec<RowEdit>>, InvalidDelta> {
         let mut inflated = Vec::new();
         if self.is_deflated {
             let mut decoder = DeflateDecoder::new(&self.bytes[..]).take(max_bytes as u64 + 1);
@@ -211,8 +211,8 @@ mod tests {
     use super::*;
     use crate::api::json::{self, Style};
 
-    fn sent(edits: &[Edit]) -> Vec<Edit> {
-        let (plain, delta) = (messages::encode(&edits).len(), Delta::compress(messages::encode(&edits)));
+    fn sent(edits: &[RowEdit]) -> Vec<RowEdit> {
+        let (plain, delta) = (messages::encode(&edits).len(), ListDelta::compress(messages::encode(&edits)));
         assert!(delta.decode(plain - 1).unwrap().is_none());
         delta.decode(plain).unwrap().unwrap()
     }
@@ -243,7 +243,7 @@ mod tests {
     #[test]
     fn an_edit_beyond_its_row_is_refused() {
         for (prefix, suffix) in [(4, 0), (0, 4), (2, 2), (usize::MAX, usize::MAX)] {
-            let edit = |prefix, suffix| Edit { key: "a".into(), prefix, middle: "123".into(), suffix };
+            let edit = |prefix, suffix| RowEdit { key: "a".into(), prefix, middle: "123".into(), suffix };
             assert!(EncodedRows::default().apply(vec![edit(0, 0), edit(prefix, suffix)]).is_err());
         }
     }

@@ -11,7 +11,7 @@ use quorate_base::probe;
 use quorate_base::probe::expensive_check;
 use tokio::sync::oneshot;
 
-use super::messages::{Class, Grant, NewSubscription, PollRequest, PollResponse, Position};
+use super::messages::{Grant, NewSubscription, PollRequest, PollResponse, Position, VisibilityClass};
 use crate::error::Error;
 use crate::forward::queries;
 use crate::forward::queries::{PollScheduler, PollSource, WaitingQueries};
@@ -56,7 +56,7 @@ pub struct ListSubscriber {
     last_member: u64,
     /// The former members that the server may still have.
     leaves: BTreeSet<u64>,
-    positions: BTreeMap<Class, Position>,
+    positions: BTreeMap<VisibilityClass, Position>,
     /// The most queries that have waited at once.
     peak: usize,
     last_confirmation: Option<Instant>,
@@ -153,7 +153,7 @@ pub fn receive(
     poll: &ListPoll,
     response: &PollResponse,
     now: Instant,
-) -> Vec<(ViewQuery, Class, Position)> {
+) -> Vec<(ViewQuery, VisibilityClass, Position)> {
     let request = &poll.request.message;
     queries.source.update_members(request, response, now);
     queries.update(|subscriber, query| subscriber.skip_unchanged(query, &request.digests, response));
@@ -227,7 +227,7 @@ impl ListSubscriber {
 
     /// Raises the index of a query that had the rows before a response, if the response leaves them as they were. A
     /// server also reports a change for a row that the list does not select, and whenever it has forgotten what has changed.
-    fn skip_unchanged(&self, query: &mut ViewQuery, digests: &BTreeMap<Class, u64>, response: &PollResponse) {
+    fn skip_unchanged(&self, query: &mut ViewQuery, digests: &BTreeMap<VisibilityClass, u64>, response: &PollResponse) {
         if let Some((Grant { class, .. }, old)) = self.grant(query)
             && (old.last_change.max(1)..=old.index).contains(&query.index)
             && let Some(update) = response.updates.get(&class)

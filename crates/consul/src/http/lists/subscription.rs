@@ -17,8 +17,8 @@ use tokio::sync::{Mutex as AsyncMutex, watch};
 use uuid::Uuid;
 
 use super::cache::too_large;
-use super::messages::{self, Class, Grant, NewSubscription, POLL, PollRequest, PollResponse};
-use super::rows::Delta;
+use super::messages::{self, Grant, NewSubscription, POLL, PollRequest, PollResponse, VisibilityClass};
+use super::rows::ListDelta;
 use super::{ListQuery, ListSource};
 use crate::acl::Permissions;
 use crate::budget::BudgetResource;
@@ -52,7 +52,7 @@ struct ListSubscription {
     group: CallerGroup,
     grants: BTreeMap<u64, Grant>,
     /// The permissions of any member, and the number of members.
-    classes: BTreeMap<Class, (Permissions, usize)>,
+    classes: BTreeMap<VisibilityClass, (Permissions, usize)>,
     evicted: BTreeSet<u64>,
     /// A join with no higher number is a copy.
     last_join: u64,
@@ -117,7 +117,7 @@ pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> H
     let (mut reservation, mut bytes) = (MemoryReservation::new(&call.account, BudgetResource::Responses), 0);
     for (class, (permissions, _)) in &subscription.classes {
         let update = Box::pin(query.update(call, permissions, request.digests.get(class).copied())).await?;
-        bytes += update.deltas.iter().map(Delta::size).sum::<usize>();
+        bytes += update.deltas.iter().map(ListDelta::size).sum::<usize>();
         if bytes > call.context.max_whole_body {
             return Err(too_large());
         }
@@ -228,7 +228,7 @@ fn hash(value: &impl Serialize) -> u64 {
 
 impl ListSubscription {
     fn assert_consistent(&self) {
-        let mut members = BTreeMap::<Class, usize>::new();
+        let mut members = BTreeMap::<VisibilityClass, usize>::new();
         for (number, grant) in &self.grants {
             debug_assert!(!self.evicted.contains(number), "A2: an evicted token is still a member");
             debug_assert!(*number <= self.last_join, "a copy of a join would count again");

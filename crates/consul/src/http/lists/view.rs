@@ -18,8 +18,8 @@ use quorate_base::probe;
 use quorate_base::probe::expensive_check;
 use tokio::sync::{Notify, oneshot};
 
-use super::messages::{Class, POLL, PollResponse};
-use super::rows::{Delta, EncodedRows, InvalidDelta};
+use super::messages::{POLL, PollResponse, VisibilityClass};
+use super::rows::{EncodedRows, InvalidDelta, ListDelta};
 use super::subscriber::{self, ListPoll, ListSubscriber, ViewQuery, ViewQueryOutcome};
 use super::{REARRANGING, parameters, target};
 use crate::budget::BudgetAccount;
@@ -237,7 +237,7 @@ struct ViewPoller {
     views: Arc<MaterializedViews>,
     target: String,
     view: Arc<MaterializedView>,
-    classes: BTreeMap<Class, EncodedRows>,
+    classes: BTreeMap<VisibilityClass, EncodedRows>,
     /// Its part of [`MaterializedViews::memory`].
     memory: usize,
 }
@@ -356,7 +356,7 @@ impl ViewPoller {
             self.count_deltas(&deltas, update.is_snapshot);
 
             // Apply the deltas, in the background if they are large.
-            let unpacked_bytes = deltas.iter().map(Delta::size).sum::<usize>() * limits::LIST_COMPRESSION;
+            let unpacked_bytes = deltas.iter().map(ListDelta::size).sum::<usize>() * limits::LIST_COMPRESSION;
             let is_long = unpacked_bytes > limits::INLINE_LIST_BYTES;
             let max_bytes = self.views.max_list;
             let applied = self.offload.run_if(is_long, move || apply_deltas(rows, deltas, max_bytes)).await;
@@ -385,7 +385,7 @@ impl ViewPoller {
     }
 
     /// Counts received deltas in the metrics, and logs the first that is not part of a snapshot.
-    fn count_deltas(&self, deltas: &[Delta], is_snapshot: bool) {
+    fn count_deltas(&self, deltas: &[ListDelta], is_snapshot: bool) {
         if !deltas.is_empty() {
             let counter = if is_snapshot { &self.views.snapshots } else { &self.views.deltas };
             let earlier = counter.fetch_add(deltas.len() as u64, Relaxed);
@@ -462,7 +462,7 @@ impl ViewPoller {
 }
 
 /// Fails as soon as a delta or the rows have more than `max_bytes`.
-fn apply_deltas(mut rows: EncodedRows, deltas: Vec<Delta>, max_bytes: usize) -> Result<EncodedRows, PollError> {
+fn apply_deltas(mut rows: EncodedRows, deltas: Vec<ListDelta>, max_bytes: usize) -> Result<EncodedRows, PollError> {
     for delta in deltas {
         let edits = delta.decode(max_bytes)?.ok_or(PollError::Overloaded)?;
         rows.apply(edits)?;

@@ -33,14 +33,14 @@ use crate::wan::{NO_PATH, Wan};
 pub(in crate::http) type Local<'a> = Box<dyn FnOnce(RoutedRequest, Body) -> BoxFuture<'static, Response> + Send + 'a>;
 
 /// A request at a server of a secondary datacenter, as the rule of its route sees it.
-pub(in crate::http) struct InSecondary<'a> {
+pub(in crate::http) struct SecondaryDatacenterRequest<'a> {
     pub context: &'a HttpContext,
     pub store: &'a Store,
     pub incoming: &'a RoutedRequest,
     json: &'a [u8],
 }
 
-impl InSecondary<'_> {
+impl SecondaryDatacenterRequest<'_> {
     /// A field of the body.
     pub fn field(&self, name: &str) -> Option<Value> {
         field(self.json, name)
@@ -104,8 +104,12 @@ pub(in crate::http) async fn serve(
         (DataBackend::Server(_), Some(target)) => forward(context, &target, incoming, body).await?,
         (DataBackend::Server(store), None)
             if let (Some(primary), Handler::Primary(rule, _)) = (&context.config.primary, route.handler)
-                && let Owner::Primary { awaits_copy } =
-                    rule(&InSecondary { context, store: store.unchecked(), incoming: &incoming, json: &json })? =>
+                && let Owner::Primary { awaits_copy } = rule(&SecondaryDatacenterRequest {
+                    context,
+                    store: store.unchecked(),
+                    incoming: &incoming,
+                    json: &json,
+                })? =>
         {
             check_hops(&incoming.head)?;
             let response = forward(context, primary, retarget(incoming, primary)?, body).await?;

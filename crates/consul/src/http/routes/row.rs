@@ -9,7 +9,7 @@ use http::Method;
 use super::super::parameters::QueryParameterSpec;
 use super::super::{HttpCall, ServerCall};
 pub use crate::acl::{AccessLevel, Permission};
-use crate::http::middleware::datacenter::InSecondary;
+use crate::http::middleware::datacenter::SecondaryDatacenterRequest;
 use crate::http::server::reply::{HttpError, Response};
 
 /// The future of a handler's response.
@@ -26,7 +26,7 @@ pub(in crate::http) enum Handler {
     Primary(PrimaryRule, ServerHandler),
 }
 
-pub(in crate::http) type PrimaryRule = fn(&InSecondary<'_>) -> Result<Owner, HttpError>;
+pub(in crate::http) type PrimaryRule = fn(&SecondaryDatacenterRequest<'_>) -> Result<Owner, HttpError>;
 
 /// The datacenter that serves a request which names none.
 pub(in crate::http) enum Owner {

@@ -9,7 +9,7 @@ use crate::acl::{self, AccessLevel, AclResource, Authorizer};
 use crate::api::config_entry::{ConfigEntry, Invalid, check_kind, has_field};
 use crate::api::phrase;
 use crate::filter;
-use crate::http::middleware::datacenter::InSecondary;
+use crate::http::middleware::datacenter::SecondaryDatacenterRequest;
 use crate::http::parameters::{FILTER, FRESH, QueryParameterSpec, WAIT, number};
 use crate::http::routes::{Handler, HttpRoute, Owner, Permission, RequestBodyKind, ServedBy, boxed};
 use crate::http::server::document::LazyJson;
@@ -62,7 +62,7 @@ pub static ROUTES: &[HttpRoute] = &[
 
 /// Config entries belong to the primary datacenter. One that had entries before it became a secondary one keeps them
 /// until replication begins.
-pub(in crate::http) fn owner(request: &InSecondary<'_>) -> Result<Owner, HttpError> {
+pub(in crate::http) fn owner(request: &SecondaryDatacenterRequest<'_>) -> Result<Owner, HttpError> {
     let is_copy = |state: &State| {
         state.replicas().get(&ReplicatedDataset::Config).is_some() || !state.has_own(&ReplicatedDataset::Config)
     };

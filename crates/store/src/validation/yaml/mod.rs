@@ -42,7 +42,7 @@ impl From<YamlFailure> for InvalidValue {
 }
 
 /// A list or a map that has not ended yet.
-struct Open {
+struct OpenCollection {
     line: usize,
     anchor: usize,
     /// In a map, keys and values take turns.
@@ -72,7 +72,7 @@ struct YamlTreeBuilder<'a> {
     resolve: fn(&str) -> Option<Value>,
     budget: &'a mut ValidationBudget,
     documents: Vec<DocumentNode>,
-    open: Vec<Open>,
+    open: Vec<OpenCollection>,
     anchors: BTreeMap<usize, DocumentNode>,
     /// What all documents expand to.
     size: usize,
@@ -95,12 +95,12 @@ impl<'a> YamlTreeBuilder<'a> {
     }
 
     fn start(&mut self, line: usize, anchor: usize) -> Result<(), InvalidValue> {
-        self.open.push(Open { line, anchor, children: Vec::new() });
+        self.open.push(OpenCollection { line, anchor, children: Vec::new() });
         check_bounds(line, self.open.len(), self.size)
     }
 
     fn end(&mut self, is_list: bool) -> Result<(), InvalidValue> {
-        let Some(Open { line, anchor, children }) = self.open.pop() else { return Ok(()) };
+        let Some(OpenCollection { line, anchor, children }) = self.open.pop() else { return Ok(()) };
         let before = self.size;
         let node = if is_list {
             DocumentNode::list(line, children)?

@@ -6,17 +6,17 @@ use uuid::Uuid;
 
 use super::TOKEN;
 use crate::http::extract;
-use crate::http::middleware::datacenter::InSecondary;
+use crate::http::middleware::datacenter::SecondaryDatacenterRequest;
 use crate::http::routes::Owner;
 use crate::http::server::reply::HttpError;
 use crate::state::State;
 
 /// A change of a policy or a role.
-pub(in crate::http) fn always(request: &InSecondary<'_>) -> Result<Owner, HttpError> {
+pub(in crate::http) fn always(request: &SecondaryDatacenterRequest<'_>) -> Result<Owner, HttpError> {
     decide(request, |_, _| Ok(true))
 }
 
-pub(in crate::http) fn token_change(request: &InSecondary<'_>) -> Result<Owner, HttpError> {
+pub(in crate::http) fn token_change(request: &SecondaryDatacenterRequest<'_>) -> Result<Owner, HttpError> {
     decide(request, |state, is_hashed| match is_local(request, state)? {
         true if is_hashed && named(request)?.is_empty() => Err(HttpError::internal(
             "Local tokens are disabled: set acl.enable_token_replication on the servers of this datacenter",
@@ -26,25 +26,25 @@ pub(in crate::http) fn token_change(request: &InSecondary<'_>) -> Result<Owner, 
 }
 
 /// A copy with digests has no secrets to show.
-pub(in crate::http) fn token_read(request: &InSecondary<'_>) -> Result<Owner, HttpError> {
+pub(in crate::http) fn token_read(request: &SecondaryDatacenterRequest<'_>) -> Result<Owner, HttpError> {
     decide(request, |state, is_hashed| Ok(is_hashed && !is_local(request, state)?))
 }
 
 /// The primary datacenter shows a token that it resolves for this one.
-pub(in crate::http) fn own_token(request: &InSecondary<'_>) -> Result<Owner, HttpError> {
+pub(in crate::http) fn own_token(request: &SecondaryDatacenterRequest<'_>) -> Result<Owner, HttpError> {
     let is_resolved = |state: &State| {
         state.replicas().acl().is_none() && request.context.access.resolver_for(state, &request.token()).is_some()
     };
     Ok(if request.store.read_local(is_resolved) { Owner::Primary { awaits_copy: false } } else { Owner::Local })
 }
 
-pub(in crate::http) fn logout(request: &InSecondary<'_>) -> Result<Owner, HttpError> {
+pub(in crate::http) fn logout(request: &SecondaryDatacenterRequest<'_>) -> Result<Owner, HttpError> {
     decide(request, |state, _| Ok(state.acl().by_secret(&request.token()).is_none_or(|(_, row)| !row.token.local)))
 }
 
 /// `is_for_primary` learns whether this datacenter has only digests of the secrets.
 fn decide(
-    request: &InSecondary<'_>,
+    request: &SecondaryDatacenterRequest<'_>,
     is_for_primary: impl Fn(&State, bool) -> Result<bool, HttpError>,
 ) -> Result<Owner, HttpError> {
     let Some(primary) = &request.context.access.primary else { return Ok(Owner::Local) };
@@ -61,12 +61,12 @@ fn decide(
 }
 
 /// What the path has after [`TOKEN`], as the handlers read it.
-fn named(request: &InSecondary<'_>) -> Result<String, HttpError> {
+fn named(request: &SecondaryDatacenterRequest<'_>) -> Result<String, HttpError> {
     extract::rest(&request.incoming.head.uri, TOKEN)
 }
 
 /// Whether the token that a request names or creates belongs to this datacenter.
-fn is_local(request: &InSecondary<'_>, state: &State) -> Result<bool, HttpError> {
+fn is_local(request: &SecondaryDatacenterRequest<'_>, state: &State) -> Result<bool, HttpError> {
     let name = named(request)?;
     Ok(match Uuid::try_parse(name.trim_end_matches("/clone")) {
         Ok(accessor) => state.acl().token(accessor).is_some_and(|row| row.token.local),

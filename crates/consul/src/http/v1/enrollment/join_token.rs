@@ -19,7 +19,7 @@ use crate::config::JoinToken;
 use crate::config::enrollment::join_token::with_primary;
 use crate::config::rules::datacenter_name;
 use crate::error::Error;
-use crate::http::middleware::datacenter::InSecondary;
+use crate::http::middleware::datacenter::SecondaryDatacenterRequest;
 use crate::http::parameters::{FRESH, flag, text};
 use crate::http::routes::{AccessLevel, Handler, HttpRoute, Owner, Permission, RequestBodyKind, ServedBy, boxed};
 use crate::http::server::body::{self, BodyLimit};
@@ -114,7 +114,7 @@ pub static ROUTES: &[HttpRoute] = &[
 ];
 
 /// Only the primary datacenter admits others.
-fn issuing_datacenter(request: &InSecondary<'_>) -> Result<Owner, HttpError> {
+fn issuing_datacenter(request: &SecondaryDatacenterRequest<'_>) -> Result<Owner, HttpError> {
     let named = request.incoming.query.text(FOR_DATACENTER);
     let is_other = named.is_some_and(|name| !name.eq_ignore_ascii_case(&request.context.identity.datacenter));
     Ok(if is_other { Owner::Primary { awaits_copy: false } } else { Owner::Local })
