@@ -53,11 +53,13 @@ impl TransferPermits {
 /// against it.
 pub struct TransferTimeCredit(Duration);
 
-impl TransferTimeCredit {
-    pub fn new() -> TransferTimeCredit {
+impl Default for TransferTimeCredit {
+    fn default() -> TransferTimeCredit {
         TransferTimeCredit(limits::BODY_TIMEOUT)
     }
+}
 
+impl TransferTimeCredit {
     /// For the next piece.
     pub fn timeout(&self) -> Duration {
         self.0.min(limits::BODY_TIMEOUT)
@@ -106,7 +108,7 @@ async fn produce(
     sender: &mpsc::Sender<Bytes>,
     permits: &TransferPermits,
 ) -> Result<()> {
-    let mut credit = TransferTimeCredit::new();
+    let mut credit = TransferTimeCredit::default();
     while let Some(piece) = encoder.next().await? {
         let (began, mut timeout) = (world.clock.now(), credit.timeout());
         let slot = loop {

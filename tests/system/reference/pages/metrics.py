@@ -57,7 +57,7 @@ def declared(root: Path) -> list[str]:
     for file in sorted([*root.glob("crates/*/src/**/*.rs"), *root.glob("src/**/*.rs")]):
         source = file.read_text("utf-8").partition("\nmod tests {")[0]
         # consul.rs only renames the metrics of other files.
-        if re.search(r"\bMetric\b", source) and not re.search(r"tests|metrics/consul\.rs", str(file.relative_to(root))):
+        if re.search(r"\bMetricFamily\b", source) and not re.search(r"tests|metrics/consul\.rs", str(file.relative_to(root))):
             names += NAME.findall(source)
     return list(dict.fromkeys(names))
 

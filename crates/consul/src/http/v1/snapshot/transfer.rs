@@ -20,7 +20,7 @@ pub async fn receive(
     decoder: &mut AsyncBackupDecoder,
     restore: &RunningRestore,
 ) -> Result<(), HttpError> {
-    let mut credit = TransferTimeCredit::new();
+    let mut credit = TransferTimeCredit::default();
     while let Some(piece) = next(world, body, &mut credit).await? {
         restore.admit_piece().map_err(Error::from)?;
         decoder.feed(piece).await?;

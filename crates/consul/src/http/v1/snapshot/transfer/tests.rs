@@ -19,7 +19,7 @@ fn refused_after(bytes: usize) -> Option<u64> {
     let mut body = Body::from_stream(stream::unfold(pieces, |mut pieces| async {
         Some((Ok::<_, Infallible>(pieces.recv().await?), pieces))
     }));
-    let mut credit = TransferTimeCredit::new();
+    let mut credit = TransferTimeCredit::default();
     let mut seconds = 0;
     while seconds < 7200 {
         let mut receiving = pin!(next(&world, &mut body, &mut credit));
