@@ -267,7 +267,7 @@ impl SimNode {
         self.enlisted.load(Ordering::Relaxed)
     }
 
-    /// From its next start it is.
+    /// Lets the node run from its next start on.
     pub fn enlist(&self) {
         self.enlisted.store(true, Ordering::Relaxed);
     }
@@ -372,7 +372,7 @@ pub fn process(node: Arc<SimNode>, engine: Primitives) -> Pin<Box<dyn Future<Out
     })
 }
 
-/// What the command line does with a node that runs.
+/// Starts the node and runs it until it stops, leaves or fails, as the command line would.
 async fn life(machine: Arc<SimNode>, world: World, time: Arc<dyn Time>) -> Result<ProcessExit> {
     let mut config = Config::load(&world, &machine.flags()).await?;
     if machine.is_old() {

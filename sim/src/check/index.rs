@@ -28,6 +28,7 @@ pub fn check_subject(history: &History, letters: &[char]) -> Verdict {
     missing.find_map(|read| step_back(read, &past)).unwrap_or(Verdict::Ok)
 }
 
+/// The greatest index that any of these reads had returned before each moment.
 fn past<'a>(operations: impl IntoIterator<Item = &'a Operation>) -> GreatestBefore<'a> {
     GreatestBefore::new(operations.into_iter().filter_map(|by| {
         let (_, number) = by.read()?;
@@ -35,6 +36,7 @@ fn past<'a>(operations: impl IntoIterator<Item = &'a Operation>) -> GreatestBefo
     }))
 }
 
+/// A violation if the index of `read` is 0, or below that of a read which ended before it began.
 fn step_back(read: &Operation, past: &GreatestBefore) -> Option<Verdict> {
     let (_, index) = read.read()?;
     if index == 0 {

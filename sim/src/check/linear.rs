@@ -129,6 +129,8 @@ impl Search {
         Search { required, optional: twins, events, fingerprint: 0, content, visited: BTreeMap::new() }
     }
 
+    /// Searches depth first. At each step it tries the required operations that have started, then the optional ones,
+    /// and then takes the last choice back.
     fn run(mut self, budget: u64) -> SearchResult {
         let mut choices: Vec<Choice> = Vec::new();
         let mut cursor = Cursor::Required { event: self.events.first() };
@@ -138,7 +140,8 @@ impl Search {
                 Cursor::Required { event } => {
                     let Some(task) = self.events.tasks[event] else { return SearchResult::Order { steps } };
                     if self.events.ends[task] == event {
-                        // It has to be done before anything else may start: only what need not be done can still help.
+                        // This operation ends here and is not done, so no later one may come next. Only an optional
+                        // write that started before its end can still help.
                         let until = self.required[task].deadline;
                         furthest = furthest.max(until);
                         cursor = Cursor::Optional { nth: 0, until };
@@ -147,6 +150,7 @@ impl Search {
                     self.choose(task)
                 }
                 Cursor::Optional { nth, until } => {
+                    // After the last condition nothing is left to try, so backtrack.
                     let Some(&condition) = WriteCondition::that_hold(self.content).get(nth) else {
                         let Some(choice) = choices.pop() else {
                             return SearchResult::NoOrder { until: furthest, steps };
@@ -184,7 +188,8 @@ impl Search {
         })
     }
 
-    /// The same for the oldest of the writes under a condition, if it would change anything.
+    /// Like `choose`, for the oldest unused optional write with this condition. The write must have started before
+    /// `until`, and must change the content.
     fn choose_optional(&mut self, condition: WriteCondition, until: u64) -> Option<RegisterContent> {
         let twins = self.optional.get_mut(&condition)?;
         let task = twins.tasks.get(twins.done).filter(|task| task.start < until)?;
@@ -202,7 +207,7 @@ impl Search {
     }
 
     /// Whether a configuration is new: the required operations that are done, the content, and how many of the optional
-    /// operations are spent. To have come here with no more of any spent was no worse.
+    /// operations are spent. An earlier visit that had spent no more of each kind has already tried all that is left.
     fn visit(&mut self, fingerprint: u128, content: RegisterContent) -> bool {
         let spent =
             WriteCondition::that_recur().map(|condition| self.optional.get(&condition).map_or(0, |twins| twins.done));
@@ -256,7 +261,8 @@ fn drop_irrelevant(required: &[Task], optional: &mut Vec<Task>) {
 
 impl Events {
     fn new(required: &[Task]) -> Events {
-        // A start and an end never share a position; two ends may, and then their order does not matter.
+        // Each event is (position, whether it is an end, task). A start and an end never share a position; two ends
+        // may, and then their order does not matter.
         let mut events: Vec<(u64, bool, usize)> = Vec::new();
         for (i, task) in required.iter().enumerate() {
             events.extend([(task.start, false, i), (task.deadline, true, i)]);
@@ -337,6 +343,7 @@ fn explain(operations: &[&Operation], until: u64, budget: u64) -> Verdict {
     let early = starts(&|operation| operation.settled() <= until);
     let mut kept = if is_proof(&early) { early } else { starts(&|_| true) };
     let all: Vec<u64> = kept.iter().copied().collect();
+    // Try to forget the responses of a whole range. If the rest is no proof then, try each half of the range.
     let mut ranges = vec![&all[..]];
     while let Some(range) = ranges.pop() {
         let without: BTreeSet<u64> = kept.iter().copied().filter(|start| range.binary_search(start).is_err()).collect();

@@ -11,7 +11,8 @@ use super::verdict::{Verdict, Violation};
 use crate::record::book::{LockBelief, LockGrant, LockHistory, QueueObservation};
 use crate::record::restores::RestoreHistory;
 
-/// Checks a book. What a restore brought back beside a lock was written before it.
+/// Checks a history of locks. Writes that a restore may have brought back are exempt from L4, because they are older
+/// than their revision.
 pub fn check(book: &LockHistory, restores: &RestoreHistory) -> Verdict {
     if let Some((one, other)) = conflict(book) {
         let (invariant, what) =
@@ -30,7 +31,7 @@ pub fn conflict(book: &LockHistory) -> Option<(LockBelief, LockBelief)> {
     overlap(book).or_else(|| falling(book))
 }
 
-/// Claims in the order of their beginnings, each with those that come after it.
+/// Every pair of claims on the same lock, with the one that began earlier first.
 fn pairs(book: &LockHistory) -> impl Iterator<Item = (LockBelief, LockBelief)> {
     let mut claims = book.claims.clone();
     claims.sort_by(|a, b| (&a.lock, a.from, a.fence).cmp(&(&b.lock, b.from, b.fence)));
@@ -52,6 +53,7 @@ fn falling(book: &LockHistory) -> Option<(LockBelief, LockBelief)> {
 
 type Write = crate::record::book::FencedWrite;
 
+/// Two writes beside one lock, adjacent by revision, of which the later has the lower fence.
 fn stale_write(book: &LockHistory, restores: &RestoreHistory) -> Option<(Write, Write)> {
     let mut writes = book.writes.clone();
     writes.retain(|write| !restores.may_be(write.revision));
@@ -60,8 +62,7 @@ fn stale_write(book: &LockHistory, restores: &RestoreHistory) -> Option<(Write, 
     writes.windows(2).find(falls).map(|two| (two[0].clone(), two[1].clone()))
 }
 
-/// A request in the queue is in it from when it was seen there to its response. It counts only if it was asked before
-/// it was seen, so that it, and no earlier one, is what was seen; and what is granted again is no new grant.
+/// Describes a request that was granted before another which was already in the queue when it was sent (L11).
 fn overtaking(book: &LockHistory) -> Option<String> {
     book.grants
         .iter()
@@ -69,8 +70,10 @@ fn overtaking(book: &LockHistory) -> Option<String> {
         .map(|(late, early)| format!("{early} was sent after {late} was seen in the queue, and granted before it"))
 }
 
+/// A request that was sent after `late` was seen in the queue, and still got a lower fence.
 fn overtaker<'a>(book: &'a LockHistory, late: &LockGrant) -> Option<&'a LockGrant> {
     let sees = |glimpse: &&QueueObservation| glimpse.lock == late.lock && glimpse.queue.contains(&late.session);
+    // Only a look that lies within the request `late` counts, or it may have seen another request of that session.
     let seen = book
         .glimpses
         .iter()
@@ -78,6 +81,7 @@ fn overtaker<'a>(book: &'a LockHistory, late: &LockGrant) -> Option<&'a LockGran
         .filter(|glimpse| late.sent < glimpse.seen.0 && glimpse.seen.1 < late.completed);
     let seen = seen.map(|glimpse| glimpse.seen.1).min()?;
     book.grants.iter().find(|early| {
+        // A repeated grant of the same fence is no new grant.
         let first = || !book.grants.iter().any(|other| other.fence == early.fence && other.sent < early.sent);
         early.lock == late.lock && early.fence < late.fence && early.sent > seen && first()
     })

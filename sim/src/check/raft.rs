@@ -27,7 +27,7 @@ fn one_leader(views: &[NodeView]) -> Option<Verdict> {
     })
 }
 
-/// A server that runs does not forget.
+/// While one process of a server runs, its term, applied index, count of entries and revision never fall.
 fn no_fall(views: &[NodeView]) -> Option<Verdict> {
     let mut newest: BTreeMap<(&str, u32), &NodeView> = BTreeMap::new();
     views.iter().find_map(|view| {

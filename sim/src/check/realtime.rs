@@ -11,7 +11,7 @@ pub(super) struct ObservedNumber<'a> {
     pub by: &'a Operation,
 }
 
-/// Responses: what was the greatest number shown before a moment?
+/// Finds the greatest number that was shown before a moment.
 pub(super) struct GreatestBefore<'a>(Vec<ObservedNumber<'a>>);
 
 impl<'a> GreatestBefore<'a> {
@@ -19,6 +19,7 @@ impl<'a> GreatestBefore<'a> {
     pub fn new(observed: impl IntoIterator<Item = ObservedNumber<'a>>) -> Self {
         let mut observed: Vec<ObservedNumber<'a>> = observed.into_iter().collect();
         observed.sort_by_key(|observed| observed.moment);
+        // Turn the list into a running maximum.
         for i in 1..observed.len() {
             if observed[i].number < observed[i - 1].number {
                 observed[i] = ObservedNumber { moment: observed[i].moment, ..observed[i - 1] };
@@ -34,7 +35,7 @@ impl<'a> GreatestBefore<'a> {
     }
 }
 
-/// Responses: what is the least number shown after a moment?
+/// Finds the least number that was shown after a moment.
 pub(super) struct LeastAfter<'a>(Vec<ObservedNumber<'a>>);
 
 impl<'a> LeastAfter<'a> {
@@ -42,6 +43,7 @@ impl<'a> LeastAfter<'a> {
     pub fn new(observed: impl IntoIterator<Item = ObservedNumber<'a>>) -> Self {
         let mut observed: Vec<ObservedNumber<'a>> = observed.into_iter().collect();
         observed.sort_by_key(|observed| observed.moment);
+        // Turn the list into a running minimum, from its end.
         for i in (1..observed.len()).rev() {
             if observed[i].number < observed[i - 1].number {
                 observed[i - 1] = ObservedNumber { moment: observed[i - 1].moment, ..observed[i] };

@@ -36,7 +36,7 @@ pub(super) struct WriteCondition {
 }
 
 impl RegisterStep {
-    /// The step of an operation that took effect or was completed.
+    /// The step of an operation that took effect or was answered.
     pub fn new(operation: &Operation, versions: &Versions) -> RegisterStep {
         let held = operation.outcome != Outcome::Written { applied: false };
         match (operation.call, operation.read()) {

@@ -121,6 +121,7 @@ impl<'a> Key<'a> {
         self.missing_while_alive()
     }
 
+    /// No read misses the key at an index between the creation of a version's row and that version.
     fn missing_while_alive(&self) -> Option<Verdict> {
         self.operations.iter().find_map(|&operation| {
             let (None, index) = operation.read()? else { return None };
@@ -188,6 +189,8 @@ impl<'a> Key<'a> {
             if version.is_some() {
                 return None; // It has its place, which `order` and `lives` judge.
             }
+            // The put's revision is above `low`: what was there before it began, and its `cas`. It is below `high`:
+            // what was there after it ended, and the first known version after its `cas`.
             let before = self.past.before(put.start);
             let after = self.future.after(put.settled());
             let overwritten = cas.and_then(|cas| self.versions.from(cas.saturating_add(1)));
@@ -207,7 +210,8 @@ impl<'a> Key<'a> {
 
     /// What was there stays there until somebody deletes it, and what was deleted does not come back.
     fn presence(&self) -> Option<Verdict> {
-        // The number of a presence is its operation's start: of all, the one that started last is the hardest to delete.
+        // Operations that show the key present, numbered by their starts. The one that started last is the hardest for
+        // a delete to follow.
         let present = self.operations.iter().filter(|operation| {
             operation.found().is_some() || (operation.written_value().is_some() && operation.is_applied())
         });
@@ -227,6 +231,7 @@ impl<'a> Key<'a> {
         }));
         self.operations.iter().find_map(|&read| {
             let (found, _) = read.read()?;
+            // A missing key needs a delete that began before this read ended, and ended after the last presence began.
             let Some(found) = found else {
                 let present = present.before(read.start)?;
                 if possible.before(read.settled()).is_some_and(|delete| delete.number > present.number) {
@@ -235,6 +240,7 @@ impl<'a> Key<'a> {
                 let proof = [Some(present.by), Some(read), possible.before(read.settled()).map(|delete| delete.by)];
                 return broken("R2", "a key is missing that nobody can have deleted", proof.into_iter().flatten());
             };
+            // A row must not be found after an acknowledged delete that came after its creation.
             let delete = certain.before(read.start).filter(|delete| delete.number >= found.create_index)?;
             let seen = self.past.before(delete.by.start).map(|seen| seen.by);
             let sentence = format!("a key of creation index {} is there after its deletion", found.create_index);

@@ -54,6 +54,8 @@ fn chain(tape: &StreamRecording) -> Option<String> {
                 return wrong(*index, change, "another prefix");
             }
             let before = change.before.as_ref();
+            // The row before a change must be what the key's last change left. For the key's first change, it must be
+            // no newer than the start of the tape.
             match known.insert(&change.key, change.after.as_ref()) {
                 Some(known) if known != before => {
                     return wrong(*index, change, &format!("before it was {}", StreamedRow::describe(known)));

@@ -22,6 +22,8 @@ impl Fault {
             FaultKind::Delay if 2 * self.time() <= super::ROUND_TRIP => BTreeSet::new(),
             FaultKind::Partition | FaultKind::Delay | FaultKind::Bandwidth => {
                 let ends: BTreeSet<usize> = (0..size.nodes).filter(|node| !self.cut_from(*node).is_empty()).collect();
+                // If all struck links end at one node, only that node is affected. A server must also have lost all
+                // other servers for that. Otherwise both ends of every link are affected.
                 let isolated = ends.iter().copied().find(|node| {
                     let others = self.cut_from(*node);
                     let only =

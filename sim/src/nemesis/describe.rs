@@ -38,6 +38,7 @@ impl FaultKind {
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (node, site) = (FaultTarget::Node(self.node_index), FaultTarget::Site(self.node_index));
+        // Depending on the kind, `size` is in milliseconds or in thousandths. The percentage is rounded.
         let (ms, percent) = (self.size, (self.size + 5) / 10);
         let words = match self.kind {
             FaultKind::Power => format!("{node} has no power"),
@@ -118,6 +119,7 @@ fn links(cuts: &[(FaultTarget, FaultTarget)], [both, out, back]: [&str; 3]) -> S
     let degree = |host: FaultTarget| cuts.iter().filter(|(from, to)| *from == host || *to == host).count();
     let mut groups: BTreeMap<(FaultTarget, &str), Vec<String>> = BTreeMap::new();
     for &(from, to) in cuts {
+        // Whether to name the link at its sender. Of two hosts with as many links, the first in order is chosen.
         let first = (degree(from), to) > (degree(to), from);
         let (host, verb, other) = match (cuts.contains(&(to, from)), first) {
             (true, false) => continue,

@@ -164,7 +164,7 @@ impl FaultKind {
             // It must be away for long enough that the others hear of it.
             FaultKind::Leave => spec(ClientAgent, 12_000, (0, 0)),
             FaultKind::Outage => spec(Everyone, 4_000, (0, 0)),
-            // Of one node, or of whoever leads; of connections all, or those with servers; how far apart they go on.
+            // The size is a set of bits. See `Fault::is_for_leader`, `Fault::is_among_servers` and `Fault::apart`.
             FaultKind::Pause => spec(Node, 8_000, (0, 1)),
             FaultKind::Hold => spec(Node, 8_000, (0, 15)),
             FaultKind::Stuck => spec(Node, 8_000, (0, 0)),
@@ -282,17 +282,17 @@ impl Fault {
         Fault { kind, node_index, size: 0, cuts: Vec::new(), trap: None }
     }
 
-    /// Nobody reaches whoever leads when it begins, nor is reached.
+    /// A partition that isolates whichever server leads when it begins.
     pub fn leader_alone() -> Self {
         Fault::of(FaultKind::Partition, 0)
     }
 
-    /// Nobody reaches this one of so many nodes, nor is reached.
+    /// A partition that isolates one node from the others. `nodes` is the number of all nodes.
     pub fn alone(node_index: usize, nodes: usize) -> Self {
         Fault { cuts: alone(node_index, nodes), ..Fault::leader_alone() }
     }
 
-    /// These of so many nodes do not reach the others, nor are reached.
+    /// A partition between the given nodes and all others.
     pub fn cut_off(node_indexes: &[usize], nodes: usize) -> Self {
         let cuts = pairs(nodes, &|a, b| node_indexes.contains(&a) != node_indexes.contains(&b));
         Fault { cuts, ..Fault::leader_alone() }
@@ -303,12 +303,13 @@ impl Fault {
         Fault { cuts: pairs(nodes, &|a, b| a / 2 == b / 2), ..Fault::leader_alone() }
     }
 
-    /// A fault of the links between those of so many nodes for which it is so.
+    /// A fault of each link from one node to another for which `struck(from, to)` is true.
     pub fn of_links(kind: FaultKind, size: i64, nodes: usize, struck: &dyn Fn(usize, usize) -> bool) -> Self {
         Fault { kind, node_index: 0, size, cuts: pairs(nodes, struck), trap: None }
     }
 
-    /// So many of a thousand passes of a point meet a fault, and less than all.
+    /// A fault at `per_mille` of a thousand passes of `point`, at most 999. `size` holds the point in its thousands,
+    /// and the rate in the rest.
     pub fn at_point(point: FaultPoint, per_mille: u64) -> Self {
         Fault { size: point as i64 * 1_000 + per_mille.min(999).cast_signed(), ..Fault::of(FaultKind::Point, 0) }
     }
@@ -329,12 +330,13 @@ impl Fault {
         matches!(self.kind, FaultKind::Pause | FaultKind::Hold) && self.size & 1 == 1
     }
 
-    /// Of a hold: it strikes whoever leads and spares clients, and connections go on soon after one another in this order.
+    /// Makes a hold strike the leader (bit 0 of `size`) and spare clients (bit 1). Its connections resume 20 ms apart
+    /// (bits 2 and 3), in this `order` (the higher bits).
     pub fn hold_leader(&mut self, order: u64) {
         self.size = 0b0111 | order.cast_signed() << 4;
     }
 
-    /// Whether clients are spared by connections that stand still.
+    /// Whether it is a hold of only the connections with servers: bit 1 of `size`.
     pub fn is_among_servers(&self) -> bool {
         self.kind == FaultKind::Hold && self.size & 2 == 2
     }
@@ -348,23 +350,24 @@ impl Fault {
         }
     }
 
-    /// How far apart connections go on that stood still.
+    /// The interval at which held connections resume: 0, 20, 40 or 60 ms, by bits 2 and 3 of `size`.
     pub fn apart(&self) -> Duration {
         Duration::from_millis(20 * (self.size.unsigned_abs() / 4 % 4))
     }
 
-    /// In which order: 0 is that in which they were made; each other number is one in which those that the server opened, on
-    /// which its responses come, go before those on which others tell it news.
+    /// The order in which held connections resume: `size` without its low four bits. 0 keeps their order. Any other
+    /// number seeds a shuffle in which the connections that the server opened, which bring responses to it, go before
+    /// those on which others tell it news.
     pub fn order(&self) -> u64 {
         self.size.unsigned_abs() >> 4
     }
 
-    /// Of a revocation: what the host does. Each size stands for something.
+    /// What the host of a revocation does. Every `size` is valid.
     pub fn revoked(&self) -> RevokedBehavior {
         [RevokedBehavior::KeepsRunning, RevokedBehavior::BootsAgain, RevokedBehavior::HasLeft][self.size as usize % 3]
     }
 
-    /// Of a rotation: the secrets, and whether they are compromised. Each size stands for something.
+    /// The secrets that a rotation replaces, and whether they are compromised. Every `size` is valid.
     pub fn rotated(&self) -> (&'static [&'static str], bool) {
         const ALL: &[&str] = &["gossip", "ca", "hosts", "mesh", "admin"];
         ([&ALL[..1], &ALL[1..2], &ALL[2..3], &ALL[4..], ALL, ALL, ALL][self.size as usize % 7], self.size % 2 == 1)
@@ -424,6 +427,8 @@ impl NemesisSummary {
     /// Draws the faults of a run that lasts `span`, from the kinds that are allowed. With a `focus` there are few of them,
     /// most of which happen, and often.
     pub fn new(seed: u64, size: &HostCounts, span: Duration, allowed: &BTreeSet<FaultKind>, focus: bool) -> Self {
+        // `odds` is the chance in a thousand that a kind occurs, and `rarest` its longest mean interval in
+        // milliseconds.
         let (odds, rarest) = if focus { (700, 8_000) } else { (450, 20_000) };
         let mut every = BTreeMap::new();
         let mut plan = Vec::new();
@@ -502,7 +507,7 @@ fn draw_fault(kind: FaultKind, size: &HostCounts, rng: &mut Rng) -> Fault {
     Fault { kind, node_index, size: drawn, cuts, trap: (kind == FaultKind::Trap).then(|| Trap::draw(rng)) }
 }
 
-/// The pairs of nodes for which it is so.
+/// The directed links between different nodes for which `cut(from, to)` is true.
 fn pairs(nodes: usize, cut: &dyn Fn(usize, usize) -> bool) -> Vec<(FaultTarget, FaultTarget)> {
     let all = (0..nodes).flat_map(|a| (0..nodes).map(move |b| (a, b)));
     all.filter(|(a, b)| a != b && cut(*a, *b)).map(|(a, b)| (FaultTarget::Node(a), FaultTarget::Node(b))).collect()
@@ -519,20 +524,26 @@ fn partition(size: &HostCounts, rng: &mut Rng) -> Vec<(FaultTarget, FaultTarget)
     let pairs = |cut: &dyn Fn(usize, usize) -> bool| pairs(nodes, cut);
     match if nodes > 1 { rng.below(10) } else { 9 } {
         0 => alone(node, nodes),
+        // Two random sides.
         1 => {
             let sides: Vec<bool> = (0..nodes).map(|_| rng.chance(500)).collect();
             pairs(&|a, b| sides[a] != sides[b])
         }
+        // A ring: each node reaches only its two neighbours.
         2 => pairs(&|a, b| (a + 1) % nodes != b && (b + 1) % nodes != a),
+        // A bridge: two sides, and one node that reaches both.
         3 => pairs(&|a, b| a != node && b != node && (a < node) != (b < node)),
+        // One node cannot receive, or cannot send.
         4 => {
             let deaf = rng.chance(500);
             pairs(&|a, b| if deaf { b == node } else { a == node })
         }
+        // No links yet: `Nemesis::due` isolates whoever leads when the partition begins.
         5..=7 => Vec::new(),
-        // Its client agents still reach it.
+        // One server loses the other servers. Its client agents still reach it.
         8 if size.servers > 1 => alone(node % size.servers, size.servers),
         _ => {
+            // A site of clients loses some nodes, in one direction or in both.
             let site = FaultTarget::Site(rng.below(size.sites as u64) as usize);
             let (there, back) = *rng.pick(&[(true, true), (true, false), (false, true)]);
             let cut: Vec<FaultTarget> =
@@ -571,8 +582,8 @@ impl Nemesis {
         self.running.push((until, fault));
     }
 
-    /// What is due by now, on this many nodes. `leader` says which of them leads, as far as is known; who that is takes
-    /// time to find out, and the response is seldom needed.
+    /// The faults that begin or end by `now`, in a cluster of so many `nodes`. `leader` finds the last known leader. It
+    /// is a closure because that takes time, and is seldom needed.
     pub fn due(&mut self, now: Duration, nodes: usize, leader: impl Fn() -> Option<usize>) -> Vec<NemesisStep> {
         let mut steps = Vec::new();
         while let Some(PlannedFault { at: _, until, mut fault }) = self.next.take_if(|planned| planned.at <= now) {

@@ -105,12 +105,13 @@ pub struct SimCluster {
     status: Vec<Status>,
     /// Whether the disk of a node may have given its process a reason to end, since the process started.
     excused: Vec<bool>,
-    /// A server's disk is not what it should be: until when its process may still refuse it, once that runs.
+    /// For each server with a damaged or old disk, how long its process may still refuse that disk.
     damaged: Vec<Option<Damaged>>,
     /// What a server's machine kept when a fault began that will put it back, and whether the operator agrees to that.
     images: Vec<Option<(Image, bool)>>,
     sites: Vec<WorkloadHost>,
     wires: Arc<SimConnections>,
+    /// How many faults cut each directed link. It heals when the last of them ends.
     cuts: BTreeMap<(IpAddr, IpAddr), u32>,
     nemesis: Nemesis,
     /// When the calm phase begins.
@@ -288,11 +289,13 @@ impl SimCluster {
         }
     }
 
-    /// The process's end, and its next start.
+    /// Supervises a node's process: judges an exit, decides whether a damaged disk was accepted, and starts the node
+    /// again when its time has come.
     fn follow(&mut self, hosts: &mut dyn HostControl, now: Duration, node_index: usize) {
         let node = self.nodes[node_index].clone();
         self.excuse(node_index);
         if let Some(exit) = node.take_exit() {
+            // When to start it again. `Duration::MAX` means only on request.
             let again = match self.status[node_index] {
                 Status::Stopping(again) => again,
                 _ if exit == ProcessExit::Left => Duration::MAX,
@@ -319,13 +322,14 @@ impl SimCluster {
             self.status[node_index] = Status::Down(again);
             if refused {
                 probe!("a server refuses damaged or old data");
-                // What it says is what the operator does.
+                // Follow the advice in the refusal, and give the server an empty disk.
                 self.damaged[node_index] = None;
                 node.replace_machine();
                 self.shared.machines.lose(node.ip);
                 self.shared.errands.damage_is_over(true);
             }
         }
+        // A server that has served for `timeout` without refusing its disk has accepted it.
         if let Some(damaged) = &mut self.damaged[node_index] {
             if node.take_ready() {
                 damaged.since = Some(now);
@@ -347,6 +351,8 @@ impl SimCluster {
         }
     }
 
+    /// Begins the effect of a sprung trap, unless its node is down or stopping. The effect ends with the storm at the
+    /// latest.
     fn spring(
         &mut self,
         hosts: &mut dyn HostControl,
@@ -371,7 +377,7 @@ impl SimCluster {
             self.images[fault.node_index] = Some((self.nodes[fault.node_index].machine.image(), false));
         }
         if self.shared.errands.request(fault) {
-            // It has happened when it is done: `carry_out`.
+            // An errand counts as a fault only when the operator reports it, in `carry_out`.
             return;
         }
         self.note(now, fault.kind.lasts().then_some(until), fault.to_string());
@@ -422,7 +428,7 @@ impl SimCluster {
         }
     }
 
-    /// Sets what has a beginning and an end.
+    /// Turns a fault on or off, if it is only a setting of a machine or of the network.
     fn set(&self, fault: &Fault, on: bool) {
         let node = || &self.nodes[fault.node_index];
         let disk = |change: &dyn Fn(&mut DiskFaults)| node().machine.disk.set_faults(|faults| change(faults));
@@ -500,6 +506,7 @@ impl SimCluster {
                 self.wires.thaw(self.nodes[fault.node_index].ip, which(fault), now, fault.apart(), fault.order());
             }
             FaultKind::Copy | FaultKind::Rollback => {
+                // Put the old data back only if the operator has agreed meanwhile that the cluster can bear it.
                 if let Some((image, true)) = self.images[fault.node_index].take() {
                     self.drop_process(hosts, fault.node_index, now + BACK, FaultKind::Power);
                     self.nodes[fault.node_index].machine.put_back(image, fault.kind == FaultKind::Copy);
@@ -539,7 +546,7 @@ impl SimCluster {
             }
             FaultKind::Copy | FaultKind::Rollback => match &mut self.images[node_index] {
                 Some((_, agreed)) => *agreed = true,
-                // It is too late for it.
+                // The fault has ended before the operator agreed, so the old data are not put back.
                 None => self.shared.errands.damage_is_over(false),
             },
             FaultKind::Join => {
@@ -565,6 +572,7 @@ impl SimCluster {
         self.damaged[node_index] = Some(Damaged { timeout, since: None });
     }
 
+    /// Counts a fault, and records which nodes it affects, so that the checkers can excuse them.
     fn happens(&mut self, fault: &Fault) {
         *self.happened.entry(fault.kind).or_default() += 1;
         if fault.kind == FaultKind::Clock {
@@ -575,6 +583,8 @@ impl SimCluster {
         }
     }
 
+    /// Ends a node's process at once, and keeps it down until `until`. `how` decides whether the machine also loses
+    /// power, and with it unsynced writes.
     fn drop_process(&mut self, hosts: &mut dyn HostControl, node_index: usize, until: Duration, how: FaultKind) {
         let node = self.nodes[node_index].clone();
         let power = matches!(how, FaultKind::Power | FaultKind::Replace | FaultKind::Destroy);
@@ -588,6 +598,7 @@ impl SimCluster {
             hosts.turn_off(node.ip);
             self.shared.machines.sever(node.ip);
         }
+        // Restore the links, except those that a partition still cuts.
         let healed = others.iter().filter(|other| !self.cuts.contains_key(&(node.ip, **other)));
         healed.for_each(|other| hosts.heal(node.ip, *other));
         node.machine.gate.set_paused(false);
@@ -632,6 +643,7 @@ impl SimCluster {
         }
     }
 
+    /// Adds an incident to the report, and marks the cluster as disturbed until the incident ends.
     fn note(&mut self, at: Duration, until: Option<Duration>, what: String) {
         self.shared.disturb(until.unwrap_or(at));
         let happening = RunIncident { at, until, what };

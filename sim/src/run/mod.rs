@@ -101,7 +101,7 @@ thread_local! {
     static PANIC: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
-/// Panics of runs are violations, and say nothing by themselves.
+/// Installs a panic hook that keeps the first panic of each run for its report, and prints nothing by default.
 pub fn catch_panics() {
     std::panic::set_hook(Box::new(|info| {
         let text = info.to_string();
@@ -170,6 +170,7 @@ fn report(stage: RunStage, trace: (u64, u64)) -> RunReport {
     for (done, workload) in stage.scene.workloads.iter().enumerate() {
         stage.scene.progress.set(RunStep::Checks(done, stage.scene.workloads.len()));
         workload.check(&seen, &mut checks);
+        // Credit the violations that this workload has just added to it.
         sources.resize(checks.violations().count(), workload.about().name);
     }
     checks.add("raft", None, check::raft::check(&observations.views));

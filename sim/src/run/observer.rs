@@ -113,6 +113,8 @@ pub async fn observe(
     shared.enter(RunPhase::Over);
 }
 
+/// Polls all servers throughout the storm and records their views. Returns once they agree in calm, and fails if that
+/// takes longer than `TOGETHER`.
 async fn come_together(world: &World, shared: &SharedRunState, servers: &[Arc<SimNode>]) -> Result<(), String> {
     let mut lines: Vec<Http> = servers.iter().map(|server| Http::new(world, server.http_addr())).collect();
     let mut calm_since = None;
@@ -158,6 +160,7 @@ fn all_vote(view: &NodeView, shared: &SharedRunState, servers: &[Arc<SimNode>]) 
     let stay =
         initial_servers().filter(|server| !lost(server) && !shared.machines.is_removed(server.ip)).count() as u64;
     let quorum = shared.setup.autopilot().min_quorum.min(initial_servers().count() as u64);
+    // After the loss of a machine an operator may remove servers, so `min_quorum` is no bound any more.
     let min = if servers.iter().any(|server| lost(&server)) { stay } else { stay.max(quorum) };
     if view.state == "Leader" && view.voters < min {
         shared.contradict("N6", format!("at least {min} servers must vote, but fewer do: {view}"));
@@ -175,7 +178,8 @@ async fn audit(
     let calm = CalmCluster::new(client, members.map(|node| node.http_addr()).collect());
     let reconnected = client.world.clock.now() + quorate::limits::RPC_SILENCE;
     let first = workloads.iter().position(|workload| DISTURBING.contains(&workload.about().name));
-    // The last audit is `let_go`.
+    // Count the audits for the progress display. `catch_up` has two, and the last comparison of copies and `let_go`
+    // always run.
     let optional = [last.tamper, last.isolation, last.catch_up, last.catch_up, first.is_some()];
     let (mut done, all) = (0, workloads.len() + 2 + optional.into_iter().map(usize::from).sum::<usize>());
     let mut begin = |name: &'static str| {
@@ -307,7 +311,8 @@ struct AgentSelfBody {
     stats: BTreeMap<String, BTreeMap<String, String>>,
 }
 
-/// What a server says about itself. A response that was under way while the server was started again is of nobody.
+/// What a server says about itself. A response is dropped if the server restarted meanwhile, because it could be of
+/// either process.
 async fn poll(line: &mut Http, server: &SimNode) -> Option<NodeView> {
     let incarnation = server.machine.boots();
     let reply = line.send(Method::GET, "/v1/agent/self", None, String::new(), TIMEOUT).await;

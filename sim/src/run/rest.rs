@@ -60,7 +60,7 @@ pub async fn fill_caches(observer: &WorkloadClient, services: &mut BTreeSet<Stri
     }
 }
 
-/// Waits until all copies are right. `services` are those that the caches were requested.
+/// Waits until all copies are right. `services` are those that `fill_caches` has asked the caches for.
 pub async fn audit(calm: &CalmCluster, services: &BTreeSet<String>) -> Result<(), String> {
     audit_within(calm, services, SOON).await
 }
@@ -83,7 +83,8 @@ pub async fn audit_within(calm: &CalmCluster, services: &BTreeSet<String>, time:
     join_all(copies).await.into_iter().collect()
 }
 
-/// Servers were added, moved and replaced, and a restored backup can have brought back the catalog of other servers.
+/// Checks that Raft, each server's own state, autopilot and the catalog all list the servers that really run. Faults
+/// have added, moved and replaced servers, and a restore can have brought back an old catalog.
 async fn servers(client: &mut WorkloadClient, nodes: &[&Arc<SimNode>]) -> Result<(), String> {
     let real = nodes.iter().filter(|node| node.is_server());
     let row = |node: &&Arc<SimNode>| json!([node.machine.name, node.rpc_addr(), !node.is_read_replica()]);
@@ -138,7 +139,7 @@ async fn members(client: &mut WorkloadClient) -> Result<(), String> {
     let members = members.iter().filter(|member| client.shared.node(&member["Name"]).is_some()).filter_map(|member| {
         let status = match member["Status"].as_u64()? {
             1 => "passing",
-            // A node that has failed is not registered anew.
+            // Status 1 is alive, and 4 is failed. A failed node that the catalog lacks is not registered anew.
             4 if nodes.iter().any(|node| node["Node"] == member["Name"]) => "critical",
             _ => return None,
         };
@@ -157,7 +158,7 @@ async fn registrations(agent: &mut WorkloadClient, server: &mut WorkloadClient, 
     let local: BTreeMap<String, Value> = agent.get("/v1/agent/checks").await?;
     let listed = rows::read(server, &format!("/v1/health/node/{node}?consistent")).await?;
     let listed = listed.iter().filter(|check| check["CheckID"] != "serfHealth");
-    // What a check prints is told later.
+    // An agent syncs the output of a check with a delay.
     let (what, ignored) = (format!("S4: among the checks of {node}, the catalog"), [INDEXES, &["Output"]].concat());
     rows::compare(&what, &shaped::<Check>(listed)?, &shaped::<Check>(local.values())?, &ignored)
 }
@@ -168,7 +169,7 @@ fn shaped<'a, T: Serialize + DeserializeOwned>(rows: impl Iterator<Item = &'a Va
     rows.map(shape).collect()
 }
 
-/// The cache and the name server of a node.
+/// Checks that the cache and the name server of the node `own` respond as a consistent read at `server` does.
 async fn responses(
     own: &mut WorkloadClient,
     server: &mut WorkloadClient,

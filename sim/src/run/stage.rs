@@ -55,7 +55,7 @@ pub struct RunStage {
 /// What a client does.
 pub type ClientFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// The same, before it has a world.
+/// Makes a `ClientFuture`, once the client has a world.
 pub type ClientFactory = Box<dyn FnOnce(World) -> ClientFuture>;
 
 /// What an engine starts on one host: its address, and the machines and what runs on them.

@@ -20,6 +20,7 @@ const REMOVED: Duration = Duration::from_secs(150);
 
 pub async fn run(calm: &CalmCluster, services: &BTreeSet<String>) -> Result<(), String> {
     let (mut client, mut expected) = (calm.client(), Vec::new());
+    // The kinds 8 and 9 add foreign rows, whose removal takes minutes, so most runs leave them out.
     let kinds = if client.rng.chance(250) { 10 } else { 8 };
     let mut changes = Vec::new();
     for node in calm.shared.hosts.iter().filter(|node| node.enlisted()) {
@@ -52,6 +53,7 @@ pub async fn run(calm: &CalmCluster, services: &BTreeSet<String>) -> Result<(), 
         body["Address"] = address;
         let body = if verb == "register" { body } else { json!({"Node": name, field: value}) };
         client.put(&format!("/v1/catalog/{verb}"), body).await?;
+        // With `EnableTagOverride`, the agent keeps the tags that the catalog was given.
         let tag = if overrides && kind < 2 { "other" } else { "own" };
         expected.push(
             json!({"Node": name, "TaggedAddresses": row["TaggedAddresses"], "ServiceTags": [tag], "ServicePort": 1}),

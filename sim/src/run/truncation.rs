@@ -32,7 +32,7 @@ pub async fn audit(calm: &CalmCluster) -> Result<(), String> {
 
     calm.shared.machines.switch(node.ip, MachineAction::Isolate);
     join_all((0..UNCOMMITTED).map(|number| abandon_write(calm.client_of(deposed), number))).await;
-    // After another audit, the others may lack a voter. Then this one has only its restart.
+    // After another audit, the others may lack a voter, and commit nothing. Then this audit tests only the restart.
     for number in 0..COMMITTED {
         if majority.put(&format!("/v1/kv/truncation/{number}"), "x".repeat(VALUE_BYTES).into()).await.is_err() {
             break;
@@ -51,7 +51,8 @@ pub async fn audit(calm: &CalmCluster) -> Result<(), String> {
     Ok(())
 }
 
-/// It disconnects, so that the server does not repeat the write at the next leader.
+/// Sends a write to the isolated leader, and then disconnects, so that the server does not repeat it at the next
+/// leader.
 async fn abandon_write(mut client: WorkloadClient, number: usize) {
     client.send(Method::PUT, &format!("/v1/kv/truncation/lost-{number}"), "", PAUSE).await;
 }

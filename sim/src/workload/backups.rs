@@ -110,6 +110,7 @@ impl Workload for BackupsWorkload {
         let (mut client, retry) = (calm.client(), calm.retry(TIMEOUT * 2));
         while retry.again(client.put("/v1/kv/backups/ready", Value::Null).await).await? {}
         schedule::audit(calm, self.retain).await?;
+        // Give the tables a row (write 0), and note what they show as the backup is saved.
         let is_there = |table: &&Table| calm.shared.setup.access || !table.path.starts_with("/v1/acl");
         let tables: Vec<&Table> = TABLES.iter().filter(is_there).collect();
         for table in &tables {
@@ -119,6 +120,8 @@ impl Workload for BackupsWorkload {
         for table in &tables {
             saved.push(table.read(&mut client).await?);
         }
+        // After the backup, change the tables (write 1) and take a slot. The restore must undo the changes, but must
+        // not free the slot.
         let (backup, state) = save(&mut client, "").await?;
         for table in &tables {
             table.write(calm, &mut client, 1).await?;
@@ -133,7 +136,7 @@ impl Workload for BackupsWorkload {
         let recovered = match self.disaster {
             Disaster::None => false,
             Disaster::MajorityLost => recovery::recover(calm).await?,
-            // `datacenters` rebuilds it then.
+            // With other datacenters, the rebuild is left to the workload `datacenters`.
             Disaster::AllLost if calm.shared.setup.federated => recovery::recover(calm).await?,
             Disaster::AllLost => recovery::rebuild(calm, backup, &self.book).await.map(|()| true)?,
         };
@@ -210,7 +213,7 @@ async fn restore(
     Ok(())
 }
 
-/// Within this time every node shows these rows.
+/// Waits, for at most `time`, until every node shows the `saved` rows of each table.
 async fn compare(calm: &CalmCluster, tables: &[&Table], saved: &[Vec<Value>], time: Duration) -> Result<(), String> {
     let at_nodes = calm.nodes.iter().map(|node| async move {
         let (mut client, retry) = (calm.client_of(*node), calm.retry(time));

@@ -70,6 +70,7 @@ impl Workload for BystandersWorkload {
             calm.shared.hosts.iter().filter(|node| node.enlisted() && calm.shared.machines.is_bystander(node.ip));
         let spared: Vec<_> = hosts.filter(|node| hold(&self.sessions).contains_key(&node.machine.name)).collect();
         self.spared.store(spared.len() as u64, Ordering::Relaxed);
+        // Start a second gossip member with the id of an unaffected node. That node must stay healthy.
         if calm.shared.setup.gossip && !spared.is_empty() && client.rng.chance(600) {
             let agent_self: Value = calm.client_of(client.rng.pick(&spared).http_addr()).get("/v1/agent/self").await?;
             let id =
@@ -90,6 +91,8 @@ impl Workload for BystandersWorkload {
 }
 
 impl BystandersWorkload {
+    /// Checks that each node which no fault has affected is healthy and still has its session. Creates missing
+    /// sessions.
     async fn poll(&self, client: &mut WorkloadClient) -> Result<(), String> {
         let alive: Vec<Value> = client.get("/v1/session/list").await?;
         let critical: Vec<Value> = client.get("/v1/health/state/critical?consistent").await?;
@@ -101,6 +104,7 @@ impl BystandersWorkload {
             if failed.iter().any(|failed| *failed == name) {
                 shared.contradict("N5", format!("{name} is marked as failed, and no fault has affected it"));
             }
+            // A restore ends every session, so one from before a restore is replaced.
             let session = hold(&self.sessions).get(name).cloned().filter(|(_, born)| !shared.restored_since(*born));
             match session {
                 Some((id, _)) if alive.iter().all(|session| session["ID"] != id) => {

@@ -35,7 +35,7 @@ pub struct WorkloadClient {
     pub machine: Arc<Machine>,
     /// The run.
     pub shared: Arc<SharedRunState>,
-    /// What it chooses by.
+    /// The source of its random choices.
     pub rng: Rng,
     /// Its connection, to one server at a time.
     pub http: Http,
@@ -60,7 +60,8 @@ impl WorkloadClient {
         WorkloadClient { player, world, machine, shared, rng, http, nodes, left }
     }
 
-    /// One more client with the same name and host, of these nodes.
+    /// Another client with the same name and host, and its own connection to one of `nodes`. `role` names its random
+    /// stream.
     pub fn beside(&self, role: &str, nodes: &[SocketAddr]) -> WorkloadClient {
         let WorkloadClient { player, world, machine, shared, .. } = self;
         let rng = Rng::named(world.entropy.u64(), role);
@@ -150,7 +151,7 @@ impl WorkloadClient {
     }
 }
 
-/// Calm, for those who audit: nothing goes wrong any more, and all servers agree.
+/// The cluster as an audit gets it: the faults have ended, and all servers agree.
 pub struct CalmCluster {
     /// The observer's own.
     pub world: World,
@@ -165,14 +166,14 @@ pub struct CalmCluster {
 }
 
 impl CalmCluster {
-    /// Calm as the observer finds it.
+    /// The cluster of these running nodes. Its clients run on the observer's machine.
     pub fn new(observer: &WorkloadClient, nodes: Vec<SocketAddr>) -> Self {
         let WorkloadClient { player, world, machine, shared, .. } = observer;
         let (world, shared, machine) = (world.clone(), shared.clone(), machine.clone());
         CalmCluster { world, shared, nodes, machine, player: *player, clients: AtomicU32::new(0) }
     }
 
-    /// One more client. What it writes is its own.
+    /// A new client of a random node. It has a number of its own, so the values that it writes are unique.
     pub fn client(&self) -> WorkloadClient {
         let number = self.player.number + self.clients.fetch_add(1, Ordering::Relaxed);
         let (player, rng) = (RecordedClient { number, ..self.player }, Rng::new(self.world.entropy.u64()));
@@ -211,10 +212,10 @@ impl CalmCluster {
         Retry { world: self.world.clone(), began: self.world.clock.now(), time }
     }
 
-    /// Waits until it is so.
+    /// Polls the condition `so` until it returns `Ok`, for at most `time`.
     ///
     /// # Errors
-    /// Why it is not, when time is up.
+    /// The last error of `so`, when time is up.
     pub async fn until(&self, time: Duration, mut so: impl FnMut() -> Result<(), String>) -> Result<(), String> {
         let began = self.world.clock.now();
         loop {

@@ -33,7 +33,8 @@ const LOCK: &str = "consul-lock/storm";
 const AUDITED_LOCK: &str = "consul-lock/calm";
 /// How long after a cut the holder may believe (R8).
 const BOUND: Duration = Duration::from_secs(13);
-/// The same beside its successor. A server that was paused or has restarted waits for a leader anew.
+/// How long a holder may still believe in the storm, once it has a successor. It is longer than `BOUND`, because a
+/// server that was paused or has restarted waits for a leader anew.
 const STORM_BOUND: Duration = BOUND.saturating_add(limits::LEADER_WAIT);
 /// The shortest TTL that Consul allows.
 const CONSUL_TTL: Duration = Duration::from_secs(10);
@@ -158,6 +159,7 @@ async fn extend_while_connected(mut client: WorkloadClient, claim: &mut LockBeli
         client.world.sleep(PING).await;
         // Every node serves this method itself.
         let has_response = matches!(client.send(Method::OPTIONS, "/v1/kv/", "", PING).await, Reply::Response { .. });
+        // A round takes at most two `PING`s, the sleep and the request. After three, the client has stood still.
         if !has_response
             || trace::now() > claim.until + 3 * PING
             || client.shared.machines.severed_since(node, claim.from)
@@ -174,6 +176,8 @@ async fn cut_off_holder(calm: &CalmCluster, node: SocketAddr, other: SocketAddr)
     let theirs = Session::create_soon(calm, &mut rival, RECOVERY).await?;
     let own = Session::create_soon(calm, &mut holder, CONSUL_TTL).await?;
     let (renewer, delay) = (beside(&holder), holder.rng.within(CONSUL_TTL / 2));
+    // Yields how long after the cut the holder gave up, or `None` if that was before the cut. Fails if the rival gets
+    // the lock first.
     let holding = async {
         own.acquire_soon(calm, &mut holder).await?;
         let cut = trace::now() + delay;

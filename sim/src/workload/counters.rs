@@ -108,16 +108,18 @@ struct Tally {
     grants: u64,
     /// Updates that were lost without a fence.
     lost: u64,
-    /// Writes to something outside, by a holder of the past after one of the present: refused by who checks, done by who does not.
+    /// Writes to an outside resource under a fence below the highest that it has seen. Only a resource that checks
+    /// fences refuses them.
     stale: u64,
     /// The highest fence that the resource behind a lock has seen.
     outside: BTreeMap<String, u64>,
-    /// What acknowledged writes left in which counter, since which restore of a backup: one may bring back what was counted before.
+    /// The key, the count and the restore generation of each acknowledged write. A duplicate is a lost update. The
+    /// generation is part of it because a restore can bring back an earlier count.
     left: BTreeSet<(String, u64, usize)>,
 }
 
 impl Tally {
-    /// Something outside is written to under this fence.
+    /// Simulates a write to an outside resource under this fence, and counts it if the fence is stale.
     fn write_outside(&mut self, lock: &str, fence: u64) {
         let highest = self.outside.entry(lock.into()).or_default();
         self.stale += u64::from(fence < *highest);
@@ -133,7 +135,7 @@ struct Counter<'a> {
 }
 
 impl Counter<'_> {
-    /// One hold; `None` if something was not answered as it should.
+    /// Acquires a lock, increments both its counters, and releases it. `None` if a request fails.
     async fn increment(&mut self) -> Option<()> {
         let session = self.session().await?;
         let lock = format!("count/{}", self.client.rng.below(self.of.locks));
@@ -146,7 +148,7 @@ impl Counter<'_> {
         let Reply::Response { status: 200, fence: Some(fence), .. } =
             self.client.send(Method::PUT, &path, "", TIMEOUT).await
         else {
-            // It may be granted yet: no other request is made for this session.
+            // The lock may still be granted to this session. Drop the session, so that no grant has two requests.
             self.session = None;
             return None;
         };
@@ -169,6 +171,8 @@ impl Counter<'_> {
         Some(())
     }
 
+    /// The client's session, renewed once a quarter of its TTL has passed. Creates one if there is none, or the renewal
+    /// fails.
     async fn session(&mut self) -> Option<String> {
         let now = self.client.world.clock.now();
         match self.session.clone() {
@@ -199,7 +203,7 @@ impl Counter<'_> {
         Some(QueueObservation { lock: lock.into(), seen: (sent, trace::now()), queue })
     }
 
-    /// What both counters say.
+    /// Reads the counter that is written with the fence, and the one without. A missing key counts as 0.
     async fn counters(&mut self, lock: &str) -> Option<(u64, u64)> {
         let entries: Vec<KvEntry> =
             match self.client.send(Method::GET, &format!("/v1/kv/{lock}/?recurse"), "", TIMEOUT).await {
@@ -214,6 +218,8 @@ impl Counter<'_> {
         Some((count("/fenced")?, count("/loose")?))
     }
 
+    /// Sets a counter, and detects a lost update: an earlier acknowledged write of the same count. `condition` is the
+    /// query with the fence, or empty.
     async fn write(&mut self, key: &str, condition: &str, count: u64) -> Option<()> {
         let generation = hold(&self.client.shared.restores).generation();
         let reply =

@@ -54,8 +54,9 @@ pub struct CrowdWorkload {
 struct Seen {
     /// Those that run.
     running: BTreeMap<RecordedClient, Gossip>,
-    /// The one that is to be dead in calm; everybody, once all has been looked at.
+    /// The node that the audit has killed.
     dead: Option<RecordedClient>,
+    /// Whether the audit is done, so that all nodes stop.
     over: bool,
     /// When all knew each other for the first time.
     agreed: Option<Duration>,
@@ -114,6 +115,7 @@ impl Workload for CrowdWorkload {
                 continue;
             };
             hold(&self.seen).running.insert(player, gossip.clone());
+            // Run until the audit stops this node, or until its random lifetime ends during the storm.
             let lives = Duration::from_millis(client.rng.between(1_000, 40_000));
             let dies = client.world.clock.now() + lives;
             while !rests() && (!self.mortal || !client.shared.storms() || client.world.clock.now() < dies) {
@@ -146,6 +148,7 @@ impl Workload for CrowdWorkload {
         calm.until(time, || self.agree(all, self.nodes as usize)).await?;
         self.registered(calm, all, 0).await?;
 
+        // Kill one node. All others, and the catalog, must notice that.
         let mut rng = Rng::named(self.nodes.into(), "crowd");
         let chosen = rng.below(self.nodes.into()) as usize;
         let dead = hold(&self.seen).running.keys().nth(chosen).copied();
@@ -176,7 +179,7 @@ impl Workload for CrowdWorkload {
 }
 
 impl CrowdWorkload {
-    /// Notes when all know each other for the first time.
+    /// Notes when all know each other for the first time. `others` counts the nodes outside of the crowd.
     fn poll(&self, others: usize) {
         let all = self.nodes as usize;
         if hold(&self.seen).agreed.is_none() && self.agree(all + others, all).is_ok() {
@@ -184,7 +187,7 @@ impl CrowdWorkload {
         }
     }
 
-    /// Whether so many run, and each of them knows that so many live.
+    /// Checks that `running` nodes of the crowd run, and that each of them sees `all` members alive.
     fn agree(&self, all: usize, running: usize) -> Result<(), String> {
         let seen = hold(&self.seen);
         if seen.running.len() != running {
@@ -198,7 +201,7 @@ impl CrowdWorkload {
             .map_or(Ok(()), |(player, alive)| Err(format!("N1: {player} knows {alive} nodes that live, and not {all}")))
     }
 
-    /// The catalog has as many nodes that live, and so many that do not.
+    /// Waits until `serfHealth` passes for `alive` nodes of the catalog, and is critical for `dead` nodes.
     async fn registered(&self, calm: &CalmCluster, alive: usize, dead: usize) -> Result<(), String> {
         let (mut client, began) = (calm.client(), calm.world.clock.now());
         loop {

@@ -67,14 +67,17 @@ async fn converse(world: &World, server: SocketAddr, question: &[u8]) -> io::Res
     Ok(answer)
 }
 
+/// Encodes a query for the `SRV` records of `name` in the domain `consul`.
 fn question(id: u16, name: &str) -> Vec<u8> {
-    // One question, and one record of options behind it.
+    // The header: id, flags, and the counts of questions, answers, authority records and additional records.
     let mut bytes: Vec<u8> = [id, 0, 1, 0, 0, 1].iter().flat_map(|number: &u16| number.to_be_bytes()).collect();
     for label in name.split('.').chain(["consul", ""]) {
         bytes.push(label.len() as u8);
         bytes.extend(label.as_bytes());
     }
+    // The question's type, and its class `IN`.
     bytes.extend([SERVICE, 1].iter().flat_map(|number| number.to_be_bytes()));
+    // The `OPT` record: an empty name, its type, the largest datagram, and no flags or data.
     bytes.push(0);
     bytes.extend([OPTIONS, ROOM, 0, 0, 0].iter().flat_map(|number| number.to_be_bytes()));
     bytes
@@ -84,15 +87,19 @@ fn question(id: u16, name: &str) -> Vec<u8> {
 fn read(id: u16, bytes: &[u8]) -> Option<BTreeSet<u16>> {
     let number = |at: usize| Some(u16::from_be_bytes(bytes.get(at..at + 2)?.try_into().ok()?));
     let (no_error, no_such_name, cut) = (0, 3, 0x0200);
+    // The low four bits of the flags are the response code, and `cut` is the bit for a truncated answer.
     let flags = number(2)?;
     if number(0)? != id || flags & cut != 0 || ![no_error, no_such_name].contains(&(flags & 0xf)) {
         return None;
     }
+    // Skip the header of 12 bytes, and the question: a name, and 4 bytes of type and class.
     let mut at = after_name(bytes, 12)? + 4;
     let mut ports = BTreeSet::new();
+    // The header has the number of answers at offset 6.
     for _ in 0..number(6)? {
         at = after_name(bytes, at)?;
-        // Type, class, time to live, length; then priority, weight, port.
+        // After its name, a record has type (offset 0), class (2), TTL (4) and data length (8). The data of an `SRV`
+        // record are priority (10), weight (12) and port (14).
         if number(at)? == SERVICE {
             ports.insert(number(at + 14)?);
         }
@@ -101,11 +108,12 @@ fn read(id: u16, bytes: &[u8]) -> Option<BTreeSet<u16>> {
     Some(ports)
 }
 
-/// Where a name ends that begins there.
+/// The offset just after the name that begins at `at`.
 fn after_name(bytes: &[u8], mut at: usize) -> Option<usize> {
     loop {
         match *bytes.get(at)? {
             0 => return Some(at + 1),
+            // A compression pointer has two bytes, and ends the name.
             pointer if pointer >= 0xc0 => return Some(at + 2),
             length => at += 1 + usize::from(length),
         }

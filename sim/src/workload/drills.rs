@@ -264,7 +264,8 @@ impl DrillsWorkload {
             .map_err(|reason| format!("{reason}, after the only server has booted from a copy"))
     }
 
-    /// Soon all nodes and the other datacenter get their responses from this cluster.
+    /// Waits until all nodes and the other datacenter get their responses from the cluster `wanted`: `ORIGINAL` or
+    /// `FORK`.
     async fn all_show(&self, calm: &CalmCluster, wanted: &str) -> Result<(), String> {
         self.await_side(calm, servers(&calm.shared).chain(followers(&calm.shared)).collect(), wanted).await
     }
@@ -354,7 +355,7 @@ async fn lock(client: &mut WorkloadClient, name: &str) -> Result<(), String> {
     Err("a free lock is not granted".into())
 }
 
-/// Asks a copy that has just been switched on for the lock, again and again.
+/// Asks a copy that has just been switched on for the lock, again and again. A grant within `time` violates N7.
 async fn grants_no_lock(mut client: WorkloadClient, time: Duration) {
     let began = trace::now();
     while trace::now() < began + time {

@@ -18,7 +18,8 @@ pub struct OperatorTasks {
 }
 
 impl OperatorTasks {
-    /// Takes on what only the cluster can do to itself; false if that is not this fault.
+    /// Queues the fault for the operator if it is an errand, which is done through the cluster's API. Returns whether
+    /// it is one.
     pub fn request(&self, fault: &Fault) -> bool {
         let ours = fault.kind.is_errand();
         if ours {
@@ -27,7 +28,7 @@ impl OperatorTasks {
         ours
     }
 
-    /// What has come to pass since this was asked last: the machines in it may go now.
+    /// Takes the errands that the operator has reported since the last call. The run may now act on their machines.
     pub fn take_done(&self) -> Vec<Fault> {
         std::mem::take(&mut *hold(&self.done))
     }

@@ -123,6 +123,7 @@ impl EtcdWorkload {
             if !client.goes_on() {
                 return;
             }
+            // Mostly write, and sometimes compact at or just below the newest known revision.
             let done = if client.rng.chance(860) {
                 self.write(&mut client, round).await
             } else {
@@ -149,6 +150,7 @@ impl EtcdWorkload {
             None => json!({"request_delete_range": {"key": encode(key)}}),
         };
         let response = call(client, "kv/txn", json!({"success": Vec::from_iter(events.iter().map(operation))})).await?;
+        // The deletion of a missing key has no event, and a transaction without events takes no revision.
         let mut responses = list(&response["responses"]);
         events.retain(|(_, value)| {
             let deleted = responses.next().is_some_and(|done| number(&done["response_delete_range"]["deleted"]) > 0);
@@ -174,6 +176,8 @@ async fn hold_lease(client: &mut WorkloadClient) -> Result<(), String> {
         client.pause(200, 1_200).await;
         let sent = trace::now();
         let is_renewal = renewals > 0;
+        // Renew while renewals are left, and then only read the key. Both yield whether the lease lives, and when its
+        // last acknowledged renewal was sent.
         let is_alive = match renewals.checked_sub(1) {
             Some(left) => {
                 renewals = left;
@@ -209,6 +213,7 @@ async fn hold_lease(client: &mut WorkloadClient) -> Result<(), String> {
 
 async fn leases_are_over(client: &mut WorkloadClient) -> Result<(), String> {
     let leases = call(client, "lease/leases", json!({})).await?;
+    // `0` is the character after `/`, so this range is the whole prefix.
     let range = json!({"key": encode(&format!("{LEASED}/")), "range_end": encode(&format!("{LEASED}0"))});
     match (list(&leases["leases"]).count(), number(&call(client, "kv/range", range).await?["count"])) {
         (0, 0) => Ok(()),
@@ -216,7 +221,7 @@ async fn leases_are_over(client: &mut WorkloadClient) -> Result<(), String> {
     }
 }
 
-/// The same client, of etcd's port on the servers.
+/// Points the client at etcd's port on the servers.
 fn of_servers(mut client: WorkloadClient) -> WorkloadClient {
     let servers = client.nodes.iter().filter(|node| !client.shared.is_agent(**node));
     client.nodes = servers.map(|server| SocketAddr::new(server.ip(), ETCD)).collect();

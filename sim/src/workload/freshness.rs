@@ -192,7 +192,7 @@ impl FreshnessWorkload {
         Ok(())
     }
 
-    /// Asks once, and then waits for some changes.
+    /// Reads once, and follows with some blocking queries. Gives up if a fault may have lost the node's response.
     async fn follow(&self, client: &mut WorkloadClient) {
         // All waiters draw the same for a while, so that client agents get equal queries, which share a view.
         let mut rng = Rng::named(self.seed, &format!("{NAME}/{}", trace::now().as_secs() / 3));
@@ -276,7 +276,8 @@ impl FreshnessWorkload {
         }
     }
 
-    /// Checks the port in a response that must have all writes which were acknowledged before `as_of`. 0 is none.
+    /// Checks the port `shown` in a response that must have all writes which were acknowledged before `as_of`. Port 0
+    /// means that the instance is missing. `by` describes the request.
     fn evaluate(&self, shared: &SharedRunState, as_of: Duration, shown: usize, by: &str) {
         event!("freshness", "{shown} by {by}");
         if shown == 0 && self.may_be_missing.load(Ordering::Relaxed) {
@@ -288,6 +289,7 @@ impl FreshnessWorkload {
             return;
         }
         let Some(last) = writes.iter().rposition(|(_, done)| done.is_some_and(|done| done < as_of)) else { return };
+        // The write at position n sets the port n + 1, so `due` is the lowest port that the response may show.
         let (due, (sent, done)) = (last + 1, writes[last]);
         let saved = |backup: &State| backup.catalog().service(NAME, NAME).map_or(0, |row| row.service.port.into());
         if shown < due && !shared.restore_explains(sent, |backup| shown == saved(backup)) {

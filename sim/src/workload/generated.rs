@@ -103,7 +103,7 @@ impl Workload for GeneratedWorkload {
         }
     }
 
-    /// One more leases ZooKeeper's sessions, and others use its znodes.
+    /// The senders, one client that leases ZooKeeper's sessions, and two to four that use its znodes.
     fn clients(&self) -> u32 {
         self.senders + 1 + (self.senders / 3).clamp(2, 4)
     }
@@ -143,6 +143,7 @@ impl Workload for GeneratedWorkload {
     async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         let SharedRunState { hosts, machines, .. } = &*calm.shared;
         let has_ended = || self.playing.load(Ordering::Relaxed) == 0;
+        // Abandon the requests of the storm that have not ended after `GRACE`.
         if calm.until(GRACE, || has_ended().then_some(()).ok_or_else(String::new)).await.is_err() {
             self.abandoned.notify_waiters();
             hosts[0].history.abandon_requests();
@@ -150,6 +151,7 @@ impl Workload for GeneratedWorkload {
         self.send_in_calm(calm).await?;
         hosts[0].history.close();
         self.closed.notify_waiters();
+        // Tell the model until when each node was free of faults.
         let unaffected = || hosts.iter().map(|node| (node, machines.unaffected_until(node.ip)));
         self.last_setup.get_or_init(|| quorate_model::ModelSetup {
             unaffected_until: unaffected().map(|(node, time)| (node.machine.name.clone(), time)).collect(),
@@ -193,7 +195,8 @@ impl Workload for GeneratedWorkload {
 }
 
 impl GeneratedWorkload {
-    /// Where no other audit waits, the clients are first idle until all timers of the storm must have run out.
+    /// Lets four senders go on without faults. In a run without scripted workloads, they may first stay idle until all
+    /// timers of the storm must have run out.
     async fn send_in_calm(&self, calm: &CalmCluster) -> Result<(), String> {
         let quiet =
             if self.mode == Mode::UnderFaults && self.awaits_timers { AFTERMATH + LEASE } else { Duration::ZERO };
@@ -245,6 +248,7 @@ impl GeneratedWorkload {
         (setup, generator.into(), hosts[0].history.clone())
     }
 
+    /// Sends generated requests while `goes_on` allows, except during `idle`. `nth` numbers the senders from 1.
     async fn send(
         &self,
         mut client: WorkloadClient,
@@ -259,6 +263,7 @@ impl GeneratedWorkload {
         let undisturbed_since = |moment: Duration| shared.is_undisturbed_since(moment.saturating_sub(AFTERMATH));
         while goes_on(&mut client) {
             let node = client.http.server();
+            // A client agent has no port for etcd, so those requests go to the first server.
             let server = if shared.is_agent(node) { shared.nodes[0] } else { node };
             let addresses = [node, SocketAddr::new(server.ip(), ETCD)];
             if idle.contains(&trace::now()) {
@@ -289,6 +294,7 @@ impl GeneratedWorkload {
     }
 }
 
+/// What the model is told about the cluster. `alone` means that there are no faults and no other clients.
 fn known(setup: &NodeSetup, alone: bool) -> quorate_model::ModelSetup {
     let management = setup.access.then(|| MANAGEMENT.into());
     quorate_model::ModelSetup {
@@ -322,7 +328,8 @@ pub fn contradict(shared: &SharedRunState, finding: &str) {
     shared.contradict(invariant, text.into());
 }
 
-/// The token of a service may have lost its permission, and then the catalog does not follow its agent.
+/// Removes the generated services from an agent. Each is first registered again, because its old token may have lost
+/// its permission, and then the catalog would not follow the agent.
 async fn end_services(mut agent: WorkloadClient) -> Result<(), String> {
     for id in BTreeSet::from_iter(AGENT_SERVICES) {
         agent.put("/v1/agent/service/register?replace-existing-checks", json!({"Name": id})).await?;

@@ -152,6 +152,8 @@ impl Http {
         }
     }
 
+    /// Connects if necessary, sends the request, and reads the whole response. Sets `sent` as soon as the server may
+    /// have the request, so that the caller knows this even after a timeout.
     async fn exchange(&mut self, request: Request<Full<Bytes>>, sent: &mut bool) -> Option<Reply> {
         if self.open.as_ref().is_none_or(SendRequest::is_closed) {
             self.open = None;

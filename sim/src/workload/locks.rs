@@ -124,7 +124,7 @@ impl Workload for LocksWorkload {
         true
     }
 
-    /// Every session ends, whoever made it, and every lock is granted.
+    /// Checks that this workload's sessions all expire, and that each lock is then granted with a higher fence.
     async fn audit(&self, calm: &CalmCluster) -> Result<(), String> {
         let mut client = calm.client();
         let began = calm.world.clock.now();
@@ -240,7 +240,8 @@ impl<'a> Holder<'a> {
         Some(Holder { client, world, http, of, claim, under, session, began, deadline })
     }
 
-    /// Works, and ends the hold in one of the ways there are.
+    /// Works under the lock until it is lost or the work is done. Then releases it, deletes its key, or lets the lease
+    /// run out. A last write follows with the old fence, which must not overwrite a successor's.
     async fn hold(mut self, guard: Guard) {
         let watches = !self.of.has_meddler || self.client.rng.chance(500);
         let loss = tokio::select! {
@@ -300,12 +301,12 @@ impl<'a> Holder<'a> {
         hold(&self.of.book).claims[self.claim].until = self.client.machine.drift.true_time(end);
     }
 
-    /// Whether the servers still owe it the lock.
+    /// Whether the lease still runs by this client's clock, and no restore can have ended the session.
     fn is_leased(&self) -> bool {
         self.world.clock.now() < self.deadline && !self.client.shared.restored_since(self.began)
     }
 
-    /// Reads who holds the lock.
+    /// Checks that a read shows this session as the holder while its lease runs, unless the hold was revoked (L19).
     async fn check_holder(&mut self) {
         let Under { lock, fence } = &self.under.clone();
         let Some(Ok(read)) = self.world.timeout(TIMEOUT, self.http.kv_get(lock, &ReadOptions::default())).await else {
@@ -376,6 +377,7 @@ async fn renew_late(client: &mut WorkloadClient) -> Option<()> {
     let (http, mut sent) = (client.library(), world.clock.now());
     let (id, mut lease) = world.timeout(TIMEOUT, http.session_create(&options)).await?.ok()?;
     let id = id.to_string();
+    // Check just before the deadline that the session lives: once after its creation, and once after a late renewal.
     for is_renewed in [false, true] {
         // A client written for Consul relies on two TTLs, less what its clock and the leader's may differ by.
         let deadline = if exact { lease.until? } else { sent + (2 * TTL).mul_f64(0.975) };

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::trace;
 use crate::world::hold;
 
-/// When machines lost what they kept, or were given something older, and when their nodes left: what was on them alone is gone then.
+/// When machines were lost, were affected by faults, or had their nodes leave.
 #[derive(Debug, Default)]
 pub struct MachineHistory {
     lost: Mutex<Moments>,
@@ -114,7 +114,7 @@ impl MachineHistory {
         hold(&self.removed).insert(machine);
     }
 
-    /// Whether that has happened.
+    /// Whether autopilot has ever removed this server.
     pub fn is_removed(&self, machine: IpAddr) -> bool {
         hold(&self.removed).contains(&machine)
     }
@@ -124,22 +124,23 @@ impl MachineHistory {
         hold(&self.severed).insert(machine, Some(trace::now()));
     }
 
-    /// Whether that has happened since a moment.
+    /// Whether responses of this node may have been lost since `moment`.
     pub fn severed_since(&self, machine: IpAddr, moment: Duration) -> bool {
         is_since(&self.severed, machine, moment)
     }
 
-    /// This one is on its way out. Nobody relies on it until it is [lost](Self::lose).
+    /// Marks a machine that is about to be lost. `lost_since` is true for every moment, until [`lose`](Self::lose) sets
+    /// the time.
     pub fn give_up(&self, machine: IpAddr) {
         hold(&self.lost).insert(machine, None);
     }
 
-    /// It was lost, now.
+    /// Records that the machine has lost its data now.
     pub fn lose(&self, machine: IpAddr) {
         hold(&self.lost).insert(machine, Some(trace::now()));
     }
 
-    /// Whether it may have lost what it kept at this moment.
+    /// Whether the machine may have lost the data that it had at `moment`.
     pub fn lost_since(&self, machine: IpAddr, moment: Duration) -> bool {
         is_since(&self.lost, machine, moment)
     }
@@ -166,6 +167,8 @@ impl MachineHistory {
     /// Whether the catalog may have forgotten, or never have had, what its node registered at this moment.
     pub fn is_forgotten_since(&self, machine: IpAddr, moment: Duration) -> bool {
         let affected = hold(&self.affected).get(&machine).map(|(first, _)| trace::now() - *first);
+        // The catalog drops a node that has been failed for `reconnect_timeout`, at the earliest so long after its
+        // first fault.
         let reaped = affected.zip(self.reconnect).is_some_and(|(affected, reconnect)| affected >= reconnect);
         reaped || self.is_removed(machine) || self.lost_since(machine, moment) || is_since(&self.left, machine, moment)
     }
@@ -186,6 +189,7 @@ impl MachineHistory {
     }
 }
 
+/// Whether the machine's last event was at or after `moment`, or still goes on.
 fn is_since(moments: &Mutex<Moments>, machine: IpAddr, moment: Duration) -> bool {
     hold(moments).get(&machine).is_some_and(|last| last.is_none_or(|last| last >= moment))
 }

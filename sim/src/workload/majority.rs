@@ -117,6 +117,7 @@ impl Workload for MajorityWorkload {
 }
 
 impl MajorityWorkload {
+    /// Writes, reads and renews a session at one node, for as long as the storm lasts.
     async fn probe(&self, mut client: WorkloadClient) {
         let key = format!("/v1/kv/majority/{}", client.player);
         let mut session = None;
@@ -140,7 +141,7 @@ impl MajorityWorkload {
         }
     }
 
-    /// A comparison that fails fills the log, and leaves the state as small as it is.
+    /// Sends large values with a `cas` that always fails. That fills the log, and keeps the state small.
     async fn load(&self, mut client: WorkloadClient) {
         let value = Bytes::from(vec![b'x'; self.value_bytes]);
         for _ in 0..LOAD / self.value_bytes {
@@ -157,6 +158,7 @@ impl MajorityWorkload {
         let (mut began, node) = (trace::now(), client.http.server());
         while client.shared.storms() {
             let sent = trace::now();
+            // The time until the cluster is bootstrapped does not count towards `BOUND`.
             if !self.is_bootstrapped(&client.shared) {
                 began = sent;
             }
@@ -169,6 +171,7 @@ impl MajorityWorkload {
                 Reply::Response { status, body, .. } => format!("{status} {}", String::from_utf8_lossy(&body)),
                 Reply::Lost | Reply::NotSent => format!("no answer within {timeout:?}"),
             };
+            // A failure violates R9 after `BOUND`, or at once at a server whose majority has a settled leader.
             let reason = match trace::now() - began {
                 waited if waited >= BOUND => format!("for {BOUND:?}"),
                 _ if !client.shared.is_agent(node) && self.has_led(&client.shared, sent) => {
@@ -190,8 +193,8 @@ impl MajorityWorkload {
         self.nodes.iter().any(|node_index| shared.hosts[*node_index].ip.to_string() == ip)
     }
 
-    /// Bootstrapping a cluster takes all of its first servers. So a fault can come before the majority has heard of
-    /// one.
+    /// Whether the majority can be expected to have a cluster: no server is faulty, or a healthy one has seen a term.
+    /// Bootstrapping takes all of the first servers, so an early fault can prevent it.
     fn is_bootstrapped(&self, shared: &SharedRunState) -> bool {
         let has_heard = |view: &NodeView| view.term > 0 && self.is_healthy(shared, &view.node);
         self.faulty.is_empty() || hold(&shared.observations).views.iter().any(has_heard)
@@ -206,6 +209,7 @@ impl MajorityWorkload {
         let Some(last) = views.peek().copied().filter(|last| last.leader.as_ref().is_some_and(is_healthy)) else {
             return false;
         };
+        // Going back from the newest view, the term and the leader must stay the same until `since`.
         let mut same = views.take_while(|view| (view.term, &view.leader) == (last.term, &last.leader));
         shared.storms() && same.any(|view| Duration::from_millis(view.time) <= since)
     }

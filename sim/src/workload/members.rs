@@ -163,7 +163,7 @@ impl Workload for MembersWorkload {
         let is_server =
             |node_index: &usize| listed.iter().any(|one| one.name == checker.nodes[*node_index].0 && one.is_server());
         let (servers, agents): (Vec<usize>, Vec<usize>) = (0..checker.nodes.len()).partition(is_server);
-        // The others must be able to agree without it, and must not remove it at once.
+        // A server may die only if the others keep a quorum, and autopilot does not remove it at once.
         let setup = &calm.shared.setup;
         let spare = setup.initial_servers > 2 && setup.autopilot.is_none_or(|autopilot| !autopilot.cleanup);
         let mortal = [&agents[..], if spare { &servers[..] } else { &[] }].concat();
@@ -234,12 +234,12 @@ fn name(node_index: usize) -> String {
     format!("n{}", node_index + 1)
 }
 
-/// Who looks in calm.
+/// The audit's client, which changes one node and checks what the others say about it.
 struct MemberChecker {
     client: WorkloadClient,
     /// All nodes, with their names.
     nodes: Vec<(String, SocketAddr)>,
-    /// The one that is not like the others.
+    /// The index in `nodes` of the *odd* node: the one that the audit kills, lets leave, or cuts off.
     odd: usize,
 }
 
@@ -375,7 +375,8 @@ impl MemberChecker {
         Ok(())
     }
 
-    /// Waits until all other nodes say so of the odd one, and of its service if it has one.
+    /// Waits until every running node lists the odd node as `member_state`, and all others as alive. `serves` says
+    /// whether the odd node has registered `SERVICE`, whose health must then match.
     async fn wait(&mut self, member_state: MemberState, serves: bool, time: Duration) -> Result<(), String> {
         let began = self.client.world.clock.now();
         loop {
@@ -389,6 +390,7 @@ impl MemberChecker {
         }
     }
 
+    /// One attempt of `wait`. The error names the first node that disagrees.
     async fn poll(&mut self, member_state: MemberState, serves: bool) -> Result<(), String> {
         let runs = |node_index: &usize| member_state == MemberState::Lives || *node_index != self.odd;
         for node in (0..self.nodes.len()).filter(runs).collect::<Vec<_>>() {
@@ -407,6 +409,7 @@ impl MemberChecker {
                     return Err(format!("N1: {} lists {name} as {found:?}, and not as {wanted:?}", self.nodes[node].0));
                 }
             }
+            // How many instances of the service must be listed, and how many of them must pass.
             let (there, well) = match member_state {
                 _ if !serves => (0, 0),
                 MemberState::Lives => (1, 1),

@@ -86,6 +86,7 @@ impl Workload for MinorityWorkload {
         let configuration: Value = client.get("/v1/operator/raft/configuration").await?;
         let voters = configuration["Servers"].as_array().into_iter().flatten().filter(|server| server["Voter"] == true);
         let voters: Vec<&Value> = voters.collect();
+        // `lone` is the one server that keeps running. Mostly it is the leader.
         let leader = voters.iter().find(|server| server["Leader"] == true).filter(|_| client.rng.chance(700));
         let lone = leader.or(voters.first()).and_then(|server| calm.shared.node(&server["Node"]));
         let Some(lone) = lone.filter(|_| voters.len() > 1) else { return Ok(()) };
@@ -138,7 +139,7 @@ impl Workload for MinorityWorkload {
 }
 
 impl MinorityWorkload {
-    /// Sends all requests to a node at once.
+    /// Sends all requests to a node at once. None may get a status below 500.
     async fn ask(&self, calm: &CalmCluster, node: SocketAddr, session: &str) -> Result<(), String> {
         let setup = &calm.shared.setup;
         let lease = if setup.lease_reads { READ_LEASE } else { Duration::ZERO };
@@ -146,6 +147,7 @@ impl MinorityWorkload {
         let reads = reads.map(|path| (Method::GET, (*path).to_string()));
         let writes = [format!("/v1/session/renew/{session}"), "/v1/kv/minority".into()].map(|path| (Method::PUT, path));
         let requests = reads.chain(writes).map(|(method, path)| async move {
+            // Wait out the read lease, during which a default read may still succeed.
             if method == Method::GET && !path.ends_with("?consistent") && !lease.is_zero() {
                 calm.world.sleep(lease).await;
             }
@@ -170,7 +172,7 @@ impl MinorityWorkload {
     }
 }
 
-/// Creates one role after the other. Returns the name of one that is answered as not done.
+/// Creates one role after the other. Returns the name of the first that is refused, unless its outcome is unknown.
 async fn create_roles(mut client: WorkloadClient, until: Duration) -> Option<String> {
     client.pause(0, WRITING.as_millis() as u64).await;
     while trace::now() < until {
@@ -202,10 +204,12 @@ async fn open_session(
     connected.map(|(session, _)| Some(session)).ok_or(format!("Z1: {server} opens no session in calm"))
 }
 
-/// The last renewal is too old for any frame (Z4), and the server may still believe that it leads.
+/// Checks that a server without a majority answers no ping (Z4), even if it still believes that it leads. The pause
+/// makes the session's last renewal too old to cover the response.
 async fn ping(calm: &CalmCluster, session: Option<zookeeper::ZooKeeperFrameClient>) -> Result<(), String> {
     let Some(mut session) = session else { return Ok(()) };
     calm.world.sleep(SESSION / 6).await;
+    // ZooKeeper reserves the xid -2 for pings.
     session.queue(-2, opcode::PING, |out| out);
     let pinging = async { session.flush().await.and(session.receive().await) };
     match calm.world.timeout(SESSION, pinging).await {

@@ -81,6 +81,7 @@ impl Workload for MisconfiguredWorkload {
         server.edit(&[("acl.enabled", Value::Null), ("acl.default_policy", Value::Null)]);
         let boots = server.machine.boots();
         while client.goes_on() {
+            // The edited file takes effect only when a fault restarts the server.
             let is_wrong = server.machine.boots() > boots;
             if is_wrong && intrude(&client, &server, "anonymous").await.is_ok() {
                 client.pause(500, 1_500).await;
@@ -118,6 +119,7 @@ impl Workload for MisconfiguredWorkload {
     }
 }
 
+/// Writes `SECRET`, once the cluster has recorded its default policy `deny`.
 async fn hide_secret(client: &mut WorkloadClient) -> Result<(), String> {
     let cluster: Value = client.get(CLUSTER).await?;
     if cluster["ACL"] != "deny" {
@@ -126,7 +128,7 @@ async fn hide_secret(client: &mut WorkloadClient) -> Result<(), String> {
     client.put(SECRET, json!("hidden")).await.map(drop)
 }
 
-/// Sends all requests at once.
+/// Sends all `REQUESTS` at once with `token`, which has no permissions. A 200 violates A6.
 ///
 /// # Errors
 /// The server does not refuse the first one, because it does not serve yet.

@@ -4,7 +4,8 @@
 //! to pass in calm, how the run is checked, and what it reports. Scenes, pages, tables and `minimize` know no workload
 //! by name; they ask the list, [`WORKLOADS`]. The steps for a new one are in `README.md` of this folder.
 //!
-//! The operator, who changes the cluster, is no workload: every run has one.
+//! The operator, who changes the cluster, is no workload: every run has one. The *storm* is the phase of a run in which
+//! faults are injected. In the *calm* after it, each workload's *audit* checks the recovered cluster.
 
 pub mod backups;
 pub mod bystanders;

@@ -76,6 +76,7 @@ struct Operator {
 }
 
 impl Operator {
+    /// Does the operator's part of an errand. `errands.done` then lets the run do its part, such as wiping the machine.
     async fn carry_out(&mut self, fault: Fault) {
         let node_index = fault.node_index;
         match fault.kind {
@@ -90,6 +91,7 @@ impl Operator {
                 }
                 self.switch_server();
             }
+            // The server is removed from Raft first, and then its machine is replaced.
             FaultKind::Replace => {
                 let Some(server) = self.expendable(node_index).await else { return };
                 self.shared.machines.give_up(self.nodes[node_index].ip);
@@ -105,12 +107,14 @@ impl Operator {
                     self.remove(&server).await;
                 }
             }
+            // The machine is replaced first, and the old server is removed once the new one has joined.
             FaultKind::Destroy => {
                 let Some(server) = self.expendable(node_index).await else { return };
                 self.shared.errands.done(fault);
                 self.joined(node_index, Some(server.id)).await;
                 self.remove(&server).await;
             }
+            // The disk is damaged. If a new server takes the place of the old one, the old one is removed.
             FaultKind::Rot | FaultKind::Misdirect | FaultKind::Copy | FaultKind::Rollback => {
                 let Some(server) = self.expendable(node_index).await else { return };
                 self.shared.errands.done(fault);
@@ -149,6 +153,7 @@ impl Operator {
         }
     }
 
+    /// Transfers the leadership to the fault's node, or, if `size` is 0, to a server of the leader's choice.
     async fn transfer(&mut self, fault: Fault) {
         let query = if fault.size == 0 {
             String::new()
@@ -180,8 +185,8 @@ impl Operator {
         None
     }
 
-    /// The membership, if a majority has it. A leader shows what it has proposed; but what it showed before a write that
-    /// was acknowledged, and shows after it, came before that write in the log.
+    /// The committed membership, or `None` if that is in doubt. A leader also shows a membership that it has only
+    /// proposed. But one that it shows both before and after an acknowledged write precedes that write in the log.
     async fn agreed(&mut self) -> Option<Vec<RaftServer>> {
         let before = self.configuration().await?;
         self.call(Method::PUT, "/v1/kv/operator").await?;
@@ -237,7 +242,7 @@ impl Operator {
         serde_json::from_slice::<RaftConfiguration>(&body).ok().map(|configuration| configuration.servers)
     }
 
-    /// Calls any server; the body of a 200.
+    /// Sends a request, and returns the body of a 200. After any other outcome, it switches to another server.
     async fn call(&mut self, method: Method, path: &str) -> Option<bytes::Bytes> {
         match self.http.send(method, path, None, String::new(), TIMEOUT).await {
             Reply::Response { status: 200, body, .. } => Some(body),
@@ -250,6 +255,7 @@ impl Operator {
 
     /// Goes on with another node that is not on its way out.
     pub fn switch_server(&mut self) {
+        // `lost_since` with the latest moment is true only for a machine that is given up, and not yet lost.
         let there = |node: &&Arc<SimNode>| node.is_member() && !self.shared.machines.lost_since(node.ip, Duration::MAX);
         let nodes: Vec<&Arc<SimNode>> = self.nodes.iter().filter(there).collect();
         self.http.switch_to(self.rng.pick(&nodes).http_addr());

@@ -85,6 +85,7 @@ impl Process {
         let since = first.map_or(trace::now(), |note| note.from);
         let is_recent = |note: &&mut Note| note.ink == NOTE && note.until.is_none_or(|until| until > since);
         let mut recent = Vec::from_iter(notes.iter_mut().filter(is_recent));
+        // Show the first and the last few notes, with an ellipsis for those between them.
         let hidden = SHOWN_NOTES.0..recent.len().saturating_sub(SHOWN_NOTES.1);
         for (position, note) in recent.iter_mut().enumerate() {
             note.is_proof = !hidden.contains(&position);

@@ -82,6 +82,7 @@ impl Workload for ReadersWorkload {
         // Readers that have read nothing yet are behind, too.
         hold(&self.tapes).begin(player, prefix, 0);
         let mut since = Some(0);
+        // Once the audit has named the running nodes, the reader is `settled`: it stays at one of them, and catches up.
         let mut settled = false;
         loop {
             let at = hold(&self.tapes).at.clone();
@@ -129,7 +130,7 @@ impl Workload for ReadersWorkload {
     }
 }
 
-/// What all readers were told.
+/// What all readers were told. A *tape* records one stretch of a stream without a gap.
 #[derive(Debug, Default)]
 struct Tapes {
     /// In the order of their beginnings.
@@ -165,7 +166,7 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Reads at one server until it is time to turn to another, or there is nothing to read; says where to go on.
+    /// Reads at one server until it is time to switch, or the stream breaks. Returns the index to resume after.
     async fn follow(
         &mut self,
         world: &World,
@@ -179,6 +180,7 @@ impl Reader<'_> {
         let mut follower = Follower::new(http, options);
         loop {
             let delivered = world.timeout(POLL_INTERVAL, follower.next()).await;
+            // The audit has begun, so return to let the caller choose one of the running nodes.
             let news = !settled && !self.shared.storms() && hold(self.tapes).at.is_some();
             match delivered {
                 None => {}
@@ -212,7 +214,8 @@ impl Reader<'_> {
         }
     }
 
-    /// Writes down what was told; where to begin anew, if changes are gone.
+    /// Records an event on the reader's current tape. After a gap or a restore, it begins a new tape, and returns the
+    /// index at which the stream must be opened again.
     fn delivered(&self, event: Event) -> Option<u64> {
         let mut tapes = hold(self.tapes);
         let tape = tapes.current(self.player)?;

@@ -219,7 +219,8 @@ impl Workload for RegistersWorkload {
 pub struct RegisterClient {
     /// The client.
     pub client: WorkloadClient,
-    /// Of each register the modify index last seen, which a comparison requests, and the index to wait after.
+    /// For each register, the last modify index seen (for `cas`), and the index of that response (for a blocking
+    /// query).
     seen: BTreeMap<String, (u64, u64)>,
     /// Names this client in request ids.
     incarnation: Uuid,
@@ -233,7 +234,7 @@ pub struct RegisterClient {
 }
 
 impl RegisterClient {
-    /// A clerk who does nothing out of the ordinary.
+    /// A client of a random node, with plain requests: no padding, blocking queries, or transactions that must fail.
     pub fn new(mut client: WorkloadClient) -> Self {
         client.switch_server();
         let incarnation = client.world.entropy.uuid();
@@ -266,12 +267,13 @@ impl RegisterClient {
         let seen = self.seen.get(key).map_or(0, |(modified, _)| *modified);
         let cas = (RegisterKind::of(key).compares() && self.client.rng.chance(mix.compares)).then_some(seen);
         if self.client.rng.chance(mix.deletes) {
-            // Deleting only what is not there requests nothing.
+            // With `cas=0` there would be nothing to delete, so such a deletion is unconditional.
             return Call::Delete { cas: cas.filter(|index| *index > 0) };
         }
         Call::Put { value: self.fresh_value(), cas }
     }
 
+    /// Carries out one call, and records its start, its end and its outcome in the history.
     async fn operate(&mut self, key: &str, call: Call, timeout: Duration) -> Outcome {
         let position = hold(&self.client.shared.history).begin(self.client.player, key, call);
         event!("call", "{key} {call:?}");
@@ -380,7 +382,8 @@ impl RegisterClient {
         if !doomed {
             return outcome;
         }
-        // Whatever the response was: it can never be applied, so nobody may ever read it.
+        // A `doomed` transaction has an operation that must fail. So it counts as failed whatever the response was, and
+        // nobody may ever read its value.
         if outcome == (Outcome::Written { applied: true }) {
             let sentence = format!("{} wrote {key}, although a part of it could not be done", self.client.player);
             self.client.shared.contradict("R1", sentence);
@@ -388,18 +391,22 @@ impl RegisterClient {
         Outcome::Failed
     }
 
+    /// Sends a write. Half of the writes have a request id, and are repeated while their outcome is unknown.
     async fn send(&mut self, kind: RegisterKind, request: &RequestDraft, timeout: Duration) -> Outcome {
         // Only a numbered write may be repeated without risk.
         let id = self.client.rng.chance(500).then(|| self.next_id());
-        // A client can stand still until the servers have forgotten it. With an early `born`, they refuse its repeat then.
+        // The id of a repeat ends with a `born` of 0. If the servers have forgotten the client while it stood still,
+        // they then refuse the repeat, and do not apply it twice.
         let repeat = id.as_ref().map(|id| format!("{id}/0"));
         let mut maybe_applied = false;
         for attempt in 1..=ATTEMPTS {
             let sent_id = if maybe_applied { &repeat } else { &id };
             let outcome = self.send_once(kind, request, sent_id.as_deref(), timeout).await;
             match outcome {
+                // The failure of a repeat says nothing about the earlier attempt.
                 Outcome::Failed if maybe_applied => {}
                 Outcome::Unknown => maybe_applied = true,
+                // Sometimes repeat a write that was answered. The response must be the same (L13).
                 Outcome::Written { .. } if id.is_some() && self.client.rng.chance(50) => {
                     self.client.switch_server();
                     let again = self.send_once(kind, request, repeat.as_deref(), timeout).await;
@@ -412,6 +419,7 @@ impl RegisterClient {
                 }
                 outcome => return outcome,
             }
+            // A client in a hurry, which has a short timeout, does not repeat.
             if id.is_none() || attempt == ATTEMPTS || timeout < TIMEOUT {
                 break;
             }

@@ -97,6 +97,7 @@ impl Workload for RevocationsWorkload {
         while retry.again(admin.rotation_has_ended().await).await? {}
         while retry.again(none_has_returned(&mut admin).await).await? {}
 
+        // Rotate the gossip key once more. Exactly the hosts that were not revoked must get the new key.
         let revoked = Vec::from_iter(hold(&shared.secrets).revoked.keys().copied());
         if hold(&shared.secrets).rotated.is_some() && !revoked.is_empty() {
             let retry = calm.retry(SOON);
@@ -155,7 +156,7 @@ impl RevocationsWorkload {
     }
 }
 
-/// What a revoked host still has.
+/// Looks for a way in which a revoked host still gets data or is still listed, and describes the first one found.
 async fn find(client: &mut WorkloadClient, node: &SimNode, node_index: usize) -> Result<Option<String>, String> {
     let (name, member) = (&node.machine.name, client.http.server());
     let key = format!("/v1/kv/revoked/{name}");
@@ -178,6 +179,7 @@ async fn find(client: &mut WorkloadClient, node: &SimNode, node_index: usize) ->
         }
     }
     let ports = dns::ports(&client.world, member, SERVICE, &mut client.rng).await.ok_or("DNS does not answer")?;
+    // Each host's instance has the host's number as its port.
     Ok((ports.contains(&(node_index as u16 + 1)) && is_settled(client))
         .then(|| format!("DNS at {member} has its service")))
 }

@@ -112,6 +112,8 @@ async fn follow(admin: &mut WorkloadClient, grant: &Grant) -> Option<()> {
     let (world, shared) = (admin.world.clone(), admin.shared.clone());
     let (allowed, late) = (format!("{}allowed", grant.prefix), format!("{}late", grant.prefix));
     let mut options = WatchOptions { prefix: ROOT.into(), ..WatchOptions::default() };
+    // The first stream is open while the permission is revoked. The second opens afterwards, and asks for the same
+    // events.
     for is_revoked in [false, true] {
         let node = *admin.rng.pick(&admin.nodes);
         let is_undone =

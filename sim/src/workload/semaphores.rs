@@ -118,7 +118,7 @@ impl Workload for SemaphoresWorkload {
 }
 
 impl SemaphoresWorkload {
-    /// The life of one session.
+    /// Creates a session, waits for a slot, and holds it for up to 4 s. Then releases it, or lets the lease run out.
     async fn contend(&self, client: &mut WorkloadClient) -> Result<(), String> {
         let (born, mut lease) = (trace::now(), Lease::create(client, self.has_meddler).await?);
         let fence = self.semaphore.enter(client, &lease.session).await?;
@@ -152,7 +152,8 @@ impl SemaphoresWorkload {
         self.semaphore.release(client, &lease.session).await
     }
 
-    /// The same with the Rust client. Its holder does not watch the list, and so learns of a loss only from a renewal.
+    /// Like `contend`, but with the Rust client. Its holder does not watch the list, and so learns of a loss only from
+    /// a renewal.
     async fn contend_with_library(&self, client: &mut WorkloadClient) -> Result<(), String> {
         let ttl = Duration::from_millis(client.rng.between(1_000, 3_000));
         let own = semaphore::Semaphore::new(&client.library(), self.semaphore.prefix, self.semaphore.limit);
@@ -282,7 +283,7 @@ impl Semaphore {
         client.put(&format!("/v1/session/destroy/{session}"), Value::Null).await.map(drop)
     }
 
-    /// Also returns the index of the response.
+    /// Lists the prefix with a blocking query after `index`. Also returns the index of the response.
     async fn list(self, client: &mut WorkloadClient, index: u64) -> Result<(Listing, u64), String> {
         let path = format!("/v1/kv/{}/?recurse&index={index}&wait=500ms", self.prefix);
         let (pairs, index): (Vec<Value>, u64) = match client.send(Method::GET, &path, "", TIMEOUT).await {
@@ -302,6 +303,7 @@ impl Semaphore {
         Ok((listing, index))
     }
 
+    /// Stores the holders in `.lock` by a check-and-set. Returns false if the key has changed since the listing.
     async fn write(self, client: &mut WorkloadClient, listing: &Listing) -> Result<bool, String> {
         let path = format!("/v1/kv/{}/.lock?cas={}&flags={SEMAPHORE_FLAGS}", self.prefix, listing.modified);
         let written = client.put(&path, json!({"Limit": self.limit, "Holders": listing.holders})).await? == true;

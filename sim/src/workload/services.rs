@@ -38,8 +38,8 @@ use crate::world::hold;
 const TIMEOUT: Duration = Duration::from_secs(12);
 /// How long a reader waits for a response.
 const READ: Duration = Duration::from_secs(8);
-/// A response that came sooner says that the cluster has heard: an agent that speaks for itself alone waits for 2 s
-/// first, by a clock that is up to 1 % fast.
+/// A response within this time means that the cluster has the change. An agent that cannot sync waits for 2 s before it
+/// responds, by a clock that is up to 1 % fast.
 const SOONER: Duration = Duration::from_millis(1_900);
 /// The time between two reports that a lively program may take, in milliseconds; others have a day.
 const LIVELY: (u64, u64) = (2_000, 4_000);
@@ -188,11 +188,13 @@ enum Change {
 }
 
 impl Program<'_> {
-    /// One instance, from beginning to end; `None` if it was given up.
+    /// Registers an instance at a random agent, changes it a few times, and mostly deregisters it. `None` if the
+    /// outcome of a change is unknown, or it is refused.
     async fn live(&mut self) -> Option<()> {
         self.agent = *self.client.rng.pick(&self.client.nodes);
         self.client.http.switch_to(self.agent);
         let rng = &mut self.client.rng;
+        // Each program has its own range of ports, so a port identifies an instance.
         let port = PORTS + PORTS_EACH * (self.client.player.nth as u16 - 1) + self.lives % PORTS_EACH;
         self.lives += 1;
         let lively = rng.chance(300);
@@ -220,7 +222,7 @@ impl Program<'_> {
                     CheckStatus::Critical,
                 ])),
                 5..7 => Change::Maintain(!instance.maintained),
-                // That would end its maintenance, too.
+                // Replacing the checks would also end a maintenance.
                 7 if !instance.maintained => Change::Replace,
                 _ => Change::Register,
             };
@@ -262,6 +264,7 @@ impl Program<'_> {
                     }
                     // A later report that changes nothing does not wait for the maintenance.
                     instance.taken &= soon || !matches!(change, Change::Maintain(_));
+                    // `heard` means that the catalog has the change too, and not only the agent.
                     let heard = soon && instance.taken;
                     event!("program", "{} {change:?} {heard}", instance.id);
                     let known = AcknowledgedInstance { shape, since: completed, until: instance.until };
@@ -288,7 +291,7 @@ impl Program<'_> {
         }
     }
 
-    /// Looks for a service, one way or another.
+    /// Looks a service up by HTTP or DNS, and checks the response against the ledger unless it may be stale.
     async fn discover(&mut self, service: &str) {
         if self.client.rng.chance(150) {
             self.switch_server();
@@ -354,7 +357,8 @@ impl Instance {
         }
     }
 
-    /// It was done, some time after it was sent.
+    /// Applies an acknowledged change. A TTL counts from `sent`, the earliest moment at which the agent can have
+    /// started it.
     fn changed(&mut self, change: Change, sent: Duration) {
         // The agent's clock may be fast.
         let until = sent + self.ttl.mul_f64(0.985);
@@ -405,7 +409,8 @@ fn instances_in(reply: &Reply) -> Option<ObservedInstances> {
 }
 
 impl ServicesWorkload {
-    /// Says what cannot be in a response that has just come.
+    /// Reports where a response contradicts the ledger, unless a forgotten node or a restore explains it. `glimpse` is
+    /// the ledger as it was when the request was sent.
     fn evaluate(
         &self,
         shared: &SharedRunState,
@@ -421,7 +426,7 @@ impl ServicesWorkload {
         }
     }
 
-    /// An agent knows what it has acknowledged.
+    /// Checks that an agent has each instance in the version and the status that it has acknowledged (S3).
     async fn is_kept(&self, auditor: &mut WorkloadClient) -> Result<(), String> {
         let services: BTreeMap<String, Value> = auditor.get("/v1/agent/services").await?;
         let checks: BTreeMap<String, Check> = auditor.get("/v1/agent/checks").await?;
@@ -434,6 +439,7 @@ impl ServicesWorkload {
             }
             let id = format!("web-{port}");
             let of_it = checks.values().filter(|check| check.service_id == id);
+            // The tuples sort critical above warning above passing.
             let worst =
                 of_it.map(|check| (check.status == "critical", check.status == "warning", &*check.status)).max();
             let version = services.get(&id).and_then(|service| service["Tags"][0].as_str());

@@ -1,4 +1,4 @@
-//! What all clients of a run share: where it stands, the history, and what cannot be.
+//! What all clients of a run share: its phase, the history, and the violations that clients have found.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -40,7 +40,7 @@ pub struct SharedRunState {
     pub max_operations: Option<u32>,
     /// What was done to registers, and what came of it.
     pub history: Mutex<HistoryRecorder>,
-    /// What contradicts itself already in what one client saw.
+    /// The violations that single clients have found, without a checker.
     pub contradictions: Mutex<Vec<Alarm>>,
     /// Restores of backups.
     pub restores: Mutex<RestoreHistory>,
@@ -125,7 +125,7 @@ impl SharedRunState {
         hold(&self.cached).extend(self.is_agent(node).then_some((node, request)));
     }
 
-    /// How many such responses there may be.
+    /// How many responses the client agents may be keeping current, as `reads_cache` has recorded.
     pub fn cached_requests(&self) -> usize {
         hold(&self.cached).len()
     }
@@ -140,10 +140,12 @@ impl SharedRunState {
         hold(&self.restores).explains(moment, has)
     }
 
-    /// Something cannot be.
+    /// Reports a violation of `invariant` that a client has seen for itself.
     pub fn contradict(&self, invariant: &'static str, sentence: String) {
         crate::event!("wrong", "{invariant} {sentence}");
         let (text, at) = (format!("{invariant}: {sentence}"), Some(trace::now()));
+        // Credit the finding to a workload: by the letters of the client's name, or for the observer by the running
+        // audit.
         let host = trace::host();
         let letter = host.trim_end_matches(|last: char| last.is_ascii_digit());
         let own = WORKLOADS.iter().map(|draw| draw(1).about()).find(|about| about.letter == letter);
@@ -152,7 +154,7 @@ impl SharedRunState {
         hold(&self.contradictions).push(Alarm { source, checker: "contradiction", text, at });
     }
 
-    /// A fault lasts until this time.
+    /// Records that a fault lasts until this time.
     pub fn disturb(&self, until: Duration) {
         let mut disturbed = hold(&self.disturbed);
         *disturbed = until.max(*disturbed);
@@ -173,7 +175,7 @@ impl SharedRunState {
         }
     }
 
-    /// Whether clients are to go on with what they do.
+    /// Whether the run is still in the storm, the phase in which faults are injected and clients work.
     pub fn storms(&self) -> bool {
         self.phase() == RunPhase::Storm
     }
@@ -195,6 +197,7 @@ impl SharedRunState {
     pub async fn until_quiet(&self, has_servers: bool, client: impl Future<Output = ()>) {
         let quiet = async {
             self.quiet.notified().await;
+            // `end_clients` can also be called before the quiet phase. Clients that run servers ignore that.
             while has_servers && self.phase() < RunPhase::Quiet {
                 self.quiet.notified().await;
             }

@@ -221,6 +221,7 @@ async fn clean_up(client: &mut WorkloadClient) -> Result<(), String> {
 
 /// Soon every node allows or refuses a request about itself with this token. A cache may first have to be refreshed.
 async fn all_respond(calm: &CalmCluster, secret: &str, allowed: bool) -> Result<(), String> {
+    // Unless the run shortens it, an agent caches a token for the default `acl.token_ttl` of 30 s.
     let cached = calm.shared.setup.timeouts.map_or(Duration::from_secs(31), |_| Duration::ZERO);
     for node in &calm.nodes {
         // With `async-cache`, only the first request at an agent begins its refresh.

@@ -42,7 +42,8 @@ pub struct WatchersWorkload {
 struct Watched {
     /// In calm, the nodes to watch at: until then watchers rest.
     at: Option<Vec<SocketAddr>>,
-    /// What each saw last in calm, and of what.
+    /// For each watcher, its register and the last response in calm: `None` before the first, and `Some(None)` for no
+    /// row.
     seen: BTreeMap<RecordedClient, (String, Option<Option<ObservedRow>>)>,
 }
 
@@ -126,6 +127,7 @@ impl WatchersWorkload {
         loop {
             let calm = !client.shared.storms();
             let at = hold(&self.watched).at.clone();
+            // In calm, wait until the audit has named the running nodes.
             match (calm, at) {
                 (false, _) => {}
                 (true, Some(at)) => client.nodes = at,

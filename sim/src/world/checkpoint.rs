@@ -37,7 +37,7 @@ pub enum CheckpointStep {
 struct Persisted {
     rng: Rng,
     synced: Option<Checkpoint>,
-    /// Stores of an earlier process are dead.
+    /// The number of the process that runs now. A store that an earlier process opened fails every call.
     process: u64,
     /// Of a thousand writes, so many fail; of these, half were kept.
     errors_per_mille: u64,
@@ -50,7 +50,7 @@ struct Persisted {
 /// A checkpoint as a machine keeps it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Checkpoint {
-    /// Says which state the rows are.
+    /// The encoded metadata, such as the log index of the state in the rows.
     pub meta: Vec<u8>,
     /// By table and key.
     pub rows: BTreeMap<(u8, Vec<u8>), Vec<u8>>,
@@ -96,7 +96,7 @@ impl CheckpointStorage {
         self.persisted().synced.clone()
     }
 
-    /// Puts an older one back. No process may run.
+    /// Replaces the checkpoint with an earlier `image`. No process may be running.
     pub fn put_back(&self, image: Option<Checkpoint>) {
         self.persisted().synced = image;
     }
@@ -111,7 +111,7 @@ impl CheckpointStorage {
         self.persisted().written
     }
 
-    /// The indexes of a checkpoint and of an older one that replaced it, if that ever was: what is durable goes back (R2).
+    /// The indexes of the first checkpoint that an older one replaced, and of that older one. This violates R2.
     pub fn fell(&self) -> Option<(u64, u64)> {
         self.persisted().fell
     }
@@ -130,7 +130,7 @@ pub struct SimCheckpoint {
 }
 
 impl SimCheckpoint {
-    /// The platter, as long as this process runs.
+    /// Locks what the machine keeps. Fails if the process that opened this store has ended.
     fn powered(&self) -> Result<MutexGuard<'_, Persisted>> {
         let persisted = self.platter.persisted();
         if persisted.process == self.process {
@@ -140,12 +140,14 @@ impl SimCheckpoint {
         }
     }
 
+    /// Takes a random time below `max_millis`, as a disk would. Fails if the process ends meanwhile.
     async fn rest(&self, max_millis: u64) -> Result<()> {
         let millis = self.powered()?.rng.below(max_millis);
         self.time.sleep(Duration::from_millis(millis)).await;
         self.powered().map(drop)
     }
 
+    /// Applies `rows` to `next`, and makes the result the machine's checkpoint in one atomic step.
     async fn replace(&self, mut next: Checkpoint, meta: Vec<u8>, rows: &dyn CheckpointRowSource) -> Result<()> {
         rows.each(&mut |row| next.apply(row));
         next.meta = meta;
@@ -159,11 +161,13 @@ impl SimCheckpoint {
         if failed { Err(Error::Operator("the disk failed".into())) } else { Ok(()) }
     }
 
+    /// Stores `next`, and returns whether the caller is to see a failure. Half of the failed writes are stored too.
     fn sync(&self, next: Checkpoint) -> Result<bool> {
         let persisted = &mut *self.powered()?;
         let failed = persisted.errors_per_mille > 0 && persisted.rng.chance(persisted.errors_per_mille);
         if !failed || persisted.rng.chance(500) {
             let index = |checkpoint: &Checkpoint| checkpoint_index(&checkpoint.meta).unwrap_or_default();
+            // Remember the first time that the index goes back.
             let before = persisted.synced.as_ref().map_or(0, index);
             persisted.fell = persisted.fell.or((index(&next) < before).then_some((before, index(&next))));
             persisted.synced = Some(next);
@@ -197,7 +201,7 @@ impl CheckpointStore for SimCheckpoint {
         self.replace(Checkpoint::default(), meta, rows.as_ref()).await
     }
 
-    /// A failing disk cannot always tell.
+    /// Half of the calls return `None`, because a failing disk cannot always read the metadata back.
     async fn meta(&self) -> Option<Vec<u8>> {
         let _guard = self.write_lock.lock().await;
         let mut persisted = self.powered().ok()?;

@@ -39,16 +39,18 @@ impl ClockDrift {
         self.wall_millis.load(Ordering::Relaxed)
     }
 
-    /// A moment of this clock in true time.
+    /// Converts a reading of this clock to the true time since the start of the run.
     pub fn true_time(&self, local: Instant) -> Duration {
         self.real(local.since(Instant(0) + HEAD_START))
     }
 
+    /// How many nanoseconds this clock counts in `elapsed` of true time.
     fn local(&self, elapsed: Duration) -> u64 {
         scale(elapsed.as_nanos() as u64, self.rate(), MILLION, 0)
     }
 
-    /// Rounded up: a sleep that ends before its deadline on this clock would be slept again, for ever, in no time.
+    /// The true time in which this clock counts `local`. It is rounded up, because a sleep that ended just before its
+    /// deadline would be repeated for ever without time passing.
     fn real(&self, local: Duration) -> Duration {
         let nanos = u64::try_from(local.as_nanos()).unwrap_or(u64::MAX);
         let rate = self.rate();
@@ -61,7 +63,7 @@ impl ClockDrift {
     }
 }
 
-/// `(nanos * by + round) / over`. What a run lasts fits into 64 bits, in which dividing takes a fraction of the time.
+/// `(nanos * by + round) / over`, in 64 bits where the product fits, because dividing 128 bits is much slower.
 fn scale(nanos: u64, by: u64, over: u64, round: u64) -> u64 {
     match nanos.checked_mul(by).and_then(|product| product.checked_add(round)) {
         Some(product) => product / over,

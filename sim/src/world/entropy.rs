@@ -29,13 +29,13 @@ pub enum Limits {
 pub struct SimEntropy {
     rng: Mutex<Rng>,
     limits: Limits,
-    /// Of a thousand.
+    /// How many of a thousand calls to other nodes fail. 0 while that fault is off.
     failing_calls: Arc<AtomicU64>,
     fault_points: Arc<FaultPoints>,
 }
 
 impl SimEntropy {
-    /// The bytes of a stream, and the faults of a machine.
+    /// Draws from `rng`, and injects the faults that are set on `machine`.
     pub fn new(rng: Rng, machine: &Machine) -> Self {
         SimEntropy {
             rng: Mutex::new(rng),
@@ -51,6 +51,7 @@ impl Entropy for SimEntropy {
         hold(&self.rng).fill(buffer);
     }
 
+    /// While calls fail, timeouts are much shorter, so that the code behind a long timeout runs too.
     fn timeout(&self, longest: Duration) -> Duration {
         if self.failing_calls.load(Ordering::Relaxed) > 0 { longest / 16 } else { longest }
     }
@@ -58,6 +59,7 @@ impl Entropy for SimEntropy {
     /// A quarter of the kinds fail in every second call, so that rare calls fail, too, while heartbeats arrive.
     fn call_fault(&self, kind: u8) -> Option<CallFault> {
         let share = Some(self.failing_calls.load(Ordering::Relaxed)).filter(|share| *share > 0)?;
+        // Adding `share` makes each fault choose its own quarter of the kinds.
         let mut rng = hold(&self.rng);
         rng.chance(if (u64::from(kind) + share).is_multiple_of(4) { 500 } else { share }).then(|| match rng.below(4) {
             0 => CallFault::RequestLost,

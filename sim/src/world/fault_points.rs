@@ -23,7 +23,7 @@ struct Activation {
 }
 
 impl FaultPoints {
-    /// Until then, so many of a thousand passes meet a fault.
+    /// Until the time `until`, `per_mille` of a thousand passes of `point` meet a fault.
     pub fn turn_on(&self, point: FaultPoint, per_mille: u64, until: Duration) {
         hold(&self.0).insert(point, Activation { per_mille, until });
     }
@@ -34,7 +34,8 @@ impl FaultPoints {
         if now >= until || !rng.chance(per_mille) {
             return None;
         }
-        // A failure can end all passes, as when a view is suspended. So every second activation only stalls.
+        // After a failure the point may not be passed again, as when a view is suspended. So only activations with an
+        // even `per_mille` inject failures, and the others only stall.
         if point.can_fail() && per_mille.is_multiple_of(2) && rng.chance(600) {
             return Some(InjectedFault::Failure);
         }

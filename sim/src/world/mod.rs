@@ -47,7 +47,7 @@ pub struct Machine {
     pub drift: Arc<ClockDrift>,
     /// Of a thousand calls to other nodes, so many fail.
     pub failing_calls: Arc<AtomicU64>,
-    /// Those that are turned on.
+    /// The fault points that are turned on at this machine.
     pub fault_points: Arc<FaultPoints>,
     seed: u64,
     limits: Limits,
@@ -83,17 +83,18 @@ impl Machine {
         self.boots.load(Ordering::Relaxed)
     }
 
-    /// A process starts on it; how many were started before.
+    /// Counts the start of a process, and returns how many were started before it.
     pub fn starts(&self) -> u32 {
         self.boots.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// What it keeps, now.
+    /// Copies the machine's disk and checkpoint as they are now.
     pub fn image(&self) -> Image {
         Image { disk: self.disk.image(), checkpoint: self.checkpoint.image() }
     }
 
-    /// Puts that back: as its own disk, or `copied`. No process may run on it.
+    /// Replaces the disk and the checkpoint with `image`. With `copied`, the files are copies and not the machine's
+    /// own. No process may be running.
     pub fn put_back(&self, image: Image, copied: bool) {
         self.disk.put_back(image.disk, copied);
         self.checkpoint.put_back(image.checkpoint);

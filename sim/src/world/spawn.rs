@@ -37,15 +37,18 @@ struct State {
     slow: Option<Duration>,
     /// Longest time that a new task waits.
     late: Option<Duration>,
-    /// The tasks that were woken while paused.
+    /// `Some` while the machine is paused, with the tasks to wake when it resumes.
     paused: Option<Vec<Waker>>,
 }
 
 /// What is to happen to one poll.
 enum Ruling {
     Poll,
+    /// The machine is paused. The task is woken when it resumes.
     Withheld,
+    /// The task yields once, so that others run first.
     Later,
+    /// The task is polled after this delay.
     After(Duration),
 }
 
@@ -113,6 +116,7 @@ impl TaskGate {
         self.tasks.load(Ordering::Relaxed)
     }
 
+    /// Decides whether a task may be polled now. `is_new` marks its first poll.
     fn rule(&self, waker: &Waker, is_new: bool) -> Ruling {
         let mut state = hold(&self.state);
         if let Some(held) = &mut state.paused {
@@ -161,6 +165,7 @@ impl<F: Future> Future for Gated<F> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
         let this = self.project();
+        // `served` means that an earlier ruling delayed this poll, and that the delay is over.
         let served = match this.delay {
             Some(delay) => delay.as_mut().poll(cx).is_ready(),
             None => false,

@@ -44,7 +44,7 @@ pub fn clear() {
     TRAPS.with_borrow_mut(|traps| traps.set.clear());
 }
 
-/// The running task has passed a probe.
+/// Counts that the running task has passed `probe`. If that springs a trap, pauses the task's node.
 pub fn observe(probe: &'static CoverageProbe) {
     let nth = reached::passed(probe);
     TRAPS.with_borrow_mut(|Traps { nodes, set, sprung }| {

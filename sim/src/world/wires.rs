@@ -28,7 +28,7 @@ const SIP: usize = 400;
 pub struct SimConnections {
     servers: BTreeSet<IpAddr>,
     hosts: Mutex<BTreeMap<IpAddr, Host>>,
-    /// Those that are held until then.
+    /// Held connections, each with the time at which it is released.
     thawing: Mutex<Vec<(Duration, Arc<Wire>)>>,
     post: Mutex<DatagramsInFlight>,
 }
@@ -43,12 +43,14 @@ pub enum ConnectionFilter {
 }
 
 impl ConnectionFilter {
+    /// The indexes into the arrays of `Host` that this filter selects.
     fn sides(self) -> Range<usize> {
         if self == ConnectionFilter::All { 0..2 } else { 1..2 }
     }
 }
 
-/// What is wrong with the connections of a host, those to come as well: with others, and with servers.
+/// The connections of a host, and the trouble that new ones start with. In both arrays, index 1 is for peers that are
+/// servers, and index 0 for all other peers.
 #[derive(Default)]
 struct Host {
     trouble: [Trouble; 2],
@@ -61,7 +63,7 @@ struct Trouble {
     reset: bool,
     /// Nothing passes, in either direction.
     held: bool,
-    /// How long a reader rests after each sip.
+    /// For a slow reader, the pause after each read of at most `SIP` bytes.
     rest: Option<Duration>,
 }
 
@@ -118,7 +120,7 @@ impl SimConnections {
         let mut hosts = hold(&self.hosts);
         let Host { trouble, wires } = hosts.entry(host).or_default();
         let wire = Arc::new(Wire { opened, state: Mutex::new((trouble[side], Vec::new())) });
-        // Those that only this list knows are closed.
+        // Forget closed connections, to which only this list still refers.
         wires[side].retain(|wire| Arc::strong_count(wire) > 1);
         wires[side].push(wire.clone());
         let inbound = Inbound::new(hold(&self.post).link(peer, host), opened);
@@ -131,18 +133,19 @@ impl SimConnections {
         wires.iter().flatten().for_each(|wire| wire.change(|trouble| trouble.reset = true));
     }
 
-    /// Holds connections of a host, those to come as well.
+    /// Lets nothing pass on the chosen connections of a host, including future ones, until `thaw`.
     pub fn hold(&self, host: IpAddr, which: ConnectionFilter) {
         self.change(host, which, |trouble| trouble.held = true);
-        // Those that an earlier hold was about to let go.
+        // Cancel the releases that an earlier `thaw` has scheduled for these connections.
         let hosts = hold(&self.hosts);
         let held =
             |wire: &Arc<Wire>| hosts[&host].wires[which.sides()].iter().flatten().any(|other| Arc::ptr_eq(wire, other));
         hold(&self.thawing).retain(|(_, wire)| !held(wire));
     }
 
-    /// Lets connections go on, one after the other, this far apart: what was sent on one arrives at once. They go in the
-    /// order in which they were made, or in another one (see [`Fault::order`](crate::nemesis::Fault::order)).
+    /// Releases held connections one by one, at intervals of `apart`. What was sent on each then arrives at once. With
+    /// an `order` of 0 they go in the order of their creation, those with servers last. Any other value seeds a shuffle
+    /// (see [`Fault::order`](crate::nemesis::Fault::order)).
     pub fn thaw(&self, host: IpAddr, which: ConnectionFilter, now: Duration, apart: Duration, order: u64) {
         let mut hosts = hold(&self.hosts);
         let Host { trouble, wires } = hosts.entry(host).or_default();
@@ -151,6 +154,7 @@ impl SimConnections {
         let mut held: Vec<_> = wires[which.sides()].iter().flatten().cloned().collect();
         if order > 0 {
             let mut rng = Rng::new(order);
+            // The connections that this host opened go first.
             held.sort_by_cached_key(|wire| (!wire.opened, rng.u64()));
         }
         hold(&self.thawing).extend(times.zip(held));
@@ -159,7 +163,7 @@ impl SimConnections {
         self.wake_receivers();
     }
 
-    /// Lets those go on whose time has come.
+    /// Releases the held connections whose time in `thaw` has come.
     pub fn step(&self, now: Duration) {
         let due: Vec<_> = hold(&self.thawing).extract_if(.., |(at, _)| *at <= now).collect();
         due.iter().for_each(|(_, wire)| wire.change(|trouble| trouble.held = false));
@@ -170,7 +174,7 @@ impl SimConnections {
         self.change(host, ConnectionFilter::All, |trouble| trouble.rest = rest);
     }
 
-    /// On which side of a host its connections with a peer are.
+    /// The index into the arrays of `Host` for connections with `peer`.
     fn side(&self, peer: IpAddr) -> usize {
         usize::from(self.servers.contains(&peer))
     }
@@ -200,14 +204,16 @@ impl Wire {
         waiting.into_iter().for_each(Waker::wake);
     }
 
-    /// How long to rest after each sip, once something may pass.
+    /// Pending while the connection is held, and an error once it is reset. Otherwise returns the pause that a slow
+    /// reader makes after each read, if any.
     fn pass(&self, cx: &Context<'_>) -> Poll<io::Result<Option<Duration>>> {
         let (trouble, waiting) = &mut *hold(&self.state);
         if trouble.reset {
             return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
         }
         if !waiting.iter().any(|waker| waker.will_wake(cx.waker())) {
-            // Reader and writer, and no more: an older waker belongs to a task that has handed the stream on.
+            // Keep two wakers, for the reader and the writer. An older one belongs to a task that has handed the stream
+            // on.
             if waiting.len() > 1 {
                 waiting.remove(0);
             }
@@ -238,6 +244,7 @@ impl<S: Stream> AsyncRead for End<S> {
         }
         let End { stream, inbound, time, .. } = &mut *self;
         let Some(rest) = slow else { return inbound.poll_read(stream, &**time, cx, buffer) };
+        // A slow reader takes at most `SIP` bytes, and pauses before its next read.
         let mut sip = vec![0; buffer.remaining().min(SIP)];
         let mut part = ReadBuf::new(&mut sip);
         ready!(inbound.poll_read(stream, &**time, cx, &mut part))?;

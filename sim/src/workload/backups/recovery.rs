@@ -59,6 +59,7 @@ pub async fn recover(calm: &CalmCluster) -> Result<bool, String> {
     traps::clear();
     shared.end_restore(attempt, None);
 
+    // Holders from before the recovery may still rely on their locks, so none may be granted until the delay ends.
     if let Some(fence) = lock(&mut client).await? {
         return Err(format!("G1: a lock is granted with the fence {fence} just after a recovery"));
     }
@@ -68,7 +69,8 @@ pub async fn recover(calm: &CalmCluster) -> Result<bool, String> {
     end_lock_delay(&mut client).await?;
     SEMAPHORE.acquire_and_release(&mut client).await?;
     let after = lock(&mut client).await?;
-    // Data that have jumped before advance only with the time, by more than a run can write.
+    // A recovery makes the fences jump. If they have jumped before, they advance only with the time, but still by more
+    // than a run can write.
     if after < Some(before + 100_000) {
         return Err(format!("G2: the fence is {before} before a recovery, and {} after it", display::listed(after)));
     }
@@ -134,6 +136,7 @@ async fn end_lock_delay(client: &mut WorkloadClient) -> Result<(), String> {
 
 /// Takes the lock, with an exact lease or as Consul's clients do, and never renews it. Returns when the lease ends.
 async fn hold_lock(client: &mut WorkloadClient, book: &Mutex<LockHistory>) -> Result<Duration, String> {
+    // `life` is even, because a session without `exact` lives for twice its TTL.
     let life = client.rng.between(COVERED_LEASE / 4, COVERED_LEASE / 2) * 2;
     let (query, ttl) = if client.rng.chance(500) { ("?exact", life) } else { ("", life / 2) };
     let body = json!({"Node": "backups", "Checks": [], "LockDelay": "0s", "TTL": format!("{ttl}s")});
@@ -167,10 +170,11 @@ async fn contend(calm: &CalmCluster, book: &Mutex<LockHistory>, end: Duration) {
     }
 }
 
-/// All servers are lost, and new ones start. The client agents must follow them without a restart.
+/// Wipes and restarts all servers, with `await_restore` set to `awaits`. The client agents must follow them without a
+/// restart.
 async fn replace_servers(calm: &CalmCluster, awaits: bool) {
     let shared = &calm.shared;
-    // Until the restore, they would see an empty cluster.
+    // Until the restore, the other clients would see an empty cluster.
     shared.end_clients();
     let servers = || shared.hosts.iter().filter(|host| host.is_server() && host.enlisted());
     servers().for_each(|host| host.edit(&[("await_restore", json!(awaits))]));

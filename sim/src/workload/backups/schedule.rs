@@ -28,7 +28,8 @@ pub async fn audit(calm: &CalmCluster, retain: usize) -> Result<(), String> {
     Ok(())
 }
 
-/// `newest` is the file that the server reports.
+/// Checks that `newest`, the backup that the server reports, exists and includes `index`, and that the server keeps at
+/// most `retain` backups.
 fn evaluate(server: &SimNode, newest: &str, index: u64, retain: usize) -> Result<(), String> {
     let (disk, directory) = (&server.machine.disk, Path::new(BACKUPS));
     let names = disk.names_in(directory);

@@ -75,6 +75,7 @@ pub async fn version(client: &mut WorkloadClient, source: &str) -> Result<Option
     let counter = rows.iter().find(|row| row["Key"] == format!("{source}/n"));
     let [version, index] =
         ["Flags", "ModifyIndex"].map(|field| counter.and_then(|row| row[field].as_u64()).unwrap_or(0));
+    // Version v has `n` and the keys v - 1 and v. Version 1 has no key 0.
     let mut wanted = vec![format!("{source}/n")];
     wanted.extend((version.max(2) - 1..=version).map(|number| format!("{source}/{number}")));
     wanted.sort();
@@ -95,7 +96,7 @@ async fn compare(source: &mut WorkloadClient, copy: &mut WorkloadClient, path: &
     rows::compare(&what, &copied, &original, &[rows::INDEXES, &["SecretID"]].concat())
 }
 
-/// The moment up to which a server says that its copy is complete.
+/// The moment up to which a server says that its copy is complete: that of the keys, or else that of the tokens.
 async fn complete_until(client: &mut WorkloadClient, is_of_keys: bool) -> Option<Duration> {
     let (requested_at, status) = (trace::now(), client.get::<Value>("/v1/operator/datacenters").await.ok()?);
     let replica = status["Replicas"]
@@ -110,7 +111,7 @@ async fn complete_until(client: &mut WorkloadClient, is_of_keys: bool) -> Option
     requested_at.checked_sub(lag)
 }
 
-/// Whether a token works here. `None` without a response.
+/// Whether a token works here: the read of a missing key gives 404 and not 403. `None` for any other outcome.
 pub async fn works(client: &mut WorkloadClient, secret: &str) -> Option<bool> {
     client.http.token = secret.into();
     let reply = client.send(Method::GET, "/v1/kv/wan/none", "", TIMEOUT).await;
@@ -155,7 +156,8 @@ impl Copies {
         }
     }
 
-    /// Reads the copy of a source.
+    /// Reads the copy of a source again and again. It must be whole, never go back, be as new as it claims, and refuse
+    /// writes (D3).
     pub async fn read(&self, mut client: WorkloadClient, source: &str) {
         let mut seen = 0;
         while client.goes_on() {
@@ -169,6 +171,8 @@ impl Copies {
             };
             self.compared.fetch_add(1, Ordering::Relaxed);
             let written = hold(&self.versions).get(source).cloned().unwrap_or_default();
+            // The copy must have the last version that was acknowledged before `complete`, and any that was seen
+            // before.
             let due = written.iter().rfind(|(at, _)| Some(*at) < complete).map(|(_, version)| *version);
             let min = seen.max(due.unwrap_or(0));
             let since = hold(&self.first_sent).get(&(source.into(), min)).copied().unwrap_or_default();
@@ -210,12 +214,14 @@ impl Copies {
         }
     }
 
-    /// Uses them in a secondary one.
+    /// Uses the tokens of `keep_tokens` in a secondary datacenter. A deleted one must stop working in time (D4).
     pub async fn use_tokens(&self, mut client: WorkloadClient, settings: &Settings) {
         while client.goes_on() && client.shared.setup.access {
             client.pause(50, 300).await;
             let tokens = hold(&self.tokens).clone();
             let Some((secret, deleted)) = tokens.iter().rev().nth(client.rng.below(6) as usize) else { continue };
+            // `known` is the moment up to which this datacenter must know of deletions: by the lag that it reports, or,
+            // if it only caches tokens and denies without the primary, by their TTL.
             let strict = !settings.token_replication && settings.down_policy == "deny";
             let known =
                 complete_until(&mut client, false).await.max(trace::now().checked_sub(TOKEN_TTL).filter(|_| strict));

@@ -85,7 +85,7 @@ impl Operator<'_> {
         if !promotion && !restricts && procedures.lost.is_none() {
             return Ok(());
         }
-        // They would see an empty cluster.
+        // The other clients would see an empty cluster during a rebuild.
         self.calm.shared.end_clients();
         if restricts {
             self.restrict().await.map_err(|reason| format!("with a replication token of few rights: {reason}"))?;
@@ -130,7 +130,9 @@ impl Operator<'_> {
         self.all_follow().await
     }
 
-    /// `kept` is a token that dc1 has made. Without token replication, only dc1 has its secret.
+    /// Makes `new` the primary datacenter in place of `old`, and checks that its changes reach all others. The last
+    /// argument is a token that dc1 has made, and that must survive. Without token replication, only dc1 has its
+    /// secret.
     async fn promote(&self, old: &str, new: &str, (accessor, secret): &(String, String)) -> Result<(), String> {
         let pair = format!("source={old}&destination=promoted");
         let intention = format!("/v1/connect/intentions/exact?{pair}");
@@ -159,6 +161,8 @@ impl Operator<'_> {
         }
     }
 
+    /// Wipes the datacenter `lost`, and checks that the survivor keeps its copies. Then resumes the replication: from
+    /// the backup of `lost`, or else with `replication.overwrite`.
     async fn rebuild(&self, lost: &str, from_backup: bool) -> Result<(), String> {
         let (calm, survivor) = (self.calm, if lost == HOME { SECOND } else { HOME });
         let mut secret = None;
@@ -270,7 +274,7 @@ impl Operator<'_> {
         Ok(())
     }
 
-    /// New servers of dc1 know no other datacenter, so the operator joins them.
+    /// Waits until the links work. New servers of dc1 know no other datacenter, so the operator joins them.
     async fn connect(&self) -> Result<(), String> {
         let server = self.servers().next().ok_or("dc1 has no server")?.rpc_addr();
         let (join, retry) = (format!("/v1/agent/join/{server}?wan=1"), self.calm.retry(SOON * 2));
@@ -317,7 +321,7 @@ impl Operator<'_> {
         Ok(())
     }
 
-    /// Returns the names of the lost servers.
+    /// Gives the servers of a datacenter empty disks, and returns their names.
     fn wipe(&self, datacenter: &str) -> Vec<String> {
         if let Some(host) = hold(&self.of.hosts).get_mut(datacenter) {
             host.disk += 1;

@@ -99,6 +99,7 @@ pub async fn lock(calm: &CalmCluster, datacenter: &str) -> Result<(), String> {
         holders.push((client, created["ID"].as_str().unwrap_or_default().to_string()));
     }
     let mut fences = Vec::new();
+    // In turn 0, client 0 gets the lock and client 1 is refused with 423. In turn 1, client 1 gets it.
     for turn in 0..2 {
         for (position, (client, session)) in holders.iter_mut().enumerate().skip(turn) {
             let path = format!("/v1/lock/wan/lock?dc={datacenter}&session={session}&wait=100ms");
@@ -111,6 +112,7 @@ pub async fn lock(calm: &CalmCluster, datacenter: &str) -> Result<(), String> {
             }
         }
         let (client, session) = &mut holders[turn];
+        // Only a write under the newest fence may succeed.
         for fence in &fences {
             let path = format!("/v1/kv/wan/fenced?dc={datacenter}&lock=wan/lock&fence={fence}");
             if client.put(&path, Value::Null).await.is_ok_and(|done| done == true) != (Some(fence) == fences.last()) {

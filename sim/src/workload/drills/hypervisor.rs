@@ -85,6 +85,7 @@ async fn roll_back(drills: &DrillsWorkload, calm: &CalmCluster, witness: &SimNod
     Ok(())
 }
 
+/// Checks that a host serves no consistent read of dc1 for the time `WATCH`.
 async fn refuses(calm: &CalmCluster, agent: &SimNode) -> Result<(), String> {
     let end = trace::now() + WATCH;
     while trace::now() < end {

@@ -93,6 +93,7 @@ async fn from_disk(client: &WorkloadClient) -> WorkloadClient {
     switch_on(&mut client, spare).await;
 
     client.world.sleep(AGAIN * 3).await;
+    // A second boot means that the copy has refused to start, so the operator recovers it.
     if spare.machine.boots() > 1 {
         shared.machines.switch(spare.ip, MachineAction::Off);
         spare.recover_with(json!([{"id": id, "address": spare.rpc_addr()}]).to_string());

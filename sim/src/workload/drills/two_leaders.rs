@@ -19,6 +19,7 @@ pub async fn play(calm: &CalmCluster) -> Result<(), String> {
     let machines = &calm.shared.machines;
     let first = membership(calm, &calm.shared.hosts[0]).await?;
     let (leaders, others): (Vec<_>, Vec<_>) = servers(&calm.shared).partition(|server| first.is_led_by(server));
+    // `forgetful` will be rolled back to before its vote, and `loser` ends up alone with the first election's result.
     let (&[leader], &[forgetful, loser], 3) = (&leaders[..], &others[..], first.voters.len()) else { return Ok(()) };
 
     // The first side elects a leader. A write makes the log of the old leader the longer one of the second side.

@@ -122,6 +122,7 @@ impl EtcdLocks {
             grant = holding => grant.unwrap_or_default(),
             () = lease.keep_alive(renewer) => return None,
         };
+        // Let the lease expire, unlock, resign, or revoke the lease.
         let (path, request) = match client.rng.below(10) {
             0 => return None,
             1..6 if grant["key"].is_string() => ("lock/unlock", json!({"key": grant["key"]})),
@@ -132,6 +133,7 @@ impl EtcdLocks {
         call(client, path, request).await.ok().map(drop)
     }
 
+    /// Makes `lease` the last holder, and reports a previous holder whose lease cannot have ended (E5).
     fn record_holder(&self, client: &WorkloadClient, lease: &Arc<Lease>) {
         if !lease.is_valid() {
             return;

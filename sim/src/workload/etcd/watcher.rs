@@ -41,6 +41,7 @@ pub(super) async fn follow(workload: &EtcdWorkload, mut client: WorkloadClient, 
 }
 
 impl Watcher<'_> {
+    /// Opens one watch after `position`, and checks its messages until it ends or it is time to switch servers.
     async fn stream(&mut self, client: &mut WorkloadClient) -> Option<()> {
         let (key, end) = self.key.map_or((ALL.into(), ALL), |key| (encode(key), ""));
         let create =
@@ -48,7 +49,8 @@ impl Watcher<'_> {
         let requests = [json!({"create_request": create}), json!({"progress_request": {}})];
         let (began, stay) = (trace::now(), Duration::from_secs(*client.rng.pick(&[1, 5, 60])));
         let mut lines = StreamMessages::open(client, "watch", self.workload.is_http2, &requests).await?;
-        // How often in a row the server has denied a leader, and its revision when it should have ended the watch.
+        // `denials` counts the polls in a row at which the server had no leader. Once those span `LEADERLESS`,
+        // `overdue` is the server's revision, and the watch must deliver no later one.
         let (mut heard, mut denials, mut overdue) = (began, 0, None);
         while client.shared.storms()
             && (trace::now() < began + stay || denials > 0 || overdue.is_some())
@@ -74,6 +76,7 @@ impl Watcher<'_> {
                 client.shared.contradict("E3", sentence);
                 return None;
             }
+            // After a compaction, the next watch starts at the compacted revision.
             if message["canceled"] == true {
                 self.position = number(&message["compact_revision"]).checked_sub(1)?;
                 return None;
@@ -105,8 +108,10 @@ impl Watcher<'_> {
         }
     }
 
-    /// The watch hears of a revision: by its events, or as progress.
+    /// Advances to a revision that the watch hears of, by its events or as progress. Fails if the watch has skipped
+    /// events, or goes back.
     fn move_to(&mut self, client: &WorkloadClient, revision: u64, has_events: bool) -> Result<(), String> {
+        // `covered` is the last revision whose events must have come before this message.
         let (position, covered) = (std::mem::replace(&mut self.position, revision), revision - u64::from(has_events));
         let ledger = hold(&self.workload.ledger);
         // A restore takes one revision without events. It compacts all before, so this one is the next of a watch.

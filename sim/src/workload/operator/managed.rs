@@ -61,7 +61,7 @@ impl Admin {
     pub async fn carry_out(&mut self, fault: Fault) {
         match fault.kind {
             FaultKind::Join => {
-                // Such a rotation would delete the join token.
+                // A rotation of compromised secrets would delete the join token, so wait for its end.
                 while hold(&self.0.shared.secrets).rotated == Some(true) && self.rotation_has_ended().await.is_err() {
                     self.go_on().await;
                 }
@@ -104,7 +104,8 @@ impl Admin {
         }
     }
 
-    /// Two servers stay. Whether the cluster can do without the third at this moment is for the product to say.
+    /// Revokes a host, unless that would leave fewer than two servers. The product decides whether the cluster can do
+    /// without the host at this moment.
     async fn revoke(&mut self, fault: Fault) {
         let shared = self.0.shared.clone();
         let node = &shared.hosts[fault.node_index];

@@ -74,7 +74,7 @@ impl Operator {
             let found = content[name];
             let index = match RegisterKind::of(name) {
                 RegisterKind::Machine => Some(archive.state.index_of(WatchSubject::NodeServices)),
-                // Of a key that is missing a backup tells no index.
+                // A backup has no index for a missing key, so such a read counts as failed.
                 RegisterKind::Key | RegisterKind::Pair => found.map(|row| row.modify_index),
             };
             let outcome = index.map_or(Outcome::Failed, |index| Outcome::Read { found, index });
@@ -85,7 +85,8 @@ impl Operator {
         Some(Backup { bytes, archive })
     }
 
-    /// Restores it; the revision, if it comes true. `before` is the epoch until then.
+    /// Restores a backup, sometimes as another cluster's, and returns the revision of the restore if it took effect.
+    /// `before` is the epoch before it.
     async fn bring_in(&mut self, backup: Backup, before: u64) -> Option<u64> {
         let foreign = self.rng.chance(250);
         let bytes = if foreign { foreign_copy(&backup.archive)? } else { backup.bytes };
@@ -130,7 +131,8 @@ impl Operator {
         }
     }
 
-    /// Its response was lost: the epoch tells whether it came true. What has not in calm does not any more.
+    /// Finds out whether a restore without a response took effect: it did if the epoch rises above `before`. Gives up
+    /// after `LATE` of calm.
     async fn look_for(&mut self, before: u64) -> Option<u64> {
         let mut calm_since = None;
         loop {

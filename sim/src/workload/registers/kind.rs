@@ -41,7 +41,7 @@ pub struct Put {
     pub padding: usize,
     /// Its condition.
     pub cas: Option<u64>,
-    /// The condition stands behind what it concerns.
+    /// For a pair, whether the operation with the condition comes last in the transaction, and not first.
     pub late: bool,
     /// A last part of the transaction cannot be done, so none may be.
     pub doomed: bool,
@@ -190,7 +190,7 @@ impl RegisterKind {
         }
     }
 
-    /// What the response to a write proves. In doubt: nothing.
+    /// What the response to a write proves about its effect. In doubt, the outcome is unknown.
     pub fn written(self, reply: &Reply) -> Outcome {
         let Reply::Response { status, body, .. } = reply else {
             return if matches!(reply, Reply::NotSent) { Outcome::Failed } else { Outcome::Unknown };

@@ -50,7 +50,7 @@ pub struct InstanceRecord {
     pub kept: Option<AcknowledgedInstance>,
     /// Whether the cluster has heard of it.
     heard: bool,
-    /// Grows with everything that may change it.
+    /// Counts the changes that were begun, so that a read can tell whether one overlapped it.
     moves: u64,
 }
 
@@ -67,7 +67,7 @@ pub struct InstanceLedger {
     entries: BTreeMap<u16, InstanceRecord>,
 }
 
-/// What is certain when a read begins.
+/// By port, each instance that is certain when a read begins, with its count of `moves` at that time.
 pub struct LedgerSnapshot(BTreeMap<u16, (u64, AcknowledgedInstance)>);
 
 /// How somebody looks for instances.
@@ -147,6 +147,7 @@ impl InstanceLedger {
     ) -> Vec<WrongObservation> {
         let mut wrong = Vec::new();
         for (port, (moves, known)) in &glimpse.0 {
+            // Skip an instance that was changed during the read, or whose TTL may have run out.
             let Some(entry) = self.entries.get(port).filter(|entry| entry.moves == *moves && now < known.until) else {
                 continue;
             };
@@ -166,7 +167,8 @@ impl InstanceLedger {
     }
 }
 
-/// What is wrong if this is certain and that was found.
+/// The guarantee that a lookup breaks, and how. `certain` is `None` for a deregistered instance. `found` is `None` if
+/// the response lacks the instance, and `Some(None)` if it shows no state, as with DNS.
 fn fault(
     certain: Option<InstanceState>,
     lookup_kind: LookupKind,
@@ -174,7 +176,7 @@ fn fault(
 ) -> Option<(&'static str, String)> {
     match (certain, found) {
         (None, Some(_)) => Some(("S1", "was taken back, and is found".into())),
-        // By its node's checks it may be left out elsewhere.
+        // The other lookups may leave an instance out because of its node's checks.
         (Some(shape), None) if lookup_kind == LookupKind::All => Some(("S1", format!("is {shape}, and is not found"))),
         (Some(shape), Some(_)) if lookup_kind == LookupKind::Names && shape.status == CheckStatus::Critical => {
             Some(("S2", "is critical, and is handed out".into()))

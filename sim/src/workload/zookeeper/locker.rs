@@ -33,6 +33,7 @@ pub async fn play(run: &ZooKeeperWorkload, mut client: WorkloadClient) {
     }
 }
 
+/// Tries to create the lock, and once it `holds` it, pings or sometimes deletes it. Ends when the connection breaks.
 async fn contend(
     client: &mut WorkloadClient,
     session: &mut Session<'_>,
@@ -43,6 +44,7 @@ async fn contend(
     let mut was_taken = false;
     while client.goes_on() {
         if !*holds {
+            // The node's owner decides, and not the result of the creation: an earlier one may have lost its response.
             connection.send(opcode::CREATE, |out| out.bytes(LOCK).data(None).acl(&ZnodeAcl::default()).int(EPHEMERAL));
             connection.send(opcode::EXISTS, |out| out.bytes(LOCK).flag(false));
             let (created, found) =
@@ -61,6 +63,7 @@ async fn contend(
             connection.send(opcode::PING, |out| out);
             session.receive(client, connection).await?;
         }
+        // The client relies on the lock until `safe_until`. The rival's belief must have ended by now.
         if *holds && trace::now() < session.safe_until {
             run.relied.fetch_add(1, Ordering::Relaxed);
             let rival = hold(&run.belief).replace((number, session.safe_until));

@@ -61,6 +61,7 @@ impl<'a> Session<'a> {
             client.pause(20, 200).await;
             return Err(BrokenConnection);
         };
+        // A timeout of 0 is how ZooKeeper says that the session has expired.
         if hello.timeout == 0 {
             if trace::now() < self.safe_until && !client.shared.restored_since(self.began) {
                 report(client, "Z3", format!("its session has expired, and was to live until {:?}", self.safe_until));

@@ -22,7 +22,7 @@ use crate::world::primitives::Time;
 
 /// Datagrams that a socket holds. More are lost.
 const QUEUE: usize = 256;
-/// Of a thousand datagrams, so many come twice while the storm lasts, and so many are lost if nothing else is wrong.
+/// Until the calm phase, so many of a thousand datagrams are duplicated, and as many are lost without any fault.
 const MISHAPS: u64 = 10;
 /// A link with a bandwidth loses a packet that would wait for longer.
 const BUFFER: Duration = Duration::from_millis(200);
@@ -40,7 +40,7 @@ pub(super) struct DatagramsInFlight {
     latency: Duration,
     lost_per_mille: u64,
     twice_per_mille: u64,
-    /// Counted, so that of two that come at the same time the first was sent first.
+    /// Numbers the datagrams, so that those with the same arrival time are received in the order of sending.
     sent: u64,
 }
 
@@ -99,7 +99,8 @@ impl DatagramsInFlight {
         Ok((addr, inbox))
     }
 
-    /// Sends a datagram; whoever waits for it.
+    /// Queues a datagram at its receiver, unless it is lost. Returns the waker of a waiting receiver, for the caller to
+    /// wake.
     fn send(
         &mut self,
         (host, bound): Endpoint,
@@ -110,10 +111,12 @@ impl DatagramsInFlight {
         if bytes.len() > MAX_DATAGRAM {
             return Err(io::Error::new(ErrorKind::InvalidInput, "the datagram is too long"));
         }
+        // `ip` is the source address that the receiver sees, and `target` is the host that receives.
         let (ip, target) = if to.ip().is_loopback() { (to.ip(), host) } else { (host, to.ip()) };
         if bound.ip().is_loopback() && target != host {
             return Err(io::Error::new(ErrorKind::InvalidInput, "the loopback address reaches no other host"));
         }
+        // A socket that is bound to the exact address takes precedence over one on the wildcard address.
         let any = SocketAddr::new(if to.is_ipv4() { [0; 4].into() } else { [0; 16].into() }, to.port());
         let inbox = self.inboxes.get(&(target, to)).or_else(|| self.inboxes.get(&(target, any))).cloned();
         let arrivals = match inbox {
@@ -121,6 +124,7 @@ impl DatagramsInFlight {
             _ if target == host => vec![Duration::ZERO],
             _ => self.arrivals(host, target, bytes.len(), now),
         };
+        // One letter for each copy that arrives. `cycle` repeats the only inbox.
         let mut waker = None;
         for (inbox, late) in inbox.iter().cycle().zip(arrivals) {
             self.sent += 1;
@@ -141,6 +145,7 @@ impl DatagramsInFlight {
         if link.bandwidth.is_some() && link.free > now + BUFFER {
             return Vec::new();
         }
+        // The wait for the link's bandwidth, plus the link's delay. Each copy adds a random latency of its own.
         let way = link.send(bytes, now) - now + link.delay;
         (0..self.copies(from, to)).map(|_| way + self.delay()).collect()
     }
@@ -155,6 +160,7 @@ impl DatagramsInFlight {
 
     /// How long a datagram takes. Most take little time, so few overtake others while nothing is wrong.
     fn delay(&mut self) -> Duration {
+        // Squaring a uniform fraction favours short delays.
         let share = self.rng.below(1_000) as u32;
         self.latency * share / 1_000 * share / 1_000
     }
@@ -194,7 +200,7 @@ impl SimConnections {
         hold(&self.post).inboxes.retain(|(on, _), _| *on != host);
     }
 
-    /// Loses datagrams in one direction, or ends that. Connections are the engine's.
+    /// Starts or stops losing all datagrams in one direction. The engine cuts connections itself.
     pub fn cut(&self, from: IpAddr, to: IpAddr, cut: bool) {
         let cuts = &mut hold(&self.post).cuts;
         if cut {
@@ -209,7 +215,7 @@ impl SimConnections {
         hold(&self.post).latency = max_latency;
     }
 
-    /// Loses so many of a thousand datagrams; `None`: as many as ever.
+    /// Loses so many of a thousand datagrams. `None` returns to the usual loss, `MISHAPS`.
     pub fn lose(&self, per_mille: Option<u64>) {
         hold(&self.post).lost_per_mille = per_mille.unwrap_or(MISHAPS);
     }
@@ -234,12 +240,12 @@ struct Bound {
     time: Arc<dyn Time>,
     endpoint: Endpoint,
     inbox: Arc<Mutex<Inbox>>,
-    /// Until the next datagram comes.
+    /// The timer that wakes the receiver when the next datagram is due. It is kept here so that it stays armed.
     nap: Mutex<Option<Sleep>>,
 }
 
 impl Bound {
-    /// The datagram that comes first, of those that are not held up, and when.
+    /// The position in the inbox and the arrival time of the earliest datagram that is not held up.
     fn first(&self, inbox: &Inbox) -> Option<(usize, Duration)> {
         let free = |letter: &Letter| !self.wires.is_held(self.endpoint.0, letter.from.ip());
         let letters = inbox.letters.iter().enumerate().filter(|(_, letter)| free(letter));

@@ -74,6 +74,7 @@ impl Inbound {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        // Read straight from the engine if nothing is queued, and the stream has ended or the link adds no delay.
         if self.segments.is_empty() && (self.next.is_none() || hold(&self.link).is_plain()) {
             self.connects = false;
             return Pin::new(stream).poll_read(cx, buffer);
@@ -91,6 +92,7 @@ impl Inbound {
             }
             return Poll::Ready(Ok(()));
         }
+        // Nothing has arrived. Wake up when the first segment arrives, or when the link can take the next one.
         let wake = self.segments.front().map(|(due, _)| *due).into_iter().chain(self.next.filter(|next| *next > now));
         self.timer = wake.min().map(|wake| time.sleep(wake - now));
         if self.timer.as_mut().is_some_and(|timer| timer.as_mut().poll(cx).is_ready()) {
@@ -108,9 +110,11 @@ impl Inbound {
             let Poll::Ready(read) = Pin::new(&mut *stream).poll_read(cx, &mut part) else { return };
             let (len, mut link) = (part.filled().len(), hold(&self.link));
             let sent = link.send(len, now);
+            // The first response also pays for the two trips of TCP's handshake.
             let ways = if std::mem::take(&mut self.connects) { 3 } else { 1 };
             self.segments.push_back((sent + link.delay * ways, read.map(|()| Bytes::copy_from_slice(part.filled()))));
             self.bytes += len;
+            // A read of no bytes is the end of the stream, or an error.
             self.next = (len > 0).then_some(sent);
         }
     }

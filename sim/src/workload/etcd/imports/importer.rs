@@ -53,7 +53,7 @@ impl Importer {
         Importer { protocol, root, known: None }
     }
 
-    /// `local` has the subtrees that stay writable.
+    /// Begins the import, unless it is under way. `local` has the subtrees that stay writable.
     pub async fn begin(&self, client: &mut WorkloadClient, local: &[String]) -> Result<(), String> {
         if self.find(client).await?.is_some() {
             return Ok(());
@@ -122,7 +122,8 @@ impl Importer {
         Ok(under_way(client, self.protocol).await?.into_iter().find(|migration| migration.scope.root == self.root))
     }
 
-    /// The import with this importer, unless it has ended.
+    /// The record of the import, or `None` if it has ended. Unless the record is known, this takes the import over
+    /// under a new id.
     async fn acquire(&mut self, client: &mut WorkloadClient) -> Result<Option<Migration>, String> {
         if self.known.is_some() {
             return Ok(self.known.take());

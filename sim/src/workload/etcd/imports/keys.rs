@@ -171,6 +171,7 @@ impl Run {
         }
     }
 
+    /// Takes and renews the lock, at the source or at the copy. A holder that has moved to the copy stays there.
     async fn contend(&self, mut client: WorkloadClient) {
         loop {
             client.pause(100, 700).await;
@@ -210,7 +211,8 @@ impl Run {
         (call(client, "kv/txn", txn).await.ok()?["succeeded"] == true).then_some(lease)
     }
 
-    /// The holder has an acknowledgement of a request that it sent at this time. A server's clock can be 1 % fast.
+    /// Records that `lease` is relied on for a TTL from `sent`, and reports a rival that still relies on the lock (G1).
+    /// The TTL is shortened, because a server's clock can be 1 % fast.
     fn rely(&self, client: &WorkloadClient, lease: u64, sent: Duration) {
         let stage = *hold(&self.stage);
         // A restore can remove the import, and the audit cancels it.
