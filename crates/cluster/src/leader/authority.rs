@@ -90,6 +90,7 @@ fn is_ending(root: &CaRoot, now: u64) -> bool {
     root.not_after.saturating_sub(now) < root.not_after.saturating_sub(root.not_before) / ROOT_RENEWAL_SHARE
 }
 
+/// Whether the operator has supplied the root's certificate or key. Then the leader never replaces it by itself.
 fn names_root(settings: &Settings) -> bool {
     settings.root_cert.is_some() || settings.private_key.is_some()
 }
@@ -133,6 +134,7 @@ pub fn configure(world: &World, authority: &CertificateAuthority, wanted: &Confi
     }
     let (certificate, bits) = (issue::parse(&root.certificate)?, Description::of(&root.certificate)?.key_bits);
     let is_other = |text: &String| issue::parse(text).map_or(true, |own| own != certificate);
+    // The key of the next root, or `None` if the root stays. It changes for another key, certificate or key size.
     let key = match settings.private_key.as_ref().map(|key| RootKey::from_pem(&key.0)).transpose()? {
         Some(key) => (!key.fits(&certificate) || settings.root_cert.as_ref().is_some_and(is_other)).then_some(key),
         // The configuration that a client has read has no key.
@@ -172,6 +174,7 @@ fn set(
     configuration: Option<(Secret, u64)>,
     rotation: Option<CaRootRotation>,
 ) -> Command {
+    // The root's id and the configuration's modify index on which this change is based.
     let seen = (authority.root().map(|row| row.root.id.clone()).unwrap_or_default(), authority.row().indexes.1);
     Command::Authority(AuthorityChange::Set { seen, configuration, rotation: rotation.map(Box::new) }.into())
 }

@@ -45,6 +45,7 @@ impl ChangedNodes {
 /// The node whose own row has changed, or its check `serfHealth`, or its instance of the servers' service.
 fn node_of(change: &TouchedRow) -> Option<&str> {
     let key = || str::from_utf8(change.key.as_bytes()).ok();
+    // The key of a check is `node\0id`. That of a service instance has one more part in front.
     let (instance, wanted) = match change.subject {
         WatchSubject::Node => return key(),
         WatchSubject::Check => (key()?, SERF_HEALTH),

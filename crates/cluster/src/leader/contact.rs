@@ -22,8 +22,8 @@ pub(super) struct QuorumGaps {
 }
 
 impl QuorumGaps {
-    /// The time on a clock that stands still in the gaps. It does not start again, so a majority with a slow disk only
-    /// delays the detection of a dead server.
+    /// `now` minus all gaps so far: a clock that stands still without a majority. A gap pauses the timeouts and does
+    /// not restart them, so a majority with a slow disk only delays the detection of a dead server.
     pub(super) fn clock(&self, now: Instant) -> Instant {
         Instant::default() + now.since(Instant::default() + self.total)
     }

@@ -100,6 +100,7 @@ impl HostReconciler {
     ) -> ReconcileBatch {
         self.set_members(members, catalog);
         self.next_pass.extend(changed.names);
+        // A new leader, or a replaced state, begins a scan of all nodes. The empty name comes before every other.
         if changed.all {
             self.scans += 1;
             self.cursor = Some(String::new());
@@ -110,10 +111,13 @@ impl HostReconciler {
         if self.pass.is_empty() {
             self.pass = std::mem::take(&mut self.next_pass);
         }
+        // Add the unknown nodes whose time has come.
         while self.pass.len() <= limits::HOSTS_AT_ONCE && self.timers.first().is_some_and(|(due, _)| *due <= now) {
             self.pass.extend(self.timers.pop_first().map(|(_, name)| name));
         }
         self.is_first_scan = self.scans == 1 && self.cursor.is_some();
+        // The batch has up to `HOSTS_AT_ONCE` names each from the catalog's scan, the unknown nodes and the pass. A
+        // scan ends when it yields fewer.
         let mut names = BTreeSet::new();
         if let Some(last) = &self.cursor {
             let nodes = catalog.nodes_after(last).take(limits::HOSTS_AT_ONCE);
@@ -140,7 +144,7 @@ impl HostReconciler {
         due
     }
 
-    /// Ends the grace of an unknown node.
+    /// Notes that a probe has found no agent at an unknown node's address, so it fails after `ABSENT_NODE_GRACE`.
     pub(super) fn mark_absent(&mut self, name: String) {
         if let Some(unknown) = self.unknown.get_mut(&name) {
             unknown.is_absent = true;
@@ -157,6 +161,7 @@ impl HostReconciler {
         let removed = self.members.iter().filter(|old| positions.get(&old.id).is_none_or(|at| members[*at] != **old));
         let added =
             members.iter().filter(|new| self.positions.get(&new.id).is_none_or(|at| self.members[*at] != **new));
+        // A changed member appears twice: its old form is removed, and then its new one is added.
         for (member, is_listed) in removed.map(|old| (old, false)).chain(added.map(|new| (new, true))) {
             let name = member.name.to_ascii_lowercase();
             self.next_pass.insert(name.clone());
@@ -171,7 +176,7 @@ impl HostReconciler {
         self.positions = positions;
     }
 
-    /// In the order of the list, so the newest one is last.
+    /// The members without a server that have this name. They are in the order of the list, so the newest one is last.
     fn hosts_called(&self, name: &str) -> Vec<GossipMember> {
         let ids = self.by_name.range((name.to_string(), Uuid::nil())..).take_while(|(host_name, _)| host_name == name);
         let positions = BTreeSet::from_iter(ids.filter_map(|(_, id)| self.positions.get(id)));
@@ -193,7 +198,8 @@ impl HostReconciler {
             for host in self.hosts_called(&name) {
                 match follow(local, &host, catalog) {
                     Some(command) if confirmed(&host) => commands.push(command),
-                    // A change of the node that has its id would not name this host.
+                    // Nothing to do, unless the host is alive and its id has a node of another name. That host stays
+                    // undecided, because a change of that node would not bring this name into a batch.
                     None if host.life != MemberStatus::Alive || !has_other_name(&host, catalog) => {}
                     _ => undecided.push(host.id),
                 }
@@ -210,12 +216,14 @@ impl HostReconciler {
 
     /// Fails a node that had an agent and is no member, and later removes it.
     fn follow_node(&mut self, name: &str, undecided: &[Uuid], catalog: &Catalog, now: Instant) -> Option<Command> {
+        // Take out all that is remembered of this name. What still holds is put back below.
         let failed = self.failed.remove(name);
         let unknown = self.unknown.remove(name);
         if let Some(UnknownHost { due, .. }) = unknown {
             self.timers.remove(&(due, name.into()));
         }
         let node = &catalog.node(name)?.node;
+        // A node that is a member needs no command here. Only remember whether its failure is confirmed.
         if let Some(member) = node.id.and_then(|id| self.positions.get(&id)).map(|at| &self.members[*at]) {
             if member.life == MemberStatus::Failed && member.server_port.is_none() && !undecided.contains(&member.id) {
                 self.failed.insert(name.into(), member.id);
@@ -226,6 +234,7 @@ impl HostReconciler {
         if catalog.check(name, SERF_HEALTH).is_none() || is_server(catalog, name) {
             return None;
         }
+        // The host had failed, and gossip has dropped it since. So its node goes without a further grace.
         if let Some(reaped) = failed.filter(|id| node.id == Some(*id)) {
             self.failed.insert(name.into(), reaped);
             return Some(gone(node));
@@ -235,6 +244,7 @@ impl HostReconciler {
         if unknown.is_none() && self.is_first_scan && node.id.is_some_and(|id| !has_failed(catalog, id)) {
             self.probes.insert((now + ABSENT_NODE_GRACE, name.into()));
         }
+        // The node's check turns critical at `fails`, and the node is removed at `ends`.
         let is_absent = unknown.is_some_and(|unknown| unknown.is_absent);
         let fails = since + if is_absent { ABSENT_NODE_GRACE } else { limits::UNKNOWN_NODE_GRACE };
         let ends = fails.max(since + self.reconnect.unwrap_or(limits::RECONNECT));
@@ -271,6 +281,7 @@ pub(super) fn has_new_failure(members: &[GossipMember], catalog: &Catalog) -> bo
         .any(|host| catalog.check(&host.name, SERF_HEALTH).is_some_and(|row| row.check.status == CheckStatus::Passing))
 }
 
+/// The command that makes a member's node match its status in gossip. `None` if there is nothing to change.
 fn follow(local: &LocalNodeInfo, member: &GossipMember, catalog: &Catalog) -> Option<Command> {
     let known = catalog.node(&member.name).map(|row| &row.node).filter(|node| node.id == Some(member.id));
     let external = |row: &Arc<NodeRow>| catalog.check(&row.node.name, SERF_HEALTH).is_none();

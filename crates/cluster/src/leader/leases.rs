@@ -87,8 +87,8 @@ impl LeaseDeadlines {
         LeaseDeadlines { term: Some(term), loading: Some(LeaseLoadCursor { last: None }), ..LeaseDeadlines::default() }
     }
 
-    /// Loads up to `max` further sessions. `after` lists those behind one, in the newest state. A session that is
-    /// created meanwhile may lie before that one, and must be [learned](LeaseDeadlines::learn).
+    /// Loads up to `max` further sessions. `after` lists the sessions of the newest state that follow the given id. A
+    /// session that is created meanwhile may sort before that id, and must be [learned](LeaseDeadlines::learn).
     pub(super) fn load<I>(&mut self, max: usize, now: Instant, after: impl FnOnce(Option<Uuid>) -> I)
     where
         I: Iterator<Item = (Uuid, SessionStatus)>,
@@ -97,6 +97,7 @@ impl LeaseDeadlines {
         probe!(last.is_some(), "a leader loads its leases in several steps");
         for (count, (session, status)) in (1..=max).zip(after(last)) {
             self.learn(session, status, now);
+            // Only a full step leaves a cursor. A shorter one has reached the last session.
             self.loading = (count == max).then_some(LeaseLoadCursor { last: Some(session) });
         }
     }
@@ -152,7 +153,8 @@ impl LeaseDeadlines {
         LeaseRenewalResult::Granted(ttl)
     }
 
-    /// How long the renewal of a session may wait for a round that happens anyway: its lifetime, divided by `parts`.
+    /// How long the renewal of a session may wait for a heartbeat or write to confirm the leader, instead of causing a
+    /// read-index round: its TTL divided by `parts`, or zero.
     ///
     /// Only a routine renewal waits: one in the second fifth of its lease, which is when the usual libraries send it. And
     /// none waits while the lease that ends first is beyond that. So a client that renews many sessions one after the

@@ -43,7 +43,7 @@ const EXPIRIES_IN_FLIGHT: usize = 256;
 /// Leases that a leader loads or updates in one step, which takes about a millisecond. Heartbeats and renewals run
 /// between the steps.
 const LEASES_AT_ONCE: usize = 512;
-/// A renewal waits for such a round for at most this part of its session's lifetime.
+/// A renewal waits for a heartbeat or write to confirm the leader for at most its session's TTL divided by this.
 const RIDE_PARTS: usize = 50;
 
 /// A row that ends unless it is renewed.
@@ -53,7 +53,7 @@ pub(super) trait LeasedRow: Sized + Send + Sync + 'static {
 
     fn find(state: &State, id: Uuid) -> Option<Self>;
     fn status(state: &State, id: Uuid) -> SessionStatus;
-    /// The ids behind one, which need not exist any more.
+    /// The ids that follow `last`, which need not exist any more.
     fn ids_after(state: &State, last: Option<Uuid>) -> impl Iterator<Item = Uuid>;
     fn expire(id: Uuid, term: u64) -> Command;
 }
@@ -185,6 +185,8 @@ impl<R: LeasedRow> SessionLessor<R> {
     /// [`Error::Retry`] if this server does not lead, if no majority confirms it, or if the log does not decide about
     /// the end of the session in time.
     pub(super) async fn renew(&self, raft: &Raft, session: Uuid) -> Result<RenewResponse<R>> {
+        // Have a majority confirm this leader. If a committed entry that is not applied yet may end the session, also
+        // wait for a state that contains it.
         let parts = self.world.entropy.portion(RIDE_PARTS) as u32;
         let max_wait = self.hold().max_wait(session, self.world.clock.now(), parts);
         if !raft.confirm_renewals(max_wait).await?.covers(R::SUBJECT, session) {
@@ -193,6 +195,7 @@ impl<R: LeasedRow> SessionLessor<R> {
         self.world.stall_point(FaultPoint::Renewal).await;
         let deciding = async {
             loop {
+                // Listen before the step, so that a decision between the step and the wait is not missed.
                 let mut decided = pin!(self.decided.notified());
                 decided.as_mut().enable();
                 match self.step(raft, session) {
@@ -215,7 +218,7 @@ impl<R: LeasedRow> SessionLessor<R> {
     /// # Errors
     /// [`Error::Retry`] if this server does not lead, or if no majority confirms it.
     pub(super) async fn renew_all(&self, raft: &Raft, sessions: &[Uuid]) -> Result<Vec<bool>> {
-        // The reply to a ZooKeeper client's request can wait for its renewal.
+        // Begin a round at once, because the reply to a ZooKeeper client's request can wait for its renewal.
         let confirmation = raft.confirm_renewals(Duration::ZERO).await?;
         self.world.stall_point(FaultPoint::Renewal).await;
         let renew =
@@ -224,6 +227,7 @@ impl<R: LeasedRow> SessionLessor<R> {
     }
 
     /// Reads the state and extends the lease under one lock, so that nothing happens in between (G1.1).
+    /// While a restore is sealed, and so about to replace the sessions, every renewal is undecided.
     fn step(&self, raft: &Raft, session: Uuid) -> (LeaseRenewalResult, Option<R>) {
         let mut leases = self.hold();
         let state = &raft.view().state;
@@ -322,10 +326,11 @@ impl<R: LeasedRow> SessionLessor<R> {
     async fn expire(&self, raft: &Raft) {
         let in_flight = self.world.entropy.portion(EXPIRIES_IN_FLIGHT);
         let mut proposed = FuturesUnordered::new();
-        // No renewal from before this moment waits for the state.
+        // Leases expire only up to this time. No renewal from before it still waits for entries to be applied.
         let mut drained = Instant::default();
         loop {
             let now = self.world.clock.now();
+            // A lease has run out since then. First let the renewals finish that unapplied entries have held up.
             if self.hold().next().is_some_and(|next| drained < next && next <= now) {
                 raft.drain_renewals().await;
                 drained = now;
@@ -343,6 +348,7 @@ impl<R: LeasedRow> SessionLessor<R> {
             );
             proposed.extend(expired.into_iter().map(|expiry| self.end(raft, expiry)));
             debug_assert!(proposed.len() <= in_flight, "too many expiries are in flight");
+            // While the most expiries are in flight, only a finished one makes room, so no timer is set.
             let due = async {
                 match next {
                     _ if !writable => self.world.sleep(limits::FULL_DISK_RETRY).await,
@@ -390,7 +396,8 @@ impl<R: LeasedRow> StateViewObserver for SessionLessor<R> {
         };
         let changes = touched.iter().filter(|change| change.subject == R::SUBJECT);
         let mut ids = changes.filter_map(|change| Uuid::from_slice(change.key.as_bytes()).ok()).peekable();
-        // A heavy entry is published on another thread. Raft's thread gets the lock while that one looks up a step.
+        // A heavy entry is published on another thread. It looks up each step without the lock, so that Raft's thread
+        // gets the lock in between.
         while ids.peek().is_some() {
             let step = Vec::from_iter(ids.by_ref().take(LEASES_AT_ONCE).map(|id| (id, R::status(&view.state, id))));
             let now = self.world.clock.now();

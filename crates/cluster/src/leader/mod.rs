@@ -212,14 +212,14 @@ async fn upkeep(inner: Arc<LeaderDutiesInner>) {
     }
 }
 
-/// Drops what a duty has kept about so many rows. Freeing a million of them would hold up Raft's thread.
+/// Drops `value`, on a blocking thread if it has many `rows`. Freeing a million of them would hold up Raft's thread.
 fn free(world: &World, rows: usize, value: impl Send + 'static) {
     if rows > limits::APPLY_ROWS {
         world.spawn.blocking(Box::new(move || drop(value)));
     }
 }
 
-/// The same for one term.
+/// Does the work of `upkeep` in rounds, until this server no longer leads in `term`.
 async fn reconcile(inner: &LeaderDutiesInner, term: u64, contact: &QuorumContact) {
     let LeaderDutiesInner { world, identity, raft, .. } = inner;
     let mut registrar = ServerRegistrar::new(inner.dismissals.clone(), world.clock.now());

@@ -70,7 +70,8 @@ impl ServerRegistrar {
         catalog: &Catalog,
         now: Instant,
     ) -> bool {
-        // One dead connection explains a silence, unless gossip misses the server too. Gossip lists no server without it.
+        // One dead connection can explain a silence, so the timeout is longer unless gossip misses the server too. A
+        // server that gossip does not list at all may live.
         let mut lives = members.iter().filter(|member| member.id == id).map(|member| member.life).peekable();
         let may_live = lives.peek().is_none() || lives.any(|life| life == MemberStatus::Alive);
         let timeout = if may_live { LIVE_SERVER_SILENCE } else { limits::SILENCE };
@@ -89,6 +90,7 @@ impl ServerRegistrar {
         self.refused.retain(|_, (_, at)| *at == index);
         self.silent.retain(|id, _| servers.iter().any(|server| server.id == *id) && !alive.contains(id));
         let mut commands = Vec::new();
+        // Register each server whose rows differ, unless the catalog has just refused the same registration.
         for server in servers {
             let lives = alive.contains(&server.id) || self.tolerates_silence(server.id, members, catalog, now);
             debug_assert_eq!(
@@ -105,6 +107,7 @@ impl ServerRegistrar {
             let refused = self.refused.get(&server.id).map(|(refused, _)| refused);
             commands.extend(registration.filter(|it| refused != Some(it)).map(|it| Command::Register(it.into())));
         }
+        // Remove the nodes of former servers. Each poll looks at one page of instances, and starts over after the last.
         let instances = instances_after(catalog, SERVICE, std::mem::take(&mut self.last_instance));
         let instances = Vec::from_iter(instances.take(limits::HOSTS_AT_ONCE));
         self.last_instance =
@@ -167,7 +170,8 @@ pub(super) fn has_failed(catalog: &Catalog, id: Uuid) -> bool {
     check.is_some_and(|row| row.check.status == CheckStatus::Critical)
 }
 
-/// A client agent that looks like a former server loses only the service of the servers, and keeps its sessions.
+/// Narrows the removal of a former server's node to its service `consul`, if a live client agent has that name now. So
+/// the agent keeps its sessions.
 fn spare_host(command: &mut Command, members: &GossipMembers) {
     if let Command::Deregister { node, service, .. } = command
         && members.iter().any(|one| one.name == *node && one.server_port.is_none() && one.life == MemberStatus::Alive)
@@ -258,6 +262,7 @@ impl ServerRegistrar {
         };
         let ids: Vec<Uuid> = recoveries(members, raft.view().state.catalog()).collect();
         let mut alive = join_all(ids.iter().take(limits::TCP_PROBES).map(|id| gossip.confirm_alive(*id))).await;
+        // The hosts beyond the limit of probes stay unconfirmed.
         alive.resize(ids.len(), false);
         ids.into_iter().zip(alive).filter_map(|(id, alive)| (!alive).then_some(id)).collect()
     }

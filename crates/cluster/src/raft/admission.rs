@@ -1,11 +1,11 @@
 //! Lets clients take turns for the log, and bounds what is admitted but not applied yet.
 //!
-//! Small and large writes have a [`AdmissionLane`] each, so a small write never waits here for a large one. Within a
+//! Small and large writes have an [`AdmissionLane`] each, so a small write never waits here for a large one. Within a
 //! lane, every client has its own queue, and the queues are served in turn. One client may have [`limits::CLIENT_WORK`]
 //! in a lane. So a write finds at most one heavy entry of each other client before it in the log.
 //!
-//! A burst waits, and overload is refused at once. The two differ in how long a queue stands: while its oldest write has
-//! waited for [`limits::BACKLOG_AGE`], no other one joins it. That refuses only the client whose queue it is.
+//! A burst waits, and overload is refused at once. A client's queue counts as overloaded while its oldest write has
+//! waited for [`limits::BACKLOG_AGE`]. No further write joins it then. That refuses only the client whose queue it is.
 //!
 //! The leader's own entries, heartbeats and renewals do not come here. Start with [`ProposalAdmission::admit`].
 //!
@@ -40,7 +40,7 @@ const SMALL_WRITE_ROWS: usize = 64;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum ProposalClient {
     Token(Uuid),
-    /// A client without a token. See `Host::id`.
+    /// A client without a token. See `ClientHost::id`.
     Host(u64),
     /// This server (`None`) or a follower, for its own writes and those whose client it does not name.
     Server(Option<Uuid>),
@@ -77,6 +77,7 @@ impl ProposalCost {
         self.kib > SMALL_WRITE_BYTES / limits::KIB || self.work > SMALL_WRITE_ROWS
     }
 
+    /// Combines two costs field by field.
     fn zip(self, other: ProposalCost, each: impl Fn(usize, usize) -> usize) -> ProposalCost {
         ProposalCost {
             commands: each(self.commands, other.commands),
@@ -103,12 +104,13 @@ struct AdmissionLedger {
     shares: BTreeMap<ProposalClient, ClientAdmissionQueue>,
     /// The clients with a waiting write. The first one is next.
     round_robin: VecDeque<ProposalClient>,
+    /// The last ticket. Each write gets the next number when it joins the lane.
     tickets: u64,
 }
 
 #[derive(Default)]
 struct ClientAdmissionQueue {
-    /// Of the admitted writes.
+    /// The work of this client's admitted writes.
     work: usize,
     /// By ticket, so the oldest comes first.
     queue: BTreeMap<u64, AdmissionWaiter>,
@@ -128,16 +130,17 @@ pub(super) struct AdmissionPermit {
     ticket: u64,
 }
 
-/// A permit is not valid until this has come.
+/// Signals that a queued write is admitted, which makes its permit valid. `None` if it was admitted at once.
 type AdmissionReceiver = Option<oneshot::Receiver<()>>;
 
 impl ProposalAdmission {
-    /// Has capacity for so many writes, with so many bytes.
+    /// Splits the capacity for `commands` writes with `bytes` in total between the two lanes.
     pub(super) fn new(commands: usize, bytes: usize) -> ProposalAdmission {
         let lane = |commands, bytes: usize, clients: usize| {
             let capacity = ProposalCost { commands, kib: bytes / limits::KIB, work: clients * limits::CLIENT_WORK };
             Arc::new(AdmissionLane { capacity, ledger: Mutex::default() })
         };
+        // Large writes get an eighth of the commands and three quarters of the bytes. Small ones get the rest.
         let (large_commands, small_bytes) = (commands / 8, bytes / 4);
         ProposalAdmission {
             small: lane(commands - large_commands, small_bytes, limits::HEAVY_ENTRIES),
@@ -146,7 +149,8 @@ impl ProposalAdmission {
     }
 
     /// # Errors
-    /// [`Error::Busy`] if the client's queue stands, or if its turn does not come within [`limits::ADMISSION_WAIT`].
+    /// [`Error::Busy`] if the client's queue is overloaded, or if its turn does not come within
+    /// [`limits::ADMISSION_WAIT`].
     pub(super) async fn admit(
         &self,
         world: &World,
@@ -170,6 +174,8 @@ impl ProposalAdmission {
         [&self.small, &self.large].iter().map(|lane| lane.ledger.locked().used.commands).sum()
     }
 
+    /// Admits a write at once if nobody waits and it fits, and else queues it. `None` if its client's queue is
+    /// overloaded.
     fn join(
         &self,
         client: ProposalClient,
@@ -191,6 +197,7 @@ impl ProposalAdmission {
             match share.queue.values().next() {
                 Some(oldest) if since.since(oldest.since) >= limits::BACKLOG_AGE => return None,
                 Some(_) => {}
+                // This is the client's only waiting write, so the client has no turn yet.
                 None => round_robin.push_back(client),
             }
             let (admitted, receiver) = oneshot::channel();
@@ -204,6 +211,7 @@ impl ProposalAdmission {
 }
 
 impl AdmissionLane {
+    /// Whether `used` plus `cost` stays within the lane's capacity in every field.
     fn has_capacity(&self, used: ProposalCost, cost: ProposalCost) -> bool {
         let sum = used.zip(cost, usize::saturating_add);
         sum.zip(self.capacity, usize::min) == sum
@@ -229,20 +237,23 @@ impl AdmissionLane {
 
     /// Admits one write of each client in turn, while there is capacity.
     fn serve(&self, AdmissionLedger { used, shares, round_robin, .. }: &mut AdmissionLedger) {
+        // `position` is the client to try next. `passed` counts the writes that were skipped for lack of bytes.
         let (mut position, mut passed) = (0, 0);
         while let Some(&client) = round_robin.get(position)
             && let Some(share) = shares.get_mut(&client)
             && let Some(cost) = share.queue.values().next().map(|oldest| oldest.cost)
         {
+            // This client has used up its own share, which must not hold up the others.
             if !share.has_capacity(cost) {
                 position += 1;
                 continue;
             }
-            // Smaller writes must not take what this one lacks, or there might never be capacity for it.
+            // Stop if the lane lacks commands or work for this write. If smaller ones passed it, it might never fit.
             if !self.has_capacity(*used, ProposalCost { kib: 0, ..cost }) || passed >= limits::BUDGET_SCAN {
                 return;
             }
-            // Bulky writes can wait long for a checkpoint. A deletion needs none of their bytes, and so may pass.
+            // Skip a write that lacks only bytes, because those can stay taken until a checkpoint. Only writes below 1
+            // KiB, such as deletions, may pass it, because they count no bytes.
             if cost.kib > 0 && (passed > 0 || !self.has_capacity(*used, cost)) {
                 (position, passed) = (position + 1, passed + 1);
                 continue;
@@ -251,6 +262,7 @@ impl AdmissionLane {
             if let Some((_, waiter)) = share.queue.pop_first() {
                 let _ = waiter.admitted.send(());
             }
+            // The client has had its turn. If it has more writes, it goes to the back.
             round_robin.remove(position);
             round_robin.extend((!share.queue.is_empty()).then_some(client));
         }
@@ -274,13 +286,14 @@ impl Drop for AdmissionPermit {
         let AdmissionLedger { used, shares, round_robin, .. } = &mut *ledger;
         debug_assert!(shares.contains_key(&self.client), "a permit has outlived its share");
         let Some(share) = shares.get_mut(&self.client) else { return };
+        // A write that is not in the queue was admitted, so its cost is given back.
         if share.queue.remove(&self.ticket).is_none() {
             share.work -= self.cost.work;
             *used = used.zip(self.cost, usize::saturating_sub);
         } else if share.queue.is_empty() {
             round_robin.retain(|other| *other != self.client);
         }
-        // Each write has some work, so none is admitted.
+        // Each write counts some work, so a share without work has no admitted write.
         if share.work == 0 && share.queue.is_empty() {
             shares.remove(&self.client);
         }

@@ -1,7 +1,7 @@
 //! The writes that wait for a request id. A burst waits, and overload is refused at once.
 //!
-//! The two differ in how long the queue stands: while its oldest write has waited for [`limits::BACKLOG_AGE`], no other
-//! one joins it.
+//! The queue counts as overloaded while its oldest write has waited for [`limits::BACKLOG_AGE`]. No further write joins
+//! it then.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -22,9 +22,10 @@ struct WriteBacklogGuard<'a>(&'a WriteBacklog, u64);
 
 impl WriteBacklog {
     /// # Errors
-    /// [`Error::Busy`] if the queue stands, or if the turn does not come within [`limits::ADMISSION_WAIT`].
+    /// [`Error::Busy`] if the queue is overloaded, or if the turn does not come within [`limits::ADMISSION_WAIT`].
     pub async fn wait<T>(&self, world: &World, turn: impl Future<Output = T>) -> Result<T> {
         let mut turn = pin!(turn);
+        // A write whose turn is free skips the backlog. `unconstrained` keeps tokio's budget from faking a wait.
         if let Some(admitted) = poll_immediate(tokio::task::unconstrained(&mut turn)).await {
             return Ok(admitted);
         }

@@ -57,7 +57,7 @@ impl BackpressureClass {
         }
     }
 
-    /// The part of a bound that it may fill.
+    /// The part of a bound that this class may fill: five eighths for `Large`, and one more for each later variant.
     fn share(self, bound: u64) -> u64 {
         bound / 8 * (5 + self as u64)
     }
@@ -161,7 +161,8 @@ impl LogBackpressure {
 }
 
 impl RaftInner {
-    /// The sizes of the log without the applied entries that need not stay in memory, and the disk's bound for `recent`.
+    /// Returns the sizes of the log, and the most bytes after the checkpoint that the disk has space for. It first
+    /// unloads applied entries if they take more than their part of the memory.
     fn log_usage(&self) -> (WalUsage, Option<u64>) {
         let (checkpoint, disk) = {
             let disk = self.backpressure.disk.locked();
@@ -182,7 +183,8 @@ impl RaftInner {
         (usage, disk)
     }
 
-    /// The write itself does not count, so that one of any size fits into an empty log.
+    /// Whether the log is below this class's share of each bound. The new write itself does not count, so that one of
+    /// any size fits into an empty log.
     fn fits(&self, class: BackpressureClass) -> bool {
         let (bounds, (usage, disk)) = (self.links.retention.limits, self.log_usage());
         // Most reserved bytes are in the log already. Counting them twice only makes their own class wait a little sooner.
@@ -196,6 +198,7 @@ impl RaftInner {
     /// Whether large writes wait, and only a checkpoint can end that.
     pub(super) fn has_long_log(&self) -> bool {
         let (bounds, (usage, disk)) = (self.links.retention.limits, self.log_usage());
+        // Count the memory that would remain if all entries were applied, and so could be unloaded.
         let applied_memory = usage.memory - usage.loaded + usage.loaded.min(bounds.memory / limits::LOADED_LOG_DIVISOR);
         usage.total > BackpressureClass::Large.share(bounds.max)
             || applied_memory > BackpressureClass::Large.share(bounds.memory)
@@ -206,7 +209,7 @@ impl RaftInner {
         self.writable_by_deletion(0).is_ok() && self.fits(BackpressureClass::Deletion)
     }
 
-    /// Notes whether the log has a fault.
+    /// Sets or clears the log's fault: large writes wait for a checkpoint, and checkpoints are stuck.
     pub(super) fn check_log(&self, are_checkpoints_stuck: bool) {
         let fault = (are_checkpoints_stuck && self.has_long_log()).then(|| log_is_full(self.log_usage().0.total));
         probe!(fault.is_some(), "the log is full because no checkpoint succeeds");
@@ -217,6 +220,8 @@ impl RaftInner {
     /// Whether the checkpoint up to this index is too far behind. Each bound requests one before any write waits.
     pub(super) fn needs_checkpoint(&self, checkpoint: Option<u64>, since_last: Duration) -> bool {
         let (bounds, (usage, disk)) = (self.links.retention.limits, self.log_usage());
+        // The log has used half of its disk space. Or the disk is so full that growth is refused, and only frequent
+        // checkpoints turn deletions into free space.
         let is_tight = |disk: u64| {
             usage.recent > disk.max(limits::MIN_LOG_CAPACITY) / 2
                 || (disk < limits::MIN_LOG_CAPACITY && since_last >= limits::DISK_POLL)
@@ -227,17 +232,21 @@ impl RaftInner {
             || self.backpressure.requested.load(Relaxed) > checkpoint.map_or(0, |index| index + 1)
     }
 
-    /// A follower cannot tell deletions from growth, and its checkpoints may be slower than the leader's, so it takes more.
+    /// Refuses a leader's entries if this follower's log is full. Its bounds are wider than the leader's, because it
+    /// cannot tell deletions from growth, and its checkpoints may be slower.
     pub(super) fn has_capacity_as_follower(&self) -> Result<()> {
         let (bounds, (usage, disk)) = (self.links.retention.limits, self.log_usage());
-        // Only further entries can commit those of an earlier leader. So it refuses only if committed entries fill much.
+        // The entries of an earlier leader are committed only by further ones. So a bound counts as exceeded only if
+        // committed entries, which a checkpoint can free, fill half of it.
         let uncommitted = || self.wal.bytes_after(self.wal.committed().map_or(0, |at| at.index));
         let exceeds = |bytes: u64, bound: u64| bytes > bound && bytes.saturating_sub(uncommitted()) > bound / 2;
+        // However full the disk is, the leader's deletions get this much log.
         let for_deletions = (self.wal.segment_bytes() as u64 / 2).max(2 * limits::MIN_LOG_CAPACITY);
         let is_full = usage.total > 2 * limits::MAX_LOG_BYTES
             || exceeds(usage.total, 2 * bounds.max)
             || exceeds(usage.memory, bounds.memory)
             || disk.is_some_and(|bound| exceeds(usage.recent, bound.max(for_deletions)));
+        // After a truncation, entries can leave the memory only once another is written, so that one must pass.
         if is_full && self.wal.can_evict() {
             probe!("a follower with a full log refuses entries");
             self.backpressure.wake.notify_one();
@@ -281,6 +290,7 @@ impl Raft {
     pub(super) async fn reserve_log(&self, command: &Command, size: usize) -> Result<LogSpaceReservation<'_>> {
         let (inner, backpressure) = (&*self.inner, &self.inner.backpressure);
         let mut class = BackpressureClass::of_growth(size);
+        // Only a write that would have to wait or fail is checked for being a deletion, which has wider bounds.
         if backpressure.queues[class as usize].len.load(Relaxed) > 0 || inner.writable().is_err() || !inner.fits(class)
         {
             if !self.view().state.may_grow(command) {
@@ -293,6 +303,7 @@ impl Raft {
         Ok(LogSpaceReservation(queue, size as u64))
     }
 
+    /// Waits behind the earlier writes of `class` until the log has space for it. Fails at once on a fault.
     async fn wait_for_capacity(&self, class: BackpressureClass, size: u64) -> Result<()> {
         let (inner, backpressure) = (&*self.inner, &self.inner.backpressure);
         let is_ready = || {
@@ -306,6 +317,7 @@ impl Raft {
         if is_ready()? && queue.len.load(Relaxed) == 0 {
             return Ok(());
         }
+        // The first write that waits wakes the task that begins checkpoints.
         if queue.len.fetch_add(1, Relaxed) == 0 {
             backpressure.wake.notify_one();
         }

@@ -22,10 +22,11 @@ use crate::world::Instant;
 /// between two responses that arrive in time.
 const QUORUM_LOSS: Duration = Duration::from_millis(1_500);
 
-/// Whether a leader that has not worked for so long is silent. The others may also need its log, which can be the
-/// newest. So it pauses and continues in turn.
+/// Whether a leader must be silent now, `idle` after it last had a majority or has handed over. Its silence lets the
+/// others elect a leader. But they may also need its log, which can be the newest, so it pauses and continues in turn.
 pub(super) fn is_paused(idle: Duration, multiplier: u32) -> bool {
     let period = (limits::QUORUM_LOSS_PAUSE * multiplier).as_millis();
+    // The time after `QUORUM_LOSS` is cut into periods. The first one is a pause, and so is every second one.
     idle.checked_sub(QUORUM_LOSS * multiplier).is_some_and(|lost| (lost.as_millis() / period).is_multiple_of(2))
 }
 
@@ -45,6 +46,7 @@ struct OpenPreVote {
     until: Instant,
 }
 
+/// A candidate's last entry and its id. The greater pair is the better candidate.
 type CandidateRank = (Option<LogId>, Uuid);
 
 fn rank(request: &VoteRequest<TypeConfig>) -> CandidateRank {

@@ -117,7 +117,8 @@ impl Checkpointer {
             let rows = ChangedStateRows { older: stored.state.clone(), newer: view.state.clone() };
             let began = self.world.clock.now();
             while !self.attempt(view, |meta| self.store.write(meta, Box::new(rows.clone()))).await {
-                // A newer view may fit, because clients delete data. But its changes are right only for the old rows.
+                // Give way to a later checkpoint, which may fit because clients delete data. That is safe only if the
+                // store still has exactly `stored`, because the later changes are computed against it.
                 if self.is_on_disk(&stored).await {
                     probe!("a failed checkpoint gives way to a newer one");
                     return stored;
@@ -131,7 +132,8 @@ impl Checkpointer {
         self.stored()
     }
 
-    /// Takes `view` for the stored state if it has the same rows, which may be in other allocations. Returns whether it has.
+    /// Replaces the stored state in memory by `view` if both are at the same entry, and returns whether they are. This
+    /// frees the old allocations after a relocation, without a write.
     pub(super) async fn adopt(&self, view: Arc<StateView>) -> bool {
         let _guard = self.write_lock.lock().await;
         if self.stored().applied != view.applied {
@@ -174,8 +176,10 @@ impl Checkpointer {
     pub(super) async fn install(&self, view: &StateView) {
         let _guard = self.write_lock.lock().await;
         let rows = AllStateRows(view.state.clone());
+        // The snapshot is written beside the old checkpoint. Compact first unless one and a half times its size is
+        // free.
         if self.store.space().await.is_some_and(|(free, _)| free < view.state.total_bytes() * 3 / 2) {
-            // It may fit without that, and the next step reports it otherwise.
+            // An error is ignored: the snapshot may fit anyway, and `attempt` reports it if not.
             let _ = self.store.compact().await;
         }
         while !self.attempt(view, |meta| self.store.install(meta, Box::new(rows.clone()))).await {}
@@ -183,6 +187,7 @@ impl Checkpointer {
         self.replace(view).await;
     }
 
+    /// Records that `view` is on disk now, and frees the state that was stored before.
     async fn replace(&self, view: &StateView) {
         probe!(self.is_failing.load(Relaxed), "a checkpoint succeeds after failures");
         self.is_failing.store(false, Relaxed);
@@ -193,7 +198,8 @@ impl Checkpointer {
         let _ = self.world.blocking(move || drop(older)).await;
     }
 
-    /// Encoding fails only if the membership has megabytes, which is impossible.
+    /// Encodes the meta bytes of a checkpoint of `view`. That fails only for a membership of megabytes, which is
+    /// impossible.
     fn meta(&self, view: &StateView) -> Result<Vec<u8>> {
         let meta = SnapshotMeta { last_log_id: view.applied, last_membership: view.membership.clone() };
         encode_kept(&meta, self.wal.durable().batch).map_err(|e| Error::Bug(e.to_string()))
@@ -221,6 +227,7 @@ impl Checkpointer {
 
 /// Whether a state is large, and a restore or deletions have removed most of its rows since.
 fn is_obsolete(stored: &State, newer: &State) -> bool {
+    // A restore begins a new epoch, which keeps none of the stored rows.
     let remaining = if stored.epoch() == newer.epoch() { newer.total_bytes() } else { 0 };
     stored.total_bytes() > 2 * remaining + limits::CHECKPOINT_SLACK
 }

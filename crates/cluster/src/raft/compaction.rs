@@ -32,11 +32,13 @@ const COMPACTION_RETRY: Duration = Duration::from_secs(60);
 /// The sizes of a checkpoint.
 #[derive(Debug, Clone, Copy, Default)]
 struct CheckpointSizes {
+    /// The bytes on disk, including replaced rows.
     files: u64,
+    /// The bytes of the stored state.
     rows: u64,
     /// The space that a compaction in place needs.
     compaction: u64,
-    /// `None` if the store does not know its free space.
+    /// The space for growth, as in the diagram above. `None` if the store does not know its free space.
     spare: Option<u64>,
     free: u64,
     /// How much more the compaction and the reserve need.
@@ -69,7 +71,7 @@ impl CheckpointCompactor {
         }
         let Some(mut sizes) = measure(server, checkpointer).await else { return };
         if let Some(method) = self.due(sizes, now, server.links.retention.limits.max, is_failing) {
-            // Writers wait for its result.
+            // Report no fault during the compaction, so that writers wait for its result and are not refused.
             server.backpressure.set_disk(
                 &server.world,
                 DiskCapacity {
@@ -103,7 +105,7 @@ impl CheckpointCompactor {
         self.next = (server.world.clock.now() + limits::DISK_POLL, checkpoint);
     }
 
-    /// About how large the files would be after a compaction.
+    /// About how large the files would be after a compaction: the rows, plus the overhead that the last one left.
     fn live_bytes(&self, sizes: CheckpointSizes) -> u64 {
         (sizes.rows + self.compacted.files).saturating_sub(self.compacted.rows)
     }
@@ -112,8 +114,11 @@ impl CheckpointCompactor {
         sizes.files.saturating_sub(self.live_bytes(sizes))
     }
 
-    /// If checkpoints fail, the next one may need more space than any reserve.
+    /// How to compact now, if at all. `is_failing` says that checkpoints fail. That is a reason to compact, because the
+    /// next checkpoint may need more space than any reserve.
     fn due(&self, sizes: CheckpointSizes, now: Instant, max_log: u64, is_failing: bool) -> Option<CompactionMethod> {
+        // After a failure, wait for `COMPACTION_RETRY` and for the space that a compaction needs. Try earlier only if
+        // new free space and deleted rows add up to `COMPACTION_GAIN`.
         let is_hopeless = |(at, then): (Instant, CheckpointSizes)| {
             (now.since(at) < COMPACTION_RETRY || sizes.free < sizes.compaction)
                 && sizes.free + then.rows < then.free + sizes.rows + COMPACTION_GAIN
@@ -122,26 +127,30 @@ impl CheckpointCompactor {
             return None;
         }
         let live = self.live_bytes(sizes);
-        // That at most doubles what is written.
+        // Waiting until the files are twice their data means that compactions at most double what is written.
         let is_bloated = sizes.files > 2 * live.max(sizes.rows) + limits::CHECKPOINT_SLACK;
+        // With space for the longest log and a second checkpoint, only bloat is a reason, and a rewrite fits.
         let ample = limits::LOG_DISK_FACTOR * max_log;
         let Some(spare) = sizes.spare.filter(|spare| *spare < ample + live.max(sizes.rows)) else {
             return is_bloated.then_some(CompactionMethod::Rewrite);
         };
+        // The disk is tight. A compaction gains the replaced rows, and the growth of its own reserve since the last
+        // one.
         let gain = self.reclaimable(sizes) + sizes.compaction.saturating_sub(self.compacted.compaction);
+        // It is needed if checkpoints fail, if growth is refused, or if it would double a scarce spare space.
         let is_needed =
             is_failing || log_capacity(spare) < limits::MIN_LOG_CAPACITY || (spare < ample && gain >= spare);
         (is_bloated || (is_needed && gain >= COMPACTION_GAIN)).then_some(CompactionMethod::InPlace)
     }
 }
 
-/// `None` if the store has no files.
+/// Measures the checkpoint and the space around it. `None` if the store has no files.
 async fn measure(server: &RaftInner, checkpointer: &Checkpointer) -> Option<CheckpointSizes> {
     let files = checkpointer.store.disk_bytes().await?;
     let sizes =
         CheckpointSizes { files, rows: checkpointer.stored().state.total_bytes(), ..CheckpointSizes::default() };
     let Some((free, compaction)) = checkpointer.store.space().await else { return Some(sizes) };
-    // The log counts as spare, because its bounds come from that.
+    // The log beyond the trailing entries counts as spare space, because the log's bounds are computed from that space.
     let log = server.wal.disk_bytes_from(0).saturating_sub(server.links.retention.limits.trailing);
     let reserve = deletion_reserve(server);
     let deficit = (compaction + reserve).saturating_sub(free + log);
@@ -168,10 +177,12 @@ fn deletion_bytes(state: &State) -> u64 {
     limits::DELETION_RESERVE + histories.min(state.total_bytes())
 }
 
+/// The bytes of log that fit into the spare space, with the checkpoint and the compaction that they cause.
 fn log_capacity(spare: u64) -> u64 {
     spare / limits::LOG_DISK_FACTOR
 }
 
+/// Turns the measured sizes into the bounds for backpressure. The caller fills in `reclaimable`.
 fn disk_capacity(server: &RaftInner, sizes: CheckpointSizes, checkpoint: Option<LogId>) -> DiskCapacity {
     let Some(spare) = sizes.spare else { return DiskCapacity::default() };
     let (bounds, log) = (server.links.retention.limits, log_capacity(spare));
@@ -182,7 +193,9 @@ fn disk_capacity(server: &RaftInner, sizes: CheckpointSizes, checkpoint: Option<
             sizes.free / limits::MIB as u64
         ))
     });
+    // Growth needs the deficit covered, and spare space for `MIN_LOG_CAPACITY` of log.
     let missing = (sizes.deficit + limits::LOG_DISK_FACTOR * limits::MIN_LOG_CAPACITY).saturating_sub(spare);
+    // Set aside what the new log will take in checkpoints and compactions. The log on disk may use all the rest.
     let for_checkpoints = (limits::LOG_DISK_FACTOR - 1) * log.min(bounds.max);
     let retainable = Some(bounds.trailing + spare - for_checkpoints);
     DiskCapacity {
@@ -204,6 +217,7 @@ pub(super) async fn trim_histories(raft: Raft) {
         raft.inner.world.sleep(HISTORY_TRIM_DELAY).await;
         let missing = raft.inner.backpressure.missing_disk_bytes();
         let term = raft.leads_in().filter(|_| missing > 0 && raft.is_last_resort() && raft.is_writable());
+        // Trim only if the condition has held in two rounds in a row.
         if let Some(term) = std::mem::replace(&mut before, term).filter(|_| term.is_some())
             && let Err(error) = trim(&raft, term, missing).await
         {
@@ -212,7 +226,8 @@ pub(super) async fn trim_histories(raft: Raft) {
     }
 }
 
-/// Lowers the bounds of the histories for a moment. If the leader changes meanwhile, the next one stores its own.
+/// Drops old history by lowering its bounds and then restoring them. It does nothing if that cannot free the `missing`
+/// bytes. If the leader changes in between, the next one stores its own bounds.
 async fn trim(raft: &Raft, term: u64, missing: u64) -> Result<()> {
     let keep_etcd = |bytes| Command::Etcd(etcd::EtcdChange::KeepHistory(bytes).into());
     let (mut bytes, mut commands) = (0, Vec::new());
@@ -229,7 +244,7 @@ async fn trim(raft: &Raft, term: u64, missing: u64) -> Result<()> {
             commands.extend([retained, etcd.bounds().bytes].map(keep_etcd));
         }
     }
-    // The reserve for deletions can shrink by as much again.
+    // Each dropped byte can count twice, because the reserve for deletions can shrink by as much.
     if 2 * bytes < missing {
         return Ok(());
     }

@@ -68,7 +68,7 @@ pub(super) struct LeaderProgress {
 #[derive(Default)]
 struct StateFreshness {
     since: Option<Instant>,
-    /// The same when this entry is applied.
+    /// An index, and the value that `since` gets once that entry is applied.
     next: Option<(u64, Instant)>,
 }
 
@@ -99,7 +99,7 @@ impl LeaderContact {
         self.heard.fetch_max(self.world.clock.now().0.max(1), Ordering::Relaxed);
     }
 
-    /// Must be called after each message from the leader of a term.
+    /// Updates the age of this follower's state. Must be called after each message from the leader of `term`.
     pub(super) fn hear(&self, term: u64, progress: LeaderProgress) {
         let (now, silence) = (self.world.clock.now(), Duration::from_millis(progress.silence));
         self.receive();
@@ -110,7 +110,9 @@ impl LeaderContact {
             && (1..=now.0).contains(&progress.follower_clock)
         {
             let mut fresh = self.fresh.locked();
-            // Otherwise a follower that is always a little behind would never reach the newest entry.
+            // The leader made the message after `follower_clock`, and had a majority `silence` before that.
+            // Keep waiting for an earlier index. If each message replaced it, a follower that is always a little behind
+            // would never reach the awaited one.
             if fresh.next.is_none_or(|(next, _)| next >= index) {
                 fresh.next = Some((index, Instant(progress.follower_clock) - silence));
             }
@@ -155,6 +157,7 @@ impl LeaderContact {
     /// since then.
     pub(super) fn as_leader(&self) -> Option<Duration> {
         let metrics = self.metrics.get()?.borrow_watched();
+        // The only voter is a majority by itself.
         if matches!(&metrics.membership_config.get_joint_config()[..], [voters] if voters.iter().eq([&self.id])) {
             return Some(Duration::ZERO);
         }
@@ -177,15 +180,14 @@ impl LeaderContact {
     }
 
     /// On a leader that has not handed over: its term, and when it sent the last messages that a majority has
-    /// responded.
+    /// acknowledged.
     pub(super) fn majority(&self) -> Option<(u64, Instant)> {
         let metrics = self.metrics.get()?.borrow_watched();
         let leads = metrics.state.is_leader() && self.handed_over.load(Ordering::SeqCst) < metrics.current_term;
         Some((metrics.current_term, metrics.last_quorum_acked.filter(|_| leads)?.into_inner().0))
     }
 
-    /// What a leader says in a message with this commit index. `last_response` is from the last response of the
-    /// follower.
+    /// What a leader says in a message with this commit index. `follower_clock` is from the follower's last response.
     pub(super) fn leader_progress(&self, follower_clock: u64, commit: Option<LogId>) -> LeaderProgress {
         let silence = self.as_leader().unwrap_or_default().as_millis();
         let lease = self.lease.request(commit, self.world.clock.now());

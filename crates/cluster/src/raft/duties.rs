@@ -31,7 +31,7 @@ pub trait LeaderRequestHandler: Send + Sync {
 }
 
 impl Raft {
-    /// Sets who handles requests. This handle does not keep `duties` alive, because `duties` has a handle of its own.
+    /// Sets who handles requests. It keeps only a weak reference, because `duties` holds a handle of this server.
     pub fn serve(&self, duties: &Arc<dyn LeaderRequestHandler>) {
         let _ = self.inner.duties.set(Arc::downgrade(duties));
     }

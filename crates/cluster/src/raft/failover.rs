@@ -35,7 +35,8 @@ pub(super) struct FastFailover {
     disconnected: Notify,
     /// The last leader that has refused a connection, and when it did.
     refused: Mutex<Option<(Vote, Instant)>>,
-    /// Shared while openraft has a request for a vote. A server that has just voted must not begin the election after that.
+    /// Held for reading while openraft handles a request for a vote, and for writing by `depose`. So a server that has
+    /// just voted does not begin another election.
     pub(super) voting: RwLock<()>,
 }
 
@@ -53,11 +54,14 @@ impl RaftInner {
         }
     }
 
-    /// Whether a leader that this server took for dead is heard again. openraft would not protect it for the rest of its term,
-    /// so this does, for the shortest time after which a timer begins an election.
+    /// Whether a leader that this server took for dead is heard again. `depose` has ended openraft's lease of it for
+    /// the rest of its term. So this server refuses votes itself, until the earliest time at which a timer begins an
+    /// election.
     pub(super) fn has_leader_returned(&self) -> bool {
         let refused = *self.failover.refused.locked();
         refused.zip(self.links.contact.heard()).is_some_and(|((leader, at), silence)| {
+            // The leader must have been heard after the refusal, and within its lease (twice `ELECTION`) plus one
+            // timeout.
             let limit = self.world.clock.now().since(at).min(limits::ELECTION * 3 * self.multiplier);
             self.followed() == Some(leader) && silence < limit
         })
@@ -91,17 +95,20 @@ impl RaftInner {
             probe!("a leader that refuses connections is replaced at once");
             tracing::info!(leader = %leader.leader_id.voted_for, "the leader refuses connections, so it is replaced at once");
         }
-        // A transfer to another server does nothing else. The calls fail only if raft has stopped.
+        // A transfer from the leader to itself only ends openraft's lease here. The calls fail only if raft has
+        // stopped.
         let transfer = TransferLeaderRequest::new(leader, leader.leader_id.voted_for, None);
         let _ = self.raft.handle_transfer_leader(transfer).await;
-        // The metrics show a new vote only after its sync.
+        // Ask openraft itself whether it still follows `leader`, because the metrics show a new vote only after its
+        // sync.
         let follows = self.raft.with_raft_state(move |state| *state.vote_ref() == leader).await;
         if matches!(follows, Ok(true)) && self.disk_fault().is_none() {
             let _ = self.raft.trigger().elect(true).await;
         }
     }
 
-    /// Asks several times, because the port can close a moment after the connection.
+    /// Whether the process of a server has ended. It probes several times, because the port can close a moment after
+    /// the connection.
     async fn has_ended(&self, server: Uuid) -> bool {
         for _ in 0..FAILOVER_PROBES {
             if self.refuses(server).await {
@@ -112,7 +119,8 @@ impl RaftInner {
         false
     }
 
-    /// Repeats the attempt, because the others can notice the end later. A process that listens again meanwhile does not lead.
+    /// Deposes a leader whose process has ended, once it no longer counts on this server. It repeats that, because the
+    /// other followers can notice the end later. A process that listens again meanwhile does not lead.
     async fn replace(&self, leader: Vote) {
         let deadline = self.world.clock.now() + self.committed_for() + FAILOVER;
         while self.world.clock.now() < deadline && self.followed() == Some(leader) {
@@ -123,7 +131,7 @@ impl RaftInner {
         }
     }
 
-    /// At random, so that two followers do not stay in step.
+    /// Sleeps for a random time, so that two followers do not stay in step.
     async fn pause(&self) {
         let jitter = Duration::from_micros(self.world.entropy.below(FAILOVER_RETRY.as_micros() as u64));
         self.world.sleep(FAILOVER_RETRY + jitter).await;

@@ -110,6 +110,7 @@ impl RaftInner {
         self.backpressure.fault().map_or(Ok(()), Err)
     }
 
+    /// Fails while a write of the log has been pending for `DISK_STALL`.
     fn is_moving(&self) -> Result<()> {
         let stall = self.wal.stall();
         if stall >= limits::DISK_STALL {
@@ -140,10 +141,10 @@ impl RaftInner {
         debug_assert!(timers.is_tick_enabled() || !timers.is_elect_enabled(), "a halted server may begin an election");
     }
 
-    /// The slowest write that a server may have had lately, to do better than this one with its fault.
+    /// The slowest recent log write that a successor may have had, and still do better than this server with `fault`.
     fn successor_latency(&self, fault: &UnfitToLead) -> Duration {
         match fault {
-            // It has no space, so a slow disk is better.
+            // This server has no space, so even a slow disk is better.
             UnfitToLead::Unwritable(_) if self.has_capacity().is_err() => Duration::MAX,
             UnfitToLead::Memory => Duration::MAX,
             _ => self.wal.latency() / limits::SUCCESSOR_SPEEDUP,
@@ -193,7 +194,7 @@ impl Raft {
         if let Some(response) = world.timeout(FORWARD_STALL, &mut write).await {
             return response;
         }
-        // The leader applies the same heavy entries, and a write waits for them at any server.
+        // If heavy entries took much of that time, the link is not to blame: the leader applies the same entries.
         if offload.busy_time().saturating_sub(busy) < FORWARD_STALL / 4 {
             probe!("a forwarded write stalls");
             *fitness.stalled() = Some((leader, world.clock.now()));
@@ -203,6 +204,7 @@ impl Raft {
 
     /// What this server tells another one about itself.
     pub(super) async fn role(&self, RoleRequest { leader }: RoleRequest) -> RoleResponse {
+        // For a leader that seeks a successor, count the other fit voters whose disks are no slower than this one's.
         let fit_peers = match leader {
             Some(leader) => {
                 self.survey(|id| id != leader, None).await.within(self.inner.wal.peak_latency()).fit().count()
@@ -225,7 +227,8 @@ impl Raft {
         metrics.state.is_leader().then_some(metrics.vote.leader_id.term)
     }
 
-    /// Asks some of the other voters. With a `leader`, each of them asks its own peers first.
+    /// Asks the other voters that `includes` selects for their roles. With a `leader`, each of them asks its own peers
+    /// first, which doubles the timeout.
     async fn survey(&self, includes: impl Fn(Uuid) -> bool, leader: Option<Uuid>) -> VoterFitnessSurvey {
         let mut voters: Vec<RaftServerInfo> = self.local_servers().into_iter().filter(|server| server.voter).collect();
         let majority = voters.len() / 2 + 1;
@@ -248,10 +251,11 @@ impl Raft {
         self.survey(|id| alive.contains(&id), leader).await
     }
 
-    /// A follower may reach a majority of which this leader is cut off.
+    /// Finds a fit voter whose recent log writes took at most `latency`, and that belongs to a majority of such voters.
     async fn successor(&self, latency: Duration) -> Option<Uuid> {
         let survey = self.survey_followers(None).await.within(latency);
         match survey.successor() {
+            // A follower may reach a majority from which this leader is cut off.
             None if survey.fit().count() > 0 => {
                 probe!("an unfit leader asks whom its followers can reach");
                 self.survey_followers(Some(self.inner.joining.id)).await.within(latency).successor()
@@ -306,14 +310,15 @@ impl VoterFitnessSurvey {
         self.responses.iter().filter(|(_, role)| !role.unfit && !role.read_replica)
     }
 
-    /// The one with most of the log, of those that belong to a majority of servers that are fit to lead.
+    /// The server with most of the log, of those that belong to a majority of servers that are fit to lead.
     fn successor(&self) -> Option<Uuid> {
+        // Either the fit responders are a majority, or this server is one together with the fit peers that it reaches.
         let able =
             self.fit().filter(|(_, role)| self.fit().count().max(role.fit_peers.saturating_add(1)) >= self.majority);
         able.max_by_key(|(server, _)| server.last_index).map(|(server, _)| server.id)
     }
 
-    /// One server with stalled writes may have a slow network itself.
+    /// Whether the forwarded writes of a majority stall. Fewer servers may have a slow network themselves.
     fn blames_the_leader(&self) -> bool {
         self.responses.iter().filter(|(_, role)| role.stalled).count() >= self.majority
     }
@@ -327,7 +332,8 @@ struct CommitStallDetector {
 }
 
 impl CommitStallDetector {
-    /// How long this entry has waited.
+    /// How long the awaited entry has waited for its commit. Once it is committed, `last` is awaited, unless that is
+    /// too.
     fn wait(&mut self, last: Option<u64>, committed: Option<u64>, now: Instant) -> Duration {
         self.awaited.take_if(|(index, _)| committed >= Some(*index));
         self.awaited = self.awaited.or(last.filter(|_| last > committed).map(|last| (last, now)));
@@ -365,6 +371,7 @@ impl NetworkMonitor {
         self.next_survey = now + FORWARD_STALL + FORWARD_STALL_MEMORY;
     }
 
+    /// Returns a reason to resign if commits stall without overload, or if the forwarded writes of a majority stall.
     async fn check(&mut self, raft: &Raft, now: Instant) -> Option<UnfitToLead> {
         let [last, committed, applied] = {
             let metrics = raft.inner.raft.data_metrics();
@@ -374,6 +381,7 @@ impl NetworkMonitor {
         let (wait, has_majority) = (self.commits.wait(last, committed, now), raft.hears_majority());
         let wal = &raft.inner.wal;
         let bytes_after = |index: Option<u64>| wal.bytes_after(index.unwrap_or(0));
+        // The uncommitted bytes up to the awaited entry. `self.queued` keeps their number from the start of the wait.
         let queued = bytes_after(committed).saturating_sub(bytes_after(self.commits.awaited.map(|(index, _)| index)));
         if wait.is_zero() {
             self.queued = queued;
@@ -381,7 +389,7 @@ impl NetworkMonitor {
         if !has_majority {
             self.commits = CommitStallDetector::default();
         }
-        // Then forwarded writes have another reason to stall.
+        // Do not ask the followers while their writes have another reason to stall than this leader's network.
         let is_slow = wait.max(self.applies.wait(last, applied, now)) >= FORWARD_STALL / 2;
         if !has_majority || is_slow || raft.inner.admission.is_waiting() || raft.inner.backpressure.is_waiting() {
             self.postpone_survey(now);
@@ -390,6 +398,7 @@ impl NetworkMonitor {
             return None;
         }
         if wait >= limits::COMMIT_STALL {
+            // If the bytes up to the entry have shrunk fast enough, commits go on, and the entry is only queued.
             let is_overloaded = self.queued.saturating_sub(queued) >= wait.as_secs() * OVERLOAD_COMMIT_RATE;
             return (!is_overloaded).then_some(UnfitToLead::SlowCommits);
         }

@@ -45,11 +45,14 @@ pub(super) struct RequestIdAllocator {
 }
 
 struct RequestIdCounter {
+    /// The random id of this series of request ids.
     incarnation: Uuid,
+    /// The number of entries in the state when the series began. See `RequestId::born`.
     born: u64,
     last: u64,
     /// The numbers of the writes that can still be repeated.
     open: BTreeSet<u64>,
+    /// When the last id was given out.
     used: Option<Instant>,
 }
 
@@ -90,6 +93,7 @@ impl RequestIdAllocator {
             };
         }
         let sequence = counting.last + 1;
+        // The state must remember every result from the oldest unfinished write on, so that span is limited.
         let acknowledged_below = counting.open.first().copied().unwrap_or(sequence);
         if sequence - acknowledged_below >= limits::OPEN_REQUESTS as u64 {
             return None;
@@ -102,6 +106,7 @@ impl RequestIdAllocator {
         Some(RequestId { incarnation: counting.incarnation, born: counting.born, sequence, acknowledged_below })
     }
 
+    /// Takes the next id, and waits for earlier writes to finish if none is free.
     async fn open(&self, raft: &Raft) -> Result<OpenWriteId<'_>> {
         let opening = async {
             let (_first, mut closed) = (self.first.lock().await, self.closed.subscribe());
@@ -185,7 +190,8 @@ impl Raft {
         }
     }
 
-    /// [`Raft::submit`] with a request id on the leader, too. So it learns the outcome of a write that an election meets.
+    /// [`Raft::submit`] that gives the write a request id even if this server leads. So the write can be repeated, and
+    /// its outcome learned, if an election interrupts it.
     pub async fn propose_repeatable(
         &self,
         host: Option<ClientHost>,
@@ -198,7 +204,8 @@ impl Raft {
             .inspect_err(|_| self.inner.diagnostics.count_failed_proposal())
     }
 
-    /// Has the leader write, wherever it is.
+    /// Sends a write to the leader, wherever it is, and repeats it while that is safe. With `needs_id`, it gets a
+    /// request id even if this server leads.
     pub(super) async fn propose_anywhere(
         &self,
         host: Option<ClientHost>,
@@ -224,6 +231,8 @@ impl Raft {
                 Some(leader) => carrying.attempt(&leader, command).await,
                 None => Err(PeerCallFailure::from(no_leader())),
             };
+            // `Forgotten` says that the state no longer knows the request id. The caller gets that reply only if the id
+            // is its own and one copy was sent. Otherwise `forgotten` decides whether a new id is safe.
             let failed = match outcome {
                 Ok(response)
                     if response.reply == Ok(CommandReply::Forgotten)
@@ -271,17 +280,20 @@ struct ForwardedWrite<'a> {
 }
 
 impl ForwardedWrite<'_> {
+    /// Sends one copy of the write to `leader`, and counts it unless it certainly had no effect.
     async fn attempt(
         &mut self,
         leader: &LeaderLocation,
         command: &Command,
     ) -> Result<CommandResponse, PeerCallFailure> {
         let inner = &self.raft.inner;
+        // Before it is first forwarded, a write waits for its client's turn on this server.
         if *leader != LeaderLocation::Local && self.permit.is_none() {
             let cost = ProposalCost::of(&self.raft.view().state, command, codec::size(command));
             self.is_large = cost.is_large();
             self.permit = Some(inner.forwarding.admit(&inner.world, self.client, cost).await?);
         }
+        // All copies have the same id. A write without one gets it from the series for small or for large writes.
         let id = match self.origin.request.or(self.assigned_id.as_ref().map(|open| open.id)) {
             None if self.needs_id || *leader != LeaderLocation::Local => {
                 Some(self.assigned_id.insert(inner.numbers[usize::from(self.is_large)].open(self.raft).await?).id)
@@ -349,9 +361,12 @@ impl ForwardedWrite<'_> {
             self.lost = Some(error);
             return None;
         }
+        // This copy had no effect, but an earlier one may have had.
         match (&self.lost, &error) {
+            // Keep trying to learn the outcome of the earlier copy, and in the end report it as unknown.
             (Some(_), _) if waited < limits::FORWARD_WAIT => None,
             (Some(lost), _) => Some(lost.clone()),
+            // Nothing was written, and no leader has refused it, so wait for a leader.
             (None, Error::Retry(_)) if !refused && waited < limits::LEADER_WAIT => None,
             (None, _) => Some(error),
         }

@@ -144,7 +144,9 @@ impl Raft {
         let problems = self.inner.world.problems();
         let leaderless = lag.filter(|lag| *lag == LagReason::NoLeader);
         problems.replace(ProblemKind::NoLeader, leaderless.map(|lag| ("raft".into(), lag.to_string())));
+        // Every reason other than `NoLeader` is reported as a lag.
         problems.replace(ProblemKind::ServerLags, lag.xor(leaderless).map(|lag| (lag.label().into(), lag.to_string())));
+        // `stale_since` follows the clock while the data is fresh, and so stops at the update that finds it stale.
         if !status.lag.is_some_and(LagReason::is_stale) {
             status.stale_since = self.inner.world.clock.now();
         }
@@ -155,6 +157,7 @@ impl Raft {
 /// The age above which data is stale. It outlasts an election. Stale data must get down to half of it, so that the signal
 /// does not flap at a server that stays near the bound.
 fn max_age(last: Option<LagReason>, multiplier: u32) -> Duration {
+    // A leader's lease is twice `ELECTION`, so this adds two leases.
     let bound = LAG + limits::ELECTION * 4 * multiplier;
     if last.is_some_and(LagReason::is_stale) { bound / 2 } else { bound }
 }

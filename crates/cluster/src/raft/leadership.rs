@@ -68,6 +68,7 @@ impl LeadershipTracker {
         loop {
             let (leads, term) = {
                 let now = metrics.borrow_and_update();
+                // Count each pair of role and term once.
                 if last.replace((now.state, now.vote.leader_id.term)) != last {
                     self.count(now.state, now.vote.leader_id.term);
                 }
@@ -101,12 +102,12 @@ impl LeadershipTracker {
         }
     }
 
-    /// The time, if this server was a ready leader.
+    /// Ends this server's readiness to lead. Returns the current time if it was ready.
     fn step_down(&self) -> Option<Instant> {
         self.ready.send_if_modified(|earlier| earlier.take().is_some()).then(|| self.world.clock.now())
     }
 
-    /// Whether this server has lately heard a leader, or has been one.
+    /// The cause of a new timeline: an election if this server has lately heard a leader or been one, else an outage.
     fn cause(&self, deposed: Option<Instant>) -> TimelineCause {
         let silences = [self.links.contact.heard(), deposed.map(|then| self.world.clock.now().since(then))];
         let is_recent = silences.into_iter().flatten().any(|silence| silence < limits::OUTAGE);
@@ -123,12 +124,13 @@ impl LeadershipTracker {
         }
     }
 
-    /// Only a leader that has committed its first entry can serve a read-index round. Then this waits until the entry
-    /// is applied.
+    /// Makes an elected leader ready, and returns its log clock. `None` if it has lost the lead or its majority.
     async fn started(&self, term: u64, cause: TimelineCause) -> Option<LogClock> {
         loop {
+            // Only a leader that has committed its first entry gets a read index. Wait until that index is applied.
             let (read, _) = self.raft.get_read_log_id(ReadPolicy::ReadIndex).await.ok()?;
             let view = self.published.applied(read.index()).await;
+            // Store each cluster version that is due, one in each pass. Then begin a timeline, if the version has them.
             let Some(change) = upgrade::due_before_ready(&view.state, self.links.cluster.first_version()) else {
                 if view.state.cluster_version() >= timeline::FIRST_VERSION {
                     upgrade::write_before_ready(&self.raft, term, &view.state, new_timeline(&self.world, cause))

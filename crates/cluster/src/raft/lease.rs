@@ -2,8 +2,9 @@
 //! thesis).
 //!
 //! Each message of such a leader requests a lease. A follower grants it by accepting the message: for
-//! [`limits::READ_LEASE`] it votes for nobody, whatever its own settings are. So no other server can lead for that long after
-//! the leader sent the last message that a majority has responded. The leader counts less, because clocks drift.
+//! [`limits::READ_LEASE`] it votes for nobody, whatever its own settings are. So no other server can lead for that long
+//! after the leader sent the last message that a majority has acknowledged. The leader counts less, because clocks
+//! drift.
 //!
 //! openraft has a longer lease of its own, but `failover.rs` ends it early. Only a transfer
 //! ends this one, because the leader stops using it first.
@@ -23,7 +24,8 @@ use crate::limits;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::Instant;
 
-/// The lease on the leader's clock, which may be slow while a follower's is fast.
+/// How long the leader may rely on a lease. The drift counts twice, because its clock may be slow while a follower's is
+/// fast.
 fn usable() -> Duration {
     limits::READ_LEASE - limits::READ_LEASE * 2 * limits::CLOCK_RATE_PPM / 1_000_000 - limits::LEASE_MARGIN
 }
@@ -67,7 +69,7 @@ struct GrantedReadLease {
 pub(super) struct LeaseSuspensionGuard<'a>(&'a ReadLeaseGrants);
 
 impl ReadLeaseGrants {
-    /// A server that has run before does not know what it granted then.
+    /// A server that has run before does not know what it granted then, so it assumes that a whole lease remains.
     pub(super) fn new(now: Instant, has_run: bool) -> Self {
         let until = if has_run { now + limits::READ_LEASE } else { now };
         ReadLeaseGrants(Mutex::new(GrantedReadLease { until, is_suspended: false }))
@@ -107,7 +109,8 @@ impl Drop for LeaseSuspensionGuard<'_> {
 impl RaftInner {
     /// Must be called before openraft gets a message of a leader, which then counts on this server. An error refuses it.
     pub(super) fn admit_message(&self, leader: &Vote, requests_lease: bool) -> Result<()> {
-        // openraft refuses such a leader, so it must not delay an election.
+        // openraft refuses a leader with an older vote. Its message must not count as contact, which would delay an
+        // election.
         if *leader < self.raft.server_metrics().borrow_watched().vote {
             probe!("a message of a replaced leader arrives");
             return Ok(());
@@ -144,6 +147,7 @@ impl Raft {
         let inner = &*self.inner;
         // Only a ready leader has applied what its predecessors acknowledged.
         inner.leased_term().filter(|term| self.leads_in() == Some(*term))?;
+        // A follower may have served every commit that this leader has sent, so this read must see them too.
         let index = inner.links.contact.lease.announced.load(Ordering::SeqCst);
         probe!(self.view().applied_index() < Some(index), "a lease read waits for a commit that followers may know");
         inner.world.timeout(limits::READ_LEASE, inner.published.applied(index)).await

@@ -55,7 +55,8 @@ pub(super) struct PeerConnections {
 pub(super) struct PeerCallFailure {
     pub(super) error: Error,
     pub(super) nothing_was_done: bool,
-    /// Whether a leader refused the call for a reason that lasts, such as a full disk.
+    /// Whether the other server has refused the call for another reason than that it does not lead, such as a full
+    /// disk.
     pub(super) refused: bool,
 }
 
@@ -166,6 +167,7 @@ impl PeerConnections {
             membership.nodes().map(|(id, member)| (*id, member.clone())).collect();
         self.last_responses().retain(|id, _| members.contains_key(id));
         self.outdated.retain(&members);
+        // An announced address is kept only while the membership has the same name and address for its server.
         let before = self.members.swap(Arc::new(members.clone()));
         self.moved.rcu(|moved| {
             let mut moved = BTreeMap::clone(moved);
@@ -195,6 +197,7 @@ impl PeerConnections {
     fn client_of(&self, pool: &RpcClientPool, id: Uuid, last_known: &RaftNodeInfo) -> Result<Arc<RpcClient>> {
         let client = |member: &RaftNodeInfo| address(member).map(|at| pool.get(at, Some(id)));
         let known = client(self.members.load().get(&id).unwrap_or(last_known))?;
+        // Use the announced address if the known one has failed more recently. So the two alternate while both fail.
         match self.moved.load().get(&id).map(client) {
             Some(Ok(moved)) if known.last_failure() > moved.last_failure() => Ok(moved),
             _ => Ok(known),

@@ -83,6 +83,8 @@ impl LogStore {
     async fn read_unloaded(&mut self, start: u64, end: u64) -> io::Result<Vec<LogEntry>> {
         let mut entries: Vec<LogEntry> = Vec::new();
         loop {
+            // Read from the disk while the next entry is not in memory. A pass that adds nothing reads the rest from
+            // the log.
             let next = entries.last().map_or(start, |last| last.at.index + 1);
             let count = entries.len();
             if next < end && self.wal.is_absent(next) {
@@ -95,6 +97,8 @@ impl LogStore {
         }
     }
 
+    /// Reads some entries of `start..end` from the disk, beginning at `start`. `read_ahead` keeps them for the next
+    /// call.
     async fn read_disk(&mut self, start: u64, end: u64) -> Result<Vec<LogEntry>> {
         self.read_ahead.drain(..self.read_ahead.partition_point(|entry| entry.at.index < start));
         if self.read_ahead.front().is_none_or(|first| first.at.index != start) {
@@ -158,7 +162,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
         entries.into_iter().map(|entry| self.decode(entry)).collect()
     }
 
-    /// Returns as many entries as fit into a message, and at least one. Only this reads entries before the checkpoint.
+    /// Returns as many entries as fit into a message, and at least one. Only this function reads entries before the
+    /// checkpoint, and it returns none if they cannot be read.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<RaftEntry>> {
         let mut entries = if self.wal.is_absent(start) {
             self.read_evicted(start, end).await

@@ -48,8 +48,9 @@ impl LeadershipConfirmation {
 }
 
 impl Raft {
-    /// [`Raft::confirmed`] that does not wait for a heavy entry. For `max_wait`, it waits for a round that happens
-    /// anyway.
+    /// Confirms this leader as [`Raft::confirmed`] does, but does not wait until a heavy entry is applied. For up to
+    /// `max_wait`, it waits for a heartbeat or write that confirms the leader anyway, before it begins a read-index
+    /// round.
     ///
     /// # Errors
     /// As that function.
@@ -83,11 +84,12 @@ impl Raft {
         self.inner.world.timeout(APPLY_WAIT, self.inner.published.applied(index)).await.is_some()
     }
 
-    /// `None` if an entry cannot be read.
+    /// Finds the leases that the unapplied entries up to `index` may end. `None` if an entry cannot be read.
     async fn look_ahead(&self, index: u64) -> Option<LeadershipConfirmation> {
         let mut scanned = self.inner.lookahead.0.lock().await;
         let view = self.view();
         let applied = view.applied_index()?;
+        // The last scan can be continued only if it began at the same state.
         if scanned.applied != applied {
             *scanned = LookaheadScan { applied, last: applied, ends: Arc::default() };
         }
@@ -110,6 +112,7 @@ impl Raft {
     }
 }
 
+/// Adds the leases that `entries` may end to those in `before`. `None` if an entry cannot be decoded.
 fn scan(before: &LeaseEnds, state: &State, entries: &[LogEntry]) -> Option<LeaseEnds> {
     let mut ends = before.clone();
     for entry in entries.iter().filter(|entry| entry.kind == EntryKind::Command) {

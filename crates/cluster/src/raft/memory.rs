@@ -46,7 +46,7 @@ impl Raft {
     }
 }
 
-/// Does that from time to time while this server leads.
+/// Updates the stored limit from time to time while this server leads.
 pub(super) async fn run(raft: Raft) {
     let mut retry = Retry::new(&raft.inner.world, "update of the servers' memory", limits::PROFILE_RETRY);
     while raft.memory_limit().0.is_some() {

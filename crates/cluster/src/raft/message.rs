@@ -202,11 +202,13 @@ impl AppendRequest {
 
     /// Converts the message, if `peer` may send it.
     pub fn check(self, peer: Uuid) -> Result<AppendEntriesRequest<TypeConfig>> {
+        // `leads` looks only at terms, so the index 0 is a placeholder.
         let last_term = self.entries.last().map(|entry| (entry.term, 0));
         self.vote.leads(peer, &[self.prev, self.commit, last_term])?;
         if self.entries.len() > limits::APPEND_ENTRIES {
             return Err(refused(format!("{} entries at once", self.entries.len())));
         }
+        // The entries are numbered from the one after `prev`. No index may overflow.
         let first = self.prev.map_or(Some(0), |(_, index)| index.checked_add(1));
         let first = first.filter(|first| first.checked_add(self.entries.len() as u64).is_some());
         let first = first.ok_or_else(|| refused("an index without a successor"))?;
@@ -420,6 +422,8 @@ impl SnapshotHead {
         if membership.is_none_or(|membership| membership.1 > last.index) {
             return Err(refused("a snapshot without its membership"));
         }
+        // Log ids compare by term first. A later term at an index that is committed here would replace a committed
+        // entry.
         if committed.is_some_and(|committed| last > committed && last.index <= committed.index) {
             return Err(refused("a snapshot that contradicts what is committed here"));
         }

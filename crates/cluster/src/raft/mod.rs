@@ -169,7 +169,8 @@ struct RaftInner {
     joining: JoiningServer,
     multiplier: u32,
     read_replica: bool,
-    /// For small and for large writes. A large one can wait for seconds, and would hold up the ids of all after it.
+    /// The request ids for small writes (0) and for large ones (1). A large write can wait for seconds, and would hold
+    /// up the ids of all after it.
     numbers: [RequestIdAllocator; 2],
     reads: ReadIndexQueue,
     leadership: LeadershipWatch,
@@ -366,7 +367,7 @@ impl Raft {
         self.submit_for(None, origin.into(), command.borrow()).await
     }
 
-    /// [`Raft::submit`] for a client. Without a token, it takes the turns of its `host`.
+    /// [`Raft::submit`] for a client. A client without a token shares its turns with the others of its `host`.
     pub async fn submit_for(
         &self,
         host: Option<ClientHost>,
@@ -394,6 +395,7 @@ impl Raft {
         let start = self.inner.world.clock.now();
         loop {
             let read = self.inner.reads.linearizable().await;
+            // An empty or old state is not served until a leader has raised its cluster version.
             if read.as_ref().is_ok_and(|view| view.state.is_current()) {
                 return read;
             }
@@ -450,7 +452,7 @@ impl Raft {
         self.inner.published.view()
     }
 
-    /// Takes note of clients that wait for entries on this server.
+    /// The flag that callers set when a client waits for entries on this server. See `piggyback.rs`.
     pub fn demand(&self) -> &CommitDemand {
         &self.inner.published.demand
     }
@@ -555,6 +557,7 @@ impl RaftInner {
     /// Stamps and encodes an entry, once for the log and every follower.
     fn encode_entry(&self, clock: LogClock, origin: WriteOrigin, command: Command) -> Result<Proposal> {
         let WriteOrigin { request, permissions_index, caller } = origin;
+        // Add the leader's wall time if the command can make a version of a key without naming one.
         let command = match self.published.view().state.needs_time(&command) {
             true => {
                 command.annotated(AuthorStamp { time: self.world.clock.wall().0, ..AuthorStamp::default() }, None)?
@@ -566,7 +569,7 @@ impl RaftInner {
         let entry =
             CommandEntry { time: clock.at(self.world.clock.now()), request, command, permissions_index, caller };
         let encoded = codec::encode(&entry).map_err(|e| Error::TooLarge(e.to_string()))?;
-        // The message that carries it to a follower has the same limit, and a head.
+        // Leave 1 KiB for the head of the message that carries the entry to a follower, which has the same limit.
         if encoded.len() > max_bytes - limits::KIB {
             return Err(Error::TooLarge(format!("the write has {} bytes in the log: split it", encoded.len())));
         }
@@ -671,7 +674,7 @@ fn cause(fatal: &Fatal<types::TypeConfig>) -> &'static str {
     }
 }
 
-/// The log knows the reason better than openraft.
+/// The error for a server whose openraft has ended. A failure of the log comes first, because it is more exact.
 fn stopped(wal: &Wal, fatal: &Fatal<types::TypeConfig>) -> Error {
     wal.failure().unwrap_or_else(|| match fatal {
         Fatal::Stopped => Error::Retry("this node is stopping; ask another".into()),

@@ -63,9 +63,10 @@ pub(super) struct PeerConnection {
     target: Uuid,
     member: RaftNodeInfo,
     multiplier: u32,
-    /// When the leader began to send heartbeats over it. `None` if it is for other messages.
+    /// When the leader began to send heartbeats over this connection, and their pacing. `None` if it is for other
+    /// messages.
     heartbeats: Option<(Instant, FollowerHeartbeats)>,
-    /// See [`LeaderProgress::last_response`](super::contact::LeaderProgress).
+    /// See [`LeaderProgress::follower_clock`](super::contact::LeaderProgress).
     follower_clock: AtomicU64,
 }
 
@@ -104,7 +105,8 @@ fn fault(reason: impl ToString) -> RaftRpcError {
 }
 
 impl PeerConnection {
-    /// What must come before the first message to a server.
+    /// Checks that the server is not outdated, and that it knows of no data that this one has lost. Once both have
+    /// passed, this sends nothing.
     async fn introduce(&self) -> Result<(), RaftRpcError> {
         self.links.require_supported(self.target, &self.member).await.map_err(fault)?;
         self.data_loss_check.hear(self.target, &self.member).await.map_err(fault)
@@ -116,7 +118,7 @@ impl PeerConnection {
         response.map_err(|failed| fault(failed.error))
     }
 
-    /// Sends one request as a call. The heartbeat of a spare waits first.
+    /// Sends one request as a call. A heartbeat waits first if the majority does not need this follower (`spare.rs`).
     async fn append(
         &self,
         request: AppendEntriesRequest<TypeConfig>,
@@ -133,7 +135,7 @@ impl PeerConnection {
         request: AppendEntriesRequest<TypeConfig>,
     ) -> Result<AppendResult<TypeConfig>, RaftRpcError> {
         let deadline = match self.heartbeats {
-            // Followers that hear this leader would elect no other, although their responses come too late.
+            // A leader without a majority pauses its heartbeats, because followers that hear it would elect no other.
             Some((began, _)) if campaign::is_paused(self.alone(began), self.multiplier) => {
                 probe!("a leader without a majority pauses its heartbeats");
                 return Err(fault("no majority answers this leader"));
@@ -142,7 +144,7 @@ impl PeerConnection {
             None => APPEND_WAIT,
         };
         let (prev, last) = range(&request);
-        // Without a response, the follower can be another process the next time, with another clock.
+        // The follower's clock is used only once. If this call fails, the follower may restart with another clock.
         let progress =
             self.links.contact.leader_progress(self.follower_clock.swap(0, Ordering::Relaxed), request.leader_commit);
         let request = AppendRequest::of(request, progress).map_err(fault)?;
@@ -191,7 +193,7 @@ impl PeerConnection {
     }
 }
 
-/// The entries that the response to a request can name.
+/// The entry before those of a request, and its last one. A valid response names an entry in this range.
 fn range(request: &AppendEntriesRequest<TypeConfig>) -> (Option<LogId>, Option<LogId>) {
     (request.prev_log_id, request.last_log_id())
 }
@@ -296,7 +298,8 @@ impl RaftNetworkV2<TypeConfig> for PeerConnection {
     }
 }
 
-/// Returns the responses, and sends the requests at the same time. So nothing continues after the stream is dropped.
+/// Returns `responses` as a stream that also runs `appending`, which produces them. No task is spawned, so dropping the
+/// stream stops the sending.
 fn driven<'a>(
     appending: Pin<Box<dyn Future<Output = Result<(), RaftRpcError>> + Send + 'a>>,
     responses: mpsc::Receiver<AppendResult<TypeConfig>>,
@@ -328,6 +331,7 @@ async fn first_calls<F: Future<Output = Result<AppendResult<TypeConfig>, RaftRpc
 ) -> Result<Option<AppendEntriesRequest<TypeConfig>>, RaftRpcError> {
     let mut has_entries = false;
     while let Some(request) = input.next().await {
+        // Only the first request with entries can be a call, and only if it is small.
         if !request.entries.is_empty() && (std::mem::replace(&mut has_entries, true) || !is_small(&request)) {
             return Ok(Some(request));
         }

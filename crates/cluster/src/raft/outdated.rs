@@ -90,7 +90,8 @@ impl PeerConnections {
             return Ok(());
         };
 
-        // It was only forgotten if the upgraded servers have raised the version, or have the majority to do so.
+        // The outdated server is only a leftover if the upgraded ones have raised the version, or have the majority to
+        // do so.
         let supported = Vec::from_iter(others.iter().filter(|(id, _)| self.outdated.of(**id) == Some(false)));
         let versions = join_all(supported.iter().map(|(id, member)| self.state_version(**id, member))).await;
         let mut upgraded = BTreeSet::from([local_id]);

@@ -86,6 +86,7 @@ impl CommitDeferrals {
     /// Begins a new stream to a follower.
     pub(super) fn of(&self, follower: Uuid) -> watch::Sender<bool> {
         let (mut streams, defers_commit) = (self.0.locked(), watch::Sender::new(false));
+        // Forget the streams that have ended: only this map still has their sender.
         streams.retain(|_, other| other.sender_count() > 1);
         streams.insert(follower, defers_commit.clone());
         defers_commit
@@ -99,7 +100,7 @@ impl CommitDeferrals {
     }
 }
 
-/// What both directions of a stream know about the race for its entries.
+/// What the sending and the receiving half of a stream share to decide whether its follower is a spare (`spare.rs`).
 #[derive(Default)]
 pub(super) struct AppendStreamRace {
     spare: SpareFollower,
@@ -109,6 +110,7 @@ pub(super) struct AppendStreamRace {
 impl AppendStreamRace {
     /// The follower has stored a message whose entries end with `last`.
     pub(super) fn note_response(&self, sent: PendingMessageGuard, last: Option<LogId>, now: Instant) {
+        // The follower was needed if these entries were not committed yet.
         self.spare.note_response(sent, *self.committed.locked() < last, now);
     }
 }
@@ -122,7 +124,8 @@ struct AwaitedCommit {
 }
 
 impl AwaitedCommit {
-    /// Keeps the `current` entry until it is committed, and then takes the last one of `held`, unless that is too.
+    /// The entry to await: `current` until it is committed, and then the last one of `held`. `None` if both are
+    /// committed.
     fn advance(current: Option<AwaitedCommit>, held: &Request, late_at: Instant) -> Option<AwaitedCommit> {
         if let Some(current) = current
             && held.leader_commit < current.entry
@@ -206,7 +209,7 @@ impl<'a, S: Stream<Item = Request> + Unpin> AppendRequestBatcher<'a, S> {
     }
 
     /// Whether a request can wait. A notice always can. Entries can if they are small, the follower is a spare, and the
-    /// others commit them in time. If they do not, this calls up the spare.
+    /// other followers commit them in time. If the commit is late, the follower stops being a spare.
     fn may_hold(&self, request: &Request, awaited: &mut Option<AwaitedCommit>, now: Instant) -> bool {
         if request.entries.is_empty() {
             probe!("a commit waits for the next entries to carry it");
@@ -233,7 +236,8 @@ impl<'a, S: Stream<Item = Request> + Unpin> AppendRequestBatcher<'a, S> {
     }
 }
 
-/// Adds a later request of the same stream to a held one. Returns it if it does not continue that one, or does not fit.
+/// Adds `later` to `held`, a request of the same stream. Gives `later` back if it does not continue `held`, or does not
+/// fit.
 fn join(held: &mut Request, later: Request) -> Option<Request> {
     let continues = later.vote == held.vote && later.prev_log_id == held.last_log_id();
     let fits = is_small(&later) && held.entries.len() + later.entries.len() <= limits::APPEND_ENTRIES;
@@ -275,6 +279,7 @@ impl<'a> ResponseBatcher<'a> {
         if has_entries {
             self.pace.note_entries(self.world.clock.now());
         }
+        // Count the messages with entries since a client last waited on this server.
         self.unawaited = if self.demand.take() { 0 } else { self.unawaited.saturating_add(has_entries.into()) };
         self.unawaited >= self.enough
     }

@@ -44,7 +44,8 @@ impl Raft {
         self.inner.published.replacements.load(std::sync::atomic::Ordering::Relaxed)
     }
 
-    /// Refuses a validation whose worst case does not fit. A server below the planned size assumes a milder case.
+    /// Refuses a validation whose worst case does not fit. With little memory, the worst case is only a fixed part of
+    /// it.
     pub fn admit_validation(&self) -> Result<()> {
         let Some(gauge) = self.inner.gauge.get() else { return Ok(()) };
         let worst = (gauge.reading().1 / VALIDATION_MEMORY_DIVISOR).min(limits::VALIDATION_MEMORY as u64);
@@ -66,7 +67,7 @@ impl RaftInner {
         if !self.published.view().state.may_grow(command) {
             Ok(())
         } else if is_restore {
-            // Not `Busy`: a restore that tries again keeps the memory for whose lack all other writes fail.
+            // Not `Busy`, which is retried: the restore would keep holding the memory that all other writes lack.
             Err(Error::TooLarge(self.out_of_memory(gauge, "a restore, and nothing was restored").to_string()))
         } else {
             Err(self.out_of_memory(gauge, "a write"))
@@ -76,6 +77,7 @@ impl RaftInner {
     /// Notes that a snapshot begins, unless the last one did not fit, and this one would not either.
     pub(super) fn begin_snapshot(&self) -> Result<SnapshotAttempt> {
         let Some(gauge) = self.gauge.get() else { return Ok(SnapshotAttempt { free: u64::MAX }) };
+        // The free memory counts as larger only if it has grown by more than 1% of the limit.
         let (free, noise) = (gauge.free(), gauge.reading().1 / 100);
         if let Some((ended, last)) = *self.unfit_snapshot.locked()
             && self.world.clock.now().since(ended) < UNFIT_SNAPSHOT_PAUSE

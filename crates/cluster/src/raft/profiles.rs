@@ -154,6 +154,7 @@ impl Raft {
         let responses: BTreeMap<Uuid, Option<ProfileSample>> =
             join_all(others.map(send)).await.into_iter().flatten().collect();
         inner.diagnostics.retain(&servers);
+        // A server that has not responded keeps its last sample. Servers that are no longer members lose theirs.
         let before = inner.profiles.others.load_full();
         let last = |id: &Uuid| responses.get(id).map_or(before.get(id), Option::as_ref).cloned();
         inner.profiles.others.store(Arc::new(servers.iter().filter_map(|it| Some((it.id, last(&it.id)?))).collect()));

@@ -73,7 +73,8 @@ impl Raft {
         let inner = &*self.inner;
         let size = codec::size(command);
         inner.admit_growth(command, size)?;
-        // First, because a deletion must not wait for the permits of writes that have no capacity.
+        // Wait for log space before the permit. Otherwise writes without space would hold the permits that a deletion
+        // needs.
         let _reservation = self.reserve_log(command, size).await?;
         let cost = ProposalCost::of(&self.view().state, command, size);
         let permit = inner.admission.admit(&inner.world, client, cost).await?;
@@ -81,6 +82,8 @@ impl Raft {
         let proposal = inner.encode_entry(clock, origin, command.clone())?;
         let mut in_flight = InFlightProposal { world: &inner.world, permit: Some(permit), outcome: None };
         let began = inner.world.clock.now();
+        // openraft refuses a write without logging it while no majority has responded lately. Repeat it for
+        // `LEASE_WAIT`.
         let write = async {
             loop {
                 match in_flight.write(inner, proposal.clone()).await {
@@ -93,6 +96,8 @@ impl Raft {
                 inner.world.sleep(limits::FORWARD_RETRY).await;
             }
         };
+        // From the outside in: `None` is the timeout, the first `Err` a stopped openraft, and the second one a failed
+        // write.
         match inner.world.timeout(limits::WRITE_WAIT, write).await {
             Some(Ok(Ok(written))) => {
                 inner.activity.commits.add(inner.world.clock.now().since(began));

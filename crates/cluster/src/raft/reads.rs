@@ -27,8 +27,8 @@ use crate::world::{FaultPoint, World};
 /// Linearizable reads that can be queued for the next read-index round, in which the leader confirms that it still
 /// leads. Further reads wait to enter the queue.
 const READ_QUEUE: usize = 65_536;
-/// Renewals that wait for a round that happens anyway. The next one begins a round. Below the renewals in flight on
-/// one of etcd's streams, so that such a stream does not stand still.
+/// Renewals that may wait for a heartbeat or write to confirm the leader (`ride`). A further one begins a read-index
+/// round. Below the renewals in flight on one of etcd's streams, so that such a stream does not stand still.
 const RIDERS: usize = 32;
 /// Timeout of one read-index round. A follower's round can span two rounds of the leader.
 const READ_ROUND: Duration = Duration::from_secs(3);
@@ -78,6 +78,8 @@ impl ReadIndexQueue {
         self.read(true).await
     }
 
+    /// Waits for the next round, and then until its index is applied. With `leading`, this server must have led that
+    /// round.
     async fn read(&self, leading: bool) -> Result<Arc<StateView>> {
         let mut is_confirmed = false;
         let read = async {
@@ -121,7 +123,7 @@ impl ReadIndexQueue {
 }
 
 impl Raft {
-    /// Waits until this server has applied a revision that the leader has responded.
+    /// Waits until this server has applied a revision that the leader has returned.
     pub async fn reach(&self, revision: u64) -> Result<()> {
         let ReadIndexQueue { world, published, .. } = &self.inner.reads;
         if published.view().state.revision() >= revision {
@@ -132,13 +134,15 @@ impl Raft {
         world.timeout(limits::READ_WAIT, published.reach(revision)).await.ok_or_else(lagging)
     }
 
-    /// The index of a round that begins after this call and happens anyway. `None` if no such round succeeds within
-    /// `max_wait`, or if many wait already. Then the caller must begin a round, which confirms those too.
+    /// Gets a read index without sending anything: it waits until a majority acknowledges a heartbeat or write that is
+    /// sent after this call. `None` if that does not happen within `max_wait`, or if `RIDERS` wait already. Then the
+    /// caller must begin a round, which confirms the waiting ones too.
     pub(super) async fn ride(&self, max_wait: Duration) -> Option<u64> {
         if max_wait < self.heartbeat() {
             return None;
         }
         let _rider = self.inner.reads.riders.try_acquire().ok()?;
+        // `ZERO` accepts no earlier acknowledgement, and `false` triggers no heartbeat.
         let option = LinearizerOption::new(Some(Duration::ZERO), false);
         let round = self.inner.raft.get_read_log_id(option.with_wait_timeout(max_wait.min(2 * self.heartbeat()))).await;
         probe!(round.is_ok(), "a renewal rides on a round that happens anyway");
@@ -184,7 +188,8 @@ async fn round(raft: &Raft) -> Result<ReadIndexRound> {
     }
 }
 
-/// A read index: only heartbeats count that are sent after the read. They may have to wait for the open ones.
+/// openraft's options for a round: it sends heartbeats at once, and counts no acknowledgement of an earlier message.
+/// The timeout covers two heartbeats, because a new one may have to wait for an open one.
 fn read_index(multiplier: u32) -> LinearizerOption {
     let timeout = (limits::HEARTBEAT_TIMEOUT + limits::HEARTBEAT) * 2 * multiplier;
     LinearizerOption::new(Some(Duration::ZERO), true).with_wait_timeout(timeout)

@@ -27,6 +27,7 @@ impl Raft {
         let (world, (mut min, memory)) = (&self.inner.world, gauge.reading());
         let (mut relocation, bytes) = (HeapRelocation::default(), world.entropy.portion(RELOCATION_STEP) as u64);
         while !relocation.is_done() {
+            // Give up if, under pressure, the use has risen above its lowest by twice what a relocation should need.
             let used = gauge.reading().0;
             min = min.min(used);
             if gauge.pressure() >= MemoryPressure::DropCaches && used - min > 2 * (memory / RELOCATED_DIVISOR) {
@@ -38,6 +39,7 @@ impl Raft {
             });
             let Ok((advanced, checkpointer)) = step.await else { return false };
             relocation = advanced;
+            // Free the old allocations at the end, and whenever the values that exist twice reach their limit.
             if relocation.moved > 0 && (relocation.is_done() || relocation.moved >= memory / RELOCATED_DIVISOR) {
                 probe!("a server moves values into new allocations");
                 if world.timeout(limits::CHECKPOINT_STALL, self.free_old_values(checkpointer)).await.is_none() {
@@ -50,6 +52,8 @@ impl Raft {
         true
     }
 
+    /// Waits until the checkpointer has let go of the old allocations: it adopts the relocated view, or stores a later
+    /// one.
     async fn free_old_values(&self, checkpointer: Arc<Checkpointer>) {
         let applied = self.view().applied;
         while checkpointer.stored().applied <= applied && !checkpointer.adopt(self.view()).await {

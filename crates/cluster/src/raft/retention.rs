@@ -51,9 +51,10 @@ pub(super) struct LogLimits {
 }
 
 impl LogLimits {
-    /// A small memory or a simulated world makes them smaller by one factor, but leaves space for the writes during a
-    /// checkpoint.
+    /// A small memory or a simulated world makes the bounds smaller by one factor, but leaves space for the writes
+    /// during a checkpoint.
     fn new(world: &World) -> Self {
+        // `share / WHOLE` is 1 in the real world. The simulator draws a fraction, of at least 1/64.
         const WHOLE: usize = 1024;
         let share = world.entropy.portion(WHOLE).max(WHOLE / 64) as u64;
         let simulated = |bytes: u64| bytes / WHOLE as u64 * share;
@@ -69,8 +70,8 @@ impl LogLimits {
         }
     }
 
-    /// The most bytes of log on disk. `space` is the free space and what the log takes now. A checkpoint may need as
-    /// much as the state, and the log leaves half of the rest to others.
+    /// The most bytes of log on disk, for a state of `state` bytes. `space` is the free space plus what the log takes
+    /// now. A checkpoint may need as much as the state, and the log leaves half of the rest to others.
     fn budget(&self, state: u64, space: Option<u64>) -> u64 {
         let affordable = space.map_or(u64::MAX, |space| space.saturating_sub(state) / 2);
         state.saturating_mul(RETAINED_LOG_FACTOR).max(self.retained).min(affordable).max(self.follower)
@@ -120,7 +121,8 @@ impl LogRetention {
         }
     }
 
-    /// A follower gets a snapshot that ends with this entry, until the result is dropped.
+    /// Notes that follower `to` gets a snapshot that ends with `last`. The transfer counts as running until the result
+    /// is dropped.
     ///
     /// `None` if the log has moved on since the snapshot was taken, so that the follower would need another one after it.
     /// The log then stays for the next attempt.
@@ -140,7 +142,7 @@ impl LogRetention {
     }
 
     pub(super) fn read_failed(&self, index: u64, error: &Error) {
-        // 0 stands for no entry.
+        // `unreadable` uses 0 for "none", so entry 0 is noted as 1.
         let index = index.max(1);
         if self.unreadable.fetch_max(index, Ordering::Relaxed) < index {
             self.read_failures.fetch_add(1, Ordering::Relaxed);
@@ -183,7 +185,7 @@ struct LogPurgePlan {
     purge: Option<u64>,
     /// The most bytes of log for a follower that catches up.
     budget: u64,
-    /// The same for one that is away. So much is cheaper to send than a snapshot.
+    /// The same for a follower that is away. Up to this size, the log is cheaper to send than a snapshot.
     absent_budget: u64,
 }
 
@@ -196,7 +198,8 @@ impl<'a> LogTrimmer<'a> {
         }
     }
 
-    /// Takes the newest checkpoint on disk. Returns `false` if raft has stopped.
+    /// Evicts and purges the entries that `checkpoint`, the newest on disk, makes unnecessary. Returns `false` if raft
+    /// has stopped.
     pub(super) async fn trim(&mut self, checkpoint: LogId) -> bool {
         let super::RaftInner { wal, links, raft, .. } = &*self.raft.inner;
         if self.plan.checkpoint != Some(checkpoint) {
@@ -212,13 +215,15 @@ impl<'a> LogTrimmer<'a> {
         );
         let unneeded = match wal.writable() {
             Ok(()) => self.plan.purge.unwrap_or(0).min(self.oldest_follower().unwrap_or(u64::MAX)),
-            // On a full disk, new entries come first.
+            // On a full disk, keep no evicted entry for followers, because new entries need the space.
             Err(_) => self.plan.purge.max(self.plan.evict).unwrap_or(0),
         };
-        // The next checkpoints come before followers.
+        // Also purge the evicted entries whose space the next checkpoints need, even if a follower lacks them.
         let excess = self.raft.inner.backpressure.retainable().and_then(|bytes| wal.index_retaining_on_disk(bytes));
         let unneeded = unneeded.max(excess.min(self.plan.evict).unwrap_or(0));
+        // An unreadable entry goes too, so that followers get a snapshot. Nothing after the checkpoint may go.
         let upto = unneeded.max(links.retention.unreadable.load(Ordering::Relaxed)).min(checkpoint.index);
+        // Ask openraft only if the purge has advanced.
         upto <= links.retention.purged.fetch_max(upto, Ordering::Relaxed)
             || raft.trigger().purge_log(upto).await.is_ok()
     }
@@ -231,6 +236,7 @@ impl<'a> LogTrimmer<'a> {
         let budget = links.retention.limits.budget(state, space);
         // A later checkpoint can find nothing more to evict, while a follower has held up the purge.
         let evict = wal.index_retaining(links.retention.limits.trailing).max(self.plan.evict);
+        // `raft_trailing_logs` keeps that many entries on disk, within the budget. Without it, all evicted ones go.
         let purge = self.trailing.map_or(evict, |trailing| {
             view.applied_index()
                 .and_then(|newest| newest.checked_sub(trailing))
@@ -254,13 +260,15 @@ impl<'a> LogTrimmer<'a> {
             let position = follower.position.max(last.map(|last| last.index))?;
             let has_advanced = follower.position.replace(position).is_some_and(|before| before < position);
             let backlog = wal.disk_bytes_from(position + 1);
-            // Heartbeats do not show this, because they can time out on a link that is full.
+            // A follower that was catching up and now misses heartbeats may still be at it: they time out on a full
+            // link.
             let is_finishing = now < follower.catches_up_until && !alive.contains(id);
             let is_behind = backlog > retention.limits.checkpoint || is_finishing;
             if follower.transfer.strong_count() > 0 || (has_advanced && is_behind) {
                 probe!("a leader keeps its log for a follower that catches up");
                 follower.catches_up_until = now + CATCH_UP_TIMEOUT;
             }
+            // The log that is kept for it depends on whether it catches up, only responds, or is away.
             let budget = if now < follower.catches_up_until {
                 self.plan.budget
             } else if alive.contains(id) {

@@ -45,7 +45,8 @@ impl RaftRpcService {
         self.raft.get().ok_or_else(|| Error::Retry("this server is starting; ask again".into()))
     }
 
-    /// Returns the leader for a request after which a client of the peer reads the peer's state.
+    /// Returns this server if it leads. A client of `peer` will read that peer's state after this request, so the
+    /// messages that are held back for the peer are released (`piggyback.rs`).
     fn leader_for(&self, peer: &RpcPeer) -> Result<&Raft> {
         let raft = self.raft()?.lead()?;
         raft.inner.links.deferrals.end(peer.node);
@@ -261,6 +262,7 @@ impl Raft {
             let PendingAppend { progress, has_entries } = pending.locked().pop_front().unwrap_or_default();
             let mut response = self.append_response(AppendOutcome::of(&result), progress);
             response.defers_commit = batcher.note(has_entries);
+            // The response to a message without entries may wait, to share a packet with the next one.
             if !has_entries && result.is_ok() {
                 batcher.await_company(results.as_mut()).await;
             }
@@ -277,6 +279,7 @@ impl Raft {
         inner.appendable()
     }
 
+    /// Builds the response to a leader's message. Unless a higher vote refuses the leader, it notes the contact.
     fn append_response(&self, appended: AppendOutcome, (term, progress): (u64, LeaderProgress)) -> AppendResponse {
         let contact = &self.inner.links.contact;
         if !matches!(appended, AppendOutcome::HigherVote(_)) {
@@ -289,7 +292,7 @@ impl Raft {
 /// What the response to a request depends on.
 #[derive(Default)]
 struct PendingAppend {
-    /// With the leader's term.
+    /// The leader's term, and what its message says about the age of this server's state.
     progress: (u64, LeaderProgress),
     has_entries: bool,
 }

@@ -50,7 +50,7 @@ pub(super) async fn send(
     sender: StreamSender,
     mut receiver: StreamReceiver,
 ) -> Result<Vote> {
-    // Declared first, so that it is the last owner.
+    // Declared first, so that it is dropped last, and the rows are freed on a blocking thread.
     let _state = DropInBackground::new(world, snapshot.snapshot.clone());
     let Snapshot { meta, snapshot: state } = snapshot;
     let head = SnapshotHead::of(&vote, &meta).map_err(|e| Error::Bug(e.to_string()))?;
@@ -114,7 +114,7 @@ struct SnapshotWindow {
 /// The table and the key of a row.
 type RowPosition = (u8, Vec<u8>);
 
-/// Encodes the next rows, up to `SNAPSHOT_WINDOW`.
+/// Encodes the rows behind `after`, until they reach the `window_bytes` of `filling`.
 fn encode_window(
     state: &State,
     after: Option<RowPosition>,
@@ -145,8 +145,11 @@ struct SnapshotWindowBuilder {
     chunk_bytes: usize,
     window_bytes: usize,
     chunks: Vec<Bytes>,
+    /// The rows of the chunk that is being filled.
     rows: SnapshotRows,
+    /// The size of those rows.
     bytes: usize,
+    /// The size of all rows in the window.
     total: usize,
 }
 
@@ -261,14 +264,15 @@ async fn install_state(
 ) -> Result<Vote> {
     let world = &server.world;
     let (guard, raft) = (server.installing.clone().lock_owned().await, server.raft.clone());
-    // The leader counts the response like that to any message, and a snapshot does not say whether it wants a lease.
+    // Always grant a read lease: the leader counts this response like any other, and a snapshot does not say whether it
+    // wants one.
     server.admit_message(&vote, true)?;
-    // A snapshot has its own queue, and must not overtake a vote that was admitted before.
+    // This empty call waits for openraft's queue. A snapshot has another queue, and must not overtake an admitted vote.
     raft.with_raft_state(|_| ()).await.map_err(|e| Error::Retry(e.to_string()))?;
     let state = Arc::new(state.into_inner());
-    // openraft drops a snapshot that it does not need.
+    // openraft drops a snapshot that it does not need. This reference keeps the freeing off Raft's thread.
     let last_owner = DropInBackground::new(world, state.clone());
-    // A task holds the lock also when the leader has given up.
+    // A task of its own holds the lock until the install ends, even if the leader gives up and this future is dropped.
     let installed = world.spawn(async move {
         let _held = (guard, last_owner);
         raft.install_full_snapshot(vote, Snapshot { meta, snapshot: state }).await

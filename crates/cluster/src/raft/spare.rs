@@ -31,12 +31,13 @@ pub(super) struct PendingMessageGuard {
 }
 
 impl SpareFollower {
-    /// How long the majority may take before this follower is asked. `None` if it is no spare.
+    /// How long the majority may take before this follower is asked: a quarter more than its last response took, plus a
+    /// margin. `None` if it is no spare.
     pub(super) fn hedge(&self) -> Option<Duration> {
         self.0.locked().map(|latency| latency + latency / 4 + limits::HEDGE_MARGIN)
     }
 
-    /// The majority is late.
+    /// Makes this follower no longer a spare, because the majority is late without it.
     pub(super) fn call_up(&self) {
         *self.0.locked() = None;
     }
@@ -44,6 +45,8 @@ impl SpareFollower {
     /// The follower has responded. It `was_needed` if the leader still lacked a majority for that message.
     pub(super) fn note_response(&self, sent: PendingMessageGuard, was_needed: bool, now: Instant) {
         let mut latency = self.0.locked();
+        // A follower becomes a spare only by losing with a message that was sent at once. A spare stays one until it is
+        // needed.
         let is_spare = !was_needed && (latency.is_some() || !sent.was_held);
         *latency = is_spare.then(|| now.since(sent.at));
     }
@@ -87,7 +90,8 @@ pub(super) struct FollowerHeartbeats {
 }
 
 impl FollowerHeartbeats {
-    /// Runs the call with a heartbeat. For a spare, that is [`limits::SPARE_HEARTBEAT`] after the last one.
+    /// Runs `call`, which sends a heartbeat, and notes whether a read-index round has needed the response. A spare's
+    /// heartbeat first waits until [`limits::SPARE_HEARTBEAT`] after the last one.
     pub(super) async fn send<T, E>(
         &self,
         world: &World,
@@ -99,7 +103,8 @@ impl FollowerHeartbeats {
         let sent = PendingMessageGuard { at: world.clock.now(), was_held };
         self.last.store(sent.at.0, Relaxed);
         let response = call.await?;
-        // A round that is over has not needed this follower, if another one has won it.
+        // If the round is still open, it has needed this follower. If it is over and another follower's heartbeat has
+        // ended it or a later one, it has not. A round that entries have ended says nothing.
         let mut won = rounds.won.locked();
         if round.is_some() && rounds.current() == round {
             *won = round;
@@ -110,7 +115,7 @@ impl FollowerHeartbeats {
         Ok(response)
     }
 
-    /// Returns whether the heartbeat has waited.
+    /// Delays a spare's heartbeat until it is due, or until an open round is late. Returns whether it has waited.
     async fn hold(&self, world: &World, rounds: &ReadIndexRoundTracker) -> bool {
         let Some(hedge) = self.spare.hedge() else { return false };
         let due = Instant(self.last.load(Relaxed)) + limits::SPARE_HEARTBEAT;

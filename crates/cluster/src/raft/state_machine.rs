@@ -72,7 +72,7 @@ impl StateMachine {
         StateMachine { view, published, checkpointer, unreadable, digests, offload, max_work, work: 0 }
     }
 
-    /// Returns the entry with its work.
+    /// Decodes an entry, and estimates the work of applying it, in rows.
     fn decode(&self, entry: RaftEntry) -> io::Result<(DecodedPayload, usize)> {
         Ok(match entry.payload {
             EntryPayload::Normal(Proposal(bytes)) => {
@@ -108,7 +108,8 @@ impl StateMachine {
         }
     }
 
-    /// Takes one step of a relocation, and publishes the equal state. Returns what still has the old allocations.
+    /// Moves about `bytes` of values into new allocations, and publishes the state, whose content is unchanged. Returns
+    /// the checkpointer, because its state still has the old allocations.
     pub(super) fn relocate(&mut self, relocation: &mut HeapRelocation, bytes: u64) -> Arc<Checkpointer> {
         self.assert_published();
         relocation.step(&mut self.view.state, bytes);
@@ -126,6 +127,7 @@ impl StateMachine {
         let overlap = current.get_joint_config().iter().any(|old| {
             next.get_joint_config().iter().any(|new| {
                 let common = old.intersection(new).count();
+                // How many common voters a majority must include, after it has taken all that only its own side has.
                 let needed = |voters: usize| (voters / 2 + 1).saturating_sub(voters - common);
                 needed(old.len()) + needed(new.len()) > common
             })
@@ -214,11 +216,14 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let log_id = entry.log_id;
             let (payload, work) = self.decode(entry)?;
             self.work += work;
+            // After enough work, publish the batch so far and let Raft's other tasks run. This entry begins the next
+            // batch.
             if self.work >= self.max_work {
                 self.publish(mem::take(&mut batch));
                 self.work = work;
                 tokio::task::yield_now().await;
             }
+            // An entry that reaches the limit by itself is heavy.
             let response = if work >= self.max_work {
                 Box::pin(self.apply_heavy(payload, log_id)).await?
             } else {

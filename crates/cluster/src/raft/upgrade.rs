@@ -37,7 +37,8 @@ pub(super) fn require(state: &State, needed: u8) -> Result<()> {
     Err(Error::Request(format!("this needs cluster version {needed}, and the cluster has version {version}: {CURE}")))
 }
 
-/// Refuses a version from another server. The leader has not checked it, and a server that does not support it would stop.
+/// Refuses a forwarded command that raises the cluster version. The leader has not checked that version, and a server
+/// that does not support it would stop.
 pub(super) fn check_forwarded(command: &Command) -> Result<()> {
     if matches!(*command.without_annotation(), Command::Cluster(ClusterChange::Upgrade { .. })) {
         return Err(Error::Request("only the leader raises the cluster version, when all servers support it".into()));

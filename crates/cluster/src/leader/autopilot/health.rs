@@ -70,6 +70,7 @@ impl ServerHealthTracker {
             .iter()
             .find(|observation| observation.contact.server.leader)
             .map(|observation| observation.contact.server.last_index);
+        // Followers are measured against the leader's last entry at the previous poll, which has had time to arrive.
         let sent = std::mem::replace(&mut self.sent, leader.unwrap_or_default());
         self.servers.retain(|id, _| observations.iter().any(|observation| observation.contact.server.id == *id));
         for ServerObservation { contact, life, .. } in observations {

@@ -7,7 +7,7 @@
 //! - This leader itself must have missed the server for the whole stabilization time, and gossip must agree.
 //! - The remaining voters must be a working majority.
 //! - The change is made only if the membership is still the one that the decision was about ([`ServerRoster`]).
-//! - A removed server that is alive joins again (`raft/join.rs`).
+//! - A removed server that is alive joins again (`raft/membership/join.rs`).
 //!
 //! Start with [`plan::next`].
 

@@ -63,7 +63,7 @@ pub(crate) struct ServerLogProgress {
 }
 
 impl ServerLogProgress {
-    /// Keeps the larger of both values.
+    /// Keeps the later vote, and the larger number of entries.
     fn advance(&mut self, other: ServerLogProgress) {
         if other.vote.vote() > self.vote.vote() {
             self.vote = other.vote;
@@ -71,7 +71,8 @@ impl ServerLogProgress {
         self.committed = self.committed.max(other.committed);
     }
 
-    /// What a server has lost, if it was this far and now has only this vote and this many entries.
+    /// Describes what a server has lost, if it once had this progress and now has `vote` and `entries`. `None` if
+    /// nothing.
     fn is_more_than(&self, vote: Option<Vote>, entries: u64) -> Option<String> {
         if entries < self.committed {
             return Some(format!("it has {entries} entries of the log, and had {}", self.committed));
@@ -204,7 +205,7 @@ impl DataLossCheck {
         }
     }
 
-    /// Adds what another server knows. `is_request` says whether this server has requested it.
+    /// Adds what another server knows. `is_request` is true if `members` is the response to a request of this server.
     ///
     /// Anybody who reaches the server port can send such a message. So only a response from a member, at its address in
     /// the membership, can stop this server, or is passed on to others. A server without entries does not know the members,
@@ -350,9 +351,11 @@ impl DataLossCheck {
         }
     }
 
-    /// A follower has this number of committed entries on disk. It may not have responded to a call of this module yet.
+    /// Notes that a follower has `committed` entries on disk. The leader knows that from replication, even before the
+    /// follower has responded to a call of this module.
     fn follows(&self, id: Uuid, committed: u64) {
         if committed > 0 && id != self.id() {
+            // The lowest possible vote claims nothing about the follower's real one.
             let progress = ServerLogProgress { vote: WireVote::of(&Vote::new(0, Uuid::nil())), committed };
             hold(&self.known).entry(id).or_insert(progress).advance(progress);
         }

@@ -71,7 +71,7 @@ impl RecentDigests {
         self.0.locked()
     }
 
-    /// Must be called after each applied batch.
+    /// Remembers the digest after every `DIGEST_STRIDE`th entry. Must be called after each applied entry.
     pub(crate) fn applied(&self, view: &StateView) {
         if view.applied_index().is_some_and(|index| index.is_multiple_of(DIGEST_STRIDE)) {
             let mut marks = self.marks();
@@ -99,6 +99,7 @@ impl RecentDigests {
     pub(crate) fn chosen(&self, view: &StateView) -> StateFingerprint {
         let now = StateFingerprint::of(view);
         let marks = &mut *self.marks();
+        // Both fields hold their values from the previous call, and get those for the next one.
         let idle = marks.looked_at.replace(now) == Some(now);
         let passed = std::mem::replace(&mut marks.passed, marks.marks.back().copied());
         passed.filter(|_| !idle).unwrap_or(now)

@@ -25,8 +25,8 @@ const END: u64 = 1 << 62;
 /// repeated lies cannot outrun the clock.
 const MISSED: u64 = 64;
 
-/// The newest term that a server with the term `own` believes. Above [`UNDOUBTED`], it is one for each microsecond
-/// since 1970.
+/// The newest term that a server in `local_term` believes. It is [`UNDOUBTED`] plus one for each microsecond since
+/// 1970, and at least `MISSED` above the server's own.
 fn newest(local_term: u64, wall: WallTime) -> u64 {
     let possible = UNDOUBTED.saturating_add(wall.0.saturating_mul(1000)).min(END);
     possible.max(local_term.saturating_add(MISSED))

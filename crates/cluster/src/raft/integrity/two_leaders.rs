@@ -44,8 +44,9 @@ enum LeaderMessageVerdict {
     Stop,
 }
 
-/// Decides for a server with the vote `own`, which has a message from `leader`.
+/// Decides for a server with `local_vote`, which has a message from `leader`.
 fn decide(local_vote: &Vote, support: LeaderSupport, leader: &Vote, leader_has_majority: bool) -> LeaderMessageVerdict {
+    // There is no conflict if this server follows no leader, follows the same one, or is in a later term.
     if !local_vote.committed
         || local_vote.leader_id.voted_for == leader.leader_id.voted_for
         || leader.leader_id.term < local_vote.leader_id.term

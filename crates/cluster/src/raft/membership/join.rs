@@ -265,6 +265,7 @@ impl Raft {
     pub(in crate::raft) async fn check_name_of(&self, JoinRequest { id, member, moves }: &JoinRequest) -> Result<()> {
         let servers = self.local_servers();
         let known = servers.iter().find(|server| server.id == *id);
+        // A member that keeps its name needs no check. Nor does a removed one that only moves, which is refused later.
         if known.map_or(*moves, |server| server.member.name.eq_ignore_ascii_case(&member.name)) {
             return Ok(());
         }
@@ -399,6 +400,7 @@ fn check_bootstrap_names(local: &BootstrapHello, hellos: &[(SocketAddr, Bootstra
 fn check_bootstrap_count(local: &BootstrapHello, hellos: &[(SocketAddr, BootstrapHello)]) -> Result<()> {
     let (expect, seen) = (local.expect, local.sees.len());
     let mut others = hellos.iter().map(|(_, hello)| hello);
+    // An `expect` of 0 is a server that only joins, which conflicts with nobody.
     let reason = match others.find(|other| ![0, expect].contains(&other.expect)) {
         _ if expect < 2 => return Ok(()),
         Some(other) => format!("{} has bootstrap_expect {}", other.member.name, other.expect),
@@ -429,6 +431,7 @@ fn initial_members(
         && members.keys().filter(|id| **id != local.id).eq(responsive.keys())
         && agrees(local)
         && responsive.values().all(|hello| agrees(hello));
+    // Of the servers that agree, the one with the lowest id bootstraps.
     (all && members.keys().next() == Some(&local.id)).then_some(members)
 }
 

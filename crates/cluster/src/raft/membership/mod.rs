@@ -121,6 +121,7 @@ impl Raft {
             }
             probe!("a server is removed, and has not stored that it has left");
             self.inner.links.cluster.leave().await?;
+            // Leaving never ends now, so this process does not ask to join again.
             *leaving.lock().await = crate::world::Instant(u64::MAX);
             Ok(())
         });
@@ -304,9 +305,11 @@ impl Raft {
         self.change(change).await
     }
 
+    /// Transfers the lead to `to`, or else to the live voter with most of the log. Waits until another server leads.
     pub(super) async fn hand_over_as_leader(&self, to: Option<Uuid>) -> Result<()> {
         let (local_id, alive) = (self.inner.links.cluster.identity().node, self.alive());
         let others = self.local_servers().into_iter().filter(|server| server.voter && server.id != local_id);
+        // The successor that the caller has named, if any. It must be alive, and no other one counts as success.
         let response = to;
         let to = match to {
             Some(to) if to == local_id => return Ok(()),
@@ -341,11 +344,12 @@ impl Raft {
         moved.filter(|()| !is_other).ok_or_else(|| Error::Retry(format!("server {to} did not take over the lead")))
     }
 
-    /// A change of voters needs a majority of the new ones, and cannot be undone. Without it the cluster would stop.
+    /// Fails unless a majority of the voters that would remain responds now. A change of voters needs that majority and
+    /// cannot be undone, so without it the cluster would stop.
     async fn check_majority_without(&self, removed: &BTreeSet<Uuid>) -> Result<()> {
         let (alive, mut rest) = (self.alive(), self.local_servers());
         rest.retain(|server| server.voter && !removed.contains(&server.id));
-        // One that has just died still counts as alive.
+        // Call each one too, because a server that has just died still counts as alive.
         let responds = async |server: &RaftServerInfo| alive.contains(&server.id) && self.responds_now(server).await;
         let responded = join_all(rest.iter().map(responds)).await;
         let silent = rest.iter().zip(responded).filter(|(_, responded)| !responded);
@@ -381,6 +385,7 @@ impl Raft {
                 let mut steps = vec![SECOND_STEP];
                 steps.extend((!is_deferred).then(|| change.clone()));
                 match self.inner.raft.change_membership(ChangeMembers::Batch(steps), keep_removed_voters).await {
+                    // Only the earlier change is finished now. The next pass makes this one.
                     Ok(_) if is_deferred => {}
                     // An earlier change, or the first entry of this leader, is not committed yet.
                     Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
