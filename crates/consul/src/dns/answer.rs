@@ -158,9 +158,12 @@ impl<'a> RecordSearch<'a> {
         }
         let settings = self.context.settings;
         let answer = match names::in_zone(name, &zone, kind, &settings.datacenter) {
+            // Another datacenter has sent its prepared query. That stands for the name in the question, not for an
+            // alias.
             _ if let Some(query) = self.context.query.filter(|_| self.followed.len() == 1) => {
                 self.execute(name, &zone, kind, query)
             }
+            // `_tcp.service.consul` has no records, but it exists, because there are names below it.
             Some(NameTarget::Service { name, tag: None })
                 if ["_tcp", "_udp"].contains(&&*name.to_ascii_lowercase()) =>
             {
@@ -218,6 +221,7 @@ impl<'a> RecordSearch<'a> {
         };
         let worst = if settings.dns.only_passing { CheckStatus::Passing } else { CheckStatus::Warning };
         let instances = rows.filter(tagged).filter_map(|row| instance(catalog, row, worst));
+        // The name of a service in the mesh begins with a zero byte, which the TTL's setting does not have.
         self.instances(name, zone, kind, settings.dns.service_ttl(service.trim_start_matches('\0')), instances)
     }
 
@@ -226,6 +230,7 @@ impl<'a> RecordSearch<'a> {
         // Resolvers can change the case of letters, and templates use parts of the name.
         let query = prepared_query::resolve(self.context.state, &query.to_ascii_lowercase()).ok().flatten()?;
         let answer = self.execute(name, zone, kind, &query);
+        // Only the name in the question fails over, and no alias that it leads to.
         if answer.is_none() && self.followed.len() == 1 && query.service.failover != Default::default() {
             self.failover = Some(query.into());
         }
@@ -240,6 +245,7 @@ impl<'a> RecordSearch<'a> {
         let rows = prepared_query::find(state.catalog(), &query.service, self.source, &mut self.luck);
         // The query has already decided which checks count.
         let context = self.context;
+        // A query with a token of its own finds what that token may see, instead of what the client may.
         let query_authorizer = (!query.token.is_empty())
             .then(|| context.access.authorizer_or_deny(state, &query.token, &FilteredByAclFlag::default()));
         let rows = rows.into_iter().filter(|row| query_authorizer.as_ref().unwrap_or(context.authorizer).instance(row));
@@ -273,7 +279,8 @@ impl<'a> RecordSearch<'a> {
         Some(answer)
     }
 
-    /// The different addresses of instances. If there are none, one alias, because a name can have only one.
+    /// The distinct addresses of instances. If there are none, the first alias, because a name can have only one
+    /// `CNAME`.
     fn addresses(
         &mut self,
         name: &DomainName,
@@ -373,7 +380,7 @@ impl<'a> RecordSearch<'a> {
         answer
     }
 
-    /// Finds the node with an address, or an instance that has the address itself.
+    /// Answers a reverse lookup with the node that has the address, or else with a service that has it.
     fn owner(&self, name: &DomainName, kind: Rtype) -> Option<Answer> {
         let address = reverse_lookup(name, kind)?;
         let (catalog, settings) = (self.context.state.catalog(), self.context.settings);
@@ -445,7 +452,8 @@ impl<'a> RecordSearch<'a> {
         }
     }
 
-    /// The known records of an alias.
+    /// The records of an alias: from the state if it is in our zones, or else from what other name servers have said.
+    /// An alias that they have not been asked about is noted in `unknown`.
     fn follow(&mut self, alias: &DomainName) -> Vec<DnsRecord> {
         if self.followed.len() > limits::DNS_ALIAS_STEPS || self.followed.contains(alias) {
             return Vec::new();
@@ -544,6 +552,8 @@ fn tagged<'a>(kind: Rtype, wan: bool, get: impl Fn(&str) -> Option<&'a String>) 
     }
     let get = |tag: &str| get(tag).filter(|address| !address.is_empty());
     let fits = |address: &&String| address.parse().map_or(true, |ip: IpAddr| ip.is_ipv6() == (kind == Rtype::AAAA));
+    // Prefer `wan` if it is a name or has the requested IP version. Then try that version's WAN address, `wan` of any
+    // version, and that version's LAN address.
     get("wan").filter(fits).or_else(|| of_wan.and_then(get)).or_else(|| get("wan")).or_else(|| of_lan.and_then(get))
 }
 

@@ -93,10 +93,12 @@ impl DnsAnswerCache {
     pub fn get(&self, key: &DnsCacheKey, question: &Question, now: Instant) -> Option<CachedDnsAnswer> {
         let (stored, mut answer) = self.entries().get(key)?.clone();
         let name = question.name.as_slice();
+        // The name in the question follows the header. The key ignores its case, so it has the same length.
         answer.get_mut(size_of::<HeaderSection>()..)?.get_mut(..name.len())?.copy_from_slice(name);
         let header = HeaderSection::for_message_slice_mut(&mut answer).header_mut();
         header.set_id(question.id);
         header.set_rd(question.recursion);
+        // Only the answer to a prepared query can be fresh, and only with `cache_max_age`.
         match self.config.0.max_age.filter(|_| key.query_client.is_some()) {
             Some(max_age) => (now.since(stored) <= max_age).then_some(CachedDnsAnswer::Fresh(answer)),
             None => Some(CachedDnsAnswer::Stale(answer)),

@@ -52,8 +52,10 @@ pub fn has_children(name: &DomainName, zone: &DomainName, datacenter: &str) -> b
 /// The datacenter in the name of a question, in lower case.
 pub fn datacenter(Question { name, kind, .. }: &Question, settings: &DnsSettings) -> Option<String> {
     let zone = settings.zone_of(name)?;
+    // The datacenter is the last label before the zone, or the one before a final `dc`.
     let last = name.iter().rev().skip(zone.label_count()).take(2);
     let mut candidates = last.filter_map(|label| str::from_utf8(label.as_slice()).ok());
+    // A label is the datacenter if the name is valid with it as the datacenter, and invalid without one.
     let needs =
         |label: &&str| in_zone(name, &zone, *kind, label).is_some() && in_zone(name, &zone, *kind, "").is_none();
     candidates.find(needs).map(str::to_ascii_lowercase)
@@ -123,6 +125,7 @@ fn is_in_datacenter(labels: &[&str], datacenter: &str) -> bool {
     }
 }
 
+/// Reads the label before `addr`: 8 hexadecimal digits for IPv4, or 32 for IPv6.
 fn address(text: &str) -> Option<NameTarget> {
     let number = |text| u128::from_str_radix(text, 16).ok();
     match text.len() {
@@ -167,6 +170,7 @@ pub fn is_reverse(name: &DomainName) -> bool {
 pub fn within(zone: &[u8], parts: &[&str]) -> Option<DomainName> {
     let mut bytes = Vec::with_capacity(parts.iter().map(|part| part.len() + 1).sum::<usize>() + zone.len());
     for label in parts.iter().flat_map(|part| part.split('.')) {
+        // A label has 1 to 63 bytes, and follows its length.
         let len = u8::try_from(label.len()).ok().filter(|len| (1..64).contains(len))?;
         bytes.push(len);
         bytes.extend_from_slice(label.as_bytes());

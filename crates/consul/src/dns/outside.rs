@@ -24,7 +24,7 @@ pub async fn forward(world: &World, dns: &Dns, question: &Question, message: &[u
         let first = world.entropy.below(servers.len() as u64) as usize;
         servers.rotate_left(first);
     }
-    // Uses a new id, so that an attacker has to guess both.
+    // The first two bytes are the id. A random one makes an attacker guess it, as well as the port.
     let mut message = message.to_vec();
     message[..2].copy_from_slice(&(world.entropy.u64() as u16).to_be_bytes());
     for server in servers {

@@ -129,7 +129,7 @@ pub async fn query_remote(forwarder: &Forwarder, request: ResolverInput<'_>) -> 
     };
     let mut response =
         forwarder.invoke::<DnsCall>(&dns_request, limits::DNS_FORWARD_TIMEOUT, RetryPolicy::EachServerOnce).await;
-    // This server has not seen the settings yet.
+    // The server does not know the fingerprint yet, so repeat the question with the whole settings.
     if matches!(response, Err(Error::Request(_))) && dns_request.fingerprint.take().is_some() {
         dns_request.dns = settings.dns.clone();
         response =
@@ -180,6 +180,8 @@ impl DnsResolver<'_> {
             .map(|(of, all)| Ok((name(of)?, records(&all).unwrap_or_default())))
             .collect::<Result<ExternalAliases>>()?;
         let query = query.map(|query| serde_json::from_str(&query)).transpose().map_err(unreadable)?;
+        // `HOST_TOKEN` stands for a host of another datacenter, which gets the permissions of this server's own host
+        // token.
         let read = |state: &State| {
             EnrollmentView::of(state)
                 .host_token(self.store.identity().id)

@@ -125,6 +125,7 @@ impl<'a> DnsResolver<'a> {
         self.store.world().problems().report(ProblemKind::DnsDenied, format!("agent {}", caller.agent()), cause);
     }
 
+    /// Asks another datacenter, without sending it a secret that is valid only here.
     async fn query_remote(&self, wan: &Wan, link: &Forwarder, request: ResolverInput<'_>) -> Result<LocalReply> {
         let token = match request.token {
             token

@@ -111,8 +111,8 @@ pub async fn start(ports: &mut PortPlanner, setup: DnsServerSetup) -> Result<Dns
     Ok(DnsServer { addrs, context, port })
 }
 
-/// Opens both kinds of sockets on one port. If the system chooses the port, it can be free for one kind and used for
-/// the other.
+/// Opens a TCP listener and a UDP socket on one port. If the system chooses the port, it can be free for TCP and used
+/// for UDP, so this tries several.
 async fn both(world: &World, addr: SocketAddr) -> io::Result<(SocketAddr, Arc<dyn Socket>, BoxListener)> {
     let mut tries = if addr.port() == 0 { limits::DNS_PORT_TRIES } else { 1 };
     loop {
@@ -226,6 +226,7 @@ impl DnsContext {
         reply
     }
 
+    /// Answers from the state if the name is in our zones or is a reverse lookup, and otherwise from the recursors.
     async fn answer(&self, message: Vec<u8>, way: DnsTransport, client: IpAddr) -> Option<Vec<u8>> {
         let (cache, settings) = (self.cache.load_full(), self.settings.load_full());
         let question = match Question::read(&message, way, &settings) {
@@ -288,8 +289,8 @@ impl DnsContext {
         Some(reply)
     }
 
-    /// The reply from the state, with the records of its aliases. `None` without a state. A caller with a fallback gets
-    /// that before its client gives up.
+    /// The reply from the state, with the records of its aliases. `None` if no state can be read. With `has_fallback`,
+    /// it gives up early, so that the caller can use its cache or a recursor before the client times out.
     async fn resolve(&self, lookup: DnsLookup<'_>, has_fallback: bool) -> Option<LocalReply> {
         let (DnsLookup { question, settings, .. }, mut aliases) = (lookup, ExternalAliases::new());
         let reply = match &self.backend {
@@ -297,6 +298,7 @@ impl DnsContext {
             DataBackend::Client(carrier) if carrier.is_cut_off() => return None,
             _ => self.world.timeout(limits::DNS_FORWARD_TIMEOUT, self.resolve_lookup(lookup, &aliases)).await??,
         };
+        // Ask the recursors about aliases outside our zones, and then answer again with their records.
         match reply.better {
             UpstreamNeed::Aliases(names)
                 if !settings.dns.recursors.is_empty()
@@ -319,7 +321,7 @@ impl DnsContext {
         let (client, agent) = (Some(client), (&*self.identity.name, &*self.identity.datacenter));
         let request =
             ResolverInput { message, question, settings, agent, client, token, seed, now, aliases, query: None };
-        // If the other server fails, stale data may still be good enough.
+        // A server that lags asks a current one first. If that fails, its own stale data may still be good enough.
         if let Some(forwarder) = self.diversion()
             && let Some(Ok(reply)) =
                 self.world.timeout(DNS_RELAY_TIMEOUT, Box::pin(remote::query_remote(forwarder, request))).await
@@ -368,6 +370,7 @@ async fn datagrams(context: Arc<DnsContext>, socket: Arc<dyn Socket>, mut stoppi
         retry.succeed();
         let mut reply = Box::pin(context.clone().reply(buffer[..len].to_vec(), DnsTransport::Udp, from.address.ip()));
         let begun = context.world.clock.now();
+        // Poll the answer once. If it is ready at once, it needs no task.
         let polled = poll_fn(|cx| Poll::Ready(reply.as_mut().poll(cx))).await;
         busy += context.world.clock.now().since(begun);
         match polled {

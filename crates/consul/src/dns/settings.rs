@@ -75,7 +75,7 @@ impl DnsSettings {
         Ok(DnsSettings { dns, datacenter: datacenter.into(), zones, translate: false, fingerprint })
     }
 
-    /// What a question to a server has of `dns`.
+    /// The settings that travel with a question to a server: `dns` without its long parts.
     pub fn sent(&self) -> Dns {
         let Dns { domain, alt_domain, recursors, service_ttls, .. } = &self.dns;
         Dns {

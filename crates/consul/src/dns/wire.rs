@@ -81,10 +81,11 @@ pub fn encode(question: &Question, answer: &Answer, settings: &DnsSettings) -> V
     // not compress.
     let mut part = IncludedRecords { records: found, extra: found == all, pointers: pointers && found == all };
     let mut bytes = write(question, answer, settings, part);
+    // Until the message fits, drop the additional section, and then records from the end.
     while bytes.len() > question.max_size() && (part.extra || part.records > 0) {
         match part.extra {
             true => part.extra = false,
-            // Exact if all records have the same size, because the calculation shrinks the rest of the message as well.
+            // Keep the share of the records that fits, judged by the size of the whole message, and drop at least one.
             false => part.records = (part.records * question.max_size() / bytes.len()).min(part.records - 1),
         }
         bytes = write(question, answer, settings, part);
@@ -92,12 +93,14 @@ pub fn encode(question: &Question, answer: &Answer, settings: &DnsSettings) -> V
     if pointers && !part.pointers {
         bytes = write(question, answer, settings, IncludedRecords { pointers, ..part });
     }
+    // The flag `TC` makes the client ask again over TCP. It is always set if no more than aliases have fit.
     if part.records < all && (settings.dns.enable_truncate || part.records <= aliases) {
         HeaderSection::for_message_slice_mut(&mut bytes).header_mut().set_tc(true);
     }
     bytes
 }
 
+/// Encodes one message with the chosen part of an answer, whatever its size.
 fn write(question: &Question, answer: &Answer, settings: &DnsSettings, part: IncludedRecords) -> Vec<u8> {
     let mut writer = DnsMessageWriter { bytes: Vec::with_capacity(512), known: part.pointers.then(Vec::new) };
     let mut head = HeaderSection::new();
@@ -106,7 +109,7 @@ fn write(question: &Question, answer: &Answer, settings: &DnsSettings, part: Inc
     header.set_qr(true);
     header.set_rd(question.recursion);
     header.set_aa(answer.authoritative);
-    // If we could not find a name elsewhere, we did try.
+    // The flag `RA` says that recursion is available. A `SERVFAIL` for a name outside our zones has it too.
     header.set_ra(!settings.dns.recursors.is_empty() || (answer.code == OptRcode::SERVFAIL && !answer.authoritative));
     header.set_rcode(answer.code.rcode());
     writer.put(head.as_slice());
@@ -121,6 +124,7 @@ fn write(question: &Question, answer: &Answer, settings: &DnsSettings, part: Inc
     let addresses = found.iter().flat_map(|found| &found.addresses);
     let extra = answer.extra.iter().filter(|_| part.extra);
     let additional = addresses.chain(extra).map(|record| writer.record(record)).count();
+    // A question with EDNS gets an `OPT` record. Its data are empty, or the option with the client's subnet.
     if let Some(size) = question.datagram {
         let mut options = OptHeader::default();
         options.set_udp_payload_size(size);
@@ -133,6 +137,7 @@ fn write(question: &Question, answer: &Answer, settings: &DnsSettings, part: Inc
                 let bits = subnet.source_prefix_len();
                 let subnet = ClientSubnet::new(bits, bits, subnet.addr());
                 let length = subnet.compose_len();
+                // The record's data are the option's code and length, two bytes each, and then its value.
                 writer.put(&(length + 4).to_be_bytes());
                 writer.put(&subnet.code().to_int().to_be_bytes());
                 writer.put(&length.to_be_bytes());
@@ -181,6 +186,7 @@ impl DnsMessageWriter {
         let mut rest = name;
         while rest.len() > 1 {
             if let Some(at) = self.find(rest) {
+                // A reference has two bytes: the top two bits set, and the position in the other 14.
                 return self.put(&(0xc000 | at).to_be_bytes());
             }
             self.learn(self.bytes.len());
@@ -191,6 +197,7 @@ impl DnsMessageWriter {
         self.put(&[0]);
     }
 
+    /// Notes that a name begins at this position, so that later names can refer to it.
     fn learn(&mut self, at: usize) {
         if let (Some(known), Ok(at)) = (&mut self.known, u16::try_from(at))
             && usize::from(at) < POINTERS_END
@@ -203,11 +210,12 @@ impl DnsMessageWriter {
         self.known.iter().flatten().copied().find(|at| self.reads(usize::from(*at), name))
     }
 
-    /// Whether the name at a position is this one.
+    /// Whether the message has `name` at the position `at`. It follows references.
     fn reads(&self, mut at: usize, mut name: &[u8]) -> bool {
         loop {
             // The name that is being written has no end yet.
             let Some(head) = self.bytes.get(at).copied().map(usize::from) else { return false };
+            // With the top two bits set, this byte and the next are a reference. Otherwise it is the length of a label.
             if head >= 0xc0 {
                 at = (head & 0x3f) << 8 | usize::from(self.bytes[at + 1]);
                 continue;

@@ -38,7 +38,8 @@ pub(super) struct RequestOrigin {
 pub(super) type BodyPermits = [BudgetPermit; 2];
 
 impl HttpContext {
-    /// Reads a body that another node may respond. That node decides about the permissions.
+    /// Reads a body that may be forwarded, and charges it to its client. The node that serves the request checks the
+    /// permissions.
     pub(super) async fn read_in_transit(
         &self,
         incoming: &RoutedRequest,
@@ -51,6 +52,7 @@ impl HttpContext {
         }
         let caller = gate::caller_of(self, query, &head.headers, source.peer);
         let body = body::measured(&self.world, body, limit).await?;
+        // Resolve the token, so that a large body is not charged to the share of the anonymous clients.
         if is_large(&body, limit) {
             self.identify(&caller).await;
         }
@@ -58,6 +60,7 @@ impl HttpContext {
         self.read_charged(&account, (route, &head.headers), body, limit).await
     }
 
+    /// Reads a body with two permits: one for its bytes, which is taken before they are read, and one for decoding it.
     async fn read_charged(
         &self,
         account: &BudgetAccount,
@@ -70,8 +73,9 @@ impl HttpContext {
             Err(busy) => return Err(body::refuse(&self.world, headers, body, busy.into()).await),
         };
         let bytes = body::read(&self.world, headers, body, limit).await?;
+        // The memory that the parsed JSON will take.
         let document = if matches!(route.body, RequestBodyKind::Json(_)) { decode::measure(&bytes).0 } else { 0 };
-        // An operator who allows larger bodies needs more values, too.
+        // That limit grows by the factor by which the operator has raised the limit of a body.
         if document > limits::MAX_DECODED_REQUEST * self.config.max_body.div_ceil(limits::MAX_BODY).max(1) {
             let text = "Request body has too many objects and values: send them in parts (limits.txn_max_req_len)";
             return Err(HttpError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
@@ -82,9 +86,11 @@ impl HttpContext {
     }
 }
 
-/// How many waits a request counts as.
+/// The units of the `waits` budget that a request takes: none if it cannot wait, else one, and one more for each
+/// `WAIT_BYTES` of its URL.
 pub(super) fn waits_of(Parts { method, uri, .. }: &Parts, may_wait: bool, query: &QueryParams) -> usize {
-    // The release of a lock has the parameters of a wait for it. The name of a parameter can also be percent-encoded.
+    // `may_wait` only looks at the raw URL. So it is true for the release of a lock, which has `session=` too, and
+    // misses an `index` whose name is percent-encoded.
     if method == Method::DELETE || (!may_wait && query.sent("index").all(|index| index == b"0")) {
         return 0;
     }
@@ -157,7 +163,8 @@ impl HttpCall {
         Ok(bytes)
     }
 
-    /// The handler checks again, so a permission in this server's state is enough, however old that is.
+    /// Checks the permission before a large body is read. The handler checks again, so a permission in this server's
+    /// state is enough, however old that state is.
     async fn check_early(
         &self,
         may: &(dyn Fn(&Authorizer) -> Result<(), PermissionDenied> + Sync),
@@ -189,5 +196,6 @@ fn could_use(authorizer: &Authorizer, needs: &[Permission]) -> Result<(), Permis
         _ => return Ok(()),
     };
     let demand = |resource: &AclResource| authorizer.permissions().demand_any(*resource, access);
+    // A permission for any of the resources will do. The refusal names the first.
     demand(&resources[0]).or_else(|denied| resources[1..].iter().find_map(|other| demand(other).ok()).ok_or(denied))
 }

@@ -31,13 +31,15 @@ impl HttpCall {
             && (store.lacks_acl_state(&self.caller) || store.needs_primary(self.caller.token()))
             && (!needs.is_empty() || self.route.declares("consistent"))
         {
-            // The futures are boxed, so that the future of every other request stays small.
+            // A server that cannot copy the tokens must still let an operator set its replication token. The futures
+            // are boxed, so that the future of every other request stays small.
             let lacks_copy = store.lacks_acl_state(&self.caller) || self.context.access.primary_refuses();
             if lacks_copy && self.route.path.starts_with("/v1/agent/token/") && Box::pin(self.manages_primary()).await {
                 return Ok(());
             }
             Box::pin(store.wait_for_token(&self.caller)).await?;
         }
+        // Permissions that depend on a key, a node or a service are checked by the handler or the store.
         if needs.iter().all(|permission| permission.fixed(agent).is_none()) {
             return Ok(());
         }
@@ -51,7 +53,8 @@ impl HttpCall {
         may: &(dyn Fn(&Authorizer) -> Result<(), PermissionDenied> + Sync),
     ) -> Result<Authorizer, HttpError> {
         let authorizer = self.context.authorize(&self.caller, may).await?;
-        // Else a list of a client agent would look empty.
+        // If the primary datacenter has not confirmed the token, everything is denied. Refuse the request, because a
+        // filtered list would just look empty.
         if authorizer.permissions().is_unconfirmed() {
             authorizer.authorize_endpoint(self.route.needs, &self.context.identity.name)?;
         }
@@ -120,7 +123,7 @@ impl HttpCall {
         let primary = self.context.node.wan.as_ref().zip(self.context.access.primary.as_ref());
         let Some(link) = primary.and_then(|(wan, primary)| wan.known_link(primary)) else { return false };
         let permissions = remote_permissions::resolve(link, Secret(self.caller.token().into())).await;
-        // A datacenter without access control gives that permission to anybody, as nobody's.
+        // A datacenter without access control gives that permission to anybody, so it counts only from a real token.
         let is_manager = |permissions: Permissions| {
             matches!(permissions.bearer(), TokenBearer::Token(_))
                 && permissions.allows(AclResource::Acl, "", AccessLevel::Write)

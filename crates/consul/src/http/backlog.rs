@@ -23,8 +23,8 @@ const UNCHARGED_BACKLOG: Duration = Duration::from_secs(2);
 
 type BodyFrameResult = Result<Frame<Bytes>, axum::Error>;
 
-/// The same stream. `acquire` takes the permit for its window. If that fails, the stream ends with the error, and the
-/// client can resume it after its last whole record.
+/// Wraps a forwarded stream. When the client falls behind, `acquire` takes the permit for the stream's window. If that
+/// fails, the stream ends with the error, and the client can resume it after its last whole record.
 pub(super) fn charged<F>(world: &World, body: Body, acquire: impl Fn() -> F + Send + 'static) -> Body
 where
     F: Future<Output = Result<BudgetPermit>> + Send,
@@ -43,6 +43,8 @@ where
     Body::new(StreamBody::new(stream::poll_fn(move |cx| receiver.poll_recv(cx))))
 }
 
+/// Passes the frames on, burst by burst. A burst that the client does not take within `UNCHARGED_BACKLOG` holds a
+/// permit until the client has caught up.
 async fn forward<F>(
     world: &World,
     mut body: Body,

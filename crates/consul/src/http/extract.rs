@@ -198,7 +198,7 @@ impl QueryParams {
     /// Whether the parameter is there, also without a value.
     pub fn has(&self, name: &str) -> bool {
         let is_off = || self.kind(name) == Some(ParameterType::Flag) && matches!(self.switch(name), Ok(false));
-        // Old data is a wrong result for a reader that has refused it.
+        // `stale=false` is honoured in reads too, because the client has refused old data.
         self.bytes(name).is_some() && !((self.honours_false || name == "stale") && is_off())
     }
 

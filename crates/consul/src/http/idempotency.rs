@@ -29,6 +29,7 @@ impl HttpCall {
     fn fingerprint(&self) -> u64 {
         let path = Vec::from_iter(percent_encoding::percent_decode_str(self.head.uri.path()));
         let body = self.body_hash.get().unwrap_or(&0).to_le_bytes();
+        // The hashes of the parameters are summed, so that their order does not matter.
         let parameters = self.query.pairs().filter(|(name, _)| !INCIDENTAL.contains(name));
         parameters
             .map(|(name, value)| hash(&[name, value]))

@@ -124,7 +124,8 @@ pub(crate) struct HttpContext {
     domain: ArcSwap<String>,
     /// See [`HttpSettings::log_level`].
     log_level: ArcSwap<&'static str>,
-    /// That of the port, whose shutdown so waits for the requests that other agents have sent here.
+    /// The port's signal to stop. The port's shutdown waits until this receiver is dropped, and so also for the
+    /// requests that other agents have sent here.
     stopping: watch::Receiver<bool>,
     autopilot: v1::metrics::AutopilotMetrics,
     traffic: HttpTraffic,
@@ -139,7 +140,7 @@ pub(crate) struct HttpContext {
     shared_body_capacity: usize,
     /// See [`WHOLE_BODY_MEMORY_DIVISOR`](crate::limits::WHOLE_BODY_MEMORY_DIVISOR).
     max_whole_body: usize,
-    /// For the node's own work. That of a request goes through [`HttpCall::offload`].
+    /// Runs the node's own work in the background. The work of a request goes through [`HttpCall::offload`].
     offload: offload::BackgroundRunner,
     /// On a client agent: the reads that several clients share, and the cache.
     shared_queries: SharedQueries,
@@ -228,7 +229,8 @@ impl HttpCall {
     fn new(context: Opaque<HttpContext>, incoming: RoutedRequest, caller: Caller) -> Self {
         let RoutedRequest { route, head, query, source: RequestOrigin { peer, connection, is_charged } } = incoming;
         let waits = may_wait(&head.uri);
-        // A poll has no token of its own, and must not compete with the anonymous clients.
+        // The poll of an agent's view has no token of its own. It is charged to that agent, so that it does not compete
+        // with the anonymous clients.
         let is_poll = peer.is_none() && lists::is_poll(&head.headers);
         let client =
             if is_poll { BudgetClient::Host(ClientHost::new(None, caller.agent())) } else { context.client(&caller) };

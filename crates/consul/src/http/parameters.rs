@@ -1,7 +1,7 @@
 //! The query parameters that routes declare. The gate reads them (`gate`), and the OpenAPI document
 //! shows them.
 //!
-//! A handler may read only the parameters that its route declares. In debug builds `Query`
+//! A handler may read only the parameters that its route declares. In debug builds `QueryParams`
 //! panics otherwise, so the tests keep the table of routes correct.
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,15 +64,16 @@ pub const WAIT: &[QueryParameterSpec] = &[
     duration("wait", "The timeout, after which the current data is returned. The default is five minutes."),
 ];
 
-/// Selects nodes.
+/// Makes a write depend on the object being unchanged.
 pub const ETAG: &[QueryParameterSpec] = &[text(
     "etag",
     "Writes only if the object is unchanged since the read that had this `X-Quorate-ETag`, or with `0` if it does not exist. \
      Otherwise the status is 409.",
 )];
 
+/// Selects nodes.
 pub const NODE_META: QueryParameterSpec = texts("node-meta", "Only nodes with this metadata, as `key:value`.");
-/// Consul's clients add it to the paths that mean it anyway.
+/// Consul's clients add `connect` to the paths that list the mesh anyway.
 pub const IN_MESH: QueryParameterSpec =
     flag("connect", "Has no effect: this route always lists the instances in the mesh.");
 /// Selects instances.

@@ -63,7 +63,7 @@ enum StartedBody {
 struct StreamedBody {
     selection: Box<dyn ChunkedBody>,
     chunks: ChunkIterator,
-    /// What it takes until its last chunk.
+    /// The memory that the body holds until its last chunk is sent.
     memory: usize,
     permit: BudgetPermit,
 }
@@ -121,12 +121,14 @@ impl<'a> ListResponder<'a> {
         async move { charging::make_with(&call.account, || responder.response()).await }.boxed()
     }
 
+    /// Responds with the shared body if there is one, and otherwise with a body for this request alone.
     async fn response(&self) -> HandlerResult {
         let (context, headers) = (&self.call.context, self.headers.clone());
         let mut unshared = None;
         if let Some(BodySharing { render_key, index, unchanged, .. }) = &self.sharing {
             let rendered = context.bodies.get(render_key, (*index, &**unchanged), self.render(&mut unshared));
-            // The builder can be a client that waits behind its own work, which is no reason to fail this one.
+            // Another request may be building the body, and may be queued behind other work of its own client. After
+            // the timeout, this request builds a body of its own instead of failing.
             match context
                 .world
                 .timeout(limits::OFFLOAD_WAIT * 2, rendered)
@@ -142,6 +144,7 @@ impl<'a> ListResponder<'a> {
                 Err(NotRendered::Failed(failure)) => return Err(failure),
             }
         }
+        // Nothing is shared. Reuse the selection of this request's attempt to render, if it has left one.
         let begun = match unshared {
             Some(long) => StartedBody::Long(long),
             None => self.begin_with_permit().await?,
@@ -150,8 +153,9 @@ impl<'a> ListResponder<'a> {
             StartedBody::Whole(body) => body.json(headers),
             StartedBody::Long(StreamedBody { chunks, permit, .. }) => {
                 let chunks = chunks.map(move |mut chunk| {
+                    // The closure owns the permit, so the selection stays charged until the last chunk.
                     let _held = &permit;
-                    // Only its length is charged.
+                    // A chunk is charged by its length, so free its spare capacity.
                     chunk.shrink_to_fit();
                     chunk
                 });
@@ -177,6 +181,7 @@ impl<'a> ListResponder<'a> {
             let selection = select()?;
             let mut chunks = selection.chunks(style, size);
             let first = chunks.next().unwrap_or_default();
+            // Without a second chunk, the body is complete.
             let Some(second) = chunks.next() else {
                 return Ok(StartedBody::Whole(EncodedBody::accepting(gzip, first.into())));
             };
@@ -188,7 +193,8 @@ impl<'a> ListResponder<'a> {
         self.call.offload().run_if(self.is_long, begin).await?
     }
 
-    /// If the client's share has no capacity for a selection, it is dropped, and made again when there is.
+    /// Begins the body, and charges a long one to the client. If the client's share has no capacity, the selection is
+    /// dropped during the wait for a permit, and is then made again.
     async fn begin_with_permit(&self) -> Result<StartedBody, HttpError> {
         let (account, mut awaited) = (&self.call.account, None);
         loop {
@@ -205,7 +211,8 @@ impl<'a> ListResponder<'a> {
         }
     }
 
-    /// Builds the body for all who wait for it. If that is not possible, it leaves its selection in `own`.
+    /// Builds the body for all who wait for it. If it is too large, or the client's share runs out meanwhile, this
+    /// leaves the selection in `unshared`, so that this request can stream it.
     async fn render(&self, unshared: &mut Option<StreamedBody>) -> Result<RenderedBody, NotRendered> {
         let HttpCall { context, account, caller, .. } = self.call;
         let rendered = |body: Option<EncodedBody>| RenderedBody {
@@ -232,7 +239,8 @@ impl<'a> ListResponder<'a> {
     }
 }
 
-/// The whole body, or `None` if it has more than `max` bytes.
+/// Joins the chunks into one body. `None` if that has more than `max_bytes`, or `WHOLE_BODY_COMPRESSION` times as many
+/// before its compression.
 fn join(
     chunks: ChunkIterator,
     gzip: bool,
@@ -240,6 +248,7 @@ fn join(
     mut reservation: MemoryReservation,
 ) -> Result<Option<EncodedBody>, NotRendered> {
     let (mut compressor, mut body, mut plain) = (gzip.then(GzipCompressor::new), Vec::new(), 0);
+    // The final `None` makes the compressor finish.
     for chunk in chunks.map(Some).chain([None]) {
         plain += chunk.as_ref().map_or(0, Vec::len);
         let piece = match &mut compressor {

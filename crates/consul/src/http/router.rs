@@ -1,7 +1,7 @@
 //! Builds an axum router from the table of routes. Also responds with 404 with a hint, 405 with `Allow`, `OPTIONS`, and
 //! redirects.
 //!
-//! axum finds the path, and an [`PathEndpoint`] finds the method. axum's own routing by method would respond to `HEAD`
+//! axum finds the path, and a [`PathEndpoint`] finds the method. axum's own routing by method would respond to `HEAD`
 //! with the handler of `GET`, and write another `Allow` than Consul does. Handlers read names from the path themselves,
 //! because axum's extractor refuses a key that is not UTF-8.
 
@@ -43,7 +43,7 @@ use crate::world::ProblemKind;
 pub(crate) struct HttpRouter {
     pub(super) context: Opaque<HttpContext>,
     paths: axum::Router,
-    /// The `Date` header of the current second.
+    /// A second since 1970, and its `Date` header, which is formatted only once.
     date: ArcSwap<(u64, HeaderValue)>,
 }
 
@@ -88,6 +88,7 @@ impl RequestHandler for HttpRouter {
         }
         let (config, method, path) = (&self.context.config, request.method(), request.uri().path());
         let now = || self.context.world.clock.now();
+        // The checks before routing: requests of foreign web pages, the operator's rules, and the client's rate.
         let refused = browser::refused(
             method,
             request.headers(),
@@ -199,7 +200,8 @@ impl FallbackHandler {
         }
     }
 
-    /// Every endpoint responds to `OPTIONS`, and calls no handler for it.
+    /// Whether the table has this path. It asks with `OPTIONS`, to which every endpoint responds without calling a
+    /// handler.
     async fn is_endpoint(&self, path: &str) -> bool {
         let Ok(request) = Request::options(path).body(Body::empty()) else { return false };
         dispatch(&self.endpoints, request).await.status() == StatusCode::OK
@@ -253,10 +255,12 @@ impl PathEndpoint {
         PathEndpoint { context, routes, allow }
     }
 
+    /// Finds the route for the method, parses the request, and serves it in this datacenter or in another one.
     fn serve(&self, request: Request) -> BoxFuture<'static, Response> {
         let (mut head, body) = request.into_parts();
         // axum has added a decoded copy of the path, which a waiting query should not hold.
         let mut extensions = mem::take(&mut head.extensions);
+        // A request without `ClientInfo` was forwarded by another agent.
         let (peer, connection, host_check) = match extensions.remove() {
             Some(ClientInfo { address, connection, host_check }) => (Some(address), connection, host_check),
             None => (None, extensions.remove().unwrap_or_else(|| self.context.budgets.forwarded()), HostCheck::Nobody),
@@ -274,7 +278,7 @@ impl PathEndpoint {
         if !datacenter::may_leave(&self.context, &incoming) {
             return serve_locally(&self.context, route_index, incoming, body);
         }
-        // A response of this datacenter counts itself.
+        // `serve_locally` counts its own responses in the metrics, so count only the others here.
         let (context, count) = (self.context.clone(), counter(&self.context, route_index, true));
         async move {
             let mut is_local = false;
@@ -342,6 +346,7 @@ fn wait_or_relay(
     .boxed()
 }
 
+/// Passes a request through the gate, and then runs its handler or forwards it to a server.
 fn start(
     context: &Opaque<HttpContext>,
     route_index: usize,
@@ -383,10 +388,11 @@ async fn run_handler(call: Box<HttpCall>, handler: BoundHandler, body: Body) -> 
     let record = call.context.common.audit(&call.caller, call.head.method.as_str(), || without_token(&call.head.uri));
     let admitted = call.admit().await.and_then(|()| call.wait_permit());
     let (account, is_read) = (call.account.clone(), call.route.method == Method::GET);
+    // The handler consumes the call, so first take what the response's headers need of it.
     let left_out = call.left_out();
     let may_hide = call.head.headers.contains_key(ANONYMOUS) && Box::pin(call.may_hide_from_anonymous()).await;
     let refuse = call.refuser();
-    // A server needs no cache, but clients read this header.
+    // This node has served `?cached` without a cache, but clients read the header, so it says `MISS`.
     let is_first = call.peer.is_some() || call.head.headers.contains_key(RELAYED);
     let is_miss = is_first && call.route.declares("cached") && call.query.has("cached");
     let mut reply = match admitted {
@@ -424,6 +430,7 @@ fn without_token(uri: &Uri) -> String {
 /// A sentence that names the most similar path.
 fn hint(path: &str) -> String {
     let alike = |route: &&HttpRoute| route.path.bytes().zip(path.bytes()).take_while(|(a, b)| a == b).count();
+    // `max_by_key` returns the last of equal routes, so the reversal makes it the first in the table.
     match routes::all().rev().max_by_key(alike).filter(|route| alike(route) > "/v1/".len()) {
         Some(route) => {
             format!("{INVALID_PATH}: the closest endpoint is {}", route.documented_path())

@@ -1,4 +1,4 @@
-//! A request that only a server can respond. Its handler gets the store with it, and no other handler does.
+//! A request that only a server can serve. Its handler gets the store with it, and no other handler does.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -54,8 +54,9 @@ impl ServerCall {
         scopes: &[WatchScope],
         evaluate: impl Fn(&State, &Authorizer) -> Result<ReadResult<T>, HttpError> + Sync,
     ) -> Result<ReadResponse<T>, HttpError> {
+        // A read that does not wait gets the same result from every scope, so one is enough.
         let scopes = if options.index > 0 { scopes } else { &scopes[..1] };
-        // The request is charged for its first wait.
+        // The request is already charged for one wait, so charge only the further ones.
         let _waits = self.account.acquire_now(BudgetResource::Waits, scopes.len() - 1)?;
         let reads = Vec::from_iter(scopes.iter().map(|scope| Box::pin(self.read(options, scope.clone(), &evaluate))));
         select_all(reads).await.0
@@ -162,7 +163,8 @@ impl ServerCall {
         self.respond_with_selected((scope, subject), BodyReuse::Always, Arc::new(select), by_rows).right_future()
     }
 
-    /// It is not generic, so that all handlers share one copy.
+    /// Waits for `scope`, and responds with the index of `subject`: from the cached rows of `list` if it is long, or
+    /// else with what `select` returns. It is not generic, so that all handlers share one copy of its code.
     async fn respond_with_selected(
         &self,
         (scope, subject): (WatchScope, WatchSubject),
@@ -171,7 +173,8 @@ impl ServerCall {
         list: Option<Arc<ListQuery>>,
     ) -> HandlerResult {
         let (seen, headers) = self.read_subject(scope.clone(), subject).await?;
-        // Every registration ends a wait for the list of services, as in Consul, but few change its body.
+        // Every registration ends a wait for the list of services, as in Consul, but few change its body. So the cached
+        // body depends only on the narrower scope of names and tags.
         let lists_names = (scope.subject(), subject) == (WatchSubject::NodeServices, WatchSubject::Service)
             && !self.query.has("filter")
             && !self.query.has("node-meta");
@@ -190,6 +193,7 @@ impl ServerCall {
         reuse == BodyReuse::Always || (reuse == BodyReuse::Watchers && self.waits)
     }
 
+    /// Describes which requests have the same body as this one, and for which indexes a cached body is still right.
     fn sharing(
         &self,
         (scope, subject): (WatchScope, WatchSubject),
@@ -197,6 +201,7 @@ impl ServerCall {
         list: Option<&ListQuery>,
     ) -> BodySharing<'_> {
         let (state, authorizer) = &**seen;
+        // For the catalog, only the permissions for nodes and services count, so more tokens can share a body.
         let audience = match (list, subject) {
             (Some(list), _) => VisibilityGroup::Catalog(list.table.visibility(authorizer.permissions())),
             (
@@ -210,7 +215,8 @@ impl ServerCall {
             _ => VisibilityGroup::of(authorizer),
         };
         let origin = self.route.declares("near").then(|| self.near().origin()).flatten();
-        // What changes the body, but ends no wait.
+        // These other subjects end no wait, but can change the body. So a cached body is outdated after any change of
+        // them.
         let others: &[WatchSubject] = match subject {
             _ if origin.is_some() => &[WatchSubject::Node, WatchSubject::Coordinate],
             WatchSubject::Check | WatchSubject::Coordinate => &[WatchSubject::Node],
@@ -317,6 +323,7 @@ pub(super) fn whole(subject: WatchSubject) -> WatchScope {
 fn rows_in(state: &State, scope: &WatchScope) -> usize {
     let (WatchScope::Key(subject, key) | WatchScope::Prefix(subject, key)) = scope;
     let name = String::from_utf8_lossy(key.as_bytes());
+    // The prefix of a scope can end with a zero byte, which is not part of the name.
     let (catalog, name, enough) = (state.catalog(), name.strip_suffix('\0').unwrap_or(&name), limits::INLINE_ROWS + 1);
     match (subject, name.is_empty()) {
         (WatchSubject::Service, _) => catalog.instance_count(name),

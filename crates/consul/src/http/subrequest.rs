@@ -13,7 +13,7 @@ use super::{HttpCall, RequestOrigin, RoutedRequest, router, routes};
 use crate::limits;
 
 impl HttpCall {
-    /// `target` is a path and its query.
+    /// Sends a request with the client's token, and parses the JSON of its response. `target` is a path and its query.
     ///
     /// # Errors
     /// The status and the text of any response but 200.

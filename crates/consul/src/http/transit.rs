@@ -16,7 +16,7 @@ use crate::error::Result;
 use crate::limits;
 use crate::store::Caller;
 
-/// A request that another node responds.
+/// A request that another node serves.
 pub(super) struct RequestInTransit<'a> {
     context: &'a HttpContext,
     caller: Caller,
@@ -37,8 +37,9 @@ impl<'a> RequestInTransit<'a> {
         }
     }
 
-    /// Returns the response, which keeps its permits until it is sent. If the share has no capacity for it, it is
-    /// dropped and requested `again` when there is. Without `again`, it is owed.
+    /// Awaits the `first` attempt, and returns a response that keeps its permits until it is sent. If the client's
+    /// share has no capacity for it, it is dropped, and requested `again` when there is. Without `again`, as for a
+    /// write, it is charged even beyond the share.
     ///
     /// # Errors
     /// Those of the requests, and [`Error::Busy`](crate::error::Error::Busy) if the share has no capacity.
@@ -55,6 +56,7 @@ impl<'a> RequestInTransit<'a> {
             }
         };
         let response = first.await?;
+        // This node receives at most one flow-control window of the response before its client reads it.
         let window = u64::from(limits::CARRIED_WINDOW);
         let buffered = response.body().size_hint().upper().map_or(window, |size| size.min(window)) as usize;
         let (response, memory) = match again {
@@ -101,7 +103,8 @@ impl<'a> RequestInTransit<'a> {
         self.connection.clone().account(self.client())
     }
 
-    /// A token is resolved only if the anonymous clients have no capacity left.
+    /// Takes a permit without waiting for capacity. A caller whose token is not resolved yet shares with the anonymous
+    /// clients, so if that fails, this resolves the token and tries the caller's own share.
     async fn try_acquire(&self, resource: BudgetResource, amount: usize) -> Option<BudgetPermit> {
         if let Some(permit) = self.account().try_acquire(resource, amount) {
             return Some(permit);

@@ -53,7 +53,7 @@ struct CachedList {
     hidden: BTreeSet<Key>,
     /// `None` before the rows are first encoded.
     position: Option<Position>,
-    /// That of the newest state that is known to have these rows.
+    /// The revision of the newest state that is known to have these rows.
     revision: u64,
     /// Each with the digest of the rows before it. The oldest comes first.
     deltas: VecDeque<(u64, ListDelta)>,
@@ -150,8 +150,10 @@ impl ListQuery {
             };
             let list = &mut *locked.list;
             let position = match list.position {
-                // All requests that have waited for one body share the next, however fast the rows change.
+                // The rows are at least as new as this request's state. So all requests that have waited for the lock
+                // share one body, however fast the rows change.
                 Some(position) if list.revision >= revision => position,
+                // The list has not changed since it was first requested, so caching its rows would not pay yet.
                 None if *list.first_index.get_or_insert(index) >= index => return Ok(Response::default()),
                 _ => match list.advance(call, self, authorizer.permissions()).await {
                     Ok(position) => position,
@@ -173,7 +175,8 @@ impl ListQuery {
         Ok((!response.body().is_end_stream()).then_some(response))
     }
 
-    /// What brings the rows of an agent, which have this digest, up to this server's newest state.
+    /// Returns the deltas that bring an agent's rows, which have this digest, up to this server's newest state. If the
+    /// deltas since that digest are unknown, it returns a snapshot.
     pub(super) async fn update(
         self: &Arc<Self>,
         call: &ServerCall,
@@ -207,7 +210,8 @@ impl ListQuery {
             .ok_or_else(offload::busy)
     }
 
-    /// Stops as soon as the rows have more than `max` bytes, or the reservation cannot grow.
+    /// Encodes the row of each key alone. Stops as soon as the rows have more than `max_bytes`, or the reservation
+    /// cannot grow.
     fn encode_rows(
         &self,
         (state, permissions, style): (&State, Permissions, Style),
@@ -231,6 +235,7 @@ impl ListQuery {
                 }
                 if array.is_empty() { array = chunk } else { array.extend(chunk) }
             }
+            // `set` returns whether the authorizer has hidden this row, and clears the flag for the next one.
             encoded.push(EncodedRow { key, bytes: rows::elements(&array), is_hidden: filtered.set(false) });
         }
         Ok(encoded)
@@ -366,12 +371,14 @@ impl CachedList {
         self.snapshot = None;
         self.delta_bytes += delta.size();
         self.deltas.push_back((self.rows.digest(), delta));
+        // About the size of a compressed snapshot.
         let max_bytes = limits::LIST_OVERHEAD + self.rows.bytes() / limits::LIST_COMPRESSION;
         while self.deltas.len() > max || self.delta_bytes > max_bytes {
             self.delta_bytes -= self.deltas.pop_front().map_or(0, |(_, delta)| delta.size());
         }
     }
 
+    /// The deltas that lead from the rows with this digest to the current ones. `None` if they are not retained.
     fn deltas_after(&self, digest: u64) -> Option<Vec<ListDelta>> {
         if digest == self.rows.digest() {
             return Some(Vec::new());

@@ -71,7 +71,7 @@ fn array(rows: &[Bytes]) -> Bytes {
     array.into()
 }
 
-/// The part of a row in the digest, and its memory.
+/// A row's hash and its memory. The digest of a list is the sum of its rows' hashes, so one row can be replaced in it.
 fn measure(key: &Key, row: &[u8]) -> (u64, usize) {
     let hash = XxHash3_128::oneshot_with_seed(XxHash3_128::oneshot(key.as_bytes()) as u64, row);
     if row.is_empty() { (0, 0) } else { (hash as u64, key.as_bytes().len() + row.len() + limits::LIST_ROW_OVERHEAD) }
@@ -99,7 +99,8 @@ impl EncodedRows {
         self.bytes + self.bodies.iter().flatten().map(|body| body.size()).sum::<usize>()
     }
 
-    /// The edit that gives a key this row. `None` if it has it.
+    /// The edit that changes the row of a key to `new`: only the bytes between their common prefix and suffix. `None`
+    /// if the row is unchanged.
     pub fn edit(&self, key: Key, new: &Bytes) -> Option<RowEdit> {
         let old = Some(self.rows.get(&key).cloned().unwrap_or_default()).filter(|old| old != new)?;
         let are_equal = |(one, other): &(&u8, &u8)| one == other;
@@ -108,7 +109,7 @@ impl EncodedRows {
         Some(RowEdit { key, prefix, middle: new.slice(prefix..new.len() - suffix), suffix })
     }
 
-    /// The edits that make these rows of an empty list.
+    /// The edits that turn an empty list into these rows.
     pub fn snapshot(&self) -> Vec<RowEdit> {
         self.rows
             .iter()

@@ -1,6 +1,8 @@
 //! The agent's side of a subscription: which tokens have joined it, and what its responses mean for each query. It does no I/O.
 //!
-//! It is the [`PollSource`] of a view's polls. Many watchers return one by one, so their confirmations are spaced.
+//! It is the [`PollSource`] of a view's polls. A *confirmation* is a poll that does not wait. A poll *covers* the
+//! queries that had arrived when it was sent, and only they may get its response. Many watchers return one by one, so
+//! their confirmations are spaced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -51,7 +53,7 @@ pub enum ViewQueryOutcome {
 #[derive(Default)]
 pub struct ListSubscriber {
     subscription: NewSubscription,
-    /// By their tokens.
+    /// The tokens that have joined the subscription, by their secrets.
     members: BTreeMap<String, SubscriberToken>,
     last_member: u64,
     /// The former members that the server may still have.
@@ -72,7 +74,7 @@ struct SubscriberToken {
 #[derive(Default)]
 pub struct IndexedPollRequest {
     pub message: PollRequest,
-    /// What a poll waits for, unless it is a confirmation.
+    /// The poll waits for a change after this index, unless it is a confirmation.
     pub index: u64,
 }
 
@@ -93,6 +95,7 @@ impl PollSource for ListSubscriber {
         match self.members.get(&query.token.0) {
             Some(SubscriberToken { grant: Some(grant), .. }) => query.permissions = Some(grant.permissions),
             None if self.members.len() < limits::VIEW_MEMBERS => {}
+            // The server has refused the token, or the subscription is full.
             _ => return false,
         }
         self.peak = self.peak.max(others + 1);
@@ -104,9 +107,12 @@ impl PollSource for ListSubscriber {
     }
 
     fn confirmation_time(&self, query: &ViewQuery) -> Option<Instant> {
+        // A token that has not joined yet, and a query that does not wait, need a confirmation at once.
         let Some((grant, position)) = self.grant(query).filter(|_| query.index > 0) else { return Some(query.arrived) };
+        // The more watchers, the longer the pause between two confirmations, so that one serves many.
         let watchers = u32::try_from(self.peak.max(self.members.len())).unwrap_or(u32::MAX);
         let spacing = (CONFIRMATION_SPACING * watchers.saturating_sub(1)).min(MAX_CONFIRMATION_SPACING);
+        // A query that has the newest rows and unchanged permissions waits for a change.
         let is_behind = query.index < position.last_change.max(1) || query.permissions != Some(grant.permissions);
         is_behind.then(|| self.last_confirmation.map_or(query.arrived, |last| last + spacing))
     }
@@ -120,6 +126,7 @@ impl PollSource for ListSubscriber {
         if wait.is_none() {
             self.last_confirmation = Some(now);
         }
+        // The tokens of new queries join, each with a new number, and idle tokens leave.
         let mut new_tokens = BTreeSet::new();
         for query in queries.values() {
             if let Some(member) = self.members.get_mut(&query.token.0) {
@@ -141,13 +148,15 @@ impl PollSource for ListSubscriber {
                 "A1: two tokens have one number"
             );
         });
+        // Wait from the oldest index of all classes, so that no class misses a change.
         let index = self.positions.values().map(|position| position.index).min();
         debug_assert!(wait.is_none() || index.is_some(), "a poll waits for a list that the view does not have");
         IndexedPollRequest { message, index: index.unwrap_or(0).max(1) }
     }
 }
 
-/// Returns the queries that a response belongs to.
+/// Applies the response to a poll. Returns the queries that it completes, each with the class and the position of its
+/// rows. The others go on waiting, or are forwarded.
 pub fn receive(
     queries: &mut PollScheduler<ListSubscriber>,
     poll: &ListPoll,
@@ -160,6 +169,7 @@ pub fn receive(
     queries.source.positions = response.updates.iter().map(|(class, update)| (*class, update.position)).collect();
     let mut completed = Vec::new();
     queries.settle(poll, |subscriber, mut query, is_covered| {
+        // The token is not a member now, so it joins with a later poll.
         let Some(member) = subscriber.members.get_mut(&query.token.0) else { return Some(query) };
         member.used = now;
         let Some((grant, position)) = subscriber.grant(&query) else {
@@ -170,6 +180,7 @@ pub fn receive(
             return None;
         };
         query.permissions.get_or_insert(grant.permissions);
+        // The query is ready if it has something new to see, or its wait is over.
         let is_ready =
             subscriber.confirmation_time(&query).is_some() || subscriber.remaining_wait(&query, now).is_zero();
         probe!(is_ready && !is_covered, "a change comes for a query that its poll does not cover");
@@ -185,6 +196,7 @@ pub fn receive(
 /// Forwards all queries after a poll has failed. If no server could serve it, those that it covers get the `error`
 /// instead, and the others stay if they wait for a change.
 pub fn fail(queries: &mut PollScheduler<ListSubscriber>, poll: &ListPoll, error: Option<&Error>, now: Instant) {
+    // The server may have accepted the joins of the failed poll, so the next poll removes them.
     let leaves = &mut queries.source.leaves;
     leaves.extend(poll.request.message.joins.keys().take(limits::VIEW_MEMBERS.saturating_sub(leaves.len())));
     queries.settle(poll, |subscriber, query, is_covered| {
@@ -195,6 +207,7 @@ pub fn fail(queries: &mut PollScheduler<ListSubscriber>, poll: &ListPoll, error:
             Some(error) if is_covered => query.send(ViewQueryOutcome::Failed(error.clone())),
             Some(_) if subscriber.confirmation_time(&query).is_none() => return Some(query),
             _ if query.permissions.is_some() => query.send(ViewQueryOutcome::Forward(wait)),
+            // Dropping the query forwards it as it came.
             _ => {}
         }
         None
@@ -202,11 +215,12 @@ pub fn fail(queries: &mut PollScheduler<ListSubscriber>, poll: &ListPoll, error:
 }
 
 impl ListSubscriber {
-    /// That of the members. A query is charged to its client.
+    /// The memory of the members. The queries do not count, because each is charged to its client.
     pub fn memory(&self) -> usize {
         self.members.len() * (size_of::<(String, SubscriberToken)>() + limits::MAX_VIEW_TOKEN)
     }
 
+    /// Records which tokens have left, were evicted or have joined. A new subscription has none of the former members.
     fn update_members(&mut self, request: &PollRequest, response: &PollResponse, now: Instant) {
         for number in &request.leaves {
             self.leaves.remove(number);

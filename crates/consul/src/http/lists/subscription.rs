@@ -51,10 +51,10 @@ pub struct ListSubscriptions(Mutex<LruCache<SubscriptionKey, (Instant, SharedSub
 struct ListSubscription {
     group: CallerGroup,
     grants: BTreeMap<u64, Grant>,
-    /// The permissions of any member, and the number of members.
+    /// For each class, the permissions of one of its members, and the number of its members.
     classes: BTreeMap<VisibilityClass, (Permissions, usize)>,
     evicted: BTreeSet<u64>,
-    /// A join with no higher number is a copy.
+    /// The highest number that has joined. A join with no higher number comes from a repeated poll, and is ignored.
     last_join: u64,
 }
 
@@ -94,6 +94,7 @@ pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> H
     let request = call.head.headers.get(POLL).and_then(PollRequest::from_header);
     let request =
         request.ok_or_else(|| HttpError::bad_request("Invalid X-Quorate-Poll: only agents send this header"))?;
+    // Find the agent's subscription, or begin a new one if this server does not know it.
     let known = call.context.subscriptions.get(&(request.subscription, call.head.uri.path().into()));
     let known = call.context.world.fault_point(FaultPoint::Subscription).await.ok().and(known);
     let new_subscription = known.is_none().then(|| NewSubscription {
@@ -104,6 +105,7 @@ pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> H
     let id = new_subscription.map_or(request.subscription, |new| new.id);
     let shared = known.unwrap_or_else(|| ListSubscription::shared(CallerGroup::new(&call.store, id)));
 
+    // Remove the tokens that leave, wait for a change, and then add the tokens that join.
     let changes = shared.lock().await.prepare_wait(&request.leaves);
     let reply = read(call, &query.table, changes).await?;
 
@@ -113,6 +115,7 @@ pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> H
     }
     let key = (id, call.head.uri.path().into());
     call.context.subscriptions.insert(key, shared.clone(), subscription.members(), call.context.world.clock.now());
+    // Collect the deltas of each class, within the limit of a body and the agent's budget.
     let mut updates = BTreeMap::new();
     let (mut reservation, mut bytes) = (MemoryReservation::new(&call.account, BudgetResource::Responses), 0);
     for (class, (permissions, _)) in &subscription.classes {
@@ -126,7 +129,8 @@ pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> H
         }
         updates.insert(*class, update);
     }
-    // After the rows, so that the remaining members had their permissions in the states of all of them (A1).
+    // Evict only after the rows were read. Then the remaining members have had their permissions in every state that
+    // the rows come from (A1).
     subscription.evict(reply.value.unwrap_or_default());
     updates.retain(|class, _| subscription.classes.contains_key(class));
     if store.read_local(State::epoch) != reply.epoch {
@@ -177,7 +181,8 @@ impl ListSubscription {
         self.grants.len() + self.evicted.len()
     }
 
-    /// Returns what ends the wait of a poll. `None` if the agent must first learn that it has lost members.
+    /// Removes the members that leave, and returns the signal that ends the wait of a poll when permissions change.
+    /// `None` if the poll must not wait: there are no members, or the agent must first learn that it has lost some.
     fn prepare_wait(&mut self, leaves: &[u64]) -> Option<watch::Receiver<()>> {
         for number in leaves {
             self.remove(*number);
@@ -188,6 +193,8 @@ impl ListSubscription {
         (self.evicted.is_empty() && !self.grants.is_empty()).then_some(changes)
     }
 
+    /// Adds a token as a member. One that is refused, or exceeds a limit, gets no grant, and the agent forwards its
+    /// queries.
     fn join(&mut self, number: u64, caller: Caller, table: &ListSource) {
         let fits = self.members() < limits::VIEW_MEMBERS && caller.token().len() <= limits::MAX_VIEW_TOKEN;
         if number <= self.last_join || !fits {

@@ -54,7 +54,7 @@ const ROUTES: [&str; 6] = [
 
 #[derive(Default)]
 pub struct MaterializedViews {
-    /// By target. `None` for a while after the view has failed.
+    /// The views, by the path and the parameters of their queries. `None` for a while after a view has failed.
     views: Mutex<BTreeMap<String, Option<Arc<MaterializedView>>>>,
     /// When a server has last said that it sends no deltas.
     unsupported: Mutex<Option<Instant>>,
@@ -76,7 +76,7 @@ struct MaterializedView {
     rows: AtomicUsize,
 }
 
-/// A request that a view can respond exactly as a server would.
+/// A request that a view can serve exactly as a server would.
 pub struct ViewRequest {
     target: String,
     token: Secret,
@@ -182,6 +182,8 @@ impl MaterializedViews {
         Some(outcome.unwrap_or_else(HttpError::into_response))
     }
 
+    /// Adds a query to the view of its list. A blocking query begins that view if there is none. `None` if the query
+    /// must be forwarded.
     fn register(
         context: &HttpContext,
         forwarder: &Forwarder,
@@ -278,9 +280,13 @@ impl ViewPoller {
         self.suspend(&ListPoll::default(), &PollError::Shed).await;
     }
 
+    /// Sends one poll after the other, and serves the waiting queries from the responses, until the view is idle or
+    /// fails.
     async fn run(&mut self) {
         while let Some(mut poll) = self.next_poll().await {
             poll.request.message.digests = self.classes.iter().map(|(class, rows)| (*class, rows.digest())).collect();
+            // The alarm rings when a query needs a poll that covers it. A poll that waits is then given up for a new
+            // one.
             let received = tokio::select! {
                 biased;
                 received = self.send(&poll) => received,
@@ -315,6 +321,7 @@ impl ViewPoller {
 
     async fn send(&self, poll: &ListPoll) -> Result<(HeaderMap, PollResponse), PollError> {
         let index = poll.request.index;
+        // The wait is rounded up to at least 1 ms, because a server takes 0 for its default wait.
         let blocks = poll.wait.map(|wait| format!("index={index}&wait={}ms", wait.as_micros().div_ceil(1000).max(1)));
         // With an index, an outage ends a confirmation as soon as a poll that waits (R8).
         let request = Request::get(self.target.clone() + blocks.as_deref().unwrap_or("index=0"));
@@ -328,6 +335,7 @@ impl ViewPoller {
             body.await.unwrap_or(Err(PollError::Interrupted))
         };
         head.headers.remove(CONTENT_LENGTH);
+        // Without this header, the body is no response to a poll. With 200, an older server has sent the ordinary list.
         if head.headers.remove(POLL).is_none() {
             return Err(match head.status {
                 StatusCode::OK | StatusCode::NOT_IMPLEMENTED => PollError::Unsupported,
@@ -396,8 +404,10 @@ impl ViewPoller {
         probe!(!is_snapshot && !deltas.is_empty(), "a client agent applies a delta to its view");
     }
 
+    /// Sends the rows of their class to the queries that a response completes.
     async fn apply_response(&mut self, poll: &ListPoll, headers: &HeaderMap, response: &PollResponse) {
         let completed = subscriber::receive(&mut self.view.line.queries(), poll, response, self.world.clock.now());
+        // Once a body cannot be built, the remaining queries are forwarded without a further attempt.
         let mut is_busy = false;
         for (query, class, position) in completed {
             let body = match self.classes.get_mut(&class) {

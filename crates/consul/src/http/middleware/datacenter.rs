@@ -1,8 +1,8 @@
 //! Sends a request to the datacenter that must serve it (D1).
 //!
-//! That is the one in the body's `Datacenter`, or else in `?dc=`. Else the rule of its route can name the primary
-//! datacenter. A client agent leaves the way to its server. The other datacenter checks the permissions, with its own
-//! policies.
+//! That is the one in the body's `Datacenter`, or else in `?dc=`. Otherwise the rule of the route can name the primary
+//! datacenter. A client agent passes the request to its server, which forwards it. The other datacenter checks the
+//! permissions, with its own policies.
 //!
 //! Start with [`serve`].
 
@@ -52,7 +52,8 @@ impl SecondaryDatacenterRequest<'_> {
     }
 }
 
-/// Whether a request needs [`serve`]. If this misses one, its target is refused later.
+/// Whether a request needs [`serve`], because it may be for another datacenter, or its response may need WAN addresses.
+/// If this check misses a request for another datacenter, the gate refuses that request later.
 pub(in crate::http) fn may_leave(context: &HttpContext, incoming: &RoutedRequest) -> bool {
     let route = incoming.route;
     // Of the endpoints about one node, only events can be for another datacenter.
@@ -66,11 +67,13 @@ pub(in crate::http) fn may_leave(context: &HttpContext, incoming: &RoutedRequest
         || (context.config.translate && translate::applies(route, false))
 }
 
-/// Whether the body can have the field `Datacenter`. Those of folders cannot, and they are larger than all that can.
+/// Whether the body can have the field `Datacenter`. The bodies of folder routes cannot, and they may be larger than
+/// the limit with which `read_json` reads.
 fn can_name_datacenter(RoutedRequest { route, .. }: &RoutedRequest) -> bool {
     matches!(route.body, RequestBodyKind::Json(_)) && !route.path.starts_with("/v1/folder/")
 }
 
+/// Finds the datacenter that a request is for. Forwards the request there, or passes it to `local`.
 pub(in crate::http) async fn serve(
     context: &HttpContext,
     mut incoming: RoutedRequest,
@@ -78,6 +81,7 @@ pub(in crate::http) async fn serve(
     local: Local<'_>,
 ) -> HandlerResult {
     let route = incoming.route;
+    // The body's `Datacenter` overrides `?dc=`, so copy it into the parameters. `target` is `None` for this datacenter.
     let (json, body, permits) = read_json(context, &incoming, body).await?;
     incoming.source.is_charged |= permits.is_some();
     if let Some(name) = field(&json, "Datacenter").and_then(|name| Some(name.as_str()?.to_ascii_lowercase()))
@@ -87,6 +91,7 @@ pub(in crate::http) async fn serve(
     }
     let named = incoming.query.datacenter().map(|name| name.to_ascii_lowercase());
     let target = named.filter(|name| *name != context.identity.datacenter);
+    // Only the agent that the client has asked translates addresses, and it needs an uncompressed response for that.
     let translates =
         incoming.source.peer.is_some() && context.config.translate && translate::applies(route, target.is_some());
     let request_headers = translates.then(|| incoming.head.headers.clone());
@@ -98,10 +103,12 @@ pub(in crate::http) async fn serve(
             incoming.head.extensions.insert(OtherDatacenter);
             gate::carry(context, forwarder, incoming, body).await
         }
+        // The request comes from another datacenter already, and is not passed on to a third one.
         (DataBackend::Server(_), Some(_)) if incoming.head.headers.contains_key(ORIGIN) => {
             return Err(HttpError::internal(NO_PATH));
         }
         (DataBackend::Server(_), Some(target)) => forward(context, &target, incoming, body).await?,
+        // This is a secondary datacenter, and the route's rule leaves the request to the primary one.
         (DataBackend::Server(store), None)
             if let (Some(primary), Handler::Primary(rule, _)) = (&context.config.primary, route.handler)
                 && let Owner::Primary { awaits_copy } = rule(&SecondaryDatacenterRequest {
@@ -126,7 +133,8 @@ pub(in crate::http) async fn serve(
     }
 }
 
-/// The bytes of a JSON body, and the body again. A client agent passes a large one on unread.
+/// Reads a body that can name a datacenter. Returns its bytes, the body for the handler, and the permits for its
+/// memory. The bytes are empty if the body is left unread, as a client agent does with a large one.
 async fn read_json(
     context: &HttpContext,
     incoming: &RoutedRequest,
@@ -145,15 +153,16 @@ async fn read_json(
     Ok((bytes.clone(), Body::from(bytes), Some(permits)))
 }
 
-/// A field of a JSON object. The handler reports a malformed one.
+/// A field of a JSON object, by its name in any case. `None` also for malformed JSON, which the handler reports.
 fn field(json: &[u8], name: &str) -> Option<Value> {
+    // Search the bytes first, so that a body without the name is not parsed.
     let may_have = json.windows(name.len()).any(|text| text.eq_ignore_ascii_case(name.as_bytes()));
     let is_object = json.trim_ascii_start().starts_with(b"{");
     let Value::Object(fields) = (is_object && may_have).then(|| decode::document(json).ok())?? else { return None };
     fields.into_iter().rfind(|(key, _)| same_name(key, name)).map(|(_, value)| value)
 }
 
-/// Makes a request name this datacenter.
+/// Sets the parameter `datacenter` of a request, which overrides `dc`.
 fn retarget(incoming: RoutedRequest, datacenter: &str) -> Result<RoutedRequest, HttpError> {
     let is_name = datacenter.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
     let named =
@@ -161,6 +170,7 @@ fn retarget(incoming: RoutedRequest, datacenter: &str) -> Result<RoutedRequest, 
     RoutedRequest::parse(incoming.route, named.ok_or_else(|| HttpError::internal(NO_PATH))?, incoming.source)
 }
 
+/// Ends a loop between datacenters that each take another one for the primary. Each hop adds an `ORIGIN` header.
 fn check_hops(head: &Parts) -> Result<(), HttpError> {
     match head.headers.get_all(ORIGIN).iter().count() {
         0 | 1 => Ok(()),
@@ -171,12 +181,13 @@ fn check_hops(head: &Parts) -> Result<(), HttpError> {
 /// Sends a request from this server to another datacenter.
 async fn forward(context: &HttpContext, target: &str, mut incoming: RoutedRequest, body: Body) -> HandlerResult {
     let Some(wan) = context.node.wan.as_ref().filter(|wan| wan.pool().is_some()) else {
-        // Other servers of this datacenter may be in the WAN pool.
+        // Other servers of this datacenter may be in the WAN pool, so tell a forwarding agent to try one of them.
         let mut refusal = HttpError::internal(NO_PATH).into_response();
         refusal.headers_mut().extend(incoming.source.peer.is_none().then_some((ELSEWHERE, forward::ONCE)));
         return Ok(refusal);
     };
     let link = wan.link(target).await?;
+    // Send the client's token, unless it is a local token, whose secret must stay in this datacenter.
     let RoutedRequest { head, query, .. } = &mut incoming;
     gate::add_default_token(context, head);
     if wan.is_local_token(&context.access, &gate::token(context, query, &head.headers)) {
@@ -186,7 +197,8 @@ async fn forward(context: &HttpContext, target: &str, mut incoming: RoutedReques
     head.headers.entry(AGENT).or_insert(text(&context.identity.name)?);
     head.headers.append(ORIGIN, text(&context.identity.datacenter)?);
     let mut response = gate::carry(context, &link, incoming, body).await;
-    // This server has tried all of theirs. Another one here helps only if it has a link that this one lacks.
+    // This server has tried all servers of the target. So the agent should try another server of this datacenter only
+    // if the fault can be in this server's link.
     if !context.is_stopping() && response.headers_mut().remove(ELSEWHERE).is_some() && link.is_cut_off() {
         response.headers_mut().insert(ELSEWHERE, forward::ONCE);
     }

@@ -15,7 +15,8 @@ use crate::limits;
 use crate::state::{CommandReply, Key, LockFence, State};
 use crate::store::Caller;
 
-/// The fence under which the request writes. That of a release is not one: it names the hold to end (G5).
+/// The fence under which the request writes, from `?lock=&fence=`. The `?fence=` of a release is not returned: it names
+/// the hold to end (G5).
 ///
 /// # Errors
 /// The route cannot honour it, or it is incomplete or ambiguous.
@@ -35,6 +36,7 @@ pub(super) fn of(route: &HttpRoute, query: &QueryParams) -> Result<Option<LockFe
         (Some(b""), _) => Err(HttpError::bad_request("Missing key name: ?lock= names the lock that is held")),
         (Some(lock), Some(token)) => Ok(Some(LockFence { lock: Key::from(lock), token })),
         (Some(_), None) => Err(HttpError::bad_request("Missing fence: ?lock= needs the &fence= that it is held under")),
+        // A release of a lock, whose handler reads `?fence=` itself.
         (None, Some(_)) if !route.declares("lock") || (route.declares("release") && query.has("release")) => Ok(None),
         (None, Some(_)) => {
             Err(HttpError::bad_request("Missing lock: ?fence= needs the &lock= that it belongs to, or &release="))
@@ -50,8 +52,8 @@ pub(in crate::http) fn check(caller: &Caller, state: &State) -> Result<(), HttpE
     }
 }
 
-/// Checks a request that another server will respond, and adds the marker if an old one would drop its fence. Returns
-/// whether it has the marker.
+/// Checks the fence of a request that will be forwarded. Adds the marker if a server of 0.5.0 would ignore the fence:
+/// it is a partition header, which makes such a server refuse the request. Returns whether the request is marked.
 pub(super) fn mark(RoutedRequest { route, head, query, .. }: &mut RoutedRequest) -> Result<bool, HttpError> {
     let needs_marker = of(route, query)?.is_some() && !route.path.starts_with(KV);
     if needs_marker && !head.headers.get_all(MARKER.0).iter().any(|value| value == MARKER.1) {
@@ -67,7 +69,8 @@ pub(super) fn unmark(headers: &mut HeaderMap) {
     }
 }
 
-/// The response to a marked request, with the cause and the cure if an old server has refused it.
+/// Replaces an old server's refusal of the marker with a text that names the cause and the cure. Any other response
+/// stays as it is.
 pub(super) async fn explained(response: Response) -> Response {
     if response.status() != StatusCode::BAD_REQUEST {
         return response;

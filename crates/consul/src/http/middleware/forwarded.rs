@@ -1,4 +1,4 @@
-//! Applies the settings of a client agent to a request that a server will respond.
+//! Applies the settings of a client agent to a request that a server will serve.
 //!
 //! `config/server_only.rs` warns about the settings that only count on servers.
 
@@ -19,6 +19,7 @@ pub(super) fn apply_settings(config: &HttpSettings, incoming: &mut RoutedRequest
         let text = "Coordinates are turned off on this agent (disable_coordinates)";
         return Err(HttpError::new(StatusCode::UNAUTHORIZED, text));
     }
+    // A read of the catalog or of health that names no consistency gets this agent's `discovery_max_stale`.
     if let Some(max_stale) = config.discovery_max_stale
         && ["/v1/catalog/", "/v1/health/"].iter().any(|discovery| route.path.starts_with(discovery))
         && route.declares("max_stale")

@@ -66,7 +66,7 @@ impl BoundHandler {
     }
 }
 
-/// Keeps a foreign web page from the permissions of the anonymous token, and from creating the first token.
+/// Denies a web page of another site the permissions of the anonymous token, and the creation of the first token.
 pub(in crate::http) fn check_page(
     context: &HttpContext,
     incoming: &RoutedRequest,
@@ -81,7 +81,8 @@ pub(in crate::http) fn check_page(
     Ok(())
 }
 
-/// Lets a request in.
+/// Decides whether this node or a server serves a request. For this node, it checks the fence and the target, and
+/// builds the caller.
 ///
 /// # Errors
 /// What is wrong with it, as its client sees it.
@@ -110,17 +111,20 @@ pub(in crate::http) fn admit(
     let reads = route.method == Method::GET;
     let has = |name: &str| route.declares(name) && query.has(name);
     let is_stale = || if has("max_stale") { is_fresh_enough(context, query) } else { has("stale") };
+    // Choose whether a server needs its leader before it refuses a token or a permission that its own state lacks.
     let confirm = match route.handler {
         _ if reads && context.access.may_be_on() && is_stale() => ConfirmWithLeader::IfPossible,
         Handler::Node(_) => ConfirmWithLeader::AtStart,
         Handler::Server(_) | Handler::Primary(..) => ConfirmWithLeader::Always,
     };
+    // etcd's users protect etcd's keys on this port too.
     let caller = if route.has_etcd_keys() { caller.with_users(None) } else { caller };
     let caller = caller.needing(if reads { route.needs } else { &[] }).confirming(confirm);
     Ok(Admitted::Local(Box::new(HttpCall::new(context.clone(), incoming, caller)), handler))
 }
 
-/// Whether this server's state is within `max_stale`. An older one may lack a token, so it must not refuse alone (R7).
+/// Whether this server has heard from the leader within `max_stale`. Otherwise its state may lack a new token, so it
+/// must not refuse the token without asking the leader (R7).
 fn is_fresh_enough(context: &HttpContext, query: &QueryParams) -> bool {
     // The handler refuses an invalid value.
     let (DataBackend::Server(store), Ok(options)) = (&context.backend, query.freshness()) else { return true };
@@ -133,18 +137,19 @@ pub fn caller_of(context: &HttpContext, query: &QueryParams, headers: &HeaderMap
     caller(context.names.clone(), Secret(token(context, query, headers)), headers, peer)
 }
 
-/// The way to another server, if this one lags.
+/// The forwarder to a server that is current, if this server lags and the request may be relayed.
 fn relay<'a>(context: &'a HttpContext, incoming: &RoutedRequest) -> Option<&'a Forwarder> {
     context.relay.as_ref()?.route(&incoming.head.headers).filter(|_| can_relay(incoming))
 }
 
-/// A client that requests `stale` data of any age gets that of this server.
+/// Whether another server may serve the request. Not if it is about this node, or accepts `stale` data of any age.
 fn can_relay(RoutedRequest { route, query, .. }: &RoutedRequest) -> bool {
     let has = |name: &str| route.declares(name) && query.has(name);
     !matches!(route.handler, Handler::Node(_)) && (!has("stale") || has("max_stale"))
 }
 
-/// The wait of a blocking query that this server serves, and must relay if it begins to lag (R8).
+/// How long a blocking query waits, if this server serves it now and must relay it once it begins to lag (R8). `None`
+/// for any other request.
 pub(in crate::http) fn relayable_wait(context: &HttpContext, incoming: &RoutedRequest) -> Option<Duration> {
     let RoutedRequest { route, head, query, .. } = incoming;
     let is_query = may_wait(&head.uri) && route.method == Method::GET && !ENDLESS.contains(&route.path);
@@ -207,7 +212,8 @@ enum SharingMode {
 fn sharing(context: &HttpContext, incoming: &RoutedRequest) -> Result<SharingMode, HttpError> {
     let RoutedRequest { route, head, query, source } = incoming;
     let waits = route.declares("index") && !ENDLESS.contains(&route.path);
-    // Only the first agent has a cache. It would take an old response of a second one for a new one.
+    // Only the agent that the client has asked may use its cache. It would take a response from the cache of a later
+    // agent for a fresh one.
     let is_first = source.peer.is_some() && !head.headers.contains_key(forward::RELAYED);
     let cached = route.declares("cached") && context.config.cached && is_first;
     if route.method != Method::GET || !(waits || cached) {
@@ -286,7 +292,8 @@ pub(in crate::http) async fn carry(
         match MaterializedViews::respond(context, carrier, &request, &mut head, transit.account()).await {
             Some(response) => Ok(response),
             None if head.uri == uri => send(context, carrier, &sharing, head, content).await,
-            // The view has used up a part of the wait. So it has less time left than the queries that it would join.
+            // The view has shortened `wait` in the URI. So the query has less time left than the shared queries that it
+            // would join, and is sent alone.
             None => carrier.send(head, content).await,
         }
     };

@@ -26,7 +26,7 @@ pub struct RateLimits {
     pub permissive: bool,
 }
 
-/// The buckets of the recent clients.
+/// The buckets of the recent clients, by their address and by whether the bucket is for writes.
 #[derive(Default)]
 pub(crate) struct ClientRateLimiter(Mutex<BTreeMap<(IpAddr, bool), TokenBucket>>);
 
@@ -37,7 +37,8 @@ struct TokenBucket {
 }
 
 impl ClientRateLimiter {
-    /// The refusal of a request whose client has sent too many. With [`RateLimits::permissive`], it is only reported.
+    /// Takes a token from the client's bucket, or returns the refusal if there is none. With
+    /// [`RateLimits::permissive`], the caller only reports that refusal.
     pub fn refused(
         &self,
         rates: &RateLimits,
@@ -50,13 +51,14 @@ impl ClientRateLimiter {
         let now = now();
         let mut clients = self.0.locked();
         if clients.len() >= RATED_CLIENTS {
-            // A full bucket is not needed.
+            // Forget the clients that have been idle for a second, which is the time in which a bucket fills.
             clients.retain(|_, bucket| now.since(bucket.at).as_secs_f64() < 1.0);
             // With this many active clients, a search for full buckets at every request would be too slow.
             if clients.len() > RATED_CLIENTS / 2 {
                 clients.clear();
             }
         }
+        // A bucket holds the requests of one second, and at least one. Refill it for the time since its last use.
         let full = rate.max(1.0);
         let bucket = clients.entry((client.to_canonical(), writes)).or_insert(TokenBucket { left: full, at: now });
         let filled = (bucket.left + now.since(bucket.at).as_secs_f64() * rate).min(full);

@@ -1,4 +1,4 @@
-//! Refuses requests that are meant for something else than what their handler would act on.
+//! Refuses requests that are meant for something other than what their handler would act on.
 //!
 //! A read ignores an unknown parameter, as in Consul, but never one that selects a target. A route that declares such a
 //! parameter honours it. All other routes refuse it, unless its value selects the default.

@@ -26,6 +26,7 @@ impl RouteTraffic {
     /// Counts a response. `took` is `None` if the request may have waited for a change, because then its time says
     /// nothing.
     pub fn add(&self, status: StatusCode, took: Option<Duration>) {
+        // 1xx is at position 0, and 5xx at position 4.
         if let Some(class) = self.classes.get(usize::from(status.as_u16() / 100).wrapping_sub(1)) {
             class.fetch_add(1, Relaxed);
         }
@@ -52,7 +53,7 @@ impl HttpTraffic {
         read_routes.flat_map(|(_, traffic)| &traffic.classes).map(|count| count.load(Relaxed)).sum()
     }
 
-    /// The times of the two routes that Consul measures by themselves.
+    /// The latencies of key writes and of transactions, for which Consul has metrics of their own.
     pub fn writes(&self) -> impl Iterator<Item = MetricFamily> {
         let wanted = [
             ("/v1/kv/{*key}", "quorate_kv_write_seconds", "Latency of key writes."),

@@ -25,7 +25,7 @@ use crate::world::World;
 /// a larger one is aborted.
 const MAX_TRANSLATED: usize = 8 * MIB;
 
-/// It can have instances of another datacenter without being requested one.
+/// A prepared query can fail over, so its response can have instances of a datacenter that the request does not name.
 const EXECUTE: &str = "/v1/query/{name}/execute";
 
 /// The beginnings of the other routes whose responses have addresses.
@@ -183,11 +183,14 @@ impl WanAddressTranslator {
         }
     }
 
+    /// Takes the next piece of JSON, and returns the bytes that are ready to send. A row is held back until it is
+    /// complete.
     fn push(&mut self, piece: &[u8]) -> Result<Vec<u8>, Error> {
         let mut out = Vec::with_capacity(piece.len());
         for &byte in piece {
             self.scan(byte);
             self.row.as_mut().map_or(&mut out, |(_, row)| row).push(byte);
+            // The depth is back where the row began, so this byte has closed it.
             if let Some((depth, row)) = self.row.take_if(|(depth, _)| *depth == self.depth) {
                 out.extend(self.translate(depth, row)?);
             }
@@ -198,10 +201,12 @@ impl WanAddressTranslator {
         }
     }
 
+    /// Tracks strings and nesting for one byte, and begins a row at the opening brace of a node or an instance.
     fn scan(&mut self, byte: u8) {
         if self.is_in_string {
             self.is_in_string = self.is_escaped || byte != b'"';
             self.is_escaped = !self.is_escaped && byte == b'\\';
+            // Only short field names matter, so keep just the start of a string.
             if self.is_in_string && self.row.is_none() && self.name.len() <= "Service".len() {
                 self.name.push(byte);
             }
@@ -230,6 +235,7 @@ impl WanAddressTranslator {
         }
     }
 
+    /// Gives a complete row its WAN addresses, if its node is in another datacenter.
     fn translate(&mut self, depth: usize, row: Vec<u8>) -> Result<Vec<u8>, Error> {
         let mut value: Value = serde_json::from_slice(&row).map_err(failed)?;
         let is_node =
@@ -243,7 +249,9 @@ impl WanAddressTranslator {
         if is_node {
             node(&mut value);
         }
+        // A flat row has the instance beside its node, in fields such as `ServiceAddress`.
         service(&mut value, if is_node { "Service" } else { "" });
+        // Keep the layout of the original: compact, or indented to the depth of the row.
         if !row.contains(&b'\n') {
             return Ok(json::to_vec(&value, Style::Compact));
         }
@@ -258,7 +266,8 @@ fn node(node: &mut Value) {
     }
 }
 
-/// The names of its fields begin with `prefix`.
+/// Replaces the address and the port of an instance with those for the WAN. The names of its fields begin with
+/// `prefix`.
 fn service(service: &mut Value, prefix: &str) {
     let wan = service[format!("{prefix}TaggedAddresses")]["wan"].clone();
     for name in ["Address", "Port"] {

@@ -27,7 +27,8 @@ const READ_OPTIONS: &[&str] = &[
     "global",
 ];
 
-/// Their options that narrow a list. On any other write than the following, they would look like a condition.
+/// The options of those libraries that narrow a list. Only the writes in `TAKE_LIST_OPTIONS` tolerate them, because on
+/// any other write they would look like a condition.
 const LIST_OPTIONS: &[&str] = &["filter", "node-meta", "tag"];
 const TAKE_LIST_OPTIONS: &[&str] = &["/v1/txn", "/v1/catalog/register", "/v1/agent/service/", "/v1/agent/check/"];
 

@@ -22,7 +22,7 @@ pub(in crate::http) enum Handler {
     Node(NodeHandler),
     /// For [`ServedBy::Server`] and [`ServedBy::Leader`].
     Server(ServerHandler),
-    /// The same. In a secondary datacenter, the rule decides first whether the primary one responses.
+    /// The same. In a secondary datacenter, the rule decides first whether the primary one responds.
     Primary(PrimaryRule, ServerHandler),
 }
 
@@ -31,7 +31,8 @@ pub(in crate::http) type PrimaryRule = fn(&SecondaryDatacenterRequest<'_>) -> Re
 /// The datacenter that serves a request which names none.
 pub(in crate::http) enum Owner {
     Local,
-    /// With `awaits_copy`, the client can use here at once the tokens and permissions that it has written.
+    /// With `awaits_copy`, the response waits briefly for this datacenter to replicate the write, so that the client
+    /// can use its new tokens and permissions here at once.
     Primary {
         awaits_copy: bool,
     },
@@ -60,7 +61,7 @@ pub struct HttpRoute {
 }
 
 impl HttpRoute {
-    /// A list for people, which any server can respond.
+    /// A list for people, which any server can serve.
     pub(in crate::http) const fn summary(
         path: &'static str,
         docs: &'static str,

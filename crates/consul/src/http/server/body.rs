@@ -61,13 +61,15 @@ pub async fn read(world: &World, headers: &HeaderMap, body: Body, limit: &BodyLi
                 .unwrap_or_else(|| Err(too_late(limit, limits::BODY_TIMEOUT))),
         }
     };
+    // A client without `Expect` is still sending, and could miss the refusal if the rest were left unread.
     if result.as_ref().is_err_and(|failure| failure.is_too_large()) && !headers.contains_key(EXPECT) {
         drain(world, body).await;
     }
     result
 }
 
-/// The same body, which knows its length if it is small. So a small one in chunks is not charged as the largest.
+/// Reads the beginning of a body without a declared length. If it ends there, the returned body knows its length, and
+/// so is not charged as if it had the largest allowed size.
 ///
 /// # Errors
 /// 408 if its beginning takes too long.

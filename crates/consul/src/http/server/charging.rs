@@ -41,6 +41,7 @@ pub async fn make_with<F>(account: &BudgetAccount, make: impl Fn() -> F) -> Resu
 where
     F: Future<Output = Result<Response, HttpError>>,
 {
+    // The block drops a response that does not fit, before the wait for its permit.
     let size = {
         let response = make().await?;
         if response.extensions().get::<ChargedMarker>().is_some() {
@@ -60,6 +61,7 @@ fn size(response: &Response) -> usize {
     usize::try_from(response.body().size_hint().lower()).unwrap_or(usize::MAX)
 }
 
+/// Ties the permit to the bytes of a whole response, so that it is released when they have been sent.
 fn charged(response: Response, permit: BudgetPermit) -> Result<Response, HttpError> {
     if size(&response) <= limits::UNCOUNTED_BYTES || response.extensions().get::<ChargedMarker>().is_some() {
         return Ok(response);
@@ -89,7 +91,8 @@ impl MemoryReservation {
         self.bytes
     }
 
-    /// Whether the client's share has capacity for this total.
+    /// Raises the charge to this total, and returns whether the client's share has capacity for that. It charges only
+    /// when the total is more than a chunk ahead, so small steps take no permit.
     pub fn grow_to(&mut self, bytes: usize) -> bool {
         if bytes > self.bytes + limits::LIST_CHUNK {
             let Some(permit) = self.account.try_acquire(self.resource, bytes - self.bytes) else { return false };
@@ -103,7 +106,7 @@ impl MemoryReservation {
     pub fn append(&mut self, buffer: &mut Vec<u8>, piece: &[u8]) -> bool {
         let length = buffer.len() + piece.len();
         if length > buffer.capacity() {
-            // Doubling would use up the share at half the size.
+            // Grow by a quarter. Doubling, as a `Vec` does, would use up the share when the body has half its size.
             let capacity = length + length / 4;
             if !self.grow_to(capacity) {
                 return false;
@@ -116,7 +119,8 @@ impl MemoryReservation {
 }
 
 /// Charges each piece of a response, and makes the next one only while the share has capacity. Without capacity, a
-/// large response that `is_read` is refused; that of a write is owed. `wait` is kept as long as a stream lasts.
+/// large response that `is_read` is refused. That of a write is sent anyway, because the write is done. `wait` is kept
+/// as long as a stream lasts.
 pub fn metered(response: Response, account: BudgetAccount, wait: BudgetPermit, is_read: bool) -> Response {
     let exact = response.body().size_hint().exact();
     if exact.is_some_and(|size| size <= limits::UNCOUNTED_BYTES as u64)
@@ -153,6 +157,7 @@ impl hyper::body::Body for MeteredBody {
             with_whole_permit(bytes, permit)
         };
         let frame = frame.map(|frame| frame.map(|frame| frame.map_data(charge)));
+        // This frame goes out in any case. If the share is full now, the next poll first waits for capacity.
         if !body.is_end_stream() && !account.has_capacity(Responses) {
             let account = account.clone();
             *capacity_wait = Some(async move { account.wait_for_capacity(Responses).await }.boxed());

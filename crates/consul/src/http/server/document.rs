@@ -176,6 +176,7 @@ impl LazyJson {
         LazyJson::charged(account, OBJECT, &mut fields)
     }
 
+    /// Collects encoded items, each with its name if it is a field, and charges their memory to the client as it grows.
     fn charged(
         account: &BudgetAccount,
         brackets: [u8; 2],
@@ -194,6 +195,7 @@ impl LazyJson {
             }
             retained.push(item);
         }
+        // The document owns the reservation, and so reports only the memory that the reservation has not charged.
         let memory = bytes.saturating_sub(reservation.bytes());
         let document = LazyJson::container(brackets, retained, move |(name, value), writer| {
             let _held = &reservation;
@@ -247,6 +249,7 @@ impl LazyJson {
 impl ChunkedBody for LazyJson {
     fn chunks(&self, style: Style, size: usize) -> ChunkIterator {
         let mut writer = Writer::new(style);
+        // The stack of the containers that are begun and not closed yet, with the innermost last.
         let mut open = Vec::from_iter(self.begin(&mut writer));
         Box::new(std::iter::from_fn(move || {
             // A closing bracket never begins a chunk, so a document with one large element has a single chunk.

@@ -96,7 +96,8 @@ pub async fn start(ports: &mut PortPlanner, node: NodeParts, config: HttpSetting
     Ok(HttpServer { addrs, secure, port, router })
 }
 
-/// Empties a cache, and returns its values. Freeing them takes long, so it should come after the lock.
+/// Empties a cache, and returns its values. Freeing them takes long, so the caller should first release the cache's
+/// lock.
 pub(super) fn take_all<K: Ord, V>(cache: &mut LruCache<K, V>) -> Vec<V> {
     std::iter::from_fn(|| cache.evict_if(|_| true)).collect()
 }
@@ -138,6 +139,7 @@ impl HttpContext {
         let memory = usize::try_from(common.budgets.memory().bytes()).unwrap_or(usize::MAX);
         let max_whole_body = (memory / limits::WHOLE_BODY_MEMORY_DIVISOR).min(limits::MAX_VIEW_BYTES);
         let shared_body_capacity = memory / SHARED_BODY_MEMORY_DIVISOR;
+        // The bounds of the caches are given for a node with the default memory, and scale with this node's.
         let scaled =
             |bound: usize| (bound as u128 * memory as u128 / u128::from(NodeMemory::default().bytes())) as usize;
         HttpContext {
@@ -224,12 +226,14 @@ pub struct ForwardedRequestHandler(Weak<HttpRouter>);
 
 impl ForwardedRequestHandler {
     pub async fn handle(self, mut request: hyper::Request<Body>) -> Response {
-        // A server that stops waits for the requests that hold its router. Those of a busy agent would overlap for ever.
+        // A server that stops waits for the requests that hold its router. So it must refuse new ones, or those of a
+        // busy agent would keep it waiting for ever.
         let Some(router) = self.0.upgrade().filter(|router| !router.context.is_stopping()) else {
             return HttpError::from(context::not_serving()).into_response();
         };
         let connection = router.context.budgets.forwarded();
-        // The outcome of a write that is cut short would be unknown.
+        // Memory pressure can evict the connection. That ends only a read, because the outcome of a write that is cut
+        // short would be unknown.
         let (evicted, is_read) = (evicted(&connection), request.method() == http::Method::GET);
         request.extensions_mut().insert(connection.clone());
         let routed = std::pin::pin!(router.route(request, None));
@@ -238,7 +242,8 @@ impl ForwardedRequestHandler {
             () = evicted, if is_read => return HttpError::from(crate::serve::view::out_of_memory()).into_response(),
             response = paced(&connection, routed) => response,
         };
-        // The agent takes a shorter response at once, whether its client reads or not.
+        // Only a response above the flow-control window can stay in this server's memory, so only that keeps its
+        // connection's budget. The agent takes a shorter one at once, whether its client reads or not.
         if hyper::body::Body::size_hint(response.body()).upper().is_none_or(|size| size > limits::CARRIED_WINDOW.into())
         {
             response.extensions_mut().insert(connection);

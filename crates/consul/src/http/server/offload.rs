@@ -81,8 +81,10 @@ impl BackgroundRunner {
         BackgroundRunner::on(world, 1)
     }
 
-    /// Uses a pool. Each of its threads finds its next piece waiting, and one client leaves a thread to the others.
+    /// Runs work on the threads of `pool`.
     pub fn on(pool: &World, threads: usize) -> BackgroundRunner {
+        // Two permits for each thread, so that a thread finds its next piece waiting. One client gets one permit less
+        // than there are threads, so that it leaves a thread to the others.
         let queue = FairQueue::new(2 * threads.max(1), threads.saturating_sub(1).max(1));
         let pool = Arc::new(BackgroundPool { world: pool.clone(), queue });
         BackgroundRunner { pool, client: BudgetClient::Host(ClientHost::new(None, "")), steps: None, is_costly: false }
@@ -141,6 +143,7 @@ impl BackgroundRunner {
         Body::from_stream(view::evictable(account, Box::pin(chunks)))
     }
 
+    /// Waits for the client's turn, runs the work within the steps that are left, and deducts those that it has spent.
     /// The permit lasts as long as the work, also if the client leaves.
     async fn in_turn<T: Send + 'static>(
         &self,
@@ -149,6 +152,7 @@ impl BackgroundRunner {
     ) -> Result<T, Error> {
         let permit = self.pool.queue.take(self.client, timeout).await.ok_or_else(busy)?;
         let max_steps = self.steps.as_ref().map_or(REQUEST_STEPS, |left| left.load(Relaxed));
+        // If this future is dropped, the flag stops the piece, or keeps it from starting.
         let cancel = CancelFlag(Arc::default());
         let cancelled = cancel.0.clone();
         let piece = move || {

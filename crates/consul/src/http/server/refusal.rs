@@ -31,7 +31,8 @@ impl HttpError {
             Refusal::AclNameTaken { name, what: Entity::Role, .. } => {
                 HttpError::internal(phrase::name_taken("Role", name))
             }
-            // The endpoint for transactions shows the operations itself, so a client has used a request id twice.
+            // The handler of transactions deals with a rollback itself. Any other handler gets one only as the
+            // remembered response to a request id that a transaction has used.
             Refusal::RolledBack(_) => HttpError::refused(&Refusal::RequestIdReused, invalid),
             Refusal::RequestIdReused => HttpError::new(StatusCode::UNPROCESSABLE_ENTITY, text),
             Refusal::RequestIdOfAnotherToken => HttpError::new(StatusCode::GATEWAY_TIMEOUT, text),

@@ -116,7 +116,7 @@ impl RenderedBodyCache {
         entry.body.get_or_try_init(weighed).await.cloned()
     }
 
-    /// Counts a new body, unless its entry has been replaced.
+    /// Tells the cache the size of a body that has just been rendered, unless its entry has been replaced meanwhile.
     fn weigh(&self, render_key: &RenderKey, entry: &Arc<BodyCacheEntry>, rendered: &RenderedBody) {
         let (mut entries, bytes) =
             (self.lock(), render_key.bytes() + rendered.body.as_ref().map_or(0, |body| body.size()));
@@ -130,11 +130,14 @@ impl RenderedBodyCache {
         self.0.locked()
     }
 
+    /// The entry whose body is right at `index`: the cached one if its rows are unchanged, or else a new, empty one.
     fn entry(&self, render_key: &RenderKey, index: u64, unchanged: UnchangedPredicate<'_>) -> Arc<BodyCacheEntry> {
         let new = || Arc::new(BodyCacheEntry { from: index, until: index.into(), body: OnceCell::new() });
         let cached = self.lock().get(render_key).cloned();
         if let Some(entry) = cached {
             let until = entry.until.load(Relaxed);
+            // This read has an older state than the cached body. It gets an entry of its own, and the cache keeps the
+            // newer one.
             if index < entry.from {
                 return new();
             }

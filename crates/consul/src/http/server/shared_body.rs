@@ -41,7 +41,7 @@ impl SharedBody {
         self.encoded.bytes.len()
     }
 
-    /// Must be called inside of [`held::make`](super::charging::make), which charges the client if the capacity is used
+    /// Must be called inside of [`make`](super::charging::make), which charges the client if the capacity is used
     /// up.
     pub fn response(&self, context: &HttpContext, headers: HeaderMap) -> Response {
         let mut encoded = self.encoded.clone();
@@ -62,6 +62,8 @@ impl SharedBody {
         debug_assert_eq!(String::from_utf8_lossy(plain), String::from_utf8_lossy(fresh), "a shared body is outdated");
     }
 
+    /// The permit that all responses with this body share. The first one takes it, and the last one to be sent releases
+    /// it. `None` if the capacity is used up.
     fn acquire(&self, capacity: &Arc<Semaphore>) -> Option<Arc<OwnedSemaphorePermit>> {
         let mut shared = self.permit.locked();
         let first = || capacity.clone().try_acquire_many_owned(self.size().try_into().ok()?).ok().map(Arc::new);

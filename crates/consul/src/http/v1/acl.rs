@@ -245,7 +245,7 @@ pub(crate) const HIDDEN: &str = "<hidden>";
 /// `PUT /v1/acl/bootstrap`
 pub async fn bootstrap(call: ServerCall, body: Body) -> HandlerResult {
     is_on(&call)?;
-    // The operator expects the tokens of the primary here, and so will never take the first one.
+    // In a secondary datacenter, the operator expects the primary's tokens, and so would never claim the first token.
     if let Some(primary) = &call.context.config.primary {
         return Err(HttpError::internal(format!(
             "Only the primary datacenter {primary} can bootstrap access control: send the request there. Its tokens count \
@@ -446,6 +446,7 @@ fn check_expiration_unchanged(call: &ServerCall, id: Uuid, request: &api::Token)
     Ok(())
 }
 
+/// Whether a new token would make a secret public: its secret is an accessor, or its accessor is a token's secret.
 fn publishes_a_secret(acl: &AclTables, accessor: Uuid, secret: &str) -> bool {
     let is_accessor = Uuid::try_parse(secret).is_ok_and(|id| id == accessor || acl.token(id).is_some());
     is_accessor || acl.by_secret(&accessor.to_string()).is_some()
@@ -486,7 +487,8 @@ async fn store_token(call: &ServerCall, change: AclChange, id: Uuid) -> HandlerR
 pub async fn delete_token(call: ServerCall) -> HandlerResult {
     is_on(&call)?;
     let id = accessor(&named(&call, TOKEN, "token AccessorID")?)?;
-    // So whoever deletes tokens keeps one that can create others. This server has just authorized it, so it knows it.
+    // A token cannot delete itself, so whoever deletes tokens keeps one that can create others. The local state is
+    // enough, because this server has just authorized the caller's token.
     if call.store.unchecked().read_local(|state| {
         state.acl().by_secret(call.caller.token()).is_some_and(|(caller_accessor, _)| caller_accessor == id)
     }) {
@@ -542,7 +544,7 @@ pub async fn set_policy(call: ServerCall, body: Body) -> HandlerResult {
         rules,
         datacenters: request.datacenters.unwrap_or_default(),
     };
-    // Nobody could undo it here.
+    // A management policy for other datacenters only would leave nobody here with the permission to undo that.
     if id == crate::state::acl::MANAGEMENT && !policy.datacenters.is_empty() {
         return Err(HttpError::internal(
             "Changing the Datacenters of the builtin global-management policy is not permitted",

@@ -40,6 +40,7 @@ impl ActivityHistory {
         let mut moments = self.0.locked();
         moments.push(moment);
         if moments.len() > ACTIVITY_MOMENTS {
+            // Drop every second moment of the older half.
             let mut position = 0;
             moments.retain(|_| {
                 position += 1;

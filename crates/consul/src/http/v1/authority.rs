@@ -207,13 +207,14 @@ async fn sign(call: ServerCall, body: Body) -> HandlerResult {
     let (trust_domain, datacenter) =
         (format!("{}.consul", root.trust_domain), call.context.identity.datacenter.clone());
     let uri = ServiceId { trust_domain, datacenter, name: service.clone() }.to_string();
-    // A name has at most 64 characters here.
+    // The common name of a certificate has at most 64 characters.
     let (name, life) = (service.chars().take(64).collect(), authority::settings(&current).leaf_life);
     let certificate =
         signer.leaf(world, &Wanted { name, uri: Some(uri.clone()), life, ..Wanted::default() }, public)?;
 
     let (Description { serial, not_before, not_after, .. }, mut leaf) =
         (Description::of(&certificate)?, Leaf::default());
+    // The bytes of the serial number, without leading zero bytes.
     leaf.serial_number = colons(&serial.to_be_bytes()[serial.leading_zeros() as usize / 8..]);
     (leaf.cert_pem, leaf.service, leaf.service_uri) =
         (certificate + &authority::cross_signed(world, &current).concat(), service, uri);

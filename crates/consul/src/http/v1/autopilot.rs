@@ -146,7 +146,8 @@ pub async fn health(call: ServerCall) -> HandlerResult {
         failure_tolerance: tolerance(&conditions),
         servers: conditions.iter().map(server).collect(),
     };
-    // They are normal during a rolling restart, whose scripts wait for the status 200.
+    // Conflicting settings are listed, but do not make the cluster unhealthy. They are normal during a rolling restart,
+    // whose scripts wait for the status 200.
     let body = WithAgreement::new(body, None, call.store.unchecked().setting_conflicts());
     let mut response = reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, call.style()));
     // Load balancers and scripts look only at the status.

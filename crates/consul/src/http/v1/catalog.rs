@@ -160,6 +160,8 @@ pub async fn services(call: ServerCall) -> HandlerResult {
             let offers = catalog.offers().filter(|offer| authorizer.service(split_offer(offer).0));
             return service_map(offers.cloned(), split_offer);
         }
+        // Collect each name once without a tag, and once with each of its tags. `position` is that of the tag in its
+        // row.
         let mut by_name = BTreeMap::new();
         let rows = wanted.nodes(catalog).flat_map(|row| catalog.services_on(&row.node.name));
         for row in rows.filter(selector(&filter, catalog)).filter(|row| authorizer.service(&row.service.name)) {

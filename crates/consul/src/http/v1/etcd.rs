@@ -60,6 +60,7 @@ async fn keys(call: ServerCall) -> HandlerResult {
     let (one, prefix) = (call.query.bytes("key"), call.query.bytes("prefix").unwrap_or_default());
     let mut range = one.map_or_else(|| KeyRange::prefix(prefix), |key| KeyRange::new(key, b""));
     if let Some(after) = call.query.bytes("after").filter(|_| one.is_none()) {
+        // A key followed by a zero byte is the next possible key.
         range.from = range.from.max(Key::from(&[after, &[0]].concat()[..]));
     }
     let max = limits::ETCD_LISTED_KEYS as u64;

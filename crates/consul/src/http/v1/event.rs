@@ -53,7 +53,7 @@ pub async fn fire(call: HttpCall, body: Body) -> HandlerResult {
     }
     let known = call.context.checks_tokens().await || call.context.enforces_tokens().is_some();
     call.demand(&|authorizer| authorizer.demand(AclResource::Event, &name, AccessLevel::Write)).await?;
-    // No server sees an event before it spreads.
+    // No server checks an event before gossip spreads it, so this agent must know whether tokens are enforced.
     if !known {
         let reason = "No known servers: this agent cannot tell yet whether events need a token; repeat the request";
         return Err(HttpError::internal(reason));

@@ -26,7 +26,7 @@ pub static ROUTES: &[HttpRoute] = &[HttpRoute {
     handler: Handler::Node(|call, _| boxed(get(call))),
 }];
 
-/// Each request that reads at the same time would start a thread.
+/// Lets one request at a time read the machine's data, because each would start a thread.
 static READING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 /// `GET /v1/agent/host`

@@ -178,8 +178,8 @@ fn pair(call: &HttpCall) -> Result<(String, String), HttpError> {
     Ok((service(call, "source")?, service(call, "destination")?))
 }
 
-/// Nothing is allowed by default while the first intentions are still to come: from the primary datacenter, or from
-/// the configuration.
+/// Whether a connection that no intention covers is allowed. Never while the first intentions are still to come: from
+/// the primary datacenter, or from the configuration.
 fn allows_by_default(context: &HttpContext, state: &State) -> bool {
     let mesh = &context.config.mesh;
     // A restored backup brings back a copy that was complete.
@@ -211,7 +211,8 @@ fn sorted<'a>(intentions: impl Iterator<Item = &'a Intention>) -> Vec<&'a Intent
     all
 }
 
-/// The handle of an intention is its destination, and its position in the entry of that.
+/// The intentions as a list, by precedence. The handle of each is its destination, and its position in that
+/// destination's config entry.
 fn document<'a>(state: &'a State, intentions: impl Iterator<Item = &'a Intention>) -> LazyJson {
     let table = state.config().clone();
     let handle = |intention: &Intention| {

@@ -104,6 +104,7 @@ fn counted(datacenter: &str, wan: bool, members: &ListKeysResponse) -> Keyring {
         num_nodes += 1;
         for (position, key) in held.iter().enumerate() {
             let key = STANDARD.encode(key);
+            // A member's first key is its primary key.
             if position == 0 {
                 *primary_keys.entry(key.clone()).or_default() += 1;
             }

@@ -24,7 +24,7 @@ use crate::limits;
 use crate::state::{Command, CommandReply, Key, KvRow, KvTable, State, WatchSubject};
 use crate::store::{ReadResponse, ReadResult, WatchScope};
 
-/// The same for a list of keys, whose rows are cheaper.
+/// A list that visits more keys than this is built on a background thread.
 const INLINE_KEYS: usize = 1_000;
 /// While locks are delayed, an attempt to acquire a semaphore fails only after this pause, because Consul's clients
 /// retry at once.
@@ -130,14 +130,15 @@ impl KeyLookupName {
         KeyLookupName { exact, cleaned }
     }
 
-    /// What both names begin with.
+    /// The common prefix of the exact and the cleaned name.
     fn prefix(&self) -> Key {
         let Some(cleaned) = &self.cleaned else { return self.exact.clone() };
         let same = self.exact.as_bytes().iter().zip(cleaned.as_bytes()).take_while(|(a, b)| a == b).count();
         Key::from(&cleaned.as_bytes()[..same])
     }
 
-    /// The first result for a name that the client may read. It is refused only if it may read neither.
+    /// Reads the exact name, and then the cleaned one if that finds nothing or is refused. Fails only if the client may
+    /// read neither name.
     fn find<T>(&self, read: impl Fn(&Key) -> Result<Option<T>, HttpError>) -> Result<Option<T>, HttpError> {
         match (read(&self.exact), &self.cleaned) {
             (Ok(None), Some(cleaned)) => Ok(read(cleaned).unwrap_or_default()),
@@ -158,6 +159,7 @@ async fn read_key(call: &ServerCall, name: KeyLookupName) -> HandlerResult {
     let undo_changes = {
         let first = prefix.clone();
         move |now: &KvTable, at, _: &Authorizer| {
+            // The key followed by a zero byte is the next possible key, so the range has only this one.
             let end = if has_one_name { Some([first.as_bytes(), b"\0"].concat()) } else { None };
             now.as_of_between(at, first.as_bytes(), b"", end.as_deref())
         }
@@ -330,7 +332,8 @@ async fn read_past(
     Box::pin(undone).await.map(Some)
 }
 
-/// The keys at a revision, if they have not changed since, or a rule has kept their versions.
+/// Reads the keys at a revision that is older than the history. `None` unless they have not changed since, or a
+/// folder's rule has kept their versions.
 async fn versioned(
     call: &ServerCall,
     (prefix, recurse): (Key, bool),
@@ -362,6 +365,7 @@ pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
         _ => authorizer.permissions().demand(AclResource::Key, key.as_bytes(), AccessLevel::Write),
     };
     let value = call.read_body_if(body, &limit, &may).await?;
+    // Consul's clients take a slot of a semaphore with `cas`. See `SEMAPHORE_PAUSE`.
     let is_delayed = cas.is_some() && call.store.unchecked().read_local(|state| state.is_delayed_semaphore(&key));
     let command = match lock {
         None => Command::KvSet { key, value, flags, cas },

@@ -86,6 +86,7 @@ async fn leaf(call: HttpCall) -> HandlerResult {
     let until = world.clock.now() + wait;
     let (mut roots, mut roots_generation) = (None, None);
     loop {
+        // Read the active root at the start, and again whenever the servers' data have a new generation.
         let generation = call.context.backend.generation();
         if roots_generation.replace(generation) != Some(generation) {
             roots = world.timeout(limits::LEAF_RETRY, active_root(&call, 0, Duration::ZERO)).await.flatten();
@@ -100,6 +101,8 @@ async fn leaf(call: HttpCall) -> HandlerResult {
             leaf.cert_pem = without_expired(&leaf.cert_pem, world.clock.wall());
             return Ok(reply::json(&call.head.headers, headers, json::to_vec(&leaf, call.style())));
         }
+        // The client has this certificate already. Wait until it is due for renewal, the roots change, or the wait
+        // ends.
         let due = if cached.is_due(now, roots.as_ref()) { cached.retry_at } else { cached.renew_at };
         let (left, seen) = (due.min(until).since(now), roots.as_ref().map_or(0, |(index, _)| *index));
         let changed = async {
@@ -144,6 +147,7 @@ async fn active_root(call: &HttpCall, index: u64, wait: Duration) -> Option<(u64
 }
 
 impl CachedLeafCert {
+    /// Whether the certificate should be renewed: its time has come, or a newer root than its own is active.
     fn is_due(&self, now: Instant, roots: Option<&(u64, String)>) -> bool {
         now >= self.renew_at || roots.is_some_and(|(index, id)| *index > self.roots_index && *id != self.root_id)
     }
@@ -160,8 +164,10 @@ async fn current(call: &HttpCall, service: &str, roots: Option<&(u64, String)>) 
         .as_mut()
         .filter(|cached| now < cached.expires && cached.generation == call.context.backend.generation())
     {
+        // No usable certificate is cached, so the request fails unless a server signs one.
         None => sign(call, service, index).await?,
         Some(valid) if now < valid.retry_at || !valid.is_due(now, roots) => return Ok(valid.clone()),
+        // It is due but still valid. Try briefly to renew it, and keep it unless the client has lost its permission.
         Some(valid) => match world.timeout(limits::LEAF_RETRY, sign(call, service, index)).await {
             Some(Ok(renewed)) => renewed,
             Some(Err(failure)) if failure.is_forbidden() => return Err(failure),
@@ -182,7 +188,7 @@ async fn sign(call: &HttpCall, service: &str, index: u64) -> Result<CachedLeafCe
     let (_, response) = call.subrequest(Method::POST, SIGN, json::to_vec(&request, json::Style::Compact)).await?;
     world.fault_point(FaultPoint::LeafCertificate).await?;
     let SignResponse { mut leaf, root_id, roots_index, lifetime } = response;
-    // The time, so that the index also rises over a restart of the agent.
+    // The index is the time in milliseconds, so that it also rises over a restart of the agent.
     let index = world.clock.wall().0.max(index + 1);
     (leaf.private_key_pem, leaf.create_index, leaf.modify_index) = (Secret(private), index, index);
     let life = Duration::from_secs(lifetime);

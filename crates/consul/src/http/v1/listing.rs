@@ -81,13 +81,14 @@ impl KeyListQuery {
     /// The table at a revision, as far as a page of this list needs it.
     pub fn as_of(&self, now: &KvTable, revision: u64, limit: Option<usize>) -> KvTable {
         let after = self.start_after.as_deref();
-        // These elements existed then, too. So the page ends before the one that follows `limit` of them.
+        // These elements existed at that revision too. So the page of that revision ends before the one that follows
+        // `limit` of them, and later keys need not be restored.
         let mut old = self.elements(now, after).filter(|element| element.row.create_index <= revision);
         let before = limit.and_then(|limit| old.nth(limit)).map(|element| element.name);
         now.as_of_between(revision, self.prefix.as_bytes(), after.unwrap_or_default(), before)
     }
 
-    /// Whether the client lacks the permission to some key that could be in it.
+    /// Whether the client lacks the permission for some key that the list could have.
     pub fn may_hide(&self) -> bool {
         !self.authorizer.is_open()
             && !self.authorizer.permissions().allows_all(AclResource::Key, self.prefix.as_bytes(), AccessLevel::Read)
@@ -126,7 +127,8 @@ pub struct KeyListPage {
 }
 
 impl KeyListPage {
-    /// Shows the authorizer all keys that the chunks will.
+    /// Checks the permission for every key of the page, so that the authorizer notes a hidden key before the headers
+    /// are sent.
     pub fn authorize(&self) {
         let elements = self.selection.elements(&self.table, self.selection.start_after.as_deref());
         elements.take_while(|element| self.end.as_deref().is_none_or(|end| element.name <= end)).for_each(drop);

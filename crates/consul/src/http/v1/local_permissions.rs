@@ -29,7 +29,7 @@ pub(crate) enum RegistrationOwner {
 }
 
 impl LocalAuthorizer<'_> {
-    /// What does not exist needs no permission.
+    /// Checks the permission for this node, or for a registered service or check. What does not exist needs none.
     pub fn item(&self, owner: &RegistrationOwner, wanted: AccessLevel) -> Result<(), PermissionDenied> {
         let service = match owner {
             RegistrationOwner::Node => Some(""),
@@ -39,6 +39,8 @@ impl LocalAuthorizer<'_> {
         service.map_or(Ok(()), |name| self.owner(Some(name).filter(|name| !name.is_empty()), wanted))
     }
 
+    /// Checks the permissions to register a service: for its name, for the service that it replaces, for the
+    /// destination of a proxy, and for its checks.
     pub fn service(&self, service: &ServiceDefinition) -> Result<(), PermissionDenied> {
         self.permissions.demand(AclResource::Service, &service.name, Write)?;
         if let Some(replaced) = self.name_of(service.own_id(), None) {
@@ -50,7 +52,8 @@ impl LocalAuthorizer<'_> {
         local::take_checks(&mut service.clone()).iter().try_for_each(|check| self.check(check, Some(service)))
     }
 
-    /// `beside` is a service that the same request registers.
+    /// Checks the permissions to register a check: for its owner, for that of the check that it replaces, and for what
+    /// an alias check reads. `beside` is a service that the same request registers.
     pub fn check(&self, check: &CheckDefinition, beside: Option<&ServiceDefinition>) -> Result<(), PermissionDenied> {
         let id = local::own_id(check);
         // If the service does not exist, the agent says so.
@@ -65,12 +68,12 @@ impl LocalAuthorizer<'_> {
         }
         match (check.alias_node.as_str(), check.alias_service.as_str()) {
             ("", "") => Ok(()),
-            // Only the servers know the services there. They check the token on each read.
+            // An alias for another node. Only the servers know its services, and they check the token on each read.
             (node, _) if !node.is_empty() && !node.eq_ignore_ascii_case(&self.node.name) => {
                 self.permissions.demand(AclResource::Node, node, Read)
             }
             (_, "") => self.owner(None, Read),
-            // The same request registers that service.
+            // A sidecar's alias for its own service, which the same request registers.
             (_, id)
                 if beside.is_some_and(|entry| entry.connect.is_sidecar() && entry.id == format!("{id}{SUFFIX}")) =>
             {

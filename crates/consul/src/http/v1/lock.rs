@@ -89,6 +89,7 @@ pub async fn put(call: ServerCall) -> HandlerResult {
         let granted = json::to_vec(&Granted { fence, index: fence }, style);
         return Ok(reply::fenced(reply::json(&call.head.headers, headers, granted), fence));
     }
+    // The lock was not granted in time. Respond with 423, and with the holder and the queue.
     let current = call.store.unchecked().read_once(&Default::default(), |state| to_api(state, &key)).await?;
     // The client can have lost its permission while it waited.
     let may_read = call.store.local_authorizer(&call.caller).is_ok_and(|authorizer| authorizer.key(key.as_bytes()));
@@ -111,8 +112,8 @@ pub async fn delete(call: ServerCall) -> HandlerResult {
     super::kv::done(call.write(Command::LockRelease { lock: key, session, fence }).await?)
 }
 
-/// Responds with 500 if the session does not exist, as `?acquire=` does. A refusal by a rule or a copy is final, and
-/// 400.
+/// Responds with 500 if the session does not exist, as `?acquire=` does. A refusal by a folder's rule, or because the
+/// key is a read-only replica, is final and gets 400.
 fn not_granted(error: WriteError) -> HttpError {
     HttpError::of_write(error, HttpError::internal)
 }

@@ -147,7 +147,8 @@ fn to_api(context: &HttpContext, member: &gossip::GossipMember) -> Member {
         ("vsn_min", "2".into()),
     ]);
     if let Some(port) = member.server_port {
-        // Gossip does not carry it, and a datacenter has access control on all agents or on none.
+        // Gossip does not carry `acls`. This agent's own value will do, because a datacenter has access control on all
+        // agents or on none.
         let more = [
             ("acls", u8::from(context.access.is_on()).to_string()),
             ("port", port.to_string()),

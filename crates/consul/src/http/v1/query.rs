@@ -176,6 +176,7 @@ pub async fn execute(call: ServerCall) -> HandlerResult {
     let (identity, seed) = (&call.context.identity, call.context.world.entropy.u64());
     let in_mesh = call.query.switch("connect")?;
     let name = extract::rest(&call.head.uri, QUERY)?;
+    // A query can have a token of its own, which only the primary datacenter may know.
     let token = |state: &State| Some(prepared_query::resolve(state, name.strip_suffix("/execute")?).ok()??.token);
     resolve_token((call.store.unchecked(), &call.context.access), &token).await?;
     let result = resolved(&call, "/execute", |state, authorizer, mut query| {
@@ -188,6 +189,7 @@ pub async fn execute(call: ServerCall) -> HandlerResult {
     let service = &query.service.service;
     let listing = if query.service.connect { catalog::in_mesh(service) } else { service.clone() };
     let is_long = call.is_long(seen.0.catalog().instance_count(&listing));
+    // Find the instances in this datacenter. `nodes` is `None` if there are none, and then the query fails over.
     let (context, caller, client) = (call.context.clone(), call.caller.clone(), call.query_source().client);
     let agent = call.query_source().agent.to_owned();
     let select = move || {
@@ -239,7 +241,8 @@ async fn resolved<T>(
     Ok((origin, headers, response.value.flatten()))
 }
 
-/// A server that lags may only not know the query yet, so it says how old its state can be (R7).
+/// The 404 for an unknown query. A server that lags may just not know the query yet, so its headers say how old its
+/// state can be (R7).
 fn missing(origin: &Origin, headers: HeaderMap) -> reply::Response {
     let mut response = unknown().into_response();
     if origin.last_contact > 0 {

@@ -109,6 +109,7 @@ pub async fn create(call: ServerCall, body: Body) -> HandlerResult {
                 "A session in another datacenter needs a TTL, or a Node of that datacenter",
             ));
         }
+        // Put the session on this server's node, without the default check of that node.
         new.node = call.context.identity.name.clone();
         new.node_checks.get_or_insert_default();
         quota = Some(SessionQuota::remote(call.caller.datacenter(), quota));

@@ -127,7 +127,7 @@ struct EventStreamWriter {
     offload: BackgroundRunner,
     /// The remaining changes of the current record.
     record: Option<std::vec::IntoIter<Arc<KeyChange>>>,
-    /// For those of a long revision.
+    /// Pays for the memory of those changes, if they belong to a long revision.
     permit: BudgetPermit,
     /// A record that spans chunks keeps its values after the history has dropped them, so the backstop must know of it.
     retained: Option<RetainedView>,
@@ -142,9 +142,10 @@ impl EventStreamWriter {
     /// deleted, or the server stops or lags.
     async fn chunk(&mut self) -> Option<Vec<u8>> {
         loop {
-            // One change wakes all streams of a client at once.
+            // One change wakes all streams of a client at once, so each waits until the client's budget has capacity.
             self.account.wait_for_capacity(BudgetResource::Responses).await;
             let size = self.context.world.entropy.portion(limits::LIST_CHUNK);
+            // Fill a chunk: finish the current record, and then scan the history for the next one.
             while self.writer.len() < size {
                 if self.write_change() {
                     continue;
@@ -163,6 +164,7 @@ impl EventStreamWriter {
                 // An eviction closes the connection, which drops the record.
                 self.retained.get_or_insert_with(|| RetainedView::new(&self.account, || {}));
             }
+            // Send what is written. If there is nothing, wait for the next change.
             if !self.writer.is_empty() {
                 return Some(self.writer.take());
             }
@@ -177,7 +179,8 @@ impl EventStreamWriter {
         }
     }
 
-    /// Begins the record of a long revision. `None` if that fails, and then the stream must end.
+    /// Collects the changes of a revision that has many on a background thread, and begins its record. `None` if that
+    /// fails, and then the stream must end.
     async fn collect(&mut self, long: LongChanges) -> Option<()> {
         let (revision, _retained) = (long.revision, RetainedView::new(&self.account, || {}));
         let permit = self.account.acquire_eventually(BudgetResource::Decoded, long.memory()).await;

@@ -85,7 +85,8 @@ pub async fn put(call: ServerCall, body: Body) -> HandlerResult {
 async fn execute_reads(call: &ServerCall, options: &ReadOptions, operations: &[TxnOperation]) -> HandlerResult {
     // Take the snapshot, and find out how much the operations return.
     let reading = call.read_once(options, |state: &State, authorizer: &Authorizer| {
-        // The response tells of the lock, and the caller has exercised no permission to write.
+        // The check of the fence reveals the state of the lock. The caller writes nothing here, so it needs the
+        // permission to read the lock.
         if let Some(fence) = call.caller.fence() {
             authorizer.demand(acl::AclResource::Key, fence.lock.as_bytes(), AccessLevel::Read)?;
         }
@@ -162,7 +163,8 @@ async fn execute_writes(call: &ServerCall, options: &ReadOptions, operations: &[
     }
 }
 
-/// A refused transaction is no [`HttpError`], because its response lists the operations.
+/// Reports the missing permission to the operator. The router does that only for an [`HttpError`], and a refused
+/// transaction is none, because its response lists the operations.
 fn report_denial(call: &ServerCall, operations: Vec<TxnOperation>) {
     let Ok(authorizer) = call.store.local_authorizer(&call.caller) else { return };
     let permit = |state: &State| acl::permit(state, authorizer.permissions(), &Command::Txn(operations));
@@ -174,7 +176,8 @@ fn report_denial(call: &ServerCall, operations: Vec<TxnOperation>) {
 /// What a transaction executes for its caller.
 struct TxnPlan {
     operations: Vec<TxnOperation>,
-    /// The bytes that they return. Until [`measure`], it counts only as many as make a plan long.
+    /// The bytes that the operations return. Before [`measure`], the count stops as soon as it shows that the plan is
+    /// long.
     size: usize,
 }
 
@@ -184,6 +187,7 @@ impl TxnPlan {
     }
 }
 
+/// Restricts the reads of a transaction to what the caller may see, and estimates the size of their results.
 fn make_plan(call: &HttpCall, state: &State, authorizer: &Authorizer, operations: &[TxnOperation]) -> TxnPlan {
     let restricted = acl::restricted_reads(authorizer.permissions(), operations);
     call.caller.filtered().set(restricted.is_some());
@@ -293,6 +297,7 @@ fn read_results(snapshot: &AuthorizedState, operations: &[TxnOperation]) -> Resu
 fn push_key_batches(batches: &mut Vec<TxnResultBatch>, table: &KvTable, range: &KeyRange) {
     let keys = keys_from(table, &range.from).take_while(|(key, _)| range.contains(key.as_bytes()));
     for (number, (key, _)) in keys.enumerate() {
+        // Every `INLINE_ROWS`-th key begins a batch, and the others extend the last one.
         match batches.last_mut() {
             Some(TxnResultBatch::Keys { count, .. }) if number % limits::INLINE_ROWS > 0 => *count += 1,
             _ => batches.push(TxnResultBatch::Keys { first: key.clone(), count: 1 }),
@@ -327,6 +332,7 @@ fn tree_ranges(operation: &TxnOperation) -> Option<Vec<KeyRange>> {
     }
 }
 
+/// All keys from `first` on, in order, with `first` itself if it exists.
 fn keys_from<'a>(table: &'a KvTable, first: &'a Key) -> impl Iterator<Item = (&'a Key, &'a Arc<KvRow>)> {
     let exact = table.get(first.as_bytes()).map(|row| (first, row));
     exact.into_iter().chain(table.prefix_after(b"", first.as_bytes()))

@@ -153,7 +153,8 @@ fn imported(node: Node) -> (String, Znode) {
     };
     let (data, acl) =
         ((!is_null).then(|| Bytes::from(value).into()), ZnodeAcl::from(Vec::from_iter(acl.into_iter().map(grant))));
-    // `cversion` counts creations and deletions, and wraps around.
+    // `cversion` is creations plus deletions, and wraps around. `children` is creations minus deletions. So half of
+    // their sum is the number of creations.
     let created = (cversion.cast_unsigned().wrapping_add(children) / 2).into();
     (path, Znode { data, acl, czxid, mzxid, pzxid, ctime, mtime, version, aversion, created, ..Znode::default() })
 }

@@ -128,7 +128,8 @@ async fn login(call: ServerCall, body: Body) -> HandlerResult {
     Err(method_changed(&call, &name))
 }
 
-/// The sender includes the agent, because each host has its own loopback address.
+/// Begins a login attempt of this client. The client's name includes its agent, because each host has its own loopback
+/// address.
 pub(super) fn attempt(call: &ServerCall) -> LoginAttempt<'_> {
     let agent = call.caller.agent();
     let sender = call.caller.address().map_or_else(|| format!("agent {agent}"), |ip| format!("{ip} at agent {agent}"));
@@ -189,7 +190,7 @@ async fn try_issue_token(
     let world = &call.context.world;
     let method = &row.value;
     let datacenter = &call.context.identity.datacenter;
-    // The verification can take seconds.
+    // The verification can take seconds, so check that the method is still the one that has verified the credential.
     let is_current = |acl: &AclTables| {
         acl.auth_method(&method.name).is_some_and(|now| (now.create_index, &now.value) == (row.create_index, method))
     };
@@ -237,8 +238,8 @@ async fn logout(call: ServerCall) -> HandlerResult {
     }
 }
 
-/// The credential or the token itself is the permission. A repeated login must not return another client's token, so
-/// there is no request id.
+/// Writes without a check of permissions, for a login or a logout: the credential or the token itself is the
+/// permission. A repeated login must not return another client's token, so there is no request id.
 async fn write_unchecked(call: &ServerCall, change: AclChange) -> HandlerResult {
     let response = call.store.unchecked().submit(None, Command::Acl(Box::new(change))).await?;
     match response.reply.map_err(|refusal| HttpError::refused(&refusal, HttpError::internal))? {
@@ -261,7 +262,8 @@ fn check_locality(call: &ServerCall, method: &AuthMethod) -> Result<(), HttpErro
     Err(invalid_method(reason))
 }
 
-/// Refuses a login in a secondary datacenter that waits for its first copy. With a token of its own, it would take none.
+/// Refuses a login in a secondary datacenter that waits for its first copy of the primary's tokens. Once it had a token
+/// of its own, it would not take that copy.
 fn check_copy(call: &ServerCall) -> Result<(), HttpError> {
     let awaits_copy = |state: &State| state.replicas().acl().is_none() && !state.has_own(&ReplicatedDataset::Acl);
     match &call.context.access.primary {
@@ -345,6 +347,7 @@ async fn delete_method(call: ServerCall) -> HandlerResult {
     let name = named(&call, METHOD, "auth method name")?;
     let (stranded, exists) =
         resolve(&call, |acl| (stranded_tokens(&call, acl, &name), acl.auth_method(&name).is_some())).await?;
+    // Delete each stranded token by a request of its own, which goes to the datacenter that owns the token.
     let deletion = async |accessor| match call
         .subrequest::<bool>(Method::DELETE, &format!("{}{accessor}", super::TOKEN), Vec::new())
         .await
@@ -361,11 +364,13 @@ async fn delete_method(call: ServerCall) -> HandlerResult {
     delete(&call, AclChange::DropAuthMethod(name), "auth method").await
 }
 
-/// The global tokens of an auth method that a promotion has parted from them. The method stays in the former primary
-/// datacenter, or is lost with it, and the tokens belong to the new one.
+/// The global tokens of an auth method that were separated from it when another datacenter became the primary. The
+/// method stays in the former primary datacenter, or is lost with it, and the tokens belong to the new one.
 fn stranded_tokens(call: &ServerCall, acl: &AclTables, name: &str) -> Vec<Uuid> {
     let is_stranded = match (acl.auth_method(name), &call.context.access.primary) {
+        // This is the former primary: it is a secondary now, and still has a method for global tokens.
         (Some(method), Some(_)) => method.value.token_locality == "global",
+        // This is a primary without the method, so any token that names the method is left over.
         (None, None) => true,
         _ => false,
     };

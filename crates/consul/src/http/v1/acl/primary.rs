@@ -25,7 +25,7 @@ pub(in crate::http) fn token_change(request: &SecondaryDatacenterRequest<'_>) ->
     })
 }
 
-/// A copy with digests has no secrets to show.
+/// A read of global tokens goes to the primary datacenter if the copy here has only digests, and so no secrets to show.
 pub(in crate::http) fn token_read(request: &SecondaryDatacenterRequest<'_>) -> Result<Owner, HttpError> {
     decide(request, |state, is_hashed| Ok(is_hashed && !is_local(request, state)?))
 }
@@ -42,7 +42,8 @@ pub(in crate::http) fn logout(request: &SecondaryDatacenterRequest<'_>) -> Resul
     decide(request, |state, _| Ok(state.acl().by_secret(&request.token()).is_none_or(|(_, row)| !row.token.local)))
 }
 
-/// `is_for_primary` learns whether this datacenter has only digests of the secrets.
+/// Decides which datacenter serves a request. `is_for_primary` gets the state, and whether this datacenter lacks the
+/// secrets of global tokens, because it has only their digests or no copy yet.
 fn decide(
     request: &SecondaryDatacenterRequest<'_>,
     is_for_primary: impl Fn(&State, bool) -> Result<bool, HttpError>,
@@ -53,7 +54,8 @@ fn decide(
         request.context.node.wan.as_ref().is_some_and(|wan| wan.is_joining() || wan.known_link(primary).is_some());
     let leaves = request.store.read_local(|state| match state.replicas().acl() {
         Some(replica) => is_for_primary(state, replica.source.hashed),
-        // It has its own tokens until replication begins. That would undo a change made here shortly before.
+        // A datacenter that was bootstrapped uses its own tokens until replication begins. But once it is joined,
+        // writes go to the primary, because the first copy would undo them here.
         None if state.bootstrapped() > 0 && !(writes && is_joined) => Ok(false),
         None => is_for_primary(state, true),
     })?;

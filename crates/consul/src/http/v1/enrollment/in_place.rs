@@ -125,7 +125,8 @@ async fn disable(call: ServerCall) -> HandlerResult {
     }))
 }
 
-/// The other datacenters know this one by the protection that the move ends.
+/// Refuses the move in a cluster that is joined with other datacenters. They recognize it by the credentials that the
+/// move replaces.
 fn require_one_datacenter(call: &ServerCall, state: &State) -> Result<(), HttpError> {
     let has_others = call.context.node.wan.as_ref().is_some_and(Wan::has_others);
     match has_others || call.context.access.is_secondary() || state.replicas().iter().next().is_some() {

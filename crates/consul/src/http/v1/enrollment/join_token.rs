@@ -396,6 +396,7 @@ fn is_revocation_finished(state: &State, id: Uuid) -> bool {
     has_returned || (!is_listed && state.catalog().node_by_id(id).is_none())
 }
 
+/// Refuses to revoke a server unless a majority of the voters that stay responds now, or if it is this server.
 async fn check_quorum_without(store: &Store, id: Uuid, roll: &RollRow) -> Result<(), HttpError> {
     let servers = store.servers(false).await?;
     let stays = |server: &&RaftServerInfo| server.voter && server.id != id && !roll.leaving.contains_key(&server.id);

@@ -322,7 +322,8 @@ fn next_gossip_key(world: &World) -> Secret {
     Secret(STANDARD.encode(key))
 }
 
-/// Whether the running rotation does all that the request wants. Only one after a theft can take its place.
+/// Whether the running rotation does all that the request wants. `false` means that a new one may begin. Fails if the
+/// running one is in the way: only a rotation with `compromised` can replace it.
 fn is_under_way(row: &RotationRow, present: &CaRow, request: &RotationRequest) -> Result<bool, HttpError> {
     if row.step == RotationStep::Done {
         return Ok(false);
@@ -360,6 +361,7 @@ async fn needed_names(call: &ServerCall) -> Result<Wanted, HttpError> {
     })
 }
 
+/// Creates the next CA, or accepts the operator's, and has the present CA cross-sign it for the overlap.
 fn next_ca(
     world: &World,
     present: &CaRow,
@@ -391,6 +393,7 @@ fn next_ca(
         is_fallback: false,
         until: succession::end(&present.certificate),
     };
+    // Whether the present CA becomes the fallback depends on all CAs as they will be after the rotation.
     let mut afterwards = row.other_cas();
     afterwards.former.insert(0, present.clone());
     afterwards.former.truncate(MAX_FORMER_CAS);
@@ -408,7 +411,8 @@ fn needs_isolation(present: &CaRow, row: &RotationRow, request: &RotationRequest
     all.any(|ca| succession::is_isolated(ca) || (request.compromised && succession::is_intermediate(ca)))
 }
 
-/// It is cross-signed also after a theft, so that proxies lose no connection. The last step drops the earlier roots.
+/// The change that replaces the root of the service mesh. `None` if the operator has set that root. The new root is
+/// cross-signed also after a theft, so that proxies lose no connection. The last step drops the earlier roots.
 fn next_mesh_root(world: &World, state: &State) -> Result<Option<AuthorityChange>, HttpError> {
     if has_own_mesh_root(state) {
         return Ok(None);

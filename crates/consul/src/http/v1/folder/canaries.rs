@@ -1,4 +1,5 @@
-//! The compiled filters of canaries. Each change of a folder makes all its hosts test those of all its drafts.
+//! Caches the compiled canary filters of drafts. After each change of a folder, every host that follows it is tested
+//! against the filters of all its drafts.
 
 use std::sync::Arc;
 
@@ -33,13 +34,14 @@ impl CanaryFilterCache {
     /// An empty filter selects no host.
     pub(super) fn selects(&self, text: &str, host: &Host) -> bool {
         let (name, value) = OPT_IN_META;
-        // The filter alone would not do, because an `or` can follow.
+        // A filter that begins with the opt-in selects only hosts that have opted in. That is checked apart, because an
+        // `or` later in the filter could select others.
         let is_allowed = !text.starts_with(OPT_IN_FILTER) || host.meta.get(name).is_some_and(|actual| actual == value);
         is_allowed && !text.is_empty() && self.compiled(text.to_owned()).is_some_and(|filter| filter.wants(host))
     }
 
-    /// Whether a filter requests the host with a name. Reports have no metadata, so a filter that uses it requests
-    /// none.
+    /// Returns a test of whether a filter selects the host with a name. Reports have no metadata, so a filter that uses
+    /// metadata selects none.
     pub(super) fn by_name(&self, text: &str) -> impl Fn(&str) -> bool + use<> {
         let text = text.strip_prefix(OPT_IN_FILTER).unwrap_or(text);
         let uses_names = !text.is_empty() && filter::paths(text).iter().all(|path| path == "Host");

@@ -29,7 +29,8 @@ async fn snapshot(call: &ServerCall, options: &ReadOptions) -> Result<Authorized
     call.read_once(options, clone).await?.value.ok_or_else(|| HttpError::internal("bug: a state is always there"))
 }
 
-/// The other edits need no merge: whoever cannot read a key of a draft may neither publish nor replace that draft.
+/// The edits of a draft that the client may read. The others need no merge: whoever cannot read a key of a draft may
+/// neither publish nor replace that draft.
 fn readable<'a>(state: &'a State, authorizer: &Authorizer, draft: &FolderDraft) -> impl Iterator<Item = &'a KeyEdit> {
     state.edits_of(draft).filter(|edit| authorizer.key(edit.key.as_bytes()))
 }
@@ -60,7 +61,8 @@ async fn merge(
     Ok(call.store.run_parser(&call.caller, usize::MAX, merge_all).await?)
 }
 
-/// Together with the revision of the draft, it determines every value that publishing writes.
+/// A hash of the merged values, by which a client approves them. Empty if nothing was merged. Together with the
+/// revision of the draft, it determines every value that publishing writes.
 fn digest(merges: &MergeResults) -> String {
     let mut hash = None::<Sha256>;
     for (key, value) in merges.iter().filter_map(|(key, merged)| Some((key, merged.as_ref().ok()?))) {
@@ -215,11 +217,13 @@ pub async fn amend(call: ServerCall, body: Body) -> HandlerResult {
         ));
     };
     let seen = snapshot(&call, &ReadOptions::default()).await?;
-    // Otherwise the state could accept what was merged with an older one.
+    // Refuse revisions that this snapshot does not have yet. The state could reach them before the write, and then
+    // accept what was merged with an older draft or folder.
     if base.max(*cas) > seen.0.revision().max(1) {
         return Err(refuse("Base or cas is ahead of the store", "read the folder again"));
     }
-    // The state refuses any other draft.
+    // Combine the change with the draft, if that has the revision `cas`. Otherwise the state decides: it refuses a
+    // wrong `cas`.
     if let Some(draft) = seen.0.draft(&commit.prefix, name).filter(|draft| draft.revision == *cas).cloned() {
         let new_message = if message.is_empty() { call.write_options()?.message } else { message };
         let stamp = call.store.stamp(&call.caller, &seen.0, &new_message);
@@ -281,14 +285,17 @@ fn amended(
         let reason = format!("Draft {name:?} must be merged with a later change of \"{key}\"");
         return Err(refuse(&reason, "review that result, and name its digest in ?merge="));
     }
+    // The merged values come last, so they replace the draft's own.
     let rebased = readable(state, authorizer, draft).cloned().chain(merged);
     let mut values = BTreeMap::from_iter(rebased.map(|edit| (edit.key, edit.value)));
     for KeyEdit { key, value } in added {
         authorizer.demand(AclResource::Key, key.as_bytes(), AccessLevel::Write)?;
         let base = state.published(&key);
+        // The draft's value matters only if it differs from both the published value and the added one.
         let drafted = values.remove(&key).filter(|drafted| *drafted != base && *drafted != value);
         let value = match drafted.filter(|_| !overwrites) {
             None => value,
+            // The added edit changes nothing, so the draft's value stays.
             Some(drafted) if value == base => drafted,
             Some(_) => {
                 let reason = format!("This change of \"{key}\" conflicts with the one in draft {name:?}");

@@ -94,6 +94,7 @@ impl ThreeWayMerger {
 
 /// Whether lines of one text can stand beside lines of the others.
 fn have_one_encoding(texts: [&[u8]; 3]) -> bool {
+    // ASCII fits any encoding, but UTF-8 does not fit a code page. A zero byte means binary data or UTF-16.
     let has = |is_utf8: bool| texts.iter().any(|text| !text.is_ascii() && str::from_utf8(text).is_ok() == is_utf8);
     let is_mixed = has(true) && has(false);
     !is_mixed && texts.iter().all(|text| !text.contains(&0))

@@ -46,6 +46,7 @@ pub(super) async fn respond(
     call.show(wait(call, awaited).await?, true, reuse, select).await
 }
 
+/// Waits as the request says, for a change of the folder's keys or of the scope that `also` names.
 async fn wait(
     call: &ServerCall,
     (prefix, also): (&Key, ExtraWatchScope),
@@ -261,8 +262,10 @@ impl FolderKeysQuery {
         })
     }
 
-    /// The client's revision, unless new permissions can show it old keys, or a new rule can make them secret.
+    /// The revision in `?since=`, if the changes after it are enough for the client. `None` if new permissions can show
+    /// it old keys, or a new rule can make them secret.
     fn since(&self, state: &State, authorizer: &Authorizer) -> Option<u64> {
+        // The index at which the client's permissions last changed. `None` if that is unknown.
         let permissions = match authorizer.permissions().bearer() {
             _ if authorizer.is_open() => Some(0),
             TokenBearer::Token(accessor) => state.acl().changed_at(*accessor),
@@ -520,6 +523,7 @@ pub async fn status(call: ServerCall) -> HandlerResult {
         authorizer.demand(AclResource::Key, folder, AccessLevel::Read)?;
         let revision = state.folder_revision(folder);
         // The revision of a folder can rise without a change of its keys. Such hosts are not behind.
+        // `current` becomes the oldest reported revision since which the keys are unchanged.
         let reported = state.reports(folder).map(|(_, row)| row.report.revision).filter(|applied| *applied < revision);
         let reported = BTreeSet::from_iter(reported).into_iter().rev();
         let current =

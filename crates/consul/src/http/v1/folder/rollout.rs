@@ -40,7 +40,8 @@ pub async fn get(call: ServerCall) -> HandlerResult {
             rollout.revision = revision.unwrap_or(rollout.folder_revision);
             state.rollout(&folder, rollout.revision)
         };
-        // The name of a folder above is a part of the one that the client has named.
+        // A host can follow a folder above this one. The name of that folder is a prefix of the one that the client has
+        // named, so it reveals nothing.
         let is_visible = |host: &ExpectedHost<'_>| host.prefix <= folder || may_read(authorizer, &host.prefix);
         let hosts = hosts.into_iter().filter(is_visible).map(|host| encode(host, authorizer));
         Ok(LazyJson::envelope(&rollout, [("Hosts", LazyJson::built(&account, hosts)?)]))

@@ -91,13 +91,14 @@ pub async fn push(call: ServerCall, body: Body) -> HandlerResult {
     submit(&call, change).await
 }
 
-/// Refuses a change of which a locked file would let only a part apply. A lock that comes later still makes it skip the file.
+/// Refuses a change that would apply only in part, because a lock uses one of its files, unless the request has
+/// `partial`. If a lock comes after this check, the write still skips that file.
 fn check_whole<'a>(
     call: &ServerCall,
     state: &State,
     mut edits: impl Iterator<Item = &'a KeyEdit>,
 ) -> Result<(), HttpError> {
-    // Anybody else gets the refusal of the write, and learns nothing about the key.
+    // A client that may not write the key gets the refusal of the write instead, and learns nothing about the lock.
     let may_write = |edit: &KeyEdit| {
         let authorizer = call.store.local_authorizer(&call.caller);
         authorizer.is_ok_and(|it| it.permissions().allows(AclResource::Key, edit.key.as_bytes(), AccessLevel::Write))
@@ -178,7 +179,7 @@ fn read_push(
     Ok((FolderCommit { prefix, base, upload: None, edits, draft }, message, dry_run))
 }
 
-/// The decoder quotes a text that stands in the wrong place.
+/// The text of a decoding error, without the value that the decoder quotes from the body.
 fn without_values(error: &serde_json::Error) -> String {
     let text = error.to_string();
     match text.rsplit_once(", expected ") {
@@ -225,6 +226,8 @@ pub(super) fn required(call: &ServerCall, name: &str) -> Result<String, HttpErro
 pub async fn publish(call: ServerCall) -> HandlerResult {
     let (prefix, name) = (prefix(&call)?, required(&call, "name")?);
     let named = call.query.precondition("revision")?;
+    // Find the draft's current revision, for a request that names none. It is 0 if there is no such draft, which the
+    // write then reports.
     let newest = |state: &State, authorizer: &Authorizer| {
         let Some(draft) = state.draft(&prefix, &name) else { return Ok(Ok(0)) };
         let needs_review = |edit: &KeyEdit| {

@@ -95,6 +95,7 @@ pub async fn restore(call: ServerCall, mut body: Body) -> HandlerResult {
     let accessor = call.store.local_authorizer(&call.caller).ok().and_then(|authorizer| authorizer.accessor());
     let (overwrite, undo_revocations) = (call.query.has("overwrite"), call.query.has("undo-revocations"));
     let restorer = RestoreCaller { accessor, keep_token, overwrite, undo_revocations };
+    // Before reading the body, wait for the only permit to restore, and check that a file of the declared size fits.
     let declared = body.size_hint().lower();
     let admitted = async {
         let permit = call.context.backups.restore.acquire(world).await?;
@@ -108,11 +109,12 @@ pub async fn restore(call: ServerCall, mut body: Body) -> HandlerResult {
             return Err(refusal.into());
         }
     };
+    // Decode the file as it arrives. The state changes only after the whole file has been checked.
     let running = RunningRestore::new(&call.context.budgets);
     let mut decoder = AsyncBackupDecoder::new(world, BackupReadPurpose::Restore(capacity));
     if let Err(refusal) = transfer::receive(world, &mut body, &mut decoder, &running).await {
         log_failure(&refusal);
-        // The client is sending already.
+        // The client is sending already, so its `Expect` header must not count any more: pass no headers.
         body::discard(world, &HeaderMap::new(), body);
         return Err(refusal);
     }

@@ -28,6 +28,8 @@ pub async fn receive(
     Ok(())
 }
 
+/// The next piece of the upload, or `None` at its end. `credit` is how long the client may still keep the server
+/// waiting: each wait lowers it, and each received byte raises it.
 async fn next(world: &World, body: &mut Body, credit: &mut TransferTimeCredit) -> Result<Option<Bytes>, HttpError> {
     let began = world.clock.now();
     let Some(frame) = world.timeout(credit.timeout(), body.frame()).await else {
