@@ -117,6 +117,8 @@ impl CommandLine {
         };
         let name = arg.get_long().unwrap_or_default();
         let switch = matches!(arg.get_action(), ArgAction::SetTrue);
+        // clap's switches take no value, so `-flag=true` becomes `--flag`, and `-flag=false` is dropped. Any other flag
+        // is joined with its value by `=`, so that the value may begin with a dash.
         match (switch, value.and_then(go_bool)) {
             (true, Some(true)) => self.translated.push(format!("--{name}").into()),
             (true, Some(false)) => {}
@@ -139,6 +141,7 @@ impl CommandLine {
         }
     }
 
+    /// Adds the words that follow the flags, without a `--` that only marks the next word as a value.
     fn push_arguments(&mut self, arguments: Vec<OsString>) {
         // In `kv put KEY -- -token=x`, the `--` would be one argument too many, so it can only mean to mark the value.
         let takes_any = self.command.get_positionals().any(|arg| matches!(arg.get_action(), ArgAction::Append));

@@ -95,11 +95,11 @@ impl UpstreamDiscovery {
                 let response = response.unwrap_or_else(|| Err(Error::Retry("the query has timed out".into())));
                 let response = response.map(|executed| endpoints(executed.nodes.into_iter().flatten()).collect());
                 let mut last = lock(last);
-                // A refusal is a response, too.
+                // A refusal clears the last instances. Only an agent that fails or is silent leaves them in use.
                 if matches!(response, Ok(_) | Err(Error::Request(_))) {
                     *last = response.as_ref().ok().cloned();
                 }
-                // A query has its own order.
+                // A query has sorted its instances, so the one at position 0 is tried first.
                 Ok((response.or_else(|error| last.clone().ok_or_else(|| io::Error::other(error)))?, 0))
             }
         }

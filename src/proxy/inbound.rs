@@ -69,6 +69,8 @@ pub(super) fn accept<'a>(
     proxy.accept(listener, move |client| serve(proxy.clone(), public.clone(), policy.clone(), client)).boxed()
 }
 
+/// Does the TLS handshake with another service, and relays its connection to the local one. That ends as soon as the
+/// intentions deny the client, or the roots are revoked.
 async fn serve(
     proxy: Arc<MeshProxy>,
     public: Arc<PublicListener>,
@@ -81,9 +83,9 @@ async fn serve(
     };
     let revocation = super::identity::revocation(&proxy.identity);
     let tls = proxy.identity.borrow().tls.clone();
-    // Boxed, because an open connection would keep the room of its handshake.
+    // Boxed, because this future would otherwise keep the handshake's memory as long as the connection is open.
     let (stream, client) = match Box::pin(proxy.within(public.handshake_timeout, tls.accept(buffered(stream)))).await {
-        // A health check connects and leaves.
+        // Only an error of TLS is worth a warning. A health check connects and leaves, which is another kind.
         Err(error) if error.kind() == io::ErrorKind::InvalidData || error.kind() == io::ErrorKind::Other => {
             tracing::warn!(%error, "a client is refused");
             return Ok(());
@@ -91,7 +93,7 @@ async fn serve(
         accepted => accepted?,
     };
     drop((tls, handshake));
-    // A client that only sends would take a clean end for a delivery.
+    // A denial or a failure must reset the connection. A client that only sends would take a clean end for a delivery.
     control.set_reset_on_close(true);
     let denied = async {
         loop {

@@ -64,7 +64,7 @@ pub(crate) async fn run(client: Http, source: ProxySettingsSource, ready: onesho
     let service = settings.borrow().service.clone();
     let identity = identity::follow(&client.another(), &service).await?;
     let policy = inbound::follow(&client, &service);
-    // Each connection has two sockets.
+    // Each connection has two sockets, so the connections may number four eighths of the open files.
     let max = affordable(world.disk.open_files(), limits::PROXY_CONNECTIONS, 4);
     let proxy = Arc::new(MeshProxy {
         world,
@@ -86,6 +86,7 @@ pub(crate) async fn run(client: Http, source: ProxySettingsSource, ready: onesho
         let wanted = Vec::from_iter(
             public.map(ProxyPort::Public).into_iter().chain(upstreams.into_iter().map(ProxyPort::Upstream)),
         );
+        // Close the ports whose address is no longer wanted. Those with other new settings keep their listener.
         open.retain(|running| wanted.iter().any(|port| port.address() == running.port.address()));
         let mut changed = Vec::from_iter(open.extract_if(.., |running| !wanted.contains(&running.port)));
         for port in &wanted {
@@ -95,6 +96,7 @@ pub(crate) async fn run(client: Http, source: ProxySettingsSource, ready: onesho
             let before = changed.extract_if(.., |running| running.port.address() == port.address()).next();
             match port.clone().open(&proxy, &policy, before.map(|running| running.listener)).await {
                 Ok(port) => open.push(port),
+                // Once the proxy has started, a port that cannot be opened no longer ends it.
                 Err(error) if ready.is_none() => {
                     tracing::error!(%error, "a port of the proxy stays closed; trying again")
                 }
@@ -106,6 +108,7 @@ pub(crate) async fn run(client: Http, source: ProxySettingsSource, ready: onesho
             let _ = ready.send(());
             tracing::info!(service, "the proxy is ready");
         }
+        // Serve the open ports until the settings change, or it is time to retry a port that is still closed.
         let (has_any, has_all) = (!open.is_empty(), open.len() == wanted.len());
         tokio::select! {
             _ = join_all(open.iter_mut().map(|running| &mut running.serving)), if has_any => {}

@@ -45,12 +45,12 @@ async fn serve(
     discovery: Arc<UpstreamDiscovery>,
     client: Connection,
 ) -> io::Result<()> {
-    // A client that only sends would take a clean end for a delivery.
+    // A failure must reset the connection. A client that only sends would take a clean end for a delivery.
     client.control.set_reset_on_close(true);
     let warn = |error: &io::Error| tracing::warn!(upstream = port.upstream.destination_name, %error, "cannot connect");
     let _admitted = proxy.open.admit(port.destination(), port.max_connections).inspect_err(warn)?;
     let revocation = super::identity::revocation(&proxy.identity);
-    // Boxed, because an open connection would keep the room of its handshake.
+    // Boxed, because this future would otherwise keep the handshake's memory as long as the connection is open.
     let instance = Box::pin(connect(&proxy, &port, discovery)).await.inspect_err(warn)?;
     tokio::select! {
         biased;

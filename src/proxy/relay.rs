@@ -97,8 +97,8 @@ impl<'a> RelaySide<'a> {
         poll_fn(|cx| self.control.poll_sent(cx)).await;
     }
 
-    /// Waits for the other side, while no read would report a failure of this one. `None` if the time after a failure
-    /// is over.
+    /// Runs `wait`, during which nothing reads from this side and would notice its failure. So this polls for a
+    /// failure, and returns `None` if `wait` has not ended `linger` after one.
     async fn unless_failed<T>(&self, wait: impl Future<Output = T>) -> Option<T> {
         let expired = async {
             while !self.control.has_failed() {
@@ -112,8 +112,9 @@ impl<'a> RelaySide<'a> {
         }
     }
 
-    /// Lets the side that is left take its last bytes. `drain` reads from it, because it may read only after it has sent
-    /// all. Callers box this, because an open connection would keep its room.
+    /// After this side has failed, gives `deliver` a bounded time to pass its last bytes to the other side. `drain`
+    /// reads from that side meanwhile, because it may read only after it has sent all. Callers box this future, because
+    /// every open connection would otherwise keep memory for it.
     async fn linger(&self, deliver: impl Future<Output = ()>, drain: impl Future<Output = ()>) {
         let drain = async {
             drain.await;
@@ -125,9 +126,9 @@ impl<'a> RelaySide<'a> {
 
 /// Why one direction has stopped.
 enum RelayFailure<R> {
-    /// All that came before it is written.
+    /// Reading from the source has failed. All that was read before is written to the sink.
     Read(io::Error),
-    /// With the source, which may still be sending.
+    /// Writing to the sink has failed. It has the reader of the source, which may still be sending.
     Write(io::Error, R),
     /// The source has failed, and the sink has not taken the rest in time.
     Expired,
@@ -142,11 +143,13 @@ async fn relay_with(world: &World, linger: Duration, one: Connection, other: Con
     let ((from_one, to_one), (from_other, to_other)) = (tokio::io::split(one.stream), tokio::io::split(other.stream));
     let (one, other) = (RelaySide::new(world, linger, one.control), RelaySide::new(world, linger, other.control));
     let (there, back) = (pin!(copy(from_one, to_other, &one, &other)), pin!(copy(from_other, to_one, &other, &one)));
+    // `ended` is the outcome of the direction that stops first, from `source` to `sink`. `opposite` still runs.
     let (ended, opposite, source, sink) = match select(there, back).await {
         Either::Left((ended, back)) => (ended, back, &one, &other),
         Either::Right((ended, there)) => (ended, there, &other, &one),
     };
     let error = match ended {
+        // The source has ended cleanly. The other direction goes on until its own end.
         Ok(()) => match source.unless_failed(opposite).await {
             Some(Ok(())) => return Ok(()),
             Some(Err(RelayFailure::Read(error))) => {
@@ -156,6 +159,7 @@ async fn relay_with(world: &World, linger: Duration, one: Connection, other: Con
             Some(Err(RelayFailure::Write(error, _))) => error,
             Some(Err(RelayFailure::Expired)) | None => io::ErrorKind::TimedOut.into(),
         },
+        // The source has failed. Let the sink take what was written to it, and discard what it still sends.
         Err(RelayFailure::Read(error)) => {
             let drain = async {
                 if let Err(RelayFailure::Write(_, from)) = opposite.await {
@@ -165,7 +169,7 @@ async fn relay_with(world: &World, linger: Duration, one: Connection, other: Con
             Box::pin(source.linger(sink.sent(), drain)).await;
             error
         }
-        // The sink may have responded before it closed.
+        // The sink has failed, but may have responded before. Deliver that, and discard what the source still sends.
         Err(RelayFailure::Write(error, from)) => {
             let deliver = async {
                 if opposite.await.is_err() {
@@ -184,6 +188,7 @@ async fn discard(mut from: impl AsyncRead + Unpin) {
     while poll_fn(|cx| poll_chunk(&mut from, cx)).await.is_ok_and(|chunk| !chunk.is_empty()) {}
 }
 
+/// Copies one direction. At a clean end of the source, it closes the sending side of the sink.
 async fn copy<R: AsyncRead + Unpin>(
     mut from: R,
     mut to: impl AsyncWrite + Unpin,
@@ -200,7 +205,8 @@ async fn copy<R: AsyncRead + Unpin>(
             if source.is_reset.load(Ordering::Relaxed) {
                 return Err(RelayFailure::Read(io::ErrorKind::ConnectionReset.into()));
             }
-            // Closing resets a connection with unread bytes, and the system would drop the unsent ones.
+            // Wait until the sink has room for all bytes before passing the end on. Closing a connection with unread
+            // bytes resets it, and the system would then drop the unsent ones.
             source.unless_failed(sink.sent()).await.ok_or(RelayFailure::Expired)?;
             sink.control.set_reset_on_close(false);
             match to.shutdown().await {
@@ -212,7 +218,7 @@ async fn copy<R: AsyncRead + Unpin>(
             break error;
         }
     };
-    // After a clean end, the error is a broken pipe.
+    // Tell the opposite direction if the sink was reset. After its clean end, the error is a broken pipe instead.
     sink.is_reset.store(error.kind() == io::ErrorKind::ConnectionReset, Ordering::Relaxed);
     Err(RelayFailure::Write(error, from))
 }

@@ -140,7 +140,7 @@ impl ProxySettingsSource {
                 (watch::get(client, path.clone()).await?, watch::follow(client, path, watch::json::<Service>))
             }
         };
-        // A service that is no proxy has no destination.
+        // Validate the registration first. A service that is no proxy has no destination whose defaults could be read.
         ProxySettings::of(&first, &DefaultsEntries::default())?;
         let mut defaults =
             FollowedDefaults::start(client, &first.proxy.destination_service_name, is_registered).await?;

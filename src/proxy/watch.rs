@@ -49,12 +49,14 @@ where
     receiver
 }
 
+/// Repeats a blocking query forever, and sends each value that differs from the last.
 async fn poll<T: PartialEq>(
     client: &Http,
     path: &Path,
     read: &impl Fn(&Http, &Reply) -> Result<T>,
     sender: &Sender<Option<T>>,
 ) {
+    // `seen` is the parameter that makes the next query wait for a change. `failure` is the last error logged.
     let (mut seen, mut failure): (Option<(&str, String)>, _) = (None, None);
     loop {
         let mut asked = path.clone().with("wait", Some(&format!("{}s", PROXY_WAIT.as_secs())));
@@ -81,6 +83,7 @@ async fn poll<T: PartialEq>(
                 failure = Some(error);
             }
         }
+        // After an error or a response without a new version, pause, so that this never becomes a busy loop.
         if seen.is_none() || seen == before {
             client.world().sleep(limits::PROXY_RETRY).await;
         }

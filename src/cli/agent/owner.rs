@@ -17,7 +17,7 @@ pub async fn check(cx: &mut CliContext, config: &Config) -> anyhow::Result<Optio
     // The user who has made the id runs this agent. Before the first start, only the directory shows who will.
     let has_id = cx.world.disk.list(dir).await.is_ok_and(|names| names.iter().any(|name| name == NODE_ID_FILE));
     let owner = other_owner(&if has_id { dir.join(NODE_ID_FILE) } else { dir.clone() });
-    // Root can read whatever others write.
+    // The owner 0 needs no warning, because root can read whatever others write.
     let Some(owner @ 1..) = owner else { return Ok(None) };
     let text = format!(
         "the data in {} belongs to user {owner}, who could not read what this agent writes: run it as that user \

@@ -165,7 +165,7 @@ impl LoadClient {
 
     async fn write(&mut self, key: u64) -> Result<(), String> {
         self.set_path(key, "");
-        // Each write must change the value, so the value repeats a random number.
+        // Each write must change the value, so it begins with a random number, as one letter for each four bits.
         let number = self.random.next();
         for (i, byte) in self.value.iter_mut().take(16).enumerate() {
             *byte = b'a' + (number >> (4 * i) & 15) as u8;
@@ -257,7 +257,8 @@ impl ReconnectingConnection {
     }
 }
 
-/// Limits a wait. The time-out is between one and two times `BENCH_TIMEOUT`.
+/// Limits a wait with the shared `alarm`. That may be about to ring, so only its second ring fails the wait. The
+/// time-out is thus between one and two times `BENCH_TIMEOUT`.
 async fn bounded<T>(world: &World, alarm: &mut Sleep, future: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     let mut future = std::pin::pin!(future);
     let mut rung = false;

@@ -97,7 +97,7 @@ pub async fn run(cx: &mut CliContext, flags: ConnectProxyArgs) -> anyhow::Result
     };
     let registration = from_flags.filter(|_| flags.register).map(registration);
     let ((ready, listening), mut registered) = (tokio::sync::oneshot::channel(), None);
-    // Its check would fail before its port is open.
+    // Register only once the proxy listens, because its health check would fail before.
     let register = async {
         if let (Some(registration), Ok(())) = (&registration, listening.await) {
             client.register_service(registration).await?;

@@ -25,7 +25,7 @@ impl AllKeysFlag {
     }
 }
 
-/// Fails if permissions have hidden keys from the command so far, unless a part is meant.
+/// Fails if the token's permissions have hidden keys from the command's reads so far, unless `allows_part` is set.
 pub fn check_whole(cx: &CliContext, allows_part: bool) -> anyhow::Result<()> {
     match cx.hidden.as_ref().and_then(|hidden| hidden.take()) {
         Some(reason) if !allows_part => bail!("nothing was done, because {reason}"),

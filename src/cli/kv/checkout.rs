@@ -28,6 +28,7 @@ impl GitCheckout {
         while let Some(dir) = repositories.pop() {
             let listed = world.timeout(GIT_TIMEOUT, list(world, &dir)).await.context("git does not end")?;
             for path in listed? {
+                // A link is not followed into another repository.
                 let may_be_nested = world.disk.read_link(&path).await.is_err() && path != dir;
                 // git does not look into submodules.
                 if may_be_nested && is_repository(world, &path).await {
@@ -70,7 +71,7 @@ async fn is_repository(world: &World, dir: &Path) -> bool {
 async fn list(world: &World, dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
     // A hook can inherit GIT_DIR. Then git would take `dir` for the top, and read no `.gitignore` above it.
     let top = format!("--work-tree={}", work_tree(world, dir).await.unwrap_or(dir).display());
-    // A monitor would be a program that the checkout names.
+    // `core.fsmonitor` is turned off, because git would run a program that the checkout names.
     let words = ["git", "-C", &dir.to_string_lossy(), &top, "-c", "core.fsmonitor=false", "ls-files"].map(String::from);
     let flags = ["-z", "-t", "--cached", "--others", "--exclude-standard"].map(String::from);
     let words = Vec::from_iter(words.into_iter().chain(flags));
@@ -79,7 +80,8 @@ async fn list(world: &World, dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
     (&mut git).take(limits::MAX_INPUT as u64).read_to_end(&mut output).await?;
     ensure!(output.len() < limits::MAX_INPUT, "git lists too many files");
     let output = String::from_utf8_lossy(&output);
-    // The errors of git arrive in the same pipe. Only a name follows a tag of one letter.
+    // With `-t`, each record is a tag of one letter, a space and a name. Anything else is an error of git, which
+    // arrives in the same pipe.
     let path = |record: &str| {
         let name = record.get(1..).and_then(|rest| rest.strip_prefix(' '));
         name.map(|name| dir.join(name)).with_context(|| printable(record.lines().next().unwrap_or_default()))

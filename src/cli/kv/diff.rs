@@ -70,6 +70,7 @@ const DIFFERENT: u8 = 2;
 pub async fn run(cx: &mut CliContext, diff: KvDiffArgs) -> anyhow::Result<ExitCode> {
     let (client, options) = (diff.http.client(cx).await?, diff.http.read_options());
     let prefix = folder(&diff.prefix);
+    // With only -draft, show what publishing would do: the draft merged with the later changes of the folder.
     let has_other_side = diff.from.is_some() || diff.to_prefix.is_some() || diff.to_datacenter.is_some();
     if let Some(draft) = diff.draft.as_ref().filter(|_| !has_other_side) {
         let review = DraftReview::read(&client, &prefix, draft, &options).await?;

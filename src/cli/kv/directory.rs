@@ -73,6 +73,7 @@ pub async fn read(
     let world = &cx.world;
     let inside = world.disk.canonicalize(root).await.with_context(|| unreadable(root))?;
     let checkout = GitCheckout::read(world, &inside).await;
+    // If git fails, only -gitignore makes that an error. Otherwise every file counts as ignored.
     let (checkout, failure) = match checkout {
         Ok(None) if gitignore => bail!("-gitignore: {} is not in a checkout of git", root.display()),
         Err(error) if !gitignore => (Some(GitCheckout::unknown()), Some(format!("{error:#}"))),
@@ -80,7 +81,7 @@ pub async fn read(
     };
     let source =
         Box::pin(DirectoryReader { world, root, inside, checkout, gitignore }.walk(folder, &mut cx.err)).await?;
-    // An earlier push may have published such a file, and its deletion would print it.
+    // Mask the keys whose files git ignores. An earlier push may have published one, and its deletion would print it.
     for (name, value) in folder {
         value.secret |= parents(name).chain([&**name]).any(|name| source.ignored.contains(name));
     }
@@ -130,6 +131,7 @@ fn flags(present: u64, is_executable: Option<bool>) -> u64 {
 impl DirectoryReader<'_> {
     async fn walk(&self, folder: &FolderValues, warnings: &mut (dyn Write + Send)) -> anyhow::Result<SourceFiles> {
         let mut source = SourceFiles::default();
+        // The directories still to read: each with its name below the root, and its path without links.
         let mut dirs = vec![(String::new(), self.inside.clone())];
         let mut entries = 0;
         let mut size = 0;
@@ -153,6 +155,7 @@ impl DirectoryReader<'_> {
                                 "Warning: {name:?} is not executable on hosts, because its key has flags"
                             )?;
                         }
+                        // Neither the group nor others may read it.
                         let is_private = mode.is_some_and(|mode| mode & 0o044 == 0);
                         source.private.extend(is_private.then(|| name.clone()));
                         source.ignored.extend(is_ignored.then(|| name.clone()));
@@ -199,7 +202,7 @@ impl DirectoryReader<'_> {
             _ if self.gitignore && is_ignored => DirEntryContent::LeftOut,
             FileType::Dir => DirEntryContent::Dir(target),
             FileType::File => {
-                // Still more than any value may have.
+                // The concurrent reads share the limit. Each part is still more than any value may have.
                 let bytes = disk.read_all(&path, limits::MAX_INPUT / DIRECTORY_READS).await;
                 let mode = disk.mode(&path).await.with_context(|| unreadable(&path))?;
                 DirEntryContent::File { bytes: bytes.with_context(|| unreadable(&path))?, mode }

@@ -74,6 +74,7 @@ pub async fn run(cx: &mut CliContext, import: KvImportArgs) -> anyhow::Result<Ex
         rows.push(Set { key, value, flags: entry.flags });
     }
     let client = import.http.client(cx).await?;
+    // Try to write all keys as one revision. If that is impossible, they are validated here, and written below.
     if import.atomic || has_rule(&client, &rows, &import.http.read_options()).await? {
         let mut parts = parts(&rows);
         let (mut is_atomic, mut cause) = (parts.len() <= 1, "is too large for one revision");
@@ -84,7 +85,7 @@ pub async fn run(cx: &mut CliContext, import: KvImportArgs) -> anyhow::Result<Ex
         if is_atomic && let Some(set) = parts.pop() {
             let push = Push { set, ..Push::default() };
             match super::busy(cx, "importing", client.folder_extended_push("", &push, None, import.partial)).await {
-                // Every cluster version can fence single keys.
+                // The cluster cannot fence a push yet. Fall back to single keys, which every cluster version can fence.
                 Err(error) if !import.atomic && fence::needs_upgrade(&error) => {
                     (is_atomic, cause) = (false, "is under a lock, and the cluster's upgrade is not finished");
                     parts.push(push.set);
@@ -92,7 +93,7 @@ pub async fn run(cx: &mut CliContext, import: KvImportArgs) -> anyhow::Result<Ex
                 pushed => skipped.add_written(cx, &pushed.context("Failed writing data")?)?,
             }
         }
-        // A dry run writes nothing, so it needs no fence.
+        // Validate the parts that were not written, by dry runs. A dry run writes nothing, so it needs no fence.
         let unfenced = client.another().with_fence(None);
         for set in parts {
             let push = Push { set, dry_run: true, ..Push::default() };
@@ -130,6 +131,7 @@ pub async fn run(cx: &mut CliContext, import: KvImportArgs) -> anyhow::Result<Ex
     Ok(ExitCode::SUCCESS)
 }
 
+/// Whether the rule of some folder covers one of these keys.
 async fn has_rule(client: &Http, rows: &[Set], options: &ReadOptions) -> anyhow::Result<bool> {
     let rules = match client.folder_rules(options).await {
         // Consul has no rules.
@@ -145,6 +147,7 @@ fn parts(rows: &[Set]) -> Vec<Vec<Set>> {
     let mut parts = Vec::<Vec<Set>>::new();
     let mut size = 0;
     for row in BTreeMap::from_iter(rows.iter().map(|row| (&row.key, row))).into_values() {
+        // The value is sent in base64, which takes four bytes for three.
         let encoded = row.key.len() + row.value.len() / 3 * 4;
         size += encoded;
         match parts.last_mut() {

@@ -66,6 +66,8 @@ pub async fn run(cx: &mut CliContext, promote: KvPromoteArgs) -> anyhow::Result<
     let now = submit.base(&client, &target, &http).await?;
     super::all_keys::check_whole(cx, submit.partial)?;
 
+    // `old` has the files of the target, and `new` those of the source. `spared` names the target's locks that the
+    // change would otherwise overwrite or delete.
     let mut old = values(&target, &now.files);
     old.retain(|name, value| !is_marker(name, &value.bytes));
     let mut new = values(&source, promoted);
@@ -77,12 +79,14 @@ pub async fn run(cx: &mut CliContext, promote: KvPromoteArgs) -> anyhow::Result<
             writeln!(cx.err, "Warning: the pattern {pattern:?} matches no file of either folder")?;
         }
     }
+    // Whether -only and -exclude select a name.
     let is_named = |name: &str| {
         let matches = |patterns: &[String]| patterns.iter().any(|pattern| glob::matches(pattern, name.as_bytes()));
         !matches(&exclude) && (only.is_empty() || matches(&only))
     };
     let is_chosen = |name: &str, value: &FolderValue| !is_marker(name, &value.bytes) && is_named(name);
     new.retain(|name, value| is_chosen(name, value));
+    // A new file must not collide with a key that remains in the target, as `a` would with `a/b`.
     let staying = old.keys().map(String::as_str).filter(|name| !(prune && is_named(name)));
     check_collisions(&target, staying.chain(now.locks(&target)), &old, &new, "use -prune")?;
     old.retain(|name, _| is_named(name));

@@ -117,6 +117,7 @@ pub async fn push(cx: &mut CliContext, push: KvPushArgs) -> anyhow::Result<ExitC
     if push.prune {
         push.all_keys.check(&prefix)?;
     }
+    // Only -prune needs to see every key of the folder.
     check_whole(cx, push.submit.partial || !push.prune)?;
     let mut old = values(&prefix, &now.files);
     old.retain(|name, value| !is_marker(name, &value.bytes));
@@ -125,6 +126,8 @@ pub async fn push(cx: &mut CliContext, push: KvPushArgs) -> anyhow::Result<ExitC
         source.check_public(&prefix, &SecretKeyRules::read(&client, &now.files, &push.http.read_options()).await?)?;
     }
     let mut new = source.values;
+    // `spared` names the locks that the push would otherwise overwrite or delete. `staying` names the keys that remain
+    // in the folder, with which no new file may collide.
     let mut spared = now.spare_locks(&prefix, &mut new);
     if new.is_empty() {
         bail!("{} has no files: to empty a folder, use kv delete -recurse", push.dir.display());
@@ -172,6 +175,7 @@ pub async fn rollback(cx: &mut CliContext, mut rollback: KvRollbackArgs) -> anyh
     if let Some(name) = rollback.only.iter().find(|name| !is_known(name)) {
         bail!("-only: there is no key {:?}, now or at revision {to}", format!("{prefix}{name}"));
     }
+    // Narrow both sides to the keys that -only names.
     if !rollback.only.is_empty() {
         new.retain(|name, _| rollback.only.contains(name));
         let others = old.keys().filter(|name| !rollback.only.contains(name)).map(String::as_str);
@@ -179,6 +183,7 @@ pub async fn rollback(cx: &mut CliContext, mut rollback: KvRollbackArgs) -> anyh
         old.retain(|name, _| rollback.only.contains(name));
         locks.retain(|name| rollback.only.contains(name));
     }
+    // A key that would come back stays deleted if it has expired since.
     if rollback.only.is_empty() && new.keys().any(|name| !old.contains_key(name)) {
         for key in expired_since(&client, &prefix, to, &rollback.http).await? {
             let name = key.strip_prefix(&prefix).unwrap_or(&key);
@@ -198,7 +203,8 @@ pub async fn rollback(cx: &mut CliContext, mut rollback: KvRollbackArgs) -> anyh
     rollback.submit.run(cx, &client, &rollback.http, &prefix, &now.files, (&new, changes, skipped)).await
 }
 
-/// The keys whose first change after a revision was that the servers deleted them. A rollback would bring them back without an end.
+/// The keys that have expired since a revision: their first change after it was that the servers deleted them. A
+/// rollback would bring them back without an expiry.
 async fn expired_since(
     client: &Http,
     prefix: &str,
@@ -247,7 +253,7 @@ pub fn check_collisions<'a>(
 }
 
 impl SubmitFlags {
-    /// The folder as it is now.
+    /// Reads the folder as it is now. Fails if -base names a revision whose files were different.
     pub async fn base(&self, client: &Http, prefix: &str, http: &HttpFlags) -> anyhow::Result<FolderWithLocks> {
         if self.wait.watch.wait && self.draft.is_some() && self.canary.is_none() {
             bail!("no host applies a draft without -canary, so -wait would never end");
@@ -255,7 +261,8 @@ impl SubmitFlags {
         let now = FolderWithLocks::read(client, prefix, &Selection::default(), &http.read_options()).await?;
         let revision = now.files.revision;
         let Some(base) = self.base.filter(|base| *base != revision) else { return Ok(now) };
-        // The revision of a folder without versions also rises with its locks.
+        // The revision of a folder without versions also rises with its locks. So an older -base is accepted if the
+        // files are still the same.
         let past = Selection { at: Some(base), ..Selection::default() };
         let has_same_files = base < revision
             && FolderWithLocks::read(client, prefix, &past, &http.read_options()).await.is_ok_and(|then| {
@@ -265,6 +272,8 @@ impl SubmitFlags {
         Ok(now)
     }
 
+    /// Prints the changes, writes them as a revision or a draft, and waits for the hosts if -wait is set. `now` is the
+    /// folder before the change, and `new` has the wanted files.
     pub async fn run(
         self,
         cx: &mut CliContext,
@@ -295,6 +304,7 @@ impl SubmitFlags {
             ..changes.request()
         };
         super::rollout::limit_canaries(cx, client, prefix, &mut change).await?;
+        // Without -replace, a draft may only replace the caller's own draft, at the revision that is read here.
         let is_guarded = !change.draft.is_empty() && !self.replace;
         let cas =
             if is_guarded { Some(super::review::replaceable(cx, client, prefix, now, &change).await?) } else { None };
@@ -304,6 +314,7 @@ impl SubmitFlags {
         skipped.add_written(cx, &written)?;
         skipped.remove_from(&mut change);
         changes.drop_skipped(&skipped);
+        // The servers may have skipped every key for its lock. Then only a draft counts as written.
         let is_written = !change.dry_run && !(changes.is_empty() && change.draft.is_empty());
         let out = cx.text_out();
         match (change.dry_run, &change.draft) {

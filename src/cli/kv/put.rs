@@ -96,6 +96,7 @@ pub async fn run(cx: &mut CliContext, put: KvPutArgs) -> anyhow::Result<ExitCode
 }
 
 fn condition(put: &KvPutArgs, fence: Option<u64>) -> anyhow::Result<When> {
+    // -session must be given exactly if -acquire or -release is.
     if (put.acquire || put.release) == put.session.is_empty() {
         match (put.acquire, put.release) {
             (true, _) => bail!("Missing -session (required with -acquire)"),

@@ -99,12 +99,14 @@ fn side(preview: &Preview, entry: fn(&PreviewKey) -> Option<Entry>) -> Content {
     Content { keys: preview.keys.iter().filter_map(entry).collect(), ..Content::default() }
 }
 
+/// A key as the draft would leave it. For a conflict, its value is the text with the conflict's markers.
 fn with_markers(key: &PreviewKey) -> Option<Entry> {
     let after = key.after.clone()?;
     Some(if key.marked.is_empty() { after } else { Entry { value: key.marked.clone(), ..after } })
 }
 
-/// The revision of the draft that a push may replace without being told to: the client's own one, or 0 for none.
+/// The revision of the caller's own draft with this name, which a push may replace, or 0 if there is no such draft.
+/// Fails if somebody else has stored it. Warns of keys that have changed since it was stored.
 pub async fn replaceable(
     cx: &mut CliContext,
     client: &Http,

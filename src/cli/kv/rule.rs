@@ -125,6 +125,7 @@ pub async fn run(cx: &mut CliContext, rules: RuleCommand) -> anyhow::Result<Exit
 async fn delete(cx: &mut CliContext, delete: RuleDeleteArgs) -> anyhow::Result<()> {
     let (client, prefix) = (delete.http.client(cx).await?, super::key(&delete.prefix));
     let mut rules = client.folder_extended_rules(&delete.http.read_options()).await?.data;
+    // The number of versions that these rules keep for the prefix. A key always has one, its current value.
     let kept = |rules: &[ExtendedRule]| applying(rules, prefix).iter().map(|rule| rule.versions).max().unwrap_or(0);
     let before = kept(&rules);
     let Some(position) = rules.iter().position(|rule| rule.prefix == prefix) else {
@@ -296,7 +297,8 @@ fn validations(rule: &ExtendedRule) -> impl Iterator<Item = &'static str> {
 /// Names the patterns whose files all match an earlier pattern.
 fn shadowed(files: &[FileRule]) -> impl Iterator<Item = String> {
     files.iter().enumerate().filter_map(|(position, FileRule { pattern, .. })| {
-        // The most general path that the pattern matches. Only a wildcard matches its zero bytes.
+        // Build the most general path that the pattern matches, with a zero byte for each wildcard. Only a wildcard
+        // matches a zero byte, so an earlier pattern that matches this path hides the whole pattern.
         let above = if pattern.trim_end_matches('/').contains('/') { "" } else { "**/" };
         let below = if pattern.ends_with('/') { "**" } else { "" };
         let path = format!("{above}{}{below}", pattern.trim_start_matches('/')).replace("**", "*/*").replace('*', "\0");

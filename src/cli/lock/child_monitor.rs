@@ -91,7 +91,8 @@ impl<'a> ChildMonitor<'a> {
         }
     }
 
-    /// Handles a message from the supervisor. Returns the exit code when the child has ended.
+    /// Handles a message from the supervisor. Returns `None` while the child runs, and `Some` when it has ended: with
+    /// its exit, if that is known.
     async fn hear(&mut self, event: Event) -> Option<Option<Exit>> {
         match event {
             Event::Started(pid) => (self.say)(format!("CHILD runs as process {pid}")),
@@ -116,6 +117,7 @@ impl<'a> ChildMonitor<'a> {
         None
     }
 
+    /// Records that the child is stopped because the lease is running out, unless another reason came first.
     fn late(&mut self) {
         let reason = self.trouble.clone().unwrap_or_else(|| WAS_PAUSED.into());
         self.stopped.get_or_insert((ChildStopReason::Late(reason), self.until));
@@ -123,9 +125,11 @@ impl<'a> ChildMonitor<'a> {
 
     fn stop(&mut self, reason: ChildStopReason) {
         self.child.stop();
+        // The supervisor sends SIGKILL at most `LOCK_STOP` after SIGTERM. It gets as long again before it is killed.
         self.stopped = Some((reason, self.world.clock.now() + 2 * limits::LOCK_STOP));
     }
 
+    /// Takes the outcome of a renewal: passes the lease's end to the supervisor, and prints an error that is new.
     fn note(&mut self, standing: Standing) {
         let Standing::Held { until, trouble } = standing else { return };
         self.until = until;
@@ -136,7 +140,8 @@ impl<'a> ChildMonitor<'a> {
         self.trouble = trouble;
     }
 
-    /// The supervisor must have killed the child before this moment.
+    /// The moment at which this process kills the supervisor and the child itself. It lies halfway between the
+    /// supervisor's SIGKILL and the end of the lease, or earlier if the child was told to stop.
     fn last_moment(&self) -> Instant {
         let end = self.until - self.job.margins.kill / 2;
         self.stopped.as_ref().map_or(end, |(_, deadline)| end.min(*deadline))
@@ -163,7 +168,7 @@ impl<'a> ChildMonitor<'a> {
     }
 }
 
-/// The reason if the agent did nothing wrong.
+/// Why a lease has run out although no renewal has failed.
 const WAS_PAUSED: &str = "this process did not run for a while";
 
 fn describe_exit(exit: Exit) -> String {

@@ -4,7 +4,7 @@
 //! program before the lease ends, even if this process fails. The lock is never released while the program can still
 //! run.
 //!
-//! Start with [`run`]. [`held`] is the lock or semaphore, and [`attend`] watches the running program.
+//! Start with [`run`]. [`held`] is the lock or semaphore, and [`child_monitor`] watches the running program.
 
 mod child_monitor;
 mod held;
@@ -222,7 +222,8 @@ async fn give_up(
         Some(ChildStopReason::Lost(Loss::Ended)) => return Ok(held.release().await.unwrap_or(false)),
         _ => {}
     }
-    // A release says `false` also if it was repeated, so it cannot tell.
+    // Ask before the release whether the lock is still held. The release cannot tell, because it also returns `false`
+    // if its request was repeated.
     let (key, was_held) = (held.key(), held.is_held().await);
     let released = held.release().await;
     let released =

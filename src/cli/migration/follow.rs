@@ -8,7 +8,7 @@ use super::source::ImportSource;
 use super::{ImportJob, fatal, is_fatal};
 use crate::limits;
 
-/// Each attempt is another importer, so that a delayed batch of the one before cannot count.
+/// Each attempt has a new importer id, so that the cluster refuses a delayed batch of the attempt before.
 struct ImportAttempts {
     /// The first half of their ids.
     process: u64,

@@ -89,6 +89,7 @@ impl<S: ImportSource> ImportJob<'_, S> {
         Ok(())
     }
 
+    /// Makes the copy equal to the plan's snapshot. Returns one of the names that this has changed, if any.
     async fn load(&mut self, migration: &mut Migration, plan: ImportPlan) -> anyhow::Result<Option<Key>> {
         let repair = diff::repair(&plan.scope, &plan.snapshot.records, &plan.copy);
         let written = repair.updates.last().map(|(name, _)| name.clone());
@@ -99,6 +100,7 @@ impl<S: ImportSource> ImportJob<'_, S> {
         Ok(written)
     }
 
+    /// Sends transactions in batches. Each batch records how far the copy is complete, and the last one `position`.
     async fn upload(
         &mut self,
         migration: &mut Migration,
@@ -162,6 +164,7 @@ fn batches(transactions: Vec<MigrationTransaction>) -> Vec<Vec<MigrationTransact
     pack(parts, |part| part.updates.iter().map(weight).sum())
 }
 
+/// Divides items in their order into groups that weigh at most one batch. A heavier item gets a group of its own.
 fn pack<T>(items: impl IntoIterator<Item = T>, weight: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
     let mut packed = Vec::new();
     let mut last = Vec::new();

@@ -106,6 +106,7 @@ impl<S: ImportSource> ImportJob<'_, S> {
         );
         ensure!(self.source.ephemerals() == 0, "the source has ephemeral nodes: stop their clients first");
 
+        // Delete in reverse order, so that children go before their parents. Then write, with parents first.
         let deletions = differences.iter().rev().filter(|difference| difference.copy.is_none());
         for difference in deletions.chain(differences.iter().filter(|difference| difference.copy.is_some())) {
             let written = self.source.write_back(difference).await;

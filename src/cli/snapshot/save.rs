@@ -95,7 +95,7 @@ async fn destination(save: &SnapshotSaveArgs, client: &Http) -> anyhow::Result<P
     Ok(extended(&save.file, &save.append_filename.iter().map(text_of).collect::<Vec<_>>()))
 }
 
-/// A rename would replace a pipe or a device, and not write to it.
+/// Refuses a path that is a pipe or a device. The final rename would replace it, and not write to it.
 async fn check_replaceable(cx: &CliContext, path: &Path) -> anyhow::Result<()> {
     let disk = &cx.world.disk;
     let is_other = async |path: &Path| disk.file_type(path).await.is_ok_and(|file_type| file_type == FileType::Other);
@@ -135,7 +135,8 @@ async fn write_backup(
     let disk = &cx.world.disk;
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let prefix = format!("{}.unverified", path.file_name().unwrap_or_default().to_string_lossy());
-    // Killed commands leave such files. One that still runs fails without its own, and cannot take another one's for it.
+    // Remove the temporary files that killed commands have left. A command that still runs then fails. Each name is
+    // random, so no command can mistake another one's file for its own.
     for name in disk.list(dir).await.unwrap_or_default().iter().filter(|name| is_temporary(name, &prefix)) {
         let _ = disk.remove(&dir.join(name)).await;
     }
@@ -164,6 +165,7 @@ fn is_temporary(name: &str, prefix: &str) -> bool {
     name.strip_prefix(prefix).is_some_and(|rest| rest.is_empty() || rest.strip_prefix('-').is_some_and(is_number))
 }
 
+/// Verifies the file that was written. An encrypted one cannot be decrypted here, so it is compared with its receipt.
 async fn read_back(cx: &CliContext, path: &Path, receipt: Option<EncryptionReceipt>) -> anyhow::Result<BackupMeta> {
     let Some(receipt) = receipt else {
         return Ok(BackupInput::open(cx, path, None)

@@ -100,12 +100,14 @@ pub async fn read_all(http: &Http) -> Result<StatusReadings> {
         Box::pin(read::<Diagnosis>(http, "/v1/operator/problems?stale&details", deadline)),
         Box::pin(read::<Federation>(http, "/v1/operator/datacenters?stale", deadline)),
     );
-    // Every part would fail for this one cause, and its line has no room for the cure.
+    // If the history is lost, every part fails for that cause. Return the whole error, because the line of a part has
+    // no room for its advice.
     if let Err(error) = &leader
         && error.to_string().contains(HISTORY_LOST)
     {
         return Err(error.clone());
     }
+    // Errors without an HTTP status mean that the agent does not respond at all.
     if let (Err(error), Err(other), Err(_)) = (&leader, &members, &diagnosis)
         && error.http_status().or(other.http_status()).is_none()
     {

@@ -63,6 +63,7 @@ impl StatusSection {
         StatusSection { lines: Vec::from_iter(lines), ..self }
     }
 
+    /// Adds a reason why the data may be incomplete to the summary. The level is then at least `Unknown`.
     fn doubted(self, doubt: Option<&str>) -> StatusSection {
         let Some(doubt) = doubt else { return self };
         StatusSection {
@@ -287,7 +288,7 @@ fn datacenters(read: &StatusReadings) -> StatusSection {
     }
     let unreachable = Vec::from_iter(links.iter().filter(|link| !link.reachable).map(|link| &link.datacenter));
     let mut lines = Vec::from_iter(unreachable.iter().map(|datacenter| format!("{} is unreachable", name(datacenter))));
-    // An unreachable source explains its copies.
+    // A copy from an unreachable datacenter gets no line of its own.
     for replica in replicas.iter().filter(|it| !it.error.is_empty() && !unreachable.contains(&&it.source_datacenter)) {
         let copied = if replica.prefix.is_empty() { &replica.kind } else { &replica.prefix };
         lines.push(format!("the copy of {} from {} is not current", name(copied), name(&replica.source_datacenter)));

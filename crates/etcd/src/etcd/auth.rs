@@ -55,12 +55,14 @@ pub(super) async fn authenticate(
     if !is_enabled(call).await {
         return Err(status::NO_AUTHENTICATION);
     }
+    // This server's data is stale, so the client should log in at another one.
     if service.context.diversion().is_some() {
         return Err(status::LAGGING);
     }
     let find = |state: &State| (state.users().user(&name).cloned(), state.acl().by_secret(&password).is_some());
     let (user, is_stored) = service.store().read_once(&ReadOptions::default(), find).await?.value.unwrap_or_default();
-    // Another datacenter is not asked about the password of a user.
+    // Try the password as a token, which can ask another datacenter. A user's password must not go there, so for a
+    // known user this is tried only if the password is the secret of a token in this state.
     let token = if (user.is_none() || is_stored) && is_token(call, &password).await? {
         password
     } else {
@@ -123,7 +125,7 @@ pub(super) async fn change_password(call: &EtcdCall, request: ChangePasswordRequ
 /// `None` for an empty password, with which nobody can log in.
 async fn stored_password(call: &EtcdCall, password: String, hashed: &str) -> Result<Option<EtcdPassword>, GrpcStatus> {
     let hash = if !password.is_empty() {
-        // A stranger gets no hash computed.
+        // Check the caller's permission first, because a hash is expensive.
         read(call).await?;
         call.service.passwords.hash(call.caller.address(), password).await?
     } else if !hashed.is_empty() {

@@ -41,7 +41,8 @@ pub(super) struct ChunkedResponse<M> {
     pub head: M,
     /// In the order of the message. Empty if `head` has all elements.
     pub lists: Vec<RepeatedField>,
-    /// It covers what the lists own, and their chunks. Without it, each chunk waits until the client's share has space.
+    /// The memory reserved for the lists and their chunks. Without it, each chunk waits until the client's budget has
+    /// space.
     pub permit: Option<BudgetPermit>,
 }
 
@@ -89,7 +90,8 @@ impl RepeatedElement {
     }
 }
 
-/// The most bytes of an element of this length, and of what precedes the next one.
+/// An upper bound on the encoded size of an element with this `length` in protobuf, and of what precedes the next
+/// element. JSON has bytes in base64, which takes four for three.
 fn max_bytes(format: WireFormat, length: usize) -> usize {
     2 * limits::ETCD_ROW_BYTES + if format == WireFormat::Json { length / 3 * 4 } else { length }
 }
@@ -100,7 +102,7 @@ type RepeatedElements = Box<dyn Iterator<Item = Option<RepeatedElement>> + Send>
 /// The elements of a field.
 pub(super) struct RepeatedField {
     elements: RepeatedElements,
-    /// A copy of them, until it has been measured.
+    /// A second cursor over the same elements, which `measure` consumes.
     unmeasured: RepeatedElements,
     /// Its bytes in protobuf.
     length: usize,
@@ -118,7 +120,7 @@ impl RepeatedField {
             return;
         }
         for (seen, element) in (1_usize..).zip(elements) {
-            // The number of every list's field takes one byte.
+            // An element takes one byte for its field's number, a varint for its length, and then its own bytes.
             let length = element.map(|element| element.length());
             self.length += length.map_or(0, |length| 1 + encoding::encoded_len_varint(length as u64) + length);
             if self.length > limits::ETCD_ANSWER {
@@ -271,6 +273,7 @@ impl ChunkedMessageEncoder {
         value
     }
 
+    /// A message whose last field is `list`. `head` is the encoded message without that field.
     fn with_list(
         format: WireFormat,
         mut head: Vec<u8>,
@@ -306,6 +309,7 @@ impl ChunkedMessageEncoder {
     fn framed(mut self, [before, after]: [&str; 2]) -> Option<ChunkedMessageEncoder> {
         match self.format {
             WireFormat::Grpc if self.length > limits::ETCD_ANSWER => return None,
+            // A zero for "not compressed", and the length in four bytes.
             WireFormat::Grpc => self.prepend([&[0][..], &(self.length as u32).to_be_bytes()].concat()),
             WireFormat::Json => {
                 self.prepend(before.into());
@@ -315,7 +319,8 @@ impl ChunkedMessageEncoder {
         Some(self)
     }
 
-    /// The memory of the next chunk. `None` at the end.
+    /// The memory to reserve for the next chunk: `size`, a quarter more for the element that crosses `size`, and room
+    /// for an element that did not fit into the last chunk. `None` at the end.
     fn next_capacity(&self, size: usize) -> Option<usize> {
         let first = if let MessagePart::Element(element) = self.parts.front()? { element.length() } else { 0 };
         Some(size + size / 4 + max_bytes(self.format, first))
@@ -338,6 +343,7 @@ impl ChunkedMessageEncoder {
                     Some(Some(element)) => {
                         let length = element.length();
                         begin_element(format, *field, length, opening.take().as_deref().unwrap_or(","), &mut chunk);
+                        // An element that does not fit goes before the rest of its list, and so begins the next chunk.
                         match fits(&chunk, length) {
                             true => element.write(format, &mut chunk),
                             false => self.parts.push_front(MessagePart::Element(element.into())),
@@ -345,6 +351,7 @@ impl ChunkedMessageEncoder {
                         continue;
                     }
                     Some(None) => continue,
+                    // The list has ended. In JSON it needs its closing bracket, unless it was empty and never opened.
                     None => chunk.extend((format == WireFormat::Json && opening.is_none()).then_some(b']')),
                 },
             }
@@ -364,7 +371,7 @@ impl ChunkedMessageEncoder {
             let capacity = encoder.next_capacity(size)?;
             yield_now().await;
             let permit = match reserved {
-                // A holder that waited for more could wait for itself.
+                // Charge without waiting, because the memory that it would wait for may be its own `reserved`.
                 Some(_) => account.charge(BudgetResource::Responses, capacity),
                 None => account.acquire_eventually(BudgetResource::Responses, capacity).await,
             };

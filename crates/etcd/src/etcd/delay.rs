@@ -11,7 +11,8 @@ use crate::budget::BudgetResource;
 const ETCD_DELAYED_ATTEMPTS: u32 = 600;
 const ETCD_DELAYED_PAUSE: Duration = Duration::from_secs(1);
 
-/// Repeats an attempt until the state no longer refuses it as delayed. Only entries move log time, so it has to poll.
+/// Repeats an attempt until the state no longer refuses it as delayed. It has to poll, because the delay ends by the
+/// timestamps of log entries, and only a new entry advances those.
 pub(super) async fn retry<T, F>(call: &EtcdCall, mut attempt: impl FnMut() -> F) -> Result<T, GrpcStatus>
 where
     F: Future<Output = Result<T, GrpcStatus>>,
@@ -26,6 +27,7 @@ where
     Err(status::LOCK_DELAYED)
 }
 
+/// Sleeps between two attempts. Fails if the client has too many waits, or if the call is interrupted.
 async fn pause(call: &EtcdCall) -> Result<(), GrpcStatus> {
     let _permit = call.account.acquire_now(BudgetResource::Waits, 1)?;
     call.service.world.timeout(ETCD_DELAYED_PAUSE, call.interrupted()).await.map_or(Ok(()), Err)

@@ -54,6 +54,7 @@ pub(super) async fn observe(
     call: &EtcdCall,
     LeaderRequest { name }: LeaderRequest,
 ) -> Result<BoxStream<'static, Result<LeaderResponse, GrpcStatus>>, GrpcStatus> {
+    // One wait, and more for the copies of a long name.
     let permit = call.account.acquire_now(BudgetResource::Waits, 1 + 2 * name.len() / limits::WAIT_BYTES)?;
     let (first, observer) = call.service.keys.observe(&call.caller, &name).await?;
     let later = stream::try_unfold((call.clone(), observer, permit), |(call, mut observer, permit)| async move {

@@ -31,6 +31,7 @@ use crate::store::etcd::EtcdTxnResult;
 /// values fit.
 const ETCD_CHUNKED_VALUES: usize = 4 * MIB;
 
+/// Serves a range as one message if it is small and the client's budget has room now, and otherwise in chunks.
 pub(super) async fn range(
     call: &EtcdCall,
     format: WireFormat,
@@ -41,6 +42,7 @@ pub(super) async fn range(
     };
     let keys_only = request.keys_only;
     let max = call.service.world.entropy.portion(limits::ETCD_WHOLE_LIST);
+    // The memory of all rows, or `None` as soon as it exceeds `max`.
     let size = scan
         .rows()
         .try_fold(0, |size, (key, row)| Some(size + listed_size(key, row, keys_only)).filter(|size| *size <= max));
@@ -58,7 +60,7 @@ pub(super) async fn begin_scan(
     call: &EtcdCall,
     request: &RangeRequest,
 ) -> Result<Option<(RangeScan, RangeResponse)>, GrpcStatus> {
-    // It would wait until its client has no time left for another server.
+    // This server lags. A linearizable read would wait here until its client has no time left for another server.
     if !request.serializable && call.service.context.diversion().is_some() {
         return Err(status::LAGGING);
     }
@@ -100,6 +102,7 @@ pub(super) async fn delete_range(
         .await
 }
 
+/// Runs one operation as a transaction. `unwrap` makes the call's response from the header and the operation's result.
 async fn one<M>(
     call: &EtcdCall,
     operation: RequestOp,
@@ -114,6 +117,7 @@ pub(super) async fn txn(call: &EtcdCall, request: TxnRequest) -> Result<ChunkedR
     delay::retry(call, || transact(call, &request)).await
 }
 
+/// Makes one attempt at a transaction, and converts its results into a response.
 async fn transact(call: &EtcdCall, request: &TxnRequest) -> Result<ChunkedResponse<TxnResponse>, GrpcStatus> {
     let mut txn = EtcdTxn::default();
     add_block(&mut txn, request, call.service.keys.max_operations())?;
@@ -123,8 +127,10 @@ async fn transact(call: &EtcdCall, request: &TxnRequest) -> Result<ChunkedRespon
     let size = |results: &[EtcdOpResult]| response_size(results, has_values);
     let (EtcdTxnResult { revision, results }, permit) =
         call.writer().transact_charged(&call.account, txn, consistency, &size).await?;
+    // `Some` makes the rows of large results go into lists that are sent in chunks, and not into the response.
     let lists = (encoded_size(&results, has_values) > limits::ETCD_WHOLE_LIST).then(Vec::new);
     let mut results = RemainingTxnResults { rest: results.into_iter(), lists };
+    // The results are a flat list in the order of execution. The first is that of the outermost transaction.
     let done = results
         .rest
         .next()
@@ -138,12 +144,12 @@ type KeyRows = Vec<(Key, Arc<EtcdKeyRow>)>;
 /// The results of a transaction that have no response yet.
 struct RemainingTxnResults {
     rest: vec::IntoIter<EtcdOpResult>,
-    /// The rows of those that have one, if they are sent in chunks.
+    /// The rows of the results that are converted already. `None` if the response is not sent in chunks.
     lists: Option<Vec<RepeatedField>>,
 }
 
 impl RemainingTxnResults {
-    /// The rows for a response, unless they become a list.
+    /// Converts rows for a response. If that is sent in chunks, it adds them to `lists` instead, and returns none.
     fn rows(&mut self, rows: KeyRows, keys_only: bool) -> Vec<KeyValue> {
         let message = move |(key, row): &(Key, Arc<EtcdKeyRow>)| listed(key, row, keys_only);
         let Some(lists) = &mut self.lists else { return rows.iter().map(message).collect() };
@@ -170,7 +176,7 @@ fn response_size(results: &[EtcdOpResult], has_values: bool) -> usize {
         + encoded_size(results, has_values)
 }
 
-/// The memory of the messages for their rows, up to that of the chunks which exist at a time.
+/// The memory of the encoded rows of these results. It is capped, because only a few chunks exist at a time.
 fn encoded_size(results: &[EtcdOpResult], has_values: bool) -> usize {
     let value = |row: &EtcdKeyRow| if has_values { value_size(row) } else { 0 };
     let rows = results.iter().filter_map(rows_of).flatten().map(|(key, row)| key_size(key) + value(row));
@@ -181,6 +187,7 @@ fn encoded_size(results: &[EtcdOpResult], has_values: bool) -> usize {
     rows.chain(replaced.map(value)).try_fold(0, add).unwrap_or(ETCD_CHUNKED_VALUES)
 }
 
+/// An estimate of the memory of a listed row without its value: a fixed part, and the copies of its key.
 fn key_size(key: &Key) -> usize {
     limits::ETCD_ROW_BYTES + 3 * key.as_bytes().len()
 }
@@ -211,6 +218,7 @@ fn add_block(txn: &mut EtcdTxn, request: &TxnRequest, max_operations: usize) -> 
     if longest > max_operations || number > limits::MAX_ETCD_NESTED_OPERATIONS {
         return Err(status::TOO_MANY_OPERATIONS);
     }
+    // Reserve this block's number before the nested blocks take theirs.
     txn.0.push(TxnBlock::default());
     let mut branch = |requests: &[RequestOp]| -> Result<Vec<EtcdOp>, GrpcStatus> {
         requests.iter().map(|request| operation(txn, request, max_operations)).collect()
@@ -248,9 +256,10 @@ fn operation(txn: &mut EtcdTxn, request: &RequestOp, max_operations: usize) -> R
 
 fn query(request: &RangeRequest) -> Result<RangeQuery, GrpcStatus> {
     let positive = |number: i64| u64::try_from(number).ok().filter(|number| *number > 0);
-    // 0 is no bound.
+    // An inclusive range of revisions. In a request, 0 means no bound.
     let bounds =
         |min, max: i64| (positive(min).unwrap_or(0), if max == 0 { u64::MAX } else { positive(max).unwrap_or(0) });
+    // The arrays are in the order of etcd's enums. Those of `sort_order` are NONE, ASCEND and DESCEND.
     let sort = named(
         request.sort_target,
         [SortTarget::Key, SortTarget::Version, SortTarget::Created, SortTarget::Modified, SortTarget::Value],
@@ -295,7 +304,8 @@ fn named<T, const N: usize>(number: i32, variants: [T; N]) -> Option<T> {
     variants.into_iter().nth(usize::try_from(number).ok()?)
 }
 
-/// The response to an operation. If it is a transaction, the results of its branch come next.
+/// Converts the `result` of one operation. If that is the transaction `txn`, the results of the branch that it has
+/// taken come next in `results`, and are converted too.
 fn response(
     request: &RequestOp,
     txn: Option<&TxnRequest>,

@@ -42,7 +42,8 @@ pub(super) async fn revoke(call: &EtcdCall, LeaseId { id }: LeaseId) -> Result<H
     Ok(HeaderOnly { header: call.service.header(done.revision) })
 }
 
-/// A client renews all its leases on one stream, so several renewals share a round of the majority.
+/// A client renews all its leases on one stream. Several renewals run at once, so that they share one confirmation by a
+/// quorum. The responses keep the order of the requests.
 pub(super) async fn keep_alive(call: &EtcdCall, requests: RequestStream) -> Result<Response<Body>, GrpcStatus> {
     let (format, task_call) = (requests.format, call.clone());
     let ids = stream::try_unfold((requests, call.clone()), |(mut requests, call)| async {
@@ -54,14 +55,16 @@ pub(super) async fn keep_alive(call: &EtcdCall, requests: RequestStream) -> Resu
     format.stream_responses(call, responses).await
 }
 
-/// A lease that is gone has the TTL 0. A stream can always have one renewal under way, by its `renewing`.
+/// Renews one lease, and responds with the TTL 0 if it is gone. It takes one of the server's permits for renewals. If
+/// none is free, it waits for `renewing`, the stream's own permit, so every stream can have one renewal under way.
 async fn renew(mut call: EtcdCall, id: i64, renewing: Arc<Semaphore>) -> Result<LeaseResponse, GrpcStatus> {
     let service = call.service.clone();
     let permit = match service.renewals.clone().try_acquire_owned() {
         Ok(permit) => Some(permit),
         Err(_) => renewing.acquire_owned().await.ok(),
     };
-    // A stream that is not read is not polled. Its renewals must still end, because they hold calls to the leader.
+    // The renewal runs in its own task, because a stream that is not read is not polled. It must still end, because it
+    // holds a call to the leader.
     let renewal = service.world.run(Box::pin(async move {
         let _permit = permit;
         call.refresh_token().await?;

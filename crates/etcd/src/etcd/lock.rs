@@ -55,8 +55,8 @@ pub(super) async fn acquire(
     delay::retry(call, || contend(call, name.clone(), lease, value.clone())).await
 }
 
-/// A task does the waiting, because this future is dropped when the client leaves, even in the middle of a write. The task
-/// then still takes the key out of the queue.
+/// Makes one attempt to queue for a lock and wait for it. A task does the waiting, because this future is dropped when
+/// the client leaves, even in the middle of a write. The task then still takes the key out of the queue.
 async fn contend(
     call: &EtcdCall,
     name: Bytes,
@@ -143,7 +143,8 @@ async fn wait_in_queue(
     }
 }
 
-/// As in etcd, a call without a lease gets one that nobody renews.
+/// Puts the caller's key into the queue, and returns it with its lease. As in etcd, a call without a lease (0) gets a
+/// new one that nobody renews.
 async fn begin(
     call: &EtcdCall,
     name: &[u8],
@@ -165,6 +166,7 @@ async fn enqueue(
     call.writer().enqueue(name, lease, value.clone()).await
 }
 
+/// Deletes the key of a waiter that has given up. It retries a few times, unless the server stops.
 async fn withdraw(service: &EtcdService, candidate: &LockCandidate) {
     for _ in 0..ETCD_WITHDRAWALS {
         let Err(error) = service.keys.withdraw(candidate).await else { return };

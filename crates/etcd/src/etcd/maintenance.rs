@@ -87,7 +87,7 @@ pub(super) async fn alarms(call: &EtcdCall, request: AlarmRequest) -> Result<Ala
     Ok(AlarmResponse { header: call.service.current_header(), alarms: alarm.into_iter().collect() })
 }
 
-/// A checkpoint gives its room back by itself.
+/// Only checks the permission. The storage frees the space of old data by itself, so there is nothing to defragment.
 pub(super) async fn defragment(call: &EtcdCall, _: Empty) -> Result<HeaderOnly, GrpcStatus> {
     call.authorize(OPERATOR, ConfirmWithLeader::IfPossible).await?;
     Ok(HeaderOnly { header: call.service.current_header() })
@@ -150,6 +150,8 @@ pub(super) async fn snapshot(
 fn with_trailer(file: Body, size: u64) -> BoxStream<'static, Result<(Bytes, u64), GrpcStatus>> {
     let padded = size.next_multiple_of(SECTOR);
     let padding = stream::iter([Ok(Bytes::from(vec![0; (padded - size) as usize]))]);
+    // The state is the rest of the file, the unsent part of its last chunk, the checksum so far, and the bytes that are
+    // left. It is `None` once the checksum is sent.
     let start = Some((file.into_data_stream().chain(padding), Bytes::new(), Sha256::new(), padded));
     let pieces = stream::try_unfold(start, |open| async {
         let Some((mut file, mut unsent, mut sum, left)) = open else { return Ok(None) };

@@ -63,7 +63,8 @@ impl EtcdCounters {
         self.events.fetch_add(events as u64, Relaxed);
     }
 
-    /// Each leader begins its term with an entry.
+    /// Counts a change of leader if `applied`, the term of the last applied entry, is new. Each leader begins its term
+    /// with an entry.
     pub fn note_term(&self, applied: u64) {
         self.leaders.fetch_add((self.term.swap(applied, Relaxed) != applied).into(), Relaxed);
     }

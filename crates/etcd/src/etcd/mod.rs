@@ -188,7 +188,8 @@ fn certificate_tokens(config: &Config) -> BTreeMap<String, Secret> {
     config.etcd.as_ref().map(|etcd| etcd.certificate_tokens.clone()).unwrap_or_default()
 }
 
-/// Patroni moves to this URL, so it prefers an address that other hosts reach.
+/// The URL that the member list shows for this server. Patroni moves to it, so the node's advertised IP is preferred,
+/// and loopback comes last.
 fn advertised_url(etcd: &Etcd, addrs: &[SocketAddr], local_ip: IpAddr) -> Option<String> {
     let reached =
         |addr: &SocketAddr| if addr.ip().is_unspecified() { SocketAddr::new(local_ip, addr.port()) } else { *addr };
@@ -298,6 +299,7 @@ impl EtcdCall {
         let context = self.service.context.clone();
         let awaits_changes = self.awaits_changes;
         async move {
+            // Ends once this server lags. If it lags already, pause first, because some clients retry at once.
             let diverted = async {
                 if context.diversion().is_some() {
                     context.world.sleep(ETCD_DIVERSION_PAUSE).await;
@@ -334,7 +336,7 @@ impl EtcdService {
         self.keys.authorized().unchecked()
     }
 
-    /// Whether the other servers list another URL for this one than it has.
+    /// Whether the URL that the state lists for this server differs from its real one.
     fn has_moved(&self, state: &State) -> bool {
         let listed = state.etcd().endpoint(self.store().identity().id);
         state.is_current() && listed != self.url.as_deref()

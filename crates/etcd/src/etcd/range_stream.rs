@@ -61,6 +61,7 @@ struct RemainingRange {
 impl RemainingRange {
     /// Charges a message, and then makes it.
     async fn next(&mut self) -> Option<(RangeStreamResponse, BudgetPermit)> {
+        // The stream ends after the message that has taken `last`.
         self.last.as_ref()?;
         yield_now().await;
         let (count, bytes) = self.measure();

@@ -159,6 +159,7 @@ impl RequestStream {
         self.admit(call, PREFIX + length).await?;
         let (message, rest) = self.buffer[PREFIX..].split_at(packed);
         let mut buffer = BytesMut::with_capacity(PREFIX + length + rest.len());
+        // The prefix of an uncompressed message, and then room for its bytes.
         buffer.put_u8(0);
         buffer.put_u32(length as u32);
         buffer.put_bytes(0, length);
@@ -168,12 +169,13 @@ impl RequestStream {
         Ok(length)
     }
 
-    /// The gateway reads the whole body first.
+    /// The next JSON document of a call to the gateway, or `None` after the last. The whole body is received first.
     async fn next_document(&mut self, call: &EtcdCall) -> Result<Option<Value>, GrpcStatus> {
         if let Err(status) = self.receive_all(call).await {
             let Some(body) = self.body.take() else { return Err(status) };
             return Err(refuse_body(&call.service.world, &HeaderMap::new(), body, status).await);
         }
+        // Reserve the memory that decoding will take, before it begins.
         let (size, length) = decode::measure(&self.buffer);
         if size > limits::MAX_DECODED_REQUEST {
             return Err(status::TOO_MANY_OPERATIONS);
@@ -188,6 +190,7 @@ impl RequestStream {
         Ok(document)
     }
 
+    /// Reads the rest of the body into the buffer, within the size limit and the client's budget.
     async fn receive_all(&mut self, call: &EtcdCall) -> Result<(), GrpcStatus> {
         while let Some(body) = &self.body {
             let rest = body.size_hint().exact().map(|rest| usize::try_from(rest).unwrap_or(usize::MAX));
@@ -195,6 +198,7 @@ impl RequestStream {
             if known > limits::ETCD_JSON_REQUEST {
                 return Err(status::TOO_LARGE);
             }
+            // A request gets only one permit, so a large body of unknown length reserves the maximum.
             let is_open_ended = rest.is_none() && known > limits::SMALL_REQUEST;
             self.admit(call, if is_open_ended { limits::ETCD_JSON_REQUEST } else { known }).await?;
             self.receive(call).await?;
@@ -202,7 +206,8 @@ impl RequestStream {
         Ok(())
     }
 
-    /// Lets the buffer grow to this length. Meanwhile, flow control holds the rest of the message back.
+    /// Before the buffer grows to a large `length`, checks that the client has some permission, waits for the memory,
+    /// and starts the message's deadline. Meanwhile, flow control holds the rest of the message back.
     async fn admit(&mut self, call: &EtcdCall, length: usize) -> Result<(), GrpcStatus> {
         if length > limits::SMALL_REQUEST && self.arriving.is_none() {
             Box::pin(call.demand_any_permission()).await?;
@@ -233,7 +238,7 @@ impl RequestStream {
     }
 }
 
-/// What the last bytes of gzip claim. [`gunzip`] checks it.
+/// The unpacked length that the last four bytes of gzip claim. [`gunzip`] checks it.
 fn unpacked_length(packed: &[u8]) -> Result<usize, GrpcStatus> {
     let length = u32::from_le_bytes(*packed.last_chunk().ok_or_else(|| malformed("it is no gzip"))?) as usize;
     if length > limits::MAX_ETCD_REQUEST { Err(status::TOO_LARGE) } else { Ok(length) }
@@ -242,6 +247,7 @@ fn unpacked_length(packed: &[u8]) -> Result<usize, GrpcStatus> {
 /// Fills `plain`, and unpacks no more than that.
 fn gunzip(packed: &[u8], plain: &mut [u8]) -> Result<(), GrpcStatus> {
     let mut decoder = GzDecoder::new(packed);
+    // Reading one more byte must find the end of the data.
     match decoder.read_exact(plain).and_then(|()| decoder.read(&mut [0])) {
         Ok(0) if decoder.get_ref().is_empty() => Ok(()),
         Ok(_) => Err(malformed("its gzip has more than the length that it names")),
@@ -289,14 +295,17 @@ fn count_parts(mut message: &[u8], depth: usize, parts: &mut usize) -> Result<()
         let (tag, kind) = decode_key(&mut message).map_err(malformed)?;
         let (is_txn, mut field) = (depth.is_multiple_of(2), message);
         skip_field(kind, tag, &mut message, DecodeContext::default()).map_err(malformed)?;
+        // In a transaction, the fields 1 to 3 are `compare`, `success` and `failure`.
         *parts += usize::from(is_txn && tag <= 3);
         if *parts > limits::MAX_ETCD_NESTED_OPERATIONS {
             return Err(status::TOO_MANY_OPERATIONS);
         }
+        // Descend into the operations of a transaction, and into field 4 of an operation, a nested transaction.
         if kind == WireType::LengthDelimited && matches!((is_txn, tag), (true, 2 | 3) | (false, 4)) {
             if depth >= DEEPEST {
                 return Err(malformed("recursion limit reached"));
             }
+            // Skip the field's length. Its content then runs from `field` to where `message` now begins.
             decode_varint(&mut field).map_err(malformed)?;
             count_parts(&field[..field.len() - message.len()], depth + 1, parts)?;
         }

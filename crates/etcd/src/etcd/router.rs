@@ -27,7 +27,7 @@ use crate::serve::{ClientInfo, ImplicitToken, RequestHandler, browser};
 use crate::store::ConfirmWithLeader;
 
 pub(super) struct EtcdRoute {
-    /// The path of gRPC, after its [package](Route::package).
+    /// The path of gRPC, after its `package`.
     pub name: &'static str,
     /// The paths of the gateway, after `/v3/`.
     gateway: &'static [&'static str],
@@ -243,8 +243,9 @@ impl RequestHandler for EtcdRouter {
     // Browsers speak HTTP/2 only with TLS, where they check the name of the host themselves.
     const IGNORES_AUTHORITY: bool = true;
 
-    /// At this limit, etcd's client would queue its calls without an error. So it is above the share of a connection, beyond
-    /// which a call is refused. It also bounds the refusals that h2 queues for a client that does not read.
+    /// At HTTP/2's limit of streams, etcd's client would queue its calls without an error. So the limit is above a
+    /// connection's budget of streams, beyond which a call is refused. It also bounds the refusals that h2 queues for a
+    /// client that does not read.
     fn max_streams(&self) -> u32 {
         let capacity = self.service.context.budgets.memory().capacity(BudgetResource::Streams);
         limits::ETCD_STREAMS.max(capacity as u32 / 2)
@@ -406,7 +407,8 @@ async fn respond_to_probe(service: &Opaque<EtcdService>, uri: &Uri) -> Response<
     response
 }
 
-/// An unread body keeps its stream open. So beyond its share of streams, a client gets only the status.
+/// Charges a refusal as one open stream, because an unread body keeps its stream open. A client that has used up its
+/// budget of streams gets only the status, without a body.
 fn charged_refusal(call: &EtcdCall, response: Response<Body>) -> Response<Body> {
     match call.account.try_acquire(BudgetResource::Streams, 1) {
         Some(open) => holding(response, open).map(Body::new),
@@ -414,6 +416,7 @@ fn charged_refusal(call: &EtcdCall, response: Response<Body>) -> Response<Body> 
     }
 }
 
+/// Checks that this server can take the call, charges it to the client's budget, and runs its handler.
 async fn serve(call: &EtcdCall, route: &EtcdRoute, requests: RequestStream) -> Result<Response<Body>, GrpcStatus> {
     if call.requires_leader && !call.service.store().knows_leader() {
         return Err(status::NO_LEADER);
@@ -431,7 +434,7 @@ async fn serve(call: &EtcdCall, route: &EtcdRoute, requests: RequestStream) -> R
     if route.awaits_changes() {
         call.account.admit_wait()?;
     }
-    // A call keeps its token.
+    // A call counts as one stream, and as more if its token is long, because the token stays in memory with it.
     let open =
         call.account.acquire_now(BudgetResource::Streams, 1 + call.caller.token().len() / limits::UNCOUNTED_BYTES)?;
     let authorized = call.service.keys.authorized();

@@ -134,7 +134,7 @@ impl GrpcStatus {
     }
 }
 
-/// Clients try another server after this code. The words for a missing leader would end their watches.
+/// Clients try another server after `Unavailable`. The text is not that of `NO_LEADER`, which would end their watches.
 impl From<crate::budget::admission::MemoryNearlyFull> for GrpcStatus {
     fn from(full: crate::budget::admission::MemoryNearlyFull) -> GrpcStatus {
         GrpcStatus::new(GrpcCode::Unavailable, full.to_string())

@@ -80,7 +80,7 @@ pub(super) fn in_chunks(call: &EtcdCall, chunks: ChunkStream) -> ChunkStream {
     view::evictable(&call.account, chunks).boxed()
 }
 
-/// What a message of the gateway stands between, in a call with one and in a stream.
+/// The JSON before and after a message of the gateway: `BARE` for a single response, and `LINE` in a stream.
 pub(super) const BARE: [&str; 2] = ["", ""];
 pub(super) const LINE: [&str; 2] = ["{\"result\":", "}\n"];
 
@@ -107,15 +107,16 @@ impl WireFormat {
         })
     }
 
-    /// The same for one message in several frames. No status can follow a part of a message, so a timeout resets the stream.
+    /// The response of a call whose one message comes in chunks. No status can follow a part of a message, so a failure
+    /// resets the stream.
     pub fn respond_in_chunks(self, call: &EtcdCall, chunks: BoxStream<'static, Bytes>) -> Response<Body> {
         let last = (self == WireFormat::Grpc).then(|| Ok(Frame::trailers(trailers(None))));
         let frames = in_chunks(call, chunks.map(Ok).boxed()).map_ok(Frame::data).chain(stream::iter(last));
         self.respond(Body::new(StreamBody::new(frames)))
     }
 
-    /// The response of a call with many messages. It ends with the first error, at the deadline, or if it is
-    /// [interrupted](Call::interrupted). A message is made only when the client has capacity for it, however long that
+    /// The response of a call with many messages. It ends with the first error, at the deadline, or by
+    /// `EtcdCall::interrupted`. A message is encoded only when the client's budget has room for it, however long that
     /// takes.
     pub fn stream<M: EtcdMessage>(
         self,
@@ -125,7 +126,7 @@ impl WireFormat {
         self.send(OpenStream::new(call, self.encode_each(call, messages.map_ok(OutgoingMessage::Whole))))
     }
 
-    /// The same for messages that were charged before they were made.
+    /// Like `stream`, for messages that were charged before they were made.
     pub fn stream_charged<M: EtcdMessage>(
         self,
         call: &EtcdCall,
@@ -142,8 +143,8 @@ impl WireFormat {
         self.send(OpenStream::new(call, encoded.boxed()))
     }
 
-    /// The same for the responses to a stream of requests. The gateway has its status before its body, and clients take
-    /// 200 for a success. So it waits for the first response.
+    /// Like `stream`, for the responses to a stream of requests. With JSON it waits for the first response, because the
+    /// HTTP status precedes the body, and clients take 200 for a success.
     pub async fn stream_responses<M: EtcdMessage>(
         self,
         call: &EtcdCall,
@@ -160,6 +161,8 @@ impl WireFormat {
         Ok(self.send(open))
     }
 
+    /// Encodes each whole message once the client's budget has room for it. Chunks are encoded already, and pass
+    /// through.
     fn encode_each<M: EtcdMessage>(
         self,
         call: &EtcdCall,
@@ -176,7 +179,8 @@ impl WireFormat {
                         OutgoingMessage::Chunks(chunks) => return Ok(OutgoingMessage::Chunks(chunks)),
                     };
                     let length = self.length(&message, LINE)?;
-                    // The response to a keep-alive must not wait for a budget.
+                    // Even a small event is charged if its connection is behind. Other small responses stay free,
+                    // because that to a keep-alive must not wait for a budget.
                     let charge = if is_event { account.event_charge(length) } else { length };
                     let permit = account.acquire_eventually(BudgetResource::Responses, charge).await;
                     self.encode(&service, (message, length), LINE, permit).await.map(OutgoingMessage::Whole)
@@ -221,6 +225,7 @@ impl WireFormat {
         response
     }
 
+    /// The frame that ends a stream. `end` is `None` for a success, for which JSON has no frame.
     fn last_frame(self, end: Option<GrpcStatus>) -> Option<Frame<Bytes>> {
         if self == WireFormat::Grpc {
             return Some(Frame::trailers(trailers(end.as_ref())));
@@ -253,7 +258,8 @@ impl WireFormat {
         Ok(length)
     }
 
-    /// A message shares its values with the state, so it takes their memory only from here on.
+    /// Encodes a message, on another thread if it is large. The bytes keep the permit until they are sent. Until now,
+    /// the message has shared its values with the state.
     async fn encode<M: EtcdMessage>(
         self,
         service: &EtcdService,
@@ -285,12 +291,12 @@ impl WireFormat {
 type EncodedStream = BoxStream<'static, Result<OutgoingMessage<Bytes>, GrpcStatus>>;
 
 struct OpenStream {
-    /// The bytes that the status has waited for.
+    /// The first message, if it was read ahead to choose the HTTP status.
     first: Option<Bytes>,
     encoded: EncodedStream,
     /// Ends the stream early.
     end: BoxFuture<'static, GrpcStatus>,
-    /// Those that are being sent.
+    /// The remaining chunks of the long message that is being sent.
     chunks: Option<ChunkStream>,
     /// Whether some of them have been sent.
     is_within_message: bool,
@@ -309,7 +315,7 @@ impl OpenStream {
         OpenStream { first: None, encoded, end: Box::pin(end), chunks: None, is_within_message: false }
     }
 
-    /// The error is the end of the stream, and `None` if that is a success.
+    /// The next bytes to send. `Err` ends the stream: with the status of a failure, or with `None` for a success.
     async fn next(&mut self) -> Result<Bytes, Option<GrpcStatus>> {
         let OpenStream { first, encoded, end, chunks, is_within_message } = self;
         if let Some(first) = first.take() {

@@ -45,6 +45,7 @@ pub(super) async fn run(
     service.health.send_replace(ServingStatus::Stopping);
 }
 
+/// Tells the streams when this server has had no leader for a while, and frees old revisions that nobody reads.
 async fn monitor(service: &EtcdService) {
     let clock = &service.world.clock;
     let mut heard = clock.now();
@@ -63,6 +64,7 @@ async fn monitor(service: &EtcdService) {
     }
 }
 
+/// Keeps writing to the state what differs from this server's settings: its URL, and on the leader the history's size.
 async fn publish(service: &EtcdService, settings: Option<&EtcdUpkeepSettings>) {
     let store = service.store();
     let server = store.identity().id;

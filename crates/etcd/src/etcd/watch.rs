@@ -97,11 +97,13 @@ struct WatchMultiplexer {
     tick: Sleep,
     /// Whether a request for progress is not served yet.
     owes_progress: bool,
-    /// For the events in the queue, and in the last message.
+    /// The memory charged for the events in the queue, and in the last message that was sent.
     queued: BudgetPermit,
-    /// For their values, which a stream that is not read keeps after the history has dropped them.
+    /// Counts the values of those events against the client. A stream that is not read keeps them after the history has
+    /// dropped them.
     retained: Option<RetainedView>,
-    /// Whether the client may have no permission at all, and can still send more.
+    /// Whether it must still be checked that the client has any permission. Only with gRPC can it go on sending
+    /// requests.
     is_unchecked: bool,
     /// What ends the stream once the queue is empty.
     end: Option<GrpcStatus>,
@@ -133,18 +135,22 @@ impl Drop for ActiveWatch {
 }
 
 impl WatchMultiplexer {
-    /// `None` once no response can follow. jetcd before 0.8.6 would otherwise leave the stream of each closed watcher open.
+    /// The next message of the stream. Queued messages go first. Then it waits for the tick, a request or new events.
+    /// It returns `None` once no response can follow, because jetcd before 0.8.6 would otherwise leave the stream of
+    /// each closed watcher open.
     async fn next(&mut self) -> Result<Option<OutgoingMessage<WatchResponse>>, GrpcStatus> {
         loop {
             self.drop_ended();
             if self.queue.is_empty() {
+                // All is sent: release its memory, and fail now if the stream must end.
                 (self.queued, self.retained) = (BudgetPermit::default(), None);
                 self.end.take().map_or(Ok(()), Err)?;
             }
             if self.queue.is_empty() && self.owes_progress {
                 self.prepare(WatchMultiplexer::report_progress).await?;
             }
-            // A stream that is not read stops reading, and its requests pile up. That is not for strangers to cause.
+            // While the client reads no response, its requests pile up unread. A client without any permission must not
+            // cause that, so its stream takes no more requests, and ends after the queued responses.
             if !self.queue.is_empty() && std::mem::take(&mut self.is_unchecked) {
                 self.end = Box::pin(self.call.demand_any_permission()).await.err();
                 self.requests.take_if(|_| self.end.is_some());
@@ -175,7 +181,8 @@ impl WatchMultiplexer {
         }
     }
 
-    /// An ended watch keeps its wait until `wakes` is polled, which a client can prevent.
+    /// Removes ended watches from `wakes` once they outnumber the open ones. Each stays registered with the store until
+    /// `wakes` is polled, which a client can prevent.
     fn drop_ended(&mut self) {
         if self.wakes.len() > 2 * self.open.len() {
             self.wakes = std::mem::take(&mut self.wakes).into_iter().filter(|wake| !wake.is_aborted()).collect();
@@ -192,6 +199,7 @@ impl WatchMultiplexer {
         let rows = self.queued_events(0).flat_map(|event| event.kv.iter().chain(&event.prev_kv));
         let has_values = rows.map(|row| row.value.len()).sum::<usize>() > limits::UNCOUNTED_BYTES;
         self.retained = has_values.then(|| RetainedView::new(&self.call.account, || {}));
+        // If `fill` has ended the stream, fail at once, unless queued messages must be sent first.
         self.end.take_if(|_| self.queue.is_empty()).map_or(Ok(filled), Err)
     }
 
@@ -240,6 +248,7 @@ impl WatchMultiplexer {
     }
 
     async fn create(&mut self, request: WatchCreateRequest) -> Result<WatchResponse, GrpcStatus> {
+        // As in etcd, an empty key stands for the smallest key, a zero byte.
         let range = KeyRange::new(if request.key.is_empty() { &[0] } else { &request.key }, &request.range_end);
         if !range.contains(range.from.as_bytes()) {
             return Err(GrpcStatus::new(GrpcCode::InvalidArgument, "mvcc: watcher range is empty"));
@@ -256,11 +265,13 @@ impl WatchMultiplexer {
         let EtcdCall { service, caller, account, .. } = &self.call;
         let retained = request.key.len() + request.range_end.len();
         account.admit_wait()?;
+        // One wait, and more if the keys are long.
         let _permit = account.acquire_now(BudgetResource::Waits, 1 + retained / limits::WAIT_BYTES)?;
         let start = Some(request.start_revision).filter(|start| *start != 0);
         let start = start.map(u64::try_from).transpose().map_err(|_| status::COMPACTED)?;
         let (watch, revision) = service.keys.watch(caller, range, start).await?;
         let mut id = request.watch_id;
+        // With the id 0, the client leaves the choice to the server.
         if id == 0 {
             id = (self.next_id..).find(|id| !self.open.contains_key(id)).unwrap_or_default();
             self.next_id = id + 1;
@@ -276,7 +287,8 @@ impl WatchMultiplexer {
             id,
             ActiveWatch { watch, options, is_quiet: true, wakes, _counted: service.counters.open_watch(), _permit },
         );
-        // The first change has revision 2.
+        // The header promises that all events up to its revision were sent, so it must be below `start`. It can always
+        // be 1, because the first change has revision 2.
         let covered = start.map_or(revision, |start| revision.min((start - 1).max(1)));
         Ok(WatchResponse { header: service.header(covered), watch_id: id, ..WatchResponse::default() })
     }
@@ -302,6 +314,7 @@ impl WatchMultiplexer {
                 for (events, fragment) in open.to_messages(&events) {
                     open.is_quiet = false;
                     service.counters.sent(events.len());
+                    // The header has the newest revision whose events are all sent with this message.
                     let last = events.last().and_then(|event| event.kv.as_ref());
                     let last = last.map_or(revision, |kv| kv.mod_revision.cast_unsigned());
                     let header = service.header(match (fragment, is_complete) {
@@ -351,7 +364,7 @@ impl WatchMultiplexer {
             prepared += self.queued_bytes(before);
         }
         self.owes_progress = false;
-        // The client would resume such a watch too early.
+        // Send no report while a watch starts at a future revision. The client would resume that watch too early.
         if !self.open.values().any(|open| open.watch.is_ahead_of(revision)) {
             self.queue.push_back(OutgoingMessage::Whole(self.progress(NO_WATCH, revision)));
         }
@@ -361,6 +374,7 @@ impl WatchMultiplexer {
     fn notify_quiet(&mut self, state: &State) {
         self.tick = self.call.service.world.sleep(ETCD_PROGRESS);
         let revision = state.etcd().revision();
+        // Pick the watches without an event since the last tick, and mark all as quiet for the next one.
         let quiet =
             self.open.iter_mut().filter_map(|(id, open)| std::mem::replace(&mut open.is_quiet, true).then_some(*id));
         let mut prepared = 0;

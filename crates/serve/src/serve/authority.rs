@@ -50,16 +50,20 @@ impl<R> AuthorityRewriter<R> {
         AuthorityRewriter { inner, passing, frame: Vec::new(), pending: BytesMut::new() }
     }
 
+    /// Appends the client's bytes to `pending`, with the authority of each complete HEADERS frame replaced.
     fn push(&mut self, mut input: &[u8]) {
         self.pending.reserve(input.len());
         while !input.is_empty() {
+            // Copy the bytes that need no look: the preface, or the payload of a frame that was not collected.
             let (passed, rest) = input.split_at(self.passing.min(input.len() as u64) as usize);
             self.pending.extend_from_slice(passed);
             self.passing -= passed.len() as u64;
+            // Collect the header of the next frame, and for a HEADERS frame its payload too.
             let (taken, rest) = rest.split_at(rest.len().min(self.missing()));
             self.frame.extend_from_slice(taken);
             input = rest;
             if self.missing() == 0 {
+                // The part of the frame that was not collected passes unchanged.
                 self.passing = (FRAME_HEADER + payload_length(&self.frame) - self.frame.len()) as u64;
                 replace_authority(&mut self.frame);
                 self.pending.extend_from_slice(&self.frame);
@@ -85,10 +89,12 @@ impl<R: AsyncRead + Unpin> AsyncRead for AuthorityRewriter<R> {
         while this.pending.is_empty() {
             ready!(Pin::new(&mut this.inner).poll_read(cx, buffer))?;
             let read = &buffer.filled()[from..];
+            // A read that lies wholly in the bytes that pass unchanged, or is empty, needs no copy.
             if let Some(passing) = this.passing.checked_sub(read.len() as u64) {
                 this.passing = passing;
                 return Poll::Ready(Ok(()));
             }
+            // Take the bytes back out of the caller's buffer. They return through `pending`.
             this.push(read);
             buffer.set_filled(from);
         }
@@ -103,12 +109,14 @@ impl<R: AsyncRead + Unpin> AsyncRead for AuthorityRewriter<R> {
     }
 }
 
+/// The first three bytes of a frame, in big-endian order.
 fn payload_length(frame: &[u8]) -> usize {
     frame.iter().take(3).fold(0, |length, byte| (length << 8) | usize::from(*byte))
 }
 
-/// Only a frame with headers is here with its payload. A client may split its headers anywhere (RFC 9113, 4.3). An
-/// authority that does not end in this first frame is not replaced.
+/// Replaces the authority in a frame, and corrects the frame's length. Any frame but HEADERS comes without its payload,
+/// and so stays unchanged. A client may split its headers anywhere (RFC 9113, 4.3). An authority that does not end in
+/// this first frame is not replaced.
 fn replace_authority(frame: &mut Vec<u8>) {
     if let Some(value) = find_authority(frame).filter(|value| value.len() >= REPLACEMENT.len()) {
         frame.splice(value, REPLACEMENT.iter().copied());
@@ -117,14 +125,16 @@ fn replace_authority(frame: &mut Vec<u8>) {
     }
 }
 
-/// Where a frame has the value as a literal, with its length.
+/// The bytes of a frame that hold the authority as a literal, including the length before it.
 fn find_authority(frame: &[u8]) -> Option<Range<usize>> {
     let (&[_, _, _, _, flags, ..], mut block) = frame.split_first_chunk::<FRAME_HEADER>()?;
+    // The fields follow an optional byte with the padding's length, and five optional bytes of priority.
     let padding = if flags & PADDED == 0 { 0 } else { usize::from(*block.split_off_first()?) };
     block = block.get(if flags & PRIORITY == 0 { 0 } else { 5 }..block.len().checked_sub(padding)?)?;
     let position = |rest: &[u8]| frame.len() - padding - rest.len();
     loop {
-        // The first bits tell an index, a literal for the table, a new size of the table, or another literal.
+        // The leading bits tell the kind of field: 1 is an index, 01 a literal that enters the table, 001 a new size of
+        // the table, and 000 any other literal. `prefix` is the number of bits left for the integer that follows.
         let (prefix, is_literal) = match block.first()?.leading_zeros() {
             0 => (7, false),
             1 => (6, true),
@@ -133,6 +143,7 @@ fn find_authority(frame: &[u8]) -> Option<Range<usize>> {
         };
         let index = integer(&mut block, prefix)?;
         if is_literal {
+            // Index 0 means that the field's name follows as a literal.
             let is_authority = if index == 0 { NAMES.contains(&literal(&mut block)?) } else { index == NAME_INDEX };
             let start = position(block);
             literal(&mut block)?;
@@ -150,6 +161,7 @@ fn integer(block: &mut &[u8], prefix: u32) -> Option<usize> {
     if number < max {
         return Some(number);
     }
+    // A prefix of all ones continues with seven bits in each byte, until a byte without its top bit.
     for shift in [0, 7, 14, 21] {
         let byte = *block.split_off_first()?;
         number += usize::from(byte & 0x7f) << shift;

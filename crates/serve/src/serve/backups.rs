@@ -49,8 +49,8 @@ impl TransferPermits {
     }
 }
 
-/// How long a client may let the server wait. It earns that time with its bytes, so the server's own work never counts
-/// against it.
+/// How much longer a transfer may wait for its client. Each wait is subtracted, and each piece adds the time that it
+/// would take at `UPLOAD_RATE`. So a client at that rate never runs out, and the server's own work does not count.
 pub struct TransferTimeCredit(Duration);
 
 impl Default for TransferTimeCredit {
@@ -60,11 +60,12 @@ impl Default for TransferTimeCredit {
 }
 
 impl TransferTimeCredit {
-    /// For the next piece.
+    /// How long to wait for the client to send or take the next piece.
     pub fn timeout(&self) -> Duration {
         self.0.min(limits::BODY_TIMEOUT)
     }
 
+    /// Accounts for a piece of `bytes` for which the server has `waited`.
     pub fn record(&mut self, waited: Duration, bytes: usize) {
         let earned = Duration::from_nanos(bytes as u64 * 1_000_000_000 / limits::UPLOAD_RATE);
         self.0 = (self.0.saturating_sub(waited) + earned).min(TRANSFER_CREDIT);
@@ -88,6 +89,7 @@ pub fn send(
         }
         drop(permit);
     });
+    // `left` counts the bytes still to come, so that a task that ends early fails the body.
     let pieces = stream::try_unfold((pieces, size), |(mut pieces, left)| async move {
         match pieces.recv().await {
             Some(piece) => {
@@ -102,6 +104,8 @@ pub fn send(
     Body::from_stream(view::evictable(account, Box::pin(pieces)))
 }
 
+/// Hands the pieces of a backup to its body as the client reads them. A client that has used up its time may go on,
+/// until another download waits for a permit or the client reads nothing for `IDLE_TIMEOUT`.
 async fn produce(
     world: &World,
     mut encoder: AsyncBackupEncoder,

@@ -17,7 +17,7 @@ use crate::world::World;
 /// How long the server reads a refused body.
 const DRAIN_TIME: Duration = Duration::from_secs(2);
 
-/// Returns the refusal of an unread body, once its client can read that.
+/// Drains the unread body of a refused request, so that its client gets to read the response, and returns `refusal`.
 pub async fn refuse<E>(world: &World, headers: &HeaderMap, mut body: Body, refusal: E) -> E {
     if !headers.contains_key(EXPECT) {
         Box::pin(drain(world, Pin::new(&mut body))).await;
@@ -56,7 +56,7 @@ pub fn with_permit(bytes: Bytes, permit: BudgetPermit) -> Bytes {
     if bytes.len() <= limits::UNCOUNTED_BYTES { bytes } else { with_whole_permit(bytes, permit) }
 }
 
-/// The same for any number of bytes.
+/// Like `with_permit`, but keeps the permit even for a few bytes.
 pub fn with_whole_permit(bytes: Bytes, permit: BudgetPermit) -> Bytes {
     struct Owner(Bytes, #[expect(dead_code, reason = "it is dropped with the bytes")] BudgetPermit);
     impl AsRef<[u8]> for Owner {
@@ -72,6 +72,7 @@ pub fn holding<T: Send + 'static>(
     response: Response,
     held: T,
 ) -> hyper::Response<impl HttpBody<Data = Bytes, Error = axum::Error> + Send + 'static> {
+    // The closure changes no error. It only makes the body own `held`.
     response.map(|body| {
         body.map_err(move |error| {
             let _ = &held;

@@ -30,8 +30,9 @@ impl HostCheck {
     }
 }
 
-/// Why a request is forbidden, if it is of a foreign web page. `is_open` tells whether the port allows more than the
-/// anonymous token. Otherwise see [`foreign_page`].
+/// Returns the reason to refuse a request that a foreign web page has sent, or `None` to let it pass. `is_open` tells
+/// whether a request without a token gets more than the anonymous token allows. If not, the page is not refused for its
+/// `Host` here: see [`foreign_page`].
 pub fn refused(
     method: &Method,
     headers: &HeaderMap,
@@ -42,6 +43,7 @@ pub fn refused(
     let text = |name| headers.get(name).map(|value| value.to_str().unwrap_or("?"));
     let host = text(HOST).unwrap_or_default();
     match check {
+        // Both arms stop DNS rebinding, in which `Host` is a name that a stranger owns.
         HostCheck::AllClients if is_foreign(host, allowed) => {
             return Some(format!(
                 "This agent serves only its own machine, which is not called {host:?}: use localhost or 127.0.0.1, or add the name to http_config.allowed_hosts"
@@ -55,6 +57,7 @@ pub fn refused(
         }
         _ => {}
     }
+    // Stop a page of another site from writing. Its `Origin` is neither this host nor an allowed one.
     let origin = text(ORIGIN)?;
     let foreign =
         origin.split_once("://").is_none_or(|(_, from)| !from.eq_ignore_ascii_case(host) && !is_listed(from, allowed));

@@ -58,12 +58,12 @@ pub trait RequestHandler: Send + Sync + 'static {
         false
     }
 
-    /// What responds to a client whose certificate has this name.
+    /// The handler for a client whose certificate has this name.
     fn for_certificate(self: Arc<Self>, _common_name: String) -> Arc<Self> {
         self
     }
 
-    /// What serves on a connection that is [only for probes](Port::with_probes).
+    /// The handler for a connection above the port's limits, which may only serve health probes.
     fn for_probes(self: Arc<Self>) -> Arc<Self> {
         self
     }
@@ -77,7 +77,7 @@ pub trait RequestHandler: Send + Sync + 'static {
 pub struct ClientInfo {
     pub address: IpAddr,
     pub connection: BudgetConnection,
-    /// That of its listener.
+    /// How the listener that accepted this client checks the header `Host`.
     pub host_check: HostCheck,
 }
 
@@ -127,10 +127,12 @@ async fn detect_http2(world: &World, stream: BoxStream) -> Option<tls::Negotiate
 }
 
 impl<R: RequestHandler> HttpAcceptor<R> {
+    /// Accepts connections in the background. Each does its TLS handshake, if any, and is served with HTTP/1.1 or
+    /// HTTP/2.
     pub fn spawn(self, port: &ProtocolPort, listener: BoxListener) {
         let (HttpAcceptor { router, host_check, tls }, world) = (self, port.world.clone());
         let protocol = port.protocol;
-        // With TLS, a response would need a handshake.
+        // Only a plain connection is told that it exceeds a limit. With TLS, that would need a handshake.
         let refusal = tls.is_none().then_some(refusal as fn(ExceededLimit) -> Bytes);
         port.accept(listener, refusal, move |accepted| {
             let IncomingConnection { stream, client, stopping, permit, probes_only, late, connection, .. } = accepted;
@@ -140,7 +142,8 @@ impl<R: RequestHandler> HttpAcceptor<R> {
             async move {
                 let http1 = |stream| tls::Negotiated { stream, is_http2: false, common_name: None };
                 let negotiated = match tls {
-                    // With HTTP/2, a client of gRPC would send its calls here instead of to another server.
+                    // A connection for probes gets only HTTP/1.1. With HTTP/2, a client of gRPC would send its calls
+                    // here instead of to another server.
                     Some(tls) if probes_only => Box::pin(tls.acceptor.accept(stream)).await.ok().map(http1),
                     Some(tls) => {
                         tls.finish(&world, client.address, protocol, Box::pin(tls.acceptor.negotiate(stream))).await
@@ -161,8 +164,9 @@ impl<R: RequestHandler> HttpAcceptor<R> {
     }
 }
 
-/// Serves one connection until it ends. If the client closes it, a request that waits ends at once: hyper reads on while
-/// a handler runs, and drops the handler's future when the stream ends. One that [is late](Accepted::late) serves one request.
+/// Serves one connection with HTTP/1.1 until it ends. If the client closes it, a request that waits ends at once: hyper
+/// reads on while a handler runs, and drops the handler's future when the stream ends. A connection that `is_late` came
+/// while the node was nearly out of memory, and serves only one request.
 pub async fn serve_connection<R: RequestHandler>(
     world: World,
     router: Arc<R>,
@@ -176,6 +180,7 @@ pub async fn serve_connection<R: RequestHandler>(
         let (idle_deadline, is_silent) = (&idle_deadline, R::is_silent(request.uri()));
         let guard = idle_deadline.busy(is_silent || R::may_wait(request.uri()));
         router.handle(request.map(|body| idle_deadline.body(body)), client.clone()).map(move |response| {
+            // A stream that may stay silent keeps the phase `BUSY`, which has no deadline.
             if !is_silent {
                 idle_deadline.responded();
             }
@@ -202,6 +207,7 @@ pub async fn serve_connection<R: RequestHandler>(
         () = idle_deadline.exhausted() => return,
         _ = stopping.wait_for(|stopping| *stopping) => {}
     }
+    // The server stops. An open request gets some time to finish.
     connection.as_mut().graceful_shutdown();
     world.timeout(limits::SHUTDOWN_GRACE, connection).await;
 }

@@ -93,6 +93,7 @@ impl AsyncWrite for CorkedStream {
         if corked.buffer.len() + length > HTTP2_WRITE_BUFFER {
             ready!(corked.poll_drain(cx))?;
         }
+        // A write that is larger than the whole buffer bypasses it. The buffer was drained above, so the order holds.
         if length > HTTP2_WRITE_BUFFER {
             return Pin::new(&mut corked.stream).poll_write_vectored(cx, parts);
         }

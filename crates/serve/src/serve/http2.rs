@@ -89,6 +89,8 @@ fn cooperative<'a>(
     })
 }
 
+/// Runs a connection and all its streams in this task, until it ends or is evicted to free memory. `late` is set if the
+/// connection came while the node was nearly out of memory.
 pub(super) async fn serve<R: RequestHandler>(
     world: World,
     router: Arc<R>,
@@ -105,7 +107,7 @@ pub(super) async fn serve<R: RequestHandler>(
     // A socket keeps only one waker for writing. So one future does all the writing.
     let connection = poll_fn(|cx| {
         let has_ended = connection.as_mut().poll(cx).is_ready();
-        // The connection may have used up this task's turn.
+        // Send what h2 has written, even if polling the connection has used up tokio's budget for this task.
         let sent = unconstrained(poll_fn(|cx| cork.poll_send(&world, cx))).poll_unpin(cx);
         if has_ended || matches!(sent, Poll::Ready(Err(_))) {
             Poll::Ready(FinishedTask::Connection)
@@ -120,6 +122,7 @@ pub(super) async fn serve<R: RequestHandler>(
                 return Poll::Ready(());
             }
         }
+        // Add the streams that hyper has just accepted, and wake this task so that they get their first poll.
         let mut new = queue.locked();
         if !new.is_empty() {
             running.extend(new.drain(..).map(|stream| cooperative(&budget, stream)));
@@ -203,7 +206,8 @@ async fn wait_until_idle(
     was_used: &Arc<AtomicBool>,
     late: Option<ConnectionPermit>,
 ) {
-    // A late connection stays only for a request that is open, such as the stream that keeps a lease alive.
+    // While the node stays nearly out of memory, a connection that came in that time is kept only for an open request,
+    // such as the stream that keeps a lease alive.
     if let Some(_permit) = late {
         while is_still_late(budget) {
             world.sleep(limits::LATE_CONNECTION_TIME).await;
@@ -212,6 +216,7 @@ async fn wait_until_idle(
             }
         }
     }
+    // The connection is idle when all checks of one `IDLE_TIMEOUT` in a row find it unused.
     let mut idle_checks = 0;
     while idle_checks < HTTP2_IDLE_CHECKS {
         world.sleep(limits::IDLE_TIMEOUT / HTTP2_IDLE_CHECKS).await;

@@ -26,14 +26,15 @@ const RESTING: u8 = 0;
 const HEAD: u8 = 1;
 /// A handler is running. It has its own time limits.
 const BUSY: u8 = 2;
-/// The same, and the client does not read what the handler has written. Only a stream writes so early.
+/// A handler is running, and the client does not read what it has written. Only a stream writes so early.
 const STALLED: u8 = 3;
 
-/// No response is owed to a client that has closed its side of the connection.
+/// The first value of `response_state`: no response must be sent if the client closes its side of the connection.
 const SETTLED: u8 = 0;
-/// The response to a request that does not wait. Tools such as nc close their side before they read it.
+/// A request that does not wait is being handled. Its response is sent even if the client closes its side, as tools
+/// such as nc do before they read.
 const OWED: u8 = 1;
-/// hyper has all of it, and has not flushed it yet.
+/// hyper has the whole of that response, and has not flushed it yet.
 const BUFFERED: u8 = 2;
 
 /// How often the timer looks at the deadline. A connection can exceed it by this time.
@@ -66,13 +67,14 @@ impl IdleDeadline {
         ResponseGuard(self.clone())
     }
 
-    /// The body of a request, which tells when it has ended.
+    /// Wraps the body of a request, so that it counts in `open_bodies` until it is read to its end.
     pub fn body(self: &Arc<Self>, body: Incoming) -> Body {
         if body.is_end_stream() {
             return Body::empty();
         }
         let idle_deadline = self.clone();
         idle_deadline.open_bodies.fetch_add(1, Relaxed);
+        // The future for the trailers runs at the end of the body. It adds none.
         Body::new(body.with_trailers(async move {
             idle_deadline.open_bodies.fetch_sub(1, Relaxed);
             None
@@ -107,11 +109,12 @@ impl IdleDeadline {
         }
     }
 
-    /// A client can read a long response slowly, as long as it reads.
+    /// Moves the deadline after an attempt to write. A client can read a long response slowly, as long as it reads.
     fn note_write(&self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
         let idle = || self.world.clock.now() + limits::IDLE_TIMEOUT;
         match (self.phase.load(Relaxed), written.is_ready()) {
             (RESTING, true) => self.enter(RESTING, idle()),
+            // The socket is full. `u64::MAX` means that no deadline is set yet.
             (BUSY, false) if self.deadline.load(Relaxed) == u64::MAX => self.enter(STALLED, idle()),
             (STALLED, true) => self.enter(BUSY, Instant(u64::MAX)),
             _ => {}
@@ -150,6 +153,7 @@ impl IdleTrackedStream {
 impl AsyncRead for IdleTrackedStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let (this, before) = (&mut *self, buffer.filled().len());
+        // Bytes that an earlier read has escaped come first.
         if this.line.drain(buffer) {
             return Poll::Ready(Ok(()));
         }
@@ -158,11 +162,13 @@ impl AsyncRead for IdleTrackedStream {
         }
         let idle_deadline = &this.idle_deadline;
         if buffer.filled().len() > before {
+            // A request line begins with the first bytes of the connection, or with the first after a response.
             let begins = !std::mem::replace(&mut this.has_read, true) || idle_deadline.phase.load(Relaxed) == RESTING;
             this.line.escape(buffer, before, begins && idle_deadline.open_bodies.load(Relaxed) == 0);
             idle_deadline.has_read();
         } else if idle_deadline.response_state.load(Relaxed) != SETTLED {
-            // The request may also be incomplete, so this does not last for ever.
+            // The client has closed its side, and hyper would drop the response if it knew. So hide the end until
+            // `poll_flush` has sent the response. The request may also be incomplete, so a deadline bounds this.
             if !std::mem::replace(&mut this.is_closed, true) {
                 idle_deadline.deadline.store((idle_deadline.world.clock.now() + limits::HEAD_TIMEOUT).0, Relaxed);
             }
@@ -193,6 +199,7 @@ impl AsyncWrite for IdleTrackedStream {
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
+        // Once the response is sent, wake the task, so that `poll_read` reports the end that it has hidden.
         if self.idle_deadline.response_state.compare_exchange(BUFFERED, SETTLED, Relaxed, Relaxed).is_ok()
             && self.is_closed
         {

@@ -27,6 +27,7 @@ impl<K: Ord, V: Default> KeyedLocks<K, V> {
     pub async fn lock(&self, key: K) -> OwnedMutexGuard<V> {
         let lock = {
             let mut all = self.0.locked();
+            // Inserting it again marks the lock as the most recently used.
             let lock = all.remove(&key).unwrap_or_default();
             all.insert(key, lock.clone(), 0);
             lock
@@ -83,6 +84,7 @@ impl LoginThrottle {
             let reason = "this address has too many failed or pending logins of this user: correct its password";
             busy::reported_as(ProblemKind::WrongPassword, reason)
         })?;
+        // Count the attempt as a failure now, in case it is abandoned. `end` restores `before` after a success.
         let before = *bucket;
         *bucket = after_failure(before, world.clock.now());
         Ok(PasswordAttempt { logins: self, address, user, bucket, before })
@@ -106,10 +108,12 @@ impl PasswordAttempt<'_> {
     }
 }
 
+/// A bucket is the time at which its failures are forgotten. Each failure moves that by one `LOGIN_INTERVAL`.
 fn after_failure(bucket: Instant, now: Instant) -> Instant {
     bucket.max(now) + limits::LOGIN_INTERVAL
 }
 
+/// How long to wait until one more failure fits into the bucket, which holds `LOGIN_BURST` of them.
 fn delay(bucket: Instant, now: Instant) -> Duration {
     after_failure(bucket, now).since(now).saturating_sub(limits::LOGIN_INTERVAL * limits::LOGIN_BURST)
 }

@@ -26,7 +26,7 @@ pub struct PasswordHasher {
     world: World,
     addresses: KeyedLocks<Option<IpAddr>, ()>,
     threads: Arc<Semaphore>,
-    /// By the stored hash: a fast one of the password that has matched it.
+    /// For each stored bcrypt hash, an HMAC of the password that has matched it. An HMAC is much faster to check.
     verified: Mutex<LruCache<String, hmac::Tag>>,
 }
 
@@ -68,11 +68,13 @@ impl PasswordHasher {
         Ok(is_right)
     }
 
+    /// Runs `work` on a blocking thread. It first waits for earlier work of the same address, and then for a thread.
     async fn compute<T: Send + 'static>(
         &self,
         address: Option<IpAddr>,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T> {
+        // Tells whom to blame for a timeout: the client's own queue, or the load of the server.
         let mut waits_for_others = false;
         let waiting = async {
             let of_address = self.addresses.lock(address).await;

@@ -50,7 +50,7 @@ pub struct PortCapacity {
     pub per_client: usize,
     /// The configuration key that changes `per_client`.
     pub per_client_setting: Option<&'static str>,
-    /// The most eighths of the open files that they take.
+    /// The largest share of the process's open files that the connections may take, in eighths.
     pub files: usize,
 }
 
@@ -67,6 +67,7 @@ impl PortPlanner {
         PortPlanner { context, connections: Vec::new(), files, opened, rejections }
     }
 
+    /// Creates a port with as many of the wanted connections as the memory and the remaining share of open files allow.
     /// `protocol` is its name in the log.
     pub fn open(&mut self, protocol: &'static str, mut capacity: PortCapacity) -> ProtocolPort {
         let budgets = self.context.budgets.clone();
@@ -114,8 +115,8 @@ pub struct IncomingConnection {
     pub client_port: u16,
     /// The connection is above a limit, and ends soon. See [`ProtocolPort::with_probes`].
     pub probes_only: bool,
-    /// Set if the node is nearly out of memory. The connection then gets no wait, and stays only while it
-    /// has a request or a session. That is enough to renew, to delete and to diagnose.
+    /// Set if the node is nearly out of memory. Such a *late* connection may start no blocking query or watch, and
+    /// stays only while it has a request or a session. That is enough to renew, to delete and to diagnose.
     pub late: Option<ConnectionPermit>,
     /// What its requests are charged to.
     pub connection: BudgetConnection,
@@ -136,7 +137,9 @@ impl ProtocolPort {
     ) -> ProtocolPort {
         let limiter = ConnectionLimiter::new(affordable, capacity.per_client);
         let rejections = Arc::new(ConnectionRejections::new(capacity, affordable));
+        // No connections for probes, unless `with_probes` adds them.
         let reserve = ConnectionLimiter::new(0, 0);
+        // One address may have half of the late connections.
         let late = late_connections(budgets.memory());
         let (late, stop) = (ConnectionLimiter::new(late, late / 2), watch::Sender::new(false));
         ProtocolPort { world: world.clone(), protocol, budgets, limiter, late, reserve, rejections, opened, stop }
@@ -217,7 +220,7 @@ struct ConnectionDispatcher {
 enum PortAdmission {
     /// It has a `late` permit too if the node is nearly out of memory.
     Granted { permit: ConnectionPermit, late: Option<ConnectionPermit> },
-    /// It can be told so only if it has a permit.
+    /// The connection is above `limit`. Without a permit it is closed, and gets no refusal.
     Exceeded { limit: ExceededLimit, permit: Option<ConnectionPermit> },
 }
 

@@ -16,7 +16,7 @@ pub enum ExceededLimit {
     Memory,
 }
 
-/// Those of one port.
+/// The rejected connections of one port.
 pub(super) struct ConnectionRejections {
     capacity: PortCapacity,
     /// The connections that the open files allow.

@@ -24,7 +24,8 @@ impl RequestLine {
         len > 0
     }
 
-    /// Looks at the bytes of a buffer from `from` on. `begins` says that they begin a request.
+    /// Percent-encodes the characters that hyper refuses in a request line, in the bytes of `buffer` from `from` on.
+    /// `begins` says that those bytes begin a request. What no longer fits into the buffer waits for `drain`.
     pub fn escape(&mut self, buffer: &mut ReadBuf<'_>, from: usize, begins: bool) {
         let read = &buffer.filled()[from..];
         if !(self.is_open

@@ -23,6 +23,8 @@ impl BacklogTrackedStream {
         BacklogTrackedStream { stream, connection, blocked: None }
     }
 
+    /// Holds an empty `UnsentChunk` while a write is blocked. Its existence tells the budgets that the client is
+    /// stalled.
     fn note<T>(&mut self, written: Poll<T>) -> Poll<T> {
         match written {
             Poll::Ready(_) => self.blocked = None,

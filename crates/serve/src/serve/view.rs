@@ -13,13 +13,15 @@ use crate::error::{Error, Result};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::ProblemKind;
 
-/// The same chunks until the backstop evicts their client, and an error from then on.
+/// Passes the chunks on until the backstop, which frees memory under pressure, evicts their client. From then on the
+/// stream yields an error.
 ///
 /// Nobody polls the body of a client that has stopped reading, so the backstop itself drops the chunks.
 pub fn evictable<T: Send + 'static>(
     account: &BudgetAccount,
     chunks: BoxStream<'static, Result<T>>,
 ) -> impl Stream<Item = Result<T>> + Send + use<T> {
+    // The chunks, and the waker of the task that last polled them. An eviction takes both.
     let open = Arc::new(Mutex::new(Some((chunks, Waker::noop().clone()))));
     let watched = Arc::downgrade(&open);
     let retained = RetainedView::new(account, move || {

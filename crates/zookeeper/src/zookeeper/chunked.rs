@@ -56,6 +56,7 @@ impl LongReply {
         let is_multi = to.opcode == MULTI_READ;
         let opcodes = if is_multi { &to.parts[..] } else { std::slice::from_ref(&to.opcode) };
         let results = Arc::new(Vec::from_iter(opcodes.iter().copied().zip(results)));
+        // Called twice: to measure the reply, and to send it.
         let body = || -> ReplyPieces {
             let results = results.clone();
             let parts = (0..results.len()).flat_map(move |position| pieces(&results[position], is_multi));
@@ -72,12 +73,14 @@ impl LongReply {
             if path.starts_with(&*prefix) { ReplyPiece::Text(path.as_str().into()) } else { ReplyPiece::Skipped }
         });
         let (length, count) = measure(Box::new(paths.clone()), usize::MAX).await?;
+        // The list begins with its count, which takes four bytes.
         LongReply::new(to, zxid, 4 + length, Box::new(once(ReplyPiece::of(|out| out.count(count))).chain(paths)))
     }
 
     fn new(to: &ReplyTo, zxid: u64, body_length: usize, pieces: ReplyPieces) -> Option<LongReply> {
         let mut head = JuteWriter::default();
         to.status(&mut head, zxid, Ok(()));
+        // `head` is a frame without a body. Correct its first four bytes, the length, which does not count itself.
         let length = i32::try_from(head.0.len() - 4 + body_length).ok()?;
         head.0[..4].copy_from_slice(&length.to_be_bytes());
         Some(LongReply { current: head.0.into(), pieces })
@@ -94,7 +97,7 @@ impl LongReply {
         chunks.boxed()
     }
 
-    /// Returns whether more may follow.
+    /// Adds a bounded number of pieces to `chunk`, until it has `size` bytes. Returns whether more may follow.
     fn fill(&mut self, chunk: &mut JuteWriter, size: usize) -> bool {
         for _ in 0..limits::ZOOKEEPER_LONG_LIST {
             let taken = self.current.len().min(size.saturating_sub(chunk.0.len()));

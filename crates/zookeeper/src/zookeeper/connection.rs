@@ -42,6 +42,7 @@ const ZOOKEEPER_STOP: Duration = Duration::from_secs(1);
 /// The length of a session's password.
 const PASSWORD: usize = 16;
 
+/// Serves a connection until it ends, is evicted to free memory, or the server stops. It records why it has failed.
 pub(super) async fn serve(service: Opaque<ZooKeeperService>, transport: TlsMode, accepted: IncomingConnection) {
     let IncomingConnection {
         stream,
@@ -64,7 +65,8 @@ pub(super) async fn serve(service: Opaque<ZooKeeperService>, transport: TlsMode,
         probes_only,
         stopping.clone(),
     );
-    // A late connection has a session that has returned, so it stays. It frees its permit once the node has room again.
+    // `late` is set if the node was nearly out of memory. Such a connection can only resume a session, so it is not
+    // closed. This future only frees its permit once the node has room again, and never ends.
     let late = async {
         if let Some(_permit) = late {
             while is_still_late(&budget) {
@@ -89,6 +91,7 @@ pub(super) async fn serve(service: Opaque<ZooKeeperService>, transport: TlsMode,
     result.unwrap_or_else(|closed| service.counters.close(address, &closed, &service.world));
 }
 
+/// Answers a four-letter word, or does the handshake of a session and then serves its requests.
 async fn run(
     service: &Opaque<ZooKeeperService>,
     transport: TlsMode,
@@ -109,7 +112,7 @@ async fn run(
             let text = Box::pin(words::respond(service, word, client)).await?;
             return say(service, &mut stream, &Vec::from_iter(text.chunks.iter().map(|(chunk, _)| &chunk[..]))).await;
         }
-        // The port has counted and logged it.
+        // A connection above the port's limits gets no session. The port has counted and logged that.
         FirstMessage::Handshake(..) if probes_only => return Ok(()),
         FirstMessage::Handshake(zxid, hello) => (zxid, hello),
     };
@@ -118,7 +121,7 @@ async fn run(
         probe!("a server without a leader turns a ZooKeeper client away");
         return Err(ConnectionEndReason::NoLeader);
     }
-    // A client that returns must be able to keep its session alive.
+    // Only a new session (0) is refused for a lack of memory. A client that returns must keep its session alive.
     if hello.session == 0 {
         admit_work(&service.context.budgets, "a session").map_err(Error::from)?;
     }
@@ -129,17 +132,19 @@ async fn run(
     let connected = tokio::select! {
         biased;
         connected = connecting => connected.ok_or(ConnectionEndReason::NoLeader)??,
-        // The client has gone on to another server, whose connection a late entry would end.
+        // The client has gone on to another server. If this handshake reached the log later, it would end the
+        // connection there.
         () = disconnected(&mut stream, &mut frames) => return Err(ConnectionEndReason::ByClient),
     };
     let Some((session, lease)) = connected else {
         probe!("a ZooKeeper client returns to an expired session");
+        // A timeout of 0 tells the client that its session has expired. The leading 0 is the protocol's version.
         response = ConnectHandshake { timeout: 0, session: 0, password: vec![0; PASSWORD], ..response };
         let mut out = JuteWriter::default();
         out.frame(|out| response.write(out.int(0)));
         return say(service, &mut stream, &[&out.0]).await;
     };
-    // The client is silent until it has the response.
+    // Count the client as heard now, because it sends nothing until it has the response.
     lease.hear(world.clock.now());
     let ((input, socket), (sender, inbox)) = (tokio::io::split(stream), mpsc::channel(limits::ZOOKEEPER_BATCH));
     let registration = service.connections.register(peer, &response, world);
@@ -199,7 +204,8 @@ async fn say(service: &ZooKeeperService, stream: &mut BoxStream, chunks: &[&[u8]
     Ok(service.world.timeout(limits::REFUSAL_TIME, saying).await.ok_or(ConnectionEndReason::Silent)??)
 }
 
-/// Clients send their first requests right behind the handshake.
+/// Returns when the client closes the connection. Clients send their first requests right behind the handshake, so
+/// those are kept in `frames`. Once that is full, it stops reading and never returns.
 async fn disconnected(stream: &mut BoxStream, frames: &mut FrameBuffer) {
     while frames.buffered() < limits::ZOOKEEPER_READ {
         if frames.fill(stream).await.is_err() {
@@ -240,6 +246,7 @@ fn negotiate(
     hello.timeout = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
     let quota = (hello.session == 0)
         .then(|| SessionQuota { client: address.to_string(), sessions: service.sessions_per_client });
+    // A new session gets a random positive id, and a random password.
     if quota.is_some() {
         (hello.session, hello.password) = ((entropy.u64() >> 1).max(1).cast_signed(), vec![0; PASSWORD]);
         entropy.fill(&mut hello.password);

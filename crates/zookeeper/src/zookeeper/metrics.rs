@@ -96,6 +96,7 @@ impl ZooKeeperCounters {
         let latency = now.since(request.arrived);
         let ([shortest, sum, longest], micros) = (&self.latency, latency.as_micros() as u64);
         self.replied.fetch_add(1, Relaxed);
+        // The maximum of the complements is the complement of the minimum. So the counter can start at 0.
         shortest.fetch_max(!micros, Relaxed);
         sum.fetch_add(micros, Relaxed);
         longest.fetch_max(micros, Relaxed);
@@ -108,11 +109,12 @@ impl ZooKeeperCounters {
 
     /// Counts the end of a connection. The client cannot be told why, so the operator is.
     pub fn close(&self, client: IpAddr, closed: &ConnectionEndReason, world: &World) {
+        // `reason` is a position in `REASONS`. An end with a `detail` is reported as a problem.
         let (reason, detail) = match closed {
             ConnectionEndReason::ByClient => (0, None),
             ConnectionEndReason::SessionEnded => (1, None),
             ConnectionEndReason::Silent => (2, None),
-            // This and a failed handshake are problems of their own.
+            // A missing leader and a failed TLS handshake are reported elsewhere.
             ConnectionEndReason::NoLeader => (3, None),
             ConnectionEndReason::Malformed => {
                 (4, Some("a frame is malformed, or above zookeeper.max_request_bytes; is TLS on at both ends?".into()))
@@ -132,6 +134,7 @@ impl ZooKeeperCounters {
             [&self.connections, &self.outstanding].map(|it| Arc::strong_count(it) as u64 - 1);
         let [received, replied, events] = [&self.received, &self.replied, &self.events].map(|it| it.load(Relaxed));
         let [shortest, sum, longest] = self.latency.each_ref().map(|it| it.load(Relaxed));
+        // Before the first reply, `!shortest` is `u64::MAX`, and `min` makes that 0.
         let latency = ((!shortest).min(longest) / 1_000, sum as f64 / 1e3 / replied.max(1) as f64, longest / 1_000);
         TrafficSnapshot { connections, outstanding, received, sent: replied + events, latency }
     }

@@ -98,7 +98,7 @@ pub async fn start(
 ) -> Result<Option<Box<dyn ProtocolServer>>> {
     let context = ports.context.clone();
     let (DataBackend::Server(store), world) = (&context.backend, &context.world) else { return Ok(None) };
-    // A leader without the port reaps for the clients of the others.
+    // Even a server without the port runs the reaper, because it may lead while other servers have clients.
     let interval = config.zookeeper.as_ref().map_or(limits::ZOOKEEPER_REAP_INTERVAL, |it| it.reap_interval);
     let reaping = zookeeper::reap(store.unchecked().clone(), interval);
     let Some(settings) = config.zookeeper.clone() else {

@@ -116,13 +116,14 @@ impl<'a> FrameOutput<'a> {
         Ok(())
     }
 
-    /// Hands no byte to the socket without a valid lease (Z4). A client that makes room in a full socket is alive, although
-    /// kazoo sends no ping while it reads.
+    /// Writes the frames, but hands no byte to the socket without a valid lease (Z4). The lease is this server's
+    /// assurance that the session is still alive.
     async fn send(&mut self) -> Result<(), ConnectionEndReason> {
         let mut unsent = &self.frames.0[..];
         while !unsent.is_empty() {
             self.lease.valid().await;
             let mut was_full = false;
+            // The lease can end while the socket is full, so each poll checks it. `None` makes the loop wait for it.
             let write = poll_fn(|cx| match self.lease.is_valid() {
                 true => {
                     let written = Pin::new(&mut self.socket).poll_write(cx, unsent);
@@ -141,6 +142,7 @@ impl<'a> FrameOutput<'a> {
                 Some(0) => return Err(ConnectionEndReason::ByClient),
                 Some(written) => {
                     unsent = &unsent[written..];
+                    // A client that makes room in a full socket is alive, although kazoo sends no ping while it reads.
                     if was_full {
                         self.lease.hear(self.world.clock.now());
                     }
@@ -161,7 +163,7 @@ impl<'a> FrameOutput<'a> {
         if self.frames.0.len() < limits::ZOOKEEPER_WRITE { Ok(()) } else { self.flush().await }
     }
 
-    /// Charges the memory for a reply.
+    /// Charges the memory for a reply. Before it waits for that, it sends the earlier replies, which frees theirs.
     async fn reserve(&mut self, account: &BudgetAccount, size: usize) -> Result<(), ConnectionEndReason> {
         let permit = match account.try_acquire(BudgetResource::Responses, size) {
             Some(permit) => permit,
@@ -181,16 +183,17 @@ pub(super) struct RequestPipeline<'a> {
     session: ZooKeeperSession,
     output: FrameOutput<'a>,
     queue: VecDeque<QueuedRequest>,
-    /// The number of queued requests that had arrived when the last round or entry began. They need no other round.
+    /// The number of requests at the head of the queue that had arrived when the last write or round began. A *round*
+    /// brings this server up to date with the leader, as a write does. So these requests need no other round.
     confirmed: usize,
     /// The client has got all events up to this zxid. It resumes its watches after the zxid of its last reply.
     promised: u64,
     budget: budget::BudgetConnection,
-    /// Tells the receiving side who pays.
+    /// Tells the code that receives requests which account to charge. That changes with the token.
     account: watch::Sender<BudgetAccount>,
     /// `None` once the client has sent a token.
     implicit_token: Option<ImplicitToken>,
-    /// Those that the client has logged in as, as they were then.
+    /// The users that the client has logged in as, with their settings at that time.
     users: BTreeMap<String, ZooKeeperUser>,
     challenge: Option<SaslChallenge>,
     is_over: bool,
@@ -222,6 +225,7 @@ impl<'a> RequestPipeline<'a> {
         }
     }
 
+    /// Executes the requests from `inbox` in order, until the session is closed, a login fails or the server stops.
     pub async fn run(
         mut self,
         mut inbox: mpsc::Receiver<Vec<QueuedRequest>>,
@@ -236,6 +240,8 @@ impl<'a> RequestPipeline<'a> {
             self.check_users()?;
             self.refresh_token().await?;
             let next = self.queue.front().map(|queued| &queued.request.body);
+            // Resumed watches can wait for credentials that the client sends after them. Any other request shows that
+            // the client has sent them all, so set those watches before its reply.
             if !matches!(
                 next,
                 None | Some(
@@ -248,6 +254,7 @@ impl<'a> RequestPipeline<'a> {
             }
             match next {
                 Some(ZooKeeperRequestBody::Write(_)) => self.write().await?,
+                // One round serves all requests that are queued now. The next iteration responds to the first.
                 Some(body) if self.confirmed == 0 && self.needs_round(body) => {
                     self.output.flush().await?;
                     self.confirmed = self.queue.len();
@@ -255,6 +262,7 @@ impl<'a> RequestPipeline<'a> {
                 }
                 Some(_) => self.respond().await?,
                 None => {
+                    // No request is queued: send all events, and wait for more work.
                     self.send_events(u64::MAX).await?;
                     self.output.flush().await?;
                     tokio::select! {
@@ -291,12 +299,14 @@ impl<'a> RequestPipeline<'a> {
         self.account.send_replace(client.account.clone());
     }
 
+    /// Whether this server must have all acknowledged writes before it responds to the request.
     fn needs_round(&self, body: &ZooKeeperRequestBody) -> bool {
         matches!(body, ZooKeeperRequestBody::Sync(_))
             || (matches!(body, ZooKeeperRequestBody::Reads(_) | ZooKeeperRequestBody::AddWatch(..))
                 && !self.service.settings.reads_locally)
     }
 
+    /// Takes the next request from the queue, and begins its record in the audit log.
     fn begin(&mut self) -> Option<(ReplyTo, ZooKeeperRequestBody, InFlightRequest)> {
         let QueuedRequest { request, permit, outstanding, .. } = self.queue.pop_front()?;
         self.confirmed = self.confirmed.saturating_sub(1);
@@ -310,6 +320,7 @@ impl<'a> RequestPipeline<'a> {
         ))
     }
 
+    /// Records a request's latency and outcome. The audit log has HTTP's status codes for all protocols.
     fn end(&self, mut begun: InFlightRequest, status: Result<(), ZooKeeperErrorCode>) {
         let now = self.service.world.clock.now();
         let latency = self.service.counters.reply(&begun.outstanding, now);
@@ -347,11 +358,11 @@ impl<'a> RequestPipeline<'a> {
         self.send_events(zxid).await
     }
 
-    /// Executes the writes at the head of the queue.
+    /// Executes the consecutive writes at the head of the queue in one log entry, up to the limits of a batch.
     async fn write(&mut self) -> Result<(), ConnectionEndReason> {
         self.output.flush().await?;
         let (mut requests, mut pending, mut bytes) = (Vec::new(), Vec::new(), 0);
-        // Each grant to `auth` grows by these.
+        // A grant to the scheme `auth` is expanded to all identities of the client, so their size counts for each.
         let identities: usize = self.session.client.credentials.identities.iter().map(ZooKeeperIdentity::bytes).sum();
         let max = self.service.world.entropy.portion(limits::ZOOKEEPER_BATCH);
         while let Some(next) =
@@ -370,9 +381,11 @@ impl<'a> RequestPipeline<'a> {
         let size = requests.iter().map(replies::written_size).sum();
         let permit = self.session.client.account.acquire(BudgetResource::Responses, size).await?;
         if self.is_over {
+            // The batch closes the session, so its replies cannot wait for a renewal.
             self.output.lease.release();
         }
         self.confirmed = self.queue.len();
+        // Each reply follows the events up to its zxid.
         for ((to, begun), written) in pending.into_iter().zip(self.session.write(requests).await?) {
             self.end(begun, written.result.as_ref().map(drop).map_err(|failure| failure.code));
             self.promise(written.zxid).await?;
@@ -405,7 +418,7 @@ impl<'a> RequestPipeline<'a> {
                 let (zxid, status) = self.session.add_watch(&path, watches)?;
                 self.promise(zxid).await?;
                 match status {
-                    // Clients read a body with an error.
+                    // Clients expect a body with an error code even after a success.
                     Ok(()) => to.with(&mut self.output.frames, zxid, |out| out.int(0)),
                     refused => to.status(&mut self.output.frames, zxid, refused),
                 }
@@ -443,13 +456,15 @@ impl<'a> RequestPipeline<'a> {
         Ok(())
     }
 
-    /// Sets the watches in parts, as if the client had sent several requests.
+    /// Sets the watches of an earlier connection in parts, so that other tasks run in between. Returns the zxid at
+    /// which the last part was set.
     async fn resume_watches(&mut self, mut rest: ResumedWatches) -> Result<u64, ConnectionEndReason> {
         loop {
             let mut remaining = self.service.world.entropy.portion(ZOOKEEPER_RESUMED_AT_ONCE);
             let ResumedWatches { zxid, data, missing, children, persistent, recursive } = &mut rest;
             let lists = [data, children, missing, persistent, recursive];
             let is_last = lists.iter().map(|paths| paths.len()).sum::<usize>() <= remaining;
+            // Take at most `remaining` paths from all lists together.
             let [data, children, missing, persistent, recursive] = lists.map(|paths| {
                 let part = Vec::from_iter(paths.drain(..remaining.min(paths.len())));
                 remaining -= part.len();
@@ -470,6 +485,8 @@ impl<'a> RequestPipeline<'a> {
         status
     }
 
+    /// Executes reads and replies to them. The inner result is the client's status, and an outer error ends the
+    /// connection.
     async fn read(
         &mut self,
         to: ReplyTo,

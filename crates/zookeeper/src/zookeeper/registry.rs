@@ -113,6 +113,7 @@ impl ConnectionStats {
     /// The line of `stat`, or with the session that of `cons`.
     pub fn line(&self, with_session: bool) -> String {
         let (peer, replies) = (self.peer, *self.replies.locked());
+        // The response to the handshake counts as a reply.
         let replied = 1 + replies.count;
         let received = self.received.load(Relaxed);
         let queued = received.saturating_sub(replied);

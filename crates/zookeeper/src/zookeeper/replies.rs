@@ -25,6 +25,7 @@ pub(super) struct ReplyTo {
 }
 
 impl ReplyTo {
+    /// A successful reply with a body.
     pub fn with(&self, out: &mut JuteWriter, zxid: u64, body: impl FnOnce(&mut JuteWriter) -> &mut JuteWriter) {
         out.frame(|out| _ = body(out.int(self.xid).unsigned(zxid).int(0)));
     }
@@ -40,6 +41,7 @@ impl ReplyTo {
         out.frame(|out| _ = out.int(self.xid).unsigned(zxid).int(error).data(message.map(str::as_bytes)));
     }
 
+    /// The reply to a write. A multi has the status 0 even if it has failed, and one result for each operation.
     pub fn written(&self, out: &mut JuteWriter, ZnodeWriteResult { zxid, result }: &ZnodeWriteResult) {
         match (self.opcode, result) {
             (MULTI, Ok(results)) => self.with(out, *zxid, |out| {
@@ -52,6 +54,7 @@ impl ReplyTo {
             }),
             (MULTI, Err(FailedZnodeOp { operation, code })) => self.with(out, *zxid, |out| {
                 for position in (0..).take(self.parts.len()) {
+                    // The codes for the operations before the failed one, for that one, and for those after it.
                     let errors = [0, *code as i32, RUNTIME_INCONSISTENCY];
                     failed(out, errors[usize::from(position >= *operation) + usize::from(position > *operation)]);
                 }
@@ -92,6 +95,7 @@ impl ReplyTo {
             out.count(address.iter().count() + identities.len());
             address.iter().for_each(|address| _ = out.bytes(ZooKeeperIdentity::IP).bytes(address.to_string()));
             identities.iter().fold(out, |out, ZooKeeperIdentity { scheme, id }| {
+                // A digest is `user:hash`, and only the user is shown.
                 let user = id
                     .split_once(':')
                     .filter(|_| scheme == ZooKeeperIdentity::DIGEST)
@@ -110,7 +114,7 @@ pub(super) fn event(out: &mut JuteWriter, event: &ZnodeEvent) {
     });
 }
 
-/// At least the size of their reply. `None` if it is long, and must be sent in chunks.
+/// An upper bound on the size of the reply to these reads. `None` if it is long, and must be sent in chunks.
 pub(super) fn size(results: &[Result<ZnodeReadResult, ZooKeeperErrorCode>]) -> Option<usize> {
     let children =
         |read: &ZnodeReadResult| if let ZnodeReadResult::Children(_, stat) = read { stat.children as usize } else { 0 };
@@ -125,7 +129,7 @@ pub(super) fn size(results: &[Result<ZnodeReadResult, ZooKeeperErrorCode>]) -> O
         Ok(ZnodeReadResult::Stat(_) | ZnodeReadResult::Count(_)) | Err(_) => 0,
     };
     let size = RESULT_BYTES + results.iter().map(|result| RESULT_BYTES + size(result)).sum::<usize>();
-    // An access list is bounded by the request that has set it.
+    // An access list is always sent whole, because the request that has set it has bounded its size.
     (size <= limits::ZOOKEEPER_WHOLE_REPLY || matches!(results, [Ok(ZnodeReadResult::Acl(..))])).then_some(size)
 }
 
@@ -135,14 +139,17 @@ pub(super) fn written_size(request: &ZnodeWriteRequest) -> usize {
     RESULT_BYTES + if let ZnodeWriteRequest::Ops(ops) = request { ops.iter().map(size).sum() } else { 0 }
 }
 
+/// The header of one result in the reply to a multi: its opcode, "not the end", and its error code.
 pub(super) fn part(out: &mut JuteWriter, opcode: i32, error: i32) -> &mut JuteWriter {
     out.int(opcode).flag(false).int(error)
 }
 
+/// The result of a failed operation in a multi. The error code is in its header, and again as its body.
 pub(super) fn failed(out: &mut JuteWriter, error: i32) -> &mut JuteWriter {
     part(out, ERROR, error).int(error)
 }
 
+/// The header that ends the reply to a multi.
 pub(super) fn end(out: &mut JuteWriter) -> &mut JuteWriter {
     out.int(ERROR).flag(true).int(-1)
 }

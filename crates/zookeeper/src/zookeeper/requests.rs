@@ -52,11 +52,13 @@ impl ZooKeeperRequest {
             }
             WHO_AM_I => ZooKeeperRequestBody::WhoAmI,
             SET_WATCHES | SET_ALL_WATCHES => ZooKeeperRequestBody::ResumeWatches(resumed(opcode, fields)?.into()),
+            // The numbers are those of ZooKeeper's `AddWatchMode`.
             ADD_WATCH => match (fields.text()?, fields.int()?) {
                 (path, 0) => ZooKeeperRequestBody::AddWatch(path, ZnodeWatchKinds::PERSISTENT),
                 (path, 1) => ZooKeeperRequestBody::AddWatch(path, ZnodeWatchKinds::RECURSIVE),
                 _ => ZooKeeperRequestBody::Refused(ZooKeeperErrorCode::BadArguments),
             },
+            // The numbers are those of ZooKeeper's `WatcherType`.
             CHECK_WATCHES | REMOVE_WATCHES => match (fields.text()?, fields.int()?) {
                 (path, 1) => ZooKeeperRequestBody::FindWatch(path, ZnodeWatchKinds::CHILDREN),
                 (path, 2) => ZooKeeperRequestBody::FindWatch(path, ZnodeWatchKinds::DATA),
@@ -141,6 +143,8 @@ fn operation(opcode: i32, fields: &mut JuteReader<'_>) -> Result<Option<ZnodeOp>
     Ok(Some(match opcode {
         CREATE | CREATE_WITH_STAT | CREATE_CONTAINER | CREATE_WITH_TTL => {
             let (path, data, acl, flags) = (fields.text()?, fields.data()?, fields.acl()?, fields.int()?);
+            // `flags` is ZooKeeper's `CreateMode`, in which 2, 3 and 6 are the sequential forms of 0, 1 and 5. A
+            // negative TTL means none.
             let mode = match (flags, if opcode == CREATE_WITH_TTL { fields.long()? } else { -1 }) {
                 (0 | 2, ..0) => CreateMode::Persistent,
                 (1 | 3, ..0) => CreateMode::Ephemeral,

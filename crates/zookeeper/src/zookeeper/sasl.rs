@@ -42,6 +42,7 @@ impl SaslChallenge {
         let list: Vec<_> = separated(1.., directive, ',').parse(text).ok()?;
         let count = list.len();
         let response = SaslResponse(BTreeMap::from_iter(list));
+        // No directive may be repeated. `nc` counts the uses of the nonce, and this must be the first.
         let fits = response.0.len() == count
             && response.get("nonce") == self.nonce
             && response.get("nc") == "00000001"

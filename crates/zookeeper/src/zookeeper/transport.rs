@@ -25,6 +25,7 @@ impl TlsMode {
         let separate = config.zookeeper_tls_addrs();
         let main = match settings.tls_port {
             None if settings.tls.is_some() => TlsMode::Tls,
+            // The port for TLS has no addresses of its own, so it is shared with the plain one.
             Some(_) if separate.is_empty() => TlsMode::Both,
             _ => TlsMode::Plain,
         };

@@ -146,6 +146,7 @@ impl JuteWriter {
     /// Writes a frame with these fields.
     pub fn frame(&mut self, fields: impl FnOnce(&mut JuteWriter)) -> &mut Self {
         let start = self.0.len();
+        // Leave four bytes for the length, which is known only after the fields.
         fields(self.int(0));
         let length = (self.0.len() - start - 4) as u32;
         self.0[start..start + 4].copy_from_slice(&length.to_be_bytes());
@@ -241,6 +242,7 @@ impl FrameBuffer {
     /// Reads more bytes. The buffer grows with what has come, and not with what a length has promised.
     pub async fn fill(&mut self, stream: &mut (impl AsyncRead + Unpin)) -> io::Result<()> {
         let missing = self.head().map_or(0, |head| (u32::from_be_bytes(head) as usize).saturating_sub(self.0.len()));
+        // For a large frame, each read at most doubles the buffer.
         let wanted = self.0.len().min(missing).max(limits::ZOOKEEPER_READ);
         self.0.reserve(wanted);
         match stream.take(wanted as u64).read_buf(&mut self.0).await? {

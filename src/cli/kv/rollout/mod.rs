@@ -108,6 +108,7 @@ pub async fn status(cx: &mut CliContext, status: KvStatusArgs) -> anyhow::Result
 
 /// Limits the canaries of a draft to the hosts that have opted in, if the token may not choose any others.
 pub async fn limit_canaries(cx: &mut CliContext, http: &Http, prefix: &str, change: &mut Push) -> std::io::Result<()> {
+    // A dry run tells whether the token may use a filter.
     let is_denied = |canary: String| {
         let trial = Push { canary, dry_run: true, ..change.clone() };
         async move { http.folder_push(prefix, &trial).await.is_err_and(|error| error.is_permission_denied()) }

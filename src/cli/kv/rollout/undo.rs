@@ -20,7 +20,7 @@ pub struct RolloutRollback<'a> {
     http: &'a Http,
     prefix: &'a str,
     target: &'a RolloutTarget,
-    /// Empty for a draft.
+    /// The change that restores the former values. Empty for a draft, which is discarded instead.
     inverse: Push,
 }
 
@@ -46,7 +46,7 @@ impl<'a> RolloutRollback<'a> {
         Ok(RolloutRollback { http, prefix, target, inverse })
     }
 
-    /// Returns the revision that it has published, if any.
+    /// Discards the draft, or publishes the inverse change and returns its revision.
     pub async fn run(mut self, cx: &mut CliContext) -> anyhow::Result<Option<RolloutTarget>> {
         let RolloutRollback { http, prefix, target, .. } = self;
         let name = &target.change.draft;
@@ -74,7 +74,8 @@ impl<'a> RolloutRollback<'a> {
                 }
                 // Another key of the folder has changed.
                 Err(error) if error.http_status() == Some(409) && !is_fenced_off(&error) => {}
-                // A rollback needs a review like any change. Every other cause refuses the draft too.
+                // The folder may demand a review, so store the rollback as a draft. If the 400 had another cause, the
+                // draft is refused too.
                 Err(error) if error.http_status() == Some(400) => {
                     self.inverse.draft = format!("rollback-{}", target.revision);
                     http.folder_push(prefix, &self.inverse).await?;

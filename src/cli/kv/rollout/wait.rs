@@ -127,7 +127,7 @@ impl RolloutFlags {
         target: &RolloutTarget,
     ) -> anyhow::Result<RolloutWaitResult> {
         let stays = || format!("cannot roll back, so revision {} stays", target.revision);
-        // Before the wait, which can outlast the history.
+        // Read the former values before the wait, because the history may have dropped them by its end.
         let undo = RolloutRollback::prepare(http, prefix, target).await.with_context(stays)?;
         match self.watch.follow(cx, http, prefix, target).await? {
             RolloutWaitOutcome::Ended(waited) if !waited.has_failed => Ok(waited),
@@ -178,6 +178,7 @@ impl RolloutWaitFlags {
         let draft = &target.change.draft;
         let mut options = ReadOptions::default();
         let mut printed = String::new();
+        // The folder's revision at which the keys of the change were last seen intact.
         let mut checked = target.revision;
         loop {
             let left = deadline.since(cx.world.clock.now());
@@ -185,6 +186,7 @@ impl RolloutWaitFlags {
             let response = async {
                 let rollout = read(http, prefix, Some(target.revision), draft, &options).await?;
                 let mut content = None;
+                // The folder has changed again, so read it to check that the change is still in it.
                 if draft.is_empty() && rollout.data.folder_revision != checked && target.edits().next().is_some() {
                     content = Some(http.folder_content(prefix, &Selection::default(), &ReadOptions::default()).await?);
                 }
@@ -228,12 +230,12 @@ impl RolloutWaitFlags {
                 writeln!(cx.err, "Waiting: {line}")?;
                 printed = line;
             }
-            // Each report wakes the query, and its response has all hosts.
+            // Pause, because each host's report wakes the query, and each response lists all hosts.
             cx.world.sleep(ROLLOUT_POLL).await;
         }
     }
 
-    /// A lost host may only be restarting, so it gets until the timeout.
+    /// Whether the wait must go on for this host. A lost host may only be restarting, so it gets until the timeout.
     fn awaits(&self, host: &RolloutHost) -> bool {
         host.state != HostState::Applied && (self.all_hosts || host.state != HostState::Canary)
     }

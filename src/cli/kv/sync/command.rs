@@ -59,6 +59,7 @@ async fn attend(
 ) -> std::io::Result<Option<i32>> {
     let mut program = world.spawn.program(words, given).await?;
     let mut buffer = vec![0; 8 * limits::KIB];
+    // The exit code, and when it was first seen. The pipe can stay open after the program has ended.
     let mut ended = None;
     loop {
         match world.timeout(SYNC_COMMAND_POLL, program.read(&mut buffer)).await.transpose()? {

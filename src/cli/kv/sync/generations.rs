@@ -141,7 +141,7 @@ impl AtomicDirectory {
             && disk.created(&self.root.join(LOCK)).await.is_ok_and(|created| Some(created) == locked)
             && (!self.only_current || disk.file_type(&self.annex).await.is_ok());
         if !is_intact {
-            // It may be the lock of the new directory.
+            // Release the old lock first, because it may be on the very file that `open` locks.
             self.lock = None;
             let reopened = AtomicDirectory::open(&self.world, path, &self.prefix, self.only_current).await?;
             *self = reopened;
@@ -175,7 +175,7 @@ impl AtomicDirectory {
         Ok(())
     }
 
-    /// It is private, because the mode of the directory may be all that protects the files.
+    /// Creates the annex. It is private, because the mode of the synced directory may be all that protects the files.
     async fn create_annex(&self) -> anyhow::Result<()> {
         let AtomicDirectory { world, root, annex, .. } = self;
         world.disk.create_dir_all(annex).await.with_context(|| failed("create", annex))?;
@@ -203,6 +203,7 @@ impl AtomicDirectory {
         if let Some(now) = &current {
             self.relink(now, files).await?;
         }
+        // Each name at the top needs a link in the directory, so nothing else may have that name.
         let tops = files.keys().map(|name| names::top(name)).collect::<BTreeSet<_>>();
         for top in tops {
             let path = self.root.join(top);
@@ -224,7 +225,8 @@ impl AtomicDirectory {
         }
     }
 
-    /// Removes what a check has added to a new generation. It would count as foreign, and so move to the current one.
+    /// Removes the files that -check has added to a new generation. They would count as *foreign*, which means not
+    /// written by `kv sync`, and foreign files are carried over to the current generation.
     pub async fn clean(&self, staged: &StagedGeneration, files: &SyncedFiles<'_>) -> anyhow::Result<()> {
         let (entries, dirs) = self.walk(&staged.path).await?;
         for name in entries.iter().filter(|name| !files.contains_key(*name)) {
@@ -266,7 +268,7 @@ impl AtomicDirectory {
         let Some(now) = self.current().await?.filter(|now| Some(&now.name) == pending.as_ref()) else {
             return Ok(false);
         };
-        // The program may have read the other files.
+        // The program may have read the files that are reverted, so the command must run again.
         self.remove(&self.root.join(APPLIED)).await?;
         match &now.manifest.previous {
             Some(previous) => self.switch(previous, &now.manifest.changed).await?,
@@ -315,7 +317,7 @@ impl AtomicDirectory {
         self.write(&path, &SyncedFile { bytes: &bytes, private: true, executable: false }).await
     }
 
-    /// The path of a generation. An earlier process may have had other flags.
+    /// The path of a generation, in the directory or in the annex. An earlier process may have had other flags.
     async fn locate(&self, name: &str) -> PathBuf {
         let outside = self.annex.join(name);
         let inside = self.root.join(name);
@@ -350,7 +352,7 @@ impl AtomicDirectory {
         for name in now.manifest.files.keys().filter(|name| !name.contains('/') && files.contains_key(*name)) {
             let path = self.root.join(name);
             if self.file_type(&path).await? == Some(FileType::File) {
-                // The program may have read the edit.
+                // The program may have read the edit, so the command must run again.
                 self.remove(&self.root.join(APPLIED)).await?;
                 self.remove(&path).await?;
             }
@@ -466,6 +468,7 @@ impl AtomicDirectory {
         Ok(())
     }
 
+    /// Points `..data` to a generation, by one atomic rename of a new link.
     async fn switch(&self, name: &str, changed: &BTreeSet<String>) -> anyhow::Result<()> {
         let disk = &self.world.disk;
         self.note_changes(changed).await?;
@@ -597,7 +600,8 @@ impl AtomicDirectory {
         let top_names: BTreeSet<String> = written.keys().map(|name| names::top(name).to_owned()).collect();
         for name in names.iter().filter(|name| !taken.contains(*name)) {
             let Some(file_type) = self.file_type(&dir.join(name)).await? else { continue };
-            // The program may have missed the file. A foreign one may be from the command, which would then run forever.
+            // The program may have missed a file without a link, so the command must run again. That does not hold for
+            // a foreign file: the command itself may have written it, and would then run forever.
             if top_names.contains(name) {
                 self.remove(&self.root.join(APPLIED)).await?;
             }

@@ -136,7 +136,7 @@ pub async fn run(cx: &mut CliContext, sync: KvSyncArgs) -> anyhow::Result<ExitCo
             () = ended => bail!("interrupted"),
         };
     }
-    // It can end before its first line.
+    // Declare the output a stream now, because the command can end before its first line.
     cx.stream();
     tokio::select! {
         () = host.follow(cx) => {}
@@ -241,11 +241,12 @@ impl FolderSyncer {
 
     async fn report(&mut self, report: &Report) -> crate::error::Result<()> {
         self.reporter.report(&self.http, &self.prefix, report).await?;
-        // Without it, the next process reports as a rebuilt host does.
+        // A failure is ignored. Without the stored instance, the next process reports as a rebuilt host does.
         let _ = self.directory.set_instance(self.reporter.instance()).await;
         Ok(())
     }
 
+    /// Applies the folder, and returns the report for the cluster. A failure is the error in that report.
     async fn apply(&mut self, cx: &mut CliContext) -> Report {
         let mut report = self.follower.report();
         if let Err(error) = Box::pin(self.try_apply(cx, &report)).await {
@@ -258,10 +259,13 @@ impl FolderSyncer {
         report
     }
 
+    /// Switches the directory to the folder's files, and runs the command. With -revert, a failed command brings the
+    /// former files back.
     async fn try_apply(&mut self, cx: &mut CliContext, report: &Report) -> anyhow::Result<()> {
         self.directory.reopen_if_replaced(&self.sync.dir).await?;
         let files = self.files();
         let has_files = self.directory.has_files().await?;
+        // Whether the directory has published files to protect. Those of a first draft may go when it is discarded.
         let has_published = !self.is_first_draft && has_files;
         let is_missing = files.is_empty() && !self.sync.allow_empty;
         // A new cluster, the wrong backup and a mistyped deletion all look like this.
@@ -271,6 +275,7 @@ impl FolderSyncer {
         if is_missing && !has_files {
             bail!("there is no file under {:?}: check the name, push the folder, or use -allow-empty", self.prefix);
         }
+        // With -revert, files that this command has rejected before are not tried again.
         let fingerprint = self.sync.revert.then(|| fingerprint(&files, &self.sync.command));
         if let Some(fingerprint) = fingerprint {
             // Finishes a revert that an error of the disk has interrupted.
@@ -279,6 +284,7 @@ impl FolderSyncer {
                 bail!("{cause} (reverted)");
             }
         }
+        // Tidy even after a failed switch, whose error comes first.
         let generation = self.switch(cx, &files, report).await;
         let tidied = self.directory.tidy().await;
         let generation = generation?;
@@ -292,6 +298,7 @@ impl FolderSyncer {
                 Err(error) => bail!("{cause:#} (reverted, and then {error:#})"),
             }
         }
+        // A file comes from the draft if it has the draft's revision.
         let mut keys = self.follower.keys().iter();
         let is_drafted = keys.all(|(key, entry)| entry.modify_index == report.revision || !is_file(key, entry));
         self.is_first_draft = !has_published && !report.draft.is_empty() && is_drafted;
@@ -343,7 +350,7 @@ impl FolderSyncer {
         match command::run(&cx.world, command, variables, self.timeout, &mut *cx.out).await {
             Ok(()) => Ok(()),
             Err(failure) if failure.output.is_empty() => bail!("{}", failure.cause),
-            // Programs quote the line that they cannot read.
+            // Programs quote the line that they cannot read, so the output could put a secret into the report.
             Err(failure) if self.follower.keys().values().any(|entry| entry.secret) => {
                 bail!("{}; its output is only on the host, because the folder has secrets", failure.cause)
             }
@@ -369,7 +376,8 @@ impl FolderSyncer {
     }
 }
 
-/// Another release may compute another number, and then tries the files once more.
+/// Identifies files together with their command, to remember that they were reverted. Another release may compute
+/// another number, and then tries the files once more.
 fn fingerprint(files: &SyncedFiles<'_>, command: &[String]) -> u64 {
     let mut hasher = DefaultHasher::new();
     (files, command).hash(&mut hasher);

@@ -129,6 +129,7 @@ impl ImportSource for EtcdSource {
         if head < after {
             return Ok(None);
         }
+        // Without a watch, only a new snapshot can tell what has changed.
         if head > after && self.watch.is_none() {
             return Ok(None);
         }
@@ -136,12 +137,14 @@ impl ImportSource for EtcdSource {
         let mut events = Vec::new();
         let mut bytes = 0;
         let mut is_partial = false;
+        // Collect events until the head is reached or they are large enough, but never stop between two fragments.
         while is_partial || (changes.position < head && bytes < ETCD_IMPORT_EVENTS) {
             let response = self.receive().await?;
             if response.compact_revision > 0 {
                 return Ok(None);
             }
             ensure!(!response.canceled, "the source has cancelled the watch: {}", response.cancel_reason);
+            // The newest revision that is complete with this response, if it tells one.
             let reached = match response.events.last() {
                 // The next fragment can have more of the same revision.
                 _ if response.fragment => None,
@@ -199,7 +202,7 @@ impl EtcdSource {
                 break;
             }
         }
-        // The leases come last, because a compaction can take the revision away.
+        // Ask for the leases' TTLs only after all pages. A compaction can take the revision away, so the pages hurry.
         let mut records = RecordsByName::new();
         for row in rows {
             records.insert(Key::from(&row.key[..]), self.record(row).await?);
@@ -265,6 +268,7 @@ impl EtcdSource {
         }
         let key = Key::from(&row.key[..]);
         let old_lease = event.prev_kv.map_or(0, |old| old.lease);
+        // A key that is deleted with its lease does not count as a client's write.
         let is_end_of_lease = event.kind == DELETE && old_lease != 0 && self.ttl(old_lease).await? == 0;
         if !is_end_of_lease {
             changes.written = Some(key.clone());

@@ -42,17 +42,21 @@ impl RangePaginator {
 
     /// Takes the response to the request, and returns whether another request follows.
     pub fn advance(&mut self, page: &RangeResponse) -> bool {
+        // Ask for as many keys as fit if all are as large as this page's largest, but at most twice as many as before.
         if let Some(largest) = page.kvs.iter().map(Message::encoded_len).max() {
             let fitting = (limits::IMPORT_IN_FLIGHT / largest.max(1)) as i64;
             self.request.limit = fitting.min(2 * self.request.limit).clamp(1, ETCD_IMPORT_PAGE);
         }
         match page.kvs.last().filter(|_| page.more) {
             Some(last) => {
+                // Go on right after the last key. If the range is large, narrow the prefix by one more byte of that
+                // key.
                 self.request.key = [&last.key[..], &[0]].concat().into();
                 self.prefix.extend(last.key.get(self.prefix.len()).filter(|_| page.count > ETCD_IMPORT_RANGE));
             }
             None if self.reaches_end() => return false,
             None => {
+                // The narrowed range is read. Go on at its end, with a shorter prefix.
                 self.request.key = self.request.range_end.clone();
                 // A prefix whose last byte is 0xff ends where the next shorter one does.
                 while range(&self.prefix).1 == self.request.key {

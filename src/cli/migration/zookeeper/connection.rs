@@ -113,6 +113,7 @@ fn note_event(event: &ReplyFrame, changed: &mut BTreeSet<String>) -> io::Result<
     let mut fields = event.fields();
     let kind = fields.int()?;
     let path = fields.int().and_then(|_state| fields.text())?;
+    // A creation or a deletion also changes the Stat of the parent.
     changed.extend(path::parent(&path).filter(|_| kind != ZnodeEventKind::Changed as i32).map(str::to_owned));
     changed.insert(path);
     Ok(())

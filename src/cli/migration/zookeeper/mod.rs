@@ -66,6 +66,7 @@ impl ImportSource for ZooKeeperSource {
     ) -> anyhow::Result<Self> {
         let mut session = ZooKeeperSourceSession::open(world, address, &endpoint.logins).await?;
         let has_watch = follows && session.watch(&endpoint.scope.root).await;
+        // A server that lacks recursive watches has closed the connection.
         if follows && !has_watch {
             session = ZooKeeperSourceSession::open(world, address, &endpoint.logins).await?;
         }
@@ -104,6 +105,7 @@ impl ImportSource for ZooKeeperSource {
             RecordsByName::from_iter(updates.into_iter().filter_map(|(name, record)| Some((name, record?))));
         let warnings = warnings(&self.scope, &records);
         records.retain(|name, _| self.scope.covers(name.as_bytes()));
+        // The copy also needs the nodes above the root: `/a` and `/a/b` for `/a/b/c`.
         let ancestors = Vec::from_iter(root.match_indices('/').skip(1).map(|(slash, _)| root[..slash].to_owned()));
         for (ancestor, znode) in ancestors.iter().zip(self.read_nodes(&ancestors).await?) {
             records.extend(znode.map(|(node, _)| (ancestor.as_str().into(), MigrationRecord::Node(node))));
@@ -192,6 +194,7 @@ impl ZooKeeperSource {
                 // An orphan is read again with its parent.
                 let znode = znode.filter(|_| has_parent);
                 let known = self.stats.get(&path).copied();
+                // Another `czxid` means that the node is new, deleted or created again, so its known subtree is void.
                 let is_replaced = known.map(|stat| stat.czxid) != znode.as_ref().map(|(_, stat)| stat.czxid);
                 if is_replaced {
                     self.forget(&path, updates);
@@ -216,6 +219,7 @@ impl ZooKeeperSource {
     /// Compares the next window of Stats, and adds to the paths to read again.
     async fn sweep(&mut self, stale: &mut BTreeSet<String>) -> anyhow::Result<()> {
         self.unswept = self.unswept.min(self.stats.len());
+        // Go on after the cursor, and wrap around to the first path.
         let around = self.stats.range::<String, _>((Excluded(&self.cursor), Unbounded)).chain(&self.stats);
         let window = Vec::from_iter(around.take(self.unswept.min(WINDOW)).map(|(path, stat)| (path.clone(), *stat)));
         self.unswept -= window.len();
@@ -299,7 +303,7 @@ fn decode_acl(path: &str, reply: &ReplyFrame) -> anyhow::Result<(ZnodeAcl, Znode
 fn decode_node(acl: ZnodeAcl, before: &ZnodeStat, reply: &ReplyFrame) -> anyhow::Result<Option<(Znode, ZnodeStat)>> {
     let mut fields = reply.fields();
     let data = fields.data()?.map(Into::into);
-    // With this version, a change of the list between the two replies shows later.
+    // Keep the list's older `aversion`. If the list has changed between the two replies, a later sweep notices that.
     let stat = ZnodeStat { aversion: before.aversion, ..fields.stat()? };
     let ZnodeStat { czxid, mzxid, pzxid, ctime, mtime, version, aversion, .. } = stat;
     let created = created(&stat);
@@ -314,7 +318,8 @@ fn nodes(records: &RecordsByName) -> impl Iterator<Item = (String, &Znode)> {
     })
 }
 
-/// The next sequence number of a node. `cversion` counts creations and deletions, and wraps around.
+/// The next sequence number of a node, which is how many children were ever created. `cversion` is creations plus
+/// deletions, and `children` is creations minus deletions, so their sum is twice that. `cversion` wraps around.
 fn created(stat: &ZnodeStat) -> u64 {
     (stat.cversion.cast_unsigned().wrapping_add(stat.children) / 2).into()
 }

@@ -179,7 +179,7 @@ impl ZooKeeperSourceSession {
     }
 
     pub fn queue(&mut self, opcode: i32, fields: impl FnOnce(&mut JuteWriter) -> &mut JuteWriter) {
-        // Negative ones have special meanings.
+        // Wrap around to 1, because negative xids have special meanings.
         self.xid = self.xid % i32::MAX + 1;
         let mut out = JuteWriter::default();
         fields(&mut out);

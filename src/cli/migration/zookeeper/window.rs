@@ -38,6 +38,7 @@ impl PipelineWindow {
     pub fn release(&mut self, actual: usize) {
         let expected = self.expected.pop_front().unwrap_or_default();
         self.bytes -= expected;
+        // The estimate rises at once with a large reply, and otherwise falls by an eighth with each reply.
         self.excess = actual.saturating_sub(expected).max(self.excess - self.excess / 8);
     }
 }

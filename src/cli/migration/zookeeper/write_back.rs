@@ -81,6 +81,7 @@ impl WriteBack {
         let child = &path::join(parent, OWN_NAME);
         session.queue(opcode::EXISTS, |out| out.bytes(parent).flag(false));
         let stat = session.expect(parent).await?.fields().stat()?;
+        // `missing` counts the creations that are needed after the first. If none at all is needed, return.
         let Some(mut missing) = next.checked_sub(created(&stat) + 1) else { return Ok(()) };
         // The first one goes alone, because it may have to unlock the parent.
         check_code(child, self.write(session, parent, opcode::MULTI, |out| create_and_delete(out, child)).await?)?;
@@ -155,7 +156,8 @@ impl WriteBack {
         Ok(())
     }
 
-    /// Whoever loses a grant with the new list must not read the new data.
+    /// Sets a node's data. If its access list changes too, whoever loses a grant first loses the permission to read,
+    /// and so never sees the new data.
     async fn set_data(
         &mut self,
         session: &mut ZooKeeperSourceSession,
@@ -238,7 +240,7 @@ fn marker() -> ZnodeAclEntry {
 }
 
 fn widen(acl: &ZnodeAcl) -> ZnodeAcl {
-    // It stands for the logins of the session.
+    // The scheme `auth` stands for the logins of the session.
     let logins = ZnodeAclEntry {
         permissions: ALL_PERMISSIONS,
         identity: ZooKeeperIdentity { scheme: "auth".into(), id: String::new() },

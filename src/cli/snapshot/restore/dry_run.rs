@@ -135,6 +135,7 @@ pub(super) async fn run(cx: &mut CliContext, restore: &SnapshotRestoreArgs) -> a
         Some(_) => None,
         None => Some(Box::pin(download(cx, &client, http.datacenter.as_deref())).await?),
     };
+    // Check the file as a restore would, and load its state.
     let capacity =
         cluster.as_ref().map_or_else(RestoreCapacity::default, |cluster| RestoreCapacity::of(&cluster.state));
     let (is_pipe, mut size) = (input.reader.size().is_none(), 0);
@@ -171,12 +172,14 @@ pub(super) async fn run(cx: &mut CliContext, restore: &SnapshotRestoreArgs) -> a
     let now = cluster.as_ref().map_or(&*empty, |cluster| &cluster.state);
     let origin = if report.is_some() { BackupRelation::Consul } else { origin(cluster.as_deref(), &backup) };
     let position = BackupPosition { cluster: backup.meta.quorate.cluster, revision: backup.meta.quorate.revision };
+    // A restore of the cluster's own backup keeps the present tokens and permissions, unless -undo-revocations is set.
     let is_own = cluster.as_ref().is_some_and(|it| is_own_backup(it.meta.quorate.cluster, now, position));
     let keeps_access = is_own && !restore.undo_revocations && now.cluster_version() >= KEEPS_ACCESS_SINCE;
     let keeps_token = keeps_access || restore.keep_token || now.cluster_ca().is_some();
     let mut untouched = untouched_tokens(now, &backup.state);
     let caller = token.as_deref().filter(|_| keeps_token).and_then(|secret| now.acl().by_secret(secret));
     untouched.extend(caller.map(|(accessor, _)| accessor));
+    // The backup's tokens that the cluster no longer has. They either stay deleted, or become valid again.
     let deleted =
         if cluster.is_some() { revived(now, &backup.state, &untouched, cx.world.clock.wall().0) } else { Vec::new() };
     let (revived, withheld) = if keeps_access { (Vec::new(), deleted) } else { (deleted, Vec::new()) };
@@ -269,8 +272,10 @@ fn untouched_tokens(now: &State, backup: &State) -> BTreeSet<Uuid> {
     let Some(current_ca) = now.cluster_ca() else { return BTreeSet::new() };
     let saved = backup.cluster_ca();
     let has_same_admin = saved.is_some_and(|saved| saved.admin == current_ca.admin);
+    // The same CA with another administrator's token.
     let is_rebuilt = !has_same_admin && saved.is_some_and(|saved| saved.certificate == current_ca.certificate);
     let mut all = BTreeSet::from([current_ca.admin]);
+    // The cluster's hosts and administrators always count. Those of the backup count only under these conditions.
     for (state, with_hosts, with_admins) in [(now, true, true), (backup, !is_rebuilt, has_same_admin)] {
         for host in state.enrolled_hosts().filter(|_| with_hosts) {
             all.insert(host.accessor);
@@ -283,6 +288,7 @@ fn untouched_tokens(now: &State, backup: &State) -> BTreeSet<Uuid> {
     all
 }
 
+/// Counts for each kind of row how many the cluster and the backup have, and how many a restore would change.
 fn kinds(
     cluster: Option<&BackupArchive>,
     now: &State,
@@ -306,6 +312,7 @@ fn kinds(
             return;
         }
         let kind = all.entry(difference.kind.into()).or_default();
+        // A mismatch describes the cluster, and a restore does the opposite.
         match difference.mismatch {
             RowMismatch::Added => kind.deleted += 1,
             RowMismatch::Changed => kind.changed += 1,
@@ -345,7 +352,7 @@ fn lock_delay(waiting: Option<&WithAgreement<ClusterStatus>>, now: &State, backu
 fn ends(now: &State, backup: &State, is_same_cluster: bool, delay: Option<RestoreLockDelay>) -> EndedByRestore {
     let of_all = delay.and_then(|delay| delay.duration.to_std()).unwrap_or_default();
     let (mut lock_wait, mut etcd_wait, mut zookeeper_wait) = (of_all, of_all, of_all);
-    // The delay of all locks replaces those of the backup.
+    // A delay of all locks replaces the waits for the backup's holders, so those count only without one.
     for state in [Some(now), delay.is_none().then_some(backup)].into_iter().flatten() {
         for row in state.kv().holds().filter_map(|(session, _)| state.sessions().get(session)) {
             lock_wait = lock_wait.max(row.session.life()).max(row.session.lock_delay);
@@ -356,6 +363,7 @@ fn ends(now: &State, backup: &State, is_same_cluster: bool, delay: Option<Restor
     }
     let mut etcd_leases = 0;
     for lease in now.etcd().leases() {
+        // A lease survives only if this cluster's own backup has it, with the same TTL and the same keys.
         let is_saved = is_same_cluster && backup.etcd().lease(lease.id).is_some_and(|saved| saved.ttl == lease.ttl);
         let keys = leased_keys(now, lease.id);
         if !is_saved || keys != leased_keys(backup, lease.id) {
@@ -377,7 +385,7 @@ fn ends(now: &State, backup: &State, is_same_cluster: bool, delay: Option<Restor
     }
 }
 
-/// Each with the revision that created it.
+/// The keys of a lease, each with the revision that created it.
 fn leased_keys(state: &State, lease: i64) -> Vec<(&Key, Option<u64>)> {
     let keys = state.etcd();
     Vec::from_iter(keys.keys_of(lease).map(|key| (key, keys.get(key).map(|row| row.create_revision))))

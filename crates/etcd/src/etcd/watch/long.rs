@@ -35,14 +35,14 @@ struct FragmentSize {
 }
 
 impl LongRevisionSender {
-    /// There are none if the watch has no event in this revision.
+    /// The chunks of the messages for one revision. There are none if the watch has no event in it.
     pub fn chunks(self, changes: LongRevision) -> ChunkStream {
         let (call, options, revision) = (self.call.clone(), self.options, changes.revision);
         let events = changes.events().map(move |event| options.message(&*event?).map(RepeatedElement::Event));
         let messages = stream::try_unfold((self, events.peekable()), move |(this, mut rest)| async move {
             let Some((list, count)) = next_message(&mut rest, options.fragment).await else { return Ok(None) };
             this.call.service.counters.sent(count);
-            // The next fragment has more of the same revision.
+            // If another fragment follows, this revision is not complete, so the header names the one before.
             let fragment = rest.peek().is_some();
             let header = this.call.service.header(revision - u64::from(fragment));
             let head = WatchResponse { header, watch_id: this.id, fragment, ..WatchResponse::default() };
@@ -59,6 +59,8 @@ async fn next_message(
     rest: &mut Peekable<impl TableCursor<Option<RepeatedElement>>>,
     is_fragmented: bool,
 ) -> Option<(RepeatedField, usize)> {
+    // `start` becomes the position of the first event, and a copy of the cursor there. The message is read from that
+    // copy later. A change that is `None` is not for this watch.
     let (mut start, mut extent, mut size) = (None, FragmentSize { changes: 0, events: 0 }, 0);
     for seen in 1_usize.. {
         let Some(change) = rest.peek() else { break };

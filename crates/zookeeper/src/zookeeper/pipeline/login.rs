@@ -32,10 +32,12 @@ impl RequestPipeline<'_> {
         }
     }
 
-    /// As in ZooKeeper, any password makes an identity. It is checked only if its name would give more.
+    /// Adds the identity for `name:password`. As in ZooKeeper, any password makes an identity. It is checked only if
+    /// the name would give more: a token, or the rights of a superuser.
     async fn add_digest(&mut self, text: &str) -> Result<bool> {
         let (name, password) = text.split_once(':').unwrap_or((text, ""));
         let is_privileged = |user: &ZooKeeperUser| user.token.is_some() || user.is_superuser;
+        // With the reserved name, the password is the secret of a token.
         let is_accepted = if name == ZooKeeperUser::RESERVED_NAME {
             self.use_token(Secret(password.into())).await?
         } else if self.service.users.load().get(name).is_some_and(is_privileged) {
@@ -49,6 +51,7 @@ impl RequestPipeline<'_> {
 
     /// The next message of the server. `None` if the login has failed.
     pub(super) async fn sasl(&mut self, message: &[u8]) -> Result<Option<String>> {
+        // An empty message begins the exchange, and gets a challenge.
         if message.is_empty() {
             return Ok(Some(self.challenge.insert(SaslChallenge::new(self.service.world.entropy.uuid())).encode()));
         }
@@ -71,11 +74,13 @@ impl RequestPipeline<'_> {
         }
     }
 
-    /// Runs before the refusal is sent. A provisional session counts against the handshakes of its address. So it is closed,
-    /// and its refusal is throttled: a client that retries in a loop then leaves enough handshakes for its neighbours.
+    /// Runs before the refusal of a login is sent. A *provisional* session is one that this connection has opened
+    /// without a token that has a permission, and that owns no node. It counts against the handshakes of its address.
+    /// So it is closed, and its refusal is throttled: a client that retries in a loop then leaves enough handshakes for
+    /// its neighbours.
     pub(super) async fn end_after_refused_login(&mut self) -> Result<()> {
         if !self.session.is_provisional() {
-            // The connection ends before a renewal can be refused.
+            // Check the session's permission now, because the connection ends before a renewal could do so.
             return self.output.lease.authorize_or_condemn().await.map(drop);
         }
         let address = self.session.client.caller.address();
@@ -85,7 +90,7 @@ impl RequestPipeline<'_> {
         self.session.write(vec![ZnodeWriteRequest::Close]).await.map(drop)
     }
 
-    /// A renewal waits no longer for the token.
+    /// How long a login may wait for the throttle: as long as a renewal of the lease waits for the client's token.
     fn login_timeout(&self) -> Duration {
         self.output.lease.timeout() / 12
     }
