@@ -46,6 +46,8 @@ impl FairQueue {
         Some(FairPermit { _permits: [of_client, self.all.clone().acquire_owned().await.ok()?] })
     }
 
+    /// The semaphore of a client, which is created if it has none. Idle clients are removed whenever the map has
+    /// doubled, so that costs little for each call.
     fn of(&self, client: BudgetClient) -> Arc<Semaphore> {
         let client = Some(client).filter(|client| !matches!(client, BudgetClient::Anonymous(_)));
         let mut clients = self.clients.locked();

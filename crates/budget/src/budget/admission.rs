@@ -43,7 +43,8 @@ impl Default for OpenWaits {
 }
 
 impl ClientBudgets {
-    /// Takes a reading of the backstop.
+    /// Records the backstop's reading of the memory. When the node becomes nearly full, its waits are capped at their
+    /// present number. `usize::MAX` stands for no cap.
     pub fn set_memory_used(&self, used: u64, limit: u64) {
         self.gauge.set(used, limit);
         if !is_nearly_full(self) {
@@ -53,7 +54,7 @@ impl ClientBudgets {
         }
     }
 
-    /// The level from which a rise of the use closes connections.
+    /// The level from which a rise of the use closes connections. It is higher during a restore, whose rise is planned.
     pub fn closing_level(&self) -> MemoryPressure {
         if self.restores.load(Relaxed) == 0 { MemoryPressure::RefuseGrowth } else { MemoryPressure::AbortProcedures }
     }
@@ -115,7 +116,8 @@ pub fn mark_late(connection: &BudgetConnection) {
     connection.0.is_late.store(true, Relaxed);
 }
 
-/// Whether a connection has come late, and the node has had no capacity since the last call.
+/// Whether a connection came while the node was nearly full, and the node still is. Otherwise it clears the mark for
+/// good.
 pub fn is_still_late(connection: &BudgetConnection) -> bool {
     let is_full = is_nearly_full(&connection.0.budgets);
     connection.0.is_late.fetch_and(is_full, Relaxed) && is_full
@@ -134,7 +136,8 @@ impl BudgetAccount {
     pub fn admit_wait(&self) -> Result<(), MemoryNearlyFull> {
         let (budgets, waits) = (&self.connection.budgets, &self.connection.budgets.waits);
         let OpenConnection { is_late, has_waited, allowed, .. } = &*self.connection;
-        // Another client could take the place between two queries.
+        // A connection whose earlier waits have ended may wait again, even at the cap. Otherwise another client could
+        // take its place between two of its queries.
         let repeats = has_waited.load(Relaxed) && allowed[BudgetResource::Waits as usize].load(Relaxed) == 0;
         if !repeats && (is_late.load(Relaxed) || waits.count.load(Relaxed) >= waits.max.load(Relaxed)) {
             admit_work(budgets, "a watch or a blocking query")?;

@@ -17,7 +17,7 @@ use crate::world::{Instant, ProblemKind};
 
 /// What a piece of a response takes besides its bytes, while it waits in the queue of an HTTP/2 stream.
 const UNSENT_OVERHEAD: usize = 256;
-/// Those who wait for one budget look for such connections at most at this interval.
+/// The requests that wait for one budget look for stalled connections at most at this interval.
 const STALL_SEARCH: Duration = Duration::from_millis(500);
 
 /// What one connection has not sent yet.
@@ -37,9 +37,10 @@ pub struct UnsentChunk {
 }
 
 impl UnsentChunk {
-    /// Without bytes, it stands for a write that the socket has no room for.
+    /// Adds bytes to the connection's backlog. An empty chunk stands for a write that the socket has no room for.
     pub fn new(connection: &BudgetConnection, bytes: Bytes) -> UnsentChunk {
         let (connection, counted) = (connection.0.clone(), bytes.len() + UNSENT_OVERHEAD);
+        // The time of a stall counts from the start of the backlog.
         if !connection.has_backlog() {
             connection.note_progress();
         }
@@ -107,10 +108,10 @@ impl OpenConnection {
 }
 
 impl BudgetAccount {
-    /// Closes the stalled connections that hold some of a resource, because this one lacks it.
+    /// Closes the stalled connections that hold some of a resource which this account lacks.
     pub(super) fn close_stalled_holders(&self, resource: BudgetResource) {
         let (budget, world) = (self.budget(resource), &self.connection.budgets.world);
-        // A connection with a backlog waits for its own client.
+        // A connection with a backlog is held up by its own client, so it closes no others.
         if self.connection.has_backlog() {
             return;
         }

@@ -10,7 +10,8 @@ thread_local! {
     static CHARGED: Cell<usize> = const { Cell::new(0) };
 }
 
-/// `apply` wraps around, because another thread may have taken the permit that this one drops.
+/// Adds an amount to this thread's sum, or takes it off. `apply` must wrap around, because another thread may have
+/// taken the permit that this one drops.
 #[inline]
 pub(super) fn record(resource: BudgetResource, amount: usize, apply: fn(usize, usize) -> usize) {
     if cfg!(debug_assertions) && resource.is_memory() {

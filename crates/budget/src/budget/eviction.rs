@@ -49,14 +49,15 @@ pub(super) struct EvictionSignal {
 }
 
 impl OpenConnection {
-    /// Adds it to the backstop's list. A forwarded request gets there only if it can stay for long.
+    /// Adds the connection to the list of those that the backstop can close. A forwarded request gets there only if it
+    /// can stay for long.
     pub(super) fn enlist(self: &Arc<Self>) {
         if !self.eviction.is_enlisted.load(Relaxed) && !self.eviction.is_enlisted.swap(true, Relaxed) {
             self.budgets.reclaimable.connections.locked().insert(self.id, Arc::downgrade(self));
         }
     }
 
-    /// Tells it to end. Returns `false` if it was told before.
+    /// Tells the connection to end. Returns `false` if it was told before.
     pub(super) fn evict(&self) -> bool {
         let was_evicted = self.eviction.is_evicted.swap(true, SeqCst);
         self.eviction.task.wake();
@@ -119,16 +120,17 @@ pub struct ClientMemoryUse {
     connections: BTreeMap<u64, ConnectionMemoryUse>,
 }
 
-/// What it holds on one connection.
+/// What a client holds on one connection.
 struct ConnectionMemoryUse {
     connection: Arc<OpenConnection>,
     charged: u64,
-    /// By its oldest view. Views share the rows that they keep.
+    /// The bytes of replaced rows that its oldest view keeps in memory. Newer views share those rows.
     retained: u64,
     views: Vec<EvictionCallback>,
 }
 
 impl ClientMemoryUse {
+    /// The sum of the charges, plus the most that one connection's views retain, because views share their rows.
     pub fn bytes(&self) -> u64 {
         let holdings = || self.connections.values();
         holdings().map(|it| it.charged).sum::<u64>() + holdings().map(|it| it.retained).max().unwrap_or(0)
@@ -138,6 +140,7 @@ impl ClientMemoryUse {
     /// Returns their number. Dropping a view can take long.
     pub fn evict(self, needed: u64, negligible: u64) -> usize {
         let mut holdings = Vec::from_iter(self.connections.into_values());
+        // Count the retained rows once, because views share them.
         let mut freed = holdings.iter().map(|it| it.retained).max().unwrap_or(0);
         holdings.sort_by_key(|it| std::cmp::Reverse(it.charged));
         holdings.retain(|it| {
@@ -175,7 +178,8 @@ impl ClientBudgets {
         self.open_connections().iter().filter(|it| it.stalled_for() >= Some(time) && it.evict()).count()
     }
 
-    /// Closes so many of the connections as `part` says of their number: those with a backlog first, and then the newest.
+    /// Closes `part(n)` of the `n` open connections: those with a backlog first, and then the newest. Returns their
+    /// number.
     ///
     /// [Late](super::admission::mark_late) ones come last. They are few, end by themselves, and carry the renewals that must pass.
     pub fn close_newest(&self, part: impl FnOnce(usize) -> usize) -> usize {
@@ -185,7 +189,7 @@ impl ClientBudgets {
     }
 
     fn open_connections(&self) -> Vec<Arc<OpenConnection>> {
-        // Dropping a connection takes the lock.
+        // Upgrade outside the lock, because dropping the last reference to a connection takes that lock.
         let listed = Vec::from_iter(self.reclaimable.connections.locked().values().cloned());
         listed.iter().filter_map(Weak::upgrade).filter(|it| !it.eviction.is_evicted.load(SeqCst)).collect()
     }
@@ -211,6 +215,7 @@ impl ClientBudgets {
                 add(waiter.account.client, &Arc::downgrade(&waiter.account.connection), &|it| it.charged += unread);
             }
         }
+        // A view keeps at most the rows that were replaced since it began.
         let replaced = self.reclaimable.replaced.load(Relaxed);
         for view in self.reclaimable.views.locked().values() {
             add(view.client, &view.connection, &|it| {

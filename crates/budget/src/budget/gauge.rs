@@ -114,7 +114,7 @@ impl MemoryGauge {
     }
 }
 
-/// Small enough that sums do not overflow.
+/// Converts bytes for the signed headroom, capped so that sums do not overflow.
 fn signed(bytes: u64) -> i64 {
     bytes.min(1 << 56).cast_signed()
 }

@@ -60,7 +60,8 @@ impl NodeMemory {
         (self.0 / limits::MEMORY_PER_MEMBER).clamp(limits::GOSSIP_MEMBERS as u64, limits::MAX_MEMBERS as u64) as usize
     }
 
-    /// Scales a bound that is given for [`limits::REFERENCE_MEMORY`]. The ledger can multiply the result by three.
+    /// Scales a bound that is given for `REFERENCE_MEMORY` to this node's memory. The result is capped, so that the
+    /// ledger can multiply it by three.
     fn scale(self, bound: usize) -> usize {
         let scaled = bound as u128 * u128::from(self.0) / u128::from(limits::REFERENCE_MEMORY);
         scaled.min(usize::MAX as u128 / 3) as usize

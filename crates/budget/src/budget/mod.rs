@@ -289,7 +289,7 @@ impl BudgetAccount {
             .or_else(|| self.take(&mut self.budget(resource).lock(), resource, amount))
     }
 
-    /// The same for what does not wait, because its permits are held for long.
+    /// Takes an amount or refuses it, without a wait. For resources whose permits are held too long to wait for them.
     ///
     /// # Errors
     /// [`Error::Busy`] if the share has no capacity.
@@ -348,7 +348,8 @@ impl BudgetAccount {
         self.within_allowance(resource, amount).unwrap_or_else(charged)
     }
 
-    /// Whether a piece of unknown size may be made. A connection that holds nothing may always make one.
+    /// Whether the caller may build a piece whose size it does not know yet, and `charge` it afterwards. A connection
+    /// that holds nothing always may.
     pub fn has_capacity(&self, resource: BudgetResource) -> bool {
         let budget = self.budget(resource);
         budget.used.load(Relaxed) < self.capacity(resource) / BUDGET_FLOOR_DIVISOR
@@ -410,6 +411,8 @@ impl BudgetAccount {
         matches!(self.client, BudgetClient::Anonymous(_))
     }
 
+    /// Takes an amount from the connection's own allowance, which needs no lock and is outside the capacity. `None` if
+    /// it does not fit. A small amount of memory is free.
     fn within_allowance(&self, resource: BudgetResource, amount: usize) -> Option<BudgetPermit> {
         let allowance = match resource {
             BudgetResource::Streams | BudgetResource::Waits if self.connection.is_forwarded => 0,
@@ -430,10 +433,12 @@ impl BudgetAccount {
         BudgetPermit(Some((self.clone(), resource, charge)))
     }
 
+    /// Charges an amount if the ledger admits it.
     fn take(&self, ledger: &mut BudgetLedger, resource: BudgetResource, amount: usize) -> Option<BudgetPermit> {
         ledger.admits(self, resource, amount).then(|| self.enter(ledger, resource, amount))
     }
 
+    /// Charges an amount to the ledger and the gauge, without a check.
     fn enter(&self, ledger: &mut BudgetLedger, resource: BudgetResource, amount: usize) -> BudgetPermit {
         if amount == 0 {
             return BudgetPermit::default();
@@ -446,13 +451,16 @@ impl BudgetAccount {
         self.permit(resource, PermitCharge::Ledger(amount))
     }
 
-    /// Splits an amount into what counts against the share, and the rest. Otherwise the largest would never fit.
-    /// The first part fits beside a client that has used up its share.
+    /// Splits an amount into the part that counts against the share, and the overdraft beyond it. Otherwise a very
+    /// large amount would never fit. The first part is at most 1/32 of the capacity, or 1/64 for an anonymous client,
+    /// so it fits beside a client that has used up its share.
     fn split(&self, resource: BudgetResource, amount: usize) -> (usize, usize) {
         let shared = amount.min(self.capacity(resource) / if self.is_anonymous() { 64 } else { 32 });
         (shared, amount - shared)
     }
 
+    /// Waits for an amount. After each `BUDGET_WAIT`, a client that holds nothing is held up only by others. It then
+    /// takes the amount beyond its share if the node has the memory, and otherwise its connection is closed.
     async fn wait_or_overdraw(&self, resource: BudgetResource, amount: usize) -> BudgetPermit {
         let mut waiting = pin!(self.wait(resource, amount));
         loop {
@@ -469,6 +477,7 @@ impl BudgetAccount {
         }
     }
 
+    /// Queues for an amount until a release grants it, or a poll finds room. Dropping the future leaves the queue.
     async fn wait(&self, resource: BudgetResource, amount: usize) -> BudgetPermit {
         struct Leave<'a>(&'a ResourceBudget, u64);
         impl Drop for Leave<'_> {
@@ -488,7 +497,8 @@ impl BudgetAccount {
             ledger.waiters.insert(ticket, BudgetWaiter { account: self.clone(), amount, grant });
             Leave(budget, ticket)
         };
-        // A release looks only at the first waiters, and those may belong to clients that never give anything back.
+        // Poll as well: a release looks only at the first waiters, and those may belong to clients that never give
+        // anything back.
         let (mut granted, mut pause) = (pin!(granted), BUDGET_RETRY);
         loop {
             if let Some(permit) = self.connection.budgets.world.timeout(pause, &mut granted).await {
@@ -496,6 +506,7 @@ impl BudgetAccount {
             }
             self.close_stalled_holders(resource);
             let mut ledger = budget.lock();
+            // If the ticket is gone, a release has just granted the amount, and its permit is on the way.
             if ledger.waiters.contains_key(&leave.1)
                 && let Some(permit) = self.take(&mut ledger, resource, amount)
             {
@@ -506,6 +517,7 @@ impl BudgetAccount {
         }
     }
 
+    /// Gives an amount back, and grants the waiters that fit now.
     fn release(&self, resource: BudgetResource, amount: usize) {
         let mut ledger = self.budget(resource).lock();
         debug_assert!(
@@ -517,6 +529,7 @@ impl BudgetAccount {
         if resource.is_memory() {
             self.gauge().give_back(amount);
         }
+        // Go through the waiters, oldest first. `next` is the next ticket, and `passed` counts those that do not fit.
         let (mut granted, mut next, mut passed) = (Vec::new(), 0, 0);
         while passed < limits::BUDGET_SCAN
             && let Some((&ticket, waiter)) = ledger.waiters.range(next..).next()
@@ -528,7 +541,7 @@ impl BudgetAccount {
                 granted.push((grant, account.enter(&mut ledger, resource, amount)));
             }
         }
-        // The permit of a waiter that has just left comes back, and takes the lock.
+        // Send without the lock: if a waiter has just left, its permit is dropped here, which takes the lock.
         drop(ledger);
         for (grant, permit) in granted {
             drop(grant.send(permit));
@@ -542,6 +555,7 @@ impl BudgetPermit {
         match &self.0 {
             _ if bytes <= limits::UNCOUNTED_BYTES => BudgetPermit::default(),
             Some((account, resource, PermitCharge::Ledger(held))) if bytes < *held => {
+                // Charge the smaller amount. Dropping `self` then gives the whole old one back.
                 let mut ledger = account.budget(*resource).lock();
                 account.enter(&mut ledger, *resource, bytes)
             }
@@ -602,12 +616,13 @@ struct BudgetWaiter {
 }
 
 impl BudgetLedger {
-    /// On an idle node, a client can get three quarters, and a connection half of that. The anonymous clients get half
-    /// of these amounts.
+    /// The most that an account may still take. On an idle node, a client can get three quarters of the capacity, and
+    /// one connection half of that. Anonymous clients get half of these amounts.
     fn available(&self, account: &BudgetAccount, resource: BudgetResource) -> usize {
         // The largest n with held + n <= factor * (free - n).
         let share = |free: usize, held: usize, factor: usize| (free * factor).saturating_sub(held) / (factor + 1);
         let free = account.capacity(resource).saturating_sub(self.used);
+        // Apply that rule in turn to all anonymous clients together, to this client, and to this connection.
         let free = if account.is_anonymous() { share(free, self.anonymous, 1) } else { free };
         let free = share(free, self.clients.get(&account.client).copied().unwrap_or(0), 3);
         share(free, self.held_by_connection(account), 1)
@@ -617,10 +632,12 @@ impl BudgetLedger {
         self.connections.get(&(account.client, account.connection.id)).map_or(0, |held| held.shared)
     }
 
+    /// Whether an account may take an amount now: the node has the memory, and the amount fits the account's share.
     fn admits(&self, account: &BudgetAccount, resource: BudgetResource, amount: usize) -> bool {
         // A small part of each budget is in the plan of the memory, so some large requests always go on.
         let is_planned = self.used.saturating_add(amount) <= account.capacity(resource) / BUDGET_FLOOR_DIVISOR;
         let has_memory = !resource.is_memory() || is_planned || account.gauge().has_capacity(amount);
+        // 0 asks for a piece of unknown size, as in `has_capacity`.
         if amount == 0 {
             return self.held_by_connection(account) == 0 || (has_memory && self.available(account, resource) > 0);
         }
@@ -630,12 +647,15 @@ impl BudgetLedger {
             && shared <= self.available(account, resource)
     }
 
+    /// Whether an account may take this overdraft, which is the part of a very large amount beyond `split`. Anonymous
+    /// clients and all others are counted separately.
     fn may_overdraw(&self, account: &BudgetAccount, resource: BudgetResource, amount: usize) -> bool {
         let overdrawn = &self.overdrawn[usize::from(account.is_anonymous())];
         let (all, of_client) =
             (overdrawn.values().sum::<usize>(), overdrawn.get(&account.client).copied().unwrap_or(0));
-        // One amount of any size passes, so that all data can be read in one response. With a token, also beside a
-        // client that never reads its own.
+        // A client's first overdraft may have any size, so that all data can be read in one response. For an anonymous
+        // client no other may have one, and for the rest one other may, which might never read its response. Any
+        // further overdraft must keep all within half of the capacity, and the client within a quarter.
         (of_client == 0 && overdrawn.len() <= usize::from(!account.is_anonymous()))
             || (all + amount <= account.capacity(resource) / 2 && of_client + amount <= account.capacity(resource) / 4)
     }
@@ -655,6 +675,7 @@ impl BudgetLedger {
                 sums.remove(&key);
             }
         }
+        // `class` is 1 for an anonymous client and otherwise 0. It serves as a factor and as an index.
         let ((shared, beyond), class) = (account.split(resource, amount), usize::from(account.is_anonymous()));
         self.used = apply(self.used, shared);
         self.anonymous = apply(self.anonymous, shared * class);
@@ -705,6 +726,7 @@ impl BudgetAccount {
     /// many streams can queue many.
     pub fn event_charge(&self, bytes: usize) -> usize {
         let is_behind = self.connection.backlog_bytes() > EVENT_BACKLOG;
+        // One byte more than `UNCOUNTED_BYTES` is the smallest amount that is charged.
         if is_behind { bytes.max(limits::UNCOUNTED_BYTES + 1) } else { bytes }
     }
 }
@@ -729,6 +751,7 @@ impl ClientHost {
             Some(IpAddr::V6(address)) => address.to_bits(),
             None => 0,
         };
+        // Fold both halves of the address into the hash of the agent's name.
         self.1 ^ address as u64 ^ ((address >> 64) as u64).rotate_left(32)
     }
 }

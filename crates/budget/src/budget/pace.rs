@@ -20,8 +20,8 @@ use super::{BudgetConnection, ClientBudgets};
 use crate::limits;
 use crate::sync::Notify;
 
-/// From `REFUSE_GROWTH_PERCENT`, they pause when the use has risen by the memory divided by this number since the backstop's
-/// last reading, and wait for the next one at most for this time.
+/// From `REFUSE_GROWTH_PERCENT`, connections pause when the use has risen by the memory divided by this number since
+/// the backstop's last reading. They wait for the next reading for at most `PACE_WAIT`.
 const PACE_DIVISOR: u64 = 200;
 const PACE_WAIT: Duration = Duration::from_secs(1);
 
@@ -48,6 +48,7 @@ impl WorkPacer {
     pub fn resume(&self, used: u64, limit: u64) {
         let pause_at = MemoryPressure::RefuseGrowth.threshold(limit).max(used + limit / PACE_DIVISOR);
         self.pause_at.store(pause_at, Relaxed);
+        // Allow as many steps as fit below `pause_at`, if each takes `STEP_MEMORY`.
         self.steps.store((pause_at - used) / limits::STEP_MEMORY, Relaxed);
         if self.is_paused.swap(false, Relaxed) {
             self.resumed.notify_waiters();
@@ -66,6 +67,8 @@ impl ClientBudgets {
             steps.store(left, Relaxed);
             return false;
         }
+        // The steps have run out, so read the real use. Pause if it is above `pause_at`, and otherwise allow more
+        // steps.
         let (last, limit) = self.gauge.reading();
         let used = self.world.spawn.memory_used(limit).unwrap_or(last);
         let Some(free) = pause_at.load(Relaxed).checked_sub(used) else {

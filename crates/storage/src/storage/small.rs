@@ -59,6 +59,7 @@ async fn replace_with(world: &World, path: &Path, content: FileContent<'_>, more
     }
     let file = world.disk.open(&beside, OpenMode::Create).await?;
     let created = world.disk.created(&beside).await?;
+    // Write one piece behind the iterator, so that the last piece is written together with the sync.
     let (mut piece, mut offset) = (content(created), 0);
     for next in more {
         let length = piece.len() as u64;

@@ -64,6 +64,7 @@ impl MemoryBackstop {
         limit.min(available.max(LEAST_AVAILABLE_MEMORY))
     }
 
+    /// Reads the use of memory again and again, and takes the steps that the policy chooses for each reading.
     async fn watch(&self) {
         let MemoryBackstop { world, budgets, .. } = self;
         let mut policy = BackstopPolicy::new(self.limit(), world.entropy.portion(limits::NEGLIGIBLE_HOLDING) as u64);
@@ -85,6 +86,7 @@ impl MemoryBackstop {
             budgets.count_replaced(freed);
             before = progress;
 
+            // The part of the use that the state and the charges of clients account for.
             let explained = state + budgets.charged();
             if policy.trims(used, explained, now) {
                 world.spawn.trim_memory();
@@ -102,6 +104,7 @@ impl MemoryBackstop {
             if let Some(divisor) = policy.closes_connections(budgets.closing_level(), used, state) {
                 self.close_newest(divisor).await;
             }
+            // Let paused connections go on, and sleep until the next reading is due or they pause again.
             budgets.pace.resume(used, policy.limit);
             world.timeout(policy.pause(used), budgets.pace.paused.notified()).await;
         }
@@ -146,7 +149,8 @@ impl MemoryBackstop {
         if closed > 0 {
             probe!("the backstop closes the newest connections");
             self.report_closed(&format!("closed the {closed} newest connections, because the use still rises"));
-            // They end meanwhile, and their waits must not come back.
+            // Give the connections time to end, and then cap the waits at what is left, so that their clients cannot
+            // bring them back.
             self.world.sleep(limits::BACKSTOP_POLL.into_inner().0).await;
             self.budgets.limit_waits();
         }
@@ -191,6 +195,7 @@ impl StateProgress {
 
     /// About how many bytes of rows have left the state: what was written, less what the state has grown.
     fn replaced_since(self, before: StateProgress) -> u64 {
+        // The whole state was replaced, so all of the old one has left.
         if self.replacements != before.replacements {
             return before.footprint;
         }

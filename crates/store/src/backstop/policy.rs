@@ -35,7 +35,7 @@ pub(super) struct BackstopPolicy {
     negligible: u64,
     dropped_caches: Option<Instant>,
     trimmed: Option<Instant>,
-    /// With the use at that time.
+    /// When clients were last evicted, and the use at that time.
     evicted: Option<(Instant, u64)>,
     /// `None` below the level that closes connections.
     rise: Option<MemoryHighWaterMark>,
@@ -87,7 +87,8 @@ impl BackstopPolicy {
         relocates
     }
 
-    /// By which number to divide the connections that are closed now, whatever they are charged.
+    /// Returns `n` if one in `n` connections must be closed now, whatever they are charged. `level` is the pressure
+    /// from which connections are closed.
     ///
     /// Nobody knows what they hold, and the allocator may keep what they free. So only a further rise shows that closing has
     /// not been enough. Closing does not help against a state that grows.
@@ -99,13 +100,17 @@ impl BackstopPolicy {
         // A higher level leaves room for fewer steps.
         let divisor = if level > MemoryPressure::RefuseGrowth { 2 } else { FIRST_CLOSED_DIVISOR };
         let last = *self.rise.get_or_insert(MemoryHighWaterMark { used, state, divisor });
+        // The rise since the mark, without the growth of the state, in whole percent of the limit.
         let percent = used.saturating_sub(last.used + state.saturating_sub(last.state)) / (self.limit / 100).max(1);
+        // Close nothing below one percent. Each further percent halves the divisor, and so doubles the part that is
+        // closed.
         let divisor = last.divisor.unbounded_shr(u32::try_from(percent.checked_sub(1)?).ok()?).max(1);
         self.rise = Some(MemoryHighWaterMark { used, state, divisor: (divisor / 2).max(1) });
         Some(divisor)
     }
 
-    /// The next reading comes before the fastest growth can reach the first level.
+    /// The time until the next reading, which must come before the fastest growth can reach the first level of
+    /// pressure.
     pub fn pause(&self, used: u64) -> Duration {
         let free = MemoryPressure::DropCaches.threshold(self.limit).saturating_sub(used);
         let (min, max) = limits::BACKSTOP_POLL.into_inner();
@@ -119,7 +124,8 @@ impl BackstopPolicy {
         drops
     }
 
-    /// The allocator takes a while to return what was freed. Meanwhile the next client is spared, unless the use rises.
+    /// Whether to evict clients now. The allocator takes a while to return what the last eviction has freed. Meanwhile
+    /// the next client is spared, unless the use rises.
     pub fn may_evict(&self, used: u64, now: Instant) -> bool {
         MemoryPressure::of(used, self.limit) >= MemoryPressure::EvictClients
             && self
@@ -150,6 +156,7 @@ impl BackstopPolicy {
         if held < self.part(WORTHWHILE_DIVISOR) {
             return evicted;
         }
+        // Free enough to get below the lowest level, but leave the clients what is spared.
         let mut needed =
             used.saturating_sub(MemoryPressure::DropCaches.threshold(self.limit)).min(held.saturating_sub(spared));
         for holder in holders {

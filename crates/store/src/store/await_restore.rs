@@ -30,7 +30,8 @@ impl Store {
         self.inner.raft.is_for_restore() || self.inner.raft.is_displacing()
     }
 
-    /// Why a restore may be the wrong cure, if the cluster was not bootstrapped for one.
+    /// The reason for the wait and its cure, if this server waits only because it has taken the address of another
+    /// cluster's server. A restore may then be the wrong cure.
     fn displacement(&self) -> Option<&'static str> {
         const REASON: &str = "the servers of another cluster expect one of their own at this address. To add this machine to that \
                            cluster, move its data directory away, and join without -init or -bootstrap";
@@ -59,7 +60,7 @@ impl Store {
         if self.awaits_restore() { Box::pin(self.confirm_wait()).await } else { Ok(()) }
     }
 
-    /// Waits as long as a request waits for a leader.
+    /// Waits until this server has a cluster and a current state, for as long as a request waits for a leader.
     async fn wait_for_cluster(&self) -> Result<()> {
         let world = self.world();
         let bootstrapped = async {
@@ -71,7 +72,8 @@ impl Store {
         waited.ok_or_else(|| self.inner.raft.not_current())
     }
 
-    /// Another server may just have acknowledged the restore.
+    /// Catches up with the leader, and fails if the cluster still waits for its restore. This server's own state cannot
+    /// decide that, because another server may just have acknowledged the restore.
     async fn confirm_wait(&self) -> Result<()> {
         let newest = async { self.inner.raft.linearizable().await.is_ok() };
         let is_current =
@@ -95,6 +97,7 @@ impl Store {
     pub(super) fn token_awaits_restore(&self, state: &State) -> Option<Error> {
         const REASON: &str = "The cluster waits for its data, and does not know this token yet. For the restore, use the \
                            token initial_management, or one from quorate acl bootstrap";
+        // The epoch is 0 until the first restore.
         (self.expects_restore() && state.epoch() == 0).then(|| busy::reported_as(ProblemKind::AwaitingRestore, REASON))
     }
 
@@ -143,7 +146,7 @@ impl Store {
         Ok(())
     }
 
-    /// Keeps the wait in the register of problems, and returns when the cluster has data.
+    /// Reports the wait for a restore as a problem while it lasts, and returns when the cluster has data.
     pub async fn report_restore_wait(self) {
         let problems = self.world().problems();
         let datacenter = &self.identity().datacenter;

@@ -21,13 +21,14 @@ impl Store {
     /// The settings in which the servers differ from each other, or from a fact of the cluster, and clocks that are wrong.
     pub fn setting_conflicts(&self) -> Vec<SettingConflict> {
         let (time, profiles) = (self.inner.raft.time().0, self.inner.raft.profiles());
+        // By setting, and then by the name of the server.
         let mut values: BTreeMap<String, BTreeMap<String, String>> = BTreeMap::new();
         let mut note = |setting: &str, server: &str, value: String| {
             values.entry(setting.into()).or_default().insert(server.into(), value);
         };
         for (server, clock, settings) in profiles {
             let offset = Duration::from_millis(clock.0.abs_diff(time));
-            // In whole minutes, so that the text stays the same.
+            // Rounded to whole minutes, so that the text stays the same from one call to the next.
             let minutes = (offset + Duration::from_secs(30)).as_secs() / 60;
             let direction = if clock.0 > time { "ahead" } else { "behind" };
             note(
@@ -41,6 +42,7 @@ impl Store {
             note("acl.enabled", CLUSTER, true.to_string());
             note("acl.default_policy", CLUSTER, mode.to_string());
         }
+        // Keep the settings that have at least two different values.
         values.retain(|_, values| values.values().min() != values.values().max());
         values.into_iter().map(|(setting, values)| SettingConflict::new(setting, values)).collect()
     }

@@ -30,6 +30,7 @@ pub(super) struct KeyInterval(Key, IntervalEnd);
 impl From<&KeyRange> for KeyInterval {
     fn from(KeyRange { from, end }: &KeyRange) -> KeyInterval {
         let end = match end {
+            // The first key after a single key is that key with a zero byte appended.
             RangeEnd::Single => IntervalEnd::Before([from.as_bytes(), &[0]].concat().as_slice().into()),
             RangeEnd::Before(end) => IntervalEnd::Before(end.clone()),
             RangeEnd::Open => IntervalEnd::Open,
@@ -84,9 +85,11 @@ impl<V: Default> IntervalTree<V> {
         self.rebalance();
     }
 
-    /// Visits each interval that contains one of these sorted keys once. So many keys do not multiply with many intervals.
+    /// Visits each interval that contains any of these sorted keys, once. One walk serves all keys, so the cost is not
+    /// the number of keys times the number of intervals.
     pub fn containing(&self, keys: &[&Key], visit: &mut impl FnMut(&V)) {
         let Some(node) = &self.0 else { return };
+        // No interval of this subtree contains a key at or after its highest end.
         let keys = &keys[..keys.partition_point(|key| node.highest_end.is_above(key))];
         if keys.is_empty() {
             return;
@@ -94,6 +97,7 @@ impl<V: Default> IntervalTree<V> {
         quorate_base::visits::record();
         let KeyInterval(start, end) = &node.interval;
         node.children[0].containing(keys, visit);
+        // This interval and the higher ones contain no key before `start`.
         let later = &keys[keys.partition_point(|key| *key < start)..];
         if later.first().is_some_and(|key| end.is_above(key)) {
             visit(&node.value);
@@ -112,6 +116,7 @@ impl<V: Default> IntervalTree<V> {
         self.0.as_ref().map_or(0, |node| node.height)
     }
 
+    /// Replaces the root with the next higher interval, or with the lower subtree if there is none.
     fn remove_root(&mut self) {
         let Some(root) = self.0.take() else { return };
         let [lower, mut higher] = root.children;
@@ -141,20 +146,23 @@ impl<V: Default> IntervalTree<V> {
         if lower.abs_diff(higher) < 2 {
             return node.summarize();
         }
+        // The index of the taller child. `1 - side` is the opposite side.
         let side = usize::from(higher > lower);
         let tall = &mut node.children[side];
+        // If the inner grandchild is the taller one, it takes a double rotation.
         if tall.0.as_ref().is_some_and(|tall| tall.children[1 - side].height() > tall.children[side].height()) {
             tall.lift(1 - side);
         }
         self.lift(side);
     }
 
-    /// A rotation that makes this child the root.
+    /// A rotation that makes a child the root: the lower one for `side` 0, and the higher one for 1.
     fn lift(&mut self, side: usize) {
         let Some(root) = &mut self.0 else { return };
         let Some(mut other) = root.children[side].0.take() else { return };
         root.children[side] = std::mem::take(&mut other.children[1 - side]);
         root.summarize();
+        // From here on, `root` is the lifted child and `other` the old root.
         std::mem::swap(root, &mut other);
         root.children[1 - side] = IntervalTree(Some(other));
         root.summarize();
@@ -162,6 +170,7 @@ impl<V: Default> IntervalTree<V> {
 }
 
 impl<V> IntervalTreeNode<V> {
+    /// Recomputes the height and the highest end from the children.
     fn summarize(&mut self) {
         let children = || self.children.iter().filter_map(|child| child.0.as_deref());
         let height = children().map(|child| child.height).max().unwrap_or(0) + 1;

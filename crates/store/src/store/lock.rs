@@ -39,8 +39,8 @@ impl Store {
     ) -> Result<Option<u64>, WriteError<Error>> {
         let settings = &self.inner.settings;
         let wait = wait.unwrap_or(settings.default_query_time).min(settings.max_query_time).min(limits::MAX_LOCK_WAIT);
-        // This task continues if the request is dropped, because the position can be given up only when its number is
-        // known.
+        // Join in a task that continues if the request is dropped. Only the reply to the entry yields the guard that
+        // leaves the queue again.
         let (store, origin) = (self.clone(), origin.into());
         let response = self.inner.world.spawn(async move { store.join(origin, lock, session, wait).await }).await;
         let mut line =
@@ -50,7 +50,8 @@ impl Store {
                 AcquireOutcome::Waits(line) => line,
             };
         let grant = async {
-            // In case log time stands still, or the session has asked again with a longer wait.
+            // The log normally ends the wait. This timeout is for when log time stands still, or the session has asked
+            // again with a longer wait.
             let grant = self.inner.world.timeout(wait + limits::LEADER_WAIT, line.wait_for_grant()).await;
             grant.unwrap_or_else(|| {
                 let reason = "this wait is over, but the session may still get the lock: there is no leader to end the \
@@ -58,6 +59,7 @@ impl Store {
                 Err(Error::Unknown(reason.into()).into())
             })
         };
+        // `keeps` says whether the session keeps its position although this request fails.
         let (grant, keeps) = tokio::select! {
             biased;
             grant = grant => (grant, false),
@@ -71,10 +73,12 @@ impl Store {
                 (Err(Error::Retry("This server is shutting down; repeat the request at another one".into()).into()), true)
             }
         };
+        // Unless `over` is set, dropping the guard takes the session out of the queue.
         line.over = keeps || grant.is_ok();
         grant
     }
 
+    /// Writes the request for the lock to the log. The state grants it, refuses it, or queues the session.
     async fn join(
         self,
         origin: WriteOrigin,
@@ -116,11 +120,13 @@ struct LockQueueGuard {
     position: u64,
     /// The revision of the request that got the position.
     request_revision: u64,
+    /// Whether dropping the guard leaves the queue as it is: the wait has ended, or the session is to stay queued.
     over: bool,
 }
 
 impl LockQueueGuard {
-    /// Waits until the session has the lock, or has lost its position.
+    /// Waits until the session has the lock, and returns the fence. `None` if the session has lost its position
+    /// instead.
     async fn wait_for_grant(&self) -> Result<Option<u64>, WriteError<Error>> {
         let inner = &self.store.inner;
         // Registers the wait before it looks at the state, so that it misses no change.
@@ -128,7 +134,7 @@ impl LockQueueGuard {
         loop {
             let view = inner.raft.view();
             let state = &view.state;
-            // This server may be behind the leader.
+            // Until this server has applied the request's own entry, a missing position means nothing.
             let there = state.revision() >= self.request_revision;
             probe!(!there, "a wait for a lock begins before its server has the entry");
             if there && state.queues().position_of(&self.lock, self.session) != Some(self.position) {
@@ -161,7 +167,7 @@ impl Drop for LockQueueGuard {
         };
         let store = self.store.clone();
         self.store.inner.world.spawn(async move {
-            // If this fails, the position ends with its time.
+            // If this fails, the session leaves the queue when its wait is over.
             if let Err(error) = store.submit(None, command).await {
                 tracing::debug!(%error, "a wait for a lock was not called off");
             }

@@ -109,7 +109,7 @@ struct StoreInner {
 }
 
 impl Store {
-    /// `watch` must have been told of every state since raft started.
+    /// Creates the store. `watch` must have been told of every state since Raft started.
     pub fn new(
         world: &World,
         identity: LocalNodeInfo,

@@ -113,7 +113,9 @@ impl Store {
         world.stall_point(FaultPoint::QueryRegistration).await;
         let wait = self.inner.watch.wait(scope.clone())?;
         let deadline = world.clock.now() + self.wait_time(options.wait);
+        // The read returns as soon as its result has an index above `threshold`.
         let mut threshold = options.index;
+        // Whether the last evaluation found nothing.
         let mut missed = false;
         // Get the state only after the wait is registered. Otherwise a change between the two would be lost.
         let newest = self.newest(fresh.consistency);
@@ -135,6 +137,7 @@ impl Store {
             let consistency = fresh.consistency;
             drop(fresh);
             world.stall_point(FaultPoint::QueryWait).await;
+            // Sleep until the scope changes. `over` is set if the deadline comes first.
             let left = deadline.since(world.clock.now());
             let over = left.is_zero()
                 || self.unless_lagging(options, pin!(world.timeout(left, wait.changed()))).await?.is_none();
@@ -147,7 +150,8 @@ impl Store {
         }
     }
 
-    /// The newest state that is fresh enough.
+    /// A state that is as fresh as `options` demand: this server's own for a stale read, and otherwise one that the
+    /// leader's lease or a read-index round confirms.
     pub(super) async fn fresh_view(&self, options: &ReadOptions) -> Result<FreshView> {
         let stale = options.accepts_stale();
         if stale {
@@ -158,6 +162,7 @@ impl Store {
             probe!("a stale read becomes linearizable because its server lags");
         }
         let consistency = if stale { ReadConsistency::Default } else { options.consistency };
+        // Only the default mode relies on the leader's lease. `Consistent` always asks a quorum.
         if consistency == ReadConsistency::Default
             && let Some(view) = self.inner.raft.leased().await
         {
@@ -213,6 +218,7 @@ impl Store {
         requested.filter(|wait| !wait.is_zero()).unwrap_or(settings.default_query_time).min(settings.max_query_time)
     }
 
+    /// The wait of a blocking query plus a random jitter, so that many clients do not return at the same moment.
     fn wait_time(&self, requested: Option<Duration>) -> Duration {
         let wait = self.query_time(requested);
         let spread = u64::try_from((wait / limits::WAIT_JITTER_FRACTION).as_millis()).unwrap_or(u64::MAX);
@@ -231,7 +237,7 @@ impl Store {
     }
 }
 
-/// The newer state of two that were taken at the same time. It is no older than the other one claims to be.
+/// The view with the later state. If that is `b`, it gets the lower of the two ages, because it has all that `a` has.
 fn newer(a: FreshView, b: FreshView) -> FreshView {
     if a.view.applied_index() >= b.view.applied_index() { a } else { FreshView { age: a.age.min(b.age), ..b } }
 }

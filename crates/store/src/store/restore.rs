@@ -44,7 +44,7 @@ pub struct BackupSource {
 /// Who restores a backup.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct RestoreCaller {
-    /// That of the caller's token.
+    /// The accessor id of the caller's token.
     pub accessor: Option<Uuid>,
     /// Whether the token survives also in a cluster without `-init`. Consul's clients expect that none does, and rely on
     /// it to retire the token with which they have set up a new cluster.
@@ -150,7 +150,8 @@ impl Store {
         let first_cluster = state.first_cluster().unwrap_or(meta.quorate.cluster);
         let caller = restorer.accessor.filter(|accessor| *accessor != ANONYMOUS);
         let id = world.entropy.uuid();
-        // The seal takes one revision.
+        // Reserve revisions for the time of the staging: one for the `Seal` entry, and room for other writes during
+        // each part after the first.
         let plan = RestorePlan::new(id, &state, 1 + chunks.len().saturating_sub(1) as u64 * RESTORE_HEADROOM);
         // The log makes its own copy, so free this one. That takes too long for a thread that serves requests.
         let _ = world.blocking(move || drop(state)).await;
@@ -242,7 +243,8 @@ impl Store {
         Some(report)
     }
 
-    /// Whether this cluster is a rebuild that must get another backup than this one first.
+    /// Whether this cluster was started with `-init-from`, has restored nothing yet, and `backup` is older than the
+    /// backup of that option or from another cluster.
     async fn awaits_newer_backup(&self, backup: BackupPosition) -> Result<bool> {
         let view = Box::pin(self.inner.raft.linearizable()).await.map_err(unchanged)?;
         Ok(ForkView::of(&view.state).would_forget_secrets(backup))
@@ -257,6 +259,7 @@ impl Store {
     ) -> Result<PreservedByRestore> {
         // This server may lag, so the leader confirms the state that decides.
         let state = &Box::pin(self.inner.raft.linearizable()).await.map_err(unchanged)?.state;
+        // `None` in a cluster that waits for a restore, which has no data to protect.
         let cluster = self.inner.raft.cluster().filter(|_| !self.awaits_restore());
         let is_own = cluster.is_some_and(|cluster| is_own_backup(cluster, state, backup));
         if !is_own && cluster.is_some() && !restorer.overwrite && state.has_data_to_lose() {
@@ -270,17 +273,21 @@ impl Store {
                  If you mean that, run quorate snapshot restore -overwrite, or add ?overwrite"
             )));
         }
+        // The cluster's own backup leaves access control as it is, so that nothing revoked comes back.
         let access = is_own && !restorer.undo_revocations && state.cluster_version() >= KEEPS_ACCESS_SINCE;
+        // Otherwise the caller's token alone can survive: on request, or in a cluster that has its own CA.
         let keeps_token = !access && (restorer.keep_token || state.cluster_ca().is_some());
         Ok(PreservedByRestore { token: caller.filter(|_| keeps_token), access })
     }
 
-    /// `None` if no leader responds.
+    /// The tokens and users of a linearizable read. `None` if no leader responds.
     async fn newest_credentials(&self) -> Option<CredentialTables> {
         let view = Box::pin(self.inner.raft.linearizable()).await.ok()?;
         Some(CredentialTables { acl: view.state.acl().clone(), users: view.state.users().clone() })
     }
 
+    /// Writes the plan, what the restore keeps, all parts of the backup, and the `Seal` entry that says how many parts
+    /// there are.
     async fn stage(
         &self,
         id: Uuid,
@@ -298,7 +305,8 @@ impl Store {
             settled(self.submit(None, Command::Cluster(ClusterChange::KeepToken { restore: id, accessor })).await?)?;
             probe!("a restore keeps the token of its caller");
         }
-        // With its headroom, the revision must not rise faster than a rebuild from a backup assumes (G2).
+        // Each part uses up `RESTORE_HEADROOM` revisions. Pace the parts, because a rebuild from a backup assumes that
+        // the revision rises by at most `JUMP_PER_MILLISECOND` (G2).
         let interval = Duration::from_millis(RESTORE_HEADROOM / limits::JUMP_PER_MILLISECOND);
         let clock = &self.inner.world.clock;
         let began = clock.now();
@@ -311,7 +319,7 @@ impl Store {
         self.advance(id, RestoreStage::Seal { parts }).await.map(drop)
     }
 
-    /// Executes a step. Repeats it as long as it was certainly not applied and the state waits for it.
+    /// Writes a step of the restore. If the step was certainly not applied, repeats it for up to `RESTORE_PATIENCE`.
     async fn advance(&self, id: Uuid, stage: RestoreStage) -> Result<u64> {
         let mut retry = Retry::new(&self.inner.world, "restore", RESTORE_RETRY).within(limits::RESTORE_PATIENCE);
         loop {
@@ -340,7 +348,8 @@ fn has_intentions_or_protections(state: &State) -> bool {
     state.config().intentions().next().is_some() || state.rules().under(b"").any(|(_, rule)| rule.protects())
 }
 
-/// Compares the tokens and passwords before and after a restore. A token with an expiry that has passed opens nothing, and is not named.
+/// Finds the tokens and passwords that a restore has made valid again, and whether it has deleted the caller's token.
+/// Expired tokens are left out. Nothing counts as revived unless the backup `is_related` to this cluster.
 fn compare(
     CredentialTables { acl: before, users: users_before }: &CredentialTables,
     CredentialTables { acl: after, users: users_after }: &CredentialTables,
@@ -368,7 +377,7 @@ fn compare(
     report
 }
 
-/// The revision after a successful step.
+/// Turns the response to a step of a restore into its revision, or into the error that ends the restore.
 fn settled(response: CommandResponse) -> Result<u64> {
     if let Err(refusal @ Refusal::BackupExceedsMemory { .. }) = &response.reply {
         return Err(Error::TooLarge(refusal.to_string()));
@@ -382,7 +391,7 @@ fn settled(response: CommandResponse) -> Result<u64> {
     }
 }
 
-/// An unknown outcome does not matter before the last step.
+/// Turns an unknown outcome into `Error::Retry`. Use it only before the switch, when no step can have changed the data.
 fn unchanged(reason: Error) -> Error {
     match reason {
         Error::Unknown(reason) => Error::Retry(format!("nothing was restored: {reason}")),

@@ -58,9 +58,10 @@ pub enum KeyStreamEvent {
 /// What a reader finds within a bounded scan of the history.
 pub enum HistoryScanResult {
     Event(KeyStreamEvent),
-    /// The reader is behind this revision now, and owes its changes.
+    /// The next revision has too many changes for one step. The position has moved past it, so the caller must collect
+    /// and deliver them.
     Long(Box<LongChanges>),
-    /// The scan has ended before the history. The reader goes on without a wait.
+    /// The scan has used up its budget before the end of the history. The reader should scan again without a wait.
     Paused,
 }
 
@@ -75,6 +76,7 @@ pub struct LongChanges {
 impl LongChanges {
     /// The most memory that the result of [`LongChanges::collect`] takes.
     pub fn memory(&self) -> usize {
+        // `after` counts the changes after a revision, so the difference below counts those of this one.
         let after = |revision| self.history.after(revision).size_hint().0;
         (after(self.revision - 1) - after(self.revision)) * size_of::<Arc<KeyChange>>()
     }
@@ -101,7 +103,7 @@ impl ScanBudget {
         ScanBudget { max, left: max }
     }
 
-    /// Call it after other tasks have run.
+    /// Allows the full number of changes again. Call it after other tasks have run.
     pub fn refill(&mut self) {
         self.left = self.max;
     }
@@ -224,8 +226,8 @@ impl KeyChangeStream {
         Some(event)
     }
 
-    /// [`KeyChangeStream::ready`] for a caller that may leave changes out. It postpones the bookmark for those that it
-    /// delivers.
+    /// Like `ready`, but examines only as many changes as `budget` allows. It does not postpone the bookmark: the
+    /// caller may leave changes out, and calls `postpone_bookmark` if it delivers any.
     pub(super) fn scan(&mut self, budget: &mut ScanBudget) -> Option<HistoryScanResult> {
         if self.over {
             return None;
@@ -312,7 +314,8 @@ impl KeyChangeStream {
         self.over
     }
 
-    /// A stream that delivers changes needs no bookmark, unless one is due already.
+    /// Restarts the bookmark's interval, because a stream that delivers changes needs none. A bookmark that is due
+    /// stays due.
     pub(super) fn postpone_bookmark(&mut self) {
         if self.store.inner.world.clock.now() < self.bookmark {
             self.schedule_bookmark();

@@ -10,6 +10,7 @@ use crate::state::{Command, CommandEntry, CommandResponse, State, WriteOrigin};
 /// The response that a command would get as the next entry.
 pub(super) fn simulate(state: &State, origin: WriteOrigin, command: Command) -> CommandResponse {
     let WriteOrigin { request, permissions_index, caller } = origin;
+    // The copy is dropped, so the entry needs no real term (0), and nobody needs its touched rows.
     state.clone().apply(
         0,
         &CommandEntry { time: state.log_time(), request, command, permissions_index, caller },
@@ -17,7 +18,7 @@ pub(super) fn simulate(state: &State, origin: WriteOrigin, command: Command) -> 
     )
 }
 
-/// The same for a command that must change nothing. `state` must come from a linearizable read.
+/// Simulates a command that must change nothing, and fails if it would. `state` must come from a linearizable read.
 pub(super) fn respond(state: &State, origin: WriteOrigin, command: Command) -> Result<CommandResponse> {
     let response = simulate(state, origin, command);
     if response.revision > state.revision() {

@@ -55,9 +55,9 @@ struct WatchIndexInner {
     recent: RecentChanges,
     /// All changes up to this revision have been published.
     notified: u64,
-    /// The same in the revisions of etcd's key space. Waits for its keys count in these.
+    /// `notified` in the revisions of etcd's key space, which the waits for etcd's keys use.
     notified_etcd: u64,
-    /// The same with the publication that is under way.
+    /// etcd's revision in the state that is being published.
     newest_etcd: u64,
     /// Counts the publications.
     round: u64,
@@ -130,7 +130,7 @@ impl RecentChanges {
     }
 
     fn evict(&mut self, oldest: &TouchedRow) {
-        // The changes that a start has replayed are older.
+        // `since` never goes back: changes that were replayed at the start can be older than it.
         self.since = self.since.max(oldest.revision);
         if let Some(name) = service_of(oldest.subject, &oldest.key) {
             self.services.insert(name.into(), oldest.revision);
@@ -143,7 +143,7 @@ impl RecentChanges {
     }
 }
 
-/// The first part of an instance's key. All keys under a prefix that has one have the same.
+/// The service's name with its separator (a zero byte), if a key or a prefix of service instances has all of it.
 fn service_of(subject: WatchSubject, key: &Key) -> Option<&[u8]> {
     let bytes = (subject == WatchSubject::Service).then(|| key.as_bytes())?;
     // The name of a service in the mesh begins with the separator.
@@ -173,7 +173,7 @@ impl WatchIndex {
         self.register(scope, None)
     }
 
-    /// The same for a range of etcd's keys.
+    /// Registers a wait for the next change in a range of etcd's keys.
     pub(super) fn wait_for_range(self: &Arc<Self>, range: &KeyRange) -> Result<WatchRegistration> {
         match range.end {
             RangeEnd::Single => self.wait(WatchScope::Key(WatchSubject::Etcd, range.from.clone())),
@@ -307,6 +307,7 @@ impl WatchScope {
         }
     }
 
+    /// Whether a change concerns this scope. That of a tree, folder or report also concerns scopes below its prefix.
     fn holds(&self, change: &TouchedRow) -> bool {
         let is_in_scope = match self {
             WatchScope::Key(_, inner) | WatchScope::Prefix(_, inner)
@@ -328,7 +329,7 @@ impl WatchScope {
 
 impl SubjectWaiters {
     fn wake(&self, TouchedRow { subject, key, .. }: &TouchedRow, revision: u64, round: u64, etcd: u64) {
-        // The waits of one scope wake together, and once in a round. So many keys do not multiply with many waits.
+        // All waits of a scope wake together. So stop at the first one that this round has woken already.
         let wake = |waits: &WaitersById| {
             let asleep = waits.values().take_while(|waiter| waiter.round.swap(round, Relaxed) != round);
             asleep.for_each(|waiter| waiter.hear(revision, etcd));
@@ -337,6 +338,7 @@ impl SubjectWaiters {
             wake(waits);
         }
         let bytes = key.as_bytes();
+        // A change of a whole prefix also wakes the waits below that prefix.
         let nested: &[_] = match subject {
             WatchSubject::Folder | WatchSubject::Report => &[&self.prefixes],
             WatchSubject::KvTree => &[&self.prefixes, &self.keys],
@@ -346,6 +348,7 @@ impl SubjectWaiters {
             let inner = scopes.range(key.clone()..).take_while(|(inner, _)| inner.as_bytes().starts_with(bytes));
             inner.for_each(|(_, waits)| wake(waits));
         }
+        // Wake the waits for prefixes of the key.
         for (length, _) in self.lengths.range((Bound::Unbounded, Bound::Included(bytes.len()))) {
             if let Some(waits) = self.prefixes.get(&bytes[..*length]) {
                 wake(waits);
@@ -361,7 +364,7 @@ impl WatchIndexInner {
 
     fn wake(&self, change: &TouchedRow) {
         if let Some(waiting) = self.subjects.get(&change.subject.watched()) {
-            // A change does not say which of etcd's revisions it has. It is not before the first new one.
+            // A change does not carry etcd's revision, so use the earliest possible one: the first that is new.
             let revision = if change.subject == WatchSubject::Etcd { self.notified_etcd + 1 } else { change.revision };
             waiting.wake(change, revision, self.round, self.newest_etcd);
         }
@@ -430,7 +433,7 @@ impl WatchIndexInner {
         assert_eq!(self.waiting, count, "the number of waits is wrong");
     }
 
-    /// Anything can have changed.
+    /// Wakes every wait, after a snapshot or a restore that can have changed any row.
     fn wake_all(&self) {
         self.ranges.for_each(&mut |waits| self.wake_range(waits));
         for (subject, waiting) in &self.subjects {
@@ -495,7 +498,7 @@ impl WatchIndex {
         inner.recent.forget_services();
     }
 
-    /// Notes each woken wait there.
+    /// Makes each woken wait tell Raft, through `demand`, that a client has waited for an entry.
     pub(super) fn report_to(&self, demand: CommitDemand) {
         let _ = self.demand.set(demand);
     }
@@ -528,7 +531,7 @@ impl WatchRegistration {
         (inner.recent.since <= after).then(|| keys.collect())
     }
 
-    /// Two of etcd's revisions: nothing in the scope has changed after the first and up to the second.
+    /// etcd's revisions at the last wake-up and at the last publication. Nothing in the scope has changed between them.
     pub(super) fn quiet_etcd_span(&self) -> (u64, u64) {
         let inner = self.index.lock();
         (self.waiter.woken_at_etcd.load(Relaxed), inner.notified_etcd)
@@ -548,7 +551,7 @@ impl WatchRegistration {
         self.waiter.since.store(notified, Relaxed);
         self.waiter.first.store(0, Relaxed);
         match first {
-            // The wait does not know about changes before it was registered.
+            // The wait knows nothing of changes before `since`. After it, `first` is the first change, or 0 for none.
             _ if seen < since => seen,
             0 => seen.max(notified),
             first => seen.max(first - 1),

@@ -1,4 +1,5 @@
-//! A server's side of the hosts' testimony: it evaluates the points that they remember, and accepts a history (N8).
+//! Checks that the cluster's history has the latest point that a host has seen, and lets an operator override that
+//! (N8).
 //!
 //! A host that this history contradicts is refused and named, and nothing else changes. So one host cannot stop a cluster.
 //! `state/timeline.rs` has the rule, and `forward/witness.rs` of the crate `agent` the host's side.
@@ -46,7 +47,9 @@ impl Store {
         Ok(self.inner.raft.linearizable().await?.state.evaluate_point(point))
     }
 
-    /// The same for the word of a host itself, which can make the fences rise. A refused host is noted.
+    /// Decides whether to serve a host that reports the latest point it has seen. If the host has seen higher revisions
+    /// in another history, the cluster's revision, and so its fences, first jump above them. A refused host is recorded
+    /// for `dissenters`.
     ///
     /// # Errors
     /// There is no leader.
@@ -72,7 +75,8 @@ impl Store {
         Ok(TimelineVerdict::Refuse)
     }
 
-    /// The hosts that this server refuses for their points.
+    /// The hosts that this server has lately refused, and still would, because its history lacks a point that they have
+    /// seen.
     pub fn dissenters(&self) -> Vec<String> {
         let (state, now) = (self.read_local(State::clone), self.world().clock.now());
         let mut dissent = self.inner.dissent.0.locked();

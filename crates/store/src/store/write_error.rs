@@ -33,7 +33,7 @@ impl<E: From<Error>> WriteError<E> {
         }
     }
 
-    /// The same error for the store above.
+    /// Converts the inner error into that of the store that wraps this one.
     pub(super) fn widen<F: From<E>>(self) -> WriteError<F> {
         match self {
             WriteError::Refused(refusal) => WriteError::Refused(refusal),

@@ -63,12 +63,14 @@ pub fn jsonc(text: &str, schema: Option<&JsonSchema>, budget: &mut ValidationBud
     {
         stripped.replace_range(comment.., &masked[comment..]);
     }
+    // Blanking keeps all offsets. Put back each `#` and line break, and cut off the added line.
     let restore = |(new, old): (u8, u8)| if new == b'?' || old == b'\n' { old } else { new };
     let restored = Vec::from_iter(stripped.bytes().zip(text.bytes()).map(restore));
     json(&String::from_utf8_lossy(&restored), schema, budget)
 }
 
-/// Each dot in a key makes a table, so two bytes can take more than a kilobyte. The events tell these dots from others.
+/// Charges the memory that parsing this TOML will take. Each dot in a key makes a table, so two bytes can take more
+/// than a kilobyte. The parser's events tell these dots from others.
 fn charge_toml(text: &str, budget: &mut ValidationBudget) -> Result<(), InvalidValue> {
     let source = toml_parser::Source::new(text);
     budget.allocate(source.lex().count() * TOML_TOKEN_BYTES + count(text, b"\n") * 2 * size_of::<usize>())?;
@@ -155,7 +157,8 @@ pub fn properties(text: &str, budget: &mut ValidationBudget) -> Result<DocumentN
     DocumentNode::map(1, fields)
 }
 
-/// Java writes a character beyond U+FFFF as two escapes, which the library refuses. It also reads escapes in comments.
+/// Rewrites properties for the library. Java writes a character beyond U+FFFF as two `\u` escapes, which the library
+/// refuses, so each such pair becomes its character. Comments are emptied, because the library reads escapes in them.
 fn without_surrogates(text: &str) -> String {
     let unit = |text: &str| u16::from_str_radix(text.strip_prefix("\\u")?.get(..4)?, 16).ok();
     let pair = |text: &str| char::decode_utf16([unit(text)?, unit(text.get(6..)?)?]).next()?.ok();
@@ -164,6 +167,7 @@ fn without_surrogates(text: &str) -> String {
         if !continues && rest.trim_start().starts_with(['#', '!']) {
             rest = "\n";
         }
+        // An odd number of backslashes at its end continues a line.
         continues = rest.trim_end_matches('\n').bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1;
         while let Some(first) = rest.chars().next() {
             let wide = pair(rest).filter(|wide| wide.len_utf16() == 2);
@@ -172,6 +176,7 @@ fn without_surrogates(text: &str) -> String {
                 Some(wide) => plain.push(wide),
                 None => plain.push_str(taken),
             }
+            // Two escapes take 12 bytes.
             rest = if wide.is_some() { &rest[12..] } else { more };
         }
     }

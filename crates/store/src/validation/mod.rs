@@ -68,8 +68,9 @@ pub(crate) fn is_checked(rules: &FolderRuleTable, key: &Key, value: &[u8]) -> bo
     ValueRequirement::all(rules, key.as_bytes(), value).next().is_some()
 }
 
-/// Whether [`check`] takes less than the way to another thread.
+/// Whether checking these values is cheaper than moving the work to another thread.
 pub(crate) fn is_quick(rules: &FolderRuleTable, values: &[(Key, Bytes)]) -> bool {
+    // A second rule, a schema or a YAML alias (`*`) can make the work far larger than the value.
     let can_multiply = |(key, value): &(Key, Bytes)| {
         ValueRequirement::all(rules, key.as_bytes(), value).enumerate().any(|(earlier, requirement)| {
             let is_yaml = matches!(requirement.syntax, Some(ValueSyntax::Yaml | ValueSyntax::Yaml11));

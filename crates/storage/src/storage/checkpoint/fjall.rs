@@ -151,7 +151,8 @@ impl FjallCheckpoint {
         if !is_required && !is_due && largest_rows < limits::CHECKPOINT_MERGE_MEMORY {
             return Ok(());
         }
-        // The log goes on growing meanwhile.
+        // A merge needs room for a copy of the checkpoint, and for the log, which grows meanwhile. With less free
+        // space, compact in place.
         let needed = self.disk_bytes().await.unwrap_or(0) + 2 * limits::MAX_LOG_BYTES;
         let tight = self.free_bytes().await.filter(|free| *free < needed);
         let merge = move |open: &mut CheckpointGenerations| match tight {
@@ -211,7 +212,7 @@ impl CheckpointStore for FjallCheckpoint {
     }
 
     async fn meta(&self) -> Option<Vec<u8>> {
-        // Opening syncs what a failed call has made visible.
+        // After a failed call the database was opened again, which syncs it. So what is visible is on disk.
         let read = |open: &mut CheckpointGenerations| match &open.current {
             Some(current) => Ok(current.rows.get(META)?),
             None => Ok(None),
@@ -236,7 +237,7 @@ fn sync_dirs(dir: &Path) -> io::Result<()> {
     sync_dir(dir)
 }
 
-/// fjall counts only the files that it still reads.
+/// The size of all files in a directory. fjall's own count has only the files that it still reads.
 fn size_of_dir(dir: &Path) -> u64 {
     let size = |entry: std::fs::DirEntry| match entry.metadata() {
         Ok(meta) if meta.is_dir() => size_of_dir(&entry.path()),
@@ -306,13 +307,15 @@ impl CheckpointGenerations {
         Ok(())
     }
 
-    /// If it does not fit, it stops before it has taken the last free space from the checkpoints of deletions.
+    /// Compacts in place within `free` bytes. If they do not suffice, it fails while `DELETION_RESERVE` is still left,
+    /// so that deletions can still be checkpointed.
     fn compact(&mut self, free: u64) -> Result<(), CheckpointFailure> {
         let piece_bytes = self.current.as_ref().map_or(0, CheckpointGeneration::piece_bytes);
         self.compact_in_pieces(piece_bytes, free.saturating_sub(limits::DELETION_RESERVE + piece_bytes), &mut || Ok(()))
     }
 
-    /// See the module's documentation. Tests look at each step, and interrupt it.
+    /// Copies the live rows in pieces, and removes each old table once the pieces cover it. Fails if the directory
+    /// grows by more than `space`. Tests use `step` to look at each step, and to interrupt it.
     fn compact_in_pieces(
         &mut self,
         piece_bytes: u64,
@@ -321,6 +324,7 @@ impl CheckpointGenerations {
     ) -> Result<(), CheckpointFailure> {
         let Some(mut current) = self.current.take() else { return Ok(()) };
         let mut old = Vec::from_iter(current.tables().into_iter().flatten());
+        // The last key that was copied. `None` before the first piece, and after the last one.
         let mut copied = None;
         let max = size_of_dir(&self.dir).saturating_add(space);
         while !old.is_empty() {
@@ -329,6 +333,7 @@ impl CheckpointGenerations {
             }
             copied = current.copy_piece(copied, piece_bytes)?;
             step()?;
+            // Tombstones may hide rows in other old tables, so their tables stay until the last piece.
             let is_covered = |table: &mut TableInfo| {
                 copied.as_ref().is_none_or(|last| !table.has_tombstones && table.last_key <= *last)
             };
@@ -437,6 +442,7 @@ impl CheckpointGeneration {
     /// The most space that a compaction takes: a piece, and a copy of the tables that it has begun and cannot remove
     /// yet.
     fn compaction_bytes(&self) -> u64 {
+        // Of each run, all tables with tombstones stay to the end, and one other table can be partly copied.
         let lingering = |run: Vec<TableInfo>| {
             let sizes = |tombstones| run.iter().filter(move |it| it.has_tombstones == tombstones).map(|it| it.bytes);
             sizes(true).sum::<u64>() + sizes(false).max().unwrap_or(0)
@@ -471,7 +477,8 @@ impl CheckpointGeneration {
         let tree = &self.rows.tree;
         loop {
             let before = tree.current_version();
-            // Nobody reads old values. The manifest before this step and its tables stay.
+            // Nobody reads old values, so the merge may drop them all. The manifest before this step and its tables
+            // stay until the new one is synced below.
             let watermark = self.db.seqno();
             // The strategy expects one run in each lower level. A repaired manifest can have more.
             if before.iter_levels().skip(1).any(|level| level.run_count() > 1) {
@@ -516,7 +523,7 @@ impl CheckpointGeneration {
     }
 }
 
-/// With small caches: the database is read once, at the start, and its only writer keeps the rows in memory.
+/// Opens a database without workers, and with small caches, because it is read only once, at the start.
 fn open_database(path: &Path) -> fjall::Result<Database> {
     Database::builder(path)
         .worker_threads_unchecked(0)
@@ -534,6 +541,7 @@ fn keyspace_options() -> KeyspaceCreateOptions {
 
 type PutRowFn<'a> = dyn FnMut(&[u8], Option<Vec<u8>>) -> fjall::Result<()> + 'a;
 
+/// Writes a row under its key in the keyspace. `last` is the previous key, which it must follow.
 fn put_row(put: &mut PutRowFn<'_>, last: &mut Vec<u8>, row: CheckpointRow) -> Result<(), CheckpointFailure> {
     let CheckpointRow { table, key, row } = row;
     if key.len() > limits::MAX_CHECKPOINT_KEY {

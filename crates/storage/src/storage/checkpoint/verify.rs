@@ -88,6 +88,7 @@ pub(super) fn remove_tables(dir: &Path, ids: &BTreeSet<u64>) -> io::Result<()> {
         runs.iter_mut().for_each(|run| *run = run.chunks(TABLE_ENTRY_BYTES).filter(stays).flatten().copied().collect());
         runs.retain(|run| !run.is_empty());
     }
+    // Sorting moves the only level that is not empty to the end.
     if manifest.levels.iter().flatten().count() == 1 {
         manifest.levels.sort_by_key(Vec::len);
     }
@@ -145,7 +146,8 @@ impl LsmManifest {
             let tables = sections(&mut Cursor::new(&bytes))?.into_iter().find(|(name, _)| name == b"tables");
             let (_, section) = tables.ok_or_else(|| invalid("it has no list of tables"))?;
             let list = &bytes[section.start as usize..section.end as usize];
-            // Earlier releases let level 0 grow beyond `MAX_RUNS`, and only the low byte of the count was stored.
+            // Earlier releases let level 0 grow beyond `MAX_RUNS`, and stored only the low byte of the count. So try 0,
+            // 256, 512 and so on as the number of uncounted runs, until the list decodes.
             let mut hidden_runs = (0..list.len() / TABLE_ENTRY_BYTES + 1).step_by(MAX_RUNS + 1);
             let levels = hidden_runs.find_map(|hidden| decode_levels(list, hidden));
             let levels = levels.ok_or_else(|| invalid("its list of tables is unreadable"))?;
@@ -171,6 +173,8 @@ impl LsmManifest {
     /// Writes the next manifest, with the oldest runs of a level that overflows in the level below. The order of all runs
     /// stays the same.
     fn write_next(&self) -> io::Result<()> {
+        // The list has the number of levels, for each level the number of runs, and for each run the number of tables
+        // and their entries. `runs` carries what a level cannot hold into the next.
         let (mut list, mut runs) = (vec![self.levels.len() as u8], Vec::new());
         for level in &self.levels {
             runs.extend(level);
@@ -186,6 +190,7 @@ impl LsmManifest {
         }
         let bytes = replace_section(&self.bytes, b"tables", &list)?;
         let number = self.number + 1;
+        // The file `current` has the manifest's number, its checksum, and a zero byte. Renaming it is the atomic step.
         let current = [&number.to_le_bytes()[..], &XxHash3_128::oneshot(&bytes).to_le_bytes(), &[0]].concat();
         for (name, bytes) in [(&*format!("v{number}"), &bytes), ("current.new", &current)] {
             let mut file = File::create(self.dir.join(name))?;
@@ -201,6 +206,7 @@ impl LsmManifest {
 fn replace_section(file: &[u8], replaced: &[u8], content: &[u8]) -> io::Result<Vec<u8>> {
     let sections = sections(&mut Cursor::new(file))?;
     let mut bytes = Vec::new();
+    // The file has the sections, then a list of their offsets, lengths and names, and then the trailer.
     let mut list = [&b"TOC!"[..], &(sections.len() as u32).to_le_bytes()].concat();
     for (name, range) in sections {
         let section = if name == replaced { content } else { &file[range.start as usize..range.end as usize] };
@@ -214,7 +220,8 @@ fn replace_section(file: &[u8], replaced: &[u8], content: &[u8]) -> io::Result<V
     Ok([&bytes[..], &list, TRAILER_MAGIC, &XxHash3_128::oneshot(&list).to_le_bytes(), &start, &len].concat())
 }
 
-/// `None` unless level 0 has `hidden` runs more than its count says.
+/// Decodes a list of tables, assuming that level 0 has `hidden` runs more than its count says. `None` if the list does
+/// not end exactly there.
 fn decode_levels(mut list: &[u8], mut hidden: usize) -> Option<Vec<Vec<LsmRun>>> {
     let mut levels = Vec::new();
     for _ in 0..*list.split_off_first()? {
@@ -228,7 +235,8 @@ fn decode_levels(mut list: &[u8], mut hidden: usize) -> Option<Vec<Vec<LsmRun>>>
     list.is_empty().then_some(levels)
 }
 
-/// The manifest has a checksum of the whole table, too. But lsm-tree computes a wrong one after a short write.
+/// Verifies the checksums of each block of a table. The manifest's checksum of the whole table is of no use, because
+/// lsm-tree computes a wrong one after a short write.
 fn verify_table(mut file: File) -> io::Result<()> {
     let mut block = Vec::new();
     for (_, range) in sections(&mut file)?.into_iter().filter(|(name, _)| BLOCK_SECTIONS.contains(&name.as_slice())) {
@@ -236,11 +244,12 @@ fn verify_table(mut file: File) -> io::Result<()> {
         let mut section = (&file).take(range.end - range.start);
         while section.limit() > 0 {
             let header: [u8; BLOCK_HEADER_BYTES] = array(&mut section)?;
+            // A header ends with the first 4 bytes of its own checksum.
             let (fields, checksum) = header.split_at(BLOCK_HEADER_BYTES - 4);
             if !XxHash3_128::oneshot(fields).to_le_bytes().starts_with(checksum) {
                 return Err(invalid("the header of a block has a wrong checksum"));
             }
-            // After the magic bytes and the type.
+            // Skip the magic bytes and the type. The checksum and the length of the block follow.
             let mut fields = &fields[5..];
             let (checksum, len) = (array(&mut fields)?, u32::from_le_bytes(array(&mut fields)?));
             block.resize(len as usize, 0);
@@ -256,6 +265,7 @@ fn sections(file: &mut (impl Read + Seek)) -> io::Result<Vec<(Vec<u8>, Range<u64
     let no_trailer = || invalid("its trailer is wrong");
     let trailer = file.seek(SeekFrom::End(0))?.checked_sub(TRAILER_BYTES).ok_or_else(no_trailer)?;
     file.seek(SeekFrom::Start(trailer))?;
+    // The trailer has the magic bytes, and the checksum, offset and length of the list of sections.
     let (magic, checksum) = (array(file)?, array(file)?);
     let (start, len) = (u64::from_le_bytes(array(file)?), u64::from_le_bytes(array(file)?));
     if &magic != TRAILER_MAGIC || start.checked_add(len) != Some(trailer) {

@@ -62,8 +62,11 @@ impl LogExtentIndex {
         }
     }
 
+    /// Adds an entry to the last extent if it continues that one, and otherwise begins a new extent. `offsets` are
+    /// those of the entry's frame.
     fn add_entry(&mut self, segment: SegmentHeader, offsets: Range<u64>, at: LogPosition) {
         let indexes = at.index..at.index.saturating_add(1);
+        // The entries of one frame stay together. A further frame must fit within the size of an extent.
         let fits =
             |last: &LogExtent| last.offsets.end == offsets.end || offsets.end - last.offsets.start <= LOG_EXTENT_BYTES;
         let bytes_before = self.total_bytes();
@@ -119,6 +122,7 @@ impl LogExtentIndex {
 
     /// Where to purge so that at most `bytes` bytes stay. `None` if all extents together are not larger.
     pub(super) fn index_retaining(&self, bytes: u64) -> Option<u64> {
+        // The number of extents that must go. The purge ends with the last entry of the last of them.
         let excess = self.extents.partition_point(|extent| self.total_bytes() - extent.bytes_before > bytes);
         Some(self.extents[excess.checked_sub(1)?].indexes.end - 1)
     }
@@ -134,7 +138,8 @@ impl LogExtentIndex {
 }
 
 impl LogExtent {
-    /// Its entries among the `wanted` ones. Other threads read and verify them.
+    /// Reads this extent from its segment, and returns its entries with the `wanted` indexes. A blocking thread
+    /// verifies and decodes them.
     pub(super) async fn read(self, world: &World, dir: &Path, wanted: Range<u64>) -> Result<Vec<LogEntry>> {
         let path = WalFileName::Segment(self.segment.sequence).in_dir(dir);
         let reading = async {
@@ -146,6 +151,7 @@ impl LogExtent {
         reading.await.map_err(|error| Error::io(format!("{}: reading the log", path.display()), &error))
     }
 
+    /// The `wanted` entries in the bytes of this extent's frames. `None` if a frame is damaged.
     fn decode(&self, bytes: &[u8], wanted: Range<u64>) -> Option<Vec<LogEntry>> {
         let mut entries = BTreeMap::new();
         let mut offset = self.offsets.start;

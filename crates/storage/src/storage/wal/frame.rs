@@ -47,6 +47,7 @@ impl SegmentHeader {
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut block = Vec::with_capacity(FIRST_FRAME as usize);
         block.extend(SEGMENT_MAGIC);
+        // The place of the checksum, which covers the fields after it.
         block.extend([0; 4]);
         block.extend(VERSION.to_le_bytes());
         block.extend(self.sequence.to_le_bytes());
@@ -59,6 +60,7 @@ impl SegmentHeader {
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<SegmentHeader, HeaderFault> {
+        // Offsets: 0 magic, 8 checksum, 12 version, 16 sequence, 24 salt, 32 capacity.
         let header = bytes.get(..SEGMENT_HEADER).ok_or(HeaderFault::Damaged)?;
         if header[..8] != SEGMENT_MAGIC || u32_at(header, 8) != crc32c::crc32c(&header[12..]) {
             return Err(HeaderFault::Damaged);
@@ -90,8 +92,9 @@ impl FrameHeader {
         Self::decode(segment.get(usize::try_from(offset).ok()?..)?, offset, salt)
     }
 
-    /// The same for bytes that were read from `offset` on.
+    /// Like `read`, for `bytes` that begin at `offset` of the segment.
     pub(super) fn decode(bytes: &[u8], offset: u64, salt: u64) -> Option<FrameHeader> {
+        // Offsets: 0 magic, 4 checksum, 8 salt, 16 own offset, 24 batch, 32 length of the body, 36 its checksum.
         let header = bytes.get(..FRAME_HEADER)?;
         let belongs = header[..4] == FRAME_MAGIC && u64_at(header, 8) == salt && u64_at(header, 16) == offset;
         if !belongs || u32_at(header, 4) != crc32c::crc32c(&header[8..]) {
@@ -126,6 +129,7 @@ pub(super) fn finish(buffer: &mut Vec<u8>, salt: u64, offset: u64, batch: u64) {
     buffer[24..32].copy_from_slice(&batch.to_le_bytes());
     buffer[32..36].copy_from_slice(&body_len.to_le_bytes());
     buffer[36..40].copy_from_slice(&body_sum.to_le_bytes());
+    // The header's own checksum comes last, because it covers the fields above.
     let sum = crc32c::crc32c(&buffer[8..FRAME_HEADER]);
     buffer[4..8].copy_from_slice(&sum.to_le_bytes());
     buffer.resize(buffer.len().next_multiple_of(ALIGN as usize), 0);

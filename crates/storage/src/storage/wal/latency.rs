@@ -28,6 +28,7 @@ struct WalWriteTimes {
 }
 
 impl WalWriteTimes {
+    /// How long the current write has taken so far. Zero if there is none.
     fn stall(&self, now: Instant) -> Duration {
         self.current.map_or(Duration::ZERO, |began| now.since(began))
     }
@@ -37,17 +38,20 @@ impl WalWriteTimes {
         self.current = None;
         self.last = (now, took);
         if took >= limits::BUSY_SYNC {
+            // An earlier write that was no slower can never be the peak again.
             self.peaks.retain(|(ended, peak)| *peak > took && now.since(*ended) < BUSY_SYNC_MEMORY);
             self.peaks.push_back(self.last);
         }
     }
 
+    /// The time of the slowest recent write, the current one included. Zero if all were below `BUSY_SYNC`.
     fn peak(&self, now: Instant) -> Duration {
         let ended = self.peaks.iter().find(|(ended, _)| now.since(*ended) < BUSY_SYNC_MEMORY);
         let running = Some(self.stall(now)).filter(|stall| *stall >= limits::BUSY_SYNC);
         running.max(ended.map(|(_, took)| *took)).unwrap_or_default()
     }
 
+    /// The time of the current write so far, or that of the last one if it was longer and has ended recently.
     fn recent(&self, now: Instant) -> Duration {
         let (ended, took) = self.last;
         self.stall(now).max(if now.since(ended) < limits::SLOW_SYNC_MEMORY { took } else { Duration::ZERO })

@@ -56,7 +56,8 @@ impl SegmentLedger {
                 }
             }
             WalRecord::Vote(vote) => self.vote = Some(*vote),
-            // `None` is less than every index, so `min` covers all cases.
+            // The log now ends at `after`, but never before its purged entries. `None` is less than every index, so
+            // `min` covers the removal of all entries too.
             WalRecord::Truncate(after) => {
                 self.last_index = self.last_index.min(*after).max(self.purged.map(|purged| purged.index));
                 self.segments.iter_mut().for_each(|segment| segment.highest = segment.highest.min(*after));
@@ -72,7 +73,7 @@ impl SegmentLedger {
         }
     }
 
-    /// What is on disk when this batch is.
+    /// The state that is durable once this batch, with all records noted so far, is synced.
     pub(super) fn durable(&self, batch: u64) -> DurableLogState {
         DurableLogState { batch, vote: self.vote, last: self.last_index }
     }
@@ -110,7 +111,7 @@ impl SegmentLedger {
     /// when all records so far are on disk.
     pub(super) fn release(&mut self) -> Vec<u64> {
         let count = self.segments.iter().take_while(|segment| segment.sequence < self.oldest_on_record).count();
-        // Forged files can break this, so a server does not check it.
+        // Only tests check this, because forged files can break it and must not make a server panic.
         expensive_check(|| {
             let purged = self.purged.map(|purged| purged.index);
             assert!(

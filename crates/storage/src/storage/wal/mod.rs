@@ -251,6 +251,7 @@ impl Wal {
             recovered.log.is_some() && recovered.unneeded.len() > 1,
             "a start finds a segment that was about to be removed"
         );
+        // Finish the removals that the last run has left undone.
         for sequence in recovered.unneeded {
             manager.retire(sequence).await;
         }
@@ -264,6 +265,7 @@ impl Wal {
                         .await?;
                 (shared, writer)
             }
+            // A new log begins with segment 1 and batch 1.
             None => {
                 let segment = manager.prepare(1, capacity).await?;
                 let mut ledger = SegmentLedger::default();
@@ -326,7 +328,7 @@ impl Wal {
         self.shared().lock().durable
     }
 
-    /// The entries with start <= index < end, also those that are not on disk yet. None if some of them have left the
+    /// The entries with start <= index < end, also those that are not on disk yet. Empty if some of them have left the
     /// memory because the log is very long.
     pub fn entries(&self, start: u64, end: u64) -> Vec<LogEntry> {
         self.shared().lock().tail.range(start, end)
@@ -378,6 +380,7 @@ impl Wal {
         if let Some(manager) = self.handle.manager.upgrade() {
             unneeded.into_iter().for_each(|sequence| _ = manager.send(SegmentCommand::Retire(sequence)));
         }
+        // The writer fills in `oldest`.
         self.shared().change([WalRecord::Purge { upto: Some(upto), oldest: 0 }], done);
     }
 
@@ -392,6 +395,7 @@ impl Wal {
                 upto.is_some_and(|upto| upto.index <= checkpoint.index),
                 "an entry after the checkpoint is evicted"
             );
+            // Unlike `purge`, this keeps the extents, and with them the files. The writer fills in `oldest`.
             self.shared().change([WalRecord::Purge { upto, oldest: 0 }], Box::new(|_| ()));
         }
     }
@@ -422,6 +426,8 @@ impl Wal {
     /// As [`Wal::read_evicted`].
     pub async fn read(&self, start: u64, end: u64) -> Result<Vec<LogEntry>> {
         let mut entries = Vec::new();
+        // Read unloaded entries from the disk, an extent at a time, until the rest is in memory. More can be evicted or
+        // unloaded during a read, so each round looks again.
         let mut next = start;
         loop {
             {
@@ -444,7 +450,7 @@ impl Wal {
         self.shared().lock().tail.last_membership()
     }
 
-    /// Some evicted or unloaded entries from this index on. None if that entry is in memory or purged.
+    /// Some evicted or unloaded entries from this index on. Empty if that entry is in memory or purged.
     ///
     /// # Errors
     /// [`Error::Operator`] if they cannot be read. The log itself still works then.
@@ -475,7 +481,7 @@ impl Wal {
         self.handle.world.disk.available_bytes(&self.handle.dir).await.ok()?
     }
 
-    /// The size of the entries in memory: their payloads, and 38 bytes for each.
+    /// The size of the entries in memory: their payloads, and `ENTRY_OVERHEAD` bytes for each.
     pub fn bytes(&self) -> u64 {
         self.shared().lock().tail.loaded_bytes()
     }
@@ -501,7 +507,7 @@ impl Wal {
         self.shared().syncs.read()
     }
 
-    /// The same as a histogram.
+    /// The times of the synced writes, as a histogram.
     pub fn sync_times(&self) -> MeterDistribution {
         self.shared().syncs.distribution()
     }
@@ -511,7 +517,7 @@ impl Wal {
         self.handle.latency.stall()
     }
 
-    /// The same, or the time of the last write if that was longer and is recent.
+    /// The time of the current write so far, or that of the last one if it was longer and has ended recently.
     pub fn latency(&self) -> Duration {
         self.handle.latency.recent()
     }
@@ -532,8 +538,8 @@ impl Wal {
         state.failure.as_ref().or(state.blocked.as_ref()).or(state.full.as_ref()).cloned().map_or(Ok(()), Err)
     }
 
-    /// [`Wal::writable`] for a deletion of this size, which can use what is left of the last segment. A part of that stays
-    /// for votes, purges and the entries of new leaders.
+    /// Like `writable`, for a deletion of this size. On a full disk, a deletion may still use what is left of the last
+    /// segment, except for an eighth of a segment. That stays for votes, purges and the entries of new leaders.
     pub fn writable_by_deletion(&self, size: u64) -> Result<()> {
         let state = self.shared().lock();
         let is_exhausted = |_: &&Error| {

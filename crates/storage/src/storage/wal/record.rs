@@ -37,6 +37,7 @@ pub(super) const ENTRY_OVERHEAD: usize = 2 + POSITION_BYTES + 4;
 impl WalRecord {
     /// The number of bytes that [`WalRecord::encode`] adds.
     pub(super) fn size(&self) -> usize {
+        // Each record begins with one byte for its kind. An optional field takes a flag byte and its full size.
         match self {
             WalRecord::Entry(entry) => ENTRY_OVERHEAD + entry.bytes.len(),
             WalRecord::Vote(_) => 1 + 8 + 16 + 1,

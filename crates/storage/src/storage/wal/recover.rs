@@ -105,9 +105,10 @@ impl WalRecoveryReader<'_> {
         if self.segments == [1] {
             return Ok(None);
         }
-        // The last segment is empty: it was not used yet, or its first batch was interrupted. Both are possible only if
-        // the segment before it has a frame, and all frames there were synced. That batch has a lower number than the
-        // next one if an earlier start has dropped it, and the power has failed before its file was gone.
+        // The last segment is empty: it was not used yet, or its first batch was interrupted (torn). Either way, the
+        // segment before it must have a frame. A torn batch with a number above the next one proves that a synced batch
+        // is lost. A lower number is harmless: an earlier start has dropped that batch, and the power has failed before
+        // its file was gone.
         let before = self.read(last.saturating_sub(1)).await?;
         let next = before.next_batch();
         if next.is_none() || contents.torn.is_some_and(|torn| Some(torn) > next) {
@@ -116,10 +117,12 @@ impl WalRecoveryReader<'_> {
         Ok(Some(before))
     }
 
-    /// Reads the log back from its newest segment.
+    /// Rebuilds the log: replays all needed segments in order, up to the `newest` one, and makes the last batch
+    /// durable.
     async fn log(&self, newest: SegmentContents) -> Result<RecoveredLog> {
         let sequence = newest.segment.header.sequence;
         let damage = |what| Err(damaged(&newest.segment.path, FIRST_FRAME, what));
+        // The last purge record names the oldest segment that is needed. Every segment's first frame has one.
         let oldest = newest.frames.iter().flat_map(|frame| &frame.records).rev().find_map(|record| match record {
             WalRecord::Purge { oldest, .. } => Some(*oldest),
             _ => None,
@@ -135,6 +138,7 @@ impl WalRecoveryReader<'_> {
             contents.follows(before.as_ref())?;
             contents.replay(&mut tail, &mut ledger, &mut extents)?;
             before = Some(contents.without_records());
+            // Unload committed entries on the way, so that a long log fits into memory.
             if let Some(committed) = tail.committed {
                 tail.unload(committed.index, super::memory_limit(self.world) / limits::LOADED_LOG_DIVISOR);
             }
@@ -142,10 +146,11 @@ impl WalRecoveryReader<'_> {
         newest.follows(before.as_ref())?;
         newest.replay(&mut tail, &mut ledger, &mut extents)?;
         let purged = tail.purged.map(|purged| purged.index);
+        // The first entry must directly follow the last purged one.
         if tail.first_index().is_some_and(|first| purged.is_some_and(|purged| purged.checked_add(1) != Some(first))) {
             return damage("the entries after the last purge are missing");
         }
-        // The log was truncated below the committed entry. A lower position is always safe.
+        // Forget the committed position if the log was truncated below it. A lower position is always safe.
         let last = tail.last().map(|last| last.index);
         tail.committed = tail.committed.filter(|committed| Some(committed.index) <= last);
         let Some(batch) = newest.next_batch() else { return damage("it holds no batch") };
@@ -261,6 +266,7 @@ impl SegmentContents {
             last = body.start - frame::FRAME_HEADER..usize::try_from(end).unwrap_or(bytes.len());
             frames.push(RecoveredFrame { offset, batch: header.batch, records });
         }
+        // Search the rest of the file. A later frame is written only after this one was synced.
         let behind = (end + ALIGN..bytes.len() as u64).step_by(ALIGN as usize);
         if behind.into_iter().any(|offset| FrameHeader::read(bytes, offset, salt).is_some()) {
             return Err(damaged(&segment.path, end, "a synced batch cannot be read: a later one stands behind it"));
@@ -281,8 +287,10 @@ impl SegmentContents {
         Err(damaged(&before.segment.path, before.end, "a synced batch cannot be read: the next segment begins later"))
     }
 
+    /// Applies the records of this segment to the log in memory, the ledger and the extents.
     fn replay(&self, tail: &mut InMemoryLog, ledger: &mut SegmentLedger, extents: &mut LogExtentIndex) -> Result<()> {
         ledger.begin(self.segment.header.sequence);
+        // Each frame ends where the next one begins.
         let ends = self.frames.iter().skip(1).map(|next| next.offset).chain([self.end]);
         for (frame, end) in self.frames.iter().zip(ends) {
             extents.add(self.segment.header, frame.offset..end, &frame.records);

@@ -56,6 +56,7 @@ impl WalFileName {
             "spare" => WalFileName::Spare(sequence),
             _ => return None,
         };
+        // Accept only the exact spelling that the log writes, with all leading zeros.
         (name_is.to_string() == name).then_some(name_is)
     }
 
@@ -92,7 +93,7 @@ impl WalSegment {
 
 /// The writer's orders to the segment manager.
 pub(super) enum SegmentCommand {
-    /// Prepare this segment, with at least this capacity.
+    /// Prepare the segment with this sequence number and at least this capacity, and send it back.
     Prepare(u64, u64, oneshot::Sender<WalSegment>),
     /// This segment is no longer needed.
     Retire(u64),
@@ -118,8 +119,11 @@ impl SegmentManager {
         mut orders: mpsc::UnboundedReceiver<SegmentCommand>,
         shared: Arc<SharedWalState>,
     ) {
+        // The `Prepare` order that is still open.
         let mut wanted: Option<(u64, u64, oneshot::Sender<WalSegment>)> = None;
         loop {
+            // `None` is the timeout after which an open order is tried again. `Some(None)` means that the writer is
+            // gone.
             let order = match &wanted {
                 None => Some(orders.recv().await),
                 Some(_) => self.world.timeout(limits::FULL_DISK_RETRY, orders.recv()).await,

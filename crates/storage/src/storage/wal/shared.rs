@@ -94,6 +94,7 @@ impl SharedWalState {
         self.wake.notify_one();
     }
 
+    /// The part of `change` under the lock. On an error it hands `done` back, so that it is called without the lock.
     fn try_change(
         &self,
         records: impl IntoIterator<Item = WalRecord>,
@@ -111,7 +112,7 @@ impl SharedWalState {
             state.queue.push_back(QueuedWalRecord { record, done: None });
         }
         match state.queue.back_mut() {
-            // This is the caller's own record, because both steps hold the same lock.
+            // Every earlier change ends with a callback, so a last record without one is the caller's own.
             Some(item) if item.done.is_none() => item.done = Some(done),
             _ => {
                 // There is no change to write. A purge of nothing changes nothing, but carries the callback.
@@ -234,9 +235,11 @@ impl WalState {
         }
     }
 
-    /// The last index up to this entry that is on disk.
+    /// The highest index, at most that of `at`, whose entry is on disk. `None` if `at` or the last written entry is not
+    /// in the log in memory.
     pub(super) fn written_upto(&self, at: LogPosition) -> Option<u64> {
-        // A snapshot can be of another log than this one, and so can the files while a truncation is queued.
+        // Compare the terms too. A snapshot can end with an entry that this log lacks, and the files have replaced
+        // entries while a truncation is queued.
         let is_in_log = |at: LogPosition| self.tail.position(at.index) == Some(at);
         let written = self.extents.written.filter(|written| is_in_log(*written) && is_in_log(at))?;
         Some(written.index.min(at.index))
@@ -265,6 +268,7 @@ impl WalState {
         self.tail.apply(record)
     }
 
+    /// Takes up to `limit` bytes of records from the queue, but at least one. `None` if the queue is empty.
     fn take(&mut self, limit: usize) -> Option<WalWriteBatch> {
         let mut batch = WalWriteBatch { committed: self.tail.committed, ..WalWriteBatch::default() };
         let mut size = 0;

@@ -105,7 +105,7 @@ impl InMemoryLog {
             let entry = &mut self.entries[self.unloaded].entry;
             debug_assert!(entry.at.index <= upto, "an entry is unloaded before it is committed and on disk");
             probe!("an entry leaves the memory before its checkpoint");
-            // A start looks for the newest one.
+            // Memberships keep their bytes, because a start looks for the newest one in memory.
             if entry.kind != EntryKind::Membership {
                 entry.bytes = bytes::Bytes::new();
             }
@@ -122,8 +122,9 @@ impl InMemoryLog {
         self.entries.iter().map(|held| &held.entry).rfind(|entry| entry.kind == EntryKind::Membership).cloned()
     }
 
-    /// The entries with `start <= index < end`. None if one of them is unloaded.
+    /// The entries with `start <= index < end`. Empty if one of them is unloaded.
     pub(super) fn range(&self, start: u64, end: u64) -> Vec<LogEntry> {
+        // Turn both indexes into positions in `entries`, by counting the entries below them.
         let from = start.checked_sub(1).map_or(0, |before| self.count_through(before));
         let to = end.checked_sub(1).map_or(0, |last| self.count_through(last));
         if from < self.unloaded {
@@ -146,7 +147,7 @@ impl InMemoryLog {
         self.bytes_after_first(self.unloaded)
     }
 
-    /// About how much memory the entries take. An unloaded one keeps its place.
+    /// About how much memory the entries take. An unloaded one still has its slot in `entries`.
     pub(super) fn memory(&self) -> u64 {
         self.loaded_bytes() + (self.entries.len() * size_of::<InMemoryLogEntry>()) as u64
     }
@@ -155,10 +156,12 @@ impl InMemoryLog {
         self.bytes_after_first(self.count_through(index))
     }
 
+    /// The size of the entries without the first `count` ones.
     fn bytes_after_first(&self, count: usize) -> u64 {
         self.through() - count.checked_sub(1).map_or(self.base, |last| self.entries[last].through)
     }
 
+    /// The lowest index to purge up to so that at most `bytes` bytes stay. `None` if the log is not larger.
     pub(super) fn index_retaining(&self, bytes: u64) -> Option<u64> {
         let over = self.bytes().checked_sub(bytes).filter(|over| *over > 0)?;
         let at = self.entries.partition_point(|held| held.through - self.base < over);
@@ -169,6 +172,7 @@ impl InMemoryLog {
         self.entries.get(at).map(|held| held.entry.at.index)
     }
 
+    /// The running total of the sizes, up to and including the last entry.
     fn through(&self) -> u64 {
         self.entries.back().map_or(self.base, |last| last.through)
     }

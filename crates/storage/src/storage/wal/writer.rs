@@ -65,6 +65,7 @@ impl WalWriter {
         orders: mpsc::UnboundedSender<SegmentCommand>,
         clock: Arc<dyn Clock>,
     ) -> Result<WalWriter> {
+        // A placeholder. Both branches below order the next segment, which replaces it.
         let next = oneshot::channel().1;
         let mut writer = WalWriter { shared, ledger, segment, end, batch, buffer: Vec::new(), orders, next, clock };
         if end == FIRST_FRAME {
@@ -86,7 +87,7 @@ impl WalWriter {
             latency.end();
             if let Err(error) = &written {
                 tracing::error!("{error}");
-                // First make sure that no more changes are accepted.
+                // Record the failure before the callbacks run, so that no more changes are accepted.
                 self.shared.lock().failure.get_or_insert_with(|| error.clone());
             }
             debug_assert!(
@@ -103,13 +104,15 @@ impl WalWriter {
         }
     }
 
+    /// Writes a batch as one frame, in the next segment if it does not fit into this one.
     async fn write(&mut self, records: &[WalRecord], committed: Option<LogPosition>) -> Result<()> {
         let size: usize = records.iter().map(WalRecord::size).sum();
         if self.end + (FRAME_OVERHEAD + size) as u64 > self.segment.header.capacity && self.end > FIRST_FRAME {
             self.roll().await?;
         }
         if size > max_record(self.segment.header.capacity) {
-            // The next segment will be large enough, but it cannot begin before this one has a frame.
+            // The batch exceeds a whole segment, so it gets a larger one. An empty frame orders that segment, and gives
+            // this one the frame that it needs before the writer may leave it.
             let capacity = (FIRST_FRAME + (FRAME_OVERHEAD + size) as u64).next_multiple_of(ALIGN);
             self.write_frame(&[], None, capacity).await?;
             self.roll().await?;
@@ -117,7 +120,8 @@ impl WalWriter {
         self.write_frame(records, committed, 0).await
     }
 
-    /// The first frame of a segment orders the next segment, with at least `next_capacity`.
+    /// Writes and syncs one frame, records it as durable, and retires the segments that it frees. The first frame of a
+    /// segment also orders the next segment, with at least `next_capacity` bytes (0 for the usual size).
     async fn write_frame(
         &mut self,
         records: &[WalRecord],
@@ -125,6 +129,7 @@ impl WalWriter {
         next_capacity: u64,
     ) -> Result<()> {
         let first = self.end == FIRST_FRAME;
+        // Encoding changes the ledger, so each new attempt starts from this copy.
         let ledger = self.ledger.clone();
         // A failed sync may have dropped any part of the frame, and a second sync would not tell. So each attempt encodes
         // and writes all of it again. It has the same bytes each time, so the remains of two attempts can mix.
@@ -198,7 +203,7 @@ impl WalWriter {
         }
     }
 
-    /// Recovery reads from the encoded frame what the callers have queued.
+    /// Asserts that recovery would read from the encoded frame what the callers have queued.
     fn assert_readable(&self, queued: &[WalRecord], first: bool) {
         let header = frame::FrameHeader::decode(&self.buffer, self.end, self.segment.header.salt);
         let body = header.filter(|header| header.batch == self.batch).and_then(|header| header.body(&self.buffer, 0));
@@ -240,6 +245,7 @@ impl WalWriter {
         }
         for record in records {
             match record {
+                // Write the ledger's own purge record, which also names the oldest segment that is needed.
                 WalRecord::Purge { .. } => {
                     self.ledger.note(record);
                     self.put(&self.ledger.purge());

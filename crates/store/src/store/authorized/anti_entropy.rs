@@ -26,6 +26,7 @@ const SYNC_WARNINGS: usize = 10_000;
 pub(super) struct AntiEntropyWarnings(Mutex<(Instant, BTreeSet<u128>)>);
 
 impl AntiEntropyWarnings {
+    /// Whether to log this warning: it is new in the current interval, which has room for it. Records it if so.
     fn is_due(&self, node: &str, reason: &str, now: Instant) -> bool {
         let (since, logged) = &mut *self.0.locked();
         if logged.is_empty() || now.since(*since) >= limits::SYNC_WARNING_INTERVAL {
@@ -98,7 +99,8 @@ impl AuthorizedStore {
         self.0.store.read_local(|state| self.warn_if_exempt(caller, state, &authorize));
     }
 
-    /// Whether this is a sync whose token does not count.
+    /// Whether the caller is an agent of this datacenter that syncs while the tokens of agents are not enforced. Such a
+    /// caller has `exempt_permissions`, whatever its token allows.
     pub(super) fn is_exempt(&self, caller: &Caller, state: &State) -> bool {
         caller.is_agent() && caller.datacenter() == self.0.store.identity().datacenter && !state.enforces_agent_tokens()
     }
@@ -161,9 +163,10 @@ pub(super) fn exempt_permissions(agent: &str) -> Permissions {
     Permissions::new(TokenBearer::Agent(agent.into()), rules, AccessLevel::Deny)
 }
 
-/// If a sync only updates checks that the catalog has, or brings back a service that has left with its node, this returns
-/// the removal of that node. Whoever may do that can hide the instances, or remove their failing checks. So that token may
-/// also do this, and a service and its health outlive the token that has registered it.
+/// A second way to authorize an agent's sync of its own node: returns the node's removal, whose permission then
+/// suffices. This applies only if the sync updates checks that the catalog has, or brings back a service that has left
+/// with its node. Whoever may remove the node can already hide its instances and failing checks, so this grants nothing
+/// new. It lets a service and its health outlive the token that has registered it.
 pub(super) fn own_sync_as_removal(state: &State, caller: &Caller, command: &Command) -> Option<Command> {
     let Command::Register(registration) = command else { return None };
     let (catalog, node) = (state.catalog(), &registration.node);
@@ -192,8 +195,8 @@ fn check_may_return(catalog: &Catalog, node: &str, check: &Check, service: &str)
     owners.all(|owner| owner.eq_ignore_ascii_case(service))
 }
 
-/// Leaves out of a sync what needs the permission for the agent's node, if the token lacks it and the sync can do
-/// without.
+/// Reduces a sync for a token that may not write the agent's node. A registration then leaves an existing node as it
+/// is. The removal of a service or check that is already gone becomes `None`.
 fn narrowed(state: &State, permissions: &Permissions, agent: &str, command: &Command) -> Option<Command> {
     let (catalog, mut command) = (state.catalog(), command.clone());
     if permissions.allows(AclResource::Node, agent, AccessLevel::Write) {

@@ -84,12 +84,12 @@ impl Caller {
         Caller { may_be_user: true, common_name, ..self }
     }
 
-    /// Whether `auth enable` applies to it.
+    /// Whether the caller is a client of etcd's port, and etcd's `auth enable` is in effect.
     pub(super) fn must_authenticate(&self, state: &State) -> bool {
         self.may_be_user && state.users().is_enabled()
     }
 
-    /// Replaces [`ConfirmWithLeader::Always`].
+    /// Sets when the leader must confirm the caller's permissions. The default is `ConfirmWithLeader::Always`.
     pub fn confirming(self, confirm: ConfirmWithLeader) -> Caller {
         Caller { confirm, ..self }
     }
@@ -110,7 +110,7 @@ impl Caller {
         self.address
     }
 
-    /// What tells it from other clients without a token.
+    /// The address and the agent, which tell clients without a token apart.
     pub(crate) fn host(&self) -> ClientHost {
         ClientHost::new(self.address, &self.agent)
     }

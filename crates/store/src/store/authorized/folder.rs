@@ -33,6 +33,7 @@ impl AuthorizedWriter<'_> {
     ) -> Result<CommandReply, WriteError> {
         let world = self.store.unchecked().world();
         let mut parts = parts(std::mem::take(&mut commit.edits), world.entropy.portion(PUSH_PART));
+        // The last part travels in the final entry. A change with only one part needs no staging.
         commit.edits = parts.pop().unwrap_or_default();
         if parts.is_empty() {
             return self.write(change(commit).into()).await;
@@ -54,7 +55,8 @@ impl AuthorizedWriter<'_> {
             self.write(change(commit).into()).await
         };
         let written = written.await;
-        // After any other failure, the log may be out of reach. The parts end by themselves.
+        // Abandon the staged parts if the change was certainly not applied. After other failures the log may be out of
+        // reach, and the parts expire by themselves.
         let has_parts_left = match &written {
             // A conflict has dropped the parts.
             Err(WriteError::Refused(refusal)) => !refusal.is_conflict(),
@@ -77,8 +79,7 @@ impl AuthorizedWriter<'_> {
 
     /// What [`AuthorizedWriter::commit`] would return now, with the revision that the folder has. It writes nothing.
     ///
-    /// # Errors
-    /// The same.
+    /// As `commit`.
     pub async fn dry_run(&self, commit: FolderCommit) -> Result<CommandReply, WriteError> {
         let (prefix, command) = (commit.prefix.clone(), Command::from(FolderChange::Commit(commit)));
         self.store.permit(self.caller, &command, true).await?;
@@ -90,6 +91,8 @@ impl AuthorizedWriter<'_> {
                 return Ok(reply);
             }
         }
+        // Apply the commit to a copy of the state. The reply gets the folder's present revision, because the new one
+        // will never exist.
         let simulate = move || {
             let revision = state.folder_revision(prefix.as_bytes());
             let entry = CommandEntry::new(state.log_time(), command);

@@ -22,6 +22,8 @@ pub struct CallerGroup {
     store: AuthorizedStore,
     id: Uuid,
     members: BTreeMap<u64, CallerGroupMember>,
+    /// Pairs of a source and a member's number. A source is the token, a role or a policy that gives a member
+    /// permissions.
     by_source: BTreeSet<(Uuid, u64)>,
     /// A token expires without a change of the state (A3).
     expiring: BTreeMap<u64, Arc<TokenRow>>,
@@ -60,6 +62,7 @@ impl CallerGroup {
         if !authorizer.is_open() {
             let row =
                 state.acl().token(authorizer.accessor()?).filter(|_| !self.store.needs_primary(caller.token()))?;
+            // `life` only tells here whether the token expires at all, so the time does not matter.
             self.expiring.extend(row.life(state, || 0).map(|_| (number, row.clone())));
         }
         let sources = sources_of(state, &authorizer);
@@ -93,6 +96,7 @@ impl CallerGroup {
         let view = self.store.unchecked().raft().view();
         let state = &view.state;
         let index = state.index_of(WatchSubject::Acl);
+        // If the recent changes do not tell which members are concerned, check each member.
         let mut outdated = self.changed_up_to(index).unwrap_or_else(|| {
             self.select(|CallerGroupMember { caller, authorizer, sources, revision }| {
                 *sources != sources_of(state, authorizer)
@@ -115,6 +119,7 @@ impl CallerGroup {
         let scope = WatchScope::Prefix(WatchSubject::Acl, "".into());
         let mut changed = BTreeSet::new();
         for (key, revision) in self.store.unchecked().changes_between(&scope, self.checked, index)? {
+            // The empty key stands for a change that concerns everybody.
             if key.as_bytes().is_empty() {
                 return None;
             }
@@ -141,7 +146,8 @@ impl Drop for CallerGroup {
     }
 }
 
-/// While access control is off, the nil id stands in, so that the group hears when it is turned on.
+/// The ids of the token, roles and policies that give a caller its permissions. While access control is off, the nil id
+/// stands in, so that the group hears when it is turned on.
 fn sources_of(state: &State, authorizer: &Authorizer) -> BTreeSet<Uuid> {
     state.acl().sources_of(authorizer.accessor().unwrap_or_default())
 }

@@ -182,9 +182,9 @@ impl AuthorizedStore {
         !caller.token().is_empty() && (self.0.is_recovery)(caller.token())
     }
 
-    /// Looks at this server's state, unless `newest`. If that refuses the caller, looks at the newest state, because
-    /// another server may have just added the permission. The caller's [`ConfirmWithLeader`] says what happens without
-    /// a leader.
+    /// Runs `evaluate` with the caller's permissions. Unless `newest` is set, it tries this server's state first. If
+    /// that refuses the caller, it tries a state that the leader has confirmed, because another server may have just
+    /// added the permission. The caller's `ConfirmWithLeader` says what happens without a leader.
     async fn decide<T, E: From<AccessError>>(
         &self,
         caller: &Caller,
@@ -199,7 +199,8 @@ impl AuthorizedStore {
         {
             return Ok(found);
         }
-        // A server that has heard no leader since its start may not have applied its own log yet.
+        // These callers do without a leader: catch up if one responds, and then decide here. `AtStart` needs one
+        // contact since the start, because before it this server may not have applied its own log.
         if stale || (caller.confirm == ConfirmWithLeader::AtStart && self.leader_contact().await.is_some()) {
             Box::pin(self.catch_up()).await;
             return store.read_local(at);

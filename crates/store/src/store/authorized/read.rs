@@ -55,7 +55,7 @@ impl AuthorizedStore {
             awaits_token.store(matches!(authorizer, Err(AccessError::Failed(_))), Ordering::Relaxed);
             match authorizer.map_err(E::from).and_then(|authorizer| evaluate(state, &authorizer)) {
                 Ok(ReadResult { value, index }) => ReadResult { value: value.map(Ok), index },
-                // A refusal is sent at once, also by a blocking query.
+                // The highest index ends any wait, so a blocking query returns a refusal at once.
                 Err(refused) => ReadResult { value: Some(Err(refused)), index: u64::MAX },
             }
         };
@@ -75,7 +75,8 @@ impl AuthorizedStore {
             }
         }
 
-        // Read without blocking. If the token cannot be looked up yet, wait for it a few times.
+        // A plain read comes here, and so does a blocking query whose permissions have changed or whose token could not
+        // be looked up. Read without blocking, and wait a few times for such a token.
         let at_once = ReadOptions { index: 0, ..options.clone() };
         let mut waits_left = limits::TOKEN_WAITS;
         loop {
@@ -108,7 +109,7 @@ impl AuthorizedStore {
     /// Waits until the permissions of the caller's token differ from these.
     async fn permissions_changed(&self, caller: &Caller, before: Result<Permissions, UnknownToken>) {
         loop {
-            // Before the comparison, so that no change falls between it and the wait.
+            // Subscribe before the comparison, so that no change falls between it and the wait.
             let subscriber = self.subscribe(caller);
             if self.0.store.read_local(|state| self.0.access.permissions(state, caller.token())) != before {
                 return;

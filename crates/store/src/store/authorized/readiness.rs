@@ -39,6 +39,8 @@ impl AuthorizedStore {
         loop {
             let fresh = self.0.store.fresh_view(options).await?;
             let state = &fresh.view.state;
+            // A state is early if it cannot decide about the token yet: it lacks the first tokens, or the primary
+            // datacenter has yet to confirm them.
             let may_be_early = !self.has_tokens_in(state) || self.0.access.awaits_confirmation();
             let is_early = may_be_early && matches!(self.authorizer(caller, state), Err(AccessError::Failed(_)));
             if !is_early || waits.next().is_none() {
@@ -103,10 +105,11 @@ impl AuthorizedStore {
             return Ok(());
         }
         let waited = if self.lacks_acl_state(caller) { self.wait_for_acl().await } else { Ok(()) };
-        // Also a first copy counts only when the primary datacenter has confirmed it.
+        // Even the first copy of the tokens counts only when the primary datacenter has confirmed it.
         if self.needs_primary(caller.token()) {
             self.catch_up_with_primary().await;
         }
+        // If the primary datacenter has resolved the token, a failed wait for the local tokens does not matter.
         if self.resolve_in_primary(caller.token()).await? { Ok(()) } else { waited }
     }
 

@@ -67,7 +67,8 @@ impl AuthorizedStream {
             };
             let (revision, mut changes) = match scanned {
                 HistoryScanResult::Event(KeyStreamEvent::Changes { revision, changes }) => (revision, changes),
-                // A bookmark says that the client is up to date.
+                // Only a bookmark is left here. It tells the client that it is up to date, so a stale server sends
+                // none.
                 HistoryScanResult::Event(_) => return self.is_fresh().then_some(scanned),
                 HistoryScanResult::Long(mut long) => {
                     long.authorizer = authorizer;
@@ -108,6 +109,7 @@ impl AuthorizedStream {
     /// Waits until there may be an event, or the stream may be over.
     pub async fn changed(&self) {
         let store = &self.store.0.store;
+        // Ends when this server lags, and its last contact with the leader is older than `max_stale`.
         let too_stale = async {
             store.raft().stale().await;
             let age = store.raft().last_contact().unwrap_or(Duration::MAX);

@@ -46,6 +46,7 @@ impl TokenSubscriptions {
 
     /// Ends the subscriptions that a changed key of [`WatchSubject::Acl`] concerns. The empty key concerns all.
     fn notify(&mut self, changed: &Key) {
+        // Every change concerns the secrets that the state lacks.
         self.end(None);
         if changed.as_bytes().is_empty() {
             self.tokens.clear();
@@ -78,6 +79,7 @@ impl TokenSubscriber<'_> {
 
 impl Drop for TokenSubscriber<'_> {
     fn drop(&mut self) {
+        // The last reader of a token ends its subscription.
         self.receiver = None;
         let mut all = self.all.locked();
         if all.tokens.get(&self.token).is_some_and(|(sender, _)| sender.is_closed()) {
@@ -105,7 +107,8 @@ impl AuthorizedStore {
         let store = &self.0.store;
         let following = async {
             let wait = loop {
-                // Without access control, this would count as a blocking query that no client has sent.
+                // Register only when access control is on, or the wait would count as a blocking query that no client
+                // has sent.
                 if self.0.access.is_on()
                     && let Ok(wait) = store.inner.watch.wait(WatchScope::Prefix(WatchSubject::Acl, "".into()))
                 {
@@ -115,6 +118,7 @@ impl AuthorizedStore {
             };
             let mut seen = 0;
             loop {
+                // If the changes are forgotten, the empty key ends all subscriptions.
                 for changed in wait.changed_keys(&mut seen).unwrap_or_else(|| vec!["".into()]) {
                     self.0.subscriptions.locked().notify(&changed);
                 }

@@ -33,7 +33,7 @@ impl AuthorizedStore {
         }
     }
 
-    /// `None` if users make no difference to this caller.
+    /// The caller's permissions according to etcd's users and roles. `None` if only its ACL token decides.
     pub(super) fn permissions_by_users(
         &self,
         caller: &Caller,

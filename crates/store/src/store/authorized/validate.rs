@@ -45,7 +45,7 @@ pub struct WriteOptions {
 
 /// A command that the rules allow.
 pub(super) struct ValidatedCommand {
-    /// The command with its stamp and its fence, if it needs one of them.
+    /// The command wrapped with its author, expiry and fence. `None` if it needs none of them.
     pub annotated: Option<Command>,
     /// The index of the rules, if they concern the command.
     pub index: Option<u64>,
@@ -64,10 +64,12 @@ impl AuthorizedStore {
         let is_folder = matches!(command, Command::Folder(_));
         let mut names_keys = is_folder;
         command.key_writes(&mut |_| names_keys = true);
+        // The index of the rules, if none of them applies to the command. Changes of rules count under `Revoked`.
         let plain = |state: &State| (!command.has_rule(state.rules())).then(|| state.index_of(WatchSubject::Revoked));
         if !names_keys && fence.is_none() {
             return Ok(ValidatedCommand { annotated: None, index: None });
         }
+        // The fast path: no rule applies, and the command needs no annotation.
         if !(newest || is_folder || options.expire.is_some() || fence.is_some())
             && let Some(index) = self.0.store.read_local(plain)
         {
@@ -96,6 +98,7 @@ impl AuthorizedStore {
         }
     }
 
+    /// The slow path of `validate`: checks the values, and wraps the command with its author, expiry and fence.
     async fn validate_ruled(
         &self,
         caller: &Caller,
@@ -105,7 +108,7 @@ impl AuthorizedStore {
         mut newest: bool,
     ) -> Result<ValidatedCommand, AccessError> {
         let store = &self.0.store;
-        // The annotation hides the version of its command from the leader.
+        // The leader sees only the cluster version that the wrapper needs, so check that of the inner command here.
         store.raft().require_version(command.first_version()).await?;
         let state = loop {
             let state = match newest {
@@ -114,7 +117,7 @@ impl AuthorizedStore {
             };
             match self.check_values(caller, &state, command).await {
                 Ok(()) => break state,
-                // Another server may have just changed the rule.
+                // Another server may have just changed the rule, so only the newest state refuses a value.
                 Err(Error::Request(_)) if !newest => newest = true,
                 Err(error) => return Err(error.into()),
             }
@@ -198,10 +201,12 @@ impl AuthorizedStore {
         let reason = "Nothing was written: too many values wait for validation; repeat the request";
         let permit = permit.ok_or_else(|| busy::client_excess(reason))?;
         self.0.store.raft().admit_validation()?;
+        // The closure holds the permit until the parser ends, also if the caller has left.
         world.blocking(move || (parse(), permit).0).await.map_err(|lost| Error::Retry(lost.to_string()))
     }
 
-    /// The author comes from the token, or else from the connection.
+    /// The author, time and message to record with a write. The author comes from the token, or else from the
+    /// connection.
     pub fn stamp(&self, caller: &Caller, state: &State, message: &str) -> AuthorStamp {
         let permissions =
             self.0.access.is_on_in(state).then(|| self.0.access.permissions(state, caller.token()).ok()).flatten();

@@ -73,7 +73,7 @@ impl<'a> AuthorizedWriter<'a> {
         AuthorizedWriter { request, ..self }
     }
 
-    /// For an entry that changes nothing by itself.
+    /// Drops the fence, for an entry that changes nothing by itself, such as a staged part.
     pub(super) fn without_fence(self) -> Self {
         AuthorizedWriter { fence: None, ..self }
     }
@@ -103,6 +103,7 @@ impl<'a> AuthorizedWriter<'a> {
             Some(fence) => fence.onto_key_write(command),
             None => command,
         };
+        // One attempt. A command that may not enter the log gets its response from a copy of the state.
         let write = |WriteAttempt { origin, annotated, unlogged }| async move {
             let command = annotated.as_ref().unwrap_or(command);
             let response = match unlogged {
@@ -123,6 +124,7 @@ impl<'a> AuthorizedWriter<'a> {
     /// The permission is missing, or as that function.
     pub async fn lock(&self, lock: Key, session: Uuid, wait: Option<Duration>) -> Result<Option<u64>, WriteError> {
         debug_assert!(self.fence.is_none(), "G3: a request for a lock would drop its fence");
+        // This command is only authorized and validated. `acquire_lock` writes the real one.
         let command = Command::LockQueue { lock: lock.clone(), session, wait: Duration::ZERO };
         let (store, stopping) = (self.store.unchecked(), &self.store.0.stopping);
         let queue = |WriteAttempt { origin, .. }| {
@@ -144,6 +146,7 @@ impl<'a> AuthorizedWriter<'a> {
         if new.node.is_empty() {
             new.node = self.caller.agent().into();
         }
+        // This command is only authorized, for which the node suffices. `open_session` writes the real one.
         let session = Session { node: new.node.clone(), ..Session::default() };
         let command = Command::SessionCreate { id: Uuid::nil(), session };
         let create =
@@ -166,7 +169,8 @@ impl<'a> AuthorizedWriter<'a> {
             // Check the caller's permissions.
             let PermittedCommand { token, permissions_index, mut unlogged } =
                 store.permit(caller, command, newest).await?;
-            // The reply tells of the lock, so a caller that exercises no permission to write must be able to read it.
+            // The reply to a fenced command reveals the state of the lock. A command that stays out of the log has used
+            // no permission to write, so its caller must be allowed to read the lock.
             if let (Some(LockFence { lock, .. }), Some(state)) = (fence, &unlogged) {
                 let authorizer = store.authorizer(caller, state)?;
                 authorizer.demand(AclResource::Key, lock.as_bytes(), AccessLevel::Read).map_err(AccessError::from)?;
@@ -222,7 +226,8 @@ impl<'a> AuthorizedWriter<'a> {
 }
 
 impl AuthorizedStore {
-    /// The attempts of a write whose permissions or rules change while it is on its way.
+    /// Numbers the attempts of a write whose permissions or rules change while it is on its way. After
+    /// `AUTHORIZATION_TRIES` repeats, it goes on for `REAUTHORIZE_TIMEOUT`, and then ends.
     pub(in crate::store) fn attempts(&self) -> impl Iterator<Item = usize> {
         let world = self.0.store.world();
         let mut deadline = None;
@@ -253,12 +258,14 @@ impl AuthorizedStore {
             return Ok(PermittedCommand { permissions_index, ..PermittedCommand::default() });
         }
 
-        // The log does not check again what some commands replace or delete, so for those this server must not be behind.
+        // Use the newest state if it is not known yet whether access control is on, or if the permission depends on
+        // rows that the command replaces or deletes, which the log does not check again.
         let is_on = must_authenticate || self.0.access.is_on();
         let newest = newest
             || !is_on
             || self.0.store.read_local(|state| needs_newest(state, command))
             || self.depends_on_leased_keys(caller, command);
+        // A change of the catalog needs the newest state too, unless the caller may write the whole catalog.
         let changes_catalog = changes_catalog(command);
         if changes_catalog
             && !newest
@@ -325,6 +332,7 @@ impl AuthorizedStore {
             true if parts.iter().all(TxnOperation::only_reads) => {
                 Ok(self.read_once(caller, options, refused).await?.value.unwrap_or_default())
             }
+            // Believe this server's state if it allows everything. Only the newest state refuses a part.
             true if self.decide(caller, false, &refused).await?.is_empty() => Ok(Vec::new()),
             true => self.decide(caller, true, &refused).await,
         }
@@ -340,6 +348,7 @@ impl AuthorizedStore {
             let PermittedCommand { token, permissions_index, .. } =
                 self.permit(caller, &Command::SessionDestroy { id }, false).await?;
             let stamp = permissions_index.map(|permissions_index| AuthorizationStamp { token, permissions_index });
+            // `None` means that the permissions have changed since the check, so try again.
             if let Some(renewed) = guarded::send(store.raft(), stamp, requests::RenewSession(id)).await? {
                 return Ok(LiveSession::after(id, renewed));
             }
@@ -347,7 +356,8 @@ impl AuthorizedStore {
         Err(attempts_exhausted(store.world()).into())
     }
 
-    /// The stamp of a request that this state has authorized.
+    /// The token and the index of the permissions in this state. With them, the leader can refuse a request whose
+    /// permissions have changed since.
     pub(in crate::store) fn authorization_stamp(
         &self,
         caller: &Caller,

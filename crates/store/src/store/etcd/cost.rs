@@ -19,12 +19,12 @@ fn count(keys: &EtcdKeySpace, range: &KeyRange) -> usize {
     }
 }
 
-/// The rows that its comparisons can visit. No budget of a read stops them.
+/// The rows that a transaction's comparisons can visit. The read budget does not limit comparisons.
 pub(super) fn compared_rows(keys: &EtcdKeySpace, txn: &EtcdTxn) -> usize {
     txn.0.iter().flat_map(|block| &block.compare).map(|compare| count(keys, &compare.range)).sum()
 }
 
-/// The memory that collecting and sorting its rows takes.
+/// The memory for collecting and sorting the rows of a transaction's ranges, in both branches, up to its read budget.
 pub(super) fn read_bytes(keys: &EtcdKeySpace, txn: &EtcdTxn) -> usize {
     let rows =
         txn.0.iter().flat_map(|block| block.success.iter().chain(&block.failure)).map(|operation| match operation {
@@ -40,7 +40,7 @@ fn is_plain_deletion(txn: &EtcdTxn) -> bool {
     compare.is_empty() && matches!(success[..], [EtcdOp::Delete { returns_old: true, .. }])
 }
 
-/// The memory that making the results of an executed transaction again takes. It visits the changes of its revision.
+/// The memory for rebuilding the results of an executed transaction. The estimate visits the changes of its revision.
 pub(super) fn evaluation_bytes(keys: &EtcdKeySpace, txn: &EtcdTxn, executed: &ExecutedEtcdChange) -> usize {
     let changes = if executed.has_changed { etcd_changes(keys.history(), executed.revision).count() } else { 0 };
     let each = if is_plain_deletion(txn) { ETCD_COLLECTED_ROW } else { ETCD_REPEATED_CHANGE };

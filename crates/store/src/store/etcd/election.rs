@@ -33,7 +33,7 @@ pub struct ElectionObserver {
 }
 
 impl ElectionObserver {
-    /// Returns the leader if it has changed.
+    /// Records the leader at a revision. Returns it if the leader or its row has changed.
     fn move_to(&mut self, revision: u64, leader: Option<(Key, Arc<EtcdKeyRow>)>) -> Option<ElectionLeader> {
         let before = self.leader.take();
         (self.revision, self.leader) = (revision, leader.as_ref().map(|(key, row)| (key.clone(), row.mod_revision)));
@@ -76,12 +76,15 @@ impl EtcdStore {
         observer: &mut ElectionObserver,
     ) -> Result<ElectionLeader, EtcdError> {
         loop {
+            // While there is a leader, only its key matters. Otherwise any new key of the queue can lead.
             let range = observer.leader.as_ref().map_or_else(|| observer.queue.clone(), |(key, _)| single(key));
             let event = self.next_event(caller, range, observer.revision).await?;
             let new_leader = match event.as_deref() {
+                // The leader has put its key again, and still leads.
                 Some(EtcdEvent { key, revision, after: Some(row), .. }) if observer.leader.is_some() => {
                     observer.move_to(*revision, Some((key.clone(), row.clone())))
                 }
+                // The leader is gone, a first candidate has come, or the history has lost the event: read who leads.
                 event => {
                     match self.read_leader(caller, observer, event.map(|it| it.revision), ReadConsistency::Stale).await
                     {
@@ -122,6 +125,7 @@ impl EtcdStore {
         let (mut watch, _) = Box::pin(self.watch(caller, range, Some(after + 1))).await?;
         let (store, mut wakes) = (self.store(), pin!(watch.wakes()));
         loop {
+            // Wake up now and then even without a change, so that a revoked permission ends the wait.
             store.world().timeout(limits::ETCD_PERMISSIONS_CHECK, wakes.next()).await;
             // Other tasks run while it goes through a long history.
             let pause = || store.world().sleep(Duration::from_millis(1));

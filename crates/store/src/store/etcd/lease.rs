@@ -33,6 +33,7 @@ impl EtcdWriter<'_> {
     /// # Errors
     /// As [`EtcdWriter::write`].
     pub async fn grant(&self, id: i64, ttl: u64) -> Result<(i64, u64, u64), WriteError<EtcdError>> {
+        // The shift clears the sign bit, and 0 is not a valid id.
         let drawn = || (self.keys.store().world().entropy.u64() >> 1).max(1).cast_signed();
         let (lease, ttl) = (if id == 0 { drawn() } else { id }, ttl.max(limits::MIN_ETCD_TTL));
         self.write(EtcdChange::Grant { lease, ttl }).await.map(|done| (lease, ttl, done.revision))
@@ -47,7 +48,8 @@ impl EtcdStore {
     pub async fn renew(&self, caller: &Caller, id: i64) -> Result<Option<EtcdLease>, EtcdError> {
         let raft = &self.store().inner.raft;
         for attempt in self.authorized.attempts() {
-            // This server may not know the lease yet, or know an earlier one with the same id.
+            // The first attempt uses this server's state, which may lack the lease, or have an earlier one with the
+            // same id. So only later attempts, which read linearizably, may refuse or report the lease as gone.
             let is_newest = attempt > 0;
             let view = if is_newest { raft.linearizable().await? } else { raft.view() };
             let keys = view.state.etcd();
@@ -57,7 +59,8 @@ impl EtcdStore {
                 Err(_) if !is_newest => continue,
                 permitted => permitted?,
             }
-            // Not as a lease that is gone: a client that keeps trying has it again after the cutover.
+            // Only the source of an import can renew a copied lease. Report an error, and not a lease that is gone: a
+            // client that keeps trying can renew it again after the cutover.
             match check_lease_not_copied(&view.state, id) {
                 Err(_) if !is_newest => continue,
                 Err(refusal) => {
@@ -74,6 +77,7 @@ impl EtcdStore {
             match renewed {
                 Some(RenewResponse::Alive(lease)) => return Ok(Some(lease)),
                 Some(_) if is_newest => return Ok(None),
+                // The permissions have changed, or the lease seems gone in a state that may be stale: try again.
                 _ => {}
             }
         }
@@ -99,7 +103,7 @@ impl EtcdStore {
         })?;
         let Some(lease) = space.lease(id) else { return Ok(None) };
         if check_lease_not_copied(&view.state, id).is_err() {
-            // The source can end it at any moment.
+            // The lease is a copy from the source of an import, which can end it at any moment. So no time is promised.
             return Ok(Some((LeaseLeft { lease, left: Duration::ZERO }, keys_of_lease(space, listed_lease))));
         }
         let LeasesResponse(left) = requests::send(&self.store().inner.raft, requests::EtcdLease(lease.timer())).await?;
@@ -115,6 +119,7 @@ impl EtcdStore {
         let view = self.authorized.fresh_view(caller, &ReadOptions::default()).await?.view;
         let (keys, authorizer) = (view.state.etcd(), self.authorized.authorizer(caller, &view.state)?);
         let ids = etcd_leases(keys).map(|lease| lease.id);
+        // Check each lease, and `NO_LEASE` first, so that an empty list needs the permission to use leases too.
         if !authorizer.permissions().allows_all(AclResource::EtcdKey, "", AccessLevel::Read) {
             for (seen, id) in (1_usize..).zip(std::iter::once(NO_LEASE).chain(ids.clone())) {
                 acl::etcd::permit_lease(keys, authorizer.permissions(), id, AccessLevel::Read)?;

@@ -59,7 +59,7 @@ pub(super) fn queue_of(name: &[u8]) -> KeyRange {
     KeyRange::prefix(&[name, b"/"].concat())
 }
 
-/// Reads the holder.
+/// The query for the holder: the key of the queue with the lowest create revision.
 pub(super) fn first_of(queue: &KeyRange) -> RangeQuery {
     RangeQuery { sort: SortTarget::Created, limit: Some(1), ..RangeQuery::all(queue.clone()) }
 }
@@ -97,7 +97,7 @@ impl EtcdWriter<'_> {
         lease: i64,
         value: Option<Bytes>,
     ) -> Result<LockCandidate, WriteError<EtcdError>> {
-        // As Go prints it.
+        // The lease in hexadecimal, with a sign if it is negative, as etcd's Go client writes it.
         let suffix = format!("/{}{:x}", if lease < 0 { "-" } else { "" }, lease.unsigned_abs());
         let (key, queue) = (Key::from(&[name, suffix.as_bytes()].concat()[..]), queue_of(name));
         let epoch = self.keys.store().read_local(State::epoch);
@@ -105,6 +105,7 @@ impl EtcdWriter<'_> {
         let put = EtcdOp::Put(PutOp { key: key.clone(), value: first_value, lease: Some(lease), returns_old: false });
         // A new key is the last, so the length of the queue tells whether it is the first.
         let count = EtcdOp::Range(RangeQuery { count_only: true, ..RangeQuery::all(queue.clone()) });
+        // If the key is missing (create revision 0), put it and count the queue. Otherwise read it.
         let txn = provided(
             &key,
             CompareTarget::Created(0),
@@ -140,6 +141,7 @@ impl EtcdWriter<'_> {
         if *was_first {
             return Ok(Some(*created));
         }
+        // The key directly ahead: the newest one that was created before the candidate's.
         let previous = RangeQuery { descending: true, created: (0, created - 1), ..first_of(queue) };
         // A client can have created the key together with others. Then the smallest of them is the first.
         let reads = [RangeQuery::all(single(key)), previous].into_iter().chain(is_shared.then(|| first_of(queue)));
@@ -154,6 +156,8 @@ impl EtcdWriter<'_> {
             }
             match rows.flatten().find(|(other, _)| other != key).map(|(other, row)| (other, row.create_revision)) {
                 Some(ahead) => self.wait_for_deletion(candidate, ahead).await?,
+                // Nobody is ahead, but another call has created the key. Put it again, so that this other call can no
+                // longer withdraw it.
                 None if *is_shared => {
                     probe!("a repeated call for an etcd lock puts its key again");
                     let put = PutOp { key: key.clone(), value: value.clone(), lease: Some(*lease), returns_old: false };
@@ -182,6 +186,7 @@ impl EtcdWriter<'_> {
             let exists = |key, created| state.etcd().get(key).is_some_and(|row| row.create_revision == created);
             self.keys.permit(self.caller, state, may).map(|()| exists(key, *created) && exists(&ahead.0, ahead.1))
         };
+        // The timeout repeats the check of the permissions while neither key changes.
         while store.read_local(both_exist)? {
             store
                 .world()
@@ -206,7 +211,7 @@ impl EtcdWriter<'_> {
     }
 
     async fn put_again(&self, put: PutOp, created: u64) -> Result<Option<u64>, WriteError<EtcdError>> {
-        // 0 would match a key that does not exist.
+        // 0 would match a key that does not exist, so an invalid revision becomes -1, which matches nothing.
         let created = i64::try_from(created).ok().filter(|created| *created > 0).unwrap_or(-1);
         let txn = provided(&put.key.clone(), CompareTarget::Created(created), vec![EtcdOp::Put(put)], Vec::new());
         let EtcdTxnResult { revision, results } = self.transact(txn, ReadConsistency::Default).await?;
@@ -221,10 +226,12 @@ impl EtcdStore {
     /// # Errors
     /// As [`Store::submit`](crate::store::Store::submit).
     pub async fn withdraw(&self, candidate: &LockCandidate) -> Result<(), Error> {
+        // Only the call that has created the key withdraws it.
         if candidate.is_shared {
             return Ok(());
         }
         probe!("a call for an etcd lock withdraws its key");
+        // The mod revision still equals the create revision only if no other call has put the key again.
         let txn = deletion(&candidate.key, CompareTarget::Modified(candidate.created.cast_signed()));
         self.store().submit(None, Command::Etcd(EtcdChange::Txn(txn).into())).await.map(drop)
     }

@@ -116,14 +116,15 @@ impl EtcdStore {
             if !state.etcd().compares_too_much(txn) {
                 return Ok(());
             }
-            // The refusal tells how many keys a range has.
+            // The refusal reveals how many keys a range has, so check the permissions first.
             self.permit(caller, state, |permissions| acl::etcd::permit_txn(state.etcd(), permissions, txn))?;
             Err(Error::Request(COMPARES_TOO_MUCH.into()).into())
         })
     }
 
-    /// Reads, or takes the results out of what the log has executed. If it has none, they come from the history. The
-    /// account pays for the memory of long work. It need not wait, because the fair queue bounds that work.
+    /// The results of a transaction. Without `executed` it only reads, and is served here. Otherwise the results come
+    /// from the log's reply, or from the history if they were too large for that reply. The account is charged for the
+    /// memory of long work without a wait, because the fair queue bounds that work.
     async fn results(
         &self,
         (caller, account): (&Caller, Option<&BudgetAccount>),
@@ -192,7 +193,7 @@ impl EtcdStore {
         Ok((RangeScan::new(snapshot, query), newest))
     }
 
-    /// Keys in which a range is as it was at a revision.
+    /// A snapshot in which `range` has the rows that it had at `revision`. Keys outside the range can be newer.
     async fn earlier(
         &self,
         caller: &Caller,
@@ -201,9 +202,11 @@ impl EtcdStore {
         revision: u64,
     ) -> Result<KeySpaceSnapshot, EtcdError> {
         keys.check_readable(revision).map_err(EtcdError::Refused)?;
+        // A key that has not changed since is the same in the newest snapshot.
         if range.end == RangeEnd::Single && keys.get(&range.from).is_some_and(|row| row.mod_revision <= revision) {
             return Ok(keys.snapshot());
         }
+        // Rebuild a near revision on this thread, and a distant one in the background.
         let snapshot = match self.snapshots.get(keys, revision, ETCD_NEAR_PAST) {
             None => self.in_background(caller, keys.clone(), move |_, past| past(revision)).await?,
             near => near,
@@ -211,6 +214,7 @@ impl EtcdStore {
         snapshot.ok_or(EtcdError::Refused(EtcdRefusal::Compacted))
     }
 
+    /// Serves a transaction that only reads: on this thread if it is cheap, and otherwise in the background.
     async fn read(
         &self,
         caller: &Caller,
@@ -222,6 +226,7 @@ impl EtcdStore {
             self.authorized.fresh_view(caller, &ReadOptions { consistency, ..ReadOptions::default() }).await?.view;
         let keys = view.state.etcd();
         self.permit(caller, &view.state, |permissions| acl::etcd::permit_txn(keys, permissions, txn))?;
+        // The cheap attempt yields no results if they are too large, or need a revision that is not near.
         let near = |revision| self.snapshots.get(keys, revision, ETCD_NEAR_PAST);
         if cost::compared_rows(keys, txn) <= ETCD_INLINE_COMPARED
             && let ExecutedEtcdChange { revision, results: Some(results), .. } =
@@ -230,6 +235,8 @@ impl EtcdStore {
             return Ok((EtcdTxnResult { revision, results }, None));
         }
         let (txn, account, revision) = (txn.clone(), account.cloned(), keys.revision());
+        // Missing results have two causes here: the history has lost a revision, which sets `is_compacted`, or the
+        // transaction has exceeded its read budget.
         let read = move |keys: &EtcdKeySpace, past: &PastSnapshot<'_>| {
             let working = account.map(|account| account.charge(BudgetResource::Decoded, cost::read_bytes(keys, &txn)));
             let is_compacted = Cell::new(false);
@@ -243,7 +250,7 @@ impl EtcdStore {
         Box::pin(self.in_background(caller, keys.clone(), read)).await?
     }
 
-    /// The results of a transaction that the log has executed without them.
+    /// Rebuilds from the history the results of a transaction whose reply from the log has none. `None` if that fails.
     async fn evaluate(
         &self,
         caller: &Caller,
@@ -271,6 +278,7 @@ impl EtcdStore {
         let (world, snapshots) = (self.store().world(), self.snapshots.clone());
         let permit = self.long_reads.take(self.authorized.client(caller), world.sleep(limits::LEADER_WAIT)).await;
         let permit = permit.ok_or_else(|| busy::client_excess(TOO_MANY_LONG_READS))?;
+        // The closure holds the permit until the read ends, also if the client has left.
         let work = move || (read(&keys, &|revision| snapshots.get(&keys, revision, usize::MAX)), permit).0;
         world.blocking(work).await.map_err(|lost| Error::Retry(lost.to_string()))
     }

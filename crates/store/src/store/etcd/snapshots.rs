@@ -43,6 +43,7 @@ impl RevisionSnapshotCache {
         Some(snapshot)
     }
 
+    /// Builds the keys at a revision from the nearest known ones, cached or newest. `None` as for `get`.
     fn derive(&self, keys: &EtcdKeySpace, revision: u64, max: usize) -> Option<KeySpaceSnapshot> {
         let history = keys.history();
         let (base, snapshot) = {
@@ -52,6 +53,7 @@ impl RevisionSnapshotCache {
             (base, all.peek(&base).map_or_else(|| keys.snapshot(), |cached| cached.snapshot.clone()))
         };
         let mut between = history.after(base.min(revision)).take_while(|change| change.revision <= base.max(revision));
+        // Whether at most `max` changes lie between the two revisions.
         let is_near = max >= history.len() || between.nth(max).is_none();
         is_near.then(|| keys.snapshot_from((base, snapshot), revision))?
     }

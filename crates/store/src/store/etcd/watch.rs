@@ -59,7 +59,8 @@ pub struct LongRevision {
 }
 
 impl LongRevision {
-    /// It has `None` for each change of another key, so that its reader can pause between any two changes.
+    /// The events of the revision. A change outside the range yields `None`, so that the reader can pause between any
+    /// two changes.
     pub fn events(self) -> impl TableCursor<Option<Arc<EtcdEvent>>> {
         let LongRevision { revision, history, range, compacted } = self;
         etcd_changes(&history, revision)
@@ -80,7 +81,8 @@ fn is_batch_full(seen: usize, bytes: usize, max_seen: usize) -> bool {
     seen >= max_seen || bytes >= limits::ETCD_WATCH_BYTES
 }
 
-/// As in etcd, the row before the compacted revision is gone. Kubernetes relies on that.
+/// The event as a client gets it. As in etcd, an event of the compacted revision has no previous row. Kubernetes relies
+/// on that.
 fn visible(event: &Arc<EtcdEvent>, compacted: u64) -> Arc<EtcdEvent> {
     if event.revision == compacted { Arc::new(EtcdEvent::clone(event).without_before()) } else { event.clone() }
 }
@@ -88,7 +90,8 @@ fn visible(event: &Arc<EtcdEvent>, compacted: u64) -> Arc<EtcdEvent> {
 impl EtcdStore {
     /// Begins a watch at a revision, or after this server's own, which it also returns.
     ///
-    /// As in etcd, that can be too early, which a client can filter. It could not notice a late start.
+    /// As in etcd, this server's revision can be behind the cluster's. A client can filter out events that are too
+    /// early, but could not notice missing ones.
     ///
     /// # Errors
     /// The caller may not read the whole range, or too many reads are waiting.
@@ -104,6 +107,7 @@ impl EtcdStore {
             self.authorized.authorize(&caller.clone().confirming(ConfirmWithLeader::IfPossible), &may).await?;
         }
         let wait = Arc::new(self.store().inner.watch.wait_for_range(&range)?);
+        // The history may already have changes for the watch, so its first wait ends at once.
         wait.wake();
         let (has_started, start) = (start.is_none(), start.unwrap_or(revision + 1));
         Ok((EtcdWatch { range, wait, position: start.saturating_sub(1), start, has_started }, revision))
@@ -141,9 +145,10 @@ impl EtcdWatch {
         self.start > revision + 1
     }
 
-    /// Stops at the end of the revision in which it has seen `scan` changes, or before a revision that has more of them.
+    /// Moves the position forward, and returns the events that it has passed. It stops at the end of the revision in
+    /// which it has seen `scan` changes, or before a single revision that has more.
     fn advance(&mut self, keys: &EtcdKeySpace, scan: usize) -> EtcdWatchChanges {
-        // Only a new watch notices a compaction of what the history still has.
+        // A compaction refuses only a new watch. A running one goes on while the history has its changes.
         let compacted = if self.has_started { 0 } else { keys.compacted() };
         self.has_started = true;
         // Skip the revisions without a change in the range, so that a compaction does not end a watch that has missed nothing.
@@ -182,8 +187,9 @@ impl EtcdWatch {
         EtcdWatchChanges::Batch(EtcdWatchBatch::Events { events, is_complete: true })
     }
 
-    /// The changes after the position that can be in the range. A watch that has waited for its turn must not pay for the
-    /// changes of all others meanwhile, so this leaves out those that the index has seen since it last woke the watch.
+    /// The changes after the position that can be in the range. It skips the revisions between the watch's last wake-up
+    /// and the last one that the watch index has seen, because none of them has changed the range. So a watch that runs
+    /// late does not scan all other writes of that time.
     fn changes_to_scan<'a>(&self, keys: &'a EtcdKeySpace) -> impl Iterator<Item = &'a Arc<EtcdEvent>> + use<'a> {
         let (woken, published) = self.wait.quiet_etcd_span();
         let announced = keys.history().after(self.position).take_while(move |event| event.revision <= woken);
@@ -193,7 +199,7 @@ impl EtcdWatch {
         announced.chain(unannounced_after.into_iter().flat_map(move |after| keys.history().after(after)))
     }
 
-    /// Whatever a step has skipped, it returns what a plain scan of the history finds.
+    /// Asserts that a step, whatever it has skipped, returns the events that a plain scan of the history finds.
     fn assert_complete(&self, keys: &EtcdKeySpace, delivered: u64, changes: &EtcdWatchChanges) {
         assert!(delivered <= self.position, "E2: a watch goes back");
         let (events, upto) = match changes {
@@ -211,6 +217,7 @@ impl EtcdWatch {
         );
     }
 
+    /// Returns an incomplete batch, and wakes the watch so that it continues without another change.
     fn pause(&self, events: Vec<Arc<EtcdEvent>>) -> EtcdWatchChanges {
         self.wait.wake();
         EtcdWatchChanges::Batch(EtcdWatchBatch::Events { events, is_complete: false })
@@ -224,6 +231,7 @@ impl EtcdWatch {
         compacted: u64,
     ) -> EtcdWatchChanges {
         if !earlier.is_empty() {
+            // Step back, so that the next call begins with the long revision.
             self.position -= 1;
             return self.pause(earlier);
         }

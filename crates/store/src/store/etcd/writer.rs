@@ -43,6 +43,7 @@ impl EtcdWriter<'_> {
     ) -> Result<(EtcdTxnResult, BudgetPermit), WriteError<EtcdError>> {
         self.keys.check(self.caller, &txn)?;
         let (mut executed, mut reserved) = (self.commit(&txn).await?, None);
+        // At most two rounds: if the response has no room, the second one builds it again under the `reserved` permit.
         loop {
             let (done, working) =
                 self.keys.results((self.caller, Some(account)), &txn, consistency, executed.as_mut()).await?;
@@ -52,6 +53,7 @@ impl EtcdWriter<'_> {
             }
             drop((done, working));
             let acquired = account.acquire(BudgetResource::Responses, size).await;
+            // A write is done already, so its client must hear of an unknown outcome, and not of a busy server.
             reserved = Some(acquired.map_err(|busy| if executed.is_some() { response_lost() } else { busy })?);
         }
     }

@@ -1,8 +1,9 @@
 //! Decides which requests of ZooKeeper's protocol may enter the log (A7).
 //!
-//! A client presents its token only after the handshake. The session must be in the log by then: otherwise a client that
-//! moves on to another server could neither resume it, nor fence off the writes that it has sent (Z1). So a handshake is
-//! proposed on credit. Each address has a small credit, and gets it back when the connection presents a token.
+//! A client presents its token only after the handshake. The session must be in the log by then: otherwise a client
+//! that moves on to another server could neither resume it, nor fence off the writes that it has sent (Z1). So a
+//! handshake is proposed before its token is known, "on credit". It counts against a small limit of its address, as a
+//! "debt", until the connection presents a token with a permission.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -30,7 +31,7 @@ const ZOOKEEPER_ANONYMOUS_RESUMES: usize = 2;
 const ZOOKEEPER_ANONYMOUS_WINDOW: Duration = Duration::from_secs(10);
 const ZOOKEEPER_ANONYMOUS_ADDRESSES: usize = 4096;
 
-/// The handshakes of each address that no token has paid for.
+/// For each address, the handshakes whose connections have presented no token with a permission.
 pub(super) struct UnauthenticatedHandshakes(Mutex<LruCache<Option<IpAddr>, Vec<UnauthenticatedHandshake>>>);
 
 struct UnauthenticatedHandshake {
@@ -49,7 +50,8 @@ impl Default for UnauthenticatedHandshakes {
 }
 
 impl UnauthenticatedHandshakes {
-    /// Charges a handshake that would give this row, unless the address has used up its credit.
+    /// Counts the handshake that would create this row against its address. Returns `false` if the address is at its
+    /// limit.
     fn try_add(
         &self,
         address: Option<IpAddr>,
@@ -60,6 +62,7 @@ impl UnauthenticatedHandshakes {
     ) -> bool {
         let mut all = self.0.locked();
         let mut debts = all.remove(&address).unwrap_or_default();
+        // A handshake stops counting once its window is over and its connection no longer has the session.
         debts.retain(|debt| now < debt.until || state.zookeeper().session(debt.timer).is_some());
         // A stranger at the same address must not make the sessions of others expire.
         let may_resume = || debts.iter().filter(|debt| debt.session == row.id).count() < ZOOKEEPER_ANONYMOUS_RESUMES;
@@ -74,7 +77,8 @@ impl UnauthenticatedHandshakes {
 }
 
 impl ZooKeeperStore {
-    /// Proposes a handshake. That of a caller without a permission gets no entry if it would fail.
+    /// Proposes a handshake. For a caller without a permission it is simulated first: it gets no log entry if it would
+    /// fail, and otherwise counts against the caller's address.
     pub(super) async fn propose_handshake(
         &self,
         caller: &Caller,
@@ -85,6 +89,7 @@ impl ZooKeeperStore {
         if !self.has_permission(caller) {
             let simulate =
                 |state: &State| outcome(unlogged::simulate(state, WriteOrigin::default(), command.clone()).reply?);
+            // This server may lag, so only a linearizable read may predict a failure.
             let predicted = match self.store().read_local(simulate)? {
                 connected @ ZooKeeperOutcome::Connected(_) => connected,
                 _ => simulate(&self.store().inner.raft.linearizable().await?.state)?,
@@ -95,7 +100,8 @@ impl ZooKeeperStore {
         self.propose(None, &command).await
     }
 
-    /// When many clients of one host connect at once, the first ones soon give their credit back.
+    /// Counts a handshake against the caller's address, and waits up to a sixth of the session's timeout for room. When
+    /// many clients of one host connect at once, the first ones soon present their tokens and make room.
     async fn wait_for_credit(&self, caller: &Caller, row: &ZooKeeperSessionRow, is_new: bool) -> Result<()> {
         let world = self.store().world();
         let deadline = world.clock.now() + row.timeout / 6;
@@ -112,7 +118,7 @@ impl ZooKeeperStore {
         Ok(())
     }
 
-    /// Gives back the credit for the handshakes of a session, if its new caller has a permission.
+    /// Stops counting the handshakes of a session against their address, if its new caller has a permission.
     pub(super) fn repay(&self, caller: &Caller, session: i64) {
         if self.has_permission(caller)
             && let Some(debts) = self.debts.0.locked().get(&caller.address())
@@ -121,21 +127,22 @@ impl ZooKeeperStore {
         }
     }
 
-    /// Whether the connection with this timer has opened its session on credit, and has not repaid it.
+    /// Whether the connection with this timer has opened its session, and that handshake still counts against its
+    /// address.
     pub(super) fn is_opened_on_credit(&self, caller: &Caller, timer: Uuid) -> bool {
         let mut all = self.debts.0.locked();
         all.get(&caller.address()).is_some_and(|debts| debts.iter().any(|debt| debt.is_new && debt.timer == timer))
     }
 
-    /// Nobody can read without a session, so `read` for any node is the permission to have one.
+    /// Whether the caller may read any znode. Nobody can read without a session, so that is the permission to have one.
     fn has_permission(&self, caller: &Caller) -> bool {
         self.authorized
             .local_authorizer(caller)
             .is_ok_and(|it| it.permissions().allows_some(AclResource::Znode, "", AccessLevel::Read))
     }
 
-    /// Proposes a batch whose operations are authorized. If none of them writes, a read responds to them, and only the
-    /// end of the session can get an entry.
+    /// Proposes a batch whose operations are authorized. If none of them writes, their results come from a linearizable
+    /// read, and only a final `Close` gets a log entry. `None` if the permissions have changed.
     pub(super) async fn propose_batch(
         &self,
         host: ClientHost,

@@ -92,6 +92,7 @@ impl ZooKeeperStore {
             });
             pages.flatten().peekable()
         }));
+        // Yield the smallest next path, and take it from every table that has it.
         from_fn(move || {
             let min = tables.iter_mut().filter_map(Peekable::peek).min().cloned()?;
             tables.iter_mut().for_each(|paths| drop(paths.next_if_eq(&min)));

@@ -49,7 +49,7 @@ pub struct ConnectionLease {
     is_released: AtomicBool,
     wanted: Notify,
     renewed: Notify,
-    /// For the end of the session's generation.
+    /// Wakes when the session ends, or moves to another connection.
     end: WatchRegistration,
 }
 
@@ -112,6 +112,8 @@ impl ConnectionLease {
         self.is_released.load(Relaxed) || self.is_renewed()
     }
 
+    /// Whether the newest granted renewal is recent enough to send a frame. With the timeout T, it must have been
+    /// requested less than T/3 ago, and less than T/6 before the client was last heard.
     fn is_renewed(&self) -> bool {
         let age = self.age(&self.granted);
         let grace = self.timeout / 6;
@@ -126,7 +128,7 @@ impl ConnectionLease {
         }
     }
 
-    /// The client closes its session, and relies on it no more. It gets some time for the response.
+    /// Lets frames pass without a renewal, because the client closes its session and only waits for the response.
     pub fn release(&self) {
         self.is_released.store(true, Relaxed);
     }
@@ -139,6 +141,7 @@ impl ConnectionLease {
             ended = self.renew() => ended,
         };
         probe!(ended == LeaseLossReason::NoLeader, "a ZooKeeper connection ends because no leader renews it");
+        // Leave time to send the response to the client's `Close`.
         if self.is_released.load(Relaxed) {
             self.world().sleep(self.timeout / 3).await;
         }
@@ -155,12 +158,15 @@ impl ConnectionLease {
         }
     }
 
+    /// Renews the session whenever the client has been heard, and returns why that has ended.
     async fn renew(&self) -> LeaseLossReason {
         let world = self.world();
         // The first renewal is for the handshake, which precedes the token.
         let mut needs_token = false;
         while world.timeout(self.timeout, self.wanted.notified()).await.is_some() {
+            // Renew at most once in a twelfth of the timeout, however much the client sends.
             world.clock.sleep_until(Instant(self.granted.load(Relaxed)) + self.timeout / 12).await;
+            // Yields when the granted renewal was requested, or `None` if the token does not permit one.
             let renewal =
                 async { if !needs_token || self.authorize().await { Some(self.obtain().await) } else { None } };
             match world.timeout(self.timeout / 3, renewal).await {
@@ -193,8 +199,9 @@ impl ConnectionLease {
         }
     }
 
-    /// Whether the token permits a renewal. If not, the connection must be closed. A session with nodes is also condemned,
-    /// because its client connects again and again, and each handshake would renew it.
+    /// Whether the token permits a renewal. If not, the connection must be closed. A session with ephemeral nodes is
+    /// also condemned, which means that nobody can resume it. Otherwise its client would connect again and again, and
+    /// each handshake would renew it.
     ///
     /// # Errors
     /// There is no leader, or the primary datacenter does not confirm the token.
@@ -215,7 +222,7 @@ impl ConnectionLease {
         Ok(false)
     }
 
-    /// Only the newest state can deny it.
+    /// Whether the token permits a renewal. This server's state can allow one, but only the newest state can deny it.
     async fn is_permitted(&self) -> Result<bool> {
         let store = self.store.store();
         let authorized = &self.store.authorized;
@@ -241,7 +248,7 @@ impl ConnectionLease {
     async fn obtain(&self) -> Instant {
         let world = self.world();
         loop {
-            // This renewal covers all that was heard so far.
+            // Clear the pending request for a renewal, because this one covers all that was heard so far.
             self.wanted.notified().now_or_never();
             let requested_at = world.clock.now();
             if world.timeout(self.timeout / 6, self.store.renewals.request(self.timer)).await == Some(true) {
@@ -271,11 +278,13 @@ impl LeaseRenewalBatcher {
     }
 }
 
+/// Sends the queued renewals to the leader in batches, until the queue closes.
 async fn forward(store: Store, mut queue: mpsc::Receiver<PendingRenewal>) {
     let clock = &store.world().clock;
     let (mut open, mut batch, mut last) = (FuturesUnordered::new(), Vec::new(), clock.now());
     loop {
-        // A request that is lost must not hold up the next ones for long.
+        // While a request is open, the next batch waits for its response, but only for `ZOOKEEPER_RENEWAL_PAUSE`,
+        // because the request may be lost.
         let next = (!open.is_empty()).then_some(last + ZOOKEEPER_RENEWAL_PAUSE);
         let collect = async {
             if let Some(next) = next {

@@ -40,7 +40,7 @@ pub use watches::ZnodeWatchKinds;
 pub struct ZooKeeperStore {
     authorized: AuthorizedStore,
     renewals: LeaseRenewalBatcher,
-    /// Connections take turns, so that workers seldom wait for the same lock.
+    /// One for each worker. Connections are assigned to them in turn, so that workers seldom wait for the same lock.
     tables: Vec<Arc<ZnodeWatchTable>>,
     connections: AtomicUsize,
     debts: admission::UnauthenticatedHandshakes,
@@ -74,7 +74,8 @@ impl ZooKeeperStore {
         self.authorized.unchecked()
     }
 
-    /// Fails before the first tokens exist. The client then connects again, and keeps its watches.
+    /// The caller's permissions in a state. Fails before the first tokens exist: the client then connects again, and
+    /// keeps its watches.
     fn permissions(&self, caller: &Caller, state: &State) -> Result<Permissions> {
         if !self.authorized.access().is_on_in(state) {
             return Ok(Permissions::without_tokens());
@@ -129,7 +130,7 @@ impl ZooKeeperStore {
         self.propose_for(None, origin.into(), command).await
     }
 
-    /// The same for a client. Without a token, it takes the turns of its `host`.
+    /// Like `propose`, for a client. In the leader's queue, a write without a token counts as one of its `host`.
     async fn propose_for(
         &self,
         host: Option<ClientHost>,
@@ -154,6 +155,7 @@ pub async fn reap(store: Store, interval: Duration) {
     let mut retry = Retry::new(store.world(), "deletion of expired znodes", limits::EXPIRY_RETRY);
     loop {
         store.world().sleep(interval).await;
+        // One entry may not delete all that is due, so repeat while it reports more.
         while let Some(term) = raft.leads_in()
             && raft.log_time(term).is_some_and(|now| raft.view().state.zookeeper().is_reapable(now))
         {

@@ -41,6 +41,7 @@ impl<'a> RequiredAccess<'a> {
     /// `None` if the operation is refused already.
     pub fn of(op: &'a ZnodeOp) -> Option<RequiredAccess<'a>> {
         let (path, node, permission): (Cow<'a, str>, _, _) = match op {
+            // The sequence number is not known yet, so the token's rules see the path with ten zeros in its place.
             ZnodeOp::Create { path, is_sequential: true, .. } => {
                 (format!("{path}{:010}", 0).into(), path::parent(path), ZnodePermission::Create)
             }
@@ -74,7 +75,8 @@ impl Permissions {
         matches!(self.token, ConnectionToken::Unknown)
     }
 
-    /// Fails while the primary datacenter is away. A watch that a passing denial took would never be set again.
+    /// Fails while the primary datacenter does not confirm the token. A denial would only be temporary then, but a
+    /// client that lost a watch to it would never set that watch again.
     pub(super) fn confirmed(&self) -> crate::error::Result<()> {
         match &self.token {
             ConnectionToken::Known(permissions) if permissions.is_unconfirmed() => {
@@ -114,7 +116,7 @@ impl Permissions {
         if is_allowed { Ok(()) } else { Err(ZooKeeperErrorCode::NoAuth) }
     }
 
-    /// The same for an operation. The state checks the access lists.
+    /// Checks the rules of the token for an operation. The state checks the access lists.
     pub(super) fn permit(&self, op: &ZnodeOp) -> Result<(), ZooKeeperErrorCode> {
         RequiredAccess::of(op).map_or(Ok(()), |need| self.demand(need.path.as_bytes(), need.access))
     }

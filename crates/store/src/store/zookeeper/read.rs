@@ -92,7 +92,8 @@ impl ZnodeReader<'_> {
     fn find_node(&self, read: &ZnodeRead, any_of: &[ZnodePermission]) -> Result<&Arc<Znode>, ZooKeeperErrorCode> {
         let path = &read.path;
         if let Err(denied) = self.permissions.demand(path.as_bytes(), AccessLevel::Read) {
-            // After "no node", such a client would wait for an event that it may not get.
+            // A denied client may learn that the node is missing, unless it sets a watch for the creation: it would
+            // wait for an event that it may not get.
             let awaits_creation = read.watch && read.query == ZnodeReadKind::Exists;
             if !awaits_creation && self.sees_absence(path) {
                 return Err(ZooKeeperErrorCode::NoNode);
@@ -132,7 +133,7 @@ impl ZnodeReader<'_> {
 }
 
 impl ZnodeRead {
-    /// The watch that it sets with this result.
+    /// The watch that this read sets, given its result. Only `Exists` sets one on a missing node.
     pub(super) fn watches(&self, result: &Result<ZnodeReadResult, ZooKeeperErrorCode>) -> Option<ZnodeWatchKinds> {
         match (self.query, result) {
             _ if !self.watch => None,
@@ -146,8 +147,8 @@ impl ZnodeRead {
 }
 
 impl ResumedWatches {
-    /// Takes out the watches whose events a client would not get. No event uses up a persistent one, so for that only
-    /// the token counts.
+    /// Removes and returns the watches whose events the client may not read. For a persistent or recursive watch only
+    /// the token counts, because an event that the node's access list hides does not use such a watch up.
     pub(super) fn take_unreadable(&mut self, reader: &ZnodeReader<'_>) -> ResumedWatches {
         let is_denied = |path: &mut String| reader.permissions.demand(path.as_bytes(), AccessLevel::Read).is_err();
         let is_unreadable = |path: &mut String| {
@@ -194,6 +195,7 @@ impl ResumedWatches {
     /// The event that one watch has missed, judged by its node as it is now.
     fn missed_event(&self, namespace: &ZooKeeperTree, list: ResumedList, path: &str) -> Option<ZnodeEvent> {
         let node = namespace.get(path);
+        // `mzxid` is the last change of the node's data, and `pzxid` that of its list of children.
         let kind = match (list, node) {
             (ResumedList::Data | ResumedList::Children, None) => ZnodeEventKind::Deleted,
             (ResumedList::Data, Some(node)) if node.mzxid > self.zxid => ZnodeEventKind::Changed,

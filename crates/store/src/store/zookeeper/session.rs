@@ -47,8 +47,8 @@ impl ZooKeeperSession {
         Ok((namespace.zxid(), ephemerals(namespace, self.row.id)))
     }
 
-    /// Fires the watches of all connections for the events so far, in steps. A call that changes watches would do that at
-    /// once.
+    /// Fires the watches of this connection's table for the events so far, and lets other tasks run in between.
+    /// Otherwise the next call that changes watches would fire them all without a pause.
     pub fn catch_up(&self) -> impl Future<Output = ()> + Send {
         self.watcher.catch_up()
     }
@@ -64,7 +64,8 @@ impl ZooKeeperSession {
         ZooKeeperSession { store, row, client, watcher, deferred: Vec::new() }
     }
 
-    /// Whether the caller's token exists, or none is needed. One with a permission pays for the handshake.
+    /// Whether the caller's token exists, or none is needed. If it has a permission, the session's handshakes stop
+    /// counting against the limit of their address.
     pub async fn knows_token(&self, caller: &Caller) -> Result<bool> {
         Box::pin(self.store.authorized.knows_token(caller)).await.inspect(|_| self.store.repay(caller, self.row.id))
     }
@@ -101,6 +102,7 @@ impl ZooKeeperSession {
         let (store, ZooKeeperCaller { caller, credentials, .. }) = (self.store.store(), &self.client);
         let access = self.store.authorized.access();
         self.wait_for_token(caller).await?;
+        // Whether this server has caught up since the call began. Only then is a denial final.
         let mut is_newest = false;
         for _ in self.store.authorized.attempts() {
             // Check the token's permissions. One that this server cannot resolve has none, until the server has caught up.
@@ -181,7 +183,8 @@ impl ZooKeeperSession {
         Ok((zxid, status))
     }
 
-    /// Takes what the first refused request of a call needed, if there is one. Its reply has only a code.
+    /// Tells the operator which permission a refused request lacked, because the reply has only a code. `need` is that
+    /// of the call's first refused request, if there is one.
     fn report_denial(&self, need: Option<RequiredAccess<'_>>) {
         let Some(need) = need else { return };
         let (store, ZooKeeperCaller { caller, credentials, .. }) = (self.store.store(), &self.client);
@@ -240,8 +243,10 @@ impl ZooKeeperSession {
         let (zxid, result) = self.watching(|reader, table| {
             reader.permissions.confirmed()?;
             let has_token = !self.client.caller.token().is_empty() && !reader.permissions.is_unknown();
+            // A watch that has missed an event fires now. Any other is set again.
             let added = resumed.missed(reader.namespace).try_for_each(|(path, watches, missed)| match missed {
-                // The permission of a token can come back before the next event. A client without one gets no memory.
+                // Keep a denied watch if the client has a token, whose permission can come back before the next event.
+                // A client without one gets no memory.
                 _ if reader.permissions.demand(path.as_bytes(), AccessLevel::Read).is_err() => {
                     if has_token {
                         table.add(path, watches)
@@ -282,11 +287,13 @@ impl ZooKeeperSession {
         Ok((reader.namespace.zxid(), change(&reader, &mut table)))
     }
 
+    /// A reader of this state. Fails if the session has ended there, or has moved to another connection.
     fn reader<'a>(&'a self, state: &'a State) -> Result<ZnodeReader<'a>> {
         state.zookeeper().session(self.row.timer()).ok_or_else(ended)?;
         self.reader_after_end(state)
     }
 
+    /// A reader that does not need the session to exist, so that its last events can still be delivered.
     fn reader_after_end<'a>(&'a self, state: &'a State) -> Result<ZnodeReader<'a>> {
         let ZooKeeperCaller { caller, credentials, .. } = &self.client;
         let permissions = self.store.permissions(caller, state)?;
@@ -328,7 +335,9 @@ fn ops(requests: &mut [ZnodeWriteRequest]) -> impl Iterator<Item = &mut ZnodeOp>
     })
 }
 
-/// Checks the access lists that the client has sent, and replaces `auth` in them. That must not overfill the entry.
+/// Checks the access lists that the client has sent, and replaces the scheme `auth` in them with the client's
+/// identities. An operation is refused if its list is invalid, or if all lists together grow by more than
+/// `ZOOKEEPER_ACL_GROWTH`.
 fn resolve_access_lists(requests: &mut [ZnodeWriteRequest], credentials: &ZooKeeperCredentials) {
     let mut remaining = ZOOKEEPER_ACL_GROWTH;
     for op in ops(requests) {

@@ -5,7 +5,8 @@
 //!
 //! The table follows the state in bounded steps, because one entry can have any number of events.
 //!
-//! A fleet watches the same paths, so the table stores each path once. The oldest connection that watches it pays for it.
+//! Many clients watch the same paths, so the table stores each path once. Its memory is charged to the oldest
+//! connection that watches it, the payer.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
@@ -77,7 +78,7 @@ struct ZnodeWatchTableInner {
     backlog: Option<(Arc<StateView>, usize)>,
     last_id: u64,
     paths: BTreeMap<Key, PathWatchers>,
-    /// Those that have set a watch. One that is missing later has lost events.
+    /// The connections that have set a watch. One that is missing here later was evicted, and has lost events.
     connections: BTreeMap<u64, WatchingConnection>,
     /// The number of pairs of a path and a connection that watches it, and of the recursive watches.
     len: usize,
@@ -92,11 +93,12 @@ struct PathWatchers(BTreeSet<u64>);
 impl PathWatchers {
     const LAST_ID: u64 = u64::MAX >> 8;
 
+    /// The entries of a connection, one for each of the four kinds that is set in `kinds`.
     fn entries(kinds: u8, id: u64) -> impl Iterator<Item = u64> {
         (0..4).map(|bit| 1_u8 << bit).filter(move |kind| kinds & kind != 0).map(move |kind| u64::from(kind) << 56 | id)
     }
 
-    /// A connection comes once for each of these kinds that it has.
+    /// The ids of the connections with any of these kinds of watches. An id comes once for each such kind.
     fn with(&self, kinds: u8) -> impl Iterator<Item = u64> {
         let entries = Self::entries(kinds, 0).flat_map(|first| self.0.range(first..=first | Self::LAST_ID));
         entries.map(|entry| entry & Self::LAST_ID).inspect(|_| quorate_base::visits::record())
@@ -107,6 +109,7 @@ impl PathWatchers {
         present.fold(0, |kinds, entry| kinds | (entry >> 56) as u8)
     }
 
+    /// The lowest id of a connection that watches the path. Each kind's first entry has its lowest id.
     fn oldest(&self) -> Option<u64> {
         let firsts = Self::entries(ZnodeWatchKinds::ANY.0, 0).filter_map(|first| self.0.range(first..).next());
         firsts.map(|entry| entry & Self::LAST_ID).min()
@@ -148,6 +151,8 @@ impl WatchMemoryCharge {
 
     fn release(&mut self, bytes: usize) {
         self.used -= bytes;
+        // Keep the partly used step and a spare one, so that a use near a boundary does not take the budget's lock each
+        // time.
         self.permits.truncate(self.used / ZOOKEEPER_WATCH_STEP + 2);
     }
 }
@@ -210,9 +215,11 @@ impl ZnodeWatchTable {
     /// Fires watches as the state changes. While there are none, writes wake nothing. Never returns.
     pub async fn follow(self: Arc<Self>) {
         loop {
+            // Sleep until a connection sets its first watch.
             self.usage.notified().await;
             let mut retry =
                 Retry::urgent(self.store.world(), "watches of ZooKeeper's clients", limits::FULL_DISK_RETRY);
+            // If the store has no room for another wait, poll for events until it has.
             let wait = loop {
                 let pause = match self.store.inner.watch.wait(WatchScope::Key(WatchSubject::Znode, "".into())) {
                     Ok(wait) => break wait,
@@ -233,6 +240,7 @@ impl ZnodeWatchTable {
         }
     }
 
+    /// Catches up with the state, and returns whether any connection still uses the table.
     async fn advance_if_used(&self) -> bool {
         self.catch_up().await;
         !self.lock().connections.is_empty()
@@ -250,11 +258,12 @@ impl ZnodeWatchTable {
         }
     }
 
-    /// Takes one step towards the newest state, and returns that once it is reached. Under the lock, no later call gets an
-    /// older one.
+    /// Fires a bounded number of events. Returns the newest state if the table has reached it, and otherwise `None`.
+    /// The state is read under the table's lock, so no later call gets an older one.
     fn advance(&self, inner: &mut ZnodeWatchTableInner) -> Option<Arc<StateView>> {
         expensive_check(|| inner.assert_counted());
         let mut work = self.store.world().entropy.portion(ZOOKEEPER_FIRED_AT_ONCE);
+        // First finish the state in which the last step has stopped.
         if let Some((older, fired)) = inner.backlog.take()
             && !inner.fire_events(&older, fired, &mut work)
         {
@@ -266,7 +275,8 @@ impl ZnodeWatchTable {
 }
 
 impl ZnodeWatchTableInner {
-    /// Fires the events of a state, and takes them and their watches off `work`. Returns whether it has reached the state.
+    /// Fires the events from the position up to a state, without the first `fired` ones. Each event and each connection
+    /// that gets it uses up one unit of `work`. Returns `false`, and records the backlog, if `work` runs out first.
     fn fire_events(&mut self, view: &Arc<StateView>, mut fired: usize, work: &mut usize) -> bool {
         let namespace = view.state.zookeeper();
         if self.len > 0 && self.position < namespace.zxid() {
@@ -281,6 +291,7 @@ impl ZnodeWatchTableInner {
                         fired += 1;
                     }
                 }
+                // The state no longer has all events since the position, so any connection may have missed one.
                 None => Vec::from_iter(self.connections.keys().copied()).into_iter().for_each(|id| self.evict(id)),
             }
         }
@@ -317,13 +328,15 @@ impl ZnodeWatchTableInner {
         );
     }
 
-    /// Returns the number of connections that get the event.
+    /// Queues an event for the connections that watch it, removes their one-time watches, and returns their number. A
+    /// connection without memory for the event is evicted.
     fn fire(&mut self, event: &ZnodeEvent) -> usize {
         let (path, fired) = (event.path.as_bytes(), ZnodeWatchKinds::fired_by(event.kind));
         let watching =
             |path: &[u8], wanted: u8| self.paths.get(path).into_iter().flat_map(move |watchers| watchers.with(wanted));
         let mut ids = Vec::from_iter(watching(path, fired));
         if self.recursive > 0 && event.kind != ZnodeEventKind::Children {
+            // The path up to each slash. For the first slash, that is the root.
             let ancestors = (0..path.len()).filter(|end| path[*end] == b'/').map(|end| &path[..end.max(1)]);
             ids.extend(ancestors.flat_map(|ancestor| watching(ancestor, ZnodeWatchKinds::RECURSIVE.0)));
         }
@@ -356,12 +369,15 @@ impl ZnodeWatchTableInner {
         self.paths.get(path).map_or(0, |watchers| watchers.kinds(id))
     }
 
+    /// Gives a connection the `added` kinds of watches on a path. Its first watch there is charged to it.
     fn add(&mut self, id: u64, path: Key, added: u8) -> Result<(), ZooKeeperErrorCode> {
         let old = self.kinds(id, &path);
         if old == 0 {
             let connection = self.connections.get_mut(&id).ok_or(ZooKeeperErrorCode::QuotaExceeded)?;
             let known = self.paths.get_key_value(&path);
             let payer = known.and_then(|(_, watchers)| watchers.oldest());
+            // The oldest connection, which has the lowest id, pays for the path. If that is now this one, it takes over
+            // the charge.
             let taken_over = if payer.is_none_or(|payer| id < payer) { path_bytes(&path) } else { 0 };
             connection.memory.take(limits::ZOOKEEPER_SHARED_WATCH + taken_over)?;
             connection.paths.insert(known.map_or(&path, |(shared, _)| shared).clone());
@@ -375,6 +391,7 @@ impl ZnodeWatchTableInner {
         Ok(())
     }
 
+    /// Takes the `removed` kinds of watches on a path from a connection. Its last watch there releases its charge.
     fn remove(&mut self, id: u64, path: &Key, removed: u8) {
         let old = self.kinds(id, path);
         let Some(watchers) = self.paths.get_mut(path).filter(|_| old & removed != 0) else { return };
@@ -384,6 +401,7 @@ impl ZnodeWatchTableInner {
             return;
         }
         let payer = watchers.oldest();
+        // If this connection was the oldest, it has paid for the path, and the next oldest inherits that charge.
         let handed_over = if payer.is_none_or(|payer| id < payer) { path_bytes(path) } else { 0 };
         if payer.is_none() {
             self.paths.remove(path);
@@ -406,6 +424,7 @@ impl ZnodeWatchTableInner {
     }
 }
 
+/// What the payer of a path is charged beyond the `ZOOKEEPER_SHARED_WATCH` that every watcher pays.
 fn path_bytes(path: &Key) -> usize {
     limits::ZOOKEEPER_WATCH_OVERHEAD - limits::ZOOKEEPER_SHARED_WATCH + path.as_bytes().len()
 }
@@ -462,6 +481,7 @@ impl ZnodeWatcher {
             return Ok(None);
         }
         let mut inner = self.table.lock();
+        // If nothing is queued, and the table has yet to fire the events up to `zxid`, take one step.
         let is_idle = inner.connections.get(&self.id).ok_or_else(lost)?.events.is_empty();
         if is_idle && inner.position < zxid {
             let is_newest = self.table.advance(&mut inner).is_some();
