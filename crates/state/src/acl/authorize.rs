@@ -131,6 +131,7 @@ fn on_txn(
     (0..operations.len()).try_for_each(|at| permit_part(state, permissions, operations, at))
 }
 
+/// Checks the permissions for the operation at position `at` of a transaction.
 fn permit_part(
     state: &State,
     permissions: &CommandAuthorizer<'_>,
@@ -138,6 +139,7 @@ fn permit_part(
     at: usize,
 ) -> Result<(), PermissionDenied> {
     let catalog = state.catalog();
+    // A transaction that only reads has its results filtered. One that also writes is refused for a forbidden read.
     if let Err(denied) = permit_read(permissions.permissions, &operations[at])
         && !operations.iter().all(TxnOperation::only_reads)
     {
@@ -169,6 +171,7 @@ fn permit_part(
             check,
         } => on_old_check(catalog, permissions, node, &check.id),
         TxnOperation::Check { node, check, .. } => {
+            // The check's service may be one that an earlier operation registers.
             let beside = operations[..at].iter().rev().find_map(|earlier| match earlier {
                 TxnOperation::Service { node: service_node, service, verb: CatalogVerb::Set | CatalogVerb::Cas(_) } => {
                     let is_owner =
@@ -372,6 +375,7 @@ fn on_check(
     if catalog.check(node, &check.id).is_some() {
         on_old_check(catalog, permissions, node, &check.id)?;
     }
+    // The owners are the check's service, and the one for which its id is reserved. An empty id means the node.
     [check.service_id.as_str()].into_iter().chain(reserved_for(&check.id)).try_for_each(|owner| {
         let beside = beside.filter(|service| service.id.eq_ignore_ascii_case(owner));
         let service = beside.or_else(|| catalog.service(node, owner).map(|row| &row.service));

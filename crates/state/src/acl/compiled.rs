@@ -84,8 +84,8 @@ impl CompiledRulesCache {
         rules
     }
 
-    /// A small cache stays, because every request would have to fill it again. So do the policies that requests are using,
-    /// because the next request would make a second copy.
+    /// Empties the cache under memory pressure, unless it is so small that refilling it would cost more. Policies that
+    /// requests are using stay, because the next request would compile a second copy.
     pub fn shed(&self) {
         let mut cache = self.lock();
         if cache.bytes <= RETAINED_COMPILED_RULES {
@@ -93,7 +93,8 @@ impl CompiledRulesCache {
         }
         let dropped = std::mem::take(&mut *cache);
         drop(cache);
-        // The entries that only refer to a policy are freed first.
+        // Collecting drops the entries with several sources first. After that, only a request can still share a
+        // policy's rules.
         let policies = Vec::from_iter(dropped.rules.into_iter().filter(|(sources, _)| sources.len() == 1));
         for (sources, entry) in policies {
             if entry.layers.0.iter().any(|rules| Arc::strong_count(rules) > 1) {
@@ -166,12 +167,15 @@ fn text_length(acl: &AclTables, sources: &[RuleSource]) -> usize {
     sources.iter().map(length).sum()
 }
 
+/// Whether these rules together allow writing ACLs, and none denies it.
 fn is_manager<'a>(layers: impl Iterator<Item = &'a AclRules>) -> bool {
     let levels = Vec::from_iter(layers.filter_map(|rules| rules.about(AclResource::Acl, b"")));
     levels.contains(&AccessLevel::Write) && !levels.contains(&AccessLevel::Deny)
 }
 
 impl RulesCacheState {
+    /// Caches rules, and evicts others until they fit. If another thread has cached the same sources meanwhile, it
+    /// returns that entry.
     fn insert(&mut self, sources: &[RuleSource], new: CachedRules) -> CachedRules {
         expensive_check(|| {
             debug_assert_eq!(
@@ -181,7 +185,8 @@ impl RulesCacheState {
             );
         });
         while self.bytes + new.bytes > COMPILED_RULES_BYTES {
-            // The neighbour is as good as a random choice, so a cache that is a little too small still serves most.
+            // Evicts the entry that follows the new one in the map. That is as good as a random choice, so a cache that
+            // is a little too small still serves most lookups.
             let next = self.rules.range(sources.to_vec()..).next().or(self.rules.first_key_value());
             let Some(evicted) = next.map(|(key, _)| key.clone()) else { break };
             self.bytes -= self.rules.remove(&evicted).map_or(0, |entry| entry.bytes);

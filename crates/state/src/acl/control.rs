@@ -130,7 +130,7 @@ pub struct AccessControl {
     checking: Mutex<Option<(Uuid, u64)>>,
     /// Set on servers.
     pub(super) secondary: OnceLock<SecondaryDatacenterAcl>,
-    /// The same.
+    /// Also set only on servers.
     cluster: OnceLock<Box<dyn ClusterView>>,
     /// Set on servers of a secondary datacenter.
     pub(super) resolver: OnceLock<Arc<dyn TokenResolver>>,
@@ -228,6 +228,7 @@ impl AccessControl {
             return Ok(self.everything.clone());
         }
         let otherwise = if state.acl_mode() == AclMode::Deny { AccessLevel::Deny } else { self.otherwise };
+        // In a secondary datacenter, the primary one may have resolved this token.
         if let Some(TokenResolution { permissions, .. }) =
             self.resolver_for(state, secret).and_then(|it| it.cached(secret))
         {
@@ -239,6 +240,7 @@ impl AccessControl {
         {
             return Ok(permissions);
         }
+        // Until the anonymous token is created, a request without a token gets only the default access.
         let Some((accessor, row)) = presented else {
             let anonymous =
                 secret.is_empty().then(|| Permissions::new(TokenBearer::Anonymous, AclRules::default(), otherwise));
@@ -312,12 +314,15 @@ impl AccessControl {
         }
     }
 
-    /// Takes a few of the policies that have changed since they were checked.
+    /// Takes at most `POLICIES_AT_ONCE` of the policies that have changed since they were checked. It takes none while
+    /// another request is doing so.
     fn next_unchecked<'a>(&self, state: &'a State, index: u64) -> Vec<(Uuid, &'a Arc<PolicyRow>)> {
         let Ok(mut checking) = self.checking.try_lock() else { return Vec::new() };
         let checked = self.checked.load(Ordering::Relaxed);
         let (last, mut until) = checking.take().unwrap_or((Uuid::nil(), index));
         let mut due = Vec::from_iter(state.acl().policies_since(checked).take(POLICIES_AT_ONCE + 1));
+        // Too many are due for one request. Then successive requests walk through all policies by id, and `checking`
+        // remembers the place until the walk ends.
         if due.len() > POLICIES_AT_ONCE {
             due = state.acl().policies_after(last).take(POLICIES_AT_ONCE).collect();
             *checking = due.get(POLICIES_AT_ONCE - 1).map(|(id, _)| (*id, until));

@@ -37,6 +37,7 @@ fn permit_write(keys: &EtcdKeySpace, permissions: &Permissions, change: &EtcdCha
 /// A permission is missing.
 pub fn permit_txn(keys: &EtcdKeySpace, permissions: &Permissions, txn: &EtcdTxn) -> Result<(), PermissionDenied> {
     txn.comparisons().try_for_each(|compare| permissions.demand_range(&compare.range, Read))?;
+    // The leases that need no further check. 0 means no lease.
     let mut checked = BTreeSet::from([0]);
     txn.operations().try_for_each(|operation| match operation {
         EtcdOp::Range(query) => permissions.demand_range(&query.range, Read),
@@ -74,6 +75,7 @@ pub fn permit_lease(
         return Ok(());
     }
     permit_empty_lease(permissions, wanted)?;
+    // Two keys are enough to tell whether the lease has more than one.
     let mut samples = BTreeSet::from_iter(keys.keys_of(lease).take(2));
     // All keys between two boundaries of the rules have the same access, so the first one stands for them.
     if samples.len() > 1 {
@@ -82,7 +84,8 @@ pub fn permit_lease(
     samples.into_iter().try_for_each(|key| permissions.demand(AclResource::EtcdKey, key.as_bytes(), wanted))
 }
 
-/// As in etcd, every user may have a lease: its client's observer of an election takes one, and only reads.
+/// Checks the permission for a lease without keys. As in etcd, every user may have one, because a client that only
+/// observes an election takes a lease, too.
 fn permit_empty_lease(permissions: &Permissions, wanted: AccessLevel) -> Result<(), PermissionDenied> {
     if permissions.is_ordinary_user() { Ok(()) } else { permissions.demand_any(AclResource::EtcdKey, wanted) }
 }

@@ -1,4 +1,4 @@
-//! Finds the rule for a name in several sets of rules, as if they were [joined](Rules::join).
+//! Finds the rule for a name in several sets of rules, as if they were [joined](AclRules::join).
 //!
 //! Joining copies the rules. Thousands of tokens can have one large policy, so each keeps that policy as a *layer* that all of
 //! them share.
@@ -92,6 +92,7 @@ impl<L: RuleLayerList> RuleLayers<L> {
         let below = |prefix: &[u8]| {
             intention(self.longest(AclResource::Intention, prefix), self.longest(AclResource::Service, prefix))
         };
+        // The access under each rule that can decide for some service.
         let mut all = vec![below(b"").unwrap_or(otherwise)];
         for section in self.sections(AclResource::Intention).chain(self.sections(AclResource::Service)) {
             all.extend(section.names.keys().filter_map(|name| self.about(AclResource::Intention, name)));
@@ -140,7 +141,8 @@ impl<L: RuleLayerList> RuleLayers<L> {
         })
     }
 
-    /// The names that may be read, by the rules whose name or prefix `counts`.
+    /// The names that may be read, as a default and the prefixes and names that reverse it. Only rules whose name or
+    /// prefix `counts` accepts are listed.
     pub fn readable(
         &self,
         resource: AclResource,
@@ -168,6 +170,8 @@ impl<L: RuleLayerList> RuleLayers<L> {
         self.0.layers().iter().filter_map(move |layer| layer.section(resource))
     }
 
+    /// The rule that decides for a name: an exact one, or else that of the longest prefix. An exact rule gets the
+    /// length `usize::MAX`, so that it beats every prefix.
     fn best(&self, resource: AclResource, name: &[u8]) -> Option<RuleMatch> {
         let exact = self.sections(resource).filter_map(|section| Some((usize::MAX, section.exact(name)?)));
         exact.reduce(closer).or_else(|| self.longest(resource, name))
@@ -178,7 +182,8 @@ impl<L: RuleLayerList> RuleLayers<L> {
     }
 }
 
-/// The rule that matches more exactly. Two rules that match equally are for the same name, and are merged.
+/// The rule that matches more exactly. Each is the length of its match, and its access. Two of equal length are for the
+/// same name, and are merged.
 fn closer(mut one: RuleMatch, other: RuleMatch) -> RuleMatch {
     if one.0 == other.0 {
         one.1.merge(other.1);
@@ -186,7 +191,8 @@ fn closer(mut one: RuleMatch, other: RuleMatch) -> RuleMatch {
     if one.0 >= other.0 { one } else { other }
 }
 
-/// The access to intentions, from the best rule with `intentions` and the best rule about the service.
+/// The access to intentions, from the best rule with `intentions` and the best rule about the service. The former
+/// decides unless the latter matches more exactly. A rule about the service alone gives at most read access.
 fn intention(explicit: Option<RuleMatch>, service: Option<RuleMatch>) -> Option<AccessLevel> {
     let explicit = explicit.filter(|(length, _)| service.is_none_or(|(other, _)| *length >= other));
     explicit.map(|(_, access)| access).or(service.map(|(_, access)| access.min(AccessLevel::Read)))

@@ -291,7 +291,8 @@ impl Permissions {
             .map_err(|denied| PermissionDenied { extent: RequiredNames::Range, ..denied })
     }
 
-    /// Checks the keys of a range after its first.
+    /// Checks the keys of a range after its first. The access can change only at the boundaries of rules, so checking
+    /// those inside the range is enough.
     fn demand_rest(&self, range: &KeyRange, wanted: AccessLevel) -> Result<(), PermissionDenied> {
         if let Some(ranges) = &self.0.ranges {
             let denied = || self.denied(AclResource::EtcdKey, range.from.as_bytes(), wanted);
@@ -306,6 +307,7 @@ impl Permissions {
     /// # Errors
     /// There is no such name.
     pub fn demand_any(&self, resource: AclResource, wanted: AccessLevel) -> Result<(), PermissionDenied> {
+        // The access is the same from one boundary of the rules to the next, so those and the empty name stand for all.
         let is_allowed = self.boundaries(resource).any(|name| self.allows(resource, name, wanted));
         if is_allowed {
             return Ok(());
@@ -331,11 +333,13 @@ impl Permissions {
         PermissionDenied { bearer: self.0.bearer.clone(), resource, name, wanted, extent: RequiredNames::Name }
     }
 
-    /// The default never allows access to tokens and policies, because whoever can change them can do everything.
+    /// The access to a resource where no rule matches. It is never granted to tokens and policies, because whoever can
+    /// change them can do everything.
     fn otherwise(&self, resource: AclResource) -> AccessLevel {
         match resource {
             AclResource::Acl => AccessLevel::Deny,
-            // The built-in policy for managers is older than these keys.
+            // The built-in management policy has no rules for these resources, so whoever may write ACLs may write
+            // them.
             AclResource::EtcdKey | AclResource::Znode if self.allows(AclResource::Acl, "", AccessLevel::Write) => {
                 AccessLevel::Write
             }

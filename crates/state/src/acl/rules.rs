@@ -166,6 +166,7 @@ impl AclRules {
                 }
             }
         }
+        // Indented, unless that would exceed the size of a policy.
         Some(format!("{policy:#}")).filter(|text| text.len() <= MAX_POLICY).unwrap_or_else(|| policy.to_string())
     }
 

@@ -43,6 +43,7 @@ impl BackupSizer {
     /// Measures the next part. Returns whether there was one.
     pub fn step(&mut self) -> bool {
         let Some(part) = self.parts.next() else { return false };
+        // Each part follows its length, which takes 4 bytes.
         self.plain += 4 + part.len() as u64;
         self.compressed += self.gzip.part(&part).len() as u64;
         true
@@ -65,6 +66,7 @@ impl BackupSizer {
             plain,
             size: compressed,
         };
+        // The head and the tail are encoded here only for their sizes, so gzip's checksum starts again afterwards.
         encoder.size += (encoder.head().len() + encoder.tail().len()) as u64;
         encoder.gzip.crc.reset();
         Ok(encoder)
@@ -197,7 +199,8 @@ impl SegmentedGzip {
         out
     }
 
-    /// Deflate is slowest on data that it cannot shrink, such as encrypted values. A sample finds those.
+    /// Appends a segment, compressed if that pays. Deflate is slowest on data that it cannot shrink, such as encrypted
+    /// values, so a sample from the middle is tried first.
     fn compress(&mut self, plain: &[u8], out: &mut Vec<u8>) {
         let sample = (plain.len() > 2 * COMPRESSION_SAMPLE).then(|| &plain[plain.len() / 2..][..COMPRESSION_SAMPLE]);
         let is_promising = sample.is_none_or(|sample| self.deflate(sample, &mut Vec::new()));
@@ -211,6 +214,7 @@ impl SegmentedGzip {
         self.deflate.reset();
         let status = self.deflate.compress(plain, &mut out[start..], FlushCompress::Sync);
         let (read, written) = (self.deflate.total_in() as usize, self.deflate.total_out() as usize);
+        // The segment is complete only if all input was read, and the flush has ended it at a byte.
         let fits = status.is_ok()
             && read == plain.len()
             && written < capacity
@@ -224,6 +228,7 @@ impl SegmentedGzip {
         self.crc.update(plain);
         for block in plain.chunks(u16::MAX.into()) {
             let len = block.len() as u16;
+            // A stored block: a header byte for "not last, not compressed", the length, and its complement (RFC 1951).
             out.push(0);
             out.extend([len.to_le_bytes(), (!len).to_le_bytes()].as_flattened());
             out.extend_from_slice(block);
@@ -232,6 +237,7 @@ impl SegmentedGzip {
 
     /// Appends the last block, which is empty, and the trailer of gzip.
     fn end(&self, out: &mut Vec<u8>) {
+        // The header byte for "last, not compressed".
         out.push(1);
         out.extend([EMPTY_BLOCK, self.crc.sum().to_le_bytes(), self.crc.amount().to_le_bytes()].as_flattened());
     }

@@ -98,6 +98,7 @@ impl BackupUnpacker {
 
     /// Takes bytes until they have unpacked to about [`limits::ARCHIVE_STEP`]. Returns how many.
     pub fn feed(&mut self, input: &[u8], foreign: ForeignStateSink<'_>) -> Result<usize> {
+        // Compares those of gzip's two magic bytes that earlier calls have not taken.
         if GZIP_MAGIC.iter().skip(self.taken.min(2) as usize).zip(input).any(|(magic, byte)| magic != byte) {
             return Err(refused("it does not begin as gzip does"));
         }
@@ -105,6 +106,7 @@ impl BackupUnpacker {
         while !rest.is_empty() && unpacked < limits::ARCHIVE_STEP {
             // One write unpacks at most the 32 KiB of the decoder's buffer.
             let taken = if self.trailer == 0 { self.gzip.write(rest).map_err(broken)? } else { 0 };
+            // gzip takes nothing once its stream has ended, so the rest must be the trailer.
             if taken == 0 {
                 self.skip_trailer(mem::take(&mut rest))?;
                 break;
@@ -133,8 +135,8 @@ impl BackupUnpacker {
         }
     }
 
-    /// A backup from etcd's API ends as etcdctl demands: zeros up to a whole block, and a SHA-256. That sum covers
-    /// nothing that the others do not.
+    /// Skips bytes after the end of gzip. A backup from etcd's API has a trailer there, as etcdctl demands: zeros up to
+    /// a whole block, and a SHA-256. That sum is not verified, because the other checksums cover the same bytes.
     fn skip_trailer(&mut self, bytes: &[u8]) -> Result<()> {
         let zeros = padding(self.taken).len() as u64;
         let is_padded = bytes.iter().take(zeros.saturating_sub(self.trailer) as usize).all(|byte| *byte == 0);

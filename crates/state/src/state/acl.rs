@@ -151,8 +151,8 @@ impl TokenRow {
         self.life(state, now) == Some(Duration::ZERO)
     }
 
-    /// The longest time that it can have left. Log time stands still without entries, and a clock can be behind, so
-    /// either of them ends it.
+    /// The longest time that the token can have left, by log time and by the clock `now`, whichever is less: log time
+    /// stands still without entries, and a clock can be behind. `None` if it never expires.
     pub fn life(&self, state: &State, now: impl FnOnce() -> u64) -> Option<Duration> {
         let by_log = self.until?.0.saturating_sub(state.log_time.0);
         Some(Duration::from_millis(self.token.ends.map_or(by_log, |ends| by_log.min(ends.saturating_sub(now())))))
@@ -386,7 +386,7 @@ impl AclTables {
         self.policies.newer(b"", revision).map(|(key, row)| (id_of(key), row))
     }
 
-    /// The policies behind one, which need not exist any more.
+    /// The policies with an id above `last`, which need not exist any more.
     pub(crate) fn policies_after(&self, last: Uuid) -> impl Iterator<Item = (Uuid, &Arc<PolicyRow>)> {
         self.policies.prefix(b"", Some(last.as_bytes())).map(|(key, row)| (id_of(key), row))
     }
@@ -576,7 +576,7 @@ impl State {
         }
     }
 
-    /// A token that exists keeps its auth method.
+    /// Stores a token's extension: its templated policies and its auth method. An existing token keeps its auth method.
     fn extend_token(&mut self, accessor: Uuid, new: bool, extension: &AclExtension) -> Result<()> {
         extension.check()?;
         let mut extension = extension.clone();
@@ -679,13 +679,14 @@ pub(super) fn id_of(key: &Key) -> Uuid {
     Uuid::from_slice(key.as_bytes()).unwrap_or_default()
 }
 
+/// Wakes the reads of a token, a policy or a role. It always returns `true`, which callers pass on as their reply.
 fn touch(id: Uuid, step: &mut CommandExecution<'_>) -> bool {
     step.touch(WatchSubject::Acl, key_of(id));
     true
 }
 
-/// A change or a deletion, which can take permissions away. So writes whose permissions were checked before it are
-/// checked again.
+/// Like `touch`, for a change or a deletion that can take permissions away. Writes whose permissions were checked
+/// before it are checked again.
 fn revoke(id: Uuid, step: &mut CommandExecution<'_>) -> bool {
     step.touch(WatchSubject::Revoked, key_of(id));
     touch(id, step)
@@ -708,6 +709,7 @@ fn bounded(what: Field, text: &str, limit: usize) -> Result<()> {
     if text.len() > limit { Err(Refusal::AclFieldTooLong { what, limit }) } else { Ok(()) }
 }
 
+/// Refuses a name that another row than `id` has. `owner` is the row with that name, if there is one.
 fn free(what: Entity, name: &str, owner: Option<Uuid>, id: Uuid) -> Result<()> {
     match owner {
         Some(owner) if owner != id => Err(Refusal::AclNameTaken { name: name.into(), what, owner }),

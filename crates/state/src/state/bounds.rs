@@ -15,7 +15,7 @@ use super::tables::TABLES;
 use super::{Command, CommandExecution, CommandReply, Key, State, zookeeper};
 use crate::limits::{MAX_NAME, MIN_QUOTA_MARGIN, QUOTA_MARGIN_DIVISOR, TRANSIENT_TABLE_BYTES};
 
-/// `None` if the quota does not count the table.
+/// The size at which a table may no longer grow. `None` if the quota does not count the table.
 pub(super) fn ceiling(table: &dyn DeclaredTable, quota: u64) -> Option<u64> {
     let margin = (quota / QUOTA_MARGIN_DIVISOR).max(MIN_QUOTA_MARGIN);
     match table.decisions() {
@@ -25,9 +25,11 @@ pub(super) fn ceiling(table: &dyn DeclaredTable, quota: u64) -> Option<u64> {
     }
 }
 
+/// Whether a command has enlarged a table.
 pub(super) fn has_grown(table: &dyn DeclaredTable, before: &State, after: &State, step: &CommandExecution<'_>) -> bool {
     match table.id() {
-        // A session must always be able to end, so the lock counts that can then be delayed or revoked.
+        // A session must always be able to end, which adds delays or revoked holds. So these tables count as grown
+        // earlier, when a lock is granted.
         id::DELAYS | id::REVOKED_HOLDS => !step.granted.is_empty(),
         _ => table.footprint(after) > table.footprint(before),
     }
@@ -43,7 +45,7 @@ impl State {
         self.dispatch_without_growth(&self.tables_at_ceiling(), command, step)
     }
 
-    /// Below the quota there are none.
+    /// The tables that may no longer grow. Below the quota there are none.
     pub(super) fn tables_at_ceiling(&self) -> Vec<&'static dyn DeclaredTable> {
         let quota = if self.semantics().bounds_table_bytes() { self.storage_quota() } else { None };
         let Some(quota) = quota.filter(|quota| self.stored_bytes() >= *quota) else { return Vec::new() };
@@ -54,6 +56,7 @@ impl State {
             .collect()
     }
 
+    /// Executes a command, and undoes and refuses it if it has enlarged one of `tables`.
     pub(super) fn dispatch_without_growth(
         &mut self,
         tables: &[&dyn DeclaredTable],
@@ -74,6 +77,7 @@ impl State {
         })
     }
 
+    /// Whether a command is executed even if it enlarges a table at its ceiling.
     pub(super) fn ignores_ceilings(&self, command: &Command) -> bool {
         match command {
             // What ends a row can add a version, or grant a lock to a waiter, but only once for that row.
@@ -88,16 +92,17 @@ impl State {
             Command::Txn(operations) => operations.iter().all(|it| it.deletes() || it.only_reads()),
             Command::Folder(change) if matches!(&**change, FolderChange::Commit(it) if it.draft.is_some()) => false,
             Command::Folder(change) => !self.folder_may_grow(change),
-            // The capacity of a restore bounds the one, and the quota of the source the other.
+            // A restore is bounded by its own capacity, and a replica by the quota of its source.
             Command::Restore { .. } | Command::Replica { .. } => true,
-            // The inner command meets the ceilings, and so does each write of a batch.
+            // The inner command is checked against the ceilings by itself, and so is each write of a ZooKeeper batch.
             Command::Annotated(_) | Command::Fenced { .. } | Command::Conditional { .. } => true,
             Command::ZooKeeper(change) => matches!(**change, zookeeper::ZooKeeperChange::Write(_)),
             _ => false,
         }
     }
 
-    /// For a table whose rows are bounded in number. Short rows always fit, so long ones cannot crowd them out.
+    /// Whether a table with a limited number of rows is so large that it refuses long ones. Short rows always fit, so
+    /// long ones cannot crowd them out.
     pub(super) fn takes_only_short_rows<R: TableRow>(&self, table: &Table<R>) -> bool {
         table.bytes() > TRANSIENT_TABLE_BYTES && self.semantics().bounds_table_bytes()
     }

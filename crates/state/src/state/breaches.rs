@@ -25,7 +25,8 @@ pub(super) struct LockBreakingWrites {
 }
 
 impl LockBreakingWrites {
-    /// `expires` says whether the command gives its key an expiry.
+    /// Notes the keys that a command may delete, write as a semaphore's list, or lock. `expires` says whether the
+    /// command gives its key an expiry.
     pub fn add(&mut self, command: &Command, expires: bool) {
         match command {
             // Changes of folders leave locks alone.
@@ -46,6 +47,7 @@ impl LockBreakingWrites {
         });
     }
 
+    /// Adds a deleted prefix, unless a shorter one covers it, and drops the longer ones that it covers.
     fn add_tree(&mut self, prefix: &Key) {
         if !self.is_in_tree(prefix) {
             let inner =
@@ -57,6 +59,7 @@ impl LockBreakingWrites {
         }
     }
 
+    /// Whether a deleted prefix covers the key. No prefix begins with another, so only the last one up to the key can.
     fn is_in_tree(&self, key: &Key) -> bool {
         self.trees.range::<Key, _>(..=key).next_back().is_some_and(|tree| key.as_bytes().starts_with(tree.as_bytes()))
     }
@@ -74,8 +77,10 @@ impl LockBreakingWrites {
         let may_change = |list: Key| is_deleted(&list) || self.lists.contains(&list) || is_lock(&list);
         let of_session = state.kv.locks_of(id).chain(self.requested.get(&id).into_iter().flatten()).cloned();
         let mut locks = of_session.chain(state.queues.locks_awaited_by(id));
+        // The session loses a lock if its key is deleted, and a slot if its semaphore's list changes.
         let is_concerned = |key: Key| is_deleted(&key) || list_of(&key, id).is_some_and(may_change);
         let breaks_nothing = self.deleted.is_empty() && self.trees.is_empty() && self.lists.is_empty() && !self.expires;
+        // Locks beyond the first `COUNTED_ROWS` are not looked at, so they are safe only if no command can break any.
         !locks.by_ref().take(COUNTED_ROWS).any(is_concerned) && (breaks_nothing || locks.next().is_none())
     }
 }

@@ -22,7 +22,7 @@ impl State {
         self.cluster.map(|cluster| cluster.quota).filter(|quota| *quota > 0)
     }
 
-    /// [`State::dispatch`] within the quota.
+    /// Executes a command. At the storage quota, one that counts against it is undone and refused if it has added data.
     pub(super) fn dispatch_within_quota(
         &mut self,
         command: &Command,
@@ -34,6 +34,8 @@ impl State {
             return self.dispatch_below_ceiling(command, step);
         };
         let (refused, reserved) = (self.bytes_of(AtQuota::Refused), self.bytes_of(AtQuota::Reserved));
+        // Whether the state after the command is acceptable. The tables of the catalog (`Reserved`) may grow until they
+        // alone fill the quota. After that, their sum with the `Refused` tables must not grow.
         let fits = |state: &State| match state.semantics() {
             semantics if !semantics.quota_decides_by_table() => state.stored_bytes() <= bytes,
             _ if reserved < quota => state.bytes_of(AtQuota::Refused) <= refused,
@@ -49,7 +51,8 @@ impl State {
         TABLES.iter().filter(|table| table.decisions().quota == rule).map(|table| self.counted_bytes(*table)).sum()
     }
 
-    /// Whether it changes the holders of a semaphore, or begins a maintenance.
+    /// Whether a command passes even at the quota, because it changes the holders of a semaphore or begins a
+    /// maintenance.
     fn is_exempt(&self, command: &Command) -> bool {
         match command {
             Command::KvSet { key, value, cas: Some(_), .. } => self.is_list_of_holders(key, value),
@@ -79,6 +82,7 @@ impl State {
         }
     }
 
+    /// Whether a full cluster must check that the command adds no data. Any other command passes the quota.
     fn counts_against_quota(&self, command: &Command) -> bool {
         match command {
             Command::KvSet { .. } | Command::QuerySet { .. } => true,

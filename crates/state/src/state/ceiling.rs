@@ -62,20 +62,23 @@ pub(super) struct MemoryOccupancy {
 }
 
 impl MemoryOccupancy {
-    /// Below this, any table may grow.
+    /// The ceiling without the reserve. Below it, any table may grow.
     fn base(&self) -> u64 {
         self.ceiling - self.reserve
     }
 
+    /// The quarter of the reserve that the evictable rows always keep.
     pub fn evictable_floor(&self) -> u64 {
         self.reserve / 4
     }
 
-    /// Whether a table of this size may have grown to it.
+    /// Whether the state, after a table has grown to `table` bytes, is within the share of the reserve for that table's
+    /// rule.
     ///
     /// The catalog stops at half of the shared reserve, and keys at three quarters, so that no registration stops a lock.
     /// Any other table stops when it has as much as is still free, so that no flood of one kind stops the others.
     fn admits(&self, rule: AtQuota, table: u64) -> bool {
+        // The part of the reserve that retained rows may use.
         let shared = self.reserve - self.evictable_floor();
         let last_for_data = self.base() + shared / 4 * 3;
         match rule {
@@ -84,6 +87,8 @@ impl MemoryOccupancy {
             AtQuota::Accepted => {
                 // A restore or a replica can bring more data. That must not stop sessions and logins.
                 let used = (self.retained - self.data.saturating_sub(last_for_data)).saturating_sub(self.base());
+                // `used` is how much of the reserve is taken. The table's part of that must not exceed what is still
+                // free.
                 used + table.min(used) <= shared
             }
         }
@@ -96,6 +101,7 @@ impl State {
         self.occupancy_with(self.server_memory())
     }
 
+    /// The ceiling and the footprints, for servers with this much memory. `None` if there is no ceiling.
     fn occupancy_with(&self, memory: Option<u64>) -> Option<MemoryOccupancy> {
         if !self.semantics().has_shared_ceiling() {
             return None;
@@ -130,12 +136,14 @@ impl State {
         }
         self.check_copies(command)?;
         let is_far_below = |it: MemoryOccupancy| it.retained + PLAIN_GROWTH <= it.base();
+        // A command that cannot be refused for its growth needs no clone of the state to undo it.
         if self.storage_quota().is_none()
             || !self.meets_ceiling(command)
             || (is_plain(command) && self.occupancy().is_none_or(is_far_below))
         {
             return self.dispatch_within_ceilings(command, step);
         }
+        // The growth is known only afterwards, so execute the command, and undo it if a table has grown too far.
         let (before, touched) = (self.clone(), step.touched.len());
         let reply = self.dispatch_within_ceilings(command, step)?;
         let Some(occupancy) = self.occupancy().filter(|it| it.retained > it.base()) else { return Ok(reply) };
@@ -151,16 +159,18 @@ impl State {
         }
         *self = before;
         step.undo(touched);
+        // The status of a check must still be stored, so try again without its longer output.
         if let Some(shorter) = self.without_longer_outputs(command) {
             return self.dispatch_below_ceiling(&shorter, step);
         }
         Err(Refusal::QuotaExceeded { bytes: occupancy.retained, quota: self.storage_quota().unwrap_or_default() })
     }
 
+    /// Whether the ceiling applies to a command, which can then be refused for its growth.
     pub(super) fn meets_ceiling(&self, command: &Command) -> bool {
         match command {
             Command::Folder(change) if stages_or_reports(change) => true,
-            // The cure of a full cluster.
+            // An operator raises the quota of a full cluster with such a command.
             Command::Cluster(_) => false,
             _ => !self.ignores_ceilings(command),
         }
@@ -206,16 +216,18 @@ impl State {
         (shorter != *command).then_some(shorter)
     }
 
-    /// Whether the tables that the quota refuses may grow by so much. For a batch that is not undone as a whole.
+    /// Whether the tables that the quota restricts may grow by `growth` bytes. A batch that cannot be undone as a whole
+    /// asks this in advance.
     pub(super) fn has_capacity_for_data(&self, growth: u64) -> bool {
         let grown = |it: MemoryOccupancy| MemoryOccupancy { retained: it.retained + growth, ..it };
         self.storage_quota().is_none() || self.occupancy().is_none_or(|it| grown(it).admits(AtQuota::Refused, 0))
     }
 
-    /// What the evictable rows may take now, and what they do take.
+    /// The bytes that the evictable rows may take now, and the bytes that they take. `None` if there is no ceiling.
     fn evictable_bytes(&self) -> Option<(u64, u64)> {
         let it = self.occupancy()?;
-        // In a planned memory they leave the reserves free, because an allocator can lose that much with large values.
+        // If the servers' memory is known, evictable rows stay out of the reserve, because an allocator can lose that
+        // much with large values. Staged rows are a second state: both must fit, and each leaves a reserve free.
         let planned = |memory| it.base().min(self.two_states(memory).saturating_sub(it.staged + 2 * it.reserve));
         let ceiling = self.server_memory().map_or(it.ceiling, |memory| match it.staged {
             0 => it.base(),
@@ -227,6 +239,7 @@ impl State {
     /// Evicts from the largest kind of evictable rows, until the state is below its ceiling. It follows every command.
     pub(super) fn evict_to_ceiling(&mut self) {
         let Some((allowed, _)) = self.evictable_bytes().filter(|(allowed, used)| used > allowed) else { return };
+        // `has_responses` turns false once the request ids have nothing more to give up.
         let (mut evicted, mut has_responses) = (0, true);
         while evicted < EVICTED_AT_ONCE {
             let [requests, keys, etcd, tombstones] = [
@@ -254,7 +267,8 @@ impl State {
         }
     }
 
-    /// Whether that may take long after the next command, however small it is.
+    /// Whether `evict_to_ceiling` may have to drop a large revision from a history after the next command, however
+    /// small that command is.
     pub(super) fn may_evict_large_revision(&self) -> bool {
         (self.kv.history.may_drop_large_revision(u64::MAX) || self.etcd.history.may_drop_large_revision(u64::MAX))
             && self.evictable_bytes().is_some_and(|(allowed, used)| used + MAX_ENTRY as u64 > allowed)
@@ -265,7 +279,8 @@ impl State {
         if !self.semantics().has_shared_ceiling() {
             return state_memory(memory);
         }
-        // The other parts do not shrink with a server that is smaller than the manual requests.
+        // The memory for the log, clients and the process. On a server below `MIN_SERVER_MEMORY`, it is as large as on
+        // one with that minimum.
         let rest = |memory| memory - MemoryPlan::of(memory).state - MemoryPlan::of(memory).second_state;
         memory.saturating_sub(rest(memory.max(MIN_SERVER_MEMORY))).max(state_memory(memory))
     }

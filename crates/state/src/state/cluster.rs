@@ -168,8 +168,10 @@ impl State {
         Ok(true)
     }
 
-    /// Takes no revision, because no response to a client changes.
+    /// Raises the cluster version. `new` says that the cluster was just created, so it gets today's defaults. It takes
+    /// no revision, because no response to a client changes.
     pub(super) fn upgrade(&mut self, version: u8, new: bool) {
+        // The new version may count the same data as larger, and the quota then grows with it.
         let counted = self.stored_bytes();
         let quota = if new { crate::limits::DEFAULT_QUOTA } else { 0 };
         let cluster = self.cluster.get_or_insert(ClusterSettings { version, enforce_agent_tokens: new, quota });
@@ -177,8 +179,8 @@ impl State {
         self.convert_quota(counted);
     }
 
-    /// The tokens of a backup have replaced those of the cluster. Its agents may have none, so the backup also decides
-    /// whether they need one. The version belongs to the servers, and stays.
+    /// Takes `enforce_agent_tokens` from a backup whose tokens have replaced the cluster's, because the agents of that
+    /// backup may have none. The cluster version belongs to the servers, and stays.
     pub(super) fn restore_settings(&mut self, backup: &State) {
         // Enrolled hosts keep their tokens, so their cluster needs no exemption.
         let follows_backup = backup.acl.tokens.len() > 0 && self.cluster_ca().is_none();

@@ -21,11 +21,12 @@ use crate::limits::CURSOR_PAGE;
 pub trait TableCursor<T>: Iterator<Item = T> + Clone + Send + 'static {}
 impl<T, C: Iterator<Item = T> + Clone + Send + 'static> TableCursor<T> for C {}
 
-/// The ids of the sessions, and of the ended ones with revoked holds.
+/// The ids above `last`, in order, of the sessions and of the ended ones with revoked holds.
 pub fn session_ids_after(state: &State, last: Option<Uuid>) -> impl Iterator<Item = Uuid> {
     let rows = state.sessions.rows.prefix(b"", last.as_ref().map(|id| &id.as_bytes()[..]));
     let mut living = rows.filter_map(|(key, _)| Uuid::from_slice(key.as_bytes()).ok()).peekable();
     let mut revoked = state.revoked.session_after(last.unwrap_or_default());
+    // Merges the two sorted sequences.
     iter::from_fn(move || {
         living.next_if(|id| revoked.is_none_or(|revoked| *id < revoked)).or_else(|| {
             let next = revoked?;
@@ -45,7 +46,7 @@ pub fn zookeeper_timers_after(state: &State, last: Option<Uuid>) -> impl Iterato
     rows_after_timer(state.zookeeper().session_rows(), last).map(|session| session.timer())
 }
 
-/// The second half of a timer is the key of its row.
+/// The rows that follow the one with the timer `last`. The last 8 bytes of a timer are the key of its row.
 fn rows_after_timer<R: TableRow>(table: &Table<R>, last: Option<Uuid>) -> impl Iterator<Item = &Arc<R>> {
     table.prefix(b"", last.as_ref().map(|timer| &timer.as_bytes()[8..])).map(|(_, row)| row)
 }
@@ -138,7 +139,7 @@ fn members(index: super::index::OrdSet<(i64, Key)>, owner: i64) -> impl TableCur
     })
 }
 
-/// It ends for good with the first empty page.
+/// A cursor over the pages that `next` returns. It ends for good with the first empty page.
 fn pages<T: Clone + Send + 'static>(mut next: impl FnMut() -> Vec<T> + Clone + Send + 'static) -> impl TableCursor<T> {
     iter::from_fn(move || Some(next()).filter(|page| !page.is_empty())).fuse().flatten()
 }

@@ -230,6 +230,8 @@ impl<R: TableRow> InsertableTable for TableDeclaration<R> {
             _ => None,
         };
         let mut difference = StateDigest::default();
+        // The row's hash can differ from the stored one only if it gets a new revision, or was stored in another
+        // version of its format, which is its first byte.
         if stamp.is_some() || bytes.first().is_none_or(|version| ![R::OLDEST, R::VERSION].contains(version)) {
             difference = stored_digest(&key, &row, bytes);
             if let Some((stamp, revision)) = stamp {

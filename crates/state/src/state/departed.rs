@@ -98,7 +98,7 @@ impl State {
         }
     }
 
-    /// A record serves once. It also ends if somebody deregisters the service itself.
+    /// Drops the record of a departed service, because it is registered again or deregistered by itself.
     pub(super) fn forget_service(&mut self, node: &str, service: &str) {
         if self.departed.rows.len() == 0 {
             return;

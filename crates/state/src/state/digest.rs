@@ -104,6 +104,7 @@ impl RowHash {
         StateDigest(XxHash3_128::oneshot(&self.form[..self.len]))
     }
 
+    /// Appends a field to the hash's input. If the buffer is full, its content is first replaced with its own hash.
     fn field<const N: usize>(&mut self, bytes: [u8; N]) {
         if self.len + N > WIDTH {
             let folded = XxHash3_128::oneshot(&self.form[..self.len]).to_le_bytes();

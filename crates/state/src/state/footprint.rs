@@ -39,6 +39,8 @@ pub(super) fn rounding(size: usize) -> u64 {
     if size <= SMALL {
         return 0;
     }
+    // The doubling that ends at the next power of two is half as wide as that power, so its four classes are an eighth
+    // apart.
     let step = (size.next_power_of_two() / 8).min(LARGEST_STEP);
     (size.next_multiple_of(step) - size) as u64
 }
@@ -60,6 +62,7 @@ pub(super) fn offer_footprint(length: usize) -> u64 {
     LINK + length as u64
 }
 
+/// The memory of a `BTreeMap`'s nodes: one if all pairs fit, and otherwise half-full nodes below a root.
 fn map<V>(map: &BTreeMap<String, V>) -> u64 {
     match map.len() as u64 {
         0 => 0,

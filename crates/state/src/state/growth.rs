@@ -85,6 +85,7 @@ impl State {
         self.check_copied_bytes(self.copied_by_registration(registration))
     }
 
+    /// Refuses a write of the catalog that would copy more than a share of the smallest server's memory.
     pub(super) fn check_copied_bytes(&self, bytes: u64) -> Result<()> {
         let (min, max) = REGISTRATION_WORK.into_inner();
         if bytes <= min {
@@ -128,7 +129,8 @@ impl State {
             + if *skip_node { 0 } else { self.copied_by_node(node) }
     }
 
-    /// `written` are the services of the same command.
+    /// The bytes that writing a check costs: a copy of its service's tags, or for a node's check a visit of each
+    /// instance. `written` are the services of the same command, whose tags may replace the stored ones.
     pub(super) fn copied_by_check<'a>(
         &'a self,
         node: &str,
@@ -143,7 +145,8 @@ impl State {
         services.map(|service| tag_bytes(&service.tags)).max().unwrap_or(0)
     }
 
-    /// A name in another case rewrites all rows of the node.
+    /// The bytes that writing a node costs. A change visits each instance, and a name that differs in upper or lower
+    /// case rewrites all instances and checks of the node.
     fn copied_by_node(&self, node: &Node) -> u64 {
         let Some(old) = self.catalog.node(&node.name).filter(|old| old.node != *node) else { return 0 };
         if old.node.name == node.name {
@@ -179,7 +182,7 @@ fn written_services(operations: &[TxnOperation]) -> impl Iterator<Item = &Servic
     })
 }
 
-/// The index of tags copies the name of the service for each.
+/// The bytes that a service adds to the index of tags, which copies the service's name for each tag.
 fn copied_by_service(service: &Service) -> u64 {
     service.tags.len() as u64 * offer_footprint(service.name.len())
 }

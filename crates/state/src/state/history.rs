@@ -163,6 +163,7 @@ impl<R> KeyHistory<R> {
 
     /// The position of the first change after a revision.
     pub(super) fn position_after(&self, revision: u64) -> usize {
+        // The comparison is never equal, so the search ends between the last change of `revision` and the next one.
         let search = || {
             let (Ok(start) | Err(start)) = self.changes.binary_search_by(|change| match change.revision <= revision {
                 true => std::cmp::Ordering::Less,
@@ -170,7 +171,8 @@ impl<R> KeyHistory<R> {
             });
             start
         };
-        // Most readers are only a few changes behind, and each step of a search goes through the whole tree.
+        // Most readers are only a few changes behind, so try the last 16 first. Each step of the binary search has to
+        // descend the vector's tree.
         let behind = self.changes.iter().rev().take(16).position(|change| change.revision <= revision);
         behind.map_or_else(search, |behind| self.changes.len() - behind)
     }
@@ -211,6 +213,7 @@ impl<R: HistoryRow> KeyHistory<R> {
         let deleted = || rows.prefix(prefix, None).map(|(key, row)| (key.clone(), Some(row.clone())));
         let mut sizes =
             deleted().map(|(key, before)| KeyChange { revision, ordinal: 0, key, before, after: None }.bytes());
+        // Subtracts each size from the limit, and stops at the first that does not fit.
         if sizes.try_fold(self.frame.bounds.bytes, u64::checked_sub).is_some() {
             deleted().for_each(|(key, before)| self.note(revision, key, before, None));
         } else {
@@ -218,16 +221,20 @@ impl<R: HistoryRow> KeyHistory<R> {
         }
     }
 
-    /// Whether a small write may drop a large revision, because the history is full or forgets up to `forgotten`.
+    /// Whether a small write may have to drop a revision with more than `LARGE_REVISION` changes, either because the
+    /// history is nearly full, or because the revisions up to `forgotten` are due to be dropped.
     pub(super) fn may_drop_large_revision(&self, forgotten: u64) -> bool {
         let HistoryLimits { revisions, bytes } = self.frame.bounds;
         let is_full = self.revisions >= revisions || self.bytes + (LARGE_REVISION * HISTORY_OVERHEAD) as u64 > bytes;
         let is_due = |change: &Arc<KeyChange<R>>| {
             change.ordinal as usize >= LARGE_REVISION && (is_full || change.revision <= forgotten)
         };
+        // One lookup is enough: if the change at this position has such a high ordinal, its revision is large and
+        // begins near the oldest end.
         self.changes.get(2 * LARGE_REVISION).is_some_and(is_due)
     }
 
+    /// Sets new limits, and drops what exceeds them.
     pub(super) fn bind(&mut self, bounds: HistoryLimits) {
         self.frame.bounds = bounds;
         self.shrink();
@@ -309,7 +316,9 @@ impl<R: HistoryRow> KeyHistory<R> {
         self.digest
     }
 
+    /// The stored rows of the changes that follow the row with this key, or all of them.
     pub(super) fn stored_after<'a>(&'a self, key: Option<&'a [u8]>) -> impl Iterator<Item = StoredRow> + 'a {
+        // A key begins with its revision. Start with that revision's first change, and skip up to the key.
         let revision = key.and_then(<[u8]>::first_chunk).map_or(0, |revision| u64::from_be_bytes(*revision));
         let changes = self.after(revision.saturating_sub(1));
         changes
@@ -385,6 +394,7 @@ impl<R: HistoryRow> KeyChange<R> {
         hash.finish()
     }
 
+    /// The change as a stored row, or as the removal of that row unless `kept`.
     fn stored(&self, kept: bool) -> StoredRow {
         let row = kept.then(|| encode(&StoredKeyChange { key: self.key.clone(), before: self.before.clone() }));
         StoredRow { table: R::HISTORY, key: self.position().to_vec(), row }

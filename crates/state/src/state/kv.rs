@@ -84,7 +84,8 @@ impl KvRow {
         }
     }
 
-    /// The same for a write that takes the lock.
+    /// Like `next`, for a write that takes the lock. A key that this write creates is marked as made by the lock, if
+    /// the cluster version has that mark.
     fn next_locked(old: Option<&Arc<KvRow>>, step: &CommandExecution<'_>) -> KvRow {
         let is_made_by_lock = old.map_or(step.spares_locks, |old| old.is_made_by_lock);
         KvRow { is_made_by_lock, ..KvRow::next(old, step) }
@@ -162,7 +163,8 @@ impl KvTable {
         self.as_of_between(revision, prefix, b"", None)
     }
 
-    /// The same, but only for the keys after `after` and before `before`. All others can be as they are now.
+    /// Like `as_of`, but only the keys strictly between `after` and `before` are taken back to the revision. The other
+    /// keys of the result may be as they are now.
     pub fn as_of_between(&self, revision: u64, prefix: &[u8], after: &[u8], before: Option<&[u8]>) -> KvTable {
         let mut then = KvTable { rows: self.rows.clone(), newest: revision, ..KvTable::default() };
         if self.prefix_index(prefix) > revision {
@@ -207,6 +209,7 @@ impl KvTable {
             return Ok(true);
         }
         let value = if value.len() <= COPIED_VALUE { Bytes::copy_from_slice(value) } else { value.clone() };
+        // A write while the lock is free turns a key that a lock has created into an ordinary one.
         let is_made_by_lock = old.is_some_and(|old| old.is_made_by_lock && old.holder.is_some());
         let row = KvRow { value, flags, is_made_by_lock, ..KvRow::next(old, step) };
         self.put(key, row, step);
@@ -238,6 +241,8 @@ impl KvTable {
         let mut row = KvRow { value: value.clone(), flags, ..KvRow::next_locked(old, step) };
         let fence = match (old, old.and_then(|old| old.holder)) {
             (_, Some(holder)) if holder.session != session => return Ok(None),
+            // The holder acquires again. It keeps its fence, and the row is written only if the value or the flags
+            // differ.
             (Some(old), Some(holder)) if old.holds(value, flags) => return Ok(Some(holder.fence)),
             (_, Some(holder)) => holder.fence,
             (_, None) => {
@@ -284,7 +289,8 @@ impl KvTable {
         Ok(step.revision)
     }
 
-    /// Releases a lock and keeps its value. Returns `false` as [`KvTable::release`] does.
+    /// Releases a lock and keeps its value. `holder` is the session, and the fence if the client has named one. Returns
+    /// `false` if the lock is not held by them.
     pub(super) fn free(
         &mut self,
         key: &Key,
@@ -363,7 +369,8 @@ impl KvTable {
             return Ok(true);
         }
         let holds = self.holds_under(bytes);
-        // Only these lists can name a session that loses something here.
+        // Deleting a semaphore's list of holders takes their slots away, so note the old lists. Only those of
+        // contenders under the prefix, and the list in the prefix's own folder, can name such a holder.
         let lists = holds.iter().filter_map(|(session, key)| semaphore::list_of(key, *session));
         for list in lists.chain([semaphore::list_beside(prefix)]).filter(|list| list.as_bytes().starts_with(bytes)) {
             self.get(list.as_bytes()).into_iter().for_each(|old| step.broken.note_replaced(&list, old));
@@ -400,10 +407,12 @@ impl KvTable {
         }
     }
 
+    /// Writes a row, and records the change for the history, the folders, waiting reads and the lock's queue.
     fn put(&mut self, key: &Key, row: KvRow, step: &mut CommandExecution<'_>) {
         let row = Arc::new(row);
         let before = self.replace(key.clone(), row.clone());
         let (old, new) = (before.as_ref().and_then(|row| row.holder), row.holder);
+        // A change of the holder alone is no change of the key's content.
         if before.as_ref().is_none_or(|before| !before.holds(&row.value, row.flags)) {
             before.iter().for_each(|before| step.broken.note_replaced(key, before));
             KeyChangeTracking::changed(&mut self.tracking, key, Some(&row), step);
@@ -435,7 +444,7 @@ impl KvTable {
         before
     }
 
-    /// Removes a row and updates `held`.
+    /// Removes a row, frees its lock, and records the deletion in the history. The caller adds the tombstone.
     fn forget(&mut self, key: &Key, step: &mut CommandExecution<'_>) {
         let Some(row) = self.rows.remove(key.as_bytes()) else { return };
         if let Some(holder) = row.holder {

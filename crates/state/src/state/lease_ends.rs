@@ -31,7 +31,8 @@ pub struct LeaseEnds {
 }
 
 impl LeaseEnds {
-    /// Whether a lease can be renewed in the state, and still after each of the commands.
+    /// Whether a lease is certain to stay renewable through all added commands. `id` is a session's id, or the timer of
+    /// an etcd lease or a ZooKeeper session.
     pub fn spares(&self, state: &State, subject: WatchSubject, id: Uuid) -> bool {
         match subject {
             _ if self.all || self.ids.contains(&id) => false,
@@ -56,7 +57,7 @@ impl LeaseEnds {
         }
     }
 
-    /// Adds the next command.
+    /// Notes which leases one more command may end.
     pub fn add(&mut self, state: &State, command: &Command) {
         let expires = matches!(command, Command::Annotated(annotated) if annotated.expire.is_some());
         let command = command.without_annotation();
@@ -124,13 +125,15 @@ impl LeaseEnds {
         }
     }
 
-    /// An id that moves removes its old node. The new one counts too, because a later command can move the id again.
+    /// Notes a registration that may move a node's id to another name, which removes the node with the old name. The
+    /// new name is noted too, because a later command can move the id again.
     fn put_node(&mut self, state: &State, node: &Node) {
         if node.id.is_some() && state.catalog.node(&node.name).is_none_or(|row| row.node.id != node.id) {
             self.replace_node(state, node);
         }
     }
 
+    /// Notes that the node with this name, and the node with this id, may be removed.
     fn replace_node(&mut self, state: &State, node: &Node) {
         self.nodes.insert(node_key(&node.name));
         self.nodes.extend(node.id.and_then(|id| state.catalog.node_by_id(id)).map(|row| node_key(&row.node.name)));

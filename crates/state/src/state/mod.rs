@@ -161,7 +161,7 @@ pub struct State {
     cluster: Option<cluster::ClusterSettings>,
     /// At most one row, with the empty key.
     metadata: table::Table<metadata::ClusterMetadata>,
-    /// The same.
+    /// At most one row, with the empty key.
     sizing: Arc<table::Table<sizing::ClusterMemorySizing>>,
     migrations: Arc<table::Table<migration::Migration>>,
     originals: Arc<table::Table<migration::Original>>,
@@ -197,12 +197,13 @@ struct CommandExecution<'a> {
     granted: BTreeSet<Key>,
     /// Locks that this command freed, and that the next waiter has not got yet.
     freed: BTreeSet<Key>,
-    /// Writes whose effect on sessions is still to be drawn.
+    /// The writes that may have taken a lock or a semaphore's slot from its holder. `State::revoke_broken` handles
+    /// them.
     broken: revoked::HoldEndingWrites,
     touched: &'a mut Vec<TouchedRow>,
     /// The nodes whose instances are all in `touched`. Otherwise it would grow with checks times instances.
     touched_nodes: BTreeSet<Key>,
-    /// For the versions that this command makes.
+    /// The author and the message for the versions of keys that this command makes.
     stamp: Option<Arc<folder::AuthorStamp>>,
     /// The first key under a rule with review whose value or expiry this command has changed, also if only for a moment.
     under_review: Option<Key>,
@@ -242,7 +243,8 @@ impl<'a> CommandExecution<'a> {
         self.touch(WatchSubject::Lock, key.clone());
     }
 
-    /// Forgets all changes but the first `touched`.
+    /// Forgets what the command has noted, once the state is rolled back. `touched` is the length that `self.touched`
+    /// had before.
     fn undo(&mut self, touched: usize) {
         self.touched.truncate(touched);
         self.touched_nodes.clear();
@@ -271,6 +273,7 @@ impl State {
     /// these are large, which [`State::work`] estimates.
     pub fn apply(&mut self, term: u64, entry: &CommandEntry, touched: &mut Vec<TouchedRow>) -> CommandResponse {
         expensive_check(|| self.assert_all_rows());
+        // Every entry counts, advances log time, and removes some of what has expired by then.
         self.entries += 1;
         self.log_time = self.log_time.max(entry.time);
         self.kv.tombstones.reap_due(self.log_time);
@@ -280,8 +283,10 @@ impl State {
 
         let position = EntryPosition { entry: self.entries, time: self.log_time };
         let caller = entry.caller.unwrap_or_default();
+        // `None` for a write without a request id, which always counts as a first copy.
         let admission = entry.request.as_ref().map(|id| (id, self.requests.deduplicate(id, caller, position)));
         let first = matches!(admission, None | Some((_, DeduplicationResult::First)));
+        // A repeat gets its stored response, even if the permissions have changed since.
         if first && self.is_outdated(entry) {
             probe!("a change of permissions overtakes a write");
             // Does not store this answer, because a client that still has the permission repeats the write with the
@@ -316,6 +321,7 @@ impl State {
         // 2, and wakes a client that waits for a change after 1.
         let revision = self.revision.max(1) + 1;
         let (before, previous) = (touched.len(), self.revision);
+        // A copy of the old state, only for the self-checks at the end.
         let checked = (is_observed() || (cfg!(debug_assertions) && self.has_leases())).then(|| Box::new(self.clone()));
         let mut step = CommandExecution::new(revision, term, self.log_time, touched);
         step.spares_locks = self.semantics().folders_spare_locks();
@@ -324,6 +330,7 @@ impl State {
         let reply = self.conclude(dispatched, &mut step);
         if step.changed {
             self.revision = step.revision;
+            // The index of the last change of permissions or rules, read before this command raises it.
             let revoked = self.indexes.of(WatchSubject::Revoked);
             touched[before..].iter().for_each(|change| self.indexes.raise(change.subject, change.revision));
             self.record_revocations(revoked, &touched[before..]);
@@ -338,8 +345,9 @@ impl State {
         CommandResponse { revision: self.revision, reply }
     }
 
-    /// Does what follows every command. Nothing here can fail, because only a clone from before could undo the command,
-    /// and that would make every write copy its paths.
+    /// Does what follows every command: it revokes broken holds, passes freed locks on, and trims what has outgrown its
+    /// bound. Nothing here may fail. Undoing the command would need a clone of the state from before, and with such a
+    /// clone every write would have to copy the tree nodes that it changes.
     fn conclude(&mut self, dispatched: Result<CommandReply>, step: &mut CommandExecution<'_>) -> Result<CommandReply> {
         self.revoke_broken(step);
         self.hand_over_or_defer(step);

@@ -90,7 +90,8 @@ impl LockQueues {
         self.of(lock).next().is_some()
     }
 
-    /// Whether a session waits for a lock that the delay with this key applies to.
+    /// Whether a session waits for a lock that the lock-delay with this key blocks. The empty key is the delay of all
+    /// locks.
     pub(super) fn delayed_by(&self, key: &Key) -> bool {
         if key.as_bytes().is_empty() { !self.is_empty() } else { self.waited_for(key) }
     }
@@ -143,11 +144,13 @@ fn row_key(lock: &Key, position: u64) -> Key {
     Key::from(&[prefix(lock).as_bytes(), &position.to_be_bytes()].concat()[..])
 }
 
+/// The position of a waiter, which is the last 8 bytes of its row's key.
 fn position(key: &Key) -> u64 {
     let tail = key.as_bytes().last_chunk().copied().unwrap_or_default();
     u64::from_be_bytes(tail)
 }
 
+/// The lock in a waiter's row key, which lies between 2 bytes of length and 8 bytes of position.
 fn lock_of(key: &Key) -> Key {
     let bytes = key.as_bytes();
     Key::from(bytes.get(2..bytes.len().saturating_sub(8)).unwrap_or_default())
@@ -173,6 +176,7 @@ impl State {
         if let Some(holder) = holder.filter(|holder| holder.session == session) {
             return Ok(CommandReply::Granted { fence: holder.fence });
         }
+        // Only a newcomer is refused because others use the lock's twin (`K` and `K/.lock`).
         if self.queues.position_of(lock, session).is_none() {
             self.check_twins(lock, session)?;
         }
@@ -183,6 +187,7 @@ impl State {
             return Ok(CommandReply::Done(false));
         }
         probe!(self.queues.position_of(lock, session).is_some(), "a waiter for a lock asks again, and keeps its place");
+        // A newcomer's position is this command's revision, so the queue is in the order of the log.
         let position = match self.queues.position_of(lock, session) {
             Some(position) => position,
             None if self.queues.len() >= MAX_WAITERS => {
@@ -239,6 +244,7 @@ impl State {
         }
     }
 
+    /// Takes a lock out of `parked`, so that the end of its lock-delay no longer passes it on.
     pub(super) fn unpark(&mut self, lock: &Key) {
         if let Some(until) = self.delays.until(lock) {
             self.queues.parked.remove(&(until, lock.clone()));
@@ -252,6 +258,7 @@ impl State {
         keys.iter().for_each(|key| self.leave(key, step));
     }
 
+    /// Removes a waiter from its queue. `key` is that of the waiter's row, and not the lock.
     fn leave(&mut self, key: &Key, step: &mut CommandExecution<'_>) {
         if self.queues.remove(key).is_none() {
             return;
@@ -271,8 +278,8 @@ impl State {
         Ok(())
     }
 
-    /// The same after a command that can no longer be refused. A lock that this revision has granted already gets the
-    /// shortest delay, so that a later entry passes it on with a higher fence (G2).
+    /// Like `hand_over_freed`, but it cannot fail. A fence is a revision, so one revision cannot grant a lock twice.
+    /// Such a lock gets a delay of 1 ms instead, and a later entry passes it on with a higher fence (G2).
     pub(super) fn hand_over_or_defer(&mut self, step: &mut CommandExecution<'_>) {
         while let Some(lock) = step.freed.pop_first() {
             if self.hand_over(&lock, step).is_err() {
@@ -283,8 +290,8 @@ impl State {
         }
     }
 
-    /// Gives a free lock to the first waiter, now or when its delay ends. All waits end if that would create a key against
-    /// its rule (C3, C4).
+    /// Gives a free lock to the first waiter, or parks it until its lock-delay ends. If the grant would create a key
+    /// that its folder's rule could refuse, all waits end instead (C3, C4).
     fn hand_over(&mut self, lock: &Key, step: &mut CommandExecution<'_>) -> Result<()> {
         if self.is_taken(lock) {
             return Ok(());
@@ -326,6 +333,7 @@ impl State {
             self.queues.parked.remove(&first);
             self.hand_over(&first.1, step)?;
         }
+        // The same entry also deletes expired ACL tokens, and what has expired in folders.
         self.end_tokens(step);
         self.pass_folders(step);
         Ok(step.changed)
@@ -334,7 +342,8 @@ impl State {
     /// When the next [`Command::LockPass`](super::Command::LockPass) has something to do.
     pub fn next_due(&self) -> Option<LogTime> {
         let ends = [&self.queues.by_end, &self.queues.parked].map(|set| set.get_min().map(|(until, _)| *until));
-        // Log time passes only with entries. These keep the rest of the delay current for operators and the next leader.
+        // Log time advances only with entries. While all locks or ZooKeeper's sessions are delayed, a regular entry
+        // keeps the remaining time up to date, for operators and for the next leader.
         let is_delayed = self.delays.all() > Some(self.log_time) || self.delays_zookeeper();
         let delay = is_delayed.then(|| self.log_time + RECOVERY_TICK);
         ends.into_iter().chain([self.staging.until(), self.acl.next_end(), self.folders_due(), delay]).flatten().min()

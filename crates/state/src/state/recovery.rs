@@ -86,7 +86,7 @@ impl State {
     /// Begins the [`RestoreDelay`], once all other delays of the restore are set.
     pub(super) fn delay_unknown_locks(&mut self, at: &RestoreContext<'_>) {
         let Some(delay) = at.delay else { return };
-        // A choice of zero does the same before the restore as after it.
+        // An operator's delay of zero also ends the delays of etcd's locks, as it would if it came after the restore.
         if at.current.metadata().chosen_delay == Some(Duration::ZERO) {
             self.end_claim_delays();
         }
@@ -101,7 +101,8 @@ impl State {
         self.recover_at(0)
     }
 
-    /// The same at a time, in milliseconds since 1970. A later recovery from the same data then gives out higher fences.
+    /// Like `recover`, at a time in milliseconds since 1970. A later recovery from the same data then gives out higher
+    /// fences.
     ///
     /// # Errors
     /// If no indexes are left.
@@ -112,7 +113,7 @@ impl State {
         let origin = RestoreOrigin { id: Uuid::nil(), time, cluster: None };
         self.replace(&self.backup(), true, Some(origin), None, &mut step)?;
         self.revision = step.revision;
-        // The delay of all locks covers the others.
+        // The delay of all locks, set below, covers those of single locks. Only etcd's are kept, which can be longer.
         self.delays = self.delays.filtered(|key| self.is_claim_delay(key));
         self.upgrade(RECOVERED_FORMAT, false);
         self.delay_all_locks(delay, &mut step);

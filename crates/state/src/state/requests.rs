@@ -136,12 +136,15 @@ impl RequestIdTable {
         let incarnation = id.incarnation.as_bytes();
         // Servers always know when their own incarnations were born.
         let is_client = caller.fingerprint.is_some();
+        // The token has lost ids without leaving their hashes, so this unknown incarnation may be one of them.
         if known.is_none() && is_client && self.evicted.has_overflowed(incarnation, caller.token, position.time) {
             return DeduplicationResult::Forgotten;
         }
+        // An unknown incarnation that is this old may have been used and forgotten.
         if known.is_none() && id.born < self.forgotten_before {
             return DeduplicationResult::Forgotten;
         }
+        // The results below the watermark are dropped. Sequences start at 1.
         let watermark = id.acknowledged_below.max(known.map_or(1, |known| known.watermark));
         if id.sequence < watermark {
             return DeduplicationResult::Forgotten;
@@ -150,6 +153,7 @@ impl RequestIdTable {
             return DeduplicationResult::Refused(Refusal::TooManyOpenRequests);
         }
         match self.responses.get(id) {
+            // The response was evicted early, and only the hash of its id is left.
             None if is_client && self.evicted.has_id(incarnation, id.sequence, position.time) => {
                 DeduplicationResult::Forgotten
             }
@@ -176,12 +180,13 @@ impl RequestIdTable {
         }
     }
 
-    /// Stores the result of a first copy, and forgets another writer if there are too many results.
+    /// Stores the response to a first copy, and evicts an incarnation if there are too many of them or of responses.
     pub fn remember(&mut self, id: &RequestId, caller: EntryCaller, response: &CommandResponse, semantics: Semantics) {
         expensive_check(|| {
             debug_assert!(self.responses.get(id).is_none(), "R3: a request was executed twice");
         });
-        // A response can be larger than a row, which must also fit into a part of a snapshot.
+        // A response can be too large for a row, which must fit into a part of a snapshot. "Forgotten" is stored in its
+        // place, so that a repeat is still not applied.
         let row = response.clone().encode_under(semantics);
         let fits = codec::encode(&row).is_ok_and(|row| row.len() <= semantics.max_response());
         let forgotten = CommandResponse { revision: response.revision, reply: Ok(CommandReply::Forgotten) };
@@ -201,8 +206,8 @@ impl RequestIdTable {
         }
     }
 
-    /// Evicts a large response, or else an incarnation, of the token that has the most. Returns `false` if so little is left that
-    /// it is not worth it.
+    /// Frees memory: evicts a large response, or else an incarnation, of the token that has the most. Returns `false`
+    /// if too little is left to be worth evicting.
     pub(super) fn shed(&mut self) -> bool {
         if self.responses.shed() {
             return true;
@@ -215,7 +220,8 @@ impl RequestIdTable {
         true
     }
 
-    /// The last use of the incarnation to evict, if there are more incarnations or responses than this.
+    /// Chooses an incarnation to evict if there are more incarnations or responses than these limits. Returns its key
+    /// in `by_use`, the number of the last entry that used it.
     fn next_to_evict(&self, incarnations: usize, responses: usize) -> Option<u64> {
         let used = if self.incarnations.len() > incarnations {
             self.shares.idlest_of_most_incarnations()
@@ -224,10 +230,11 @@ impl RequestIdTable {
         } else {
             return None;
         };
-        // The incarnations of servers have no owner.
+        // If no token owns any, only servers' incarnations are left, and the idlest of them goes.
         used.or(self.by_use.get_min().map(|(used, _)| *used))
     }
 
+    /// Forgets an incarnation before its time, and keeps the hashes of its ids, so that no repeat is applied again.
     fn evict(&mut self, used: u64) {
         if let Some(key) = self.by_use.get(&used).map(Key::as_bytes)
             && let Some(row) = self.incarnations.get(key)
@@ -256,11 +263,12 @@ impl RequestIdTable {
         }
     }
 
-    /// The module's documentation explains this number.
+    /// The number of the newest entry that used an incarnation which is now forgotten.
     pub fn forgotten_before(&self) -> u64 {
         self.forgotten_before
     }
 
+    /// Marks an incarnation as used by this entry, and drops its responses below the new watermark.
     fn use_incarnation(&mut self, id: &RequestId, watermark: u64, position: EntryPosition) {
         let key = Key::from(&id.incarnation.as_bytes()[..]);
         let row = IncarnationRow { watermark, used: position.entry, time: position.time };
@@ -279,7 +287,7 @@ impl RequestIdTable {
         }
     }
 
-    /// Forgets the incarnation that this entry has used last.
+    /// Forgets the incarnation whose last use was the entry with the number `used`, with all its responses.
     fn forget(&mut self, used: u64) {
         let Some(incarnation) = self.by_use.remove(&used) else { return };
         self.shares.set(incarnation.as_bytes(), None);
@@ -288,6 +296,7 @@ impl RequestIdTable {
         self.forgotten_before = self.forgotten_before.max(used);
     }
 
+    /// Recounts an incarnation's responses for its token, which decides who is evicted first.
     fn update_share(&mut self, incarnation: &[u8]) {
         let share = self.responses.of_client(incarnation).next().and_then(|(_, owner)| {
             let used = self.incarnations.get(incarnation)?.used;
@@ -296,7 +305,7 @@ impl RequestIdTable {
         self.shares.set(incarnation, share);
     }
 
-    /// The incarnations are loaded before.
+    /// Loads a stored response. Its incarnation, the first 16 bytes of the key, must be loaded already.
     pub fn load_response(&mut self, key: Key, row: EncodedResponse) {
         self.responses.insert(key.clone(), row);
         if let Some(incarnation) = key.as_bytes().first_chunk::<16>() {
@@ -314,7 +323,8 @@ impl RequestIdTable {
     }
 }
 
-/// Whether both are known, and not equal. A retry can follow the start of access control.
+/// Whether both values are known, and not equal. An unknown one matches any, because access control may have been
+/// turned on between a write and its retry.
 fn differ<T: PartialEq>(first: Option<T>, second: Option<T>) -> bool {
     first.is_some() && second.is_some() && first != second
 }

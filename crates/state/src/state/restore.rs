@@ -160,7 +160,8 @@ impl RestoreStaging {
 #[derive(Serialize, Deserialize)]
 struct BackupPartRows(#[serde(deserialize_with = "bounded_rows")] Vec<(u8, Bytes, Bytes)>);
 
-/// An empty row takes three bytes in a part, and 72 in memory.
+/// Decodes the rows of a part, and refuses more than `RESTORE_PART_ROWS`. An empty row takes three bytes in a part but
+/// 72 in memory, so a small part could otherwise allocate much.
 fn bounded_rows<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<(u8, Bytes, Bytes)>, D::Error> {
     struct Bounded;
 
@@ -317,6 +318,7 @@ impl State {
         step.touch(WatchSubject::Lock, Key::from(""));
     }
 
+    /// Builds the backup's state from the staged parts, checks its digest, and makes it the content of the cluster.
     fn switch(
         &mut self,
         RestoreHeader { id, foreign, .. }: RestoreHeader,
@@ -326,6 +328,7 @@ impl State {
         // Every server must accept the same backups, also one that already runs a newer program.
         let mut loader = State::loader_of_format(self.semantics().newest_backup());
         let plan = staging.plan.get(b"");
+        // With a plan, most rows are decoded already, and the parts have only the rest.
         if let Some((plan, rows)) = plan.zip(staging.rows) {
             loader.state = Arc::unwrap_or_clone(rows);
             loader.since = StateDigest(plan.digest_difference);
@@ -341,6 +344,8 @@ impl State {
         }
         let saved_by = self.origin_of(id).and_then(|origin| origin.cluster);
         let position = saved_by.map(|cluster| BackupPosition { cluster, revision: backup.revision });
+        // A backup from outside this cluster's history, whose access control it takes over, begins a new history. It is
+        // recorded for later restores (`descends_from`).
         let adopted = position.filter(|position| !keeps_access && !self.descends_from(*position, !foreign));
         let acl_before = self.acl.clone();
         self.replace(&backup, foreign, self.origin_of(id), plan.map(|plan| plan.revision), step)?;
@@ -381,6 +386,7 @@ impl State {
 
         debug_assert!(revision > self.revision.max(backup.revision), "R4: a restore uses a revision again");
         probe!(self.kv.holds().next().is_some(), "a restore ends sessions that hold locks");
+        // Start with an empty state that keeps the cluster's position in the log. Each table then restores itself.
         let mut restored = State {
             revision: self.revision,
             entries: self.entries,
@@ -409,8 +415,11 @@ impl State {
         restored.record_unrestored(backup, step);
         restored.restore_settings(backup);
         if restored.semantics().counts_size_classes() && !backup.semantics().counts_size_classes() {
+            // An older backup's data counts as larger here than in its own cluster, so the quota grows with it.
             restored.convert_quota(restored.stored_bytes().saturating_sub(restored.rounding()));
         }
+        // `SubjectIndexes::all` has set every index. Those that the cluster version lacks go back to 0, and so does
+        // that of the ACL bootstrap if neither state has had one.
         for subject in self.semantics().unknown_subjects() {
             restored.indexes.raise(subject, 0);
         }
@@ -439,6 +448,7 @@ impl State {
         // As in a recovery, the delay of all locks covers those of the backup, so that an operator can replace them too.
         for (from, is_covered) in [(at.current, false), (at.backup, at.delay.is_some())] {
             for (key, until) in from.delays.iter().filter(|(key, _)| !is_covered || from.is_claim_delay(key)) {
+                // Each state has its own log time, so only the remaining duration carries over.
                 let left = Duration::from_millis(until.0.saturating_sub(from.log_time.0));
                 self.delays.set(key.clone(), at.now + left);
             }
@@ -447,6 +457,7 @@ impl State {
             }
             for (session, key) in from.kv.holds() {
                 let row = from.sessions.get(session);
+                // How long the former holder may still rely on the lock.
                 let belief = row.map_or(Duration::ZERO, |row| row.session.life().max(row.session.lock_delay));
                 let semaphore = semaphore::delay_key(key, session).filter(|_| knows_semaphores);
                 [key.clone()].into_iter().chain(semaphore).for_each(|key| self.delays.set(key, at.now + belief));
@@ -479,11 +490,15 @@ impl RevisionJump {
         }
     }
 
+    /// The jump for a foreign backup. `last` is the time of the data's previous jump, and `time` is now, both in
+    /// milliseconds since 1970, or 0 if there is none.
     pub fn foreign(last: u64, time: u64) -> RevisionJump {
         let time = time.min(*JUMP_TIMES.end());
         let elapsed = time.saturating_sub(last.max(*JUMP_TIMES.start())) * JUMP_PER_MILLISECOND;
         match (elapsed, last) {
+            // The time is unknown, or not later than the previous jump.
             (0, _) => RevisionJump { current: FOREIGN_JUMP, backup: FOREIGN_JUMP, time: 0 },
+            // The first jump of this data.
             (_, 0) => RevisionJump { current: 0, backup: FOREIGN_JUMP + elapsed, time },
             _ => RevisionJump { current: 0, backup: elapsed, time },
         }
@@ -494,7 +509,7 @@ impl RevisionJump {
         self.beyond(next, backup.max(1).saturating_add(1))
     }
 
-    /// The revision that follows these two.
+    /// The revision after the jump: the higher of the cluster's and the backup's, each moved ahead by its own distance.
     pub fn beyond(self, current: u64, backup: u64) -> u64 {
         current.saturating_add(self.current).max(backup.saturating_add(self.backup))
     }

@@ -60,8 +60,8 @@ impl State {
         }
     }
 
-    /// Whether an entry was checked against permissions or rules that have changed since. Every revocation concerns an
-    /// entry without a caller.
+    /// Whether an entry was checked against permissions or rules that have changed since, or is a conditional write
+    /// whose objects may have changed. If the entry names no caller, any revocation outdates it.
     pub(super) fn is_outdated(&self, entry: &CommandEntry) -> bool {
         if self.fails_condition(&entry.command) {
             return true;
@@ -75,18 +75,21 @@ impl State {
             .is_none_or(|caller| self.is_revoked_since(seen, caller.token, &|rule| command.depends_on_rule(rule)))
     }
 
-    /// Whether the permissions of a token can have changed after a revision, or a rule whose prefix matters. The cost
-    /// depends on the number of revocations since then.
+    /// Whether a change after `revision` can concern the permissions of a token, or a folder's rule whose prefix
+    /// `matters` accepts. The cost depends on the number of revocations since then.
     pub fn is_revoked_since(&self, revision: u64, token: Option<Uuid>, matters: &dyn Fn(&[u8]) -> bool) -> bool {
         if revision >= self.indexes.of(WatchSubject::Revoked) {
             return false;
         }
         let mut later = self.revocations.starting_at(&(revision + 1).to_be_bytes()).map(|(_, row)| row).peekable();
+        // Some revocations since `revision` are missing from the table, and they may have concerned anybody.
         if later.peek().is_none_or(|first| first.previous > revision) {
             return true;
         }
-        // Today's links are enough: a token or a role that had other links then has been revoked itself.
+        // The ids of the token and of its roles and policies. The current ones are enough, because a change of those
+        // links is itself a revocation of the token or the role.
         let sources = token.map(|accessor| self.acl.sources_of(accessor)).unwrap_or_default();
+        // A scope is empty for everybody, or else an id, or the prefix of a rule.
         later.map(|row| row.scope.as_bytes()).any(|scope| {
             scope.is_empty()
                 || Uuid::from_slice(scope).is_ok_and(|id| sources.contains(&id))

@@ -5,8 +5,9 @@
 //! session ends at once, which refuses its fences and renewals. But each of its locks stays closed until the leader's
 //! lease of that session runs out, or until a release in the session's name.
 //!
-//! The keys are written in many places, which know nothing of sessions. They only note in the [`CommandExecution`] what
-//! they have [`HoldEndingWrites`], and [`State::revoke_broken`] draws the consequences before any lock passes on.
+//! The keys are written in many places, which know nothing of sessions. They only note their writes in the
+//! [`HoldEndingWrites`] of the [`CommandExecution`], and [`State::revoke_broken`] revokes the sessions before any lock
+//! passes on.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -94,7 +95,7 @@ impl RevokedHolds {
         self.rows.get(self.locks_of(session).next()?.as_bytes()).map(|hold| hold.life)
     }
 
-    /// The first revoked session behind an id. The nil id precedes all.
+    /// The revoked session with the lowest id above `last`. Pass the nil id to get the first.
     pub fn session_after(&self, last: Uuid) -> Option<Uuid> {
         let next = Uuid::from_u128(last.as_u128().checked_add(1)?);
         self.by_session.range((next, Key::default())..).next().map(|(id, _)| *id)
@@ -202,8 +203,9 @@ impl State {
         self.revoked.iter().map(|(_, hold)| hold.life + hold.lock_delay).max().unwrap_or_default()
     }
 
-    /// Whether the holds of a session are revoked when others end them. Consul's clients free their own locks in that
-    /// way, and do not request exact leases.
+    /// Whether a session's locks stay closed until its lease ends, if others end its holds. That is so only for an
+    /// exact session with a TTL. Consul's clients request none, and free their own locks by destroying the session or
+    /// the key.
     pub(super) fn is_revocable(&self, id: Uuid) -> bool {
         self.semantics().revokes_holds()
             && self.sessions.get(id).is_some_and(|row| row.session.exact && !row.session.ttl.is_zero())
@@ -219,6 +221,7 @@ impl State {
         // The end of a session can delete more keys.
         while !(step.broken.holds.is_empty() && step.broken.lists.is_empty()) {
             let HoldEndingWrites { holds, lists } = std::mem::take(&mut step.broken);
+            // Each session that has lost something, with its deleted locks. One that has lost only a slot has none.
             let mut losers = BTreeMap::<Uuid, Vec<(Key, LockHolder)>>::new();
             for (key, holder) in holds {
                 losers.entry(holder.session).or_default().push((key, holder));
@@ -241,7 +244,8 @@ impl State {
         }
     }
 
-    /// `deleted` are the locks that the session has held until this command deleted their keys.
+    /// Ends a session, and turns each of its locks into a revoked hold. `deleted` are the locks that it held until this
+    /// command deleted their keys.
     fn revoke(
         &mut self,
         id: Uuid,
@@ -255,6 +259,7 @@ impl State {
         for (key, LockHolder { session, fence }) in held.into_iter().chain(deleted) {
             let is_listed =
                 |list: &Key| listed.entry(list.clone()).or_insert_with(|| self.listed_in(list)).contains(&id);
+            // The hold is a slot if its key contends for a semaphore whose list names the session.
             let list = list_of(&key, id).filter(is_listed);
             // A lock with the key of the list now waits for this slot, and no longer for its delay.
             list.iter().for_each(|list| self.unpark(list));
@@ -286,6 +291,8 @@ impl State {
         !keys.is_empty()
     }
 
+    /// Removes a revoked hold, and frees its lock. If it was a slot, that also frees a lock with the key of the
+    /// semaphore's list.
     fn end_revoked(&mut self, key: &Key, step: &mut CommandExecution<'_>) -> Option<Arc<RevokedHold>> {
         let hold = Arc::make_mut(&mut self.revoked).remove(key)?;
         step.free(key);

@@ -98,7 +98,8 @@ impl State {
         self.was_down_at(declared) && self.accepted_at().max(own_declaration).max(self.metadata().jumped_at) < declared
     }
 
-    /// Whether the leader of a cluster that yields should extend the delay of all locks.
+    /// Whether the leader of a cluster that yields should extend the delay of all locks, because less than three
+    /// quarters of `YIELD_DELAY` are left.
     pub fn needs_longer_yield(&self, now: LogTime) -> bool {
         self.delays.all().is_none_or(|until| until < now + YIELD_DELAY / 4 * 3)
     }
@@ -123,7 +124,8 @@ impl State {
         }
     }
 
-    /// The first restore of a rebuilt cluster shows its original, and those of the original. Any other changes nothing.
+    /// Keeps the cluster's own rivalry in a restore. The first restore of a rebuilt cluster also records the backup's
+    /// cluster as its original, followed by that cluster's own originals.
     fn merge_rivalry(&mut self, at: &RestoreContext<'_>) {
         self.rivalry = at.current.rivalry.clone();
         let is_rebuilt = ForkView::of(at.current).row().is_some_and(|row| row.rebuilt_from.is_some());
@@ -141,7 +143,8 @@ impl State {
         }
     }
 
-    /// Withholds all locks for a while, so the leader repeats it. An endless delay would pass into every backup.
+    /// Yields to a rival by delaying all locks for `YIELD_DELAY`. The leader repeats this, because an endless delay
+    /// would pass into every backup.
     ///
     /// Returns `false` if an operator has accepted this history since the decision.
     pub(super) fn yield_to(&mut self, rival: &RivalCluster, step: &mut CommandExecution<'_>) -> bool {

@@ -77,8 +77,9 @@ fn limit_of(value: &[u8]) -> usize {
     serde_json::from_slice::<List>(value).map_or(0, |list| list.limit)
 }
 
-/// The ids that a value has as text.
+/// The UUIDs that appear as text anywhere in a value, whatever its format.
 pub(super) fn ids_in(value: &[u8]) -> BTreeSet<Uuid> {
+    // A cheap test before parsing: a UUID has its first hyphen after 8 digits.
     let texts = value.windows(Hyphenated::LENGTH).filter(|text| text[8] == b'-' && text[9].is_ascii_hexdigit());
     texts.filter_map(|text| Uuid::try_parse_ascii(text).ok()).collect()
 }
@@ -103,6 +104,7 @@ impl State {
             || (prefix_of_list(key).is_some() && self.is_leased_as_lock(key, |_| false))
     }
 
+    /// Whether `key` is the list of a semaphore whose slots a restore still delays.
     fn delays_slots(&self, key: &Key, now: LogTime) -> bool {
         let Some(prefix) = self.semaphore_prefix(key) else { return false };
         self.delays.holds(&Key::from(&[DELAY, prefix].concat()[..]), now)
@@ -125,14 +127,18 @@ impl State {
             return false;
         }
         let (before, mut holders) = (self.listed_in(list), ids_in(value));
+        // A write that adds no holder takes no slot.
         if holders.is_subset(&before) {
             return false;
         }
+        // A revoked session may not come back into the list, and nobody may enter while the name is in use as a plain
+        // lock.
         let returns = holders.difference(&before).any(|id| self.revoked_hold(&contender_key(list, *id)).is_some());
         if returns || self.is_leased_as_lock(list, |id| holders.contains(&id)) {
             return true;
         }
-        // The write itself revokes the holders that it drops. Their slots count like those of earlier revocations.
+        // Revoked sessions keep their slots until their leases end, including those that this write revokes by dropping
+        // them. The new holders must fit beside them.
         let dropped = self.dropped_holders(list, &before, value).into_iter().filter(|id| self.is_revocable(*id));
         let reserved = Vec::from_iter(dropped.chain(self.revoked.slots_of(list)));
         !reserved.is_empty() && {
@@ -157,7 +163,8 @@ impl State {
         self.kv.get(list.as_bytes()).map(|row| ids_in(&row.value)).unwrap_or_default()
     }
 
-    /// The sessions that hold a slot, if a key is the list of a semaphore.
+    /// The sessions that hold a slot, if a key is the list of a semaphore. They are those that an empty list would
+    /// drop.
     pub(super) fn slot_holders(&self, key: &Key) -> Vec<Uuid> {
         prefix_of_list(key).map_or(Vec::new(), |_| self.dropped_holders(key, &self.listed_in(key), b""))
     }
@@ -179,6 +186,7 @@ impl State {
     ) -> Result<bool> {
         // A stale write fails anyway, and need not read the list.
         let is_current = || cas.is_none_or(|cas| cas == self.kv.get(key.as_bytes()).map_or(0, |row| row.modify_index));
+        // A write that would take a delayed or leased slot returns `false`, which clients treat as a lost race.
         if (cas.is_some() && self.takes_delayed_slot(key, value, step.time))
             || (prefix_of_list(key).is_some() && is_current() && self.takes_leased_slot(key, value))
         {

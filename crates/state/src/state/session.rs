@@ -69,7 +69,8 @@ impl Session {
         self.node_checks.iter().chain(&self.service_checks)
     }
 
-    /// The keys of the checks with which the session ends at once.
+    /// The keys of the checks whose failure ends the session at once. A session with a TTL has none: it is only
+    /// condemned.
     fn binding_checks(&self) -> impl Iterator<Item = Key> {
         self.checks().filter(|_| self.ttl.is_zero()).map(|check| inner_key(&self.node, check))
     }
@@ -162,6 +163,7 @@ fn id_of(key: &Key) -> Uuid {
 
 impl State {
     pub fn session_status(&self, id: Uuid) -> SessionStatus {
+        // A revoked session has no row, but its locks stay closed until its lease runs out.
         let Some(row) = self.sessions.get(id) else {
             return self.revoked.life_of(id).map_or(SessionStatus::Gone, SessionStatus::Condemned);
         };
@@ -170,6 +172,8 @@ impl State {
         let mut named = session.checks().filter(|check| *check != SERF_HEALTH);
         match () {
             () if session.ttl.is_zero() => SessionStatus::Endless,
+            // The node of a session from another datacenter is only the server that responded, so its loss does not
+            // count.
             () if self.sessions.owners.is_remote(id) && named.clone().next().is_none() => {
                 SessionStatus::Renewable(session.life())
             }
@@ -196,9 +200,12 @@ impl State {
         self.check_lockable(key)?;
         self.existing(session)?;
         let held = self.kv.get(key.as_bytes()).is_some_and(|row| row.holder.is_some());
+        // A free lock can still be delayed, revoked, or due to an earlier waiter. A session's own key in a semaphore is
+        // granted all the same.
         if !held && !self.may_take(key, session, step) && !self.is_contender(key, flags, session) {
             return Ok(CommandReply::Done(false));
         }
+        // `K` and `K/.lock` are twins: both name the same lock, so a lease on one blocks the other.
         if !held && self.has_leased_twin(key, session) {
             return Ok(CommandReply::Done(false));
         }
@@ -209,6 +216,7 @@ impl State {
         Ok(CommandReply::Granted { fence })
     }
 
+    /// Refuses a session that does not exist.
     pub(super) fn existing(&self, session: Uuid) -> Result<()> {
         if self.sessions.get(session).is_some() {
             return Ok(());
@@ -278,7 +286,7 @@ impl State {
                 SessionBehavior::Release => self.kv.let_go(&key, step),
                 SessionBehavior::Delete => self.kv.take(&key, step),
             }
-            // The delay of a revoked hold follows its lease.
+            // The lock-delay of a revoked hold starts later, when its lease runs out (`expire_revoked`).
             if self.revoked_hold(&key).is_some() {
                 continue;
             }

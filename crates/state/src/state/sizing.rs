@@ -43,6 +43,7 @@ impl State {
         self.sizing().memory
     }
 
+    /// Stores the smallest server's memory. The quota follows it, unless an operator has chosen one.
     pub(super) fn set_server_memory(&mut self, memory: u64) {
         let sizing = ClusterMemorySizing { memory: Some(memory), ..self.sizing() };
         let mut quota = self.storage_quota().unwrap_or_default();
@@ -57,8 +58,9 @@ impl State {
         self.store_quota(quota, ClusterMemorySizing { has_default_quota: false, ..self.sizing() });
     }
 
-    /// Follows an upgrade or the restore of an older backup, before which the data counted this much. The quota rises until the data fills no larger part of
-    /// it than before, or until it is sufficient.
+    /// Raises the quota after an upgrade, or the restore of an older backup, has changed how data is counted. `counted`
+    /// is the size by the old rules. The quota grows in the same proportion as the size, but not beyond
+    /// `sufficient_quota`.
     pub(super) fn convert_quota(&mut self, counted: u64) {
         let Some(quota) = self.storage_quota() else { return };
         let scaled = u128::from(quota) * u128::from(self.stored_bytes()) / u128::from(counted.max(1));
@@ -68,11 +70,12 @@ impl State {
         }
     }
 
-    /// The data fills two thirds of it, which is too little for a warning.
+    /// A quota of which the data fills two thirds, which is too little for a warning.
     fn sufficient_quota(&self) -> u64 {
         self.stored_bytes() / 2 * 3
     }
 
+    /// The stored sizing. Without a row, a quota of exactly `DEFAULT_QUOTA` counts as not chosen by an operator.
     fn sizing(&self) -> ClusterMemorySizing {
         let unknown =
             ClusterMemorySizing { memory: None, has_default_quota: self.storage_quota() == Some(DEFAULT_QUOTA) };

@@ -98,7 +98,7 @@ impl State {
     /// The memory of the data that a backup contains, with its indexes. It is the same on every server, and counts against
     /// the quota.
     pub fn stored_bytes(&self) -> u64 {
-        // Every write requests this.
+        // Every write calls this, so the list of tables is computed once.
         static SAVED: LazyLock<Vec<&dyn DeclaredTable>> = LazyLock::new(|| {
             TABLES.iter().copied().filter(|table| matches!(table.decisions().backup, OnBackup::Saved)).collect()
         });
@@ -173,8 +173,8 @@ pub struct StateLoader {
     /// The changes are linked with the keys when all keys are loaded.
     pub(super) history: BTreeMap<history::Position, StoredKeyChange>,
     pub(super) etcd_history: BTreeMap<history::Position, StoredKeyChange<etcd::EtcdKeyRow>>,
-    /// The difference between this version's digest and that of the version that stored the rows, and the digest of the
-    /// rows that were taken out.
+    /// What `finish` adds to the loaded state's digest to get the stored one. It makes up for rows that this release
+    /// hashes differently, and for those that `take_rows` has removed.
     pub(super) since: StateDigest,
 }
 
@@ -250,6 +250,7 @@ impl StateLoader {
         state.staging.load_head(header.restore);
         state.requests.load_forgotten_before(header.forgotten_before);
         state.indexes = header.indexes;
+        // The histories and the parked locks are derived from other tables, so they come last.
         state.kv.history = KeyHistory::load(header.history, self.history, &state.kv.rows);
         state.etcd.load_history(self.etcd_history);
         state.park_loaded();

@@ -311,7 +311,8 @@ impl<R: TableRow> Table<R> {
         });
     }
 
-    /// Visits the next rows of a relocation, each with a copy of its key. `relocate` says whether it has moved the row.
+    /// Visits the rows that follow `after` until they add up to `bytes`, and leaves `after` at the last one, or `None`
+    /// at the end of the table. `relocate` gets a fresh copy of each key, and returns whether it has moved the row.
     pub fn visit_portion(
         &self,
         RelocationPortion { after, bytes, moved }: RelocationPortion<'_>,
@@ -371,7 +372,8 @@ fn hash<R: TableRow>(key: &[u8], row: &R) -> RowHash {
     hash
 }
 
-/// The hash of a row as the version computed it that stored the row.
+/// The hash that a row had in the release that stored it. It uses the `stored` bytes, because this release may encode
+/// the row differently.
 pub(super) fn stored_digest<R: TableRow>(key: &Key, row: &R, stored: &[u8]) -> StateDigest {
     let mut hash = RowHash::new(R::TABLE, key.as_bytes());
     if !row.fields(&mut hash) {

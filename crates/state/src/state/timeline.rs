@@ -62,7 +62,7 @@ pub(super) static TIMELINES: TableDeclaration<LeaderTimeline> = TableDeclaration
     ),
 };
 
-/// The key of the timeline that begins with this entry. The newest comes first.
+/// The key of the timeline that begins with this entry. The bits are inverted, so that the newest sorts first.
 fn key_of(first_entry: u64) -> [u8; 8] {
     (!first_entry).to_be_bytes()
 }
@@ -106,12 +106,15 @@ impl State {
     pub(super) fn was_down_at(&self, time: u64) -> bool {
         let newest_first = || self.timelines.prefix(b"", None).map(|(_, timeline)| **timeline);
         newest_first().zip(newest_first().skip(1)).any(|(next, before)| {
-            // The time of the log stands still between two leaders.
+            // The wall-clock time of the earlier timeline's last entry. Log time stands still between two leaders, so
+            // its difference is how long that timeline ran.
             let last_entry = before.began.saturating_add(next.log_time.0.saturating_sub(before.log_time.0));
             next.cause == TimelineCause::Outage && (last_entry..next.began).contains(&time)
         })
     }
 
+    /// Decides whether to serve a host that has seen `point`. It is refused if this history lacks the point, unless an
+    /// operator has accepted this history more recently than the host knows.
     pub fn evaluate_point(&self, point: TimelinePoint) -> TimelineVerdict {
         if !self.contains(point) && self.point().is_none_or(|local| local.accepted <= point.accepted) {
             TimelineVerdict::Refuse
@@ -130,13 +133,16 @@ impl State {
         }
     }
 
+    /// The timeline that an entry belongs to: the newest one that began at or before it.
     fn timeline_of(&self, entry: u64) -> Option<LeaderTimeline> {
         self.timelines.starting_at(&key_of(entry)).next().map(|(_, timeline)| **timeline)
     }
 
-    /// Takes no revision, because no response to a client changes.
+    /// Begins a timeline with the current entry, and forgets the oldest beyond `MAX_TIMELINES`. It takes no revision,
+    /// because no response to a client changes.
     pub(super) fn begin_timeline(&mut self, id: u64, began: u64, cause: TimelineCause, log_time: LogTime) {
         let accepted = match cause {
+            // Each acceptance is later than the one before, even if the clock has gone back.
             TimelineCause::Acceptance => began.max(self.accepted_at().saturating_add(1)),
             TimelineCause::Election | TimelineCause::Outage => self.accepted_at(),
         };
@@ -147,8 +153,9 @@ impl State {
         }
     }
 
-    /// The revision after a jump at this time, if that passes `seen`. The clock decides how far it goes, and not the host
-    /// that has seen a revision, so that no host can use up the revisions.
+    /// The revision to jump to at this time, so that it passes `seen`, which a host has seen in another history. `None`
+    /// if no jump is needed, or if it would fall short. The clock decides how far it goes, and not the host, so that no
+    /// host can use up the revisions.
     pub fn lifted_revision(&self, seen: u64, time: u64) -> Option<u64> {
         let jump = RevisionJump::foreign(self.metadata().jumped_at, time);
         Some(jump.beyond(0, self.revision)).filter(|lifted| jump.time > 0 && self.revision < seen && seen < *lifted)

@@ -18,7 +18,7 @@ use quorate_base::visits;
 use super::Key;
 
 pub(super) trait HasModifyIndex: Clone + PartialEq {
-    /// The revision of the last change. Can be 0 in tables that nobody requests the newest change.
+    /// The revision of the last change. Can be 0 in a table whose newest change nobody asks for.
     fn changed(&self) -> u64;
 }
 
@@ -57,6 +57,7 @@ const NOWHERE: u32 = u32::MAX;
 /// The first position at which two keys differ.
 fn parting(a: &[u8], b: &[u8]) -> u32 {
     let same = a.iter().zip(b).take_while(|(a, b)| a == b).count();
+    // If the bytes agree in their upper bits, the keys part only at the byte's second step.
     let lower = match (a.get(same), b.get(same)) {
         (None, None) => return NOWHERE,
         (Some(a), Some(b)) => a >> LOWER == b >> LOWER,
@@ -70,7 +71,8 @@ fn position_of(byte: usize) -> u32 {
     2 * byte as u32
 }
 
-/// The step of a key at a position. 0 is the end of the key.
+/// The step of a key at a position, which selects a branch's child. An even position gives a byte's upper bits plus 1,
+/// because 0 stands for the end of the key. An odd position gives its lower bits.
 fn step(key: &[u8], position: u32) -> u32 {
     match key.get(position as usize / 2) {
         None => 0,
@@ -133,11 +135,12 @@ impl<V: HasModifyIndex> TreeNode<V> {
         (0, slice::from_ref(self).iter())
     }
 
-    /// An iterator over the keys above `key`.
+    /// The stack of a `TreeIter` over the keys that are greater than `key`.
     fn above(&self, key: &[u8]) -> Vec<UnvisitedChildren<'_, V>> {
         let near = self.nearest(key).0.as_bytes();
         let position = parting(near, key);
         let (mut rest, mut node) = (Vec::new(), self);
+        // Follow `key` down to where it leaves the tree, and push the children to the right of its path.
         while let TreeNode::Branch(branch) = node
             && branch.position <= position
         {
@@ -148,7 +151,7 @@ impl<V: HasModifyIndex> TreeNode<V> {
                 None => return rest,
             }
         }
-        // All remaining keys differ from `key` at the same position.
+        // All keys in this node differ from `key` at the same position as `near`, so all are greater or none is.
         if near > key {
             rest.push(node.all());
         }
@@ -191,7 +194,7 @@ impl<V: HasModifyIndex> TreeBranch<V> {
         self.steps & 1 << step != 0
     }
 
-    /// The number of children before that of a step.
+    /// The index of a step's child in `children`: the number of lower steps that have one.
     fn rank(&self, step: u32) -> usize {
         (self.steps & ((1 << step) - 1)).count_ones() as usize
     }
@@ -229,10 +232,11 @@ impl<V: HasModifyIndex> PersistentTree<V> {
             return None;
         };
         let bytes = key.as_bytes();
+        // The most similar key tells at which position the new one leaves the tree. `NOWHERE` means that it exists.
         let (near, old) = root.nearest(bytes);
         let (position, changed) = (parting(near.as_bytes(), bytes), value.changed());
         if position == NOWHERE && old.changed() > changed {
-            // The loop below can only raise the newest changes. A lower one needs a new path.
+            // The loop below can only raise `newest` in the branches on the path. Removing the key first recomputes it.
             let old = self.remove(bytes);
             self.insert(key, value);
             return old;
@@ -249,6 +253,7 @@ impl<V: HasModifyIndex> PersistentTree<V> {
                 *node = leaf;
                 return Some(old);
             }
+            // A branch at this position gets one more child. Otherwise a new branch joins the old node and the leaf.
             TreeNode::Branch(branch) if branch.position == position => *branch = branch.with(own_step, Some(leaf)),
             _ => *node = TreeNode::Branch(TreeBranch::of(position, [(near_step, node.clone()), (own_step, leaf)])),
         }
@@ -294,7 +299,8 @@ impl<V: HasModifyIndex> PersistentTree<V> {
     }
 }
 
-/// The root of a tree without the node at the end of a path.
+/// The root of a tree without the node at the end of a path. `path` has each branch from the root down, with the step
+/// taken there. The branches are rebuilt from the bottom up.
 fn without<V: HasModifyIndex>(mut path: Vec<(&TreeBranch<V>, u32)>) -> Option<TreeNode<V>> {
     let mut rest = None;
     while let Some((branch, step)) = path.pop() {
@@ -362,6 +368,7 @@ impl<V: HasModifyIndex> PersistentTree<V> {
     /// The number of values from a key on. The cost does not depend on that number.
     pub fn count_from(&self, key: &[u8]) -> usize {
         let mut count = usize::from(self.get(key).is_some());
+        // The iterator's stack holds whole subtrees of greater keys, and each knows its size.
         for (_, nodes) in &self.range(b"", Some(key)).rest {
             for node in nodes.as_slice() {
                 count += node.len();
@@ -391,6 +398,8 @@ impl<V: HasModifyIndex> PersistentTree<V> {
         {
             node = branch.child(step(prefix, branch.position))?;
         }
+        // The descent has compared only the positions with a branch. All keys here share the prefix's length, so
+        // checking one is enough.
         node.nearest(prefix).0.as_bytes().starts_with(prefix).then_some(node)
     }
 
@@ -400,6 +409,7 @@ impl<V: HasModifyIndex> PersistentTree<V> {
         let mut new: Vec<&TreeNode<V>> = self.root.iter().collect();
         let mut old: Vec<&TreeNode<V>> = older.root.iter().collect();
         loop {
+            // `Less` advances in the new tree, `Greater` in the old one, and `Equal` in both.
             let order = match (new.last(), old.last()) {
                 (None, None) => return,
                 (Some(_), None) => Ordering::Less,
@@ -481,7 +491,8 @@ impl<V> Drop for TreeBranch<V> {
     }
 }
 
-/// Moves branches that only `nodes` hold to `doomed`, so that dropping `nodes` does not drop them.
+/// Moves the children of the branches in `nodes` to `doomed` if no other tree shares them, so that dropping `nodes`
+/// does not recurse.
 fn orphan<V>(nodes: &mut Arc<[TreeNode<V>]>, doomed: &mut Vec<Arc<[TreeNode<V>]>>) {
     for node in Arc::get_mut(nodes).into_iter().flatten() {
         if let TreeNode::Branch(branch) = node

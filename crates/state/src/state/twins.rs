@@ -9,7 +9,7 @@ use super::refusal::{Refusal, Result};
 use super::semaphore::contender_key;
 use super::{Key, State};
 
-/// The twins of a lock. The command takes its name with or without a last slash.
+/// The other keys that name the same lock: `K/.lock` for `K` or `K/`, and both of those for `K/.lock`.
 pub(super) fn of(lock: &Key) -> impl Iterator<Item = Key> + use<> {
     let name = lock.as_bytes();
     let twins = match name.strip_suffix(b"/.lock") {
@@ -46,8 +46,9 @@ impl State {
             || of(lock).any(|twin| self.is_claimed(&twin, |id| id == session) || self.has_leased_slots(&twin, session))
     }
 
-    /// Whether another exact session relies on a lock, or any other session is in its queue. A queue passes its lock on
-    /// without a look at the twins, and Consul's clients do not use it.
+    /// Whether an exact session relies on a lock, or any session is in its queue, apart from those that `is_own`
+    /// accepts. Waiters count because a queue passes its lock on without checking the twins. Consul's clients never
+    /// queue, so they are not affected among themselves.
     pub(super) fn is_claimed(&self, lock: &Key, is_own: impl Fn(Uuid) -> bool) -> bool {
         let waiters = self.queues.of(lock).map(|(_, waiter)| waiter.session);
         self.semantics().refuses_twin_locks() && self.lessee(lock).into_iter().chain(waiters).any(|id| !is_own(id))

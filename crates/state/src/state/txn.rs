@@ -244,7 +244,7 @@ impl State {
         self.visible_bytes(operations, max_bytes, &|_| true)
     }
 
-    /// The same with a filter for the rows of the catalog.
+    /// Like `returned_bytes`, but a row of the catalog counts only if `shows` accepts it.
     pub(crate) fn visible_bytes(
         &self,
         operations: &[TxnOperation],
@@ -261,6 +261,7 @@ impl State {
         bytes
     }
 
+    /// The size of each stored row that one operation would return.
     fn result_sizes<'a>(
         &'a self,
         operation: &'a TxnOperation,
@@ -302,6 +303,8 @@ impl State {
         })
     }
 
+    /// Executes all operations, also those after a failure, and returns their results or all failures. It undoes
+    /// nothing: the caller does.
     fn attempt(
         &mut self,
         operations: &[TxnOperation],
@@ -309,8 +312,9 @@ impl State {
         step: &mut CommandExecution<'_>,
     ) -> Result<TxnResultCollector, Vec<FailedOperation>> {
         let (mut results, mut failures) = (TxnResultCollector::up_to(max_bytes), Vec::new());
-        // Locks pass on at once, so that the next operation finds them held. But they wait for the last deletion, which
-        // could take a lock from its next holder before that one has heard of it (G6).
+        // A freed lock goes to its next waiter after each operation, so that the following one finds it held. That
+        // starts only with the last deletion, which could otherwise delete a lock before its new holder has heard of it
+        // (G6).
         let last_deletion = operations.iter().rposition(TxnOperation::deletes);
         let first_hand_over =
             if self.semantics().hands_over_after_deletions() { last_deletion.unwrap_or(0) } else { 0 };
@@ -512,7 +516,7 @@ impl State {
         Some(OperationResult::Kv(key.clone(), KvRow { value: Bytes::new(), ..KvRow::clone(row) }))
     }
 
-    /// The common part of the operations on nodes, services and checks.
+    /// Executes a verb on a node, a service or a check. `lookup` finds its row, and `write` stores or removes it.
     fn operate_catalog(
         &mut self,
         verb: CatalogVerb,
@@ -522,6 +526,7 @@ impl State {
         write: impl FnOnce(&mut State, TxnWriteKind) -> Result<()>,
     ) -> Result<()> {
         let existing = lookup(self);
+        // 0 stands for a missing row, as in a check-and-set.
         let index = existing.as_ref().map_or(0, |found| found.modify_index);
         let stale_delete = || Err(Refusal::StaleCatalogDelete { kind, name: name.into() });
         match verb {
@@ -588,6 +593,7 @@ fn check_key(key: &Key, row: Option<&KvRow>, verb: &KvVerb) -> Result<()> {
 /// The approximate size of a result.
 fn size(result: &OperationResult) -> usize {
     match result {
+        // 64 bytes stand for the row's other fields.
         OperationResult::Kv(key, row) => key.as_bytes().len() + row.value.len() + 64,
         // The body of a registration is at most this large.
         OperationResult::Node(_) | OperationResult::Service(_) | OperationResult::Check(_) => crate::limits::KIB,

@@ -21,9 +21,10 @@ const UNBOUNDED: usize = usize::MAX;
 const COPIED_ROW_BYTES: u64 = 1024;
 
 impl State {
-    /// About how many rows the entry changes or visits, up to `max`. The estimate takes far less time than that.
+    /// About how many rows the entry changes or visits, up to `max`. Estimating is far faster than applying.
     pub fn work(&self, entry: &CommandEntry, max: usize) -> usize {
         let may_evict = self.may_evict_many_etcd_changes() || self.may_evict_large_revision();
+        // Any entry is heavy if it has to drop much history, or the staged rows of a restore that has timed out.
         if may_evict || self.staging.until().is_some_and(|until| until <= entry.time) {
             return max;
         }
@@ -49,7 +50,8 @@ impl WorkEstimator<'_> {
         self.command(&command.without_annotation()).max(1).min(self.max)
     }
 
-    /// A command whose work is hard to count. It is rarely heavy, so a client may send several at once.
+    /// The work of a command that is hard to count. It is unbounded for choosing the thread. But it is rarely heavy, so
+    /// its client is charged only a fraction of `max`, and may send several at once.
     fn uncounted(&self) -> usize {
         if self.is_own { self.max / UNCOUNTED_AT_ONCE } else { UNBOUNDED }
     }
@@ -120,18 +122,20 @@ impl WorkEstimator<'_> {
         }
     }
 
-    /// Each part counts at least 1. It stops at `max`.
+    /// Adds up parts, each as at least 1. It stops and returns `UNBOUNDED` once the sum reaches `max`.
     fn sum(&self, parts: impl IntoIterator<Item = usize>) -> usize {
         let add = |sum: usize, part: usize| sum.checked_add(part.max(1)).filter(|sum| *sum < self.max);
         parts.into_iter().try_fold(0, add).unwrap_or(UNBOUNDED)
     }
 
+    /// Counts rows, or returns `UNBOUNDED` if there are too many to count quickly.
     fn count(&self, rows: impl Iterator) -> usize {
         let limit = if self.is_own { self.max.min(COUNTED_ROWS) } else { self.max };
         Some(rows.take(limit).count()).filter(|count| *count < limit).unwrap_or(UNBOUNDED)
     }
 
-    /// A change of so many keys.
+    /// The work of changing `count` keys. It is unbounded if that may push a large revision out of the history, which
+    /// the client is not charged for.
     fn keys(&self, count: usize) -> usize {
         if !self.is_own && self.state.kv.history.may_drop_large_revision(0) { UNBOUNDED } else { count }
     }
@@ -155,13 +159,15 @@ impl WorkEstimator<'_> {
         }
     }
 
-    /// The write of a key. That of a semaphore's list reads the sessions in it, and can revoke each.
+    /// The work of writing a key. A semaphore's list costs more with its size, because each session in it is read and
+    /// may be revoked.
     fn write(&self, key: &Key, value: &[u8]) -> usize {
         let old = |_| self.state.kv.get(key.as_bytes()).map_or(0, |row| row.value.len());
         let bytes = semaphore::prefix_of_list(key).map_or(0, |list| old(list) + value.len());
         self.keys(1 + bytes / COPIED_ROW_BYTES as usize)
     }
 
+    /// The work of revoking those of these sessions that are revocable.
     fn revocations(&self, sessions: impl IntoIterator<Item = Uuid>) -> usize {
         self.sum(sessions.into_iter().filter(|id| self.state.is_revocable(*id)).map(|id| self.session(id)))
     }
@@ -186,6 +192,7 @@ impl WorkEstimator<'_> {
         }
     }
 
+    /// The work of ending a session: its locks, its waits and its revoked holds.
     fn session(&self, id: Uuid) -> usize {
         let State { kv, queues, revoked, .. } = self.state;
         self.keys(self.count(kv.locks_of(id).chain(queues.waits_of(id)).chain(revoked.locks_of(id))))
@@ -211,7 +218,7 @@ impl WorkEstimator<'_> {
         self.sum([self.instances_on(node), checks, self.sessions_on(node)])
     }
 
-    /// The node with this name, and the one with this id.
+    /// The work of removing the node with this name, and the node that has this id under another name.
     fn replace_node(&self, node: &Node) -> usize {
         let renamed = node.id.and_then(|id| self.state.catalog.node_by_id(id)).filter(|row| row.node.name != node.name);
         self.sum([self.whole_node(&node.name), renamed.map_or(0, |row| self.whole_node(&row.node.name))])
@@ -222,7 +229,8 @@ impl WorkEstimator<'_> {
         if is_unchanged { 1 } else { self.replace_node(node) }
     }
 
-    /// The check of a service gets a copy of its tags. `written` are the services of the same command.
+    /// The work of writing a check: the instances that it concerns, the sessions that end if it is critical, and the
+    /// copy of its service's tags. `written` are the services of the same command.
     fn put_check<'a>(&'a self, node: &str, check: &Check, written: impl Iterator<Item = &'a Service>) -> usize {
         let copied = if check.service_id.is_empty() { 0 } else { self.state.copied_by_check(node, check, written) };
         let sessions = if check.status == CheckStatus::Critical { self.sessions_of(node, &check.id) } else { 0 };

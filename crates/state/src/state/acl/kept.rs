@@ -20,7 +20,8 @@ struct RowCarrier<'a> {
 }
 
 impl AclTables {
-    /// Does nothing if the token was deleted before the restore. It expires when it would have without the restore.
+    /// Carries a token from the tables `before` a restore into the restored ones, replacing any with its id or its
+    /// secret. It expires when it would have without the restore. Does nothing if the token was deleted before.
     pub(in crate::state) fn keep_token(&mut self, before: &AclTables, accessor: Uuid, revision: u64) {
         let Some(row) = before.token(accessor) else { return };
         let grants = RowCarrier { before, after: self, revision }.grants(&row.token.grants);
@@ -39,14 +40,16 @@ impl AclTables {
 }
 
 impl RowCarrier<'_> {
-    /// Drops the links to deleted rows, which the restore may have brought back.
+    /// The same grants as links into the restored tables. Links to deleted rows are dropped, because the restore may
+    /// have brought those rows back.
     fn grants(&mut self, grants: &AclGrants) -> AclGrants {
         let policies = grants.policies.iter().filter_map(|id| self.policy(*id)).collect();
         let roles = grants.roles.iter().filter_map(|id| self.role(*id)).collect();
         AclGrants { policies, roles, ..grants.clone() }
     }
 
-    /// The id of a policy that grants now what this one granted before.
+    /// The id of a restored policy that grants what the policy `id` granted before. It adds one if the backup has none,
+    /// or another version. `None` if the policy was deleted before the restore.
     fn policy(&mut self, id: Uuid) -> Option<Uuid> {
         let policy = &self.before.policy(id)?.policy;
         // The text of a built-in policy depends on the program that has written it.
@@ -80,7 +83,7 @@ impl RowCarrier<'_> {
         Some(id)
     }
 
-    /// The same on all servers, and another one in each restore.
+    /// An id for the copy of a policy or a role. It is the same on all servers, and differs in each restore.
     fn id_of_copy(&self, id: Uuid) -> Uuid {
         let hash = Sha256::new().chain_update(id.as_bytes()).chain_update(self.revision.to_be_bytes()).finalize();
         Uuid::from_bytes(std::array::from_fn(|at| hash[at]))

@@ -65,6 +65,7 @@ impl AclLinkIndex {
         table: &'a Table<R>,
         link: Option<AclLink<'_>>,
     ) -> impl Iterator<Item = (Uuid, &'a Arc<R>)> + use<'a, R> {
+        // A token's auth method is in its extension, so that link is indexed under the table of extensions.
         let source = match (R::TABLE, link) {
             (id::TOKENS, Some(AclLink::AuthMethod(_))) => id::ACL_EXTENSIONS,
             (own, _) => own,

@@ -42,7 +42,7 @@ pub enum CheckStatus {
 }
 
 impl CheckStatus {
-    /// Reads that wait for the checks with this status wait for this key of `Subject::FailingCheck`.
+    /// Reads that wait for the checks with this status wait for this key of `WatchSubject::FailingCheck`.
     pub fn watch_key(self) -> Key {
         Key::from(&[self as u8][..])
     }
@@ -361,6 +361,8 @@ impl Catalog {
         self.count(&node_key(name))
     }
 
+    /// The number of instances under a lower-case name. They are numbered from 0 without a gap, so the highest number
+    /// tells.
     fn count(&self, name: &Key) -> usize {
         let last = self.numbered.get_prev(&(name.clone(), usize::MAX));
         last.filter(|((service, _), _)| service == name).map_or(0, |((_, number), _)| number + 1)
@@ -373,7 +375,8 @@ impl Catalog {
         name: &str,
         mut below: F,
     ) -> impl Iterator<Item = &Arc<ServiceRow>> + use<'_, F> {
-        // The shuffle of Fisher and Yates, with only the places that have changed.
+        // A Fisher-Yates shuffle of the instances' numbers, without their array: `moved` has only the positions whose
+        // number differs from the position.
         let (name, mut moved) = (node_key(name), BTreeMap::new());
         (0..self.count(&name)).rev().filter_map(move |last| {
             let (position, replacement) = (below(last + 1), moved.remove(&last).unwrap_or(last));
@@ -406,7 +409,7 @@ impl Catalog {
         services
     }
 
-    /// How many [`Catalog::services`] returns of both.
+    /// The number of service names plus tags that [`Catalog::services`] returns.
     pub fn names_and_tags(&self) -> usize {
         self.offered.len()
     }
@@ -475,6 +478,7 @@ impl Catalog {
             self.by_name.insert((name, key.clone()), (number, row.clone()));
         }
         self.services_at.extend(at(&row.service.address, &key));
+        // `offered` counts the instances with each name and tag. Only the first one adds an entry, and its memory.
         for offer in offers(&row.service) {
             let bytes = tag_footprint(&offer);
             let instances = self.offered.entry(offer).or_default();
@@ -515,7 +519,7 @@ impl Catalog {
         let old = self.services.remove(key.as_bytes())?;
         for name in old.service.listings().map(|name| node_key(&name)) {
             let (number, _) = self.by_name.remove(&(name.clone(), key.clone()))?;
-            // The last instance takes its number.
+            // The instance with the highest number takes the freed one, so that the numbers have no gap.
             let last = self.count(&name) - 1;
             if let Some(row) = self.numbered.remove(&(name.clone(), last)).filter(|_| last != number) {
                 self.by_name.insert((name.clone(), inner_key(&row.node_name, &row.service.id)), (number, row.clone()));
@@ -546,7 +550,8 @@ fn count_on<R: TableRow>(table: &Table<R>, node: &str) -> usize {
     table.count(inner_key(node, "").as_bytes())
 }
 
-/// The overhead of an instance covers the entry of its name.
+/// The memory of an entry in `offered`. Only a tag's entry, which has a zero byte, counts: an instance's overhead
+/// covers that of its name.
 fn tag_footprint(offer: &Key) -> u64 {
     if offer.as_bytes().contains(&0) { offer_footprint(offer.as_bytes().len()) } else { 0 }
 }

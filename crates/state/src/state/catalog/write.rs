@@ -116,7 +116,8 @@ impl State {
         }
     }
 
-    /// Removes what stands in the way of a node's name and id.
+    /// Prepares the registration of a node with an id. It refuses a name that a live node with another id has, and
+    /// removes the node that has this id under another name.
     fn make_way(&mut self, node: &Node, id: Uuid, step: &mut CommandExecution<'_>) -> Result<()> {
         let before = self.catalog.node_by_id(id).map(|row| row.node.name.clone());
         if let Some(other) = self.catalog.node(&node.name).and_then(|row| row.node.id).filter(|other| *other != id) {
@@ -154,6 +155,7 @@ impl State {
         }
         let create_index = old.map_or(step.revision, |old| old.create_index);
         let names = Vec::from_iter(service.listings());
+        // The names that no longer list the instance. Their waiting reads must wake, too.
         let former =
             Vec::from_iter(old.iter().flat_map(|old| old.service.listings()).filter(|name| !names.contains(name)));
         let (service, modify_index) = (service.clone(), step.revision);
@@ -165,6 +167,7 @@ impl State {
         let old = old.cloned();
         let adds_name = !self.catalog.offers_all_of(&service);
         self.catalog.load_service(key, ServiceRow { service, node_name: node, create_index, modify_index });
+        // The list of all services changes only if a name or a tag is new, or has lost its last instance.
         if adds_name || old.is_some_and(|old| !self.catalog.offers_all_of(&old.service)) {
             step.touch(WatchSubject::ServiceNames, Key::default());
         }
@@ -195,6 +198,7 @@ impl State {
             return Ok(());
         }
         let create_index = old.map_or(step.revision, |old| old.create_index);
+        // If the check now belongs to another instance, the reads of its former one must wake, too.
         let moved = old.map(|old| old.check.service_id.clone()).filter(|id| *id != check.service_id);
         let critical = check.status == CheckStatus::Critical;
         self.touch_check(&node, &check.id, &check.service_id, step);
@@ -278,10 +282,12 @@ impl State {
         self.touch_instances(key, step);
     }
 
+    /// Wakes the reads of all instances on the node with this key, at most once for each command.
     fn touch_instances(&self, key: &Key, step: &mut CommandExecution<'_>) {
         if !step.touched_nodes.insert(key.clone()) {
             return;
         }
+        // The keys of a node's instances begin with its own key and a zero byte.
         let mut under = key.as_bytes().to_vec();
         under.push(0);
         for (_, row) in self.catalog.services.under(Key::from(&under[..])) {

@@ -84,7 +84,8 @@ impl State {
         }
     }
 
-    /// A restore grants all other leases anew.
+    /// Whether a restore has condemned a lease. A restore grants the intact leases anew at its own revision, so only
+    /// the condemned ones are older.
     pub(super) fn is_condemned_lease(&self, lease: EtcdLease) -> bool {
         lease.granted < self.epoch
     }
@@ -130,6 +131,7 @@ impl State {
     fn check_claim(&self, put: &PutOp, is_claim: bool, now: LogTime) -> Result<Option<EtcdRefusal>> {
         let knows_all_recipes = self.semantics().knows_all_lock_recipes();
         let holder = self.etcd.get(&put.key).map(|row| row.lease);
+        // The lease that the key will have, or 0 for none. A put that names no lease keeps the key's current one.
         let id = put.lease.or(holder).unwrap_or_default();
         let is_taken = knows_all_recipes && self.delays.holds_own(&taken_key(&put.key), now);
         let Some(lease) = self.etcd.lease(id) else {
@@ -145,6 +147,7 @@ impl State {
         let is_delayed = |key: Key| self.delays.holds(&key, now);
         let must_wait =
             is_taken || (may_lock && is_delayed(DELAY.into())) || (is_claim && is_delayed(delay_key(&put.key)));
+        // A lease may always write a key that it holds already.
         if must_wait && holder != Some(id) { Err(refusal::Refusal::EtcdClaimDelayed) } else { Ok(None) }
     }
 

@@ -68,7 +68,8 @@ enum PlannedOp<'a> {
     Do(&'a EtcdOp),
 }
 
-/// All comparisons see the keys before the transaction.
+/// Evaluates the comparisons of the block `number`, and appends the chosen branch to `planned`, with nested blocks
+/// flattened. All comparisons see the keys before the transaction.
 fn plan<'a>(rows: &Table<EtcdKeyRow>, txn: &'a EtcdTxn, number: u32, planned: &mut Vec<PlannedOp<'a>>) {
     let block = &txn.0[number as usize];
     let succeeded = block.compare.iter().all(|compare| holds(rows, compare));
@@ -81,7 +82,8 @@ fn plan<'a>(rows: &Table<EtcdKeyRow>, txn: &'a EtcdTxn, number: u32, planned: &m
     }
 }
 
-/// A missing key has 0 in each number, and no value to compare.
+/// Whether a comparison holds for every key in its range. If there is no key, each number counts as 0, and a comparison
+/// of values fails.
 fn holds(rows: &Table<EtcdKeyRow>, compare: &TxnCompare) -> bool {
     let mut matching = rows.within(&compare.range).peekable();
     match matching.peek() {
@@ -139,6 +141,7 @@ impl EtcdKeySpace {
         executed: &ExecutedEtcdChange,
         past: PastRevisionLookup<'_>,
     ) -> Option<Vec<EtcdOpResult>> {
+        // `base` is the revision before the transaction, which took one only if it changed a key.
         let (mut planned, base) = (Vec::new(), executed.revision - u64::from(executed.has_changed));
         let KeySpaceSnapshot(mut rows) = past(base)?;
         plan(&rows, txn, 0, &mut planned);
@@ -193,7 +196,8 @@ impl<'a> TxnExecution<'a> {
     ) -> (ExecutedEtcdChange, Vec<WrittenKey>) {
         let mut this = TxnExecution { rows, base, written: Vec::new(), budget, past };
         let mut results = Some(Vec::with_capacity(planned.len()));
-        // An operation without a result has written all the same, and so must the others.
+        // A missing result, as beyond the budget, drops all results. The remaining operations still run for their
+        // writes.
         for step in planned {
             let result = match step {
                 PlannedOp::Branch(succeeded) => Some(EtcdOpResult::Txn { succeeded: *succeeded }),
@@ -211,6 +215,8 @@ impl<'a> TxnExecution<'a> {
         self.base + u64::from(!self.written.is_empty())
     }
 
+    /// Executes one operation. `None` if its result exceeds the budget or needs a revision that `past` lacks. A write
+    /// is done even then.
     fn perform(&mut self, operation: &EtcdOp) -> Option<EtcdOpResult> {
         match operation {
             EtcdOp::Range(query) => {

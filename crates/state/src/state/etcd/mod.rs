@@ -178,7 +178,7 @@ pub enum EtcdRefusal {
     FutureRevision,
 }
 
-/// The result of a [`EtcdChange`].
+/// The result of an [`EtcdChange`].
 pub type EtcdOutcome = Result<ExecutedEtcdChange, EtcdRefusal>;
 
 /// The keys and leases. Cloning is O(1).
@@ -248,7 +248,8 @@ impl EtcdKeySpace {
         self.snapshot_from((self.revision(), self.snapshot()), revision)
     }
 
-    /// The same from the keys at another revision. The cost grows with the changes between the two.
+    /// The keys as they were at `revision`, derived from a snapshot at the revision `base`, which can be older or
+    /// newer. `None` if the history lacks either. The cost grows with the changes between the two.
     pub fn snapshot_from(
         &self,
         (base, KeySpaceSnapshot(mut rows)): (u64, KeySpaceSnapshot),
@@ -258,6 +259,8 @@ impl EtcdKeySpace {
         if !known.contains(&base) || !known.contains(&revision) {
             return None;
         }
+        // The row of each changed key at `revision`: going forward, what its last change left, and going back, what its
+        // first change replaced.
         let mut differing = BTreeMap::new();
         for change in self.history.after(base.min(revision)).take_while(|change| change.revision <= base.max(revision))
         {
@@ -352,7 +355,8 @@ impl EtcdKeySpace {
         self.set_head(KeySpaceHeader { revision: head.revision + 1, ..head });
     }
 
-    /// Stores the head, and brings it into line with the history: what a full history loses counts as compacted.
+    /// Stores the header, and brings it and the history into line. Compacted changes are dropped after a grace of some
+    /// revisions, and what a full history has lost counts as compacted.
     fn set_head(&mut self, head: KeySpaceHeader) {
         self.history.forget(head.compacted.saturating_sub(ETCD_COMPACTION_GRACE), DUE_ETCD_CHANGES);
         let floor = self.history.floor();
@@ -360,7 +364,8 @@ impl EtcdKeySpace {
         self.head.insert(Key::from(""), KeySpaceHeader { floor, compacted, ..head });
     }
 
-    /// Goes on above a revision, without a history. One revision is left out, so that no watch can continue.
+    /// Moves the revision above both its current value and `revision`, and empties the history. It adds 2 and not 1, so
+    /// that every watch misses a revision and fails as compacted.
     fn skip_beyond(&mut self, revision: u64) {
         let head = self.head();
         let revision = head.revision.max(revision) + 2;
@@ -400,10 +405,11 @@ impl EtcdKeySpace {
         Ok(())
     }
 
-    /// Continues above the revisions of both key spaces. The keys of a backup keep theirs, because locks are ordered by
-    /// them.
+    /// Sets the revision after a restore above those of the cluster and of the backup. The backup's keys keep their
+    /// revisions, because locks are ordered by them.
     pub(super) fn restore_head(&mut self, at: &RestoreContext<'_>) {
         let (current, backup) = (&at.current.etcd, &at.backup.etcd);
+        // A key space that nobody has used stays without rows.
         if current.head.len() + current.endpoints.len() + backup.head.len() > 0 {
             (self.head, self.history) = (current.head.clone(), current.history.clone());
             self.skip_beyond(at.jump.beyond(current.revision(), backup.revision()).min(MAX_REVISION));
@@ -428,7 +434,7 @@ impl EtcdKeySpace {
         self.attach(&key, before.as_deref(), Some(&row));
     }
 
-    /// Call it when the head and all keys are loaded.
+    /// Builds the history from its stored rows. The header and all keys must be loaded already.
     pub(super) fn load_history(&mut self, stored: BTreeMap<Position, StoredKeyChange<EtcdKeyRow>>) {
         self.history = KeyHistory::load(self.head().frame(), stored, &self.rows);
     }

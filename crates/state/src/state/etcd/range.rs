@@ -38,6 +38,8 @@ impl KeyRange {
 
     /// All keys with a prefix.
     pub fn prefix(prefix: &[u8]) -> KeyRange {
+        // The range ends at the prefix with its last byte raised by one. Trailing bytes of 0xff cannot be raised, and
+        // are dropped.
         let last = prefix.iter().rposition(|byte| *byte < u8::MAX);
         let end = last.map(|last| Key::from(&[&prefix[..last], &[prefix[last] + 1]].concat()[..]));
         KeyRange { from: prefix.into(), end: end.map_or(RangeEnd::Open, RangeEnd::Before) }
@@ -57,6 +59,7 @@ impl KeyRange {
         let from = self.from.as_bytes();
         let RangeEnd::Before(end) = &self.end else { return if self.end == RangeEnd::Single { from } else { b"" } };
         let shared = from.iter().zip(end.as_bytes()).take_while(|(one, other)| one == other).count();
+        // The range of a prefix, such as `a/` to `a0`, has one more common byte than its two ends share.
         let longer = from.get(..=shared).filter(|longer| KeyRange::prefix(longer).end == self.end);
         longer.unwrap_or(&from[..shared])
     }
@@ -141,7 +144,7 @@ impl RangeReadBudget {
         RangeReadBudget { bytes, is_in_log: true }
     }
 
-    /// `None` once it is used up.
+    /// Charges one visited row to the budget. `None` if the row does not fit.
     pub fn spend(&mut self, key: &Key, row: &EtcdKeyRow) -> Option<()> {
         let left = self.bytes.checked_sub(ETCD_ROW_OVERHEAD + key.as_bytes().len() + row.value.len());
         self.bytes = left.unwrap_or(0);
@@ -184,7 +187,8 @@ impl Table<EtcdKeyRow> {
         }
     }
 
-    /// The end of its range that a descending query with a limit needs, with one more key to show that others follow.
+    /// Narrows an unfiltered query by descending key to the end of its range: `limit` keys, and one more to show that
+    /// others follow. `None` for any other query, or if the range has fewer keys.
     fn last_keys(&self, query: &RangeQuery) -> Option<KeyRange> {
         let has_filter = [query.modified, query.created].iter().any(|(min, max)| *min > 0 || *max < u64::MAX);
         if query.sort != SortTarget::Key || !query.descending || has_filter {
@@ -192,6 +196,7 @@ impl Table<EtcdKeyRow> {
         }
         let needed = usize::try_from(query.limit?).ok()?.checked_add(1)?;
         let skipped = self.count_within(&query.range).checked_sub(needed)?;
+        // The number of keys in the table before the range.
         let before = self.len() - self.count_from(query.range.from.as_bytes());
         Some(KeyRange { from: self.nth_key(before + skipped)?.clone(), end: query.range.end.clone() })
     }
@@ -205,6 +210,7 @@ impl Table<EtcdKeyRow> {
         let limit = query.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
         let is_sorted = query.sort == SortTarget::Key && !query.descending;
         let mut matching = Vec::new();
+        // A log entry takes no shortcut, because the rows that it visits decide its result on every server.
         let last_keys = if budget.is_in_log { None } else { self.last_keys(query) };
         for (key, row) in self.within(last_keys.as_ref().unwrap_or(&query.range)) {
             budget.spend(key, row)?;

@@ -20,7 +20,7 @@ impl EtcdKeySpace {
     /// bounds.
     pub const HISTORY_WITHIN_QUOTA: u64 = u64::MAX;
 
-    /// Returns the number of its changes.
+    /// Drops the oldest revision from the history, and returns the number of its changes.
     pub(in crate::state) fn drop_oldest_revision(&mut self) -> usize {
         let changes = self.history.drop_oldest();
         self.set_head(self.head());
@@ -37,7 +37,8 @@ impl State {
         }
     }
 
-    /// Whether that may take long after the next command, however small it is.
+    /// Whether `bound_etcd_history` may have to drop many changes after the next command, however small that command
+    /// is.
     pub(in crate::state) fn may_evict_many_etcd_changes(&self) -> bool {
         let history = &self.etcd.history;
         self.etcd_history_capacity().is_some_and(|capacity| match capacity.checked_sub(history.bytes()) {
@@ -46,7 +47,8 @@ impl State {
         })
     }
 
-    /// `None` if the history has a fixed size, or fits any quota.
+    /// The bytes that the history may take: what the data leaves of the quota, and at least a reserve. `None` if the
+    /// history has a fixed size, or is so small that it fits any quota.
     fn etcd_history_capacity(&self) -> Option<u64> {
         let history = &self.etcd.history;
         let (min, max) = ETCD_HISTORY_RESERVE.into_inner();

@@ -43,6 +43,7 @@ impl RangeScan {
 
     /// Consumes rows up to the first one after which `wants_more` is false.
     pub fn advance(&mut self, wants_more: &mut dyn FnMut(&Key, &EtcdKeyRow) -> bool) {
+        // The number of consumed rows and the key to go on with, or `None` if no row is left.
         let next = {
             let mut rows = self.rows();
             let last = rows.position(|(key, row)| !wants_more(key, row));

@@ -112,8 +112,8 @@ struct TxnWriteSet<'a> {
 }
 
 impl TxnWriteSet<'_> {
-    /// etcd overlooks a deletion without an end. That counts here only if it could take what the put keeps, where etcd
-    /// panics.
+    /// Whether a put of `key` conflicts with these writes. etcd overlooks a deletion of a range without an end, and so
+    /// does this, unless the put keeps the key's old value or lease: etcd panics in that case.
     fn collides_with(&self, key: &Key, keeps_old: bool) -> bool {
         let deletes = |range: &&KeyRange| range.contains(key.as_bytes()) && (keeps_old || range.end != RangeEnd::Open);
         self.puts.contains_key(key) || self.deletions.iter().any(deletes)
@@ -165,8 +165,8 @@ impl EtcdTxn {
         }
     }
 
-    /// Returns the number of the block after all that are nested in this one. As in etcd, those have only the room that
-    /// this one leaves.
+    /// Checks a block and those nested in it, and returns the number of the block that must follow them. As in etcd, a
+    /// nested block's limit is `max_ops` less the longest list of its parent.
     fn check_block(&self, number: usize, max_ops: usize, depth: usize) -> Result<usize, InvalidTxn> {
         let TxnBlock { compare, success, failure } = self.0.get(number).ok_or(InvalidTxn::Malformed)?;
         let longest = compare.len().max(success.len()).max(failure.len());
@@ -190,8 +190,9 @@ impl EtcdTxn {
         Ok(next)
     }
 
-    /// Follows etcd's rule with its gaps, because clients such as Dapr depend on them. etcd compares each put only with
-    /// the writes that it has collected so far.
+    /// Collects what a branch can write, and refuses a key that it writes twice. It follows etcd's rule with its gaps,
+    /// because clients such as Dapr depend on them: each put is compared only with the writes collected before it, in
+    /// the order deletions, nested transactions, puts.
     fn writes<'a>(&'a self, branch: &'a [EtcdOp]) -> Result<TxnWriteSet<'a>, InvalidTxn> {
         let mut in_etcds_order = Vec::from_iter(branch);
         in_etcds_order.sort_by_key(|operation| match operation {

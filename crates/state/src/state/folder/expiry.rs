@@ -75,7 +75,8 @@ impl State {
         }
     }
 
-    /// The next leader continues log time from the last entry. Without the ticks, it would lose all idle time.
+    /// When the next entry is due for expiring keys: at the first expiry, or after `EXPIRY_TICK`. A new leader
+    /// continues log time from the last entry, so without these ticks all idle time would be lost.
     pub(super) fn next_expiry(&self) -> Option<LogTime> {
         self.kv.tracking.expiries.by_end.get_min().map(|(until, _)| (self.log_time + EXPIRY_TICK).min(*until))
     }

@@ -61,7 +61,8 @@ impl State {
             && newest.is_some_and(|revision| revision < draft.id)
     }
 
-    /// A deletion cannot be merged, and must take no room at the quota, so it has no base.
+    /// Stores the current value of each key that a draft writes. A deletion gets no base, because it cannot be merged
+    /// and must take no room at the quota.
     pub(super) fn store_bases(&mut self, draft: u64, edits: &[&KeyEdit]) {
         if self.semantics().stores_draft_bases() {
             for KeyEdit { key, .. } in edits.iter().filter(|edit| edit.value.is_some()) {
@@ -92,6 +93,8 @@ impl State {
         };
         let results = staged.iter().flat_map(|part| &part.edits).chain(&merged.edits);
         let results = BTreeMap::from_iter(results.map(|edit| (&edit.key, edit)));
+        // A merged result counts only if its key is unchanged since the server has read it. An edit without a result
+        // must not have diverged.
         let resolve = |edit: &KeyEdit| match results.get(&edit.key) {
             // It is not written, so it cannot conflict.
             _ if self.skips(edit) => Ok(edit.clone()),

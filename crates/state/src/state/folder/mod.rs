@@ -198,6 +198,7 @@ impl KeyChangeTracking {
         }
     }
 
+    /// Notes the first changed key that needs a review, for which `dispatch_reviewed` refuses a direct write.
     fn note_change(&self, key: &Key, step: &mut CommandExecution<'_>) {
         if self.rules.review_of(key.as_bytes()).is_some() {
             step.under_review.get_or_insert_with(|| key.clone());
@@ -219,7 +220,8 @@ impl FolderTables {
         self.drafts.heads.len() >= MAX_DRAFTS
     }
 
-    /// Whether a client can be refused within its own share.
+    /// Whether the staged uploads leave less room than one client's share, so that a client within its share can be
+    /// refused.
     pub(super) fn is_full_of_uploads(&self) -> bool {
         self.uploads.parts.prefix(b"", None).map(|(_, part)| part.bytes).sum::<u64>() + UPLOADS_PER_CLIENT > MAX_UPLOADS
     }
@@ -292,7 +294,8 @@ impl State {
         })
     }
 
-    /// Whether the quota can refuse a change. It accepts one that only deletes, as a draft while drafts are small.
+    /// Whether the quota can refuse a change. It accepts one that only deletes keys, also as a draft while all drafts
+    /// together are below `DRAFTS_BEYOND_QUOTA`.
     pub(super) fn folder_may_grow(&self, change: &FolderChange) -> bool {
         let writes = |edit: &KeyEdit| edit.value.is_some();
         match change {
@@ -342,7 +345,8 @@ fn check_name(what: Entity, name: &str) -> Result<()> {
     Ok(())
 }
 
-/// The beginning of the [`row_key`]s of all keys with a prefix.
+/// The beginning of the [`row_key`]s of all keys with a prefix. A 1 follows each zero byte, so that two zero bytes can
+/// separate the parts of a row key.
 fn escaped(prefix: &[u8]) -> Vec<u8> {
     prefix.iter().flat_map(|byte| [*byte].into_iter().chain((*byte == 0).then_some(1))).collect()
 }
@@ -356,6 +360,7 @@ fn row_key(first: &[u8], second: &[u8]) -> Key {
 fn split(key: &Key) -> (Key, &[u8]) {
     let (mut first, mut rest) = (Vec::new(), key.as_bytes());
     loop {
+        // Two zero bytes end the first part. Any other zero byte is followed by the 1 that `escaped` has added.
         rest = match rest {
             [0, 0, second @ ..] => return (Key::from(&first[..]), second),
             [] => return (Key::from(&first[..]), rest),
@@ -373,6 +378,7 @@ fn number_of(bytes: &[u8]) -> u64 {
 
 /// The number of rows with a prefix. The cost does not depend on it.
 fn count<R: TableRow>(table: &Table<R>, prefix: &[u8]) -> usize {
+    // Subtracts the rows from the first key beyond the prefix on, which is the prefix with its last byte raised.
     let last = prefix.iter().rposition(|byte| *byte < u8::MAX);
     let beyond = last.map_or(0, |last| table.count_from(&[&prefix[..last], &[prefix[last] + 1]].concat()));
     table.count_from(prefix) - beyond

@@ -124,7 +124,8 @@ impl State {
         if matches!(command, Command::Folder(_)) || !command.has_rule(self.rules()) {
             return self.dispatch_within_quota(command, step);
         }
-        // These locks would create the key, or delete it, in a later entry.
+        // A lock on a missing key creates it, and a session with the behavior `Delete` deletes its keys when it ends.
+        // That can happen in a later entry, which cannot be refused, so such a lock is checked now.
         let mut later = Ok(());
         command.key_writes(&mut |write| {
             if let (KeyWrite::Lock(key, session), Ok(())) = (write, &later)

@@ -50,7 +50,7 @@ impl State {
         let is_quiet = |after: u64| {
             !history.after(after).any(|change| change.key.as_bytes().starts_with(prefix) && self.changes_file(change))
         };
-        // The folder's revision is usually that of a change, which ends the search at once.
+        // `newest` is usually the revision of a change of a file. Looking there first ends the search at once.
         revision <= self.revision.max(1)
             && (newest <= revision || (revision >= history.floor() && is_quiet(newest - 1) && is_quiet(revision)))
     }
@@ -61,10 +61,11 @@ impl State {
         self.deleted_within(prefix, revision, usize::MAX)
     }
 
-    /// The same, but also `None` if it would have to look at more than `max` changes.
+    /// Like `deleted_since`, but also `None` if it would have to look at more than `max` changes.
     pub fn deleted_within(&self, prefix: &[u8], revision: u64, max: usize) -> Option<BTreeSet<Key>> {
         let is_gone = |key: &Key| key.as_bytes().starts_with(prefix) && !self.is_file(key);
-        // A change without a key is not one of a file.
+        // Collects the lost files among the changes, or gives up beyond `max`. An item of `None` is a change of no
+        // file.
         let gone = |changed: &mut dyn Iterator<Item = Option<Key>>| {
             let found = (&mut *changed).take(max).flatten().filter(is_gone).collect();
             changed.next().is_none().then_some(found)
@@ -83,7 +84,8 @@ impl State {
         }
     }
 
-    /// Whether that is certain without the past. A file that gets the flags of a lock leaves no tombstone.
+    /// Whether the tombstones and the current rows alone prove that no file was lost after a revision. A file that gets
+    /// the flags of a lock leaves no tombstone, so up to `max` rows written since are checked, too.
     fn has_lost_no_file(&self, prefix: &[u8], revision: u64, max: usize) -> bool {
         let mut written = self.kv.written_since(prefix, revision).enumerate();
         self.kv.tombstones.newest_around(prefix) <= revision
@@ -103,6 +105,8 @@ impl State {
         if self.rules().versioned_since(prefix).is_none_or(|since| since > revision) {
             return Err(RevisionUnavailable::Unversioned);
         }
+        // The history does not reach back so far, so the keys are rebuilt from their versions. Keys of locks have none,
+        // and are taken as they are if they have not changed since.
         let mut rows = Table::default();
         let current = self.kv.prefix(prefix).take_while(|(key, _)| recurse || key.as_bytes() == prefix);
         for (key, row) in current.filter(|(_, row)| self.is_lock_key(row)) {
@@ -115,6 +119,7 @@ impl State {
         let mut versions =
             self.versions().under(prefix).take_while(|(key, _)| recurse || key.as_bytes() == prefix).peekable();
         while let Some((key, oldest)) = versions.next() {
+            // The newest version of this key up to the revision.
             let mut then: Option<&KeyVersionRow> = Some(oldest).filter(|version| version.revision <= revision);
             while let Some((_, version)) = versions.next_if(|(next, _)| *next == key) {
                 then = Some(version).filter(|version| version.revision <= revision).or(then);

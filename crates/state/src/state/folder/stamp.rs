@@ -28,7 +28,7 @@ pub struct AuthorStamp {
 row!(AuthorStamp, STAMPS, "author of a revision");
 
 impl AuthorStamp {
-    /// Tells clients apart.
+    /// Identifies the client that has written: by its token's accessor id, or without a token by `author`.
     pub(super) fn client(&self) -> String {
         self.accessor.map_or_else(|| self.author.clone(), |accessor| accessor.to_string())
     }
@@ -116,12 +116,15 @@ impl State {
         ends_keys && !self.rules().is_empty()
     }
 
+    /// Executes a wrapped command with its author's stamp. If the wrapper has an expiry and the write succeeds, the key
+    /// gets that expiry.
     pub(in crate::state) fn dispatch_annotated(
         &mut self,
         annotated: &StampedCommand,
         step: &mut CommandExecution<'_>,
     ) -> Result<CommandReply> {
         let StampedCommand { stamp, expire, .. } = annotated;
+        // A stamp that is already set means that this wrapper is inside another one.
         if !self.semantics().has_folders() || step.stamp.is_some() {
             return Err(Refusal::AnnotationNotAllowed);
         }

@@ -29,7 +29,8 @@ impl TableRow for Trim {
     const TABLE: u8 = id::TRIMS;
 }
 
-/// Refuses to begin versions where old ones may be left. Those lack the changes since their rule was removed.
+/// Refuses to begin versions under a prefix that overlaps an unfinished trim. Old versions may be left there, which
+/// lack the changes since their rule was removed.
 pub(super) fn check_finished(trims: &Table<Trim>, prefix: &Key) -> Result<()> {
     let overlaps = |other: &&Key| other.as_bytes().iter().zip(prefix.as_bytes()).all(|(a, b)| a == b);
     let unfinished = trims.prefix(b"", None).map(|(other, _)| other).find(overlaps);
@@ -56,6 +57,7 @@ impl State {
         let folder = escaped(prefix.as_bytes());
         let mut work = 0;
         while work < DUE_VERSIONS {
+            // Continue behind all versions of the last trimmed key.
             let last_row = after.map(|key| row_key(key.as_bytes(), &u64::MAX.to_be_bytes()));
             let next = versions.rows.prefix(&folder, last_row.as_ref().map(Key::as_bytes)).next();
             let Some(key) = next.map(|(row, _)| split(row).0) else {

@@ -102,7 +102,7 @@ impl KeyVersionTable {
 /// Versions that a key has lost, with their stamps.
 pub(in crate::state) type Displaced = Vec<(KeyVersionRow, Option<Arc<AuthorStamp>>)>;
 
-/// Whether the versions of a key take it for one that exists.
+/// Whether a key exists as far as its versions are concerned. The key of a lock counts as deleted.
 pub(super) fn is_versioned(rows: &Table<KvRow>, key: &Key, step: &CommandExecution<'_>) -> bool {
     rows.get(key.as_bytes()).is_some_and(|row| !(step.spares_locks && row.belongs_to_lock()))
 }
@@ -139,6 +139,8 @@ impl KeyVersionTable {
     ///
     /// A busy folder is found among the newest versions of all folders. For a quiet one, it is less work to sort its own.
     pub fn newest_under(&self, prefix: &[u8], before: u64) -> impl Iterator<Item = (u64, Key)> {
+        // Scan only as many of all folders' newest versions as this folder has. A caller that wants more gets the rest
+        // from the folder's own versions, sorted.
         let own = count(&self.rows, &escaped(prefix));
         let recent = self.between(0, before).rev().take(own).filter(move |(_, key)| key.as_bytes().starts_with(prefix));
         let older = std::iter::once_with(move || {
@@ -149,16 +151,18 @@ impl KeyVersionTable {
         recent.cloned().chain(older.flatten())
     }
 
-    /// Adds a version, and drops those beyond the most that the key keeps.
+    /// Adds a version of a key, and drops the oldest beyond `max`. A `row` of `None` records a deletion.
     pub(super) fn record(&mut self, key: &Key, row: Option<&KvRow>, max: u32, step: &mut CommandExecution<'_>) {
         let revision = step.revision;
         let is_lock_key = step.spares_locks && row.is_some_and(KvRow::belongs_to_lock);
         let row = if is_lock_key { None } else { row };
+        // A key that has no value in its versions gets no deletion, so locks leave no versions behind.
         if step.spares_locks && row.is_none() && !self.ends_with_value(key) {
             return;
         }
         let value = row.map(|row| FlaggedValue { bytes: row.value.clone(), flags: row.flags });
-        // A transaction can change a key twice. Only the last change is a version, and may push out another.
+        // A transaction can change a key twice, and only the last change is a version. So the versions that the first
+        // change has pushed out come back.
         for (version, stamp) in step.displaced.remove(key).into_iter().flatten() {
             self.insert(key, version, stamp);
         }
@@ -187,7 +191,8 @@ impl KeyVersionTable {
         }
     }
 
-    /// The deletion of a key that does not exist is not counted, so that it can always be undone.
+    /// Drops the oldest versions of a key beyond `max`, and returns them. A deleted key keeps one more, so that its
+    /// deletion can always be undone.
     pub(super) fn trim(&mut self, key: &Key, max: u32, exists: bool) -> Displaced {
         let max = max as usize + usize::from(!exists && max > 0);
         let excess = count(&self.rows, row_key(key.as_bytes(), b"").as_bytes()).saturating_sub(max);

@@ -284,6 +284,8 @@ impl State {
         if replicas.rows.len() == 0 {
             return Ok(());
         }
+        // The replica that the command would change. With copied ACLs, a datacenter still has its own auth methods and
+        // binding rules, and local tokens unless the source sends only digests of secrets.
         let written = match command {
             Command::KvSet { key, .. }
             | Command::KvDelete { key, .. }

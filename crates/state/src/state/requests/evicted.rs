@@ -67,6 +67,7 @@ fn period(time: LogTime) -> u64 {
     time.0 / REQUEST_MEMORY.as_millis() as u64
 }
 
+/// The key of a row: 8 bytes of the period, and one byte of the incarnation's hash.
 fn key(period: u64, incarnation: &[u8]) -> [u8; 9] {
     let mut key = [XxHash3_128::oneshot(incarnation) as u8; 9];
     key[..8].copy_from_slice(&period.to_be_bytes());
@@ -77,6 +78,7 @@ fn id_hash(incarnation: &[u8], sequence: u64) -> EvictedIdHash {
     (XxHash3_128::oneshot_with_seed(sequence, incarnation) as u32 | (1 << 31)).to_be_bytes()
 }
 
+/// What a full row stores in place of an id's hash: the number of the token's group.
 fn token_mark(owner: RequestIdOwner) -> EvictedIdHash {
     (XxHash3_128::oneshot(owner.unwrap_or_default().as_bytes()) as u32 % EVICTED_ID_TOKENS).to_be_bytes()
 }
@@ -92,6 +94,7 @@ impl Evicted {
         let mut hashes = self.rows.get(&key).map_or_else(Vec::new, |row| row.0.to_vec());
         let before = hashes.len();
         for (sequence, owner) in ids {
+            // Once the table or the row is full, one mark stands for all further ids of the token.
             if self.rows.bytes() < EVICTED_ID_BYTES && hashes.len() < EVICTED_ID_ROW_BYTES {
                 hashes.extend(id_hash(incarnation, sequence));
             } else if !contains(&hashes, token_mark(owner)) {
@@ -112,12 +115,14 @@ impl Evicted {
         self.has(incarnation, now, || token_mark(owner))
     }
 
+    /// Whether the incarnation's row of this period or of the one before contains a hash.
     fn has(&self, incarnation: &[u8], now: LogTime, hash: impl Fn() -> EvictedIdHash) -> bool {
         let is_in = |period| self.rows.get(&key(period, incarnation)).is_some_and(|row| contains(&row.0, hash()));
         self.rows.len() > 0 && (period(now).saturating_sub(1)..=period(now)).any(is_in)
     }
 
-    /// Removes one row that has ended. An entry adds at most two, and a period has only 256.
+    /// Removes the oldest row if its period is before the previous one. One row for each entry keeps up, because a
+    /// period has at most 256.
     pub(super) fn remove_due(&mut self, now: LogTime) {
         if self.rows.len() == 0 {
             return;

@@ -70,6 +70,7 @@ impl Responses {
     pub fn insert(&mut self, key: Key, row: EncodedResponse) {
         let before = self.rows.bytes();
         self.rows.insert(key.clone(), row);
+        // The table measures its rows, so its growth is the size of this one.
         let size = self.rows.bytes().saturating_sub(before);
         if size > SMALL_RESPONSE {
             let owner = caller_of(&key).token;
@@ -90,8 +91,8 @@ impl Responses {
         }
     }
 
-    /// Keeps the bound in bytes. Only large responses are forgotten, so they never displace small ones. Their ids
-    /// stay, so their writes are not applied again.
+    /// Forgets large responses until all fit into `MAX_RESPONSE_BYTES`. Small ones are never forgotten. The ids stay,
+    /// so no write is applied again.
     pub fn shrink(&mut self, revision: u64, semantics: Semantics) {
         while self.rows.bytes() > MAX_RESPONSE_BYTES
             && let Some(row) =
@@ -117,6 +118,7 @@ impl Responses {
         Some((*size, key.clone()))
     }
 
+    /// Replaces a large response with "forgotten", and keeps its id.
     fn forget(&mut self, (size, key): (u64, Key), revision: u64) {
         self.unindex(size, key.clone());
         self.rows.insert(key, CommandResponse { revision, reply: Ok(CommandReply::Forgotten) }.encode());
@@ -130,6 +132,7 @@ impl Responses {
         }
     }
 
+    /// Changes the total size of a token's large responses, in both indexes that have it.
     fn count(&mut self, owner: RequestIdOwner, change: impl FnOnce(u64) -> u64) {
         let before = self.large_bytes.remove(&owner).unwrap_or(0);
         self.owners_by_bytes.remove(&(before, owner));

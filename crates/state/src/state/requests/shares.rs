@@ -41,6 +41,7 @@ pub(super) struct RequestIdUsage {
 }
 
 impl RequestIdUsage {
+    /// Replaces what an incarnation counts for its token. `None` removes it.
     pub fn set(&mut self, incarnation: &[u8], share: Option<IncarnationUsage>) {
         let old = self.by_incarnation.get(incarnation).copied();
         if old == share {
@@ -74,6 +75,8 @@ impl RequestIdUsage {
         self.by_responses.get_max().map(|(_, Reverse(used))| *used)
     }
 
+    /// Applies a change to an owner's incarnations and totals. The rankings are keyed by those, so the owner leaves
+    /// them before the change, and returns after it if it still has an incarnation.
     fn change(
         &mut self,
         owner: RequestIdOwner,

@@ -25,11 +25,13 @@ impl State {
     /// the one that it was recovered from.
     pub fn descends_from(&self, backup: BackupPosition, is_same_cluster: bool) -> bool {
         let Some(Adoption { backup: adopted, revision }) = self.metadata().adoption else { return is_same_cluster };
+        // Since an adoption, the history is the adopted cluster's up to its backup, and this cluster's from the restore
+        // on.
         (is_same_cluster && backup.revision >= revision)
             || (backup.cluster == adopted.cluster && backup.revision <= adopted.revision)
     }
 
-    /// Records that the restore which has just ended was of such a backup.
+    /// Records that the restore which has just ended was of a backup from outside the cluster's history.
     pub(super) fn adopt_history(&mut self, backup: BackupPosition) {
         let adoption = Some(Adoption { backup, revision: self.epoch });
         // Only a format without metadata refuses it.

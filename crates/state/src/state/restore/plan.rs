@@ -72,7 +72,7 @@ impl RestoreStaging {
 }
 
 impl State {
-    /// Returns `false` unless this restore has just begun.
+    /// Reserves the revision of a restore. Returns `false` unless this restore is under way, and has no parts yet.
     pub(in crate::state) fn plan_restore(&mut self, plan: RestorePlan, step: &CommandExecution<'_>) -> bool {
         let head = self.staging.head.filter(|head| head.id == plan.id && self.staging.parts.len() == 0);
         let Some(head) = head else { return false };
@@ -82,7 +82,7 @@ impl State {
         true
     }
 
-    /// Returns `false` unless this restore is under way, and has a plan.
+    /// Changes the plan of a restore. Returns `false` unless this restore is under way, and has a plan.
     pub(in crate::state) fn amend_plan(&mut self, restore: Uuid, amend: impl FnOnce(&mut Plan)) -> bool {
         let is_under_way = self.staging.head.is_some_and(|head| head.id == restore);
         let Some(plan) = self.staging.plan.get(b"").filter(|_| is_under_way) else { return false };
@@ -99,19 +99,24 @@ impl State {
         let had_keys = !self.staging.rows().kv.is_empty();
         let mut rest = BackupPartRows(Vec::new());
         for (id, key, row) in BackupPartRows::decode(part).map_err(unreadable)?.0 {
+            // Drafts must be staged before the keys, whose own revisions show which drafts are outdated.
             if id == table::id::DRAFTS && had_keys {
                 return Err(Refusal::BackupPartOutOfOrder { number, staged: number.into() });
             }
-            // The key of a staged row has one more byte.
+            // A row is left for the switch if it is of no saved table, or if its key has no room for the table's
+            // number, which staging puts in front.
             let Some(table) = saved_table(id).filter(|_| key.len() < MAX_CHECKPOINT_KEY) else {
                 rest.0.push((id, key, row));
                 continue;
             };
             let revision =
                 (!table.is_shared() || self.semantics().stamps_staged_shared_rows()).then_some(plan.revision);
+            // Giving the row the reserved revision changes its hash. The sum of the differences lets the switch check
+            // the backup's digest all the same.
             let difference = table.insert(self.staging.rows_mut(), Key::from(&key[..]), &row, revision);
             plan.digest_difference = plan.digest_difference.wrapping_add(difference.map_err(unreadable)?.0);
         }
+        // Decode the part again with its original revisions, to find the drafts that its keys have outdated.
         if self.staging.rows().draft_count() > 0 {
             let mut original = State::loader();
             unpack(part, &mut original).map_err(unreadable)?;

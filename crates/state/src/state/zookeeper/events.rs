@@ -55,6 +55,7 @@ impl RecentZnodeEvents {
         RecentZnodeEvents { floor, ..RecentZnodeEvents::default() }
     }
 
+    /// The events after a zxid, without the first `skipped`. `None` if some of them are forgotten.
     pub fn after(&self, zxid: u64, skipped: usize) -> Option<impl Iterator<Item = &ZnodeEvent>> {
         let search = || {
             let order = |(event, ..): &(ZnodeEvent, _, _)| if event.zxid <= zxid { Less } else { Greater };
@@ -72,10 +73,12 @@ impl RecentZnodeEvents {
         self.charged = (self.charged + acl.bytes()).min(MAX_ENTRY);
     }
 
-    /// Adds the events of one write. They stay at least until the next one, however many there are.
+    /// Drops the oldest events beyond the limit, and then adds those of one write. So these stay at least until the
+    /// next write, however many there are.
     pub fn extend(&mut self, events: impl Iterator<Item = ZnodeEvent>, now: LogTime) {
         let spare = self.memory.map_or(usize::MAX, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
         let recent = spare.clamp(ZNODE_EVENT_BYTES, RECENT_ZNODE_EVENT_BYTES);
+        // Events younger than `ZNODE_EVENT_GRACE` have the larger limit, `recent`.
         while let Some((oldest, time, bytes)) = self.events.front()
             && self.bytes > if *time + ZNODE_EVENT_GRACE > now { recent } else { ZNODE_EVENT_BYTES }
         {
@@ -83,6 +86,7 @@ impl RecentZnodeEvents {
             self.events.pop_front();
         }
         for event in events {
+            // An access list is shared by many events, so it counts only once, through `charge`.
             let bytes = event.bytes() - event.acl.bytes() + std::mem::take(&mut self.charged);
             self.bytes += bytes;
             self.events.push_back((event, now, bytes));

@@ -247,9 +247,11 @@ impl ZooKeeperTree {
         let (current, backup) = (&at.current.zookeeper, &at.backup.zookeeper);
         let zxid = (at.jump.beyond(current.zxid(), backup.zxid()) + 1).min(MAX_ZXID);
         let semantics = at.current.semantics();
+        // No new session opens while a client may still rely on one of either state.
         let closed_until = at.now
             + current.reliance(at.current.log_time, semantics).max(backup.reliance(at.backup.log_time, semantics));
         let ephemeral = Vec::from_iter(self.nodes.ephemeral.iter().map(|(_, key)| path::of(key)));
+        // The writer starts one below, so that the removal gets the zxid of the restore.
         ZnodeWriter::new(&mut self.nodes, &mut self.events, zxid - 1, at.now)
             .remove_all(ephemeral.iter().map(String::as_str));
         self.load_head(ZnodeTreeHeader { zxid, closed_until });
@@ -298,6 +300,7 @@ impl State {
     ) -> Result<CommandReply> {
         let change = &*self.without_writes_to_copies(change)?;
         let is_delayed = self.delays_zookeeper();
+        // How full the cluster is, which decides what the writes of a batch may still add.
         let space = match self
             .storage_quota()
             .map_or(QuotaFullness::Free, |quota| QuotaFullness::of(self.stored_bytes(), quota))
@@ -311,6 +314,7 @@ impl State {
             space => space,
         };
         let semantics = self.semantics();
+        // Recent watch events may take half of the memory that is planned for clients.
         let event_memory = self.server_memory().map(|memory| MemoryPlan::of(memory).clients / 2);
         let namespace = self.zookeeper_mut();
         namespace.events.memory = event_memory;

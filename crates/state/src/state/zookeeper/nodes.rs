@@ -45,6 +45,8 @@ impl ZnodeTable {
 
     pub fn descendants(&self, path: &str) -> usize {
         let from = |byte| self.rows.count_from(&path::below(path, byte));
+        // The keys of children begin with the path and a zero byte, and those of deeper nodes with the path and a
+        // slash. Each difference counts the keys with one of these prefixes.
         from(0) - from(1) + from(b'/') - from(b'/' + 1)
     }
 

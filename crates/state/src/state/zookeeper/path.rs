@@ -48,7 +48,8 @@ pub(in crate::state) fn of(key: &Key) -> String {
     if key.as_bytes().is_empty() { ROOT.into() } else { key.to_string().replace('\0', "/") }
 }
 
-/// A path without its end if it is the root, followed by a byte.
+/// The path followed by a byte, as a prefix of keys. The root counts as empty. A zero byte gives the prefix of a node's
+/// children, and a slash that of the nodes below them.
 pub(super) fn below(path: &str, byte: u8) -> Vec<u8> {
     [if path == ROOT { b"" } else { path.as_bytes() }, &[byte]].concat()
 }

@@ -119,12 +119,14 @@ impl ZooKeeperTree {
         if quota.client.len() > MAX_NAME || self.sessions.get(id).is_some() {
             return Err(Refusal::InvalidZooKeeperSession);
         }
+        // The client has seen writes that this state lacks.
         if zxid > self.zxid() {
             return Ok(ZooKeeperOutcome::Expired);
         }
         if self.sessions.counts.get(&quota.client).unwrap_or(&0) >= &quota.sessions {
             return Ok(ZooKeeperOutcome::TooManySessions);
         }
+        // The first session creates the system nodes and the header's row.
         self.nodes.initialize();
         self.set_head(self.head());
         Ok(self
@@ -151,6 +153,7 @@ impl ZooKeeperTree {
         ))
     }
 
+    /// Replaces a session's password with one that nobody knows, so that it cannot be resumed and its lease runs out.
     pub(super) fn condemn(&mut self, timer: Uuid) -> ZooKeeperOutcome {
         let Some(session) = self.sessions.of_timer(timer) else { return ZooKeeperOutcome::Expired };
         let condemned = ZooKeeperSessionRow { password: NO_PASSWORD, ..ZooKeeperSessionRow::clone(session) };

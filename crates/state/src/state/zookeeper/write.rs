@@ -111,7 +111,7 @@ pub struct ZnodeWriteResult {
     pub result: Result<Vec<ZnodeOpResult>, FailedZnodeOp>,
 }
 
-/// The result of an [`ZnodeOp`].
+/// The result of a [`ZnodeOp`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ZnodeOpResult {
     Created(String, ZnodeStat),
@@ -213,9 +213,11 @@ impl ZooKeeperTree {
         semantics: Semantics,
         step: &mut CommandExecution<'_>,
     ) -> Result<ZooKeeperOutcome, Refusal> {
+        // The requests up to a `Close`, after which nothing counts.
         let writes =
             batch.requests.iter().map_while(|it| if let ZnodeWriteRequest::Ops(ops) = it { Some(ops) } else { None });
-        // The state stores the results for a repeat of the entry.
+        // The state stores the results for a repeat of the entry, so they must fit. 24 bytes stand for the zxid and the
+        // framing of each request's result.
         if writes.clone().map(|ops| 24 + ops.iter().map(ZnodeOp::result_bytes).sum::<usize>()).sum::<usize>()
             > MAX_ENTRY
         {
@@ -230,6 +232,7 @@ impl ZooKeeperTree {
             semantics,
         };
         let mut written = self.write(step, |writer| Vec::from_iter(writes.map(|ops| writer.transact(&author, ops))));
+        // The batch has a `Close`.
         if written.len() < batch.requests.len() {
             written.push(ZnodeWriteResult { zxid: self.close(&session, step), result: Ok(Vec::new()) });
         }
@@ -265,7 +268,7 @@ pub(super) struct ZnodeWriter<'a> {
 }
 
 impl<'a> ZnodeWriter<'a> {
-    /// Its first write follows `zxid`.
+    /// A writer whose first write gets the zxid after `zxid`.
     pub fn new(
         nodes: &'a mut ZnodeTable,
         events: &'a mut RecentZnodeEvents,
@@ -275,7 +278,7 @@ impl<'a> ZnodeWriter<'a> {
         ZnodeWriter { nodes, events, zxid: zxid + 1, now, pending: Vec::new(), has_changed: false }
     }
 
-    /// That of the last write.
+    /// The zxid of the last finished write.
     pub fn zxid(&self) -> u64 {
         self.zxid - 1
     }
@@ -286,8 +289,9 @@ impl<'a> ZnodeWriter<'a> {
         self.commit();
     }
 
+    /// Executes the operations of one request, all or none.
     fn transact(&mut self, author: &ZnodeWriteContext<'_>, ops: &[ZnodeOp]) -> ZnodeWriteResult {
-        // One operation changes nothing before its last check.
+        // A single operation changes nothing before its last check, so only several need a copy to go back to.
         let before = (ops.len() > 1).then(|| self.nodes.clone());
         let apply = |(op, operation)| self.apply(author, op).map_err(|code| FailedZnodeOp { operation, code });
         let result: Result<Vec<ZnodeOpResult>, FailedZnodeOp> = ops.iter().zip(0..).map(apply).collect();
@@ -393,6 +397,7 @@ impl<'a> ZnodeWriter<'a> {
         Ok(ZnodeOpResult::Created(path, stat))
     }
 
+    /// Whether the node is ephemeral, and its session already has as many such nodes as a full cluster allows.
     fn owns_many(&self, node: &Znode) -> bool {
         node.owner().is_some_and(|session| self.nodes.owned_by(session).nth(EPHEMERALS_ABOVE_QUOTA - 1).is_some())
     }
@@ -488,7 +493,8 @@ pub(super) fn check_size(node: &Znode, max_data: usize) -> Result<(), ZooKeeperE
     }
 }
 
-/// The version after a change. It wraps around, and leaves out -1.
+/// Checks the `expected` version, and returns the version after a change. An expected -1 matches any, so the count
+/// skips -1 when it wraps around.
 fn next_version(current: i32, expected: i32) -> Result<i32, ZooKeeperErrorCode> {
     match current.wrapping_add(1) {
         _ if expected != -1 && expected != current => Err(ZooKeeperErrorCode::BadVersion),
