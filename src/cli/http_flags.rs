@@ -23,7 +23,7 @@ pub(super) const DEFAULT_ADDRESS: &str = "127.0.0.1:8500";
 pub(super) const CONTEXT_VARIABLE: &str = "QUORATE_CONTEXT";
 /// The first one wins.
 pub(super) const ADDRESS_VARIABLES: [&str; 2] = ["QUORATE_HTTP_ADDR", "CONSUL_HTTP_ADDR"];
-/// `quorate lock` puts the name and the address of the context there that it passes on.
+/// Holds the name and the address of the context that `quorate lock` passes on to its child.
 pub(super) const LOCK_TARGET_VARIABLE: &str = "QUORATE_LOCK_TARGET";
 pub(super) const TOKEN_VARIABLES: [&str; 2] = ["CONSUL_HTTP_TOKEN", "CONSUL_HTTP_TOKEN_FILE"];
 /// `USER:PASSWORD` for a proxy in front of the agent.
@@ -104,6 +104,8 @@ impl HttpFlags {
         Ok(self.chosen.get().and_then(|chosen| chosen.as_deref()))
     }
 
+    /// Reads the named context, or else the current one. `None` if an explicit address or the command's scope rules it
+    /// out.
     async fn choose(&self, cx: &CliContext) -> anyhow::Result<Option<Box<SelectedContext>>> {
         let (named, explicit) =
             (self.context.clone().or_else(|| (cx.var)(CONTEXT_VARIABLE)), self.explicit_address(cx)?);
@@ -112,7 +114,7 @@ impl HttpFlags {
             return Ok(None);
         }
         if named.is_none() && cx.target.scope == CommandScope::Host {
-            // Nor does a command about this host.
+            // A command about this host ignores the current context, and so even a damaged file.
             if let Some(name) = file::read(cx).await.unwrap_or_default().current {
                 cx.warn(&format!(
                     "this command is about one host, so it goes to {DEFAULT_ADDRESS} and not to the current context. \
@@ -281,7 +283,8 @@ impl HttpFlags {
         Ok(tls::Client { trust, name, shows: credential.or(saved.credential) })
     }
 
-    /// The address of the flag or of a variable, after the name of its source.
+    /// The name of the flag or variable that gives an address, and that address. It also refuses a namespace or a
+    /// partition.
     fn explicit_address(&self, cx: &CliContext) -> anyhow::Result<Option<(&'static str, Address)>> {
         for name in ["CONSUL_NAMESPACE", "CONSUL_PARTITION"] {
             if let Some(tenant) = (cx.var)(name).filter(|tenant| !matches!(&**tenant, "" | "default")) {

@@ -87,7 +87,7 @@ pub async fn login(cx: &mut CliContext, login: LoginArgs) -> anyhow::Result<Exit
     };
     let written = Box::pin(store(cx, &secret, sink, context)).await;
     if written.is_err() {
-        // Nobody would have the token. The first error is the cause.
+        // Log out again, because nobody would have the token. If that fails too, the write's error is reported.
         let _ = acl(http.client_with(cx, Some(&secret)).await?).logout().await;
     }
     written?;

@@ -84,6 +84,7 @@ pub fn check(line: &CommandLine) -> Result<Vec<String>> {
             );
         }
     }
+    // The words after the name of another program are its arguments, and may look like our flags.
     let program = line.command.get_positionals().position(|arg| PROGRAMS.contains(&arg.get_id().as_str()));
     let ours = line.arguments.iter().take(program.map_or(usize::MAX, |position| position + 1));
     for word in ours.take_while(|word| *word != "--") {

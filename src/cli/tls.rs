@@ -183,6 +183,7 @@ async fn create_cert(cx: &mut CliContext, create: CertCreateArgs) -> anyhow::Res
     }
     let wanted = Wanted { name, names, addresses, life: days(create.days), uri: None };
     let made = issue::certificate(&cx.world, (&authority, authority_key), &wanted)?;
+    // Take the first number whose files do not exist yet.
     for number in 0_u32.. {
         let file = |end: &str| PathBuf::from(format!("{dc}-{kind}-{domain}-{number}{end}.pem"));
         if save(cx, &made, &file(""), &file("-key")).await? {

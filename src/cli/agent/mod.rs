@@ -179,6 +179,8 @@ enum ExitReason {
     Signal(Signal),
 }
 
+/// Handles reloads, requests to leave and signals until the node must stop. It also tells systemd when the node is
+/// ready, and its status.
 async fn serve(
     world: &World,
     flags: &Flags,
@@ -296,7 +298,7 @@ async fn end(node: Node, leaves: bool) -> bool {
     leaves && left.is_ok()
 }
 
-/// A dead process can have left its file there.
+/// Writes this process's id to a new file. It first removes any file that a dead process has left there.
 async fn write_pid(world: &World, path: &Path) -> io::Result<()> {
     match world.disk.remove(path).await {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),

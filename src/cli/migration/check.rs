@@ -127,7 +127,8 @@ impl<S: ImportSource> ImportJob<'_, S> {
     }
 }
 
-/// Of sorted names, those that share the least with their predecessors. So each short prefix, as rules have them, gets one.
+/// Picks from sorted names those that share the fewest bytes with their predecessors. Each begins a new short prefix,
+/// so the sample covers the prefixes that ACL rules are likely to name.
 fn sample<'a>(names: impl Iterator<Item = &'a Key>) -> Vec<&'a Key> {
     let mut previous: &[u8] = &[];
     let mut ranked = Vec::new();

@@ -79,6 +79,7 @@ impl<S: ImportSource> ImportJob<'_, S> {
             if migration.progress.position.is_some_and(|position| current.contains(&position)) {
                 return Ok(migration);
             }
+            // Each new batch shows that the follower advances, and extends the deadline.
             if seen.replace(migration.batches) != Some(migration.batches) {
                 deadline = world.clock.now() + IMPORT_FOLLOWER_TIMEOUT;
             }
@@ -97,6 +98,7 @@ impl<S: ImportSource> ImportJob<'_, S> {
         Ok(())
     }
 
+    /// Sleeps for one poll, and then takes the events that have arrived from the source.
     async fn pause(&mut self) -> anyhow::Result<()> {
         self.cx.world.sleep(limits::IMPORT_POLL).await;
         self.source.head().await.map(drop)
@@ -104,7 +106,7 @@ impl<S: ImportSource> ImportJob<'_, S> {
 
     /// Returns the positions of both sides, as JSON and in words.
     async fn finish(&self, migration: &Migration) -> anyhow::Result<(Value, String)> {
-        // Each of them may be a lock, which the copy would grant a second time.
+        // Each ephemeral node of the source may be a lock, which the copy would grant a second time.
         ensure!(
             migration.progress.ephemerals == 0,
             "no cutover: the source has {} ephemeral nodes. Stop their clients, wait until the sessions have ended, and \

@@ -52,7 +52,7 @@ pub fn compare<'a>(scope: &MigrationScope, source: &'a RecordsByName, copy: &'a 
     all
 }
 
-/// The counters that this cluster's own writes can raise may be higher in the copy.
+/// The names of the fields that differ. Counters that this cluster's own writes can raise may be higher in the copy.
 fn fields(source: &MigrationRecord, copy: &MigrationRecord, is_shared: bool) -> Vec<&'static str> {
     let counts_alike = |source: u64, copy: u64| source == copy || (is_shared && source < copy);
     let equal: &[(&str, bool)] = match (source, copy) {

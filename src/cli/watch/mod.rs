@@ -71,7 +71,7 @@ pub async fn run(cx: &mut CliContext, watch: WatchArgs) -> anyhow::Result<ExitCo
         bail!("-format=json: standard output belongs to COMMAND, which gets JSON anyway: leave the flag out");
     }
     if handler.is_some() || matches!(plan, WatchPlan::Events(_)) {
-        // It can end before its first line.
+        // Declare the output a stream now, because the command can end before its first line.
         cx.stream();
     }
     let http = match watch.kind {
