@@ -41,6 +41,7 @@ pub(super) enum ClaimRank {
 }
 
 impl Claim {
+    /// Whether this claim keeps the id. The lower rank wins, then the older generation, and `run_id` breaks a tie.
     fn beats(&self, other: &Claim) -> bool {
         let order = |Claim { info, rank }: &Claim| (*rank, info.generation, info.run_id);
         order(self) < order(other)
@@ -67,7 +68,8 @@ impl SwimCore {
         Claim { info: self.swim.identity().clone(), rank: self.rank }
     }
 
-    /// Others may remember a newer generation of this node, if its clock was set back or its data was lost.
+    /// Takes a generation above that of `other`, an info of an earlier run of this node, if that info would win. Peers
+    /// can remember such a one if this node's clock was set back or its data was lost.
     pub(super) fn outbid(&mut self, other: &MemberInfo, output: &mut SwimOutput) {
         if other.win_addr_conflict(self.swim.identity()) {
             self.raise_generation(other.generation, output);
@@ -85,11 +87,14 @@ impl SwimCore {
 }
 
 impl GossipInner {
+    /// Responds to a probe over TCP with this node's claim to its id.
     pub(super) async fn handle_probe(&self, ProbeRequest { sender, challenger }: ProbeRequest) -> Claim {
         let local = self.core().claim();
+        // The sender is another process with this node's id.
         if sender.info.id == local.info.id && sender.info.run_id != local.info.run_id {
             self.settle(&local, &sender).await;
         }
+        // The sender has seen this node's id at another address. Have that address probed.
         if let Some(twin) = challenger.filter(|twin| twin.id == local.info.id) {
             self.update(|core, _, _| core.check_twin(twin)).await;
         }
@@ -102,6 +107,7 @@ impl GossipInner {
             let incumbent = core.incumbent(peer)?.clone();
             Some((incumbent, core.challenge(SwimMember::alive(peer.clone()))))
         });
+        // `open` is false if the incumbent, the member that has the id now, has already won against this peer.
         match contested.await {
             Some((incumbent, open)) if !open || self.probe_incumbent(&incumbent, peer).await => {
                 Err(conflict(&incumbent, peer))
@@ -116,6 +122,7 @@ impl GossipInner {
         if let Some(twin) = twin {
             self.probe_twin(twin).await;
         }
+        // The rest is for a node that has left its id to the host `first`. It takes the id back once that host is gone.
         let Some(first) = self.core().withdrawn_for.clone() else { return Ok(()) };
         // One missed probe does not free the id, nor does a peer that has just started and knows nobody. The clone of a server
         // never gets it, because it would take the hosts while the real one restarts.
@@ -132,7 +139,8 @@ impl GossipInner {
         Ok(())
     }
 
-    /// Decides a challenge. Returns whether the incumbent keeps its id.
+    /// Probes the member that has an id (the incumbent), because the `challenger` shows that id at another address.
+    /// Returns whether the incumbent responds, and so keeps the id.
     pub(super) async fn probe_incumbent(&self, incumbent: &MemberInfo, challenger: &MemberInfo) -> bool {
         let request = ProbeRequest { sender: self.core().claim(), challenger: Some(challenger.clone()) };
         let holds = self.claim_of(incumbent, &request).await.is_some();
@@ -157,6 +165,7 @@ impl GossipInner {
     async fn claim_of(&self, info: &MemberInfo, request: &ProbeRequest) -> Option<Claim> {
         let claim = match self.probe(info, request, ID_PROBE_TIMEOUT).await {
             TcpProbeOutcome::Responded(Some(claim)) => claim,
+            // A node with the id runs there, but has sent no claim. Read its info by an exchange instead.
             TcpProbeOutcome::Responded(None) => {
                 let known = self.peek(info.address, self.identity.cluster()).await;
                 // A host that has swapped its ports has its id there, but no gossip.
@@ -175,7 +184,8 @@ impl GossipInner {
         (claim.info.address == info.address && claim.rank != ClaimRank::Withdrawn).then_some(claim)
     }
 
-    /// Both hosts call this with the same two claims.
+    /// Decides between this node and another process with its id. The loser withdraws. Both hosts call this with the
+    /// same two claims, so they agree.
     async fn settle(&self, local: &Claim, other: &Claim) {
         let first = local.beats(other);
         match first {
@@ -184,7 +194,7 @@ impl GossipInner {
         }
         self.update(|core, _, output| {
             if first && matches!(other.rank, ClaimRank::Joined(_)) {
-                // Some members have the other info.
+                // The loser has joined too, so some members have its info. A higher generation replaces that.
                 core.raise_generation(other.info.generation, output);
             } else if !first && core.rank != ClaimRank::Withdrawn {
                 probe!("a host leaves its node id to another host");

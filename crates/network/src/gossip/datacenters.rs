@@ -71,7 +71,8 @@ impl DatacenterDirectory {
         self.0.locked()
     }
 
-    /// Follows a change of the members.
+    /// Updates the servers of each other datacenter after a change of the members, and forgets the datacenters without
+    /// any.
     pub(super) fn regroup(&self, members: &[GossipMember], local_datacenter: &str, identity: &rpc::RpcIdentity) {
         let mut groups: BTreeMap<&str, Vec<GossipMember>> = BTreeMap::new();
         for member in
@@ -117,7 +118,8 @@ impl DatacenterDirectory {
     fn note(&self, responses: Vec<(Uuid, DescribeResponse, Duration)>, has_roll: bool) {
         let KnownDatacenters { datacenters, described } = &mut *self.known();
         for (id, description, took) in responses {
-            // One slow response must not change the order of the datacenters.
+            // The time grows by at most a quarter per survey, so that one slow response does not reorder the
+            // datacenters.
             let took = described.get(&id).map_or(took, |(_, before)| took.min(*before + *before / 4));
             described.insert(id, (description, took));
         }
@@ -181,6 +183,7 @@ fn cluster_of(described: &ServerDescriptions, server: Uuid) -> Option<Uuid> {
 
 /// The cluster that stands for a datacenter. It stays while it has a server, unless a fork of it was let into the pool.
 fn choose(current: Option<Uuid>, live: &BTreeSet<Uuid>) -> Option<Uuid> {
+    // A cluster is lost if a live cluster, or the current one, is a fork of it.
     let is_lost = |id: &Uuid| live.iter().chain(&current).any(|other| rpc::is_fork_of(*other, *id));
     let mut candidates = current.iter().filter(|current| live.contains(current)).chain(live);
     candidates.find(|id| !is_lost(id)).copied().or(current)
@@ -201,18 +204,20 @@ pub(super) async fn survey(inner: Opaque<GossipInner>) {
 }
 
 impl GossipInner {
+    /// Asks a server for its cluster and its coordinate, and measures the round trip. `None` if it does not respond.
     async fn describe(
         &self,
         pool: &RpcClientPool,
         member: &GossipMember,
     ) -> Option<(Uuid, DescribeResponse, Duration)> {
         let (client, kind) = (pool.get(member.address, Some(member.id)), self.area.number(DESCRIBE));
-        // The first call may have to connect.
+        // The first call may have to connect, so only the second one is timed.
         client.call(kind, Bytes::new(), limits::RPC_CONNECT).await.ok()?;
         let sent = self.world.clock.now();
         let response = client.call(kind, Bytes::new(), limits::RPC_CONNECT).await.ok()?;
         let (mut description, rest) = postcard::take_from_bytes::<DescribeResponse>(&response).ok()?;
-        // With a roll, a fork counts once its report is accepted.
+        // With a roll, a fork counts only once its report is accepted. So ignore the server's cluster id if the
+        // `recovered_at` at the end of its response differs from the accepted one.
         let accepted = self.identity.authenticator.hosts().and_then(|hosts| hosts.recovered_at_of(&member.datacenter));
         description.cluster.take_if(|_| accepted.is_some() && read::<Option<u64>>(rest).ok() != Some(accepted));
         description.coordinate.take_if(|coordinate| coordinate.check().is_err());

@@ -33,7 +33,7 @@ pub(super) struct FailureDetector {
     departures: BTreeMap<Uuid, DepartedMember>,
     /// Member infos with the id of a live member and another address. The member has moved, or two hosts have one id.
     challengers: BTreeMap<Uuid, NodeIdChallenger>,
-    /// The same for the id of this node.
+    /// An info with the id of this node and another address, until that address is probed.
     twin: Option<MemberInfo>,
     /// A node to exchange with, such as an unknown one that looks for an earlier run of this one.
     caller: Option<MemberInfo>,
@@ -61,7 +61,7 @@ struct DepartedMember {
     noted: Instant,
     /// Its age when it was noted. The clock of this machine may be younger than that.
     age: Duration,
-    /// The start of the last probe that it did not respond.
+    /// The start of the last probe to which it did not respond.
     probed: Option<Instant>,
 }
 
@@ -73,6 +73,7 @@ impl DepartedMember {
 
 struct NodeIdChallenger {
     member: SwimMember,
+    /// Whether the member that has the id has responded to a probe, and so keeps it.
     rejected: bool,
 }
 
@@ -100,7 +101,8 @@ impl TcpProbe {
     }
 }
 
-/// Whether a suspicion still stands, given what foca has for its id.
+/// Whether a suspicion still stands, given what foca has for its id (`held`). It ends when the member has refuted it,
+/// or when a newer generation has replaced the suspected one.
 fn stands(suspect: &SwimMember, held: Option<&SwimMember>) -> bool {
     held.is_none_or(|held| match held.state() {
         State::Alive => false,
@@ -110,6 +112,7 @@ fn stands(suspect: &SwimMember, held: Option<&SwimMember>) -> bool {
 }
 
 impl SwimCore {
+    /// What foca has for this id, in any state.
     pub(super) fn held(&self, id: Uuid) -> Option<&SwimMember> {
         self.swim.iter_membership_state().find(|known| known.id().id == id)
     }
@@ -125,6 +128,7 @@ impl SwimCore {
         let Header { src, src_incarnation, dst, message } = &datagram.header;
         // A datagram names no cluster. But a peer only knows this run if an exchange has let this node in.
         if dst.run_id != self.swim.identity().run_id {
+            // An unknown node looks for an earlier run of this one. An exchange tells it of the present run.
             if *message == Message::Announce && dst.id == self.swim.identity().id && self.held(src.id).is_none() {
                 self.call_back(src.clone());
             }
@@ -132,6 +136,7 @@ impl SwimCore {
         }
         if matches!(message, Message::Ack(_)) {
             self.detector.acked = Some(now);
+            // Shift in a 0, for a probe that was answered over UDP.
             self.detector.tcp_only <<= 1;
         }
         let sender = SwimMember::new(src.clone(), *src_incarnation, State::Alive);
@@ -227,6 +232,7 @@ impl SwimCore {
         output: &mut SwimOutput,
     ) -> Option<SwimMember> {
         let info = update.id();
+        // This node has seen this generation or a later one depart. Only news that the member is alive counts then.
         let reaped = self.detector.departures.get(&info.id).is_some_and(|old| !info.win_addr_conflict(&old.info));
         match update.state() {
             State::Alive => {}
@@ -245,6 +251,8 @@ impl SwimCore {
         Some(update)
     }
 
+    /// Starts the suspicion timer of a member, unless it runs for this incarnation. `urgent` also requests a probe at
+    /// once. `age` says for how long a peer has listed the member as failed.
     fn suspect(&mut self, member: SwimMember, age: Duration, urgent: bool, now: Instant) {
         let suspects = &mut self.detector.suspects;
         let member = SwimMember::new(member.id().clone(), member.incarnation(), State::Suspect);
@@ -265,18 +273,20 @@ impl SwimCore {
         }
     }
 
-    /// A suspect has responded over TCP.
+    /// Ends the suspicion of a member that has responded over TCP.
     pub(super) fn acquit(&mut self, member: &SwimMember) {
         self.detector.suspects.remove(&member.id().id);
     }
 
-    /// Counts a missed ping of a member that runs. Returns whether there are too many to be chance.
+    /// Notes that a member has missed a ping but responded over TCP. Returns whether that has happened too often in the
+    /// last 32 probes to be chance.
     pub(super) fn count_tcp_only(&mut self) -> bool {
         self.detector.tcp_only = (self.detector.tcp_only << 1) | 1;
         self.detector.tcp_only.count_ones() >= TCP_ONLY_PROBES
     }
 
-    /// A suspect has not responded to the final probe, which began at `probed`.
+    /// Marks a suspect as failed, because it has not responded to the final probe, which began at `probed`. Does
+    /// nothing if the suspicion has ended meanwhile, or if the member may have moved to another address.
     pub(super) fn convict(&mut self, member: &SwimMember, probed: Instant, now: Instant, output: &mut SwimOutput) {
         let info = member.id();
         let moving = self.detector.challengers.get(&info.id).is_some_and(|challenger| !challenger.rejected);
@@ -286,7 +296,7 @@ impl SwimCore {
             return;
         };
         self.detector.suspects.remove(&info.id);
-        // A node that may itself be cut off keeps its verdict to itself.
+        // Without any ack since the suspicion began, this node may itself be cut off, and keeps its verdict to itself.
         let connected = self.detector.acked.is_some_and(|acked| acked > since);
         let spread = connected && self.held(info.id).is_some();
         self.depart(info, age, now).probed = Some(probed);
@@ -308,12 +318,14 @@ impl SwimCore {
         confirmed
     }
 
+    /// Makes a failed member alive again. `Down` is final in foca, so the member is removed and added anew.
     fn revive(&mut self, member: SwimMember, output: &mut SwimOutput) {
         probe!("a failed member refutes its failure late");
         self.remove(member.id().clone(), output);
         self.apply(member, true, output);
     }
 
+    /// Gives foca an update without screening it. With `spread`, foca gossips it to the other members.
     fn apply(&mut self, member: SwimMember, spread: bool, output: &mut SwimOutput) {
         // A suspicion or a challenge can be older than the revocation.
         if self.revoked.contains(&member.id().id) {
@@ -425,6 +437,8 @@ impl SwimCore {
                 left => waits.push(left),
             }
         }
+        // Collect the probes: of another address with this node's id, of a caller, and of members whose id is
+        // contested.
         let mut probes: Vec<TcpProbe> = self.detector.twin.iter().cloned().map(TcpProbe::Twin).collect();
         probes.extend(self.detector.caller.take().map(TcpProbe::Caller));
         for (id, open) in std::mem::take(&mut self.detector.challengers) {
@@ -434,10 +448,13 @@ impl SwimCore {
                     probes.extend((!open.rejected).then_some(TcpProbe::Incumbent { incumbent, challenger }));
                     self.detector.challengers.insert(id, open);
                 }
+                // No live member has the id at another address any more. Forget a rejected challenger, and admit any
+                // other.
                 None if open.rejected => {}
                 None => self.apply(open.member, true, output),
             }
         }
+        // A suspect gets its final probe after the timeout, and one before if it has missed a ping.
         let timeout = self.suspicion_timeout();
         let held: BTreeMap<Uuid, &SwimMember> =
             self.swim.iter_membership_state().map(|one| (one.id().id, one)).collect();
@@ -452,6 +469,7 @@ impl SwimCore {
         }
         // Hosts that died long ago must not delay the probes of those that still get requests.
         probes.sort_by_key(|probe| !held.get(&probe.id()).is_some_and(|held| swim::lives(held)));
+        // Begin at most one probe for each id, up to the limit. Then clear the requests that these probes serve.
         probes.retain(|probe| probing.len() < limits::TCP_PROBES && probing.insert(probe.id()));
         for probe in &probes {
             twin.take_if(|twin| twin.id == probe.id());

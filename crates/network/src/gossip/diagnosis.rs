@@ -53,7 +53,7 @@ pub fn local_details(source: &DetailSource, node: &str) -> NodeDetails {
     bounded(source(), node)
 }
 
-/// The details of thousands of members are in memory together.
+/// Names the node, and cuts the lists and texts, because the details of thousands of members are in memory together.
 fn bounded(mut details: NodeDetails, node: &str) -> NodeDetails {
     details.node = node.into();
     details.certificates.truncate(limits::DETAIL_CERTIFICATES);
@@ -109,7 +109,8 @@ fn describe(world: &World, node: &str, kind: ProblemKind, subject: String, cause
 }
 
 impl Gossip {
-    /// The problems of this node and of the other members. A member that has failed or does not respond is one, too.
+    /// The problems of this node and of the other members. A member that has failed or does not respond counts as a
+    /// problem too.
     pub async fn diagnose(&self, only_servers: bool) -> Diagnosis {
         self.collect_reports(only_servers, false).await
     }
@@ -134,7 +135,8 @@ impl Gossip {
                 Err((kind, cause)) => vec![describe(&inner.world, &local.name, kind, member, cause)],
             };
             for problem in problems {
-                // An omitted problem makes the cluster count as unhealthy, so notes leave room for what lasts.
+                // An omitted lasting problem makes the cluster count as unhealthy, so transient ones may fill only half
+                // of the list.
                 let capacity = DIAGNOSIS_PROBLEMS / if problem.transient { 2 } else { 1 };
                 if all.problems.len() < capacity {
                     all.problems.push(problem);

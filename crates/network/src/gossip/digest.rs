@@ -40,7 +40,8 @@ pub(super) struct DigestComparisons {
 }
 
 impl DigestComparisons {
-    /// A digest costs time for each member, so a flood of requests must not delay the pings.
+    /// Allows one response in each `DIGEST_PAUSE`. A digest costs time for each member, and a flood of requests must
+    /// not delay the pings.
     fn may_respond(&self, now: Instant) -> bool {
         let mut last = self.responded_at.locked();
         last.take_if(|last| now.since(*last) >= limits::DIGEST_PAUSE);
@@ -78,7 +79,8 @@ impl GossipInner {
         }
     }
 
-    /// Returns the digest, if it was sent. Only a member gets it.
+    /// Sends this node's digest to the member at an address, and returns it. `None` if no member has that address, or
+    /// if this node has not joined yet.
     async fn send_digest(&self, to: SocketAddr, is_response: bool) -> Option<GossipDigest> {
         let run_id = swim::run_id(&self.core().swim, to)?;
         let digest = self.digest()?;

@@ -39,11 +39,12 @@ pub(super) async fn run(world: &World, command: &str) -> Result<Vec<String>, Str
 pub(super) const IS_CONSUL: &str = "a Consul agent runs there, and the two cannot form a cluster. Replace all agents, and restore a \
     snapshot of Consul: docs/guides/migrating.md has the steps";
 
-/// Consul's gossip responds to an encrypted message that it cannot read: with an error (13), which may be compressed
-/// (9) or encrypted (10).
+/// Whether a Consul agent gossips at this address. Consul responds to an encrypted message that it cannot read with an
+/// error (type 13), which may be compressed (9) or encrypted (10).
 pub(super) async fn is_consul(world: &World, address: SocketAddr) -> bool {
     let first_byte = async {
         let mut stream = world.net.connect(address).await?;
+        // The type of an encrypted message, a length of 1 in four bytes, and that one byte.
         stream.write_all(&[10, 0, 0, 0, 1, 0]).await?;
         stream.read_u8().await
     };

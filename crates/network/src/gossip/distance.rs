@@ -69,9 +69,11 @@ impl LocalCoordinate {
         (self.learned > 0 || self.is_alone).then(|| self.vivaldi.coordinate())
     }
 
-    /// Learns from a round trip. A new node measures often, but only while its coordinate predicts badly.
+    /// Learns from a round trip, and sets the pause until the next measurement. The pause doubles, except that a new
+    /// node measures often for as long as its coordinate predicts badly.
     fn learn(&mut self, other: &Coordinate, took: Duration) {
         let error = (self.vivaldi.coordinate().round_trip(other) - took.as_secs_f64()).abs();
+        // A prediction is good if it is off by at most a quarter of the round trip, or by no more than noise.
         let is_predicted = error <= (took / 4).max(ROUND_TRIP_NOISE).as_secs_f64();
         self.vivaldi.learn(other, took);
         self.learned += 1;

@@ -14,7 +14,7 @@ use crate::world::Entropy;
 
 /// The length of a nonce: the sender, and the number of the datagram.
 const NONCE: usize = 24;
-/// How many bytes the encryption adds to a datagram.
+/// How many bytes the encryption adds to a datagram: the nonce, and 16 for the authentication tag.
 pub const ENCRYPTION_OVERHEAD: usize = NONCE + 16;
 
 /// Identifies the sender. It is drawn at every start, so no nonce is ever used twice.
@@ -52,7 +52,7 @@ pub struct Encryption {
 /// Which datagrams of a sender have arrived.
 struct ReplayWindow {
     highest: u64,
-    /// A bit for each of the last 64 numbers up to the highest.
+    /// Bit `n` is set if the datagram with the number `highest - n` has arrived.
     seen: u64,
 }
 
@@ -60,11 +60,13 @@ impl ReplayWindow {
     /// Notes a number. Returns false if it is not new.
     fn take(&mut self, number: u64) -> bool {
         if number > self.highest {
+            // Slide the window up to the new number, which gets bit 0. A jump of 64 or more empties the window.
             self.seen =
                 self.seen.checked_shl(u32::try_from(number - self.highest).unwrap_or(u32::MAX)).unwrap_or(0) | 1;
             self.highest = number;
             return true;
         }
+        // A number below the window has no bit (0), and is refused because it may be a repeat.
         let bit = 1_u64.checked_shl(u32::try_from(self.highest - number).unwrap_or(u32::MAX)).unwrap_or(0);
         let new = bit != 0 && self.seen & bit == 0;
         self.seen |= bit;
@@ -87,6 +89,7 @@ impl Encryption {
         let mut nonce = [0; NONCE];
         nonce[..16].copy_from_slice(&self.sender);
         nonce[16..].copy_from_slice(&self.sent.to_be_bytes());
+        // The receiver's `run_id` is authenticated but not sent, so the datagram is of no use after its restart.
         let payload = Payload { msg: message, aad: &run_id.to_be_bytes() };
         let encrypted =
             cipher.encrypt(&XNonce::from(nonce), payload).expect("a datagram is far below the cipher's limit");
@@ -103,6 +106,7 @@ impl Encryption {
         }
     }
 
+    /// Like `decrypt`, but never accepts an unencrypted datagram.
     fn decrypt_once(&mut self, keys: &GossipCiphers, run_id: u64, datagram: &[u8]) -> Option<Vec<u8>> {
         let (nonce, encrypted) = datagram.split_first_chunk::<NONCE>()?;
         let run_id = run_id.to_be_bytes();

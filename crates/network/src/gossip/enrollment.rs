@@ -70,7 +70,8 @@ impl GossipInner {
         self.identity.authenticator.hosts().is_some_and(|hosts| hosts.roll().is_some())
     }
 
-    /// A notice proves nothing. It only makes this host ask a server that it trusts.
+    /// Handles the leader's notice of a new roll. A notice proves nothing. It only makes this host ask a server that it
+    /// trusts.
     pub(super) async fn notice_response(&self, peer: &RpcPeer, body: &[u8]) -> Result<Bytes> {
         if self.area.is_wan() || !peer.server {
             return Err(Error::Request("only a server of this datacenter can send a notice".into()));
@@ -79,6 +80,8 @@ impl GossipInner {
         self.hear_notice(notice).await.map(|()| Bytes::new())
     }
 
+    /// Wakes the task that renews this host's credentials, and waits until it has enrolled with this version of the
+    /// roll.
     async fn hear_notice(&self, notice: Notice) -> Result<()> {
         let hosts = self.rpc_identity.authenticator.hosts().ok_or_else(|| unknown_exchange(NOTICE))?;
         let mut enrolled = hosts.shared().enrolled.subscribe();

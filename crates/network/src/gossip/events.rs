@@ -49,8 +49,9 @@ pub struct RecentUserEvents {
 }
 
 impl RecentUserEvents {
+    /// Advances the logical clock to the time of an event.
     fn witness(&mut self, time: u64) {
-        // A false time must not bring the clock to its end.
+        // By at most `EVENT_JUMP`, so that a false time cannot bring the clock to its end.
         self.time = self.time.max(time.min(self.time + EVENT_JUMP));
     }
 }
@@ -105,6 +106,7 @@ impl ReceivedUserEvents {
                 recent.past = Some(events.iter().filter(|event| !recent.seen.contains(&event.id)).cloned().collect());
                 events.iter().for_each(|event| recent.witness(event.time));
             }
+            // Wake no receiver, because past events are not delivered.
             false
         });
         events.into_iter().for_each(|event| _ = self.hear(event));
@@ -114,6 +116,7 @@ impl ReceivedUserEvents {
     pub fn written(&self) -> Vec<Vec<u8>> {
         let recent = self.0.borrow();
         let past = recent.past.as_deref().unwrap_or_default();
+        // Leave out the oldest events beyond the limit.
         let surplus = (past.len() + recent.events.len()).saturating_sub(limits::EVENTS);
         past.iter().chain(recent.events.iter().map(|event| &**event)).skip(surplus).filter_map(write).collect()
     }

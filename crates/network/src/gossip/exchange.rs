@@ -84,10 +84,11 @@ fn unreadable(error: impl std::fmt::Display) -> Error {
 }
 
 impl GossipInner {
-    /// What this node tells another one.
+    /// What this node tells another one in an exchange. `is_receiver` recognizes that node's own info.
     fn knowledge(&self, is_receiver: impl Fn(&MemberInfo) -> bool) -> PushPullMessage {
         let core = self.core();
         let mut members = swim::state(&core.swim);
+        // Failed members go into `departed`, with their ages. The receiver stays, so that it can refute its failure.
         members.retain(|member| swim::lives(member) || member.id().gone != LeaveStatus::No || is_receiver(member.id()));
         PushPullMessage {
             own: core.swim.identity().clone(),
@@ -100,6 +101,7 @@ impl GossipInner {
         }
     }
 
+    /// The gossip keys for an exchange. `None` with a roll, where only servers hand out keys.
     pub(super) fn exchanged_keys(&self) -> Option<MergeableKeyring> {
         self.keyring.shareable_ring().filter(|_| !self.has_roll())
     }
@@ -127,7 +129,8 @@ impl GossipInner {
         Ok(())
     }
 
-    /// A client agent belongs to the first cluster that it meets. Servers learn the id when they join their cluster.
+    /// Makes a client agent without a cluster enter the peer's `cluster`, or else the one in which it has enrolled.
+    /// Servers learn their id when they join their cluster.
     fn adopt(&self, cluster: Option<Uuid>, members: &[SwimMember]) -> Result<()> {
         // Agents that met without a cluster would stay in one pool when only one of them enters a recovered cluster.
         let enrolled = self.enrolled_cluster();
@@ -155,9 +158,11 @@ impl GossipInner {
     async fn learn(&self, knowledge: PushPullMessage) -> Result<()> {
         let PushPullMessage { own: peer, cluster, members, events, keys, departed, is_declared } = knowledge;
         self.check_datacenter(&peer)?;
+        // Learn nothing from a peer that only reads (`peek`), nor from this process itself.
         if members.is_empty() || peer.run_id == self.run_id() {
             return Ok(());
         }
+        // Refuse a peer of the wrong cluster, or with the id of another live host.
         self.check_namesake(&peer, cluster)?;
         Box::pin(self.check_fork_of_datacenter(&peer, cluster, is_declared)).await?;
         self.adopt(cluster, &members)?;
@@ -167,6 +172,7 @@ impl GossipInner {
             self.keyring.hear(&keys).await?;
         }
         self.heard.catch_up(events.iter().take(limits::EVENTS).filter_map(|event| events::read(event)).collect());
+        // Pair each member with the time since it has departed, or with zero. A member in both lists counts once.
         let aged: BTreeSet<Uuid> = departed.iter().map(|(member, _)| member.id().id).collect();
         let others = members.into_iter().filter(|member| !aged.contains(&member.id().id));
         let mut updates: Vec<_> = others.map(|member| (member, Duration::ZERO)).chain(departed).collect();
@@ -174,6 +180,7 @@ impl GossipInner {
         updates.retain(|(member, _)| admission.admits_datacenter(&peer.datacenter, &member.id().datacenter));
         updates.truncate(limits::MAX_MEMBERS);
         self.retain_new(&mut updates);
+        // Gossip shares its thread with Raft, so it yields between batches.
         while updates.len() > limits::GOSSIP_STEP {
             self.merge(&peer, cluster, updates.drain(..limits::GOSSIP_STEP).collect()).await?;
             tokio::task::yield_now().await;
@@ -198,6 +205,7 @@ impl GossipInner {
     ) -> Result<()> {
         self.update(|core, now, output| {
             self.check_cluster(cluster)?;
+            // The first merge makes this node a member. Its time decides a later conflict over the node id.
             match core.rank {
                 ClaimRank::Withdrawn => return Err(withdrawn()),
                 ClaimRank::Joining => core.rank = ClaimRank::Joined(self.world.clock.wall().0),
@@ -211,6 +219,7 @@ impl GossipInner {
                     self.world.problems().report(ProblemKind::LimitReached, "members", cause);
                     continue;
                 }
+                // The peer has an info of this node itself, perhaps of an earlier run with a higher generation.
                 if member.id().id == self.identity.node && !core.is_twin(&member) {
                     core.outbid(member.id(), output);
                 }
@@ -218,6 +227,7 @@ impl GossipInner {
                 let applied = core.swim.apply_many(screened.into_iter(), true, &mut *output);
                 applied.map_err(|error| Error::Request(error.to_string()))?;
             }
+            // The exchange has shown that the peer is a live server of this node's cluster.
             let ours = cluster.is_some() && cluster == self.identity.cluster();
             if ours && peer.server_port.is_some() && core.held(peer.id).is_some_and(swim::lives) {
                 core.servers.verified.insert(peer.id);
@@ -227,7 +237,7 @@ impl GossipInner {
         .await
     }
 
-    /// Reads what the node at an address knows, as a node of `cluster`. Neither node learns anything by it.
+    /// Reads what the node at an address knows, as a node of `cluster`. Neither node changes its members by it.
     pub(super) async fn peek(&self, at: SocketAddr, cluster: Option<Uuid>) -> Result<PushPullMessage, RpcError> {
         let local = self.core().swim.identity().clone();
         let (members, events, departed) = Default::default();
@@ -305,6 +315,7 @@ impl rpc::RpcService for GossipService {
 
     async fn call(&self, peer: RpcPeer, kind: u8, body: Bytes) -> Result<Bytes> {
         let inner = self.admit(&peer)?;
+        // Find gossip's own number for the call. Only the WAN port gets others, most of which are for its service.
         let call = match (&inner.area, inner.area.call(kind)) {
             (_, Some(call)) => call,
             (_, None) if kind == LOCATE => {

@@ -44,6 +44,7 @@ pub fn locate_wan_response(address: Option<SocketAddr>) -> Result<Bytes> {
     Ok(write(&address))
 }
 
+/// The task that joins other nodes: at the configured addresses, and at those of former members.
 pub(super) async fn run(inner: Opaque<GossipInner>) {
     let known: Vec<SocketAddr> = known::load(&inner).await.iter().filter_map(|line| line.parse().ok()).collect();
     let configured = async {
@@ -61,7 +62,8 @@ async fn first_join(inner: &GossipInner, mut remembered: &[SocketAddr]) -> Resul
     let settings = &inner.settings;
     let mut rounds = 0;
     let mut has_joined_remembered = false;
-    // Hosts often start together, so the first attempts come sooner. For `retry_max`, one in each interval counts.
+    // Hosts often start together, so the first attempts come sooner than `retry_interval`. Only one attempt in each
+    // interval counts as a round for `retry_max`.
     let mut backoff = Backoff::new(JOIN_RETRY, settings.interval);
     let mut next_round = inner.world.clock.now();
     loop {
@@ -159,7 +161,9 @@ async fn search(inner: &GossipInner, known: &[SocketAddr]) {
             inner.reconnect(pick(&others).as_slice()).await;
             continue;
         }
+        // Try one random address of each kind: a live server, a remembered server, and a failed or forgotten member.
         let mut chosen: Vec<_> = [pick(&live), pick(&servers), pick(&others)].into_iter().flatten().collect();
+        // No server is alive, apart from this node if it is one. So also try the most recently seen servers.
         if live.len() <= usize::from(inner.server) {
             probe!(!inner.server, "a client agent knows no live server");
             probe!(inner.server && !servers.is_empty(), "a server searches for all other servers");
@@ -193,7 +197,7 @@ impl GossipInner {
         if outdated == 0 || outdated * 2 < servers.len() {
             return Ok(());
         }
-        // The list can be old, so only a server's own word counts.
+        // The list can be old, so ask each server itself for its version.
         let calls = servers.iter().take(limits::MAX_SERVERS).map(|one| self.peek(one.address, self.identity.cluster()));
         let infos = Vec::from_iter(join_all(calls).await.into_iter().flatten().map(|known| known.own));
         let live = Vec::from_iter(infos.iter().filter(|info| info.server_port.is_some()));
@@ -234,11 +238,13 @@ impl GossipInner {
             let local = core.swim.identity();
             return local.gone == LeaveStatus::No && lacks_datacenter(&members, &local.datacenter);
         }
+        // This server remembers no other server, and has a live member.
         let only = self.server && core.servers.addresses().is_empty() && core.swim.num_members() > 0;
         core.servers.verified.is_empty() && !only && core.swim.identity().gone == LeaveStatus::No
     }
 
-    /// Only the configuration can name a command. A client of the API must not.
+    /// Like `join`, with the configured addresses. It runs those that are commands (`exec=`). `join` does not, because
+    /// clients of the API reach it.
     async fn join_configured(&self) -> (usize, Vec<String>) {
         let (mut addresses, mut failed) = (Vec::new(), Vec::new());
         for text in &self.settings.join {
@@ -275,6 +281,8 @@ impl GossipInner {
         }
     }
 
+    /// Exchanges everything with the nodes at these addresses. Returns the number of those that responded, and the
+    /// errors of the others. A `configured` address is from an operator, and may be a port for servers.
     async fn join_at(&self, addresses: &[SocketAddr], configured: bool) -> (usize, Vec<String>) {
         let others: BTreeSet<_> = addresses.iter().copied().filter(|address| !self.is_own(*address)).collect();
         let attempts = others.into_iter().take(limits::JOINED_AT_ONCE).map(|address| async move {
@@ -319,14 +327,15 @@ impl GossipInner {
         }
     }
 
-    /// Continues with the response to the first call.
+    /// Finds the gossip address in the LAN pool, given the `response` to a first `LOCATE` that was sent at `began`.
     async fn locate_lan(
         &self,
         address: SocketAddr,
         mut response: Result<Bytes, RpcError>,
         began: Instant,
     ) -> Result<SocketAddr, RpcError> {
-        // The port for servers can require certificates that gossip does not use.
+        // The port for servers can require certificates that gossip does not use. So try again with that port's
+        // identity, unless the first attempt has used up the time to connect.
         if matches!(response, Err(RpcError::NotSent { .. } | RpcError::Refused { .. }))
             && self.world.clock.now().since(began) < limits::RPC_CONNECT
             && let second @ (Ok(_) | Err(RpcError::Remote(_))) = self.call_locate(&self.rpc_identity, address).await
@@ -344,8 +353,8 @@ impl GossipInner {
         }
     }
 
-    /// The same in the WAN pool. A server that has not needed its usual port so far opens it when it is asked on the port
-    /// for servers.
+    /// Finds the address in the WAN pool, given the `response` to a first `LOCATE_WAN`. A server that has not needed
+    /// its usual WAN port so far opens it when it is asked on the port for servers.
     async fn locate_wan(
         &self,
         address: SocketAddr,
@@ -367,6 +376,7 @@ impl GossipInner {
         self.call_locate_with(&self.locating_client(identity, address)).await
     }
 
+    /// A client that names no cluster and expects no node id, so that no node refuses it for either.
     fn locating_client(&self, identity: &rpc::RpcIdentity, address: SocketAddr) -> RpcClient {
         RpcClient::new(&self.world, &identity.in_cluster(None), address, None)
     }

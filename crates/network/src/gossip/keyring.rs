@@ -128,6 +128,7 @@ impl GossipKeyring {
         self.merge_as(exported, false).await
     }
 
+    /// Merges exported keys. With `is_client`, keys that share no history with this node's replace them.
     async fn merge_as(&self, exported: &[u8], is_client: bool) -> Result<()> {
         let other: MergeableKeyring = codec::decode(exported).map_err(|error| Error::Operator(error.to_string()))?;
         let join = |ring: &mut MergeableKeyring| {
@@ -156,7 +157,7 @@ impl GossipKeyring {
         Some(MergeableKeyring::clone(&self.ring())).filter(|ring| closed && !ring.keys().is_empty())
     }
 
-    /// Merges the keys of another node.
+    /// Merges the keys of another node, unless this node has no key or still allows unencrypted traffic.
     ///
     /// # Errors
     /// As for [`GossipKeyring::change`].
@@ -198,7 +199,7 @@ impl GossipKeyring {
 /// because no server learns those, and so none could remove them.
 ///
 /// # Errors
-/// The same.
+/// Those of `GossipKeyring::merge`.
 pub async fn adopt_keys(keyring: &GossipKeyring, exported: &[u8]) -> Result<()> {
     keyring.merge_as(exported, true).await
 }

@@ -51,7 +51,8 @@ impl FormerCluster {
         bytes.map(|bytes| codec::decode(&bytes).map_err(io::Error::other)).transpose()
     }
 
-    /// Whether the agent has last left this cluster. If it returns there by itself, the way back must not lead to the fork.
+    /// Whether `cluster` is the one that the agent has last left. An agent that returns there by itself keeps its
+    /// record, so that `operator unfollow` cannot lead it back to the fork.
     pub async fn is(world: &World, dir: &Path, cluster: Uuid) -> bool {
         FormerCluster::load(world, dir).await.is_ok_and(|former| former.is_some_and(|former| former.id == cluster))
     }
@@ -61,7 +62,7 @@ impl FormerCluster {
     /// # Errors
     /// Those of the disk. It is safe to do this again.
     pub async fn put_back(&self, world: &World, members_file: &Path) -> io::Result<()> {
-        // An earlier attempt may have put back the id already.
+        // Mark the present cluster as rejected, unless an earlier attempt has already put back the former id.
         let fork = small::read(world, &members_file.with_file_name(CLUSTER_FILE)).await?;
         if let Some(fork) = fork.filter(|text| text.trim_ascii() != self.id.to_string().as_bytes()) {
             small::replace(world, &members_file.with_file_name(Self::REJECTED_FILE), |_| fork).await?;
@@ -87,7 +88,7 @@ pub(super) async fn load_cluster(world: &World, settings: &GossipSettings) -> Op
 async fn store_cluster(inner: &GossipInner, stored: &mut Option<Uuid>) {
     let cluster = inner.identity.cluster().filter(|cluster| !inner.server && *stored != Some(*cluster));
     let Some((cluster, file)) = cluster.zip(cluster_file(&inner.settings)) else { return };
-    // The file of the members still has those of the cluster that the agent leaves.
+    // The agent changes its cluster: record the way back. The file of the members still has those of the old cluster.
     if let Some(id) = *stored
         && !FormerCluster::is(&inner.world, file.parent().unwrap_or(&file), cluster).await
     {
@@ -149,8 +150,8 @@ pub(super) async fn persist(inner: Opaque<GossipInner>) {
     }
 }
 
-/// The stored addresses of the WAN pool without those of servers that have left, if it has any. Another cluster could get
-/// such an address.
+/// The stored addresses of the WAN pool without those of servers that have left, because another cluster could get such
+/// an address. `None` if there is nothing to remove.
 async fn without_departed(inner: &GossipInner, members: &[GossipMember]) -> Option<String> {
     if !inner.area.is_wan() {
         return None;

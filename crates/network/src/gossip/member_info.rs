@@ -52,6 +52,7 @@ impl foca::Identity for MemberInfo {
         self.id
     }
 
+    /// Whether this info replaces `other`, which has the same id. foca calls the id an address.
     fn win_addr_conflict(&self, other: &MemberInfo) -> bool {
         (self.generation, self.gone, self.address) > (other.generation, other.gone, other.address)
     }

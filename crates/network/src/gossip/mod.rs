@@ -203,7 +203,8 @@ impl ForceLeaveHandle {
         inner.world.clock.now().since(since) < detection
     }
 
-    /// Adds the pruned members that the leader has not removed yet, as having left. Unknown ones would get a grace.
+    /// Adds the members that `force-leave -prune` has taken off the list, as having left, if `remains` says that the
+    /// leader has not removed them yet. The leader would give a node that gossip does not know a grace period.
     pub fn with_pruned(&self, members: GossipMembers, remains: impl Fn(Uuid) -> bool) -> GossipMembers {
         let Some(inner) = self.0.upgrade() else { return members };
         let is_missing = |id| remains(id) && members.iter().all(|member| member.id != id);
@@ -233,7 +234,7 @@ struct GossipInner {
     world: World,
     area: GossipPool,
     identity: rpc::RpcIdentity,
-    /// The same with the authenticator of the port for servers.
+    /// Like `identity`, with the authenticator of the port for servers.
     rpc_identity: rpc::RpcIdentity,
     /// Whether this node is a server.
     server: bool,
@@ -263,7 +264,9 @@ struct GossipInner {
 /// The state of the protocol, and its timers.
 struct SwimCore {
     swim: SwimProtocol,
+    /// By the time when they are due, and then by the order in which they were set.
     timers: BTreeMap<(Instant, u64), Timer<MemberInfo>>,
+    /// The number of timers so far, which makes their keys unique.
     count: u64,
     timing: GossipLan,
     reconnect: Duration,
@@ -350,6 +353,7 @@ impl Gossip {
         timing: GossipLan,
     ) -> Result<Gossip> {
         identity.authenticator.share_node_with(&rpc_identity.authenticator);
+        // The port opens first, because this node's info names it. Its service gets `inner` through this handle later.
         let handle = Arc::new(OnceLock::new());
         let (server, socket) = listen(world, settings.listen, &area, &identity, &handle).await?;
         let last_cluster = if local.server { None } else { known::load_cluster(world, &settings).await };
@@ -615,7 +619,7 @@ impl GossipInner {
         self.update(|core, _, output| act(&mut core.swim, output)).await
     }
 
-    /// The same with the whole state, and the time.
+    /// Changes the state of gossip under its lock, and then sends the datagrams that the change has produced.
     async fn update<T>(&self, update: impl FnOnce(&mut SwimCore, Instant, &mut SwimOutput) -> T) -> T {
         let (done, datagrams) = {
             let (mut output, now, mut core) = (SwimOutput::default(), self.world.clock.now(), self.core());
@@ -629,6 +633,7 @@ impl GossipInner {
     /// Sets the timers and publishes the members after an update. Returns the datagrams to send.
     fn apply(&self, core: &mut SwimCore, now: Instant, output: SwimOutput) -> Vec<swim::OutgoingDatagram> {
         output.missed.into_iter().for_each(|member| core.missed_ping(member, now));
+        // Add the new timers, and wake their task if the earliest one has changed.
         let next = core.timers.first_key_value().map(|((at, _), _)| *at);
         for (after, timer) in output.timers {
             core.count += 1;
@@ -642,6 +647,7 @@ impl GossipInner {
             let members = swim::members(&core.swim);
             core.note_changes(now);
             core.servers.note(&members, self.identity.node);
+            // The number of transmissions can depend on the number of members, which includes this node.
             let config = swim::config(&core.timing, core.swim.num_members() + 1);
             if let Err(error) = core.swim.set_config(config) {
                 tracing::debug!(%error, "cannot adapt gossip to the size of the cluster");
@@ -670,7 +676,7 @@ impl GossipInner {
         }
     }
 
-    /// Marks nodes as left. Returns false if there is no such node.
+    /// Marks the members that `is` selects as left or forgotten. Returns false if there is no such member.
     async fn dismiss(&self, is: impl Fn(&MemberInfo) -> bool, gone: LeaveStatus) -> Result<bool> {
         let selected = |known: &&swim::SwimMember| is(known.id()) && known.id().gone <= gone;
         let all: Vec<swim::SwimMember> = self.core().swim.iter_membership_state().filter(selected).cloned().collect();
@@ -679,6 +685,7 @@ impl GossipInner {
             if all.len() > 1 && swim::lives(known) && !self.probe_leaver(known.id().id).await {
                 continue;
             }
+            // The next generation overrules the member's last info on every node.
             let info = MemberInfo { generation: known.id().generation + 1, gone, ..known.id().clone() };
             let sent = self.act(|swim, output| {
                 swim.apply_many([swim::SwimMember::down(info)].into_iter(), true, &mut *output)?;

@@ -69,6 +69,7 @@ impl GossipInner {
         probe.id()
     }
 
+    /// Probes a suspect over TCP. A response ends the suspicion. Silence fails the member only if the probe `is_final`.
     async fn probe_suspect(&self, member: &SwimMember, is_final: bool) {
         let (info, began) = (member.id(), self.world.clock.now());
         let (timeout, sender) = {
@@ -76,6 +77,7 @@ impl GossipInner {
             let timeout = if is_final { core.timing.probe_interval } else { core.suspicion_timeout() };
             (timeout.max(TCP_PROBE_TIMEOUT), core.claim())
         };
+        // A sign of life returns early. Otherwise `foreign` is the other cluster that has the address now, if any.
         let foreign = match self.probe(info, &ProbeRequest { sender, challenger: None }, timeout).await {
             TcpProbeOutcome::Responded(Some(Claim { rank: ClaimRank::Withdrawn, .. })) | TcpProbeOutcome::Silent => {
                 None
@@ -83,6 +85,7 @@ impl GossipInner {
             TcpProbeOutcome::Foreign(cluster) => Some(cluster),
             TcpProbeOutcome::Responded(claim) => {
                 probe!("a suspected member answers over TCP");
+                // Whether this node lists the member as live, with the very info that the member has sent.
                 let current = {
                     let mut core = self.core();
                     core.acquit(member);
@@ -101,7 +104,8 @@ impl GossipInner {
                 return;
             }
         };
-        // If this process has stood still, the response may be waiting unread. Then the probe is repeated.
+        // A probe that took half as long again as its timeout shows that this process has stood still, so the response
+        // may be waiting unread. Then the suspect is not failed, and the probe is repeated.
         if is_final && self.world.clock.now().since(began) < timeout + timeout / 2 {
             self.update(|core, now, output| core.convict(member, began, now, output)).await;
         }
@@ -164,7 +168,8 @@ impl GossipInner {
         }
     }
 
-    /// A host that has swapped its ports has its id at the address of its old info, but no gossip.
+    /// Whether the node at this address refuses an exchange for good. That is so if a host has swapped its ports: its
+    /// id is still at the address of its old info, but its gossip is not.
     async fn has_no_gossip(&self, info: &MemberInfo) -> bool {
         let known = self.peek(info.address, self.identity.cluster()).await;
         matches!(known, Err(RpcError::Remote(error)) if !matches!(error, Error::Retry(_) | Error::Busy(_)))

@@ -16,7 +16,7 @@ use crate::limits;
 
 /// Gossip keys that a node remembers, including removed keys, so that no other node can bring those back.
 const KEY_MARKS: usize = 256;
-/// The changes of a member's keys that one attempt of a rotation overrules, if its servers have lost them in a recovery.
+/// How far `insist` jumps ahead in the numbers of changes, to overrule those that the servers have lost in a recovery.
 const KEY_CHANGES_OVERRULED: u64 = 1024;
 
 /// The known keys, and marks of removed keys.
@@ -147,12 +147,12 @@ impl MergeableKeyring {
         self.join(&changes);
     }
 
-    /// Whether the two have no history in common.
+    /// Whether the other copy has keys, and the two know no key in common, not even a removed one.
     pub(super) fn is_unrelated(&self, other: &MergeableKeyring) -> bool {
         !other.keys().is_empty() && !other.0.keys().any(|mark| self.0.contains_key(mark))
     }
 
-    /// Whether it has only the first key of a configuration, and that is not this one.
+    /// Whether this keyring is just what `configure` makes of an empty one, but with another key than `key`.
     pub(super) fn has_only_another(&self, key: &[u8]) -> bool {
         let mut first = MergeableKeyring::default();
         self.keys().first().is_some_and(|primary| *primary != key && first.configure(primary) && first == *self)
@@ -168,12 +168,14 @@ impl MergeableKeyring {
         let mut joined = self.clone();
         for (mark, theirs) in &other.0 {
             let ours = joined.0.entry(*mark).or_insert_with(|| theirs.clone());
+            // For each key, the later addition or removal wins, and independently of that the later choice.
             let chosen = ours.chosen.max(theirs.chosen);
             if (theirs.changed, &theirs.key) > (ours.changed, &ours.key) {
                 *ours = theirs.clone();
             }
             ours.chosen = chosen;
         }
+        // Forget the oldest removals. If there are too many keys even without any, ignore the other copy.
         while joined.0.len() > KEY_MARKS {
             let oldest =
                 joined.0.iter().filter(|(_, entry)| entry.key.is_none()).min_by_key(|(_, entry)| entry.changed);

@@ -81,11 +81,13 @@ impl GossipLan {
 
     /// How long a suspect has to refute. News takes longer to reach everybody in a larger cluster.
     pub(crate) fn suspicion_timeout(&self, members: usize) -> Duration {
+        // Consul's formula: `suspicion_mult` probe intervals, times log10 of the members if there are more than ten.
         self.probe_interval.mul_f64(f64::from(self.suspicion_mult) * (members as f64).log10().max(1.0))
     }
 
     /// How often a node sends each piece of news.
     pub(crate) fn transmissions(&self, members: usize) -> u8 {
+        // `retransmit_mult` times the number of decimal digits of `members`, which is about log10.
         let scaled = |mult| u8::try_from(mult * (members.max(1).ilog10() + 1)).unwrap_or(u8::MAX);
         self.retransmit_mult.map_or(GOSSIP_TRANSMISSIONS, scaled)
     }

@@ -34,10 +34,13 @@ pub(super) struct RememberedServers {
 }
 
 impl RememberedServers {
+    /// Updates the remembered servers after a change of the members.
     pub(super) fn note(&mut self, members: &[GossipMember], local_id: Uuid) {
         let servers: Vec<&GossipMember> =
             members.iter().filter(|one| one.server_port.is_some() && one.id != local_id).collect();
         self.verified.retain(|id| servers.iter().any(|server| server.id == *id && server.life == MemberStatus::Alive));
+        // Drop the servers that have left or are alive, and add the live ones again at the front. Failed ones stay
+        // behind.
         self.recent.retain(|(at, _)| !servers.iter().any(|one| one.address == *at && one.life != MemberStatus::Failed));
         for server in servers.iter().filter(|server| server.life == MemberStatus::Alive) {
             self.recent.push_front((server.address, server.name.clone()));
@@ -61,7 +64,8 @@ pub fn set_declared(gossip: &Gossip) {
 }
 
 impl GossipInner {
-    /// A fork has called this agent, from an address that only its connection shows. The agent asks it whether it is declared.
+    /// Makes a client agent request an exchange with a node of a fork that has called it, to learn whether the fork is
+    /// declared. Only the connection shows that node's IP address.
     pub(super) fn call_back_fork(&self, peer: &rpc::RpcPeer) {
         if self.server {
             return;
@@ -120,7 +124,7 @@ impl GossipInner {
         self.identity.authenticator.hosts()?.cluster()
     }
 
-    /// The same, if it is not this one.
+    /// The cluster that has issued the roll of this host, unless that is `cluster`.
     fn enrolled_in_other_cluster(&self, cluster: Uuid) -> Option<Uuid> {
         self.enrolled_cluster().filter(|enrolled| *enrolled != cluster)
     }
@@ -174,6 +178,8 @@ impl GossipInner {
         if old == cluster {
             return true;
         }
+        // An agent with a roll must first enroll in the other cluster, so only tell its enrollment where the servers
+        // are.
         if self.enrolled_in_other_cluster(cluster).is_some() {
             if is_related(cluster, old)
                 && let Ok(known) = self.peek(at, Some(cluster)).await
@@ -194,6 +200,7 @@ impl GossipInner {
                 probe!("a client agent follows new servers");
                 probe!(!is_related(cluster, old), "a client agent follows a rebuilt cluster");
                 self.forget_members(core, output);
+                // The agent joins anew, unless it has left its id to another host: `Withdrawn` is the higher value.
                 core.rank = core.rank.max(ClaimRank::Joining);
                 self.identity.follow(cluster);
                 self.rpc_identity.follow(cluster);
@@ -205,7 +212,7 @@ impl GossipInner {
         .await
     }
 
-    /// For an agent without a roll, which has met a node of the `fork` at this address.
+    /// Whether an agent without a roll may leave the `original` for the `fork`, a node of which it has met at `at`.
     async fn may_follow_fork(&self, original: Uuid, at: SocketAddr, fork: Uuid, configured: bool) -> bool {
         let Ok(known) = self.peek(at, Some(fork)).await else { return false };
         // After a restart, only the file has the addresses.
@@ -225,11 +232,11 @@ impl GossipInner {
         sighting.may_follow().inspect_err(|stay| tracing::debug!(%at, "this agent does not follow: {stay}")).is_ok()
     }
 
-    /// A cluster that was rebuilt without join tokens has no id that shows its original. So it must also have the name of an old
-    /// server, or be at an address that the operator has named.
-    ///
-    /// Whether no server of `old` is left, and the servers of `new` have taken their place.
+    /// Whether no server of `old` is left, and the servers of `new` have taken their place. A cluster that was rebuilt
+    /// without join tokens has no id that shows its original. So it must also have the name of an old server, or be at
+    /// an address that the operator has named (`configured`).
     async fn is_rebuilt(&self, old: Uuid, at: SocketAddr, new: Uuid, configured: bool) -> bool {
+        // `served`: a server of `old` is still listed as alive. `neighbour`: `new` was seen running beside `old`.
         let (ours, served, neighbour) = {
             let servers = &self.core().servers;
             (servers.addresses(), !servers.verified.is_empty(), servers.neighbours.contains(&new))
@@ -237,6 +244,7 @@ impl GossipInner {
         if served && neighbour {
             return false;
         }
+        // Both clusters run, so remember `new` as a neighbour.
         if self.any_serves(&ours, old).await {
             let neighbours = &mut self.core().servers.neighbours;
             neighbours.retain(|known| *known != new);

@@ -79,6 +79,7 @@ impl Runtime<MemberInfo> for SwimOutput {
 
     fn submit_after(&mut self, event: Timer<MemberInfo>, after: Duration) {
         match event {
+            // foca sets this timer when a member has missed a ping. `detector` runs its own timer instead.
             Timer::ChangeSuspectToDown { member_id, incarnation, .. } => {
                 self.missed.push(SwimMember::new(member_id, incarnation, State::Suspect));
             }
@@ -98,6 +99,8 @@ impl SwimDatagram<'_> {
     pub fn decode(bytes: &[u8]) -> Option<SwimDatagram<'_>> {
         let (header, mut rest) = postcard::take_from_bytes::<Header<MemberInfo>>(bytes).ok()?;
         let mut updates = Vec::new();
+        // The header is followed by a count in two bytes, that many updates, and the events. A broadcast has only
+        // events.
         if header.message != Message::Broadcast && !rest.is_empty() {
             let count;
             (count, rest) = rest.split_first_chunk()?;

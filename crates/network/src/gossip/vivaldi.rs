@@ -46,9 +46,11 @@ impl VivaldiState {
         let (took, apart) = (took.as_secs_f64().max(ONE_POINT), self.local.apart(other));
         // The node with the smaller error moves less.
         let share = self.local.error / (self.local.error + other.error).max(f64::EPSILON);
+        // This node's error is a moving average of the relative errors of its estimates. `believed` is the new weight.
         let wrong = (apart - took).abs() / took;
         let believed = BELIEF * share;
         let error = wrong * believed + self.local.error * (1.0 - believed);
+        // Close that part of the gap: move away if the round trip was longer than the estimate, and else closer.
         let moved = self.moved(other, believed * (took - apart));
         let local = Coordinate { error: error.min(limits::WORST_ESTIMATE), ..moved };
 
@@ -64,16 +66,17 @@ impl VivaldiState {
         }
     }
 
-    /// This coordinate, moved away from another one.
+    /// This node's coordinate, moved away from another one by `by` seconds, or towards it if `by` is negative.
     fn moved(&mut self, other: &Coordinate, by: f64) -> Coordinate {
         let mut local = self.local;
         let mut away: [f64; DIMENSIONS] = std::array::from_fn(|at| local.point[at] - other.point[at]);
         let mut length = local.apart(other);
         if local.across(other) > ONE_POINT {
+            // The height takes the same share of the move that the two heights have of the distance.
             let height = local.height + by * (local.height + other.height) / length;
             local.height = height.max(limits::LEAST_HEIGHT.as_secs_f64());
         } else {
-            // Any direction is right, but the nodes must choose different ones.
+            // The two points coincide. Any direction is right, but the nodes must choose different ones.
             away = std::array::from_fn(|_| self.luck.random_range(-1.0..1.0));
             length = away.iter().map(|step| step * step).sum::<f64>().sqrt().max(ONE_POINT);
         }

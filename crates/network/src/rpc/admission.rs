@@ -15,7 +15,7 @@ impl PeerAdmission {
     /// The WAN pool.
     pub const ALL: PeerAdmission = PeerAdmission { other_clusters: true, other_datacenters: true };
 
-    /// A node without a cluster can talk to all.
+    /// Whether two nodes with these cluster ids may talk. A node without a cluster may talk to all.
     pub(crate) fn admits_cluster(self, local: Option<Uuid>, peer: Option<Uuid>) -> bool {
         self.other_clusters || local.zip(peer).is_none_or(|(local, peer)| local == peer)
     }

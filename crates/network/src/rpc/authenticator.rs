@@ -74,7 +74,8 @@ pub struct OperatorTls {
     pub keyed_clients: bool,
 }
 
-/// What a host needs besides its [`PeerSecurityRules`], if those are from before its join token.
+/// What a host needs besides its `PeerSecurityRules` if it has moved *in place*: it had its data, keys and certificates
+/// before it got a join token, and keeps them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InPlace {
     /// The cluster's CA, by which enrolled hosts know each other until they have a roll.
@@ -86,7 +87,8 @@ pub struct InPlace {
 }
 
 /// Authenticates the peers, and encrypts the connections of a node. The rules can change while it runs. Clones share
-/// them.
+/// them. Field 1 is the cluster that the node has followed, and field 2 says which peers its pool admits. Both are read
+/// by `RpcIdentity`.
 #[derive(Clone, Default)]
 pub struct PeerAuthenticator(
     Arc<PeerAuthenticatorInner>,
@@ -112,11 +114,12 @@ struct PeerAuthenticatorInner {
     in_place: Mutex<Option<InPlace>>,
     /// Set only on a server, all of whose authenticators share it.
     original: OnceLock<MetOriginal>,
-    /// `None` if connections are not encrypted.
+    /// The TLS configuration that was made from the fields above. `None` if there is neither a key nor a certificate.
     made: watch::Sender<Option<Arc<PeerTlsConfig>>>,
 }
 
-/// The cluster id and the address of the last server that a copy has met of its original.
+/// The cluster id and the address of the last peer that may be a server of this cluster's *original*: the cluster from
+/// which this one was copied, or which it has replaced.
 type MetOriginal = Arc<Mutex<Option<(Uuid, SocketAddr)>>>;
 
 /// The TLS configuration that follows from the rules.
@@ -142,7 +145,9 @@ struct PeerTlsConfig {
 struct HostTlsConfig {
     hosts: HostTrustStore,
     certificate: HostCertificate,
+    /// Verifies the peers that connect to this host.
     of_clients: Arc<Verifier>,
+    /// Verifies the peers to which this host connects.
     of_servers: Arc<Verifier>,
 }
 
@@ -156,10 +161,11 @@ impl PeerAuthenticator {
     /// As [`PeerAuthenticator::change`].
     pub fn set_host(&self, world: &World, hosts: &HostTrustStore, certificate: &HostCertificate) -> Result<()> {
         let old = hold(&self.0.host).replace((hosts.clone(), certificate.clone()));
+        // An empty change rebuilds the TLS configuration, which then has the new certificate.
         if old.is_some_and(|(_, old)| old.is_same(certificate)) { Ok(()) } else { self.change(world, |_| {}) }
     }
 
-    /// Comes before [`PeerAuthenticator::set_host`] on a host that has moved in place.
+    /// Sets what a host needs that has got its join token after its data. Call it before `set_host`.
     ///
     /// # Errors
     /// As [`PeerAuthenticator::change`].
@@ -254,6 +260,7 @@ impl PeerAuthenticator {
             false => {
                 let (host, in_place) = (hold(&self.0.host).clone(), hold(&self.0.in_place).clone());
                 let mut made = PeerTlsConfig::new(world, &rules, hold(&self.0.agents).clone(), host, in_place)?;
+                // The version rises only if this node shows or demands something else, because then clients reconnect.
                 made.credentials_version = match &*self.0.made.borrow() {
                     Some(old) => {
                         let is_same_host = match (&old.host, &made.host) {
@@ -285,6 +292,7 @@ impl PeerAuthenticator {
     /// The client's side of the handshake for an enrollment. It always verifies the server.
     pub(super) async fn connect_to_enroll(&self, stream: BoxStream) -> io::Result<BoxStream> {
         let made = self.0.made.borrow().clone().ok_or_else(|| io::Error::other("this agent trusts no server"))?;
+        // TLS needs a name, but the verifier ignores this one.
         let name = ServerName::try_from("quorate").map_err(io::Error::other)?;
         let stream = TlsConnector::from(made.enrolling.clone()).connect(name, stream).await?;
         if stream.get_ref().1.alpn_protocol() != Some(ENROLLMENT) {
@@ -309,7 +317,7 @@ impl PeerAuthenticator {
         self.0.original.get().is_some()
     }
 
-    /// Notes a server of a cluster that this one may have been copied from, or be in the place of.
+    /// Notes a server of a cluster from which this node's cluster may have been copied, or which it may have replaced.
     /// `raft/integrity/meeting.rs` decides what follows.
     pub fn note_original(&self, cluster: Uuid, at: SocketAddr) {
         if let Some(original) = self.0.original.get() {
@@ -352,8 +360,8 @@ impl PeerAuthenticator {
         self.0.made.borrow().as_ref().is_some_and(|made| made.policy.refuses_plain)
     }
 
-    /// Changes when this node shows another certificate, or verifies otherwise. Then older connections are replaced,
-    /// because they will soon end. It also changes when this node follows another cluster.
+    /// A number that changes when this node shows another certificate, verifies its peers differently, or follows
+    /// another cluster. Clients then replace their older connections, which will soon end.
     pub fn credentials_version(&self) -> u64 {
         self.0.made.borrow().as_ref().map_or(0, |made| made.credentials_version) + hold(&self.1).changes
     }
@@ -365,6 +373,7 @@ impl PeerAuthenticator {
         mut stream: BoxStream,
     ) -> Result<AcceptedConnection, DisconnectReason> {
         let made = self.0.made.borrow().clone();
+        // Accepts an unencrypted connection. No certificate says what the peer is, so it may act as a server.
         let plain = |stream| {
             let (stream, welcome) = (
                 self.make_revocable(world, made.as_deref(), stream, None),
@@ -374,6 +383,7 @@ impl PeerAuthenticator {
             AcceptedConnection { stream, welcome, server: true, enrolls: false, pending_proof }
         };
         let Some(made) = &made else { return Ok(plain(stream)) };
+        // The first byte tells TLS from an unencrypted hello. The wrapper returns that byte again to the next reader.
         let mut first = [0];
         stream.read_exact(&mut first).await.map_err(DisconnectReason::in_handshake)?;
         let stream: BoxStream = Box::new(RevocableStream { first: Some(first[0]), ended: None, stream });
@@ -385,6 +395,7 @@ impl PeerAuthenticator {
         let presented = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
         let (enrolls, welcome) =
             (stream.get_ref().1.alpn_protocol() == Some(ENROLLMENT), presented.is_some() || !made.policy.refuses_plain);
+        // Decide whether the certificate lets the peer act as a server.
         let mut chain = stream.get_ref().1.peer_certificates().into_iter().flatten();
         let is_of_agents = chain.any(|one| made.agents.iter().any(|root| mutual::is_issued_by(one, root)));
         let holder = presented.as_ref().map(Holder::of);
@@ -394,8 +405,9 @@ impl PeerAuthenticator {
                     "it shows the certificate of a service, and not that of an agent",
                 ));
             }
-            // An agent chooses the names in its certificate.
+            // A client agent chooses the names in its certificate, so a server's name there proves nothing.
             _ if holder == Some(Holder::Agent) || is_of_agents => false,
+            // `verify_server_hostname` is off, so no name tells servers from other peers.
             (None, _) => true,
             (Some(name), Some(presented)) => name.verify(presented).is_ok(),
             (Some(_), None) => false,
@@ -583,7 +595,9 @@ impl PeerTlsConfig {
         self.host.as_ref().map(|host| (host.hosts.clone(), verifier(host).proof(chain)))
     }
 
-    /// The old rules may take every peer for a server. The start of the roll would then end a client agent's connections.
+    /// Whether the peer is an enrolled host without a server's name in its certificate, while this host has moved in
+    /// place. The rules from before the move may take every peer for a server. The start of the roll would then demote
+    /// a client agent, and so end its connections.
     fn is_enrolled_client(&self, pending_proof: &PendingProof, presented: Option<&CertificateDer<'_>>) -> bool {
         let is_host = pending_proof.as_ref().is_some_and(|(_, proof)| proof.attachment.is_some());
         let Some((in_place, presented)) = self.in_place.as_ref().zip(presented).filter(|_| is_host) else {
@@ -610,6 +624,7 @@ impl AsyncRead for RevocableStream {
         if let Some(ended) = &mut self.ended
             && ended.as_mut().poll(cx).is_ready()
         {
+            // A finished future must not be polled again, and every later read must fail too.
             *ended = std::future::ready(()).boxed();
             return Poll::Ready(Err(io::Error::other(
                 "the peer was revoked, the key of this connection was removed, or the tls settings have changed",

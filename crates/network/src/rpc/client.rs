@@ -40,7 +40,7 @@ impl RpcClient {
         RpcClient::with_slots(world, identity, address, node, limits::RPC_IN_FLIGHT)
     }
 
-    /// The same for a server that this node needs. It reports when it cannot connect.
+    /// Like `new`, for a server that this node needs: a failure to connect is reported as a problem.
     pub(super) fn of_server(world: &World, identity: &RpcIdentity, address: SocketAddr, node: Option<Uuid>) -> Self {
         let mut dialer = PeerDialer::new(world.clone(), identity.clone(), address, node);
         dialer.is_needed = true;
@@ -83,8 +83,10 @@ impl RpcClient {
         result.unwrap_or(Err(RpcError::TimedOut { peer: self.dialer.peer, after: deadline, sent }))
     }
 
+    /// Makes one call without a deadline. Sets `sent` once the request is queued, for a caller that drops the future.
     async fn send_and_receive(&self, kind: u8, body: Bytes, sent: &mut bool) -> Result<Bytes, RpcError> {
         let not_sent = |lost: DisconnectReason| self.dialer.not_sent(lost.to_string());
+        // The simulator can lose the request, or lose or delay the response.
         let fault = self.dialer.world.entropy.call_fault(kind);
         if fault == Some(CallFault::RequestLost) {
             return Err(not_sent(DisconnectReason::Closed));
@@ -129,12 +131,14 @@ impl RpcClient {
         made.unwrap_or_else(|| Err(self.dialer.not_sent(DisconnectReason::Left.to_string())))
     }
 
+    /// The current attempt to connect, which all callers share. Begins a new one if the last one is of no more use.
     fn attempt(&self) -> Result<ConnectAttempt, RpcError> {
         let mut current = hold(&self.calls);
         if let Some(attempt) = current.as_ref() {
             let usable = match &*attempt.borrow() {
                 Some(Ok(calls)) => calls.usable(&self.dialer.identity),
                 Some(Err(_)) => false,
+                // No result yet. The attempt goes on unless its task has dropped the sender.
                 None => attempt.has_changed().is_ok(),
             };
             if usable {
@@ -154,14 +158,15 @@ impl RpcClient {
     }
 }
 
-/// Exchanges the next pings now, if there is a connection for calls. A caller that wakes the peer anyway saves it the two
-/// wake-ups for them.
+/// Exchanges the next pings now, if there is a connection for calls. Call it when the peer is woken anyway: that saves
+/// the peer one wake-up to send its ping, and one to receive ours.
 pub fn ping_now(client: &RpcClient) {
     if let Some(Ok(calls)) = hold(&client.calls).as_ref().and_then(|attempt| attempt.borrow().clone()) {
         calls.queue.try_push(RpcFrame { kind: ECHO, ..RpcFrame::empty(FrameType::Ping, 0) });
     }
 }
 
+/// Opens a connection for calls, and starts the task that writes its requests and reads its responses.
 async fn connect(dialer: Arc<PeerDialer>) -> Result<Arc<CallConnection>, RpcError> {
     let (hello, credentials_version) =
         (dialer.hello(ConnectionPurpose::Calls), dialer.identity.authenticator.credentials_version());
@@ -198,6 +203,7 @@ struct CallConnection {
     cluster: Option<Uuid>,
     /// See [`PeerAuthenticator::credentials_version`](super::PeerAuthenticator::credentials_version).
     credentials_version: u64,
+    /// The id of the last call that has begun.
     last: Mutex<u32>,
 }
 
@@ -243,6 +249,7 @@ impl CallConnection {
 }
 
 impl PendingCalls {
+    /// Writes the queued frames and hands each response to its caller, until the connection ends.
     async fn run(&self, world: &World, stream: BoxStream, mut queue: FrameReceiver) -> DisconnectReason {
         let (mut reader, mut writer) = split(world, stream, SharedCapacity::new());
         let reading = async {
@@ -278,6 +285,7 @@ impl PendingCalls {
             "a connection ends with unanswered calls"
         );
         let _ = self.lost.set(lost);
+        // Dropping the senders wakes the callers.
         hold(&self.responses).take();
     }
 }

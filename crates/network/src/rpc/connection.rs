@@ -34,8 +34,8 @@ pub(super) struct FrameReader<R> {
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
-    /// The next frame that is not a plain ping. Waits for capacity before it reads the body, which must then arrive
-    /// within [`limits::RPC_FRAME`]. If the future is dropped, the reader cannot be used any more.
+    /// The next frame, except pings that ask for no reply. Waits for capacity before it reads the body, which must then
+    /// arrive within [`limits::RPC_FRAME`]. If the future is dropped, the reader cannot be used any more.
     pub(super) async fn next(&mut self) -> Result<QueuedFrame, DisconnectReason> {
         loop {
             let mut head = [0; HEAD];
@@ -81,6 +81,7 @@ pub(super) async fn write_queue(
     let mut pause = ReusableTimeout::new(limits::RPC_PING);
     loop {
         debug_assert!(taken.is_empty() && !batch.has_remaining(), "a frame is sent twice, or only in part");
+        // `Some(0)` means that all senders are gone, and `None` that nothing was queued for `RPC_PING`.
         match pause.guard(world, queue.pop_all(&mut taken)).await {
             Some(0) => return Ok(ended),
             Some(_) => taken.iter().for_each(|queued| batch.push(&queued.frame)),
@@ -88,7 +89,7 @@ pub(super) async fn write_queue(
         }
         ended = taken.last().map_or(ended, |queued| queued.frame.what == FrameType::End);
         write(world, writer, &mut batch).await?;
-        // Only now, so that bytes count until the peer has taken them.
+        // This frees the frames' capacity. It comes after the write, so that bytes count until the peer has taken them.
         taken.clear();
     }
 }

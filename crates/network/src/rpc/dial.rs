@@ -108,6 +108,7 @@ impl PeerDialer {
         pending_proof: PendingProof,
         node: Uuid,
     ) -> Result<BoxStream, DisconnectReason> {
+        // `true`: a peer that this node has dialed counts as a server, unless the roll says otherwise.
         let (stream, is_server) = PeerAuthenticator::admit(stream, pending_proof, node, true)
             .map_err(|exclusion| DisconnectReason::Io(exclusion.to_string()))?;
         if !is_server && self.identity.authenticator.expects_servers() {

@@ -36,7 +36,7 @@ pub(super) enum FrameType {
     Ping = 7,
 }
 
-/// The kind of a client's ping that the server responds at once with a plain one.
+/// The `kind` of a client's ping to which the server responds at once with a plain ping.
 pub(super) const ECHO: u8 = 1;
 
 impl FrameType {
@@ -136,7 +136,9 @@ impl RpcFrameHeader {
 /// Several frames as one write. Heads and small bodies are copied together, large bodies are not copied.
 #[derive(Default)]
 pub(super) struct FrameBatch {
+    /// The chunks that are written first, in order: large bodies, and what was copied before each of them.
     ready: VecDeque<Bytes>,
+    /// What was copied after the last large body.
     tail: BytesMut,
 }
 

@@ -18,7 +18,9 @@ use crate::world::BoxStream;
 pub(super) const VERSIONS: RangeInclusive<u16> = 1..=1;
 
 const MAGIC: &[u8; 8] = b"quorate\0";
+/// The length of a `Hello` on the wire, in bytes.
 pub(super) const HELLO: usize = 66;
+/// The length of a `HelloResponse` on the wire, in bytes.
 pub(super) const REPLY: usize = 51;
 /// The length of the checksum at the end of both messages.
 const SUM: usize = 4;
@@ -35,8 +37,10 @@ pub(super) enum ConnectionPurpose {
 /// The first message of the client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Hello {
+    /// The first and the last protocol version of the client.
     pub(super) versions: (u16, u16),
-    /// Not checked yet, because the valid lanes depend on the version.
+    /// The `ConnectionPurpose` as on the wire: `(0, is_server)` for calls, and `(1, kind)` for a stream. It is not
+    /// checked yet, because the valid lanes depend on the version.
     pub(super) lane: (u8, u8),
     pub(super) cluster: Option<Uuid>,
     pub(super) node: Uuid,
@@ -47,6 +51,7 @@ pub(super) struct Hello {
 /// The response of the server: who it is, and whether it accepts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct HelloResponse {
+    /// 0 if the server accepts. `HelloResponse::new` has the numbers of the refusals.
     verdict: u8,
     version: u16,
     versions: (u16, u16),
@@ -54,6 +59,7 @@ struct HelloResponse {
     node: Uuid,
 }
 
+/// On the wire, the nil id stands for none.
 fn id(uuid: Uuid) -> Option<Uuid> {
     (!uuid.is_nil()).then_some(uuid)
 }
@@ -78,7 +84,7 @@ fn body(message: &[u8]) -> Result<&[u8], DisconnectReason> {
     match body.strip_prefix(MAGIC) {
         Some(fields) if crc32c::crc32c(body).to_le_bytes() == sum => Ok(fields),
         Some(_) => Err(DisconnectReason::Protocol("its greeting is corrupt")),
-        // The beginning of TLS.
+        // A TLS handshake begins with the record type 22 and the major version 3.
         None if body.starts_with(&[22, 3]) => {
             Err(DisconnectReason::Protocol("it encrypts, and this node has no key (encrypt)"))
         }
@@ -124,7 +130,7 @@ impl Hello {
         })
     }
 
-    /// Whether the client says that it is a server. A refused one sends no call that would show it.
+    /// Whether the client says that it is a server. The hello must tell, because a refused client sends no call.
     pub(super) fn claims_server(&self) -> bool {
         self.lane == (0, 1)
     }
@@ -141,6 +147,7 @@ impl Hello {
     /// in another version.
     pub(super) fn check(&self, identity: &RpcIdentity) -> Result<(), ConnectionRefusal> {
         let (server, client) = (versions(), self.versions);
+        // Each pair is the first and the last version of one side, and the two ranges must overlap.
         if client.1 < server.0 || server.1 < client.0 {
             return Err(ConnectionRefusal::Version { server, client });
         }
@@ -194,7 +201,8 @@ impl HelloResponse {
         })
     }
 
-    /// The server's decision. The client checks it again, because a wrong server could accept by mistake.
+    /// The server's decision. The client checks an acceptance again, because a wrong server could accept by mistake.
+    /// The inner error is a refusal, and the outer one a breach of the protocol.
     fn verdict(
         &self,
         hello: &Hello,
@@ -211,6 +219,7 @@ impl HelloResponse {
             3 => wrong_node(),
             4 => ConnectionRefusal::TooManyConnections,
             5 => ConnectionRefusal::Open,
+            // 0 means that the server has accepted.
             0 if !admission.admits_cluster(hello.cluster, self.cluster) => wrong_cluster(),
             0 if hello.target.is_some_and(|target| target != self.node) => wrong_node(),
             0 if !(hello.versions.0..=hello.versions.1).contains(&self.version) => {
@@ -250,7 +259,8 @@ pub(super) async fn hear(stream: &mut BoxStream) -> Result<Hello, DisconnectReas
     let mut hello = [0; HELLO];
     stream.read_exact(&mut hello).await.map_err(DisconnectReason::in_handshake)?;
     if hello[0] == super::authenticator::HANDSHAKE {
-        // Any bytes that are not TLS let the peer tell a node without a key from one that stops.
+        // The peer begins TLS, which this node does not speak. Any reply that is not TLS lets the peer tell a node
+        // without a key from one that is stopping.
         stream.write_all(b"this node has no key\n").await?;
         stream.shutdown().await?;
         // Closing with unread data resets the connection, which can discard those bytes.

@@ -12,6 +12,7 @@ use crate::world::Entropy;
 /// The largest step from an id to its successor. The step is random, so that two recoveries of one cluster differ.
 const STEP: u64 = 1 << 20;
 
+/// The *lineage* of an id, which is its first 96 bits, and its *generation*, which is its last 32.
 fn split(id: Uuid) -> (u128, u32) {
     (id.as_u128() >> 32, id.as_u128() as u32)
 }
@@ -25,12 +26,15 @@ pub fn successor(id: Uuid, entropy: &dyn Entropy) -> Uuid {
 /// Whether the cluster `new` was recovered from `old`, in one or more steps.
 pub fn supersedes(new: Uuid, old: Uuid) -> bool {
     let (new, old) = (split(new), split(old));
+    // The same lineage, and a later generation. The signed difference stays right when the generation wraps around.
     new.0 == old.0 && new.1.wrapping_sub(old.1).cast_signed() > 0
 }
 
 /// An id for the copy of a cluster's only server. It begins a lineage of its own, so it supersedes no other copy either.
 pub fn copy_of(original: Uuid, entropy: &dyn Entropy) -> Uuid {
+    // Flip at least one of the last 32 bits of the lineage. The first 64 bits stay, and mark the two as relatives.
     let lineage = split(original).0 ^ u128::from((entropy.u64() as u32).max(1));
+    // In place of a generation, the copy has the checksum of the original's id.
     Uuid::from_u128(lineage << 32 | u128::from(crc32c::crc32c(original.as_bytes())))
 }
 
@@ -45,7 +49,7 @@ fn is_copy_of(new: Uuid, old: Uuid) -> bool {
     are_relatives(new, old) && split(new).0 != split(old).0 && split(new).1 == crc32c::crc32c(old.as_bytes())
 }
 
-/// Whether `new` is such a copy, or was recovered from `old`.
+/// Whether `new` was recovered from `old`, or has started from a copy of the only server of `old`.
 pub fn is_fork_of(new: Uuid, old: Uuid) -> bool {
     supersedes(new, old) || is_copy_of(new, old)
 }
@@ -53,7 +57,7 @@ pub fn is_fork_of(new: Uuid, old: Uuid) -> bool {
 /// What a client agent or a datacenter has found when it has asked a fork, and all servers of its own cluster.
 #[derive(Debug, Clone, Copy)]
 pub struct ForkSighting {
-    /// A server of the original responses, with or without a leader.
+    /// A server of the original responds, with or without a leader.
     pub has_original: bool,
     /// The follower has no join tokens, and the fork responds at an address that it dials anyway. That is how Consul's
     /// operators recover a cluster. With join tokens, an address is no consent.

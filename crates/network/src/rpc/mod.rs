@@ -103,6 +103,7 @@ impl RpcIdentity {
 
     /// The cluster's id, if the node has one. The nil id means none, also in messages.
     pub fn cluster(&self) -> Option<Uuid> {
+        // A cluster that the node has followed overrides its first one.
         hold(&self.authenticator.1).cluster.or(self.cluster.get().copied()).filter(|id| !id.is_nil())
     }
 
@@ -126,6 +127,7 @@ impl RpcIdentity {
     /// The same node with a fixed cluster id.
     pub(crate) fn in_cluster(&self, cluster: Option<Uuid>) -> RpcIdentity {
         let mut authenticator = self.authenticator.clone();
+        // Detach the clone from the followed cluster, which would override the fixed id.
         authenticator.1 = Arc::default();
         RpcIdentity { node: self.node, cluster: Arc::new(cluster.unwrap_or_default().into()), authenticator }
     }

@@ -19,6 +19,8 @@ pub(super) struct QueueClosed;
 #[derive(Clone)]
 pub(super) struct SharedCapacity {
     per_connection: Arc<Semaphore>,
+    /// Returns the bound that all strangers (peers that are not servers of the cluster) share, or `None` for other
+    /// peers.
     shared: Arc<dyn Fn() -> Option<Arc<Semaphore>> + Send + Sync>,
 }
 
@@ -115,6 +117,7 @@ impl FrameReceiver {
 
 impl Drop for FrameReceiver {
     fn drop(&mut self) {
+        // Wakes the senders that wait for this capacity, so that they find the queue closed.
         self.capacity.per_connection.close();
     }
 }

@@ -42,7 +42,8 @@ pub trait RpcService: Send + Sync + 'static {
         false
     }
 
-    /// Tells that a peer was refused whose cluster is a fork of this node's.
+    /// Called in the handshake of a peer whose cluster is a fork of this node's, before that peer is accepted or
+    /// refused.
     fn superseded(&self, _peer: &RpcPeer) {}
 
     /// Tells that a peer's connection for calls has ended.
@@ -53,12 +54,13 @@ pub trait RpcService: Send + Sync + 'static {
         Vec::new()
     }
 
-    /// The world for the calls of this kind, if it is not the server's. Their connection moves there, too.
+    /// The world (the threads) in which calls of this kind run, or `None` for that of the `RpcServer`. A connection
+    /// moves to the world of its first call.
     fn call_world(&self, _kind: u8) -> Option<World> {
         None
     }
 
-    /// The same for a stream.
+    /// Like `call_world`, for a stream of this kind.
     fn stream_world(&self, _kind: u8) -> Option<World> {
         None
     }
@@ -82,7 +84,7 @@ pub struct RpcServer {
     node: Arc<RpcServerContext>,
 }
 
-/// Takes the world of a connection.
+/// Takes the world to which a connection moves, or `None` if it stays.
 type WorldChooser = oneshot::Sender<Option<World>>;
 
 /// What all connections of a server share.
@@ -181,6 +183,7 @@ impl RpcServerContext {
         }
     }
 
+    /// Runs one accepted connection from its handshake to its end.
     async fn connection(self: Arc<Self>, stream: BoxStream, address: SocketAddr, number: u64) {
         let mut is_enrollment = false;
         let result = self.world.timeout(RPC_HANDSHAKE, self.handshake(stream, address, &mut is_enrollment)).await;
@@ -210,7 +213,8 @@ impl RpcServerContext {
         format!("{} to port {}", peer.ip().to_canonical(), self.port)
     }
 
-    /// Does the handshake. Returns the lane, the permit of the peer and the stream, or `None` if the peer was refused.
+    /// Does the handshake. Returns the lane, the permit of the peer and the stream, or `None` if the peer was refused
+    /// or has only enrolled. `is_enrollment` tells the latter, also after a timeout.
     async fn handshake(
         &self,
         stream: BoxStream,
@@ -235,7 +239,8 @@ impl RpcServerContext {
             return Err(DisconnectReason::Protocol("it does not encrypt"));
         }
 
-        // Authorize the peer. A lost server fails that, but first it is told that its cluster was recovered.
+        // Authorize the peer. A server that a recovery has left behind fails that, but first it is told of the
+        // recovery.
         self.notice_original(&pending_proof, &hello, server, address);
         if let Some(refusal) = self.refusal_of_lost_server(&pending_proof, &hello) {
             respond_to_hello(&mut stream, &hello, &self.identity, &Err(refusal)).await?;
@@ -303,8 +308,8 @@ impl RpcServerContext {
         permit
     }
 
-    /// Notes a server of a cluster from which this one may have been copied, or which expects one of its own servers here. It comes
-    /// before the admission, because this server's roll lacks those servers.
+    /// Notes a peer that may be a server of this cluster's original: the cluster from which this one was copied, or
+    /// which it has replaced. It comes before the admission, because this server's roll lacks those servers.
     fn notice_original(
         &self,
         pending_proof: &PendingProof,
@@ -313,6 +318,7 @@ impl RpcServerContext {
         at: SocketAddr,
     ) {
         let (Some(ours), Some(theirs)) = (self.identity.cluster(), hello.cluster) else { return };
+        // The ids show no relation. But a server that expects another node at this address may have been replaced.
         if !are_relatives(ours, theirs) {
             let expects_other = hello.target.is_some_and(|target| target != self.identity.node);
             if ours != theirs && expects_other && hello.claims_server() {
@@ -320,6 +326,7 @@ impl RpcServerContext {
             }
             return;
         }
+        // With a roll, only a key shows who is a server. Without one, the certificate and the hello must do.
         let is_server = match pending_proof {
             Some((hosts, proof)) if hosts.roll().is_some() => hosts.is_server_of_original(hello.node, proof),
             Some((_, proof)) if proof.objection.is_some() => false,
@@ -330,12 +337,14 @@ impl RpcServerContext {
         }
     }
 
-    /// A recovery revokes the lost servers. They must learn of it all the same, so that they stop, and recover no second
-    /// cluster. A server that prepares a recovery names no cluster.
+    /// The `WrongCluster` for a server that the recovery of this cluster has left behind. The recovery has revoked it,
+    /// so it would get no response. But it must learn of the recovery, so that it stops, and recovers no second
+    /// cluster.
     fn refusal_of_lost_server(&self, pending_proof: &PendingProof, hello: &Hello) -> Option<ConnectionRefusal> {
         let (hosts, proof) = pending_proof.as_ref()?;
         let server = self.identity.cluster().filter(|_| hosts.roll().is_some_and(|roll| roll.recovered_at > 0))?;
         let exclusion = hosts.authorize_peer(hello.node, proof).err()?;
+        // A server that prepares a recovery names no cluster, so only its revocation shows that it is a lost one.
         let is_lost = hello.cluster.map_or(exclusion == Exclusion::Revoked, |theirs| supersedes(server, theirs));
         is_lost.then(|| ConnectionRefusal::WrongCluster { server, client: hello.cluster.unwrap_or_default() })
     }
@@ -345,7 +354,8 @@ impl RpcServerContext {
         self.identity.admission().admits_cluster(self.identity.cluster(), cluster)
     }
 
-    /// Serves a connection here, until its first request requests another world.
+    /// Serves a connection until it ends. It begins on this task, and moves to another world if the service has one for
+    /// its stream or its first call.
     async fn serve(
         self: &Arc<Self>,
         lane: ConnectionPurpose,
@@ -386,6 +396,8 @@ impl RpcServerContext {
         lost
     }
 
+    /// Reads a peer's frames and starts a task for each call, until the connection ends. `running` has those tasks by
+    /// the ids of their calls, and `choose` gets the world of the first call.
     async fn read_calls<R: AsyncRead + Unpin>(
         self: &Arc<Self>,
         permit: &PeerPermit,
@@ -403,6 +415,7 @@ impl RpcServerContext {
             let number = u64::from(frame.id);
             match frame.what {
                 FrameType::Cancel => running.abort(number),
+                // Only a ping that asks for a reply (`ECHO`) gets here.
                 FrameType::Ping if frame.body.is_empty() => {
                     responses.try_push(RpcFrame::empty(FrameType::Ping, frame.id))
                 }
@@ -430,6 +443,7 @@ impl RpcServerContext {
         }
     }
 
+    /// Handles one call, and queues its response. `_admitted` is the call's share of the limits, held until then.
     async fn run(
         self: Arc<Self>,
         peer: RpcPeer,
@@ -460,6 +474,7 @@ impl RpcServerContext {
         let service = self.service.clone();
         let (done, finished) = oneshot::channel::<()>();
         handlers.0.spawn(self.service.stream_world(kind).as_ref().unwrap_or(&self.world), 0, async move {
+            // Dropped when the handler ends, which completes `finished`.
             let _done = done;
             service.stream(peer, kind, receiver, sender).await;
         });

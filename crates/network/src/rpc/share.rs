@@ -44,8 +44,9 @@ pub(super) struct PeerLimits {
     connections: usize,
     /// Empty until the node serves clients.
     budgets: OnceLock<Arc<ClientBudgets>>,
+    /// How many more connections of strangers the node takes once its memory is nearly full.
     late_connections: usize,
-    /// Their number when the node became nearly full, or `usize::MAX`.
+    /// The fewest connections that strangers had since the memory became nearly full. `usize::MAX` while it is not.
     before_pressure: AtomicUsize,
 }
 
@@ -93,12 +94,15 @@ impl PeerLimits {
             self.before_pressure.store(usize::MAX, Ordering::Relaxed);
             return true;
         }
+        // Count the connections above the lowest number since the pressure began. The first call under pressure gets
+        // `usize::MAX` from `fetch_min`, and so counts 0.
         strangers.saturating_sub(self.before_pressure.fetch_min(strangers, Ordering::Relaxed)) < self.late_connections
     }
 
     fn limit(&self, group: ConnectionGroup) -> usize {
         match group {
             ConnectionGroup::Member(_) | ConnectionGroup::Stranger(_) => limits::RPC_CONNECTIONS_PER_PEER,
+            // One address gets at most half of the connections for strangers.
             ConnectionGroup::StrangersAt(_) => limits::RPC_CONNECTIONS_PER_ADDRESS.min(self.connections / 2),
             ConnectionGroup::Strangers => self.connections,
         }
@@ -137,6 +141,7 @@ pub(super) struct PeerPermit {
 }
 
 impl PeerPermit {
+    /// Counts a new connection in each of its groups, unless one of them or the node's memory is full.
     pub(super) fn take(shares: &Arc<PeerLimits>, peer: RpcPeer) -> Result<Arc<PeerPermit>, ConnectionRefusal> {
         let member = shares.service.is_member(&peer);
         let groups = ConnectionGroup::of(&peer, member);

@@ -126,8 +126,9 @@ impl StreamPump {
         let reading = read_items(&mut reader, &self.incoming, || true);
         let writing = async {
             match write_queue(&self.world, &mut writer, &mut self.outgoing).await? {
-                // The server can continue for long, and needs pings in this time.
+                // This side has sent its `End`. The server can continue for long, and needs pings in this time.
                 true => write_pings(&self.world, &mut writer).await,
+                // The sender was dropped without an `End`, which cuts the stream.
                 false => Err(DisconnectReason::Left),
             }
         };
@@ -155,8 +156,10 @@ impl StreamPump {
             written = write_queue(&self.world, &mut writer, &mut self.outgoing) => written,
         };
         match over {
-            // If the client is still sending, closing now would destroy data that it has not read.
+            // This side has sent its `End`. If the client is still sending, closing now would destroy data that it has
+            // not read.
             Ok(true) => drop(self.world.timeout(limits::RPC_LINGER, reading).await),
+            // The handler has dropped its sender without an `End`, which cuts the stream.
             Ok(false) => {}
             Err(lost) => drop(self.shared.lost.set(lost)),
         }

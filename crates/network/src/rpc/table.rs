@@ -161,7 +161,8 @@ impl CallType {
         if self.since() <= version { Ok(self) } else { Err(unknown_call(self.number())) }
     }
 
-    /// Whether this is how a server refuses the call if its table lacks the row.
+    /// Whether `error` is how a server refuses this call if its table lacks the row. Such a server tells a client agent
+    /// that the call is only for servers.
     pub fn is_refused_as_unknown(self, error: &Error) -> bool {
         *error == unknown_call(self.number()) || (self.senders() == AllowedSenders::All && *error == only_for_servers())
     }

@@ -14,7 +14,7 @@ const TIMER_REUSE: Duration = Duration::from_millis(100);
 
 pub struct ReusableTimeout {
     limit: Duration,
-    /// With the time at which it was set.
+    /// The timer of an earlier wait, with the time at which it was set.
     timer: Option<(Instant, Sleep)>,
 }
 
@@ -31,6 +31,7 @@ impl ReusableTimeout {
             if let Poll::Ready(output) = future.as_mut().poll(cx) {
                 return Poll::Ready(Some(output));
             }
+            // The wait begins when the future is first pending. It reuses the last timer, unless that one is too old.
             let began = *began.get_or_insert_with(|| world.clock.now());
             self.timer.take_if(|(set, _)| began.since(*set) > TIMER_REUSE);
             let (_, timer) = self.timer.get_or_insert_with(|| (began, world.clock.sleep_until(began + self.limit)));

@@ -33,23 +33,26 @@ impl KeyEndorsement {
 }
 
 impl EndorsementChain {
-    /// The endorsements of another server. `signer` is the key that these ones end with, or else it begins a new chain.
+    /// The chain for another server: this chain plus a link in which `signer` endorses that server's `id` and `key`. If
+    /// this chain does not end with the key of `signer`, a new one begins at that key.
     pub fn extended(&self, signer: &HostKey, id: Uuid, key: PublicKey, since: u64) -> EndorsementChain {
         let root = signer.public();
         let mut chain = if self.are_for(&root) { self.clone() } else { EndorsementChain { root, links: Vec::new() } };
         let link = KeyEndorsement { id, key, since, signature: Vec::new() };
         chain.links.push(KeyEndorsement { signature: signer.sign(&link.message()), ..link });
+        // Drop the oldest link. The key that it endorsed has signed the next link, and so becomes the root.
         if chain.links.len() > limits::ENDORSEMENTS {
             chain.root = chain.links.remove(0).key;
         }
         chain
     }
 
+    /// Whether the last link endorses this key.
     pub fn are_for(&self, key: &[u8]) -> bool {
         self.links.last().is_some_and(|link| link.key == key)
     }
 
-    /// The node id that they end with.
+    /// The node id that the last link endorses.
     pub fn subject(&self) -> Option<Uuid> {
         self.links.last().map(|link| link.id)
     }
@@ -64,8 +67,8 @@ impl EndorsementChain {
         chain.filter(|chain| chain.links.len() <= limits::ENDORSEMENTS).unwrap_or_default()
     }
 
-    /// The node id of the server with this key, if the signatures lead to it from an endorsement that `is_trusted` with its
-    /// signer.
+    /// The node id of the server with this key, if valid signatures lead to it from a trusted link. `is_trusted` gets
+    /// the key that has signed a link, and the link.
     fn verify(&self, key: &[u8], is_trusted: impl Fn(&PublicKey, &KeyEndorsement) -> bool) -> Option<Uuid> {
         // Anybody can copy a chain, so it counts only for the key that the peer has proven.
         if !self.are_for(key) {

@@ -27,7 +27,7 @@ pub type ServerCheck<'a> = dyn Fn(&Proof) -> Result<(), String> + Sync + 'a;
 /// Sends the request to the port for servers, and returns the response of [`RpcService::enroll`].
 ///
 /// # Errors
-/// Why there is none.
+/// Why there is no response.
 pub async fn enroll(
     world: &World,
     authenticator: &PeerAuthenticator,
@@ -42,7 +42,7 @@ pub async fn enroll(
 /// fingerprint, and whose proof passes `check` gets the request.
 ///
 /// # Errors
-/// The same.
+/// Why there is no response.
 pub async fn enroll_host(
     world: &World,
     (certificate, pin): (&HostCertificate, (Fingerprint, &str)),
@@ -87,6 +87,7 @@ fn take_invitation(hosts: &HostTrustStore, proof: &Proof, invitation: &[u8]) {
     }
 }
 
+/// Connects, sends the request and reads the response, all within `RPC_CONNECT`.
 async fn exchange(
     world: &World,
     connect: BoxFuture<'_, io::Result<BoxStream>>,
@@ -100,7 +101,7 @@ async fn exchange(
     world.timeout(limits::RPC_CONNECT, exchange).await.ok_or("it does not answer")?.map_err(|error| explain(&error))
 }
 
-/// The caller limits the time.
+/// The receiving side of an enrollment connection: reads its one request, and responds. The caller limits the time.
 pub(in crate::rpc) async fn serve(
     service: &dyn RpcService,
     source: SocketAddr,
@@ -108,6 +109,7 @@ pub(in crate::rpc) async fn serve(
     mut stream: BoxStream,
 ) -> io::Result<()> {
     let request = receive(&mut stream).await?;
+    // A client agent enrolls nobody. The only request that it takes is the invitation of a fork.
     if let Some((hosts, proof)) = &pending_proof
         && hosts.is_of_client()
     {
@@ -115,6 +117,7 @@ pub(in crate::rpc) async fn serve(
         send(&mut stream, &[]).await?;
         return stream.shutdown().await;
     }
+    // Only a peer with a host key sends an attachment. Its request may be from a server of another cluster.
     let of_host = pending_proof.filter(|(_, proof)| proof.attachment.is_some());
     let federation =
         of_host.as_ref().and_then(|(hosts, proof)| Some((hosts.shared().federation.get()?.upgrade()?, proof)));
@@ -122,11 +125,13 @@ pub(in crate::rpc) async fn serve(
         Some((federation, proof)) => federation.handle(proof, &request).await,
         None => None,
     };
+    // Otherwise such a peer wants to enroll, which the WAN port does not offer.
     let of_host = of_host.filter(|(hosts, _)| !hosts.is_for_wan());
     let registrar = of_host.and_then(|(hosts, proof)| Some((hosts.shared().registrar.get()?.upgrade()?, proof.key)));
     let response = match (result, registrar) {
         (Some(response), _) => response,
         (None, Some((registrar, key))) => registrar.enroll(source.ip(), key, &request).await,
+        // What remains is `auto_encrypt`.
         (None, None) => service.enroll(&request).await,
     };
     send(&mut stream, &response).await?;

@@ -30,7 +30,7 @@ pub trait FederationHandler: Send + Sync {
     async fn handle(&self, proof: &Proof, request: &[u8]) -> Option<Vec<u8>>;
 }
 
-/// A server's call to fetch a version of the roll, and all else that the cluster issues.
+/// A server's request that this host enroll again, to fetch this version of the roll and all that is issued with it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Notice {
     pub version: u64,
@@ -45,7 +45,8 @@ pub struct ForkInvitation {
     pub is_named: bool,
 }
 
-/// Clones share what they know.
+/// The rolls and keys by which a node authorizes its peers, with the pool whose rules this handle applies. Clones share
+/// what they know.
 #[derive(Clone, Default)]
 pub struct HostTrustStore(Arc<HostTrustStoreInner>, PeerPool);
 
@@ -61,7 +62,7 @@ pub(crate) struct HostTrustStoreInner {
 }
 
 impl HostTrustStore {
-    /// Those of a server, which admits no client agent until it has its state.
+    /// The trust store of a server, which admits no client agent until it has its state.
     pub fn of_server() -> HostTrustStore {
         let hosts = HostTrustStore::default();
         hosts.change(|known| known.keys = Some(HostKeys::default()));
@@ -105,6 +106,8 @@ impl HostTrustStore {
         self.0.known.borrow().invitation.clone()
     }
 
+    /// Notes where the servers of a fork are said to be. `is_named` says that the news is from an address which an
+    /// operator has named, and stays set while the servers are the same.
     pub(crate) fn invite(&self, mut servers: Vec<SocketAddr>, is_named: bool) {
         servers.truncate(limits::SEARCHED_SERVERS);
         self.change(|known| {
@@ -113,11 +116,12 @@ impl HostTrustStore {
         });
     }
 
+    /// Whether this node is a client agent. Only servers have the table of host keys.
     pub(in crate::rpc) fn is_of_client(&self) -> bool {
         self.0.known.borrow().keys.is_none()
     }
 
-    /// Whether the roll from before this fork leads to a peer.
+    /// Whether a peer is an unrevoked server of this fork's original, by the roll from before the fork.
     pub(in crate::rpc) fn is_server_of_original(&self, id: Uuid, proof: &Proof) -> bool {
         let Some(roll) = self.0.known.borrow().before_fork.clone() else { return false };
         server_in(&roll, proof) == Some(id) && roll.revocation(id).is_none()
@@ -128,7 +132,7 @@ impl HostTrustStore {
         self.0.known.borrow().applied.as_ref().map(|roll| roll.recovered_at)
     }
 
-    /// The same of another datacenter, by the last report that this one has accepted.
+    /// The `recovered_at` of another datacenter's roll, by the last report that was accepted from there.
     pub(crate) fn recovered_at_of(&self, datacenter: &str) -> Option<u64> {
         self.0.known.borrow().datacenters.get(datacenter).map(|row| row.datacenter.roll.recovered_at)
     }
@@ -149,6 +153,7 @@ impl HostTrustStore {
         });
     }
 
+    /// Changes what is known. Wakes the open connections only if the roll or the table of datacenters has changed.
     fn change(&self, change: impl FnOnce(&mut KnownHosts)) {
         self.0.known.send_if_modified(|known| {
             let before = (known.roll().cloned(), known.datacenters.clone());
@@ -162,7 +167,7 @@ impl HostTrustStore {
         let _ = self.0.registrar.set(registrar);
     }
 
-    /// The same for the requests of other datacenters.
+    /// Lets the ports serve the requests of other datacenters, for as long as the handler exists.
     pub fn set_federation(&self, federation: Weak<dyn FederationHandler>) {
         let _ = self.0.federation.set(federation);
     }
